@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, test } from "bun:test";
-import { existsSync, mkdtempSync, readdirSync, readFileSync, statSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmdirSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Log } from "../../env/log.ts";
@@ -34,5 +34,17 @@ describe("private keys", () => {
     expect([place, join(place, "keys.json")].map((path) => statSync(path).mode & 0o777)).toEqual([0o700, 0o600]);
     memory.remove();
     expect(existsSync(place)).toBe(false);
+  });
+
+  test("leave no folder behind when the last proxy's are removed", () => {
+    const memoryFolder = mkdtempSync("/dev/shm/wherry-keys-");
+    const memories = ["one", "other"].map((place) => new KeyMemory(place, [memoryFolder]));
+    for (const memory of memories)
+      memory.keep({ listeners: [], certificates: [{ hosts: [], certificate: "c", key: "secret" }] });
+    memories[0]?.remove();
+    expect(readdirSync(join(memoryFolder, "wherry-proxy"))).toEqual(["other"]);
+    memories[1]?.remove();
+    expect(readdirSync(memoryFolder)).toEqual([]);
+    rmdirSync(memoryFolder);
   });
 });

@@ -1,6 +1,16 @@
 import { createHash } from "node:crypto";
-import { chmodSync, mkdirSync, readFileSync, renameSync, rmSync, statfsSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  rmdirSync,
+  rmSync,
+  statfsSync,
+  writeFileSync,
+} from "node:fs";
+import { dirname, join } from "node:path";
 import type { HttpState } from "../../ingress/http_state.ts";
 
 /** File systems that live in memory, by their numbers in statfs(2): tmpfs, ramfs. */
@@ -44,7 +54,13 @@ export class KeyMemory {
   }
 
   remove(): void {
-    if (this.#folder !== undefined) rmSync(this.#folder, { recursive: true, force: true });
+    if (this.#folder === undefined || !existsSync(this.#folder)) return;
+    rmSync(this.#folder, { recursive: true, force: true });
+    try {
+      rmdirSync(dirname(this.#folder));
+    } catch {
+      // Another proxy of this machine has its keys there.
+    }
   }
 
   #read(): ReadonlyMap<string, string> {

@@ -61,3 +61,23 @@ test("of a witness its directory is removed, and nothing that a node beside it m
   expect(said).toEqual([`Removed ${dataDir}.`]);
   expect(existsSync(dataDir)).toBe(false);
 });
+
+test("the folder of volumes goes when it is empty, and stays with a word when it is not", async () => {
+  const uninstalled = async (...volumes: string[]) => {
+    const dataDir = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
+    for (const entry of ["witness", "storage", ...volumes]) mkdirSync(join(dataDir, entry));
+    const said: string[] = [];
+    await removeNode({ dataDir, dockerHost: undefined }, async (line) => void said.push(line.replace(dataDir, "DIR")));
+    const left = existsSync(dataDir) ? readdirSync(dataDir, { recursive: true }) : undefined;
+    rmSync(dataDir, { recursive: true, force: true });
+    return { said, left };
+  };
+  expect(await uninstalled()).toEqual({ said: ["Removed DIR."], left: undefined });
+  expect(await uninstalled("storage/pvc-1")).toEqual({
+    said: [
+      "The data of volumes stays in DIR/storage: remove that folder if nobody needs it any more.",
+      "Removed the node's other data.",
+    ],
+    left: ["storage", "storage/pvc-1"],
+  });
+});

@@ -81,9 +81,14 @@ export async function removeNode(
   } finally {
     await unlock();
   }
-  const left = readdirSync(dataDir);
-  if (left.length > 0)
-    await say(`Removed the node's data; ${dataDir} stays, because others put things there: ${left.join(", ")}.`);
+  const storage = join(dataDir, "storage");
+  const volumes = existsSync(storage) ? readdirSync(storage).length : undefined;
+  if (volumes === 0) await removeEmpty(storage);
+  const others = readdirSync(dataDir).filter((name) => name !== "storage");
+  if (volumes) await say(`The data of volumes stays in ${storage}: remove that folder if nobody needs it any more.`);
+  if (others.length > 0)
+    await say(`Removed the node's data; ${dataDir} stays, because others put things there: ${others.join(", ")}.`);
+  else if (existsSync(storage)) await say("Removed the node's other data.");
   else if (await removeEmpty(dataDir)) await say(`Removed ${dataDir}.`);
   else await say(`Removed the node's data; ${dataDir} stays, because it is a mount point.`);
 }
