@@ -54,6 +54,7 @@ import {
 } from "./docker_requests.ts";
 import { jsonLines } from "./docker_streams.ts";
 import { pauseArchive, pauseImage } from "./pause_image.ts";
+import { confines, seLinuxRefusal } from "./se_linux.ts";
 
 export interface DockerOptions {
   /** "unix:///var/run/docker.sock" or "tcp://127.0.0.1:2375". */
@@ -98,17 +99,21 @@ class DockerRuntime implements ContainerRuntime {
   }
 
   async version(signal?: AbortSignal): Promise<RuntimeVersion> {
+    const info = await this.#info(signal);
+    return {
+      name: "docker",
+      version: info.ServerVersion.replace(/\+.*$/, ""),
+      operatingSystem: info.OperatingSystem,
+      kernelVersion: info.KernelVersion,
+      liveRestore: info.LiveRestoreEnabled,
+      ...(info.DockerRootDir === "" ? {} : { dataDir: info.DockerRootDir }),
+      cgroupDriver: info.CgroupDriver === "systemd" ? "systemd" : "cgroupfs",
+    };
+  }
+
+  async #info(signal?: AbortSignal): Promise<ReturnType<typeof Info.parse>> {
     try {
-      const info = Info.parse(await this.#connection.request("GET", "/info", signal ? { signal } : {}));
-      return {
-        name: "docker",
-        version: info.ServerVersion.replace(/\+.*$/, ""),
-        operatingSystem: info.OperatingSystem,
-        kernelVersion: info.KernelVersion,
-        liveRestore: info.LiveRestoreEnabled,
-        ...(info.DockerRootDir === "" ? {} : { dataDir: info.DockerRootDir }),
-        cgroupDriver: info.CgroupDriver === "systemd" ? "systemd" : "cgroupfs",
-      };
+      return Info.parse(await this.#connection.request("GET", "/info", signal ? { signal } : {}));
     } catch (error) {
       throw engineError(`reach the Docker Engine at ${this.#options.dockerHost}`, error);
     }
@@ -271,6 +276,7 @@ class DockerRuntime implements ContainerRuntime {
   }
 
   async createContainer(sandboxId: string, config: ContainerConfig): Promise<string> {
+    await this.#refuseUnenforced(config.security.seLinuxLabel);
     const namespaces = await this.#namespacesOf(sandboxId);
     const profile = config.security.seccompProfile;
     const seccomp =
@@ -289,6 +295,11 @@ class DockerRuntime implements ContainerRuntime {
     );
     const name = containerNameOf(config.name, config.pod, config.attempt);
     return this.#create(name, body, { [labels.sandbox]: sandboxId });
+  }
+
+  async #refuseUnenforced(label: readonly string[]): Promise<void> {
+    if (!confines(label) || (await this.#info()).SecurityOptions?.includes("name=selinux")) return;
+    throw new RuntimeError("InvalidArgument", `Cannot create the container: ${seLinuxRefusal(label)}`);
   }
 
   async #seccompFile(path: string): Promise<string> {

@@ -20,6 +20,8 @@ export const Info = z.object({
   LiveRestoreEnabled: z.boolean().default(false),
   CgroupDriver: z.string().default("cgroupfs"),
   DockerRootDir: z.string().default(""),
+  /** "name=apparmor", "name=seccomp,profile=default", "name=selinux". */
+  SecurityOptions: z.array(z.string()).nullish(),
 });
 export const Created = z.object({ Id: z.string() });
 const Summary = z.object({

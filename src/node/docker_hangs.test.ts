@@ -126,3 +126,27 @@ test("an Engine that says where an image came from is asked so that it says it",
   offered = "1.47";
   expect(await runtime().imageStatus("app")).toMatchObject({ hasRegistryDigest: true });
 });
+
+test("SELinux options are carried out, and refused by an Engine without it unless they only ask not to be confined", async () => {
+  let SecurityOptions = ["name=seccomp,profile=default"];
+  const info = { ServerVersion: "28", OperatingSystem: "", KernelVersion: "" };
+  answer = ({ url = "" }) => (url.includes("/info") ? { ...info, SecurityOptions } : inspected("made"));
+  const create = (...seLinuxLabel: string[]) =>
+    runtime().createContainer("sandbox", {
+      ...{ pod: { namespace: "n", name: "p", uid: "u" }, name: "c", attempt: 0, image: "nginx", labels: {} },
+      ...{ env: [], mounts: [], stdin: false, stdinOnce: false, tty: false, resources: { oomScoreAdjust: 0 } },
+      security: {
+        ...{ privileged: false, readOnlyRootFilesystem: false, noNewPrivileges: false },
+        ...{ supplementalGroups: [], addCapabilities: [], dropCapabilities: [] },
+        seccompProfile: "default",
+        seLinuxLabel,
+      },
+    });
+  await expect(create("level:s0:c1,c2")).rejects.toThrow(/\(level:s0:c1,c2\) cannot be enforced.*selinux-enabled/);
+  await expect(create("type:container_t")).rejects.toMatchObject({ code: "InvalidArgument" });
+  expect(asked).not.toContain("POST /containers/create");
+  for (const label of [[], ["level:s0"], ["user:system_u", "type:spc_t", "level:s0"]])
+    expect(await create(...label)).toBe("made");
+  SecurityOptions = ["name=selinux"];
+  expect(await create("level:s0:c1,c2")).toBe("made");
+});
