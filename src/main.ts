@@ -80,10 +80,10 @@ async function commandLine(): Promise<number> {
     webSocketClient: {
       // Loaded for exec and attach alone.
       connect: async (url, options) =>
-        (await import("./env/real/web_socket.ts")).realWebSocketClient.connect(url, options),
+        (await import("./env/real/web_socket.ts")).commandWebSocketClient.connect(url, options),
     },
     httpRelay: {
-      send: async (request) => (await import("./env/real/http_relay.ts")).realHttpRelay.send(request),
+      send: async (request) => (await import("./env/real/http_relay.ts")).commandHttpRelay.send(request),
     },
     httpServer: {
       listen: async (options, handler) => {

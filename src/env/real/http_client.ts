@@ -3,6 +3,7 @@ import { request as secureRequest } from "node:https";
 import type { Readable } from "node:stream";
 import { type ClientInit, type HttpClient, sentHeader } from "../http.ts";
 import { withDialFailure } from "./dialer.ts";
+import { proxyAgent } from "./proxy_agent.ts";
 import { proxyFor } from "./proxy_choice.ts";
 import { trustIn } from "./trust.ts";
 
@@ -26,7 +27,7 @@ function fetchReal(url: string, init: ClientInit, proxy: string | undefined): Pr
   for (const [name, value] of headers) sent[name] = sentHeader(value);
   // Bun's fetch too would join several headers of one name.
   const mustBeNode = Object.values(sent).some(Array.isArray);
-  return "Bun" in globalThis && !mustBeNode ? fetchOnBun(url, init, proxy) : fetchOnNode(url, init, sent);
+  return "Bun" in globalThis && !mustBeNode ? fetchOnBun(url, init, proxy) : fetchOnNode(url, init, sent, proxy);
 }
 
 function fetchOnBun(url: string, init: ClientInit, proxy: string | undefined): Promise<Response> {
@@ -52,19 +53,22 @@ function fetchOnBun(url: string, init: ClientInit, proxy: string | undefined): P
   });
 }
 
-function fetchOnNode(
+async function fetchOnNode(
   url: string,
   init: ClientInit,
   headers: Readonly<Record<string, string | string[]>>,
+  proxy: string | undefined,
 ): Promise<Response> {
   const { tls, body } = init;
   if (body !== undefined && body !== null && typeof body !== "string" && !(body instanceof Uint8Array))
     throw new TypeError("Cannot send this body: only strings and bytes are supported");
+  const agent = proxy === undefined ? {} : { agent: await proxyAgent(proxy, url) };
 
   return new Promise((resolve, reject) => {
     const request = (url.startsWith("https:") ? secureRequest : plainRequest)(url, {
       method: init.method ?? "GET",
       headers,
+      ...agent,
       ...(init.signal ? { signal: init.signal } : {}),
       ...trustIn(tls?.caPem),
       ...(tls?.serverName === undefined ? {} : { servername: tls.serverName }),

@@ -1,8 +1,10 @@
-import { type ClientRequest, type IncomingMessage, request as plainRequest } from "node:http";
+import { type Agent, type ClientRequest, type IncomingMessage, request as plainRequest } from "node:http";
 import { type RequestOptions, request as secureRequest } from "node:https";
 import { bodyChunks, type HttpRelay, type RelayedAnswer, type RelayedRequest } from "../http.ts";
 import { dialFailure } from "./dialer.ts";
 import { streamOf } from "./http_client.ts";
+import { proxyAgent } from "./proxy_agent.ts";
+import { proxyFor } from "./proxy_choice.ts";
 import { rawConnection } from "./raw_connection.ts";
 import { trustIn } from "./trust.ts";
 
@@ -10,39 +12,49 @@ import { trustIn } from "./trust.ts";
 const dialLimitMs = 10_000;
 
 /** On node:http, which takes a request as it is; fetch would follow, decompress and refuse to upgrade. */
-export const realHttpRelay: HttpRelay = {
-  send: (relayed) =>
-    new Promise((resolve, reject) => {
-      const { url, signal, body } = relayed;
-      const target = new URL(url);
-      const secure = target.protocol === "https:";
-      const port = target.port === "" ? (secure ? 443 : 80) : Number(target.port);
-      const request = (secure ? secureRequest : plainRequest)(target, optionsOf(relayed));
-      const late = setTimeout(() => request.destroy(new Error("i/o timeout")), dialLimitMs);
-      request.once("socket", (socket) => {
-        const reached = () => clearTimeout(late);
-        if (!socket.connecting) reached();
-        socket.once(secure ? "secureConnect" : "connect", reached);
-      });
-      request.on("error", (cause) => {
-        clearTimeout(late);
-        const host = target.hostname;
-        reject(new Error(`dial tcp ${host}:${port}: ${dialFailure(cause)}`, { cause }));
-      });
-      request.once("response", (incoming) => {
-        clearTimeout(late);
-        resolve(answerOf(incoming, relayed.method));
-      });
-      request.once("upgrade", (incoming, socket, head) => {
-        clearTimeout(late);
-        socket.on("error", () => socket.destroy());
-        resolve({ ...headOf(incoming), body: null, switched: rawConnection(socket, head) });
-      });
-      signal.addEventListener("abort", () => request.destroy(), { once: true });
-      if (body === null) request.end();
-      else void sendBody(body, request).catch((error: Error) => request.destroy(error));
-    }),
+export const realHttpRelay: HttpRelay = { send: (relayed) => send(relayed, false) };
+
+/** For commands: through the proxy that the environment names (proxy_choice.ts). */
+export const commandHttpRelay: HttpRelay = {
+  async send(relayed) {
+    const proxy = proxyFor(relayed.url, process.env);
+    return send(relayed, proxy !== undefined && (await proxyAgent(proxy, relayed.url, relayed.headers.has("upgrade"))));
+  },
 };
+
+/** Without an agent it has a connection of its own: a kept one that its server has just closed would fail a request that cannot be repeated. */
+function send(relayed: RelayedRequest, agent: Agent | false): Promise<RelayedAnswer> {
+  return new Promise((resolve, reject) => {
+    const { url, signal, body } = relayed;
+    const target = new URL(url);
+    const secure = target.protocol === "https:";
+    const port = target.port === "" ? (secure ? 443 : 80) : Number(target.port);
+    const request = (secure ? secureRequest : plainRequest)(target, { ...optionsOf(relayed), agent });
+    const late = setTimeout(() => request.destroy(new Error("i/o timeout")), dialLimitMs);
+    request.once("socket", (socket) => {
+      const reached = () => clearTimeout(late);
+      if (!socket.connecting) reached();
+      socket.once(secure ? "secureConnect" : "connect", reached);
+    });
+    request.on("error", (cause) => {
+      clearTimeout(late);
+      const host = target.hostname;
+      reject(new Error(`dial tcp ${host}:${port}: ${dialFailure(cause)}`, { cause }));
+    });
+    request.once("response", (incoming) => {
+      clearTimeout(late);
+      resolve(answerOf(incoming, relayed.method));
+    });
+    request.once("upgrade", (incoming, socket, head) => {
+      clearTimeout(late);
+      socket.on("error", () => socket.destroy());
+      resolve({ ...headOf(incoming), body: null, switched: rawConnection(socket, head) });
+    });
+    signal.addEventListener("abort", () => request.destroy(), { once: true });
+    if (body === null) request.end();
+    else void sendBody(body, request).catch((error: Error) => request.destroy(error));
+  });
+}
 
 function optionsOf({ method, headers, repeated = {}, tls = {} }: RelayedRequest): RequestOptions {
   const sent: Record<string, string | string[]> = {};
@@ -51,8 +63,6 @@ function optionsOf({ method, headers, repeated = {}, tls = {} }: RelayedRequest)
   return {
     method,
     headers: sent,
-    // A connection of its own: a kept one that its server has just closed would fail a request that cannot be repeated.
-    agent: false,
     ...trustIn(tls.caPem),
     ...(tls.certificatePem === undefined ? {} : { cert: tls.certificatePem }),
     ...(tls.privateKeyPem === undefined ? {} : { key: tls.privateKeyPem }),

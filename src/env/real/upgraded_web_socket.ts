@@ -1,5 +1,6 @@
 import { createHash, randomBytes } from "node:crypto";
 import {
+  type HttpRelay,
   type RawConnection,
   sentHeader,
   type WebSocketClientConnection,
@@ -16,12 +17,13 @@ const keySuffix = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 export async function upgradedWebSocket(
   url: string,
   { protocols, headers = {}, tls }: WebSocketConnectOptions,
+  relay: HttpRelay = realHttpRelay,
 ): Promise<WebSocketClientConnection> {
   const key = randomBytes(16).toString("base64");
   const repeated = Object.fromEntries(
     Object.entries(headers).map(([name, value]) => [name, [sentHeader(value)].flat()]),
   );
-  const answer = await realHttpRelay.send({
+  const answer = await relay.send({
     url: url.replace(/^ws/, "http"),
     method: "GET",
     headers: new Headers({

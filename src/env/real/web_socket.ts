@@ -1,5 +1,6 @@
 import { WebSocket } from "ws";
 import { sentHeader, type WebSocketClient, type WebSocketClientConnection, WebSocketRefused } from "../http.ts";
+import { proxyFor } from "./proxy_choice.ts";
 import { trustIn } from "./trust.ts";
 
 /** Bytes that may wait in the socket before send() holds its caller back, and of what has come before the peer is held back. */
@@ -33,6 +34,16 @@ export const realWebSocketClient: WebSocketClient = {
         response.on("end", () => reject(new WebSocketRefused(url, response.statusCode ?? 0, body)));
       });
     });
+  },
+};
+
+/** For commands: through the proxy that the environment names (proxy_choice.ts). */
+export const commandWebSocketClient: WebSocketClient = {
+  async connect(url, options) {
+    if (proxyFor(url.replace(/^ws/, "http"), process.env) === undefined)
+      return realWebSocketClient.connect(url, options);
+    const { commandHttpRelay } = await import("./http_relay.ts");
+    return (await import("./upgraded_web_socket.ts")).upgradedWebSocket(url, options, commandHttpRelay);
   },
 };
 
