@@ -26,13 +26,34 @@ export interface HostFlags extends CreateFlags {
   readonly tls?: TlsMode | undefined;
 }
 
+interface Port {
+  readonly port: number;
+  readonly name?: string | undefined;
+  readonly protocol?: string | undefined;
+}
+
+/** Where browsers are led: never by a guess, which might put a database's port or that of metrics on the internet. */
+export function webPort(owner: string, ports: readonly Port[], wanted: number | undefined): number {
+  const tcp = ports.filter(({ protocol = "TCP" }) => protocol === "TCP");
+  const listed = tcp.map(({ port }) => port).join(", ");
+  if (tcp.length === 0) throw new UsageError(`${owner} has no TCP port to which a host could lead`);
+  if (wanted !== undefined) {
+    if (tcp.some(({ port }) => port === wanted)) return wanted;
+    throw new UsageError(`${owner} has no TCP port ${wanted}: give --port with one of ${listed}`);
+  }
+  const found =
+    tcp.length === 1 ? tcp[0] : (tcp.find(({ name }) => name === "http") ?? tcp.find(({ port }) => port === 80));
+  if (found === undefined)
+    throw new UsageError(`${owner} has the ports ${listed}: say by --port which is for browsers`);
+  return found.port;
+}
+
 /** Makes the Ingress that leads from a host to a Service, and says how it goes with its certificate. */
 export async function exposeHost(cli: Cli, service: AnyObject, host: string, flags: HostFlags): Promise<void> {
   const name = service.metadata?.name ?? "";
   // Sound: a Service's ports are as published.
-  const [first] = (service.spec as { readonly ports?: readonly { readonly port: number }[] } | undefined)?.ports ?? [];
-  const number = flags.port ?? first?.port;
-  if (number === undefined) throw new UsageError(`Service ${name} has no port: give --port`);
+  const ports = (service.spec as { readonly ports?: readonly Port[] } | undefined)?.ports ?? [];
+  const number = webPort(`Service ${name}`, ports, flags.port);
   const backend = { service: { name, port: { number } } };
   const annotations = flags.tls === undefined ? {} : { annotations: { [tlsAnnotation]: flags.tls } };
   const ingress = await createObject(

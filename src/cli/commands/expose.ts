@@ -4,7 +4,7 @@ import { tlsModes } from "../../kinds/networking/tls_annotation.ts";
 import { resourcePath } from "../api_connection.ts";
 import type { Cli } from "../cli.ts";
 import { createObject } from "../create_object.ts";
-import { exposeHost, withType } from "../exposed_host.ts";
+import { exposeHost, webPort, withType } from "../exposed_host.ts";
 import { UsageError } from "../failure.ts";
 import { dryRunOption, outputOption, wholeNumber } from "../flags.ts";
 import { type AnyObject, anyObject } from "../object.ts";
@@ -66,6 +66,8 @@ Examples:
         );
       const ports = exposedPorts(object, flags.port, flags.protocol);
       if (ports.length === 0) throw new UsageError("couldn't find port via --port flag or introspection: give --port");
+      // Before anything is made.
+      if (flags.host !== undefined) webPort(`${kind.kind} ${name}`, ports, flags.port);
       const target = flags.targetPort === undefined ? undefined : portOrName(flags.targetPort);
       const labels = flags.labels === undefined ? object.metadata?.labels : labelPairs(flags.labels);
       const service = await createObject(
