@@ -36,6 +36,8 @@ export interface SystemOptions {
   readonly release: string;
   /** Beside what every machine has. */
   readonly packages?: readonly string[];
+  /** Units of those packages that do not start with the machine. */
+  readonly disabled?: readonly string[];
   /** The kernel's package: the cloud one lacks drivers of real hardware, and is half as large. */
   readonly kernel?: string;
   /** Where systems are kept, 2 GB each, for the next one who asks for the same: TMPDIR/wherry-machine. */
@@ -57,12 +59,12 @@ function filesOf(folder: string): System {
 }
 
 export async function system(options: SystemOptions): Promise<System> {
-  const { release, packages = [], kernel = "linux-image-cloud-amd64" } = options;
+  const { release, packages = [], disabled = [], kernel = "linux-image-cloud-amd64" } = options;
   // From Debian 13 on docker.io only recommends the command.
   const command = ["bullseye", "bookworm"].includes(release) ? [] : ["docker-cli"];
   const included = [...new Set([...always, ...command, kernel, ...packages])].sort();
   const contents = createHash("sha256")
-    .update([release, interfaces, ...included].join("\n"))
+    .update([release, interfaces, ...included, ...disabled].join("\n"))
     .digest("hex")
     .slice(0, 12);
   const parent = options.directory ?? join(tmpdir(), "wherry-machine");
@@ -71,7 +73,7 @@ export async function system(options: SystemOptions): Promise<System> {
   mkdirSync(parent, { recursive: true, mode: 0o700 });
   const scratch = mkdtempSync(join(parent, `${release}-new-`));
   try {
-    await install(scratch, release, included);
+    await install(scratch, release, included, disabled);
     // Somebody else may have been faster: theirs is as good.
     if (!existsSync(folder)) renameSync(scratch, folder);
   } finally {
@@ -80,7 +82,12 @@ export async function system(options: SystemOptions): Promise<System> {
   return filesOf(folder);
 }
 
-async function install(folder: string, release: string, packages: readonly string[]): Promise<void> {
+async function install(
+  folder: string,
+  release: string,
+  packages: readonly string[],
+  disabled: readonly string[],
+): Promise<void> {
   console.error(`installing Debian ${release} into an image of a disk: some minutes, once`);
   const root = join(folder, "root");
   const write = (path: string, text: string) => {
@@ -93,6 +100,7 @@ async function install(folder: string, release: string, packages: readonly strin
   // How a release is installed changes slowly: this debootstrap may be older than it.
   if (!existsSync(`/usr/share/debootstrap/scripts/${release}`)) bootstrap.push("sid");
   await must("debootstrap", bootstrap, { timeoutMs: patienceMs });
+  for (const unit of disabled) await must("chroot", [root, "systemctl", "disable", unit]);
   const files = filesOf(folder);
   await must("ssh-keygen", ["-q", "-t", "ed25519", "-N", "", "-f", files.key]);
   write("root/.ssh/authorized_keys", readFileSync(`${files.key}.pub`, "utf8"));

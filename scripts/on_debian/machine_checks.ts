@@ -29,6 +29,36 @@ export const machineChecks: readonly Check[] = [
     },
   },
   {
+    name: "firewalld",
+    says: "so they do behind firewalld, and after its reload; pods reach each other, and a neighbour reaches a node port",
+    async run({ machine }) {
+      const neighbour = "ip netns exec neighbour";
+      await machine.run(
+        [
+          "wherry expose deployment web --name open --type NodePort",
+          "ip netns add neighbour && ip link add near type veth peer name far netns neighbour",
+          "ip address add 198.51.100.1/24 dev near && ip link set near up",
+          `${neighbour} ip address add 198.51.100.2/24 dev far && ${neighbour} ip link set far up`,
+        ].join(" && "),
+      );
+      const port = await machine.run("wherry get service open -o jsonpath={.spec.ports[0].nodePort}");
+      const web = await machine.run("wherry get pods -l app=web -o jsonpath={.items[0].status.podIP}");
+      try {
+        for (const change of ["systemctl start firewalld", "firewall-cmd --reload"]) {
+          await machine.run(change);
+          await untilSays(machine, `wherry exec asker -- timeout 30 wget -qO- http://${web}`, /Welcome to nginx/);
+          await untilServed(machine);
+          await untilSays(machine, `${neighbour} curl -sS -m 30 http://198.51.100.1:${port}`, /Welcome to nginx/);
+          // It is closed: what is not Wherry's to open stays so.
+          await untilSays(machine, `${neighbour} curl -sk -m 30 https://198.51.100.1:6443; echo $?`, /^7$/m);
+          await untilSays(machine, mustBeWell, /Ready/);
+        }
+      } finally {
+        await machine.run("systemctl stop firewalld; ip netns del neighbour; wherry delete service open");
+      }
+    },
+  },
+  {
     name: "legacy",
     says: "so they do where iptables' older tables close INPUT",
     async run({ machine }) {

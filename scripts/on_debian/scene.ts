@@ -4,12 +4,13 @@ import { installNode } from "../machine/node_on_machine.ts";
 import type { SystemOptions } from "../machine/system.ts";
 import { apply, lanAddress, pod, type Scene, untilServed } from "./check.ts";
 
-const packages = ["nfs-kernel-server", "e2fsprogs", "quota", "ufw", "wireguard-tools"];
+/** debootstrap does not find libpam-systemd, which firewalld needs, by itself. */
+const packages = ["nfs-kernel-server", "e2fsprogs", "quota", "ufw", "firewalld", "libpam-systemd", "wireguard-tools"];
 
 /** A machine with an empty disk to spare. Whoever gets it removes it. */
 export async function emptyScene(system: SystemOptions): Promise<Scene> {
   const lan = { port: await freePort(), address: `${lanAddress(11)}/24` };
-  const options = { ...system, packages, disks: [1], lan };
+  const options = { ...system, packages, disabled: ["firewalld"], disks: [1], lan };
   return { machine: await Machine.start(options), options };
 }
 

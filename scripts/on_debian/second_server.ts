@@ -5,7 +5,7 @@ import { apply, type Check, lanAddress, pod, untilSays, untilServed } from "./ch
 
 export const secondServer: Check = {
   name: "wireguard",
-  says: "a second server joins; its pods reach the first one's through WireGuard, also after the link was down",
+  says: "a second server joins; its pods reach the first one's through WireGuard, also after the link was down, and behind firewalld",
   async run({ machine, options }) {
     const lan = { ...options.lan, address: `${lanAddress(12)}/24` };
     const other = await Machine.start({ ...options, name: "skiff", disks: [], lan });
@@ -22,7 +22,12 @@ export const secondServer: Check = {
       await untilSays(other, `ip -details link show ${link}`, /wireguard/);
       await other.run(`ip link set ${link} down && ifdown eth1 && ifup eth1`);
       await untilServed(other, "far");
-      await machine.run("wherry member remove skiff");
+      const ports = "firewall-cmd --add-port=6443/tcp --add-port=2380/tcp";
+      // What was let through once is remembered by the kernel.
+      await machine.run(`systemctl start firewalld && ${ports} && conntrack -D -p udp; true`);
+      await untilSays(machine, "firewall-cmd --list-rich-rules", new RegExp(lanAddress(12)));
+      await untilServed(other, "far");
+      await machine.run("systemctl stop firewalld && wherry member remove skiff");
     } finally {
       await other.remove();
     }

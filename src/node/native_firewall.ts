@@ -1,6 +1,6 @@
 /**
  * Firewalls that are written in nft itself. A packet passes every chain at its hook, and a drop in one of them is final whatever the others say: what
- * lets pods through has to stand in the chain that drops. Pure; pod_network.ts carries it out.
+ * lets pods through has to stand in the chain that drops. Pure; pod_firewall.ts carries it out.
  */
 
 export interface FirewallChain {
@@ -79,3 +79,6 @@ export function cureOf(chain: FirewallChain, rules: readonly string[], { cluster
       : `in that chain, before what drops: ${rules.join("; ")}`;
   return `the firewall (nft ${chain.family} ${chain.table} ${chain.name}) may cut pods off from ${cut}, and cannot be changed by Wherry. Allow them: ${cure}`;
 }
+
+export const unreadableTables =
+  "this kernel also filters by iptables' older tables, which may cut pods off from Services and the API, and there is no iptables-legacy to open them with. Install it (the package iptables; on Red Hat's systems iptables-legacy)";

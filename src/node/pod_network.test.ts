@@ -3,7 +3,7 @@ import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 
-setDefaultTimeout(60_000);
+setDefaultTimeout(180_000);
 
 const works = spawnSync("unshare", ["-n", "true"]).status === 0;
 

@@ -5,27 +5,18 @@
  */
 import { readFile, readlink, writeFile } from "node:fs/promises";
 import { describeError, type Log } from "../env/log.ts";
-import { closedForward, hasLegacyTables, type IptablesTool } from "../env/real/iptables_tables.ts";
+import { hasLegacyTables } from "../env/real/iptables_tables.ts";
 import { readKernelRoutes } from "../env/real/kernel_routes.ts";
 import { RulesWatch } from "../env/real/rules_watch.ts";
-import { batch, must, type Ran, run } from "../env/real/run_tool.ts";
+import { batch, must, run } from "../env/real/run_tool.ts";
 import { gatewayOf, macOf } from "./address_pool.ts";
-import {
-  cureOf,
-  type FirewallNames,
-  firewallChains,
-  firewallComment,
-  insertRules,
-  knowsPods,
-  missingAccepts,
-} from "./native_firewall.ts";
+import { closeForPods, openForPods, openForward } from "./pod_firewall.ts";
 import type { NetworkFindings, NodeNetworkConfig, NodeRoute, OwnEnd, PodNetwork } from "./pod_network_link.ts";
 import { PodRoutes } from "./pod_routes.ts";
 import { addressRules, bridgeName, bridgeRules, podTable } from "./pod_rules.ts";
 import { vethOf } from "./veth_name.ts";
 import { ownPrivateKey, publicKeyOf } from "./wireguard_key.ts";
 
-const ruleComment = "wherry pods";
 /** Whatever else routes these networks goes first; without that, nothing for them may leave the machine. */
 const lastResortMetric = 4_000_000_000;
 
@@ -76,7 +67,7 @@ class LinuxPodNetwork implements PodNetwork {
     try {
       this.#mtu = config.mtu ?? (await this.#defaultMtu());
       const rules = must("nft", ["-f", "-"], addressRules(config, this.#routes.neighbours));
-      await Promise.all([this.#prepareBridge(config), rules, this.#routeAll(config), this.#openForward()]);
+      await Promise.all([this.#prepareBridge(config), rules, this.#routeAll(config), openForward()]);
       await this.#forward();
       this.#node = config;
     } catch (error) {
@@ -130,35 +121,6 @@ class LinuxPodNetwork implements PodNetwork {
     }
   }
 
-  /**
-   * Docker's policy on FORWARD is DROP where it switched forwarding on: its user chain is where others accept. The kernel may have iptables' older
-   * tables besides, which have a tool of their own. Resolves with whether something was missing.
-   */
-  async #openForward(): Promise<boolean> {
-    const opened = await this.#openForwardBy("iptables");
-    return ((await hasLegacyTables()) && (await this.#openForwardBy("iptables-legacy"))) || opened;
-  }
-
-  async #openForwardBy(tool: IptablesTool): Promise<boolean> {
-    let saved: Ran;
-    try {
-      saved = await run(`${tool}-save`, ["-t", "filter"]);
-    } catch {
-      // No such tool, so no chain of it that drops.
-      return false;
-    }
-    const chain = closedForward(saved.stdout);
-    if (chain === undefined) return false;
-    const wanted = [`-i ${bridgeName}`, `-o ${bridgeName}`];
-    const missing = wanted.filter(
-      (match) => !saved.stdout.includes(`-A ${chain} ${match} -m comment --comment "${ruleComment}" -j ACCEPT`),
-    );
-    if (missing.length === 0) return false;
-    const rules = missing.map((match) => `-I ${chain} ${match} -m comment --comment "${ruleComment}" -j ACCEPT`);
-    await must(`${tool}-restore`, ["-w", "5", "--noflush"], batch(["*filter", ...rules, "COMMIT"]));
-    return true;
-  }
-
   async restore(): Promise<NetworkFindings> {
     const config = this.#node;
     if (config === undefined) return { restored: [], problems: [] };
@@ -175,32 +137,14 @@ class LinuxPodNetwork implements PodNetwork {
     }
     if (missingRoutes.length > 0) await this.#routes.restore();
     if (askFirewalls || missingParts.length > 0) {
-      if (await this.#openForward()) restored.push("rules in iptables' FORWARD");
       restored.push(...(await this.#routes.openFirewalls()));
       const names = { bridge: bridgeName, proxyAddress: this.#proxyAddress, clusterCidr: config.clusterCidr };
-      const { opened, problems } = await this.#openNative(names);
+      const { opened, problems } = await openForPods(names);
       restored.push(...opened);
       this.#firewallProblems = problems;
     }
     const problems = [...this.#bridgeProblems, ...this.#firewallProblems, ...this.#routes.problems];
     return { restored, problems, rulesMayDiffer: askRules };
-  }
-
-  /** In the chains of a firewall that is written in nft itself. */
-  async #openNative(names: FirewallNames): Promise<{ opened: string[]; problems: string[] }> {
-    const opened: string[] = [];
-    const problems: string[] = [];
-    for (const chain of firewallChains((await run("nft", ["list", "chains"])).stdout)) {
-      const { family, table, name } = chain;
-      const shown = await run("nft", ["list", "chain", family, table, name]);
-      const rules = missingAccepts(chain, shown.stdout, names);
-      if (rules.length === 0) continue;
-      const inserted = await run("nft", ["-f", "-"], insertRules(chain, rules));
-      if (inserted.code === 0) opened.push(`way through the firewall's chain ${family} ${table} ${name}`);
-      else if (!knowsPods((await run("nft", ["list", "table", family, table])).stdout, names))
-        problems.push(cureOf(chain, rules, names));
-    }
-    return { opened, problems };
   }
 
   async #wireAgain(): Promise<void> {
@@ -332,33 +276,12 @@ class LinuxPodNetwork implements PodNetwork {
     for (const device of [...veths, bridgeName]) await run("ip", ["link", "del", device]);
     await this.#routes.remove();
     const routes = await run("ip", ["-4", "route", "show", "type", "unreachable"]);
-    for (const match of routes.stdout.matchAll(/^unreachable (\S+) metric (\d+)/gm))
-      if (Number(match[2]) === lastResortMetric)
-        await run("ip", ["route", "del", "unreachable", match[1] ?? "", "metric", match[2] ?? ""]);
+    const ours = new RegExp(`^unreachable (\\S+) metric ${lastResortMetric}\\b`, "gm");
+    const networks = [...routes.stdout.matchAll(ours)].map((match) => match[1] ?? "");
+    for (const network of networks)
+      await run("ip", ["route", "del", "unreachable", network, "metric", String(lastResortMetric)]);
     for (const family of ["ip", "bridge"]) await run("nft", ["delete", "table", family, podTable]);
-    for (const chain of firewallChains((await run("nft", ["list", "chains"])).stdout)) {
-      const place = [chain.family, chain.table, chain.name];
-      const shown = await run("nft", ["-a", "list", "chain", ...place]);
-      for (const [, handle = ""] of shown.stdout.matchAll(new RegExp(`"${firewallComment}" # handle (\\d+)`, "g")))
-        await run("nft", ["delete", "rule", ...place, "handle", handle]);
-    }
-    await this.#closeForward("iptables");
-    if (await hasLegacyTables()) await this.#closeForward("iptables-legacy");
-  }
-
-  async #closeForward(tool: IptablesTool): Promise<void> {
-    try {
-      const saved = await run(`${tool}-save`, ["-t", "filter"]);
-      const rules = saved.stdout.split("\n").filter((line) => line.includes(`--comment "${ruleComment}"`));
-      if (rules.length > 0)
-        await must(
-          `${tool}-restore`,
-          ["-w", "5", "--noflush"],
-          batch(["*filter", ...rules.map((rule) => rule.replace(/^-A/, "-D")), "COMMIT"]),
-        );
-    } catch (error) {
-      this.#log.debug("no rules of iptables to remove", { error: describeError(error) });
-    }
+    await closeForPods(networks, this.#log);
   }
 }
 

@@ -4,7 +4,8 @@
  */
 import { hasLegacyTables, type IptablesTool } from "../env/real/iptables_tables.ts";
 import { batch, must, run } from "../env/real/run_tool.ts";
-import { firewallChains, insertRules } from "./native_firewall.ts";
+import { admitUdp, firewalldTable, forgetAdmitted } from "./firewalld.ts";
+import { type FirewallChain, firewallChains, insertRules } from "./native_firewall.ts";
 import { vxlan, type Way, wireguard } from "./pod_ways.ts";
 
 const tableName = "wherry_tunnel";
@@ -69,6 +70,8 @@ export async function openForTunnels(ways: readonly Way[]): Promise<{ opened: st
     const place = `${family} ${table} ${name}`;
     if ((await run("nft", ["-f", "-"], insertRules(chain, missing))).code === 0)
       opened.push(`way for tunnels through ${place}`);
+    else if (await admitsAll(chain, entries)) continue;
+    else if (table === firewalldTable && (await admitUdp(entries))) opened.push("way for tunnels through firewalld");
     else
       problems.push(
         `the firewall (nft ${place}) may cut this node's pods off from other nodes', and cannot be changed by Wherry. Allow there: ${missing.join("; ")}`,
@@ -77,6 +80,12 @@ export async function openForTunnels(ways: readonly Way[]): Promise<{ opened: st
   for (const tool of ["iptables", ...((await hasLegacyTables()) ? ["iptables-legacy"] : [])] as IptablesTool[])
     if (await openIptables(tool, entries)) opened.push(`way for tunnels through ${tool}'s INPUT`);
   return { opened, problems };
+}
+
+/** Whether the owner of a table has let them in, in a chain of its choice. */
+async function admitsAll({ family, table }: FirewallChain, entries: readonly Entry[]): Promise<boolean> {
+  const { stdout: shown } = await run("nft", ["list", "table", family, table]);
+  return entries.every(({ address, port }) => shown.includes(`ip saddr ${address} udp dport ${port} `));
 }
 
 const matchOf = ({ address, port }: Entry) =>
@@ -102,7 +111,9 @@ const savedRules = (tool: IptablesTool) =>
 /** Takes away all that the functions above have made. */
 export async function closeForTunnels(): Promise<void> {
   await run("nft", ["delete", "table", "ip", tableName]);
-  for (const { family, table, name } of firewallChains((await run("nft", ["list", "chains"])).stdout)) {
+  const chains = firewallChains((await run("nft", ["list", "chains"])).stdout);
+  if (chains.some(({ table }) => table === firewalldTable)) await forgetAdmitted();
+  for (const { family, table, name } of chains) {
     const shown = await run("nft", ["-a", "list", "chain", family, table, name]);
     for (const [, handle = ""] of shown.stdout.matchAll(new RegExp(`"${comment}" # handle (\\d+)`, "g")))
       await run("nft", ["delete", "rule", family, table, name, "handle", handle]);

@@ -1,6 +1,9 @@
 /** Run by pod_network.test.ts inside a network namespace: `unshare -n -m bun pod_network_walk.ts`. Prints "done" or throws. */
 import { strict as assert } from "node:assert";
 import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process";
+import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import type { Log } from "../../env/log.ts";
 import { createPodNetwork } from "../pod_network.ts";
 import { bridgeName } from "../pod_rules.ts";
@@ -98,6 +101,11 @@ try {
     }
     return "nothing";
   };
+  /** Once every rule has been asked for. */
+  const problemsSoon = async () => {
+    for (let round = 0; round < 12; round++) await network.restore();
+    return (await network.restore()).problems.join();
+  };
   run("ip", "link", "set", "up0", "down");
   run("ip", "link", "set", "up0", "up");
   assert.equal(await restored(), "route 10.42.1.0/24 via 192.0.2.1");
@@ -156,6 +164,17 @@ try {
     closed(first, "192.0.2.1");
     assert.equal(await restored(), "rules in iptables' FORWARD");
     reaches(first, "192.0.2.1");
+    // Without their tool nothing can be done about those tables but to say so.
+    const path = process.env.PATH;
+    const tools = mkdtempSync(join(tmpdir(), "wherry-tools-"));
+    for (const tool of ["ip", "nft", "iptables", "iptables-save", "iptables-restore"])
+      symlinkSync(run("which", tool).trim(), join(tools, tool));
+    process.env.PATH = tools;
+    const withoutTool = await problemsSoon();
+    process.env.PATH = path;
+    rmSync(tools, { recursive: true });
+    assert.match(withoutTool, /older tables.*no iptables-legacy.*Install it/);
+    assert.equal(await problemsSoon(), "");
   }
   // A table that belongs to the program that made it: for people to change. nft 0.9.8 knows none.
   if (spawnSync("nft", ["-c", "add table inet firewalld { flags owner; }"]).status === 0) {
@@ -165,13 +184,13 @@ try {
       "add chain inet firewalld filter_INPUT { type filter hook input priority filter; policy drop; }\n",
     );
     while (owner.exitCode === null && !run("nft", "list", "chains").includes("filter_INPUT")) await look();
-    let problems: readonly string[] = [];
-    for (let round = 0; round < 13; round++) ({ problems } = await network.restore());
-    assert.match(problems.join(), /firewalld filter_INPUT.*cut pods off.*firewall-cmd .*--add-source=10.42.0.0\/16/);
+    assert.match(
+      await problemsSoon(),
+      /firewalld filter_INPUT.*cut pods off.*firewall-cmd .*--add-source=10.42.0.0\/16/,
+    );
     owner.stdin.end();
     while (run("nft", "list", "chains").includes("filter_INPUT")) await look();
-    for (let round = 0; round < 13; round++) ({ problems } = await network.restore());
-    assert.deepEqual(problems, []);
+    assert.equal(await problemsSoon(), "");
   }
 
   // Half of an attempt: the pair is there, the pod's side is bare.

@@ -1,0 +1,50 @@
+/**
+ * From version 2.2 on firewalld lets nobody else into its table: it is asked, as Docker asks it. Nothing is written to its permanent settings, so a
+ * reload forgets it all, and network_upkeep.ts asks again. Real I/O.
+ */
+import { run } from "../env/real/run_tool.ts";
+
+export const firewalldTable = "firewalld";
+
+/** A rich rule has no comment: ours are known by their priority. */
+const ownRule = 'rule priority="-10043"';
+
+/** Undefined: it is not installed, does not run, or refuses. */
+async function ask(...args: readonly string[]): Promise<string | undefined> {
+  const ran = await run("firewall-cmd", args).catch(() => undefined);
+  return ran?.code === 0 ? ran.stdout : undefined;
+}
+
+/** Resolves with whether firewalld did it. */
+export async function trust(network: string): Promise<boolean> {
+  return (await ask("--zone=trusted", `--add-source=${network}`)) !== undefined;
+}
+
+export async function distrust(networks: readonly string[]): Promise<void> {
+  await ask("--zone=trusted", ...networks.map((network) => `--remove-source=${network}`));
+}
+
+/** Those in which another node's packets may arrive. */
+async function zones(): Promise<string[]> {
+  const said = `${(await ask("--get-default-zone")) ?? ""}${(await ask("--get-active-zones")) ?? ""}`;
+  return [...new Set(said.match(/^[\w-]+/gm))].filter((zone) => zone !== "trusted" && zone !== "docker");
+}
+
+/** Resolves with whether firewalld did it. */
+export async function admitUdp(from: readonly { readonly address: string; readonly port: number }[]): Promise<boolean> {
+  const rules = from.map(
+    ({ address, port }) =>
+      `--add-rich-rule=${ownRule} family="ipv4" source address="${address}" port port="${port}" protocol="udp" accept`,
+  );
+  const done: boolean[] = [];
+  for (const zone of await zones()) done.push((await ask(`--zone=${zone}`, ...rules)) !== undefined);
+  return done.length > 0 && done.every(Boolean);
+}
+
+export async function forgetAdmitted(): Promise<void> {
+  for (const zone of await zones()) {
+    const rules = ((await ask(`--zone=${zone}`, "--list-rich-rules")) ?? "").split("\n");
+    const ours = rules.filter((rule) => rule.startsWith(ownRule)).map((rule) => `--remove-rich-rule=${rule}`);
+    if (ours.length > 0) await ask(`--zone=${zone}`, ...ours);
+  }
+}
