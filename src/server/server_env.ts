@@ -1,0 +1,43 @@
+import type { AddressLink } from "../node/address_link.ts";
+import type { ContainerRuntime } from "../node/container_runtime.ts";
+import type { PluginLink } from "../node/csi/plugin_link.ts";
+import type { StorageFolders } from "../node/local_path/storage_folders.ts";
+import type { HostFacts, MachinePower, PodFiles } from "../node/machine_link.ts";
+import type { DiskFigures } from "../node/metrics/disk_figures.ts";
+import type { KernelFiles } from "../node/metrics/kernel_files.ts";
+import type { PodNetwork } from "../node/pod_network_link.ts";
+import type { PolicyLink } from "../policy/policy_view.ts";
+import type { MachinePort, ProxyLink } from "../proxy/state.ts";
+import type { ReadFlows } from "../proxy/traffic/kernel_flow.ts";
+import type { ApiPortEnv } from "./api/api_port.ts";
+import type { KubeletsEnv } from "./api/kubelets.ts";
+import type { EmbeddedDatastoreEnv } from "./datastore/embedded_datastore.ts";
+import type { EtcdEnv } from "./datastore/etcd_port.ts";
+import type { SharedEtcdEnv } from "./datastore/shared_etcd.ts";
+
+/** Every effect of a node: what its parts need, and what the node itself does. */
+export interface ServerEnv extends ApiPortEnv, KubeletsEnv, EmbeddedDatastoreEnv, EtcdEnv, SharedEtcdEnv {
+  /** The engine, speaking only of containers of this cluster. */
+  readonly containerRuntime: (clusterUid: string) => ContainerRuntime;
+  readonly podNetwork: PodNetwork;
+  /** Load balancers' addresses that this machine answers for. */
+  readonly addressLink: AddressLink;
+  readonly policyLink: PolicyLink;
+  readonly machinePower: MachinePower;
+  readonly podFiles: PodFiles;
+  readonly plugins: PluginLink;
+  readonly storageFolders: StorageFolders;
+  readonly hostFacts: () => Promise<HostFacts>;
+  readonly kernelFiles: KernelFiles;
+  readonly diskFigures: DiskFigures;
+  /** What DNS says of a host outside; none when it does not know it. */
+  readonly addressesOf: (host: string) => Promise<readonly string[]>;
+  /** Where programs of the machine listen now. */
+  readonly machinePorts: () => Promise<readonly MachinePort[]>;
+  /** That the machine is on now: "192.0.2.0/24", sorted. */
+  readonly machineNetworks: () => readonly string[];
+  /** The kernel's count of connections; absent where there is none. */
+  readonly readFlows?: ReadFlows;
+  /** Finds or starts the proxy process. */
+  readonly connectProxy: () => Promise<ProxyLink & { close(): void }>;
+}
