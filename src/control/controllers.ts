@@ -70,6 +70,8 @@ export interface ControllersOptions {
   /** See node_lifecycle.ts. */
   readonly isServerReachable?: (nodeName: string) => boolean | undefined;
   /** See node_lifecycle.ts. */
+  readonly leaderName?: string;
+  /** See node_lifecycle.ts. */
   readonly isMachineSilent?: (address: string) => Promise<boolean>;
   /** See api_service.ts; without it nobody looks after APIServices. */
   readonly checkExtension?: ApiServiceContext["checkExtension"];

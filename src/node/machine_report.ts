@@ -1,5 +1,5 @@
 import type { Client } from "../client/client.ts";
-import { type Clock, sleep } from "../env/clock.ts";
+import { type Clock, nextBeat, sleep } from "../env/clock.ts";
 import { describeError, type Log } from "../env/log.ts";
 import { type MachineReport, machineReportOf, reportAnnotations } from "../kinds/core/machine_report.ts";
 import { nodeKind } from "../kinds/core/node.ts";
@@ -66,7 +66,7 @@ export async function runMachineReport(options: MachineReportOptions, signal: Ab
         await client.patch(nodeKind, { name: nodeName }, "application/merge-patch+json", body);
         told = JSON.stringify(report);
       }
-      await sleep(clock, lookEveryMs, signal);
+      await nextBeat(clock, lookEveryMs, signal);
     } catch (error) {
       log.debug("what this machine is could not be told: trying again", { error: describeError(error) });
       await sleep(clock, tryAgainMs, signal);

@@ -33,6 +33,8 @@ const encoder = new TextEncoder();
 
 /** So old may what volumes show be, as by Kubernetes' kubelet. */
 const refreshMs = 60_000;
+/** Pods that are due at about the same time wake the process once. */
+const refreshBeatMs = 10_000;
 
 /** All that decides what is in these volumes: the same again needs no look at their files. */
 function makings(
@@ -184,11 +186,12 @@ export class PodFolder {
     } catch (error) {
       log.warn("the pod's volumes could not be brought up to date: it is tried again", { error: describeError(error) });
     }
-    return refreshMs;
+    return this.#refreshDueMs - context.clock.monotonicMs();
   }
 
   #showFrom({ metadata: { labels, annotations } }: Observed<Pod>): void {
-    this.#refreshDueMs = this.#worked.context.clock.monotonicMs() + refreshMs;
+    const latestMs = this.#worked.context.clock.monotonicMs() + refreshMs;
+    this.#refreshDueMs = latestMs - (latestMs % refreshBeatMs);
     this.#shown = { labels, annotations };
   }
 

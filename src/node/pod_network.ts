@@ -3,9 +3,11 @@
  * unreachable routes. All of it is found again by name or comment, and every call is idempotent. Commands are run in
  * batches: a pod costs two processes.
  */
-import { readFile, readlink, writeFile } from "node:fs/promises";
+import { readFileSync } from "node:fs";
+import { readlink, writeFile } from "node:fs/promises";
 import { describeError, type Log } from "../env/log.ts";
 import { hasLegacyTables } from "../env/real/iptables_tables.ts";
+import { realKernelFiles } from "../env/real/kernel_files.ts";
 import { readKernelRoutes } from "../env/real/kernel_routes.ts";
 import { RulesWatch } from "../env/real/rules_watch.ts";
 import { batch, must, run } from "../env/real/run_tool.ts";
@@ -127,7 +129,7 @@ class LinuxPodNetwork implements PodNetwork {
     const round = this.#round++;
     const askRules = this.#rules.haveChanged() || round % everyRuleRounds === 0;
     const askFirewalls = askRules || (round % legacyRounds === 0 && (await hasLegacyTables()));
-    const kernelRoutes = await readKernelRoutes();
+    const kernelRoutes = readKernelRoutes();
     const missingRoutes = this.#routes.missing(kernelRoutes);
     const missingParts = await this.#missing(config, kernelRoutes, askRules);
     const restored = [...missingParts, ...missingRoutes];
@@ -161,14 +163,15 @@ class LinuxPodNetwork implements PodNetwork {
     routes: ReadonlySet<string>,
     askRules: boolean,
   ): Promise<string[]> {
-    const [devices, rules, ofBridge, ...settings] = await Promise.all([
-      readFile("/proc/net/dev", "utf8"),
+    const [rules, ofBridge] = await Promise.all([
       askRules ? run("nft", ["list", "chain", "ip", podTable, "postrouting"]) : undefined,
       askRules && this.#bridgeProblems.length === 0
         ? run("nft", ["list", "chain", "bridge", podTable, "prerouting"])
         : undefined,
-      ...kernelSettings.map(([path]) => readFile(`/proc/sys/${path}`, "utf8").catch(() => "")),
     ]);
+    // At once: by another thread each of these would wake this one three times.
+    const devices = readFileSync("/proc/net/dev", "utf8");
+    const settings = kernelSettings.map(([path]) => realKernelFiles.read(`/proc/sys/${path}`));
     const missing: string[] = [];
     const links = new Set([...devices.matchAll(/^\s*(\S+):/gm)].map((match) => match[1] ?? ""));
     if (!links.has(bridgeName)) missing.push(`bridge ${bridgeName}`);

@@ -119,6 +119,7 @@ export function lead(
         clusterDns: config.disable.includes("dns") ? undefined : config.clusterDns,
         clusterCaPem: api.authority.certificatePem,
         isServerReachable: (nodeName) => servers.reachability(nodeName),
+        leaderName: config.nodeName,
         isMachineSilent: (address) => isMachineSilent(env, address, config.httpsListenPort),
         checkExtension,
         readExtension,

@@ -17,7 +17,9 @@ const graceMs = 50_000;
 /** A server whose connection to its peers is gone, though its machine answers: it is being started anew, most often, and its pods work. */
 const lostGraceMs = 7_000;
 const askEveryMs = 10_000;
-const askForServersEveryMs = 1_000;
+/** Until then callers of Services are led to the pods of a server that is lost. */
+const askForServersEveryMs = 250;
+const askForLostEveryMs = 1000;
 const leaseNamespace = "kube-node-lease";
 const heartbeatConditions = ["Ready", "MemoryPressure", "DiskPressure", "PIDPressure"];
 
@@ -79,6 +81,8 @@ export function runNodeLifecycleController(
   context: ControlContext & {
     /** Whether the node, if it is a server of the cluster, is connected to this one now; undefined: it is none. */
     readonly isServerReachable?: ((nodeName: string) => boolean | undefined) | undefined;
+    /** The server on which this runs: it does not lose sight of itself. */
+    readonly leaderName?: string | undefined;
     /** Whether the machine at the address of a node does not even refuse a connection. */
     readonly isMachineSilent?: ((address: string) => Promise<boolean>) | undefined;
   },
@@ -150,7 +154,8 @@ export function runNodeLifecycleController(
     }
     // A kubelet that says itself that its node is not ready is there, and knows its pods better than this.
     if (conditionOf(node, "Ready")?.status === "Unknown") await markPodsNotReady(name);
-    return { requeueAfterMs: reachable === undefined ? askEveryMs : askForServersEveryMs };
+    if (reachable === undefined || name === context.leaderName) return { requeueAfterMs: askEveryMs };
+    return { requeueAfterMs: isLost ? askForLostEveryMs : askForServersEveryMs };
   };
 
   const markPodsNotReady = async (nodeName: string) => {

@@ -4,6 +4,7 @@ import { readFileSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { describeError, type Log } from "../log.ts";
 import { ArpSocket, type Interface } from "./arp_socket.ts";
+import { recentInterfaces } from "./interfaces.ts";
 import { readKernelRoutes } from "./kernel_routes.ts";
 import { batch, must } from "./run_tool.ts";
 
@@ -30,7 +31,7 @@ export function interfaceFor(address: string, interfaces = networkInterfaces()):
 }
 
 /** Of the machine's own interfaces, neither bridges of containers nor what carries one address only. Sorted. */
-export function machineNetworks(interfaces = networkInterfaces()): string[] {
+export function machineNetworks(interfaces = recentInterfaces()): string[] {
   const networks = new Set<string>();
   for (const [name, entries = []] of Object.entries(interfaces))
     for (const { family, address, netmask, internal } of entries) {
@@ -59,8 +60,8 @@ function deviceFor(at: Interface | undefined): string {
   return isStrict ? at.name : "lo";
 }
 
-async function routers(): Promise<string[]> {
-  return [...(await readKernelRoutes())].flatMap((route) => /^0\.0\.0\.0\/0 via (\S+)/.exec(route)?.[1] ?? []);
+function routers(): string[] {
+  return [...readKernelRoutes()].flatMap((route) => /^0\.0\.0\.0\/0 via (\S+)/.exec(route)?.[1] ?? []);
 }
 
 export class HeldAddresses {
@@ -151,7 +152,7 @@ export class HeldAddresses {
     const own = new Set(Object.values(interfaces).flatMap((entries) => (entries ?? []).map(({ mac }) => mac)));
     const heard = this.#socket.read().filter(({ mac }) => !own.has(mac));
     const asked = new Set<string>();
-    for (const address of [...ask, ...(neighbours === undefined ? [] : [...neighbours, ...(await routers())])]) {
+    for (const address of [...ask, ...(neighbours === undefined ? [] : [...neighbours, ...routers()])]) {
       const at = interfaceFor(address, interfaces);
       if (at !== undefined && this.#socket.ask(at, address)) asked.add(address);
     }

@@ -1,8 +1,8 @@
-import { readFile } from "node:fs/promises";
+import { readFileSync } from "node:fs";
 
 /** The kernel's IPv4 routes, without a process that asks for them. */
-export async function readKernelRoutes(): Promise<ReadonlySet<string>> {
-  return kernelRoutes(await readFile("/proc/net/route", "utf8"));
+export function readKernelRoutes(): ReadonlySet<string> {
+  return kernelRoutes(readFileSync("/proc/net/route", "utf8"));
 }
 
 /** /proc/net/route as "10.42.0.0/24 dev wherry0", "10.42.1.0/24 via 192.0.2.8", "10.43.0.0/16 unreachable". */

@@ -1,4 +1,4 @@
-import type { Clock } from "../clock.ts";
+import { type Clock, untilBeatMs } from "../clock.ts";
 
 /** What this process has used, and how it gives back what it holds without need. */
 export interface ProcessMemory {
@@ -45,7 +45,7 @@ export function giveBackAtRest(clock: Clock, memory = processMemory): void {
       wanted = restAfterWork;
       if (memory.heapBytes() <= largestHeap) memory.shrink();
     }
-    clock.schedule(checkEveryMs, check);
+    clock.schedule(untilBeatMs(clock, checkEveryMs), check);
   };
   clock.schedule(checkEveryMs, check);
 }

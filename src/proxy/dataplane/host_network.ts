@@ -145,7 +145,7 @@ export class LinuxNetwork implements HostNetwork {
       missing.push(`nft table ${table}`);
       await this.#replace(view);
     }
-    if (!(await readKernelRoutes()).has(`${view.serviceCidr} dev lo`)) {
+    if (!readKernelRoutes().has(`${view.serviceCidr} dev lo`)) {
       missing.push(`route ${view.serviceCidr}`);
       await this.prepare(view.serviceCidr, view.privateAddress);
     } else if (askFirewalls) missing.push(...(await acceptCarried(view.privateAddress)));

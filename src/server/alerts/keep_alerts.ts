@@ -7,7 +7,7 @@ import { noAlerts } from "../../alerts/state.ts";
 import type { Client } from "../../client/client.ts";
 import { EventRecorder } from "../../client/events.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
-import { sleep } from "../../env/clock.ts";
+import { nextBeat } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { type Secret, secretKind } from "../../kinds/core/secret.ts";
@@ -40,7 +40,7 @@ export async function keepAlerts(options: AlertOptions, signal: AbortSignal): Pr
       if (why !== failure) log.warn("nobody can be told now what is wrong; it is tried again", { error: why });
       failure = why;
     }
-    await sleep(clock, lookEveryMs, signal);
+    await nextBeat(clock, lookEveryMs, signal);
   }
 }
 

@@ -3,7 +3,7 @@ import { type BackupSchedule, BackupState, placeAt, readSchedule, scheduleObject
 import type { Client } from "../../client/client.ts";
 import { EventRecorder } from "../../client/events.ts";
 import { nextTime } from "../../control/workloads/cron_times.ts";
-import { rfc3339, sleep } from "../../env/clock.ts";
+import { nextBeat, rfc3339, sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import { parseSchedule } from "../../kinds/batch/cron_schedule.ts";
@@ -49,7 +49,7 @@ export async function keepBackups(options: ScheduledBackupsOptions, signal: Abor
     } catch (error) {
       log.warn("the schedule of backups could not be looked after; it is tried again", { error: describeError(error) });
     }
-    await sleep(clock, lookEveryMs, signal);
+    await nextBeat(clock, lookEveryMs, signal);
   }
 }
 

@@ -5,7 +5,7 @@
 
 import type { ClusterDesk, PlaceGrant } from "../../api/cluster_desk.ts";
 import type { Client } from "../../client/client.ts";
-import { rfc3339, sleep } from "../../env/clock.ts";
+import { nextBeat, rfc3339, sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import {
@@ -174,7 +174,7 @@ export async function tellLead(
         });
       }
     }
-    await sleep(clock, lookForServersEveryMs, signal);
+    await nextBeat(clock, lookForServersEveryMs, signal);
   }
 }
 
@@ -259,7 +259,7 @@ export async function keepApiAddresses(
       } catch (error) {
         env.log.debug("the API's endpoints could not be written: trying again", { error: describeError(error) });
       }
-    await sleep(env.clock, lookForServersEveryMs, signal);
+    await nextBeat(env.clock, lookForServersEveryMs, signal);
   }
 }
 

@@ -12,6 +12,7 @@ import { callGrpc } from "../../env/real/grpc_call.ts";
 import { HeldAddresses, machineNetworks } from "../../env/real/held_addresses.ts";
 import { readHostFacts } from "../../env/real/host_facts.ts";
 import { InnerDoors } from "../../env/real/inner_door.ts";
+import { recentInterfaces } from "../../env/real/interfaces.ts";
 import { realKernelFiles } from "../../env/real/kernel_files.ts";
 import { compileLaterAtStart } from "../../env/real/late_compiler.ts";
 import { readMachinePorts } from "../../env/real/machine_ports.ts";
@@ -172,7 +173,9 @@ export async function up(argv: readonly string[], version: string): Promise<numb
         () => process.stdout.write(`ready ${first.url} node=${present.nodeName}\n`),
         (error) => env.log.debug("The node did not become ready", { error: describeError(error) }),
       );
-      const moved = config.isNodeIpGiven ? ended.promise : untilAddressIsOther(present.nodeIp, env.clock);
+      const moved = config.isNodeIpGiven
+        ? ended.promise
+        : untilAddressIsOther(present.nodeIp, env.clock, recentInterfaces);
       const next = await Promise.race([ended.promise, moved]);
       if (typeof next === "number") return next;
       env.log.warn("this machine has another address: the server starts anew with it", {

@@ -1,0 +1,14 @@
+import { expect, test } from "bun:test";
+import { spawnSync } from "node:child_process";
+import { join } from "node:path";
+
+test("interfaces are listed once while no address changes, and a new address is seen at once", () => {
+  const walk = `
+    const { recentInterfaces } = await import(${JSON.stringify(join(import.meta.dirname, "interfaces.ts"))});
+    await Bun.$\`ip link set lo up\`;
+    console.log(recentInterfaces() === recentInterfaces());
+    await Bun.$\`ip address add 192.0.2.7/24 dev lo\`;
+    console.log(recentInterfaces().lo.some(({ address }) => address === "192.0.2.7"));`;
+  const ran = spawnSync("unshare", ["-n", process.execPath, "-e", walk], { encoding: "utf8" });
+  expect(ran.stdout + ran.stderr).toBe("true\ntrue\n");
+});

@@ -1,0 +1,29 @@
+import { readFileSync } from "node:fs";
+import { networkInterfaces } from "node:os";
+
+type Interfaces = ReturnType<typeof networkInterfaces>;
+
+/** A cable that was pulled changes no address. */
+const freshMs = 60_000;
+
+let last: { readonly addresses: string; readonly atMs: number; readonly interfaces: Interfaces } | undefined;
+
+/**
+ * For who asks every few seconds. The list costs milliseconds where a hundred pods have their links, so it is made anew only when the kernel's table of
+ * IPv4 addresses and routes has changed, and once a minute.
+ */
+export function recentInterfaces(): Interfaces {
+  const [addresses, atMs] = [addressTable(), performance.now()];
+  if (addresses === undefined) return networkInterfaces();
+  if (last?.addresses !== addresses || atMs - last.atMs > freshMs)
+    last = { addresses, atMs, interfaces: networkInterfaces() };
+  return last.interfaces;
+}
+
+function addressTable(): string | undefined {
+  try {
+    return readFileSync("/proc/net/fib_trie", "latin1");
+  } catch {
+    return undefined;
+  }
+}
