@@ -68,6 +68,10 @@ describe("a pod that is bound to the node", () => {
     expect(node.files.text(`/data/kubelet/pods/${uid}/resolv.conf`)).toBe(
       "search example.com\nnameserver 192.0.2.53\n",
     );
+    node.resolvConf = "nameserver 192.0.2.54\n";
+    const later = await node.createPod("later", { containers: [web] });
+    await node.until(() => node.isReady("later"), "a ready pod");
+    expect(node.files.text(`/data/kubelet/pods/${later}/resolv.conf`)).toBe("nameserver 192.0.2.54\n");
   });
 
   test("is left alone by a kubelet that is started again", async () => {

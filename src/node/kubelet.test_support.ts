@@ -31,6 +31,8 @@ export class NodeInTest {
   readonly engine: SimEngine;
   readonly network: SimPodNetwork;
   readonly files = new SimPodFiles();
+  /** The machine's own. */
+  resolvConf = simHostFacts.resolvConf;
   readonly plugins = new SimPlugins(this.clock);
   readonly dialer = new SimDialer();
   readonly kernelFiles: SimKernelFiles;
@@ -93,7 +95,7 @@ export class NodeInTest {
       files: this.files,
       plugins: this.plugins,
       facts: simHostFacts,
-      resolvConf: async () => simHostFacts.resolvConf,
+      resolvConf: async () => this.resolvConf,
       kernelFiles: this.kernelFiles,
       disks: this.diskFigures,
       gate: {
