@@ -1,5 +1,5 @@
 import type { Netlink } from "../../env/real/netlink.ts";
-import { type Flow, flowIn, flowsRequest, forgetRequest, isStale } from "./flow_messages.ts";
+import { type Flow, flowIn, flowsRequest, forgetRequest, isStale, unansweredRequest } from "./flow_messages.ts";
 import { run } from "./host_tool.ts";
 import { leadsRightly, type StaleMemory } from "./kernel_memory.ts";
 import type { KernelView } from "./kernel_rules.ts";
@@ -31,7 +31,7 @@ export async function forgetPredecessors(view: KernelView, netlink: Netlink | un
 
 function forgetThose(isMeant: (flow: Flow) => boolean, netlink: Netlink): void {
   for (const message of netlink.dump(flowsRequest)) {
-    const flow = flowIn(message);
+    const flow = flowIn(message, "udp");
     if (flow !== undefined && isMeant(flow)) netlink.request(forgetRequest(flow));
   }
 }
@@ -41,4 +41,45 @@ const option = (name: string, value: string | undefined) => (value === undefined
 /** Fails when there was no such flow, and when the tool is not installed. */
 async function forget(which: readonly string[]): Promise<void> {
   await run(["conntrack", "-D", "-p", "udp", ...which]).catch(() => {});
+}
+
+/** By then an endpoint that lives has answered the calls that were under way when it left. */
+const answerMs = 200;
+
+/**
+ * Calls by TCP to an endpoint that left and never answered them: its node is lost. The kernel would lead there each repetition of their first packet, and
+ * for two minutes each new call that comes from the same port. Forgotten, they reach an endpoint of now. Nobody waits for it.
+ */
+export class UnansweredCalls {
+  readonly #netlink: Netlink;
+  #left = new Map<string | undefined, StaleMemory[]>();
+
+  constructor(netlink: Netlink) {
+    this.#netlink = netlink;
+  }
+
+  forgetSoon(left: readonly StaleMemory[]): void {
+    if (left.length > 0 && this.#left.size === 0) setTimeout(() => this.#takeDue(), answerMs).unref();
+    for (const memory of left) this.#left.set(memory.endpoint, [...(this.#left.get(memory.endpoint) ?? []), memory]);
+  }
+
+  /** All that have left meanwhile share one look at the kernel's table, when the last of them has had its time. */
+  #takeDue(): void {
+    const left = this.#left;
+    this.#left = new Map();
+    setTimeout(() => this.#forget(left), answerMs).unref();
+  }
+
+  #forget(left: ReadonlyMap<string | undefined, readonly StaleMemory[]>): void {
+    try {
+      for (const message of this.#netlink.dump(unansweredRequest)) {
+        const flow = flowIn(message, "tcp");
+        if (flow === undefined || flow.isAnswered) continue;
+        if (left.get(flow.endpoint)?.some((memory) => isStale(flow, memory)))
+          this.#netlink.request(forgetRequest(flow));
+      }
+    } catch {
+      // They end by their time-out then.
+    }
+  }
 }

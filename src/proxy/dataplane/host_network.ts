@@ -4,10 +4,10 @@ import { errorOf, type Netlink, openNetlink } from "../../env/real/netlink.ts";
 import { RulesWatch } from "../../env/real/rules_watch.ts";
 import { elementBatch, mostElements } from "./element_messages.ts";
 import { acceptCarried, forgetAccepts } from "./firewall.ts";
-import { forgetFlows, forgetPredecessors } from "./flow_memory.ts";
+import { forgetFlows, forgetPredecessors, UnansweredCalls } from "./flow_memory.ts";
 import { run } from "./host_tool.ts";
 import { canComeLater, chainsWithRoom } from "./kernel_chains.ts";
-import { type StaleMemory, staleChoices, staleFlows } from "./kernel_memory.ts";
+import { leftTcpEndpoints, type StaleMemory, staleChoices, staleFlows } from "./kernel_memory.ts";
 import {
   addChains,
   chainsOf,
@@ -52,12 +52,14 @@ export class LinuxNetwork implements HostNetwork {
   /** Those that the table has, also when nothing leads to them any more. */
   #chains = new Set<string>();
   #netlink: Netlink | undefined;
+  #unanswered: UnansweredCalls | undefined;
   /** Without netlink a process listens for others' changes. */
   #rules: RulesWatch | RulesGeneration | undefined;
   #round = 0;
 
   async canCarry(): Promise<boolean> {
     this.#netlink ??= await openNetlink();
+    this.#unanswered ??= this.#netlink && new UnansweredCalls(this.#netlink);
     this.#rules ??= this.#netlink === undefined ? new RulesWatch() : new RulesGeneration(this.#netlink);
     return nft(trialTable()).then(
       () => true,
@@ -101,6 +103,7 @@ export class LinuxNetwork implements HostNetwork {
     this.#current = view;
     if (current === undefined) await forgetPredecessors(view, this.#netlink);
     else await forgetFlows(staleFlows(change, view.privateAddress), this.#netlink);
+    this.#unanswered?.forgetSoon(leftTcpEndpoints(change));
     if (isSameTable) await forgetChoices(staleChoices(change), view);
   }
 

@@ -1,6 +1,6 @@
 /**
  * What the kernel remembers of callers, and must forget when a change makes it wrong: where it leads a flow of UDP that goes on, and which endpoint a client with
- * session affinity has. TCP connections are left alone: they drain. Pure.
+ * session affinity has. TCP connections drain, but for those that were never answered. Pure.
  */
 import { parseCidr } from "../../kinds/ip.ts";
 import type { Element } from "./carriage.ts";
@@ -35,6 +35,17 @@ export function staleFlows({ added, removed, parts }: ElementChange, privateAddr
   for (const element of added.filter(isLeading))
     if (!before.has(frontendId(element))) stale.set(frontendId(element), frontendOf(element));
   return [...stale.values()];
+}
+
+/** Endpoints to which the kernel leads callers of TCP no more. */
+export function leftTcpEndpoints({ removed, parts }: ElementChange): StaleMemory[] {
+  const isTcp = ({ place, key }: Element) => place.endsWith("endpoints") && key.includes("tcp . ");
+  if (!removed.some(isTcp)) return [];
+  const idOf = (element: Element) => `${frontendId(element)} ${element.value}`;
+  const now = new Set(parts.flatMap(({ after }) => after.filter(isTcp).map(idOf)));
+  return removed
+    .filter((element) => isTcp(element) && !now.has(idOf(element)))
+    .map((element) => ({ ...frontendOf(element), endpoint: element.value }));
 }
 
 /**

@@ -581,6 +581,24 @@ describe.each(carriers)("the proxy in network namespaces, Services carried by th
     120_000,
   );
 
+  test.skipIf(!byKernel || !conntrack)(
+    "a call to an endpoint that never answers goes on to another one when the first has left",
+    async () => {
+      // What is sent to it is lost without a word.
+      const lost = { address: "10.42.0.66", port: 8080 };
+      ip("-n", host, "neighbour", "replace", lost.address, "lladdr", "02:00:00:00:00:66", "dev", `to-${pod}`);
+      await apply(vip(9, 80, "TCP", [lost]));
+      const args = [...inside(host), tool, "ask", "tcp", "10.43.0.9", "80", "hello", "30000"];
+      const caller = new Running(spawn("ip", args, { stdio: "pipe" }));
+      children.push(caller.child);
+      const flows = () => spawnSync("ip", ["netns", "exec", host, "conntrack", "-L"], { encoding: "utf8" }).stdout;
+      await until(() => flows().includes(`src=${lost.address}`));
+      await apply(...standard);
+      expect(await caller.line()).toBe(ask(host, "tcp", "10.43.0.9", 80));
+    },
+    120_000,
+  );
+
   test("uninstall leaves nothing: no process, table, route, address or file", async () => {
     const { pid } = link;
     link.close();
