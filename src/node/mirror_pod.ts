@@ -92,6 +92,8 @@ export class MirrorPod implements PodVoice {
     this.#isWanted = true;
     this.#writing ??= this.#run(signal).finally(() => {
       this.#writing = undefined;
+      // Asked for between the end of the run and now.
+      if (this.#isWanted && !signal.aborted) this.#look();
     });
   }
 

@@ -54,6 +54,8 @@ export class PodStatusWriter implements PodVoice {
     this.#wanted = status;
     this.#writing ??= this.#run(signal).finally(() => {
       this.#writing = undefined;
+      // Asked for between the end of the run and now.
+      if (this.#wanted && !signal.aborted) this.write(this.#wanted, signal);
     });
   }
 
@@ -90,7 +92,10 @@ export class PodStatusWriter implements PodVoice {
         pauseMs = firstPauseMs;
       } catch (error) {
         // Gone, or another pod of the same name: the informer says so too.
-        if (isNotFound(error) || isConflict(error)) return;
+        if (isNotFound(error) || isConflict(error)) {
+          this.#wanted = undefined;
+          return;
+        }
         this.#log.warn("a pod's status could not be written; trying again", {
           pod: metadata.name,
           namespace: metadata.namespace,
