@@ -169,6 +169,22 @@ describe("a pod that is bound to the node", () => {
     expect([...told]).not.toContain("ContainerCreating");
   });
 
+  test("is never seen ended and ready to start containers, however long its sandbox takes to go", async () => {
+    await started();
+    node.network.detach = () => new Promise((resolve) => node.clock.schedule(10_000, resolve));
+    for (const [name, code, phase] of [
+      ["once", "0", "Succeeded"],
+      ["fails", "2", "Failed"],
+    ]) {
+      await node.createPod(name, { restartPolicy: "Never", containers: [telling("exit", code)] });
+      await node.until(() => node.pod(name)?.status.phase === phase, "the end");
+      expect(node.pod(name)?.status.conditions).toContainEqual(
+        expect.objectContaining({ type: "PodReadyToStartContainers", status: "False" }),
+      );
+    }
+    await node.clock.advance(30_000);
+  });
+
   test("runs once when its policy is Never, and gives its address back", async () => {
     await started();
     await node.createPod("once", { restartPolicy: "Never", containers: [telling("print", "done", "exit", "0")] });

@@ -250,7 +250,9 @@ export function podStatus(input: StatusInput): PodStatus {
       ...(message ? { message } : {}),
     });
   };
-  put("PodReadyToStartContainers", sandbox !== undefined && input.podIp !== undefined);
+  // Kubernetes' kubelet tells of the end only when the sandbox is gone: nobody sees an ended pod that has one.
+  const hasEnded = phase === "Succeeded" || phase === "Failed";
+  put("PodReadyToStartContainers", sandbox !== undefined && input.podIp !== undefined && !hasEnded);
   const uninitialised = inits.filter(({ ready }) => !ready).map(({ name }) => name);
   if (phase === "Succeeded") put("Initialized", true, "PodCompleted");
   else if (initialised) put("Initialized", true);
