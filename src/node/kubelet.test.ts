@@ -175,7 +175,7 @@ describe("a pod that is bound to the node", () => {
     for (const [name, code, phase] of [
       ["once", "0", "Succeeded"],
       ["fails", "2", "Failed"],
-    ]) {
+    ] as const) {
       await node.createPod(name, { restartPolicy: "Never", containers: [telling("exit", code)] });
       await node.until(() => node.pod(name)?.status.phase === phase, "the end");
       expect(node.pod(name)?.status.conditions).toContainEqual(
