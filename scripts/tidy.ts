@@ -61,7 +61,7 @@ const everyRoom = [
 const realEffects = [
   /^src\/env\/real\//,
   /^src\/node\/docker(_cgroups|_connection|_devices|_processes)?\.ts$/,
-  /^src\/node\/(pod_(network|routes|firewall)|tunnel_firewall|firewalld|wireguard_key)\.ts$/,
+  /^src\/node\/(pod_(network|routes|firewall)|tunnel_firewall|firewall_rules|firewalld|wireguard_key)\.ts$/,
   /^src\/policy\/kernel_policies\.ts$/,
   /^src\/proxy\/dataplane\//,
 ];

@@ -1,12 +1,11 @@
 /** Lets pods' packets through the firewalls of others: iptables' of both kinds, those written in nft, and firewalld. Real I/O. */
-import { describeError, type Log } from "../env/log.ts";
 import { closedForward, hasLegacyTables, type IptablesTool } from "../env/real/iptables_tables.ts";
-import { batch, must, run } from "../env/real/run_tool.ts";
+import { run } from "../env/real/run_tool.ts";
+import { changeRules, iptablesTools, listedChains, removeRules, savedRules } from "./firewall_rules.ts";
 import { distrust, firewalldTable, trust } from "./firewalld.ts";
 import {
   cureOf,
   type FirewallNames,
-  firewallChains,
   firewallComment,
   insertRules,
   knowsPods,
@@ -19,7 +18,7 @@ import { bridgeName } from "./pod_rules.ts";
 export async function openForPods(names: FirewallNames): Promise<{ opened: string[]; problems: string[] }> {
   const opened = (await openForward()) ? ["rules in iptables' FORWARD"] : [];
   const problems = (await areLegacyTablesUnreadable()) ? [unreadableTables] : [];
-  for (const chain of firewallChains((await run("nft", ["list", "chains"])).stdout)) {
+  for (const chain of await listedChains()) {
     const { family, table, name } = chain;
     const shown = await run("nft", ["list", "chain", family, table, name]);
     const rules = missingAccepts(chain, shown.stdout, names);
@@ -34,13 +33,11 @@ export async function openForPods(names: FirewallNames): Promise<{ opened: strin
   return { opened, problems };
 }
 
-/**
- * Docker's policy on FORWARD is DROP where it switched forwarding on: its user chain is where others accept. The kernel may have iptables' older
- * tables besides, which have a tool of their own. Resolves with whether something was missing.
- */
+/** Docker's policy on FORWARD is DROP where it switched forwarding on: its user chain is where others accept. Resolves with whether something was missing. */
 export async function openForward(): Promise<boolean> {
-  const opened = await openForwardBy("iptables");
-  return ((await hasLegacyTables()) && (await openForwardBy("iptables-legacy"))) || opened;
+  let opened = false;
+  for (const tool of await iptablesTools()) if (await openForwardBy(tool)) opened = true;
+  return opened;
 }
 
 async function openForwardBy(tool: IptablesTool): Promise<boolean> {
@@ -61,32 +58,9 @@ async function areLegacyTablesUnreadable(): Promise<boolean> {
   return version === undefined || version.stdout.includes("nf_tables");
 }
 
-/** Undefined: there is no such tool. */
-const savedRules = (tool: IptablesTool) =>
-  run(`${tool}-save`, ["-t", "filter"]).then(
-    ({ stdout }) => stdout,
-    () => undefined,
-  );
-
-function changeRules(tool: IptablesTool, verb: "-I" | "-D", rules: readonly string[]): Promise<string> {
-  const lines = rules.map((rule) => `${verb} ${rule}`);
-  return must(`${tool}-restore`, ["-w", "5", "--noflush"], batch(["*filter", ...lines, "COMMIT"]));
-}
-
 /** Takes away all that the functions above have made. `networks`: the pods' is among them. */
-export async function closeForPods(networks: readonly string[], log: Log): Promise<void> {
-  const chains = firewallChains((await run("nft", ["list", "chains"])).stdout);
-  for (const { family, table, name } of chains) {
-    const shown = await run("nft", ["-a", "list", "chain", family, table, name]);
-    for (const [, handle = ""] of shown.stdout.matchAll(new RegExp(`"${firewallComment}" # handle (\\d+)`, "g")))
-      await run("nft", ["delete", "rule", family, table, name, "handle", handle]);
-  }
+export async function closeForPods(networks: readonly string[]): Promise<void> {
+  const chains = await listedChains();
+  await removeRules(firewallComment, chains);
   if (chains.some(({ table }) => table === firewalldTable)) await distrust(networks);
-  for (const tool of ["iptables", ...((await hasLegacyTables()) ? ["iptables-legacy"] : [])] as IptablesTool[]) {
-    const rules = (await savedRules(tool))?.match(new RegExp(`(?<=^-A ).*"${firewallComment}".*`, "gm"));
-    if (rules)
-      await changeRules(tool, "-D", rules).catch((error: unknown) =>
-        log.debug("no rules of iptables to remove", { error: describeError(error) }),
-      );
-  }
 }

@@ -284,7 +284,7 @@ class LinuxPodNetwork implements PodNetwork {
     for (const network of networks)
       await run("ip", ["route", "del", "unreachable", network, "metric", String(lastResortMetric)]);
     for (const family of ["ip", "bridge"]) await run("nft", ["delete", "table", family, podTable]);
-    await closeForPods(networks, this.#log);
+    await closeForPods(networks);
   }
 }
 

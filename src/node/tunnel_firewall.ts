@@ -2,10 +2,11 @@
  * Tunnels' packets come in by UDP from the other nodes. VXLAN knows no password: what comes from anybody else is dropped. And a firewall of the machine
  * that is closed lets the nodes in. Real I/O, in the manner of native_firewall.ts.
  */
-import { hasLegacyTables, type IptablesTool } from "../env/real/iptables_tables.ts";
+import type { IptablesTool } from "../env/real/iptables_tables.ts";
 import { batch, must, run } from "../env/real/run_tool.ts";
+import { changeRules, iptablesTools, listedChains, removeRules, savedRules } from "./firewall_rules.ts";
 import { admitUdp, firewalldTable, forgetAdmitted } from "./firewalld.ts";
-import { type FirewallChain, firewallChains, insertRules } from "./native_firewall.ts";
+import { type FirewallChain, insertRules } from "./native_firewall.ts";
 import { vxlan, type Way, wireguard } from "./pod_ways.ts";
 
 const tableName = "wherry_tunnel";
@@ -57,7 +58,7 @@ export async function openForTunnels(ways: readonly Way[]): Promise<{ opened: st
   const entries = entriesOf(ways);
   const [opened, problems]: [string[], string[]] = [(await guard(ways)) ? [`nft table ${tableName}`] : [], []];
   if (entries.length === 0) return { opened, problems };
-  for (const chain of firewallChains((await run("nft", ["list", "chains"])).stdout)) {
+  for (const chain of await listedChains()) {
     if (chain.hook !== "input") continue;
     const { family, table, name } = chain;
     const shown = (await run("nft", ["list", "chain", family, table, name])).stdout;
@@ -77,7 +78,7 @@ export async function openForTunnels(ways: readonly Way[]): Promise<{ opened: st
         `the firewall (nft ${place}) may cut this node's pods off from other nodes', and cannot be changed by Wherry. Allow there: ${missing.join("; ")}`,
       );
   }
-  for (const tool of ["iptables", ...((await hasLegacyTables()) ? ["iptables-legacy"] : [])] as IptablesTool[])
+  for (const tool of await iptablesTools())
     if (await openIptables(tool, entries)) opened.push(`way for tunnels through ${tool}'s INPUT`);
   return { opened, problems };
 }
@@ -92,36 +93,18 @@ const matchOf = ({ address, port }: Entry) =>
   `INPUT -s ${address}/32 -p udp -m udp --dport ${port} -m comment --comment "${comment}" -j ACCEPT`;
 
 async function openIptables(tool: IptablesTool, entries: readonly Entry[]): Promise<boolean> {
-  const saved = await savedRules(tool);
+  const saved = (await savedRules(tool)) ?? "";
   const isClosed = /^:INPUT DROP/m.test(saved) || /^-A INPUT (?!.*(wherry|-j ACCEPT))/m.test(saved);
   const missing = entries.map(matchOf).filter((match) => !saved.includes(`-A ${match}`));
   if (!isClosed || missing.length === 0) return false;
-  const rules = missing.map((match) => `-I ${match}`);
-  await must(`${tool}-restore`, ["-w", "5", "--noflush"], batch(["*filter", ...rules, "COMMIT"]));
+  await changeRules(tool, "-I", missing);
   return true;
 }
-
-/** "" without the tool: then there is no chain of it. */
-const savedRules = (tool: IptablesTool) =>
-  run(`${tool}-save`, ["-t", "filter"]).then(
-    ({ stdout }) => stdout,
-    () => "",
-  );
 
 /** Takes away all that the functions above have made. */
 export async function closeForTunnels(): Promise<void> {
   await run("nft", ["delete", "table", "ip", tableName]);
-  const chains = firewallChains((await run("nft", ["list", "chains"])).stdout);
+  const chains = await listedChains();
+  await removeRules(comment, chains);
   if (chains.some(({ table }) => table === firewalldTable)) await forgetAdmitted();
-  for (const { family, table, name } of chains) {
-    const shown = await run("nft", ["-a", "list", "chain", family, table, name]);
-    for (const [, handle = ""] of shown.stdout.matchAll(new RegExp(`"${comment}" # handle (\\d+)`, "g")))
-      await run("nft", ["delete", "rule", family, table, name, "handle", handle]);
-  }
-  for (const tool of ["iptables", ...((await hasLegacyTables()) ? ["iptables-legacy"] : [])] as IptablesTool[]) {
-    const rules = (await savedRules(tool)).split("\n").filter((line) => line.includes(`--comment "${comment}"`));
-    const removed = rules.map((rule) => rule.replace(/^-A/, "-D"));
-    if (rules.length > 0)
-      await run(`${tool}-restore`, ["-w", "5", "--noflush"], batch(["*filter", ...removed, "COMMIT"]));
-  }
 }

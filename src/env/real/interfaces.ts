@@ -1,5 +1,5 @@
-import { readFileSync } from "node:fs";
 import { networkInterfaces } from "node:os";
+import { realKernelFiles } from "./kernel_files.ts";
 
 type Interfaces = ReturnType<typeof networkInterfaces>;
 
@@ -13,17 +13,9 @@ let last: { readonly addresses: string; readonly atMs: number; readonly interfac
  * IPv4 addresses and routes has changed, and once a minute.
  */
 export function recentInterfaces(): Interfaces {
-  const [addresses, atMs] = [addressTable(), performance.now()];
+  const [addresses, atMs] = [realKernelFiles.read("/proc/net/fib_trie"), performance.now()];
   if (addresses === undefined) return networkInterfaces();
   if (last?.addresses !== addresses || atMs - last.atMs > freshMs)
     last = { addresses, atMs, interfaces: networkInterfaces() };
   return last.interfaces;
-}
-
-function addressTable(): string | undefined {
-  try {
-    return readFileSync("/proc/net/fib_trie", "latin1");
-  } catch {
-    return undefined;
-  }
 }
