@@ -25,8 +25,11 @@ export function realTerminal(): Terminal {
       for await (const chunk of process.stdin)
         yield typeof chunk === "string" ? new TextEncoder().encode(chunk) : chunk;
     },
-    size: () =>
-      process.stdout.isTTY === true ? { columns: process.stdout.columns, rows: process.stdout.rows } : undefined,
+    size() {
+      const { isTTY, columns, rows } = process.stdout;
+      // A serial line says 0 by 0.
+      return isTTY === true && columns > 0 && rows > 0 ? { columns, rows } : undefined;
+    },
     onResize(callback) {
       process.stdout.on("resize", callback);
       return () => {

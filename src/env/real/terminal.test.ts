@@ -1,0 +1,15 @@
+import { expect, test } from "bun:test";
+import { spawnSync } from "node:child_process";
+import { join } from "node:path";
+
+test("a terminal that does not know its size, as a serial line, has none", () => {
+  const sizeAt = (columns: number, rows: number) => {
+    const TELL = `import { realTerminal } from ${JSON.stringify(join(import.meta.dirname, "terminal.ts"))};
+      console.log(JSON.stringify(realTerminal().size() ?? null));`;
+    const line = `stty cols ${columns} rows ${rows}; "$BUN" -e "$TELL"`;
+    const env = { ...process.env, TELL, BUN: process.execPath };
+    return JSON.parse(spawnSync("script", ["-qec", line, "/dev/null"], { env, encoding: "utf8" }).stdout);
+  };
+  expect(sizeAt(90, 30)).toEqual({ columns: 90, rows: 30 });
+  expect(sizeAt(0, 0)).toBeNull();
+});
