@@ -35,3 +35,29 @@ test("a member that has read of its removal waits only for the answer to whoever
   await removed;
   expect(isOver).toBe(true);
 });
+
+test("a look that comes late does not make two of one moment", async () => {
+  const clock = new VirtualClock();
+  let lateMs = 900;
+  const busy = {
+    now: () => clock.now(),
+    monotonicMs: () => clock.monotonicMs(),
+    schedule(delayMs: number, callback: () => void) {
+      const timer = clock.schedule(delayMs + lateMs, callback);
+      lateMs = 0;
+      return timer;
+    },
+  };
+  // As a server that joins, and has not come to its own entry yet.
+  const untilMs = clock.monotonicMs() + 2500;
+  const lacksItself = () => clock.monotonicMs() < untilMs;
+  const ending = new AbortController();
+  const removed = untilRemoved(
+    { wasRemoved: lacksItself, hasReadOfRemoval: lacksItself },
+    { clock: busy },
+    ending.signal,
+  );
+  await clock.advance(5000);
+  ending.abort();
+  expect(await removed).toBe(false);
+});

@@ -1,6 +1,6 @@
 /** A member that was removed from its cluster has nothing left to do: its process ends, and says what becomes of its machine. */
 
-import { nextBeat } from "../../env/clock.ts";
+import { nextBeat, sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import type { ClusterStore, Member } from "../../store/cluster.ts";
 import type { Config } from "../process/config.ts";
@@ -20,7 +20,8 @@ export async function untilRemoved(
 ): Promise<boolean> {
   let looks = 0;
   while (looks < (member.hasReadOfRemoval() ? sureOnceReadAfterLooks : sureAfterLooks)) {
-    await nextBeat(clock, lookEveryMs, signal);
+    // The beat after a look that came late is near, and looks that count are a whole second apart.
+    await (looks === 0 ? nextBeat : sleep)(clock, lookEveryMs, signal);
     if (signal.aborted) return false;
     looks = member.wasRemoved() ? looks + 1 : 0;
   }
