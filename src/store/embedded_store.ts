@@ -205,6 +205,7 @@ class EmbeddedStore implements ClusterStore {
   readonly #compaction: AutoCompaction | undefined;
   #compactionUnderWay = false;
   #alarmUnderWay = false;
+  #isCaughtUp = false;
   readonly #comparison: StateComparison;
 
   static async start(
@@ -283,6 +284,7 @@ class EmbeddedStore implements ClusterStore {
       }
     }
     this.#replica.caughtUp();
+    this.#isCaughtUp = true;
     const { mvcc } = this.#replica.state;
     log.info("store is open", { revision: mvcc.revision, keys: mvcc.keyCount, term: this.#replica.raft.term });
   }
@@ -388,7 +390,8 @@ class EmbeddedStore implements ClusterStore {
     const members = this.members();
     const ownKey = this.#options.cluster?.publicKey;
     const isOwn = ({ id, publicKey }: Member) => id === this.#replica.memberId || publicKey === ownKey;
-    return members.length > 0 && !members.some(isOwn);
+    // Before it has caught up, who joins lacks itself too.
+    return this.#isCaughtUp && members.length > 0 && !members.some(isOwn);
   }
 
   wasRemoved(): boolean {

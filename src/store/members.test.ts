@@ -565,6 +565,26 @@ describe("a store of several members", () => {
       expect(leader.store.wasRemoved()).toBe(false);
     });
 
+  for (const [first, snapshotBytes] of [
+    ["the log", 1_000_000],
+    ["a snapshot", 2000],
+  ] as const)
+    test(`one that joins is never taken for removed, though ${first} begins before its own entry`, async () => {
+      cluster = await membersOf(2, 1, { snapshotBytes });
+      const { store } = cluster.leader();
+      for (let at = 0; at < 100; at++) await cluster.wait(put(store, `k${at}`, "x".repeat(20_000)));
+      const newcomer = await cluster.machine();
+      await cluster.wait(cluster.startAgain(newcomer));
+      let lackedItself = false;
+      await cluster.until(() => {
+        expect(newcomer.store.wasRemoved()).toBe(false);
+        const names = newcomer.store.members().map(({ name }) => name);
+        lackedItself ||= names.length > 0 && !names.includes(newcomer.name);
+        return names.includes(newcomer.name);
+      });
+      expect(lackedItself).toBe(true);
+    });
+
   test("one whose place another has taken with its key was not removed: it joins again", async () => {
     cluster = await membersOf(3);
     const old = cluster.leader();

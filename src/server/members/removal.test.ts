@@ -48,7 +48,6 @@ test("a look that comes late does not make two of one moment", async () => {
       return timer;
     },
   };
-  // As a server that joins, and has not come to its own entry yet.
   const untilMs = clock.monotonicMs() + 2500;
   const lacksItself = () => clock.monotonicMs() < untilMs;
   const ending = new AbortController();
