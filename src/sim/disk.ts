@@ -36,12 +36,17 @@ const directoryOf = (path: string) => path.slice(0, Math.max(1, path.lastIndexOf
 
 function apply(bytes: Uint8Array, change: Pending): Uint8Array {
   const length = change.type === "size" ? change.length : Math.max(bytes.length, change.offset + change.bytes.length);
-  let result = bytes;
-  if (length !== bytes.length) {
-    result = new Uint8Array(length);
-    result.set(bytes.subarray(0, length));
-  }
+  const result = resized(bytes, length);
   if (change.type === "write") result.set(change.bytes, change.offset);
+  return result;
+}
+
+/** A file that grows has zeroes in reserve behind its end, so that it is not copied with each write. */
+function resized(bytes: Uint8Array, length: number): Uint8Array {
+  if (length <= bytes.length) return length === bytes.length ? bytes : bytes.slice(0, length);
+  if (length <= bytes.buffer.byteLength) return new Uint8Array(bytes.buffer, 0, length);
+  const result = new Uint8Array(new ArrayBuffer(Math.max(length, 2 * bytes.length)), 0, length);
+  result.set(bytes);
   return result;
 }
 
