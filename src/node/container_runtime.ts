@@ -11,6 +11,8 @@
 export interface ContainerRuntime {
   /** Resolves when the engine answers. */
   version(signal?: AbortSignal): Promise<RuntimeVersion>;
+  /** The same at next to no cost. */
+  ping(): Promise<void>;
 
   /** Creates the sandbox without starting it; its containers may be created before it is started. */
   createPodSandbox(config: SandboxConfig): Promise<string>;

@@ -111,6 +111,12 @@ class DockerRuntime implements ContainerRuntime {
     };
   }
 
+  async ping(): Promise<void> {
+    await this.#connection.request("GET", "/_ping").catch((error: unknown) => {
+      throw engineError(`reach the Docker Engine at ${this.#options.dockerHost}`, error);
+    });
+  }
+
   async #info(signal?: AbortSignal): Promise<ReturnType<typeof Info.parse>> {
     try {
       return Info.parse(await this.#connection.request("GET", "/info", signal ? { signal } : {}));

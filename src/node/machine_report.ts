@@ -23,11 +23,12 @@ export interface MachineReportOptions {
   readonly nodeIp: string;
 }
 
-const lookEveryMs = 10_000;
+/** The kernel walks its whole table of connections for each look. */
+const lookEveryMs = 30_000;
 /** The Node may not be there yet. */
 const tryAgainMs = 1000;
 /** A program that is updated finds its port as it was. */
-const keptForMs = 30_000;
+const keptForMs = 60_000;
 /** So does one that starts later than this process when the machine does. */
 const keptAtStartMs = 300_000;
 

@@ -24,6 +24,7 @@ test("a death that the engine tells of before its own list knows is seen as soon
     const observed: ObservedPods = new ObservedPods({
       runtime: {
         list: async () => ({ sandboxes: [], containers: [container(state)] }),
+        ping: async () => undefined,
         async *events() {
           await new Promise<void>((resolve) => clock.schedule(1000, resolve));
           yield { type: "died", podUid: pod.uid, containerId: "c1" };
@@ -47,5 +48,36 @@ test("a death that the engine tells of before its own list knows is seen as soon
     // Long before the next poll.
     await clock.advance(1500);
     expect(seen).toBe("exited");
+  });
+});
+
+test("an engine at rest is seldom asked for its list, and one that hangs or keeps a death to itself is noticed", async () => {
+  await simulate(1, async ({ clock, log, signal }) => {
+    let [lists, isThere, isReachable] = [0, true, false];
+    let state: "running" | "exited" = "running";
+    const ping = async () => {
+      if (!isThere) throw new Error("no answer");
+    };
+    const list = async () => {
+      await ping();
+      lists++;
+      return { sandboxes: [], containers: [container(state)] };
+    };
+    async function* events() {
+      await new Promise<void>((resolve) => signal.addEventListener("abort", () => resolve()));
+      yield* [];
+    }
+    const availability = (is: boolean) => {
+      isReachable = is;
+    };
+    const observed = new ObservedPods({ runtime: { list, ping, events }, clock, log, changed() {}, availability });
+    observed.run(signal);
+    await clock.advance(605_000);
+    expect(lists).toBeWithin(5, 8);
+    state = "exited";
+    await clock.runUntil(() => observed.container("c1")?.state === "exited", 120_000);
+    await clock.advance(35_000);
+    isThere = false;
+    await clock.runUntil(() => !isReachable, 30_000);
   });
 });

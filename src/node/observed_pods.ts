@@ -1,12 +1,12 @@
 /** One view of the engine for all workers: listed after each of its events, coalesced, and now and then without. */
-import { type Clock, sleep } from "../env/clock.ts";
+import { type Clock, nextBeat, sleep } from "../env/clock.ts";
 import { describeError, type Log } from "../env/log.ts";
 import type { ContainerRuntime, ObservedContainer } from "./container_runtime.ts";
 import type { PodIdentity } from "./docker_names.ts";
 import type { PodObservation } from "./pod_actions.ts";
 
 export interface ObservedPodsOptions {
-  readonly runtime: Pick<ContainerRuntime, "list" | "events">;
+  readonly runtime: Pick<ContainerRuntime, "list" | "events" | "ping">;
   readonly clock: Clock;
   readonly log: Log;
   /** Something of this pod is other than before. */
@@ -23,6 +23,8 @@ interface Entry {
 
 const nothing: PodObservation = { sandboxes: [], containers: [] };
 const pollMs = 30_000;
+/** A list of a full node is half a megabyte. While lists tell nothing new, the polls between them only ask whether the engine is there. */
+const listAtRestMs = 120_000;
 const retryMs = 1000;
 
 export class ObservedPods {
@@ -31,6 +33,8 @@ export class ObservedPods {
   #listing: Promise<void> | undefined;
   #next: Promise<void> | undefined;
   #reachable: boolean | undefined;
+  /** When the last list came, if it had nothing new. */
+  #unchangedMs: number | undefined;
 
   constructor(options: ObservedPodsOptions) {
     this.#options = options;
@@ -86,7 +90,8 @@ export class ObservedPods {
   }
 
   async #list(): Promise<void> {
-    const { runtime, changed } = this.#options;
+    const { runtime, changed, clock } = this.#options;
+    this.#unchangedMs = undefined;
     let listed: Awaited<ReturnType<ContainerRuntime["list"]>>;
     try {
       listed = await runtime.list();
@@ -113,8 +118,10 @@ export class ObservedPods {
       }),
     );
     this.#tell(true, "");
-    for (const uid of new Set([...before.keys(), ...this.#entries.keys()]))
-      if (before.get(uid)?.signature !== this.#entries.get(uid)?.signature) changed(uid);
+    const uids = new Set([...before.keys(), ...this.#entries.keys()]);
+    const others = [...uids].filter((uid) => before.get(uid)?.signature !== this.#entries.get(uid)?.signature);
+    if (others.length === 0) this.#unchangedMs = clock.monotonicMs();
+    for (const uid of others) changed(uid);
   }
 
   #tell(reachable: boolean, why: string): void {
@@ -162,13 +169,15 @@ export class ObservedPods {
   }
 
   async #poll(signal: AbortSignal): Promise<void> {
-    const { clock } = this.#options;
+    const { clock, runtime } = this.#options;
     while (!signal.aborted) {
-      const well = await this.refresh().then(
+      const isAtRest = this.#unchangedMs !== undefined && clock.monotonicMs() - this.#unchangedMs < listAtRestMs;
+      const asked = isAtRest ? runtime.ping().catch(() => this.refresh()) : this.refresh();
+      const well = await asked.then(
         () => true,
         () => false,
       );
-      await sleep(clock, well ? pollMs : retryMs, signal);
+      await (well ? nextBeat(clock, pollMs, signal) : sleep(clock, retryMs, signal));
     }
   }
 }

@@ -327,6 +327,10 @@ class SimRuntime implements ContainerRuntime {
     };
   }
 
+  async ping(): Promise<void> {
+    await this.#engine.begin("version", 1, 3);
+  }
+
   #sandbox(id: string): SimSandbox {
     const sandbox = this.#engine.sandboxes.get(id);
     if (sandbox?.cluster === this.#cluster) return sandbox;

@@ -7,7 +7,8 @@ import { type Disk, DiskError, type DiskFile } from "../disk.ts";
  * thread pool takes a hundred. What waits for the device (fdatasync, large writes) always leaves the event loop.
  */
 const smallWriteBytes = 64 * 1024;
-const zeros = new Uint8Array(256 * 1024);
+/** The kernel keeps a file in pieces as large as its first writes, and counts a whole piece as written whenever a byte of it is. */
+const zeros = new Uint8Array(32 * 1024);
 
 function fail(action: string, path: string, error: unknown): DiskError {
   const code = error instanceof Error && "code" in error && typeof error.code === "string" ? error.code : "EUNKNOWN";

@@ -174,7 +174,7 @@ export async function tellLead(
         });
       }
     }
-    await nextBeat(clock, lookForServersEveryMs, signal);
+    await nextBeat(clock, members.length === 1 ? lookAloneEveryMs : lookForServersEveryMs, signal);
   }
 }
 
@@ -259,9 +259,11 @@ export async function keepApiAddresses(
       } catch (error) {
         env.log.debug("the API's endpoints could not be written: trying again", { error: describeError(error) });
       }
-    await nextBeat(env.clock, lookForServersEveryMs, signal);
+    const isAlone = written !== "" && servers.others().length === 0;
+    await nextBeat(env.clock, isAlone ? lookAloneEveryMs : lookForServersEveryMs, signal);
   }
 }
 
 /** Beyond the three seconds that a silent connection takes to be noticed. */
 const lookForServersEveryMs = 2000;
+const lookAloneEveryMs = 5000;

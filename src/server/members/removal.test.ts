@@ -2,11 +2,13 @@ import { expect, test } from "bun:test";
 import { VirtualClock } from "../../sim/clock.ts";
 import { untilRemoved } from "./removal.ts";
 
+const connections = () => [{ id: 2n, connected: true }] as never;
+
 test("a member is taken for removed only when that lasts", async () => {
   const clock = new VirtualClock();
   let isRefused = true;
   let isOver = false;
-  const member = { wasRemoved: () => isRefused, hasReadOfRemoval: () => false };
+  const member = { connections, wasRemoved: () => isRefused, hasReadOfRemoval: () => false };
   const removed = untilRemoved(member, { clock }, new AbortController().signal).then((is) => {
     isOver = is;
   });
@@ -25,7 +27,7 @@ test("a member is taken for removed only when that lasts", async () => {
 test("a member that has read of its removal waits only for the answer to whoever asked it for that", async () => {
   const clock = new VirtualClock();
   let isOver = false;
-  const member = { wasRemoved: () => true, hasReadOfRemoval: () => true };
+  const member = { connections, wasRemoved: () => true, hasReadOfRemoval: () => true };
   const removed = untilRemoved(member, { clock }, new AbortController().signal).then((is) => {
     isOver = is;
   });
@@ -52,7 +54,7 @@ test("a look that comes late does not make two of one moment", async () => {
   const lacksItself = () => clock.monotonicMs() < untilMs;
   const ending = new AbortController();
   const removed = untilRemoved(
-    { wasRemoved: lacksItself, hasReadOfRemoval: lacksItself },
+    { connections, wasRemoved: lacksItself, hasReadOfRemoval: lacksItself },
     { clock: busy },
     ending.signal,
   );

@@ -7,6 +7,8 @@ import type { Config } from "../process/config.ts";
 import { ConfigError } from "../process/settings.ts";
 
 const lookEveryMs = 1000;
+/** The only member cannot be removed, and a server at rest wakes seldom. */
+const lookAloneEveryMs = 5000;
 /** In a row. Members that start together know each other only when they have a leader. */
 const sureAfterLooks = 10;
 /** Who has asked this very server to remove itself gets an answer first. */
@@ -14,14 +16,15 @@ const sureOnceReadAfterLooks = 2;
 
 /** Resolves with true once this member is surely none any more, with false when `signal` is aborted. Never rejects. */
 export async function untilRemoved(
-  member: Pick<ClusterStore, "wasRemoved" | "hasReadOfRemoval">,
+  member: Pick<ClusterStore, "wasRemoved" | "hasReadOfRemoval" | "connections">,
   { clock }: Pick<Env, "clock">,
   signal: AbortSignal,
 ): Promise<boolean> {
   let looks = 0;
   while (looks < (member.hasReadOfRemoval() ? sureOnceReadAfterLooks : sureAfterLooks)) {
     // The beat after a look that came late is near, and looks that count are a whole second apart.
-    await (looks === 0 ? nextBeat : sleep)(clock, lookEveryMs, signal);
+    if (looks > 0) await sleep(clock, lookEveryMs, signal);
+    else await nextBeat(clock, member.connections().length > 0 ? lookEveryMs : lookAloneEveryMs, signal);
     if (signal.aborted) return false;
     looks = member.wasRemoved() ? looks + 1 : 0;
   }
