@@ -147,3 +147,12 @@ test("the page knows whether it has a session", async () => {
   expect(await page({})).toContain('name="session" content="false"');
   expect(await page({ cookie: await cookieOf(one) })).toContain('name="session" content="true"');
 });
+
+test("the page of who has signed in shows something by itself, and comes compressed", async () => {
+  const one = server();
+  const answer = await one.send("GET", "/console/", { cookie: await cookieOf(one), "accept-encoding": "gzip" });
+  const text = gunzipSync(await answer.arrayBuffer()).toString();
+  expect(text).toMatch(/<style nonce="[^"]+">style<\/style>.*Can I go home\?.*Looking/s);
+  expect(text).not.toContain("stylesheet");
+  expect(await (await one.send("GET", "/console/")).text()).not.toContain("Can I go home?");
+});

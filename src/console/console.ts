@@ -5,7 +5,7 @@ import type { AppFiles } from "./app_files.ts";
 import { callbackPath, type Issuer, OidcSignIn } from "./oidc_sign_in.ts";
 import { page, pageHeaders } from "./page.ts";
 import type { SealOptions } from "./sealed_cookie.ts";
-import { ServedFiles } from "./served_files.ts";
+import { ServedFiles, textAnswer } from "./served_files.ts";
 import { fitsBrowsers, type SessionCookie, sessionCookie } from "./session_cookie.ts";
 import { SignInCodes } from "./sign_in_codes.ts";
 
@@ -111,9 +111,9 @@ class Desk {
       nonce,
       issuerHost: issuer === undefined ? "" : new URL(issuer.issuerUrl).host,
       hasSession: this.#cookie.read(request) !== undefined,
-      parts: await this.#files.firstParts(),
+      ...(await this.#files.forPage()),
     });
-    return new Response(text, { headers: pageHeaders("text/html; charset=utf-8", nonce) });
+    return textAnswer(text, pageHeaders("text/html; charset=utf-8", nonce), request.headers);
   }
 
   async #file(path: string, asked: Headers): Promise<Response> {

@@ -1,3 +1,5 @@
+import { words } from "./app/words.ts";
+
 /** A browser whose network changes loses what it loads just then, and would leave the page empty. */
 const reloader = `addEventListener("error", ({ target }) => target === window || setTimeout(() => location.reload(), 1000), true)`;
 
@@ -10,10 +12,17 @@ export interface PageFacts {
   readonly hasSession: boolean;
   /** What app.js imports, so that it is loaded beside it and not after it. */
   readonly parts: readonly string[];
+  /** Part of the page, which so is drawn before anything else is loaded. */
+  readonly style: string;
 }
 
+/** What is seen until the application draws the same with more in it. */
+const frame = `<header><b>${words.product}</b><nav>${Object.entries(words.views)
+  .map(([name, title]) => `<a href="#/${name}">${title}</a>`)
+  .join("")}</nav></header><main><p class="verdict">${words.home.wait}</p></main>`;
+
 /** What a browser gets before the application. */
-export const page = ({ nonce, issuerHost, hasSession, parts }: PageFacts) => `<!doctype html>
+export const page = ({ nonce, issuerHost, hasSession, parts, style }: PageFacts) => `<!doctype html>
 <html lang="en">
 <head>
 <meta charset="utf-8">
@@ -23,12 +32,12 @@ export const page = ({ nonce, issuerHost, hasSession, parts }: PageFacts) => `<!
 <meta name="session" content="${hasSession}">
 <title>Wherry</title>
 <link rel="icon" href="data:,">
-<link rel="stylesheet" href="/console/app.css">
 <script nonce="${nonce}">${reloader}</script>
 <script type="module" src="/console/app.js" nonce="${nonce}"></script>
 ${parts.map((part) => `<link rel="modulepreload" href="/console/${part}">`).join("\n")}
+<style nonce="${nonce}">${style}</style>
 </head>
-<body><noscript>The console needs JavaScript. On a terminal, \`wherry status\` and \`wherry get pods\` tell the same.</noscript></body>
+<body>${hasSession ? frame : ""}<noscript>The console needs JavaScript. On a terminal, \`wherry status\` and \`wherry get pods\` tell the same.</noscript></body>
 </html>
 `;
 

@@ -3,7 +3,7 @@ import { promisify } from "node:util";
 import { gzip } from "node:zlib";
 import { sha256 } from "@noble/hashes/sha2.js";
 import type { AppFiles } from "./app_files.ts";
-import { pageHeaders } from "./page.ts";
+import { type PageFacts, pageHeaders } from "./page.ts";
 
 const compress = promisify(gzip);
 
@@ -21,10 +21,11 @@ export class ServedFiles {
     this.#app = () => (made ??= app());
   }
 
-  /** Those that app.js cannot run without. None where the application cannot be made: app.js says why. */
-  async firstParts(): Promise<string[]> {
-    const script = (await this.#app().catch(() => undefined))?.["app.js"] ?? "";
-    return [...script.matchAll(/(?:from|import)"\.\/(part-\w+\.js)"/g)].map(([, name = ""]) => name);
+  /** The parts that app.js cannot run without, and the style. Nothing where the application cannot be made: app.js says why. */
+  async forPage(): Promise<Pick<PageFacts, "parts" | "style">> {
+    const files = await this.#app().catch(() => undefined);
+    const imports = (files?.["app.js"] ?? "").matchAll(/(?:from|import)"\.\/(part-\w+\.js)"/g);
+    return { parts: [...imports].map(([, name = ""]) => name), style: files?.["app.css"] ?? "" };
   }
 
   /** Undefined: there is no such file. Rejects with what keeps the application from being made. */
@@ -37,9 +38,20 @@ export class ServedFiles {
     const type = name.endsWith(".js") ? "text/javascript; charset=utf-8" : "text/css; charset=utf-8";
     const headers = { ...pageHeaders(type), etag, vary: "accept-encoding" };
     if (asked.get("if-none-match") === etag) return new Response(null, { status: 304, headers });
-    if (!/\bgzip\b/.test(asked.get("accept-encoding") ?? "")) return new Response(text, { headers });
-    return new Response(compressed, { headers: { ...headers, "content-encoding": "gzip" } });
+    return textAnswer(text, headers, asked, compressed);
   }
+}
+
+/** Compressed for who takes it so. */
+export async function textAnswer(
+  text: string,
+  headers: Readonly<Record<string, string>>,
+  asked: Headers,
+  compressed?: Uint8Array<ArrayBuffer>,
+): Promise<Response> {
+  if (!/\bgzip\b/.test(asked.get("accept-encoding") ?? "")) return new Response(text, { headers });
+  const body = compressed ?? new Uint8Array(await compress(text));
+  return new Response(body, { headers: { ...headers, "content-encoding": "gzip" } });
 }
 
 async function serve(text: string): Promise<Served> {

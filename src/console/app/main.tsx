@@ -161,4 +161,5 @@ function View({ view, rest, namespace, cluster, members, nowMs }: ViewProps) {
 // A link that is pasted where the console is open loads nothing by itself.
 addEventListener("hashchange", () => handedOver.test(location.hash) && location.reload());
 allowOwnStyles();
+document.body.replaceChildren();
 render(<Console />, document.body);

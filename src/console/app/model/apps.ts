@@ -100,7 +100,7 @@ export function appsOf(objects: ClusterObjects, nowMs: number): App[] {
       const partNames = (parts.get(uid) ?? []).flatMap((part) => names.get(part) ?? []);
       return appOf(maker, pods.get(uid) ?? [], partNames, objects, nowMs);
     })
-    .sort((a, b) => a.namespace.localeCompare(b.namespace) || a.name.localeCompare(b.name));
+    .sort((a, b) => inOrder(a.namespace, b.namespace) || inOrder(a.name, b.name));
 }
 
 function controllerOf({ ownerReferences }: DeepReadonly<ObjectMeta>): string | undefined {
@@ -257,3 +257,6 @@ export function shortImage(image: string): string {
   const name = image.slice(image.lastIndexOf("/") + 1);
   return name.includes("@sha256:") ? `${name.slice(0, name.indexOf("@"))}@${name.slice(-8)}` : name;
 }
+
+/** Names are ASCII: the first page need not wait for a language's rules. */
+const inOrder = (a: string, b: string) => Number(a > b) - Number(a < b);

@@ -35,7 +35,9 @@ export function cellOf({ cells, metadata }: Row, columns: readonly Column[], at:
   return columns[at]?.name === "Age" ? ageOf(metadata.creationTimestamp, nowMs) : String(cells[at] ?? "");
 }
 
-const collator = new Intl.Collator("en", { numeric: true });
+/** Made when it is first needed: that takes a phone a tenth of a second. */
+let madeCollator: Intl.Collator | undefined;
+const collator = () => (madeCollator ??= new Intl.Collator("en", { numeric: true }));
 
 /** Rows that hold each word of `filter`, and none of those behind "!". */
 export function rowsOf(rows: readonly Row[], columns: readonly Column[], filter: string, order: Order): Row[] {
@@ -48,6 +50,6 @@ export function rowsOf(rows: readonly Row[], columns: readonly Column[], filter:
   const sign = order.isFalling === isAge ? 1 : -1;
   const textOf = (row: Row) => (isAge ? (row.metadata.creationTimestamp ?? "") : cellOf(row, columns, order.column, 0));
   return (wanted.length === 0 ? [...rows] : rows.filter(fits)).sort(
-    (a, b) => sign * collator.compare(textOf(a), textOf(b)) || collator.compare(a.metadata.name, b.metadata.name),
+    (a, b) => sign * collator().compare(textOf(a), textOf(b)) || collator().compare(a.metadata.name, b.metadata.name),
   );
 }
