@@ -1,6 +1,6 @@
 import { z } from "zod";
 import type { Event } from "../kinds/core/event_versions.ts";
-import { lastLinesAnnotation } from "../kinds/core/past_events.ts";
+import { changeReason, lastLinesAnnotation } from "../kinds/core/past_events.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { timeMs } from "../kinds/timestamp.ts";
 
@@ -54,7 +54,8 @@ export function pastEvent(event: Observed<Event>): PastEvent {
 
 /** Equal for what happened again: numbers, addresses and ids in its words may differ. */
 export function sameness({ namespace, kind, name, part, type, reason, message }: PastEvent): string {
-  const words = message.replace(/[0-9a-f]{12,}|\d+/g, "#");
+  // user1 is not user2.
+  const words = reason === changeReason ? message : message.replace(/[0-9a-f]{12,}|\d+/g, "#");
   return JSON.stringify([namespace, kind, name, part, type, reason, words]);
 }
 

@@ -76,6 +76,7 @@ export interface ApiCoreOptions {
   readonly seal?: ValueSeal;
   /** Served as long as nobody stores others of their names. */
   readonly builtInDefinitions?: DefinitionsOptions["builtIn"];
+  readonly changed?: Registry["changed"];
 }
 
 export interface RunningApiCore extends ApiCore {
@@ -129,6 +130,7 @@ export function createApiCore(options: ApiCoreOptions): RunningApiCore {
     ]),
     kubelets: options.kubelets ?? (() => undefined),
     procedures: authentication.procedures,
+    changed: options.changed,
   };
   return new Core(registry, authentication, () => {
     roles.stop();

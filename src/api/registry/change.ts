@@ -99,7 +99,10 @@ export async function changeObject(registry: Registry, subject: Subject, change:
       compare: [...conditions, ...(plan?.compare ?? [])],
       also: plan?.also ?? [],
     });
-    if (outcome.done) return settled(registry, key, outcome.entry, result);
+    if (outcome.done) {
+      registry.changed?.(subject, old, result);
+      return settled(registry, key, outcome.entry, result);
+    }
     const itself = outcome.present?.modRevision !== stored.modRevision;
     stored = outcome.present;
     if (stored && ((versioned && itself) || attempt >= attempts)) throw conflict(kind, change.name, modified);

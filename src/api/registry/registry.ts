@@ -38,7 +38,11 @@ export interface Registry {
   readonly claims: ReadonlyMap<string, Claims>;
   /** What is asked and never stored: reviews, tokens of ServiceAccounts. */
   readonly procedures: Procedures;
+  readonly changed: ChangeListener | undefined;
 }
+
+/** Told of each change of an object that was stored, with who made it. Must not throw. */
+export type ChangeListener = (subject: Subject, old: StoredObject, now: StoredObject) => void;
 
 /** What an object holds exclusively, in keys of its own. */
 export interface Claims {

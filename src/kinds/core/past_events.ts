@@ -8,3 +8,6 @@ export const crashReason = "ContainerCrashed";
 
 /** There: what the container wrote last. Only who may read its log is given it. */
 export const lastLinesAnnotation = "wherry.io/last-lines";
+
+/** Of an Event that says who changed which fields of a workload. */
+export const changeReason = "Changed";

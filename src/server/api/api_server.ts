@@ -16,6 +16,7 @@ import { allKinds, standInKinds } from "../../kinds/all.ts";
 import { loadGatewayDefinitions } from "../../kinds/gateway/definitions.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
 import { KeyRing, keyBytes, loadEncryptionKeys } from "../datastore/encryption.ts";
+import { noteChanges } from "../history/changes.ts";
 import { whileLeading } from "../leadership.ts";
 import { type Datastore, keepApiAddresses } from "../members/membership.ts";
 import type { Parts } from "../parts.ts";
@@ -79,6 +80,7 @@ export async function openApiServer(
     kubelets,
     authentication: await signInOptions(config, adminToken, env),
     builtInDefinitions: loadGatewayDefinitions,
+    changed: config.history.maxDays === 0 ? undefined : noteChanges(store, env),
   });
   parts.onStop(() => core.close());
   await core.refreshKinds();

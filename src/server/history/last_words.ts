@@ -14,7 +14,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/timestamp.ts";
 import { keyBytes } from "../../store/bytes.ts";
 import type { Store } from "../../store/store.ts";
-import { lastWordsPrefix } from "./recent_events.ts";
+import { keepForHistory, keptSeconds, lastWordsPrefix } from "./recent_events.ts";
 
 export interface LastWordsOptions extends Pick<Env, "clock" | "log"> {
   readonly pods: Informer<Pod>;
@@ -24,7 +24,6 @@ export interface LastWordsOptions extends Pick<Env, "clock" | "log"> {
 }
 
 const [mostLines, longestLine] = [10, 300];
-const keptSeconds = 3600;
 const readLimitMs = 10_000;
 
 /** Follows the node's pods until `signal` is aborted. */
@@ -89,9 +88,7 @@ async function tell(
     before: 0,
     lastLines: await lastLines(options, { namespace, name, uid }, status, signal).catch(() => []),
   };
-  const value = new TextEncoder().encode(JSON.stringify(event));
-  const lease = await expiry.lease(keptSeconds);
-  await store.txn({ compare: [], success: [{ type: "put", key, value, lease }], failure: [] });
+  await keepForHistory(store, expiry, event);
 }
 
 async function lastLines(

@@ -1,4 +1,5 @@
-/** What the store keeps for an hour: Events, and the last words of containers. */
+/** What the store keeps for an hour: Events, the last words of containers, and who changed a workload. */
+import type { Expiry } from "../../api/registry/expiry.ts";
 import type { Client } from "../../client/client.ts";
 import type { Recent } from "../../history/history.ts";
 import { PastEvent, pastEvent } from "../../history/past_event.ts";
@@ -6,11 +7,19 @@ import { eventKind } from "../../kinds/core/event.ts";
 import { keyBytes } from "../../store/bytes.ts";
 import type { Store } from "../../store/store.ts";
 
-/** POD-UID/CONTAINER behind it. */
+/** POD-UID/CONTAINER behind it, or WORKLOAD-UID/GENERATION. */
 export const lastWordsPrefix = "/wherry/last-words/";
 const lastWordsEnd = "/wherry/last-words0";
 
+export const keptSeconds = 3600;
 const pageSize = 500;
+
+/** What is no Event, and belongs into every server's history. */
+export async function keepForHistory(store: Store, expiry: Expiry, event: PastEvent): Promise<void> {
+  const [key, value] = [keyBytes(lastWordsPrefix + event.uid), new TextEncoder().encode(JSON.stringify(event))];
+  const lease = await expiry.lease(keptSeconds);
+  await store.txn({ compare: [], success: [{ type: "put", key, value, lease }], failure: [] });
+}
 
 /** As this server has them, also while it hears of no other. */
 export async function recentEvents(client: Client, store: Store, afterRevision: number): Promise<Recent> {

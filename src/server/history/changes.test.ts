@@ -1,0 +1,43 @@
+import { expect, test } from "bun:test";
+import { deploymentKind } from "../../kinds/apps/deployment.ts";
+import { eventKind } from "../../kinds/core/event.ts";
+import { changeReason, historyPath } from "../../kinds/core/past_events.ts";
+import { fleet } from "../../sim/fleet.ts";
+import { simulate } from "../../sim/simulation.ts";
+
+test(
+  "every server tells who changed which fields of a workload, without values, and it is no Event",
+  () =>
+    simulate(23, async (sim) => {
+      const { clock } = sim;
+      const [n1, n2] = await fleet(sim);
+      if (n1 === undefined || n2 === undefined) throw new Error("a fleet has three");
+      const done = <T>(work: Promise<T>) => clock.complete(work, 10_000);
+      const [web, labels] = [{ namespace: "default", name: "web" }, { app: "web" }];
+      const template = { metadata: { labels }, spec: { containers: [{ name: "app", image: "nginx:1" }] } };
+      await done(
+        n1.client.create(deploymentKind, { metadata: web, spec: { selector: { matchLabels: labels }, template } }),
+      );
+      const patch = async (body: object, client = n1.client) => {
+        await done(client.patch(deploymentKind, web, "application/strategic-merge-patch+json", body));
+        await clock.advance(2000);
+      };
+      const containers = [{ name: "app", image: "nginx:2", env: [{ name: "PASSWORD", value: "oar" }] }];
+      await patch({ spec: { template: { spec: { containers } } } });
+      for (const replicas of [2, 3, 3]) await patch({ spec: { replicas } });
+      await patch({ metadata: { annotations: { note: "no change of what runs" } } });
+      // By a part of the cluster itself.
+      await patch({ spec: { minReadySeconds: 1 } }, n1.server.client);
+
+      const token = new TextDecoder().decode(await n2.disk.readFile("/var/lib/wherry/pki/admin.token")).trim();
+      const request = new Request(`https://n2:6443${historyPath}`, { headers: { authorization: `Bearer ${token}` } });
+      const { items } = await (await done(n2.http.fetch(6443, request))).json();
+      const changes = items.filter(({ reason }: { reason: string }) => reason === changeReason);
+      expect(changes).toMatchObject([
+        { message: "wherry-admin changed containers[app].image, containers[app].env", count: 1 },
+        { message: "wherry-admin changed replicas", count: 2, involvedObject: { kind: "Deployment", ...web } },
+      ]);
+      expect((await done(n1.client.list(eventKind))).items.map(({ reason }) => reason)).not.toContain(changeReason);
+    }),
+  120_000,
+);

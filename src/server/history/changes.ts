@@ -1,0 +1,62 @@
+/** Who changed which fields of a workload: the API alone knows that, and only while it is done. Values are left out, for they may be secret. */
+import { Expiry } from "../../api/registry/expiry.ts";
+import { equalJson, isFields } from "../../api/registry/object.ts";
+import type { ChangeListener } from "../../api/registry/registry.ts";
+import type { Env } from "../../env/env.ts";
+import { describeError } from "../../env/log.ts";
+import type { PastEvent } from "../../history/past_event.ts";
+import { changeReason } from "../../kinds/core/past_events.ts";
+import type { Store } from "../../store/store.ts";
+import { keepForHistory } from "./recent_events.ts";
+
+const workloads = new Set(["deployments.apps", "statefulsets.apps", "daemonsets.apps", "cronjobs.batch"]);
+const mostFields = 8;
+
+export function noteChanges(store: Store, { clock, log }: Pick<Env, "clock" | "log">): ChangeListener {
+  const expiry = new Expiry(store, clock);
+  return ({ kind, identity: { name: user } }, old, now) => {
+    if (!workloads.has(`${kind.plural}.${kind.group}`) || isPartOfCluster(user)) return;
+    const { namespace = "", name, uid, generation } = now.metadata;
+    const fields = generation === old.metadata.generation ? [] : differences(old.spec, now.spec, "");
+    if (fields.length === 0) return;
+    const named = fields.slice(0, mostFields).map((field) => field.replace(/^\.(.*template\.spec\.)?/, ""));
+    const more = fields.length > mostFields ? ` and ${fields.length - mostFields} more` : "";
+    const event: PastEvent = {
+      namespace,
+      kind: kind.kind,
+      name,
+      type: "Normal",
+      reason: changeReason,
+      message: `${user} changed ${named.join(", ")}${more}`,
+      by: "apiserver",
+      firstMs: clock.now(),
+      lastMs: clock.now(),
+      uid: `${uid}/${generation}`,
+      count: 1,
+      before: 0,
+    };
+    keepForHistory(store, expiry, event).catch((error: unknown) =>
+      log.debug("who made a change was not kept", { error: describeError(error) }),
+    );
+  };
+}
+
+/** Controllers tell of themselves by Events. */
+const isPartOfCluster = (user: string) => user.startsWith("system:") && !user.startsWith("system:serviceaccount:");
+
+/** The paths at which two values differ; entries of lists by their names, where they have them. */
+function differences(before: unknown, after: unknown, path: string): string[] {
+  if (equalJson(before, after)) return [];
+  const [from, to] = [partsOf(before), partsOf(after)];
+  if (from === undefined || to === undefined) return [path];
+  const steps = [...new Set([...to.keys(), ...from.keys()])];
+  const found = steps.flatMap((step) => differences(from.get(step), to.get(step), path + step));
+  // The same entries in another order.
+  return found.length === 0 ? [path] : found;
+}
+
+function partsOf(value: unknown): Map<string, unknown> | undefined {
+  if (isFields(value)) return new Map(Object.entries(value).map(([key, part]) => [`.${key}`, part]));
+  if (!Array.isArray(value) || !value.every((one) => isFields(one) && typeof one.name === "string")) return undefined;
+  return new Map(value.map((one) => [`[${one.name}]`, one]));
+}
