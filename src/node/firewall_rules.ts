@@ -1,27 +1,10 @@
 /** Rules of ours in the firewalls of others, known by their comment: what pod_firewall.ts and tunnel_firewall.ts share. Real I/O. */
-import { hasLegacyTables, type IptablesTool } from "../env/real/iptables_tables.ts";
-import { batch, must, run } from "../env/real/run_tool.ts";
+import { changeRules, iptablesTools, savedRules } from "../env/real/iptables_tables.ts";
+import { run } from "../env/real/run_tool.ts";
 import { type FirewallChain, firewallChains } from "./native_firewall.ts";
 
 export async function listedChains(): Promise<FirewallChain[]> {
   return firewallChains((await run("nft", ["list", "chains"])).stdout);
-}
-
-/** The kernel may have iptables' older tables besides, which have a tool of their own. */
-export async function iptablesTools(): Promise<IptablesTool[]> {
-  return (await hasLegacyTables()) ? ["iptables", "iptables-legacy"] : ["iptables"];
-}
-
-/** Undefined: there is no such tool. */
-export const savedRules = (tool: IptablesTool) =>
-  run(`${tool}-save`, ["-t", "filter"]).then(
-    ({ stdout }) => stdout,
-    () => undefined,
-  );
-
-export function changeRules(tool: IptablesTool, verb: "-I" | "-D", rules: readonly string[]): Promise<string> {
-  const lines = rules.map((rule) => `${verb} ${rule}`);
-  return must(`${tool}-restore`, ["-w", "5", "--noflush"], batch(["*filter", ...lines, "COMMIT"]));
 }
 
 /** From these chains and from iptables'. What a firewall does not give up stays. */

@@ -1,7 +1,14 @@
 /** Lets pods' packets through the firewalls of others: iptables' of both kinds, those written in nft, and firewalld. Real I/O. */
-import { closedForward, hasLegacyTables, type IptablesTool } from "../env/real/iptables_tables.ts";
+import {
+  changeRules,
+  closedForward,
+  hasLegacyTables,
+  type IptablesTool,
+  iptablesTools,
+  savedRules,
+} from "../env/real/iptables_tables.ts";
 import { run } from "../env/real/run_tool.ts";
-import { changeRules, iptablesTools, listedChains, removeRules, savedRules } from "./firewall_rules.ts";
+import { listedChains, removeRules } from "./firewall_rules.ts";
 import { distrust, firewalldTable, trust } from "./firewalld.ts";
 import {
   cureOf,

@@ -3,8 +3,9 @@
  * that is closed lets the nodes in. Real I/O, in the manner of native_firewall.ts.
  */
 import type { IptablesTool } from "../env/real/iptables_tables.ts";
+import { changeRules, iptablesTools, savedRules } from "../env/real/iptables_tables.ts";
 import { batch, must, run } from "../env/real/run_tool.ts";
-import { changeRules, iptablesTools, listedChains, removeRules, savedRules } from "./firewall_rules.ts";
+import { listedChains, removeRules } from "./firewall_rules.ts";
 import { admitUdp, firewalldTable, forgetAdmitted } from "./firewalld.ts";
 import { type FirewallChain, insertRules } from "./native_firewall.ts";
 import { vxlan, type Way, wireguard } from "./pod_ways.ts";

@@ -1,4 +1,5 @@
 import { readFile } from "node:fs/promises";
+import { batch, must, run } from "./run_tool.ts";
 
 /** iptables speaks to nftables today; rules that were made by its older form, or by a program that brings it, lie in tables of their own. */
 export type IptablesTool = "iptables" | "iptables-legacy";
@@ -6,6 +7,23 @@ export type IptablesTool = "iptables" | "iptables-legacy";
 /** Whether the kernel filters by those older tables too. */
 export async function hasLegacyTables(): Promise<boolean> {
   return /^filter$/m.test(await readFile("/proc/net/ip_tables_names", "utf8").catch(() => ""));
+}
+
+/** The kernel may have iptables' older tables besides, which have a tool of their own. */
+export async function iptablesTools(): Promise<IptablesTool[]> {
+  return (await hasLegacyTables()) ? ["iptables", "iptables-legacy"] : ["iptables"];
+}
+
+/** Undefined: there is no such tool. */
+export const savedRules = (tool: IptablesTool) =>
+  run(`${tool}-save`, ["-t", "filter"]).then(
+    ({ stdout }) => stdout,
+    () => undefined,
+  );
+
+export function changeRules(tool: IptablesTool, verb: "-I" | "-D", rules: readonly string[]): Promise<string> {
+  const lines = rules.map((rule) => `${verb} ${rule}`);
+  return must(`${tool}-restore`, ["-w", "5", "--noflush"], batch(["*filter", ...lines, "COMMIT"]));
 }
 
 /**

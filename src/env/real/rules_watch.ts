@@ -1,4 +1,5 @@
 import { type ChildProcess, spawn } from "node:child_process";
+import { toolEnvironment } from "./run_tool.ts";
 
 /**
  * Whether anything has changed nftables' rules, without asking for them again and again: one `nft monitor` sleeps until the kernel tells it. What
@@ -22,7 +23,7 @@ export class RulesWatch {
   #start(): void {
     const child = spawn("nft", ["monitor"], {
       stdio: ["ignore", "pipe", "ignore"],
-      env: { PATH: `${process.env.PATH ?? "/usr/bin:/bin"}:/usr/sbin:/sbin`, LC_ALL: "C" },
+      env: toolEnvironment(),
     });
     this.#child = child;
     this.#callsUntilSure = 2;

@@ -10,12 +10,20 @@ export interface Ran {
 
 /** A tool that hangs (a lock, a namespace that is being torn down) must not hold its pod, or the node's network, for ever. */
 const limitMs = 30_000;
+const longestShown = 2000;
+
+/** After `su`, and under cron, the PATH lacks the sbin folders. What tools print is read by programs. */
+export const toolEnvironment = () => ({
+  ...process.env,
+  PATH: `${process.env.PATH ?? "/usr/bin:/bin"}:/usr/local/sbin:/usr/sbin:/sbin`,
+  LC_ALL: "C",
+});
 
 /** Runs a tool of the machine's network. Rejects only when it cannot be started. */
-export function run(command: string, args: readonly string[], input = ""): Promise<Ran> {
+export function run(command: string, args: readonly string[], input = "", timeout = limitMs): Promise<Ran> {
   return new Promise((resolve, reject) => {
-    const limit = { timeout: limitMs, killSignal: "SIGKILL" } as const;
-    const start = (stdin: number | "ignore") => spawn(command, args, { stdio: [stdin, "pipe", "pipe"], ...limit });
+    const how = { env: toolEnvironment(), timeout, killSignal: "SIGKILL" } as const;
+    const start = (stdin: number | "ignore") => spawn(command, args, { stdio: [stdin, "pipe", "pipe"], ...how });
     const child = input === "" ? start("ignore") : withInputFile(input, start);
     let stdout = "";
     let stderr = "";
@@ -29,7 +37,7 @@ export function run(command: string, args: readonly string[], input = ""): Promi
       reject(new Error(`Cannot run ${command}: install it (packages iproute2, nftables, util-linux)`, { cause })),
     );
     child.on("close", (code, signal) => {
-      const ended = code === null ? `ended by ${signal}; it may take ${limitMs / 1000} s at most` : "";
+      const ended = code === null ? `ended by ${signal}; it may take ${timeout / 1000} s at most` : "";
       resolve({ code: code ?? -1, stdout, stderr: stderr + ended });
     });
   });
@@ -40,8 +48,11 @@ export async function must(command: string, args: readonly string[], input = "")
   const ran = await run(command, args, input);
   if (ran.code === 0) return ran.stdout;
   const shown = [command, ...args].join(" ");
-  const of = input === "" ? "" : ` of:\n${input.trim()}\n`;
-  throw new Error(`Cannot finish "${shown}"${of}: it ended with ${ran.code}: ${ran.stderr.trim()}`);
+  // The rules of thousands of Services are no message; nft names the line that it refuses.
+  const of = input === "" || input.length > longestShown ? "" : ` of:\n${input.trim()}\n`;
+  throw new Error(
+    `Cannot finish "${shown}"${of}: it ended with ${ran.code}: ${ran.stderr.trim().slice(0, longestShown)}`,
+  );
 }
 
 /** Lines for a tool that reads them from its input. */

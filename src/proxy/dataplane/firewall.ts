@@ -4,8 +4,7 @@
  * accepts for just that. Only where a chain has something in it; and by the iptables tool, because a rule of nft's in iptables' table makes iptables refuse
  * to list it. Firewalls that are written in nft itself are the kubelet's to look after, which can tell of what it cannot open.
  */
-import { closedForward, hasLegacyTables, type IptablesTool } from "../../env/real/iptables_tables.ts";
-import { run } from "./host_tool.ts";
+import { changeRules, closedForward, iptablesTools, savedRules } from "../../env/real/iptables_tables.ts";
 import { carriedMark } from "./kernel_chains.ts";
 
 const end = "-m comment --comment wherry-proxy -j ACCEPT";
@@ -32,16 +31,10 @@ export function missingRules(saved: string, address: string): string[] {
 /** Puts rules first where they are needed and missing; returns in which chains, for people. */
 export async function acceptCarried(address: string): Promise<string[]> {
   const opened = new Set<string>();
-  for (const tool of await tools()) {
-    const missing = missingRules(await saved(tool), address);
-    if (
-      missing.length === 0 ||
-      !(await change(
-        tool,
-        missing.map((rule) => `-I ${rule}`),
-      ))
-    )
-      continue;
+  for (const tool of await iptablesTools()) {
+    // Without the tool there is no chain of it that drops.
+    const missing = missingRules((await savedRules(tool)) ?? "", address);
+    if (missing.length === 0 || (await changeRules(tool, "-I", missing).catch(() => undefined)) === undefined) continue;
     for (const rule of missing) opened.add(`rule in iptables' ${rule.split(" ")[0]}`);
   }
   return [...opened];
@@ -49,27 +42,8 @@ export async function acceptCarried(address: string): Promise<string[]> {
 
 /** No error when there are no such rules. */
 export async function forgetAccepts(): Promise<void> {
-  for (const tool of await tools()) {
-    const rules = (await saved(tool)).split("\n").filter((line) => line.includes("--comment wherry-proxy "));
-    if (rules.length > 0)
-      await change(
-        tool,
-        rules.map((rule) => rule.replace(/^-A/, "-D")),
-      );
+  for (const tool of await iptablesTools()) {
+    const rules = (await savedRules(tool))?.match(/(?<=^-A ).*--comment wherry-proxy .*/gm);
+    if (rules) await changeRules(tool, "-D", rules).catch(() => undefined);
   }
-}
-
-async function tools(): Promise<IptablesTool[]> {
-  return (await hasLegacyTables()) ? ["iptables", "iptables-legacy"] : ["iptables"];
-}
-
-/** Without the tool there is no chain of it that drops. */
-const saved = (tool: IptablesTool) => run([`${tool}-save`, "-t", "filter"]).catch(() => "");
-
-/** Whether it succeeded. */
-function change(tool: IptablesTool, lines: readonly string[]): Promise<boolean> {
-  return run([`${tool}-restore`, "-w", "5", "--noflush"], ["*filter", ...lines, "COMMIT", ""].join("\n")).then(
-    () => true,
-    () => false,
-  );
 }

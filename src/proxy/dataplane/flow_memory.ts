@@ -1,6 +1,6 @@
 import type { Netlink } from "../../env/real/netlink.ts";
+import { must } from "../../env/real/run_tool.ts";
 import { type Flow, flowIn, flowsRequest, forgetRequest, isStale, unansweredRequest } from "./flow_messages.ts";
-import { run } from "./host_tool.ts";
 import { leadsRightly, type StaleMemory } from "./kernel_memory.ts";
 import type { KernelView } from "./kernel_rules.ts";
 
@@ -40,7 +40,7 @@ const option = (name: string, value: string | undefined) => (value === undefined
 
 /** Fails when there was no such flow, and when the tool is not installed. */
 async function forget(which: readonly string[]): Promise<void> {
-  await run(["conntrack", "-D", "-p", "udp", ...which]).catch(() => {});
+  await must("conntrack", ["-D", "-p", "udp", ...which]).catch(() => {});
 }
 
 /** By then an endpoint that lives has answered the calls that were under way when it left. */

@@ -2,10 +2,10 @@ import { hasLegacyTables } from "../../env/real/iptables_tables.ts";
 import { readKernelRoutes } from "../../env/real/kernel_routes.ts";
 import { errorOf, type Netlink, openNetlink } from "../../env/real/netlink.ts";
 import { RulesWatch } from "../../env/real/rules_watch.ts";
+import { must } from "../../env/real/run_tool.ts";
 import { elementBatch, mostElements } from "./element_messages.ts";
 import { acceptCarried, forgetAccepts } from "./firewall.ts";
 import { forgetFlows, forgetPredecessors, UnansweredCalls } from "./flow_memory.ts";
-import { run } from "./host_tool.ts";
 import { canComeLater, chainsWithRoom } from "./kernel_chains.ts";
 import { leftTcpEndpoints, type StaleMemory, staleChoices, staleFlows } from "./kernel_memory.ts";
 import {
@@ -68,8 +68,9 @@ export class LinuxNetwork implements HostNetwork {
   }
 
   async prepare(serviceCidr: string, privateAddress: string): Promise<void> {
-    await run(
-      ["ip", "-4", "-batch", "-"],
+    await must(
+      "ip",
+      ["-4", "-batch", "-"],
       [
         "link set lo up",
         `address replace ${privateAddress}/32 dev lo scope host`,
@@ -140,7 +141,7 @@ export class LinuxNetwork implements HostNetwork {
     const askRules = this.#rules?.haveChanged() !== false || round % everyRuleRounds === 0;
     const askFirewalls = askRules || (round % legacyRounds === 0 && (await hasLegacyTables()));
     const isPresent = () =>
-      run(["nft", "list", "chain", "ip", table, "refuse_output"]).then(
+      must("nft", ["list", "chain", "ip", table, "refuse_output"]).then(
         (text) => text.includes("jump refuse"),
         () => false,
       );
@@ -167,22 +168,22 @@ export async function removeFromHost(serviceCidr: string, privateAddress = defau
   await nft(removeTable(serviceCidr));
   await removeRoute(serviceCidr);
   // Another proxy in this network namespace uses the address too.
-  const others = await run(["ip", "-4", "route", "show", "proto", String(routeProtocol)]);
+  const others = await must("ip", ["-4", "route", "show", "proto", String(routeProtocol)]);
   if (others.trim() !== "") return;
-  await run(["ip", "address", "del", `${privateAddress}/32`, "dev", "lo"]).catch(() => {});
+  await must("ip", ["address", "del", `${privateAddress}/32`, "dev", "lo"]).catch(() => {});
   await forgetAccepts();
 }
 
-const nft = (text: string) => run(["nft", "-f", "-"], text);
+const nft = (text: string) => must("nft", ["-f", "-"], text);
 
 async function removeRoute(serviceCidr: string): Promise<void> {
-  await run(["ip", "-4", "route", "del", serviceCidr, "dev", "lo", "proto", String(routeProtocol)]).catch(() => {});
+  await must("ip", ["-4", "route", "del", serviceCidr, "dev", "lo", "proto", String(routeProtocol)]).catch(() => {});
 }
 
 async function forgetChoices(stale: readonly StaleMemory[], { serviceCidr }: KernelView): Promise<void> {
   if (stale.length === 0) return;
   const table = tableName(serviceCidr);
-  const shown = await run(["nft", "-n", "list", "map", "ip", table, "affinity"]);
+  const shown = await must("nft", ["-n", "list", "map", "ip", table, "affinity"]);
   const keys: string[] = [];
   for (const [, key = "", address = "", protocol, port, endpoint] of shown.matchAll(
     /((?:[\d.]+) \. ([\d.]+) \. (\w+) \. (\d+))(?: timeout \S+)?(?: expires \S+)? : ([\d.]+ \. \d+)/g,

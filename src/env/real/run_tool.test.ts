@@ -1,0 +1,30 @@
+import { expect, test } from "bun:test";
+import { existsSync } from "node:fs";
+import { must, run } from "./run_tool.ts";
+
+test("a tool that hangs is ended, and that is said", async () => {
+  expect(await run("sleep", ["3600"], "", 50)).toMatchObject({
+    code: -1,
+    stderr: "ended by SIGKILL; it may take 0.05 s at most",
+  });
+});
+
+test("a tool that opens its standard input by name, as old versions of nft do, reads it", async () => {
+  expect(await must("sh", ["-c", "cat /dev/stdin"], "in")).toBe("in");
+  expect(await must("cat", [])).toBe("");
+});
+
+test.skipIf(!existsSync("/sbin/ldconfig"))("a tool is found in sbin, which the PATH lacks after su", async () => {
+  const before = process.env.PATH;
+  process.env.PATH = "/nowhere";
+  try {
+    expect(await must("ldconfig", ["--version"])).toContain("ldconfig");
+  } finally {
+    process.env.PATH = before;
+  }
+});
+
+test("a failure tells a short input, and leaves out a long one", async () => {
+  await expect(must("false", [], "add rule")).rejects.toThrow("of:\nadd rule\n: it ended with 1");
+  await expect(must("false", [], "add rule\n".repeat(1000))).rejects.toThrow('Cannot finish "false": it ended with 1');
+});
