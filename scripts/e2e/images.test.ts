@@ -1,8 +1,8 @@
 /** How images come to nodes: from a laptop by a real sshd, from each other, and from real registries. Two servers and the laptop, each with an Engine. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { EngineInNamespace, Wharf } from "../engine_in_namespace.ts";
-import { Operator } from "../operator.ts";
-import { registryLogin, ServersBeside } from "../servers_beside.ts";
+import { EngineInNamespace, Wharf } from "./engine_in_namespace.ts";
+import { Operator } from "./operator.ts";
+import { registryLogin, ServersBeside } from "./servers_beside.ts";
 
 setDefaultTimeout(900_000);
 

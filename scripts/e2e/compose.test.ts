@@ -2,10 +2,10 @@
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { cp } from "node:fs/promises";
 import { join } from "node:path";
-import { capture } from "../command.ts";
-import { loadDatabaseImages } from "../database_images.ts";
-import { EngineInNamespace } from "../engine_in_namespace.ts";
-import { Operator } from "../operator.ts";
+import { capture } from "./command.ts";
+import { loadDatabaseImages } from "./database_images.ts";
+import { EngineInNamespace } from "./engine_in_namespace.ts";
+import { Operator } from "./operator.ts";
 
 setDefaultTimeout(900_000);
 
@@ -33,7 +33,7 @@ beforeAll(async () => {
   for (const image of ["nginx:1.27", "busybox:1.36", "postgres:test"]) await machine.importImage(image);
   operator = await Operator.at(machine);
   await operator.startNode();
-  await cp(join(import.meta.dirname, "..", "testdata", "compose"), join(machine.directory, "projects"), {
+  await cp(join(import.meta.dirname, "testdata", "compose"), join(machine.directory, "projects"), {
     recursive: true,
   });
   for (const project of projects) await operator.run(`wherry create namespace ${project}`);

@@ -4,14 +4,14 @@
  */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
-import { realClock } from "../../../src/env/real/clock.ts";
-import { realPki } from "../../../src/env/real/pki.ts";
-import { realRandom } from "../../../src/env/real/random.ts";
-import { must } from "../command.ts";
-import { EngineInNamespace, Wharf } from "../engine_in_namespace.ts";
-import { executable } from "../node_under_test.ts";
-import { Operator } from "../operator.ts";
-import { ServersBeside } from "../servers_beside.ts";
+import { realClock } from "../../src/env/real/clock.ts";
+import { realPki } from "../../src/env/real/pki.ts";
+import { realRandom } from "../../src/env/real/random.ts";
+import { must } from "./command.ts";
+import { EngineInNamespace, Wharf } from "./engine_in_namespace.ts";
+import { executable } from "./node_under_test.ts";
+import { Operator } from "./operator.ts";
+import { ServersBeside } from "./servers_beside.ts";
 
 setDefaultTimeout(900_000);
 
@@ -24,7 +24,7 @@ let operator: Operator;
 let joining: string[];
 
 const show = (text: string) => process.env.WHERRY_SHOW && console.log(text);
-const broken = join(import.meta.dirname, "..", "testdata", "broken_applications.yaml");
+const broken = join(import.meta.dirname, "testdata", "broken_applications.yaml");
 
 beforeAll(async () => {
   wharf = await Wharf.create("wherry-dock");

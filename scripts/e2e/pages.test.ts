@@ -8,10 +8,10 @@
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdir, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { installMissing } from "../../engine.ts";
-import { EngineInNamespace } from "../engine_in_namespace.ts";
-import { root } from "../node_under_test.ts";
-import { Operator } from "../operator.ts";
+import { installMissing } from "../engine.ts";
+import { EngineInNamespace } from "./engine_in_namespace.ts";
+import { root } from "./node_under_test.ts";
+import { Operator } from "./operator.ts";
 
 setDefaultTimeout(900_000);
 
