@@ -1,9 +1,7 @@
 /** Run by pod_network.test.ts inside a network namespace: `unshare -n -m bun pod_network_walk.ts`. Prints "done" or throws. */
 import { strict as assert } from "node:assert";
 import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process";
-import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { realpathSync } from "node:fs";
 import type { Log } from "../../env/log.ts";
 import { createPodNetwork } from "../pod_network.ts";
 import { bridgeName } from "../pod_rules.ts";
@@ -165,14 +163,10 @@ try {
     assert.equal(await restored(), "rules in iptables' FORWARD");
     reaches(first, "192.0.2.1");
     // Without their tool nothing can be done about those tables but to say so.
-    const path = process.env.PATH;
-    const tools = mkdtempSync(join(tmpdir(), "wherry-tools-"));
-    for (const tool of ["ip", "nft", "iptables", "iptables-save", "iptables-restore"])
-      symlinkSync(run("which", tool).trim(), join(tools, tool));
-    process.env.PATH = tools;
+    const tool = realpathSync(run("which", "iptables-legacy-save").trim());
+    run("mount", "--bind", "/dev/null", tool);
     const withoutTool = await problemsSoon();
-    process.env.PATH = path;
-    rmSync(tools, { recursive: true });
+    run("umount", tool);
     assert.match(withoutTool, /older tables.*no iptables-legacy.*Install it/);
     assert.equal(await problemsSoon(), "");
   }
