@@ -393,3 +393,16 @@ test("pods of lost nodes, pods deleted before they had a node or on a machine th
     ["ended-old", false],
   ]);
 });
+
+test("a template that an older release stored with values that say nothing is the same without them, so an upgrade restarts nothing", () => {
+  const container = { name: "x", image: "y", env: [{ name: "A" }], readinessProbe: { tcpSocket: { port: 80 } } };
+  const now = { metadata: { labels: { a: "1" } }, spec: { containers: [container] } };
+  const readinessProbe = { ...container.readinessProbe, initialDelaySeconds: 0 };
+  const containers = [{ ...container, args: [], tty: false, env: [{ name: "A", value: "" }], readinessProbe }];
+  const stored = {
+    metadata: { labels: { a: "1", "pod-template-hash": "of-then" }, annotations: {} },
+    spec: { hostNetwork: false, nodeSelector: {}, containers },
+  };
+  expect(sameTemplate(stored, now)).toBe(true);
+  expect(sameTemplate({ ...now, spec: { ...now.spec, automountServiceAccountToken: false } }, now)).toBe(false);
+});
