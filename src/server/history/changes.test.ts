@@ -25,6 +25,8 @@ test(
       const containers = [{ name: "app", image: "nginx:2", env: [{ name: "PASSWORD", value: "oar" }] }];
       await patch({ spec: { template: { spec: { containers } } } });
       for (const replicas of [2, 3, 3]) await patch({ spec: { replicas } });
+      const scale = { spec: { replicas: 1 } };
+      await done(n1.client.patch(deploymentKind, web, "application/merge-patch+json", scale, { subresource: "scale" }));
       await patch({ metadata: { annotations: { note: "no change of what runs" } } });
       // By a part of the cluster itself.
       await patch({ spec: { minReadySeconds: 1 } }, n1.server.client);
@@ -35,7 +37,7 @@ test(
       const changes = items.filter(({ reason }: { reason: string }) => reason === changeReason);
       expect(changes).toMatchObject([
         { message: "wherry-admin changed containers[app].image, containers[app].env", count: 1 },
-        { message: "wherry-admin changed replicas", count: 2, involvedObject: { kind: "Deployment", ...web } },
+        { message: "wherry-admin changed replicas", count: 3, involvedObject: { kind: "Deployment", ...web } },
       ]);
       expect((await done(n1.client.list(eventKind))).items.map(({ reason }) => reason)).not.toContain(changeReason);
     }),
