@@ -1,4 +1,4 @@
-/** Backups in a real S3-compatible store: conda-forge's seaweedfs, where its `weed` is in the PATH; else this is skipped. */
+/** Backups in a real S3-compatible store: conda-forge's seaweedfs, where its `weed` or micromamba is in the PATH; else this is skipped. */
 import { expect, test } from "bun:test";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -8,8 +8,19 @@ import { listBackups, removeOldest, saveBackup } from "../../src/backup/save.ts"
 import { opened } from "../../src/backup/seal.ts";
 import { realHttpClient } from "../../src/env/real/http_client.ts";
 import { freePort } from "../../src/env/real/real.test_support.ts";
+import { capture } from "./command.ts";
 
-const weed = Bun.which("weed");
+async function fetchedWeed(): Promise<string | null> {
+  const prefix = join(tmpdir(), "wherry-seaweedfs");
+  const found = () => Bun.which("weed", { PATH: join(prefix, "bin") });
+  if (found() === null && Bun.which("micromamba") !== null) {
+    const create = ["create", "-y", "-p", prefix, "-c", "conda-forge", "seaweedfs"];
+    await capture("micromamba", create, { timeoutMs: 120_000 }).catch(console.warn);
+  }
+  return found();
+}
+
+const weed = Bun.which("weed") ?? (await fetchedWeed());
 if (weed === null)
   console.warn("skipped: backups in a bucket (micromamba install -c conda-forge seaweedfs brings weed)");
 
