@@ -135,6 +135,10 @@ export function containerRuntimeContract(name: string, make: () => Promise<Runti
       throw new Error("the events ended");
     }
 
+    test("a ping is answered", async () => {
+      expect(await under.runtime.ping()).toBeUndefined();
+    });
+
     test("a pod runs: its containers are created while its sandbox starts", async () => {
       const { sandboxId, id } = await startPod();
       const { sandboxes, containers } = await under.runtime.list();

@@ -95,8 +95,6 @@ export class LiveObjects<T extends LiveObject> {
         this.#tell({ failure: undefined, loaded: true, columns: list.columnDefinitions ?? [] });
         pauseMs = firstPauseMs;
         const from = list.metadata.resourceVersion;
-        // A phone draws what has come before it sends a dozen more requests.
-        await new Promise((resolve) => setTimeout(resolve, drawEveryMs));
         if (from) await this.#follow(from, signal);
         await new Promise((resolve) => setTimeout(resolve, from ? firstPauseMs : unwatchedMs));
       } catch (error) {

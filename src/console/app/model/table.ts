@@ -35,7 +35,7 @@ export function cellOf({ cells, metadata }: Row, columns: readonly Column[], at:
   return columns[at]?.name === "Age" ? ageOf(metadata.creationTimestamp, nowMs) : String(cells[at] ?? "");
 }
 
-/** Made when it is first needed: that takes a phone a tenth of a second. */
+/** Made when it is first needed: the first page sorts no table. */
 let madeCollator: Intl.Collator | undefined;
 const collator = () => (madeCollator ??= new Intl.Collator("en", { numeric: true }));
 
