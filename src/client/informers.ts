@@ -1,3 +1,4 @@
+import { abortedWith } from "../env/abort.ts";
 import type { Kind, KubeObject } from "../kinds/kind.ts";
 import { Informer, type InformerOptions } from "./informer.ts";
 
@@ -38,9 +39,9 @@ export class Informers {
   }
 
   #run(name: string, signal: AbortSignal): void {
-    const dropped = new AbortController();
+    const dropped = abortedWith(signal);
     this.#dropped.set(name, dropped);
-    const running = this.#informers.get(name)?.run(AbortSignal.any([signal, dropped.signal]));
+    const running = this.#informers.get(name)?.run(dropped.signal);
     if (running !== undefined) this.#running.push(running);
   }
 

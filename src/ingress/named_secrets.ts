@@ -1,5 +1,6 @@
 import type { Client } from "../client/client.ts";
 import { Informer } from "../client/informer.ts";
+import { abortedWith } from "../env/abort.ts";
 import type { Clock } from "../env/clock.ts";
 import type { Log } from "../env/log.ts";
 import type { Random } from "../env/random.ts";
@@ -61,9 +62,9 @@ export class NamedSecrets {
     const secrets = new Informer(secretKind, { ...this.#options, select });
     const changed = () => this.#changed();
     secrets.on({ add: changed, update: changed, delete: changed });
-    const followed = { secrets, ending: new AbortController(), isWanted: true };
+    const followed = { secrets, ending: abortedWith(this.#signal), isWanted: true };
     this.#followed.set(key, followed);
-    secrets.run(AbortSignal.any([this.#signal, followed.ending.signal])).catch(() => undefined);
+    secrets.run(followed.ending.signal).catch(() => undefined);
     return followed;
   }
 }
