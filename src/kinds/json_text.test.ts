@@ -27,3 +27,14 @@ test("the language's own JSON stays as it is for everybody else in the process",
   circle.push(circle);
   expect(() => stringifyJson(circle)).toThrow(TypeError);
 });
+
+test.each([
+  ["9007199254740993", 9007199254740993n],
+  ["[9007199254740993]", [9007199254740993n]],
+  ["[1,-9007199254740993]", [1, -9007199254740993n]],
+  ['{"a":9007199254740993}', { a: 9007199254740993n }],
+  ['{"a":\r\n\t9007199254740993}', { a: 9007199254740993n }],
+  ['{"a":"f9007199254740993"}', { a: "f9007199254740993" }],
+])("a long integer is found wherever one can stand: %j", (text, value) => {
+  expect(parseJson(text)).toEqual(value);
+});

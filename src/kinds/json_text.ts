@@ -16,9 +16,11 @@ const json: SourceText = JSON as typeof JSON & SourceText;
 
 /** Few texts have so many digits in a row, and only they take the slower way. */
 const manyDigits = /\d{16}/;
+/** In the middle of a hash they are no number. Slower to look for, so it is asked second. */
+const longNumber = /(?:^|[\s:,[])-?\d{16}/;
 
 function mayHoldLongIntegers(text: string): boolean {
-  return manyDigits.test(text);
+  return manyDigits.test(text) && longNumber.test(text);
 }
 
 /** Throws SyntaxError, as JSON.parse does. */

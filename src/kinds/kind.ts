@@ -1,3 +1,4 @@
+import { copyJson } from "./json_fields.ts";
 import type { ObjectMeta } from "./meta.ts";
 import type { NameRule } from "./names.ts";
 import type { DeepReadonly, Infer, Message } from "./schema.ts";
@@ -36,7 +37,7 @@ export type Editable<T> = T extends readonly (infer Item)[]
 /** A copy that may be changed, of an object that may not. */
 export function editable<T>(object: T): Editable<T> {
   // Sound: the copy is nobody else's.
-  return structuredClone(object) as Editable<T>;
+  return copyJson(object) as Editable<T>;
 }
 
 /** One column of `kubectl get`. */

@@ -31,16 +31,16 @@ export function labelMatcher(requirements: LabelRequirements): (labels: Labels) 
 }
 
 function holds({ key, operator, values }: LabelRequirement, labels: Labels, listed?: ReadonlySet<string>): boolean {
-  const isListed = (label: string) => (listed ? listed.has(label) : values.includes(label));
   const value = labels !== undefined && Object.hasOwn(labels, key) ? labels[key] : undefined;
+  const isListed = value !== undefined && (listed ? listed.has(value) : values.includes(value));
   switch (operator) {
     case "=":
     case "==":
     case "in":
-      return value !== undefined && isListed(value);
+      return isListed;
     case "!=":
     case "notin":
-      return value === undefined || !isListed(value);
+      return !isListed;
     case "exists":
       return value !== undefined;
     case "!":
@@ -86,6 +86,8 @@ export function requirementsOf(selector: DeepReadonly<LabelSelector> | undefined
 
 /** Whether labels match a LabelSelector object. An absent selector matches nothing. */
 export function matchesSelector(selector: DeepReadonly<LabelSelector> | undefined, labels: Labels): boolean {
+  if (selector !== undefined && selector.matchExpressions === undefined)
+    return matchesMap(selector.matchLabels, labels);
   const requirements = requirementsOf(selector);
   return requirements !== undefined && matchesLabels(requirements, labels);
 }

@@ -1,7 +1,7 @@
 /** One view of the engine for all workers: listed after each of its events, coalesced, and now and then without. */
 import { type Clock, nextBeat, sleep } from "../env/clock.ts";
 import { describeError, type Log } from "../env/log.ts";
-import type { ContainerRuntime, ObservedContainer } from "./container_runtime.ts";
+import type { ContainerRuntime, ObservedContainer, ObservedSandbox } from "./container_runtime.ts";
 import type { PodIdentity } from "./docker_names.ts";
 import type { PodObservation } from "./pod_actions.ts";
 
@@ -15,10 +15,11 @@ export interface ObservedPodsOptions {
   availability(reachable: boolean, why: string): void;
 }
 
+type Listed = Awaited<ReturnType<ContainerRuntime["list"]>>;
+
 interface Entry {
   readonly pod: PodIdentity;
-  readonly observation: PodObservation;
-  readonly signature: string;
+  readonly observation: { readonly sandboxes: ObservedSandbox[]; readonly containers: ObservedContainer[] };
 }
 
 const nothing: PodObservation = { sandboxes: [], containers: [] };
@@ -92,34 +93,21 @@ export class ObservedPods {
   async #list(): Promise<void> {
     const { runtime, changed, clock } = this.#options;
     this.#unchangedMs = undefined;
-    let listed: Awaited<ReturnType<ContainerRuntime["list"]>>;
+    let listed: Listed;
     try {
       listed = await runtime.list();
     } catch (error) {
       this.#tell(false, describeError(error));
       throw error;
     }
-    const entries = new Map<
-      string,
-      { pod: PodIdentity; sandboxes: PodObservation["sandboxes"][number][]; containers: ObservedContainer[] }
-    >();
-    const entryOf = (pod: PodIdentity) => {
-      const known = entries.get(pod.uid) ?? { pod, sandboxes: [], containers: [] };
-      entries.set(pod.uid, known);
-      return known;
-    };
-    for (const sandbox of listed.sandboxes) entryOf(sandbox.pod).sandboxes.push(sandbox);
-    for (const container of listed.containers) entryOf(container.pod).containers.push(container);
     const before = this.#entries;
-    this.#entries = new Map(
-      [...entries].map(([uid, { pod, sandboxes, containers }]) => {
-        const signature = [...sandboxes, ...containers].map(({ id, state }) => `${id} ${state}`).sort();
-        return [uid, { pod, observation: { sandboxes, containers }, signature: signature.join() }];
-      }),
-    );
+    const entries = byPod(listed);
+    this.#entries = entries;
     this.#tell(true, "");
-    const uids = new Set([...before.keys(), ...this.#entries.keys()]);
-    const others = [...uids].filter((uid) => before.get(uid)?.signature !== this.#entries.get(uid)?.signature);
+    const others: string[] = [];
+    for (const [uid, { observation }] of before)
+      if (!isSame(observation, entries.get(uid)?.observation ?? nothing)) others.push(uid);
+    for (const uid of entries.keys()) if (!before.has(uid)) others.push(uid);
     if (others.length === 0) this.#unchangedMs = clock.monotonicMs();
     for (const uid of others) changed(uid);
   }
@@ -180,4 +168,34 @@ export class ObservedPods {
       await (well ? nextBeat(clock, pollMs, signal) : sleep(clock, retryMs, signal));
     }
   }
+}
+
+function byPod({ sandboxes, containers }: Listed): Map<string, Entry> {
+  const entries = new Map<string, Entry>();
+  const of = (pod: PodIdentity) => {
+    let entry = entries.get(pod.uid);
+    if (entry === undefined) {
+      entry = { pod, observation: { sandboxes: [], containers: [] } };
+      entries.set(pod.uid, entry);
+    }
+    return entry.observation;
+  };
+  for (const sandbox of sandboxes) of(sandbox.pod).sandboxes.push(sandbox);
+  for (const container of containers) of(container.pod).containers.push(container);
+  return entries;
+}
+
+/** The same things in the same states, in whatever order. */
+function isSame(one: PodObservation, other: PodObservation): boolean {
+  return haveSameStates(one.sandboxes, other.sandboxes) && haveSameStates(one.containers, other.containers);
+}
+
+function haveSameStates<T extends ObservedSandbox | ObservedContainer>(
+  some: readonly T[],
+  others: readonly T[],
+): boolean {
+  return (
+    some.length === others.length &&
+    some.every(({ id, state }) => others.some((other) => other.id === id && other.state === state))
+  );
 }

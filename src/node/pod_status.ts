@@ -3,7 +3,7 @@ import { rfc3339 } from "../env/clock.ts";
 import type { ResourceRequirements } from "../kinds/core/container.ts";
 import type { ContainerState, ContainerStatus, PodCondition, PodStatus } from "../kinds/core/pod_status.ts";
 import { sameValue } from "../kinds/equality.ts";
-import { parseJson, stringifyJson } from "../kinds/json_text.ts";
+import { copyJson, equalJson, type Fields } from "../kinds/json_fields.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 import type { ObservedContainer } from "./container_runtime.ts";
 import {
@@ -323,28 +323,13 @@ export function statusPatch(
   from: DeepReadonly<PodStatus>,
   to: DeepReadonly<PodStatus>,
 ): Record<string, unknown> | undefined {
-  const plainFrom = plain(from);
-  const plainTo = plain(to);
-  const patch: Record<string, unknown> = {};
-  for (const [key, value] of Object.entries(plainTo)) if (!sameJson(plainFrom[key], value)) patch[key] = value;
+  const before: Readonly<Fields> = from;
+  const after: Readonly<Fields> = to;
+  const patch: Fields = {};
+  for (const [key, value] of Object.entries(after))
+    if (value !== undefined && !equalJson(before[key], value)) patch[key] = copyJson(value);
   // Of what is ours, only these go away again.
   for (const key of ["reason", "message", "podIP", "podIPs", "conditions"])
-    if (key in plainFrom && !(key in plainTo)) patch[key] = null;
+    if (before[key] !== undefined && after[key] === undefined) patch[key] = null;
   return Object.keys(patch).length === 0 ? undefined : patch;
-}
-
-/** Undefined and absent mean the same. */
-function plain(status: DeepReadonly<PodStatus>): Readonly<Record<string, unknown>> {
-  const copy = parseJson(stringifyJson(status));
-  return typeof copy === "object" ? { ...copy } : {};
-}
-
-function sameJson(a: unknown, b: unknown): boolean {
-  if (a === b) return true;
-  if (typeof a !== "object" || typeof b !== "object" || a === null || b === null) return false;
-  const entries = Object.entries(a);
-  const other = new Map(Object.entries(b));
-  return (
-    entries.length === other.size && entries.every(([key, value]) => other.has(key) && sameJson(value, other.get(key)))
-  );
 }

@@ -128,7 +128,7 @@ const ordered = new WeakSet<FieldSet>();
 
 /** The set with its steps in Kubernetes' order, for clients compare its text. */
 export function inOrder(set: FieldSet): FieldSet {
-  if (ordered.has(set)) return set;
+  if (isEmptySet(set) || ordered.has(set)) return set;
   const steps = Object.keys(set);
   const isSorted = steps.every((step, at) => at === 0 || compareSteps(steps[at - 1] ?? "", step) < 0);
   if (!isSorted) steps.sort(compareSteps);

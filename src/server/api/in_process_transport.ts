@@ -1,5 +1,6 @@
 import type { ApiCore, Identity } from "../../api/core.ts";
 import type { ApiCall, Transport, TransportEvent, WatchCall } from "../../client/transport.ts";
+import { copyJson } from "../../kinds/json_fields.ts";
 
 /**
  * The client's door straight into the API: same registry, identity, authorization and admission as over HTTP, without
@@ -23,7 +24,7 @@ export function inProcessTransport(
         subresource: call.subresource,
         query: call.query ?? {},
         // The caller may go on using parts of it, and may have built it from shared objects.
-        body: call.body === undefined ? undefined : structuredClone(call.body),
+        body: copyJson(call.body),
         patchType: call.patchType,
         userAgent: fieldManager,
         term,
