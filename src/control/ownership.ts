@@ -1,6 +1,7 @@
 import type { Client } from "../client/client.ts";
-import type { AnyObserved } from "../client/object.ts";
-import type { Kind, KubeObject } from "../kinds/kind.ts";
+import type { Informer } from "../client/informer.ts";
+import { type AnyObserved, anyObserved } from "../client/object.ts";
+import type { Kind, KubeObject, Observed } from "../kinds/kind.ts";
 import { matchesLabels, requirementsOf } from "../kinds/label_selector.ts";
 import type { LabelSelector, OwnerReference } from "../kinds/meta.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
@@ -15,6 +16,19 @@ export const byControllerUid = "controllerUid";
 export function controllerUids(object: AnyObserved): string[] {
   const owner = controllerOf(object);
   return owner === undefined ? [] : [owner.uid];
+}
+
+/** What an owner may claim of an informer's kind: its own, and what is nobody's in its namespace. The rest is not looked at. */
+export function claimable<T extends KubeObject>(informer: Informer<T>): (owner: AnyObserved) => Observed<T>[] {
+  const place = ({ metadata }: AnyObserved, uid = "") => `${metadata.namespace}/${uid}`;
+  informer.addIndex("claimant", (each) => {
+    const object = anyObserved<T>(each);
+    return [place(object, controllerOf(object)?.uid)];
+  });
+  return (owner) => [
+    ...informer.byIndex("claimant", place(owner, owner.metadata.uid)),
+    ...informer.byIndex("claimant", place(owner)),
+  ];
 }
 
 export function controllerReference(owner: AnyObserved): OwnerReference {
@@ -49,10 +63,10 @@ export function claim<T extends AnyObserved>(
   const requirements = requirementsOf(selector);
   for (const object of candidates) {
     const controller = controllerOf(object);
+    if (controller !== undefined && controller.uid !== owner.metadata.uid) continue;
     const matches = requirements !== undefined && matchesLabels(requirements, object.metadata.labels);
     const deleting = object.metadata.deletionTimestamp !== undefined;
     if (controller !== undefined) {
-      if (controller.uid !== owner.metadata.uid) continue;
       if (matches) owned.push(object);
       else if (!deleting && owner.metadata.deletionTimestamp === undefined) release.push(object);
     } else if (matches && !deleting && owner.metadata.deletionTimestamp === undefined) adopt.push(object);

@@ -9,7 +9,7 @@ import { editable, type Observed } from "../../kinds/kind.ts";
 import { matchesSelector } from "../../kinds/label_selector.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { enqueueOwners } from "../owner_events.ts";
-import { byControllerUid, claim, controllerUids, enforceClaims } from "../ownership.ts";
+import { claim, claimable, enforceClaims } from "../ownership.ts";
 import { Pending } from "../pending.ts";
 import { PodControl } from "../pod_control.ts";
 import type { ObservedPod } from "../pod_state.ts";
@@ -26,7 +26,7 @@ export function runDaemonSetController(context: ControlContext, signal: AbortSig
   const pods = informers.of(podKind);
   const nodes = informers.of(nodeKind);
   const revisions = informers.of(controllerRevisionKind);
-  pods.addIndex(byControllerUid, controllerUids);
+  const [podsFor, revisionsFor] = [claimable(pods), claimable(revisions)];
   const events = eventRecorder(context, "daemonset-controller");
   const queue = new WorkQueue(clock);
   const pending = new Pending(pods);
@@ -62,8 +62,8 @@ export function runDaemonSetController(context: ControlContext, signal: AbortSig
     // A pod that was just made and is not in the cache yet would be taken for missing.
     const settled = await control.isSettled(key);
     const { selector, template } = set.spec;
-    const members = claim(set, selector, pods.list(namespace));
-    const history = claim(set, selector, revisions.list(namespace));
+    const members = claim(set, selector, podsFor(set));
+    const history = claim(set, selector, revisionsFor(set));
     const tookPods = await enforceClaims(client, daemonSetKind, set, podKind, members);
     const tookHistory = await enforceClaims(client, daemonSetKind, set, controllerRevisionKind, history);
     if (tookPods || tookHistory) return;

@@ -9,7 +9,7 @@ import { editable, type Observed } from "../../kinds/kind.ts";
 import { isAlreadyExists } from "../../kinds/status_error.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { enqueueOwners } from "../owner_events.ts";
-import { byControllerUid, claim, controllerOf, controllerUids, enforceClaims } from "../ownership.ts";
+import { byControllerUid, claim, claimable, controllerOf, controllerUids, enforceClaims } from "../ownership.ts";
 import { same } from "../same.ts";
 import { type DeploymentPlan, planDeployment, revisionAnnotation } from "./deployment_plan.ts";
 import { hasProgressDeadline, setCondition } from "./deployment_status.ts";
@@ -21,7 +21,7 @@ export function runDeploymentController(context: ControlContext, signal: AbortSi
   const deployments = informers.of(deploymentKind);
   const replicaSets = informers.of(replicaSetKind);
   const pods = informers.of(podKind);
-  replicaSets.addIndex(byControllerUid, controllerUids);
+  const replicaSetsFor = claimable(replicaSets);
   pods.addIndex(byControllerUid, controllerUids);
   const events = eventRecorder(context, "deployment-controller");
   const queue = new WorkQueue(clock);
@@ -56,7 +56,7 @@ export function runDeploymentController(context: ControlContext, signal: AbortSi
       );
       return;
     }
-    const claims = claim(deployment, selector, replicaSets.list(namespace));
+    const claims = claim(deployment, selector, replicaSetsFor(deployment));
     if (await enforceClaims(client, deploymentKind, deployment, replicaSetKind, claims)) return;
     const plan = planDeployment({
       deployment,

@@ -9,7 +9,7 @@ import { matchesSelector } from "../../kinds/label_selector.ts";
 import { isNotFound } from "../../kinds/status_error.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { enqueueOwners } from "../owner_events.ts";
-import { byControllerUid, claim, controllerUids, enforceClaims } from "../ownership.ts";
+import { claim, claimable, enforceClaims } from "../ownership.ts";
 import { Pending } from "../pending.ts";
 import { PodControl } from "../pod_control.ts";
 import type { ObservedPod } from "../pod_state.ts";
@@ -29,7 +29,7 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
   const { client, informers, clock } = context;
   const jobs = informers.of(jobKind);
   const pods = informers.of(podKind);
-  pods.addIndex(byControllerUid, controllerUids);
+  const podsFor = claimable(pods);
   const events = eventRecorder(context, "job-controller");
   const queue = new WorkQueue(clock);
   const pending = new Pending(pods);
@@ -62,7 +62,7 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
       return;
     }
     const isSettled = await control.isSettled(key);
-    const claims = claim(cached, cached.spec.selector, pods.list(namespace));
+    const claims = claim(cached, cached.spec.selector, podsFor(cached));
     if (await enforceClaims(client, jobKind, cached, podKind, claims, trackingFinalizer)) return;
     // The status must be newer than the pods: an index whose pod is counted and gone would be run again by an older one.
     const job = await client.get(jobKind, { namespace, name });

@@ -9,7 +9,7 @@ import type { Kind, KubeObject, Observed } from "../../kinds/kind.ts";
 import { matchesSelector } from "../../kinds/label_selector.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { enqueueOwners } from "../owner_events.ts";
-import { byControllerUid, claim, controllerOf, controllerUids, enforceClaims } from "../ownership.ts";
+import { byControllerUid, claim, claimable, controllerOf, controllerUids, enforceClaims } from "../ownership.ts";
 import { Pending } from "../pending.ts";
 import { PodControl, podFromTemplate } from "../pod_control.ts";
 import { isPodActive } from "../pod_state.ts";
@@ -39,6 +39,7 @@ export function keepReplicas<T extends KubeObject>(
   const pods = informers.of(podKind);
   owners.addIndex(byControllerUid, (owner) => controllerUids(anyObserved<T>(owner)));
   pods.addIndex(byControllerUid, controllerUids);
+  const podsFor = claimable(pods);
   const events = eventRecorder(context, of.component);
   const queue = new WorkQueue(clock);
   const pending = new Pending(pods);
@@ -61,7 +62,7 @@ export function keepReplicas<T extends KubeObject>(
     }
     const settled = await control.isSettled(key);
     const replicaSet = of.view(object);
-    const claims = claim(replicaSet, replicaSet.spec.selector, pods.list(namespace));
+    const claims = claim(replicaSet, replicaSet.spec.selector, podsFor(replicaSet));
     if (await enforceClaims(client, of.kind, replicaSet, podKind, claims)) return;
     let failure: Failure | undefined;
     let cause: unknown;

@@ -11,7 +11,7 @@ import { matchesSelector } from "../../kinds/label_selector.ts";
 import { isAlreadyExists, isNotFound } from "../../kinds/status_error.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { enqueueOwners } from "../owner_events.ts";
-import { byControllerUid, claim, controllerUids, enforceClaims, setOwners } from "../ownership.ts";
+import { byControllerUid, claim, claimable, controllerUids, enforceClaims, setOwners } from "../ownership.ts";
 import { Pending } from "../pending.ts";
 import type { ObservedPod } from "../pod_state.ts";
 import { same } from "../same.ts";
@@ -28,6 +28,7 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
   const revisions = informers.of(controllerRevisionKind);
   const claims = informers.of(persistentVolumeClaimKind);
   pods.addIndex(byControllerUid, controllerUids);
+  const [podsFor, revisionsFor] = [claimable(pods), claimable(revisions)];
   const events = eventRecorder(context, "statefulset-controller");
   const queue = new WorkQueue(clock);
   const pending = new Pending(pods);
@@ -52,9 +53,9 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
     const members = claim(
       set,
       selector,
-      pods.list(namespace).filter((pod) => ordinalOf(set, pod) !== undefined),
+      podsFor(set).filter((pod) => ordinalOf(set, pod) !== undefined),
     );
-    const history = claim(set, selector, revisions.list(namespace));
+    const history = claim(set, selector, revisionsFor(set));
     const tookPods = await enforceClaims(client, statefulSetKind, set, podKind, members);
     const tookHistory = await enforceClaims(client, statefulSetKind, set, controllerRevisionKind, history);
     if (tookPods || tookHistory) return;
