@@ -9,13 +9,14 @@ import { runStoreWorkload } from "../src/sim/store_workload.ts";
 import { Violation } from "../src/sim/verdict.ts";
 import { runWorkload } from "../src/sim/workload.ts";
 
-const usage = `Usage: bun run simulate --seed N [--minutes M] [--fleet [--workloads N] | --store [--members N] [--witness|--register] [--lease] [--changes] [--compact]] [--trace]
+const usage = `Usage: bun run simulate --seed N [--minutes M] [--fleet [--workloads N] [--small N] | --store [--members N] [--witness|--register] [--lease] [--changes] [--compact]] [--trace]
        bun run simulate --seeds A..B [--minutes M] [--fleet ... | --store ...]
 
 Runs a whole node with simulated time, disk and engine under load and faults that follow from the seed.
   --minutes M  virtual minutes of load and faults (10; with --fleet 2, with --store 0.5)
   --fleet      three whole servers with workloads of all kinds
   --workloads N  how many (100)
+  --small N    so many of them begin with a single pod (0)
   --store      several members of the store alone, on simulated disks and links
   --members N  how many (3)
   --witness    and one that votes and holds no data
@@ -47,6 +48,7 @@ function parse() {
       minutes: { type: "string" },
       fleet: { type: "boolean", default: false },
       workloads: { type: "string", default: "100" },
+      small: { type: "string", default: "0" },
       store: { type: "boolean", default: false },
       members: { type: "string", default: "3" },
       witness: { type: "boolean", default: false },
@@ -70,6 +72,7 @@ if (parsed.help) {
 }
 const minutes = number("minutes", parsed.minutes ?? (parsed.store ? "0.5" : parsed.fleet ? "2" : "10"), 0);
 const workloads = number("workloads", parsed.workloads, 1);
+const small = number("small", parsed.small, 0);
 const members = number("members", parsed.members, 1);
 let first: number;
 let last: number;
@@ -98,7 +101,7 @@ function failed(seed: number, error: unknown): number {
   const more = parsed.store
     ? ` --store --members ${members}${parsed.witness ? " --witness" : ""}${parsed.register ? " --register" : ""}${parsed.lease ? " --lease" : ""}${parsed.changes ? " --changes" : ""}${parsed.compact ? " --compact" : ""}`
     : parsed.fleet
-      ? ` --fleet --workloads ${workloads}`
+      ? ` --fleet --workloads ${workloads} --small ${small}`
       : "";
   console.error(`seed ${seed}: ${word}\nreplay: bun run simulate --seed ${seed} --minutes ${minutes}${more}`);
   return code;
@@ -124,7 +127,7 @@ for (running = first; running <= last; running++) {
             seconds: minutes * 60,
           })
         : parsed.fleet
-          ? runFleetWorkload(sim, { workloads, minutes })
+          ? runFleetWorkload(sim, { workloads, small, minutes })
           : runWorkload(sim, { minutes }),
     );
     if (parsed.trace) console.log(lines.join("\n"));

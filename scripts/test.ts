@@ -1,11 +1,12 @@
 /**
  * Runs every test that CI runs: types, format and lint, house rules, unit and contract tests, simulated scenarios, the
- * build, and end to end with real Docker. `bun scripts/test.ts [unit|e2e]...` runs a part. Ends with "N passed, N failed".
+ * build, and end to end with real Docker. `bun scripts/test.ts [check|unit|fleet|e2e]...` runs a part. Ends with "N passed, N failed".
  */
 import { spawn } from "node:child_process";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { type Engine, ensureEngine, installMissing, nodePrograms } from "./engine.ts";
+import { runInSpareTime } from "./spare_time.ts";
 
 const root = join(import.meta.dirname, "..");
 const bun = process.execPath;
@@ -38,7 +39,10 @@ const failures: string[] = [];
 /** A step that passes or fails as one. */
 async function step(name: string, command: string, ...args: string[]): Promise<boolean> {
   say(name);
-  const { code } = await run(command, args);
+  return count(name, (await run(command, args)).code);
+}
+
+function count(name: string, code: number | null): boolean {
   if (code === 0) tally.passed++;
   else {
     tally.failed++;
@@ -47,16 +51,17 @@ async function step(name: string, command: string, ...args: string[]): Promise<b
   return code === 0;
 }
 
-/** Those before are tests of `sim/fleet_workload.test.ts`. In parts, for a process keeps the memory of the servers that it simulated. */
-const fleetSeeds = ["41..80", "81..120", "121..160", "161..200"];
+/** One process for each core of a small machine. */
+const fleetSeeds = ["1..100", "101..200"];
 
 /** In virtual time: it takes what the other tests leave of the machine, and none of its promises depends on that. */
-async function simulateFleet(): Promise<void> {
-  const options = ["--fleet", "--workloads", "6", "--minutes", "0.5"];
-  for (const seeds of fleetSeeds) {
-    const simulate = [bun, "scripts/simulate.ts", ...options, "--seeds", seeds];
-    await step(`three simulated servers, seeds ${seeds}`, "nice", "-n", "15", ...simulate);
-  }
+async function simulateFleet(seeds: string): Promise<void> {
+  const name = `three simulated servers with a hundred workloads, seeds ${seeds}`;
+  const options = ["--fleet", "--workloads", "100", "--small", "80", "--minutes", "0.5", "--seeds", seeds];
+  const { code, output } = await runInSpareTime([bun, "scripts/simulate.ts", ...options], root);
+  say(name);
+  console.log(output.replaceAll(/^seed \d+: ok .*\n/gm, "").trimEnd());
+  count(name, code);
 }
 
 /** Failed, and passed when their file was run again by itself. */
@@ -68,8 +73,8 @@ const mostShakyFiles = 3;
 async function suite(name: string, ...args: string[]): Promise<void> {
   say(name);
   const { code, output } = await testRun(args);
-  const count = (word: string) => Number(new RegExp(`^ *(\\d+) ${word}$`, "m").exec(output)?.[1] ?? 0);
-  const [passed, failed] = [count("pass"), count("fail")];
+  const said = (word: string) => Number(new RegExp(`^ *(\\d+) ${word}$`, "m").exec(output)?.[1] ?? 0);
+  const [passed, failed] = [said("pass"), said("fail")];
   tally.passed += passed;
   if (code === 0) return;
   const tests = failedTests(output);
@@ -112,6 +117,7 @@ function failedTests(output: string): { readonly file: string; readonly test: st
 
 const wanted = process.argv.slice(2);
 const runs = (part: string) => wanted.length === 0 || wanted.includes(part);
+const fleet = runs("fleet") ? fleetSeeds.map(simulateFleet) : [];
 let engine: Engine | undefined;
 try {
   if (runs("check")) {
@@ -135,9 +141,7 @@ try {
   );
   if (runs("unit")) {
     await step("test images", bun, "scripts/test_images.ts");
-    const fleet = simulateFleet();
     await suite("unit, contract and simulator tests", "src", "scripts/tidy.test.ts");
-    await fleet;
   }
   if (runs("e2e")) {
     try {
@@ -157,6 +161,7 @@ try {
 } finally {
   await engine?.stop();
 }
+await Promise.all(fleet);
 for (const test of shaky) say(`SHAKY, passed when run again: ${test}`);
 for (const failure of failures) say(`FAILED: ${failure}`);
 console.log(`${tally.passed} passed, ${tally.failed} failed`);

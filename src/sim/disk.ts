@@ -199,6 +199,12 @@ export class SimulatedDisk implements Disk {
     return used;
   }
 
+  #freeBytes(): number {
+    return Number.isFinite(this.capacityBytes)
+      ? Math.max(0, this.capacityBytes - this.usedBytes())
+      : this.capacityBytes;
+  }
+
   get isDown(): boolean {
     return this.#down;
   }
@@ -323,7 +329,7 @@ export class SimulatedDisk implements Disk {
       write: async (offset, bytes) => {
         const cut = change("write");
         // What the file has already can always be overwritten.
-        const growth = Math.max(0, this.capacityBytes - this.usedBytes());
+        const growth = this.#freeBytes();
         const room = content.visible.length - offset + growth;
         const fits = bytes.subarray(0, Math.max(0, Math.min(bytes.length, room))).slice();
         if (fits.length > 0 || bytes.length === 0) add({ type: "write", offset, bytes: fits });
@@ -367,7 +373,7 @@ export class SimulatedDisk implements Disk {
         const cut = change("allocate");
         const missing = length - content.visible.length;
         if (missing > 0) {
-          if (this.usedBytes() + missing > this.capacityBytes) throw new DiskError("allocate", path, "ENOSPC");
+          if (missing > this.#freeBytes()) throw new DiskError("allocate", path, "ENOSPC");
           add({ type: "size", length });
           this.bytesWritten += missing;
         }

@@ -6,6 +6,7 @@ import { type StatefulSet, statefulSetKind } from "../kinds/apps/stateful_set.ts
 import { type Pod, podKind } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { timeMs } from "../kinds/timestamp.ts";
+import type { ContainerConfig } from "../node/container_runtime.ts";
 import { workloadLabel } from "./fleet_objects.ts";
 import type { Model } from "./model.ts";
 import type { SimulatedNode } from "./node.ts";
@@ -56,9 +57,9 @@ export class FleetChecker {
       new WatchChecker(daemonSetKind, via, model, clock, (type, one) => this.#daemonSet(type, one)),
       new WatchChecker(podKind, via, model, clock, (type, one) => this.#pod(type, one)),
     ];
-    for (const { engine } of nodes)
-      engine.listen((event) => {
-        if (event !== "cut" && event.type === "started") this.#containers();
+    for (const node of nodes)
+      node.engine.listen((event) => {
+        if (event !== "cut" && event.type === "started") this.#started(node, event.podUid);
       });
   }
 
@@ -79,25 +80,23 @@ export class FleetChecker {
     return fitting[random.below(fitting.length)];
   }
 
-  #containers(): void {
-    const live = new Map<string, string>();
-    /** Where the pods are that have a claim's volume. */
-    const homes = new Map<string, string>();
-    for (const { name: node, engine } of this.#nodes)
-      for (const { config, state } of engine.containers.values()) {
+  /** Something of a pod has started on `node`: nothing else may run under its name, nor with its volumes elsewhere. */
+  #started(node: SimulatedNode, podUid: string): void {
+    for (const { config, state } of node.engine.containers.values())
+      if (config.pod.uid === podUid && state === "running") this.#compare(node, config);
+  }
+
+  #compare(node: SimulatedNode, config: ContainerConfig): void {
+    const { name, uid } = config.pod;
+    const volumes = volumesOf(config);
+    for (const there of this.#nodes)
+      for (const { config: other, state } of there.engine.containers.values()) {
         if (state !== "running") continue;
-        const other = live.get(config.pod.name);
-        const here = `${config.pod.uid} on ${node}`;
-        if (other !== undefined && other !== here)
-          this.#found(`The pod ${config.pod.name} lives twice: ${other} and ${here}`);
-        live.set(config.pod.name, here);
-        for (const { hostPath } of config.mounts) {
-          const [volume] = /pvc-[^/]*$/.exec(hostPath) ?? [];
-          if (volume === undefined) continue;
-          const home = homes.get(volume);
-          if (home !== undefined && home !== node) this.#found(`The volume ${volume} is used on ${home} and ${node}`);
-          homes.set(volume, node);
-        }
+        if (other.pod.name === name && (other.pod.uid !== uid || there !== node))
+          this.#found(`The pod ${name} lives twice: ${other.pod.uid} on ${there.name} and ${uid} on ${node.name}`);
+        for (const volume of there === node ? [] : volumes)
+          if (volumesOf(other).includes(volume))
+            this.#found(`The volume ${volume} is used on ${there.name} and ${node.name}`);
       }
   }
 
@@ -173,4 +172,8 @@ export class FleetChecker {
       this.#found(`Index ${index} of ${job.name} runs again as ${metadata.name}, though it has succeeded`);
     if (status.phase === "Succeeded" && succeededMs === undefined) this.#succeeded.set(key, nowMs);
   }
+}
+
+function volumesOf({ mounts }: ContainerConfig): string[] {
+  return mounts.flatMap(({ hostPath }) => /pvc-[^/]*$/.exec(hostPath) ?? []);
 }

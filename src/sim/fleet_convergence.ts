@@ -11,7 +11,8 @@ import type { SimulatedNode } from "./node.ts";
 
 /** What is not yet as the API says that it shall be, on any server; nothing when the fleet is at rest. CronJobs never rest: their Jobs may run. */
 export async function unsettled(nodes: readonly SimulatedNode[], via: SimulatedNode): Promise<string[]> {
-  const { client } = via;
+  if (!via.isUp) return [`${via.name} does not serve`];
+  const { client } = via.server;
   const of = { namespace };
   const found: string[] = [];
   const expect = (what: string, status: object, isDone: boolean) => {

@@ -37,19 +37,27 @@ const kinds = [
   "Deployment",
 ] as const;
 
-/** The workload of that number, and the budget that some have. */
-export function wishesOf(random: SeededRandom, number: number): Wish[] {
-  const kind = kinds[number % kinds.length] ?? "Deployment";
+/** The workload of that number, and the budget that some have. One that is small begins with one pod; the others with up to three. */
+export function wishesOf(random: SeededRandom, number: number, isSmall: boolean): Wish[] {
+  const drawn = kinds[number % kinds.length] ?? "Deployment";
+  // These two are never small: one is on every node, the other comes again and again.
+  const kind = isSmall && (drawn === "DaemonSet" || drawn === "CronJob") ? "ReplicationController" : drawn;
   const name = `${kind.toLowerCase()}-${number}`;
   // Every second StatefulSet keeps data.
-  const wish = wishOf(random, kind, name, number % 10 === 1);
-  const hasBudget = (kind === "Deployment" || kind === "StatefulSet") && random.chance(0.5);
+  const wish = wishOf(random, kind, name, number % 10 === 1, isSmall ? 1 : 3);
+  const hasBudget = !isSmall && (kind === "Deployment" || kind === "StatefulSet") && random.chance(0.5);
   if (!hasBudget) return [wish];
   const spec = { selector: { matchLabels: { [workloadLabel]: name } }, maxUnavailable: 1 };
   return [wish, { kind: podDisruptionBudgetKind, name, body: { spec }, change: () => undefined }];
 }
 
-function wishOf(random: SeededRandom, kind: (typeof kinds)[number], name: string, hasData: boolean): Wish {
+function wishOf(
+  random: SeededRandom,
+  kind: (typeof kinds)[number],
+  name: string,
+  hasData: boolean,
+  most: number,
+): Wish {
   const labels = { [workloadLabel]: name };
   const volumeMounts = hasData ? { volumeMounts: [{ name: "data", mountPath: "/data" }] } : {};
   const container = (image: string) => ({ name: "app", image, ...volumeMounts });
@@ -63,7 +71,7 @@ function wishOf(random: SeededRandom, kind: (typeof kinds)[number], name: string
       ? { spec: { template: { spec: { containers: [container(image())] } } } }
       : { spec: { replicas: random.between(0, 3) } };
   const selector = { matchLabels: labels };
-  const replicas = random.between(1, 3);
+  const replicas = random.between(1, most);
   switch (kind) {
     case "Deployment": {
       const maxSurge = random.pick([0, 1, "25%"]);
@@ -94,9 +102,9 @@ function wishOf(random: SeededRandom, kind: (typeof kinds)[number], name: string
       };
     }
     case "Job":
-      return { kind: jobKind, name, body: { spec: jobSpec(random, labels) }, change: () => undefined };
+      return { kind: jobKind, name, body: { spec: jobSpec(random, labels, most) }, change: () => undefined };
     case "CronJob": {
-      const jobTemplate = { spec: jobSpec(random, labels) };
+      const jobTemplate = { spec: jobSpec(random, labels, most) };
       const spec = {
         schedule: "* * * * *",
         concurrencyPolicy: random.pick(["Allow", "Forbid", "Replace"]),
@@ -107,15 +115,15 @@ function wishOf(random: SeededRandom, kind: (typeof kinds)[number], name: string
   }
 }
 
-function jobSpec(random: SeededRandom, labels: Readonly<Record<string, string>>) {
-  const completions = random.between(1, 3);
+function jobSpec(random: SeededRandom, labels: Readonly<Record<string, string>>, most: number) {
+  const completions = random.between(1, most);
   // One in ten never succeeds.
   const command = ["sim", "sleep", String(random.between(100, 20_000)), "exit", random.chance(0.1) ? "1" : "0"];
   return {
     completions,
     parallelism: random.between(1, 2),
     completionMode: "Indexed",
-    backoffLimit: 3,
+    backoffLimit: most - 1,
     template: {
       metadata: { labels },
       spec: { restartPolicy: "Never", containers: [{ name: "app", image: "nginx:1", command }] },

@@ -16,11 +16,25 @@ test("three servers keep their promises to a hundred workloads of all kinds, wha
   expect(value.evictions).toBeGreaterThan(5);
 }, 600_000);
 
-for (let seed = 1; seed <= 40; seed++)
+// Two hundred seeds with a hundred are run by scripts/test.ts, beside all other tests.
+for (let seed = 1; seed <= 3; seed++)
   test(`three servers keep their promises to one workload of each kind, whatever fails, with seed ${seed}`, async () => {
     const { value } = await run(seed, { workloads: 6, minutes: 0.5 });
     expect(value.changes + value.evictions).toBeGreaterThan(0);
   }, 300_000);
+
+test("the servers of a simulation that is over leave the memory", async () => {
+  const clocks: WeakRef<object>[] = [];
+  for (const seed of [1, 2, 3, 4])
+    await simulate(seed, async (sim) => {
+      clocks.push(new WeakRef(sim.clock));
+      await fleet(sim);
+    });
+  await Bun.sleep(1);
+  Bun.gc(true);
+  // Compiled code may still hold one or two.
+  expect(clocks.filter((clock) => clock.deref() === undefined)).not.toEqual([]);
+}, 120_000);
 
 test("who removes pods by force breaks what was promised, which the checks notice", async () => {
   // Not in every run does somebody hit a workload that has too few pods.

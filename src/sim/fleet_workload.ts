@@ -18,6 +18,8 @@ import { Violation } from "./verdict.ts";
 
 export interface FleetWorkloadOptions {
   readonly workloads: number;
+  /** So many of them, the last ones, begin with a single pod. */
+  readonly small?: number;
   /** Virtual minutes of changes and faults; what follows until everything is at rest comes on top. */
   readonly minutes: number;
   /** Users remove pods by force: to try whether the checks catch what comes of it. */
@@ -44,7 +46,8 @@ export async function runFleetWorkload(sim: Simulation, options: FleetWorkloadOp
   const faults = new FleetFaults(sim, nodes);
   const checker = new FleetChecker(nodes, first, new Model(), clock);
   const random = sim.random.fork();
-  const wishes = Array.from({ length: options.workloads }, (_, number) => wishesOf(random, number)).flat();
+  const { workloads, small = 0 } = options;
+  const wishes = Array.from({ length: workloads }, (_, at) => wishesOf(random, at, at >= workloads - small)).flat();
   const user = new FleetUser(sim, nodes, checker, options.forces ?? false);
   const end = new AbortController();
   sim.signal.addEventListener("abort", () => end.abort());

@@ -11,6 +11,8 @@ import type {
 
 type Kind = "file" | "directory" | "socket" | "characterDevice" | "blockDevice";
 
+const isBelow = (path: string, folder: string) => path[folder.length] === "/" && path.startsWith(folder);
+
 export class SimPodFiles implements PodFiles {
   readonly files = new Map<string, { readonly content: Uint8Array; readonly mode: number }>();
   readonly directories = new Map<string, number>([["/", 0o755]]);
@@ -55,8 +57,9 @@ export class SimPodFiles implements PodFiles {
 
   async list(path: string): Promise<readonly string[]> {
     const names = new Set<string>();
-    for (const known of [...this.files.keys(), ...this.directories.keys()])
-      if (known.startsWith(`${path}/`)) names.add(known.slice(path.length + 1).split("/")[0] ?? "");
+    for (const map of [this.files, this.directories])
+      for (const known of map.keys())
+        if (isBelow(known, path)) names.add(known.slice(path.length + 1).split("/", 1)[0] ?? "");
     return [...names].sort();
   }
 
@@ -116,7 +119,7 @@ export class SimPodFiles implements PodFiles {
 
   async removeTree(path: string): Promise<void> {
     for (const map of [this.files, this.directories])
-      for (const known of [...map.keys()]) if (known === path || known.startsWith(`${path}/`)) map.delete(known);
+      for (const known of map.keys()) if (known === path || isBelow(known, path)) map.delete(known);
   }
 
   /** A file's text, for tests. */

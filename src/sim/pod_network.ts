@@ -60,8 +60,9 @@ export class SimPodNetwork implements PodNetwork {
     await this.#begin("attach");
     if (this.config === undefined) throw new Error("attach before prepareNode");
     if (pid === 0) throw new Error(`the pod ${podUid} has no process to attach`);
-    for (const [other, taken] of this.wired())
-      if (taken === address && other !== podUid) throw new Error(`${address} belongs to ${other}, not to ${podUid}`);
+    for (const [other, taken] of this.attached)
+      if (taken === address && other !== podUid && this.#lives(other))
+        throw new Error(`${address} belongs to ${other}, not to ${podUid}`);
     this.attached.set(podUid, address);
   }
 
