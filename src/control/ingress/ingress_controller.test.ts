@@ -46,18 +46,32 @@ test("an Ingress says where it is served, until another controller has its class
     };
     await client.create(ingressKind, { metadata: { namespace: "default", name: "web" }, spec });
     await clock.runUntil(() => addresses() === "192.0.2.1", 1000, "the ready node's address");
-    const { status } = nodeOf("b", "192.0.2.2", true);
-    await client.patch(nodeKind, { name: "b" }, merge, { status }, { subresource: "status" });
-    await clock.runUntil(() => addresses() === "192.0.2.1,192.0.2.2", 1000, "the other node's too");
+    const ready = async (name: string, address: string, isReady: boolean) => {
+      const { status } = nodeOf(name, address, isReady);
+      await client.patch(nodeKind, { name }, merge, { status }, { subresource: "status" });
+      await clock.advance(1000);
+      return addresses();
+    };
+    expect(await ready("b", "192.0.2.2", true)).toBe("192.0.2.1");
+    expect(await ready("a", "192.0.2.1", false)).toBe("192.0.2.2");
+    expect(await ready("a", "192.0.2.1", true)).toBe("192.0.2.2");
+    const ask = (value: string) =>
+      client.patch(ingressKind, { namespace: "default", name: "web" }, merge, {
+        metadata: { annotations: { "wherry.io/addresses": value } },
+      });
+    await ask("all");
+    await clock.runUntil(() => addresses() === "192.0.2.1,192.0.2.2", 1000, "every node's");
+    await ask("every");
+    await clock.runUntil(() => addresses() === "192.0.2.1", 1000, "one again");
 
     const reasons = () => events.list().map(({ reason, count }) => `${reason} ${count}`);
-    await clock.runUntil(() => events.list().length === 2, 10_000, "the events");
+    await clock.runUntil(() => events.list().length === 3, 10_000, "the events");
     await client.create(serviceKind, {
       metadata: { namespace: "default", name: "web" },
       spec: { ports: [{ port: 80 }] },
     });
     await clock.advance(20_000);
-    expect(reasons().sort()).toEqual(["BackendMissing 1", "ServedByWherry 1"]);
+    expect(reasons().sort()).toEqual(["AnnotationIgnored 1", "BackendMissing 1", "ServedByWherry 1"]);
 
     await client.create(ingressClassKind, {
       metadata: { name: "nginx" },

@@ -7,6 +7,23 @@ import type { ControlContext } from "../context.ts";
 import { same } from "../same.ts";
 import { SettledFindings } from "./settled_findings.ts";
 
+/** With the value "all" an Ingress names every node that serves it, for external-dns to publish. */
+const addressesAnnotation = "wherry.io/addresses";
+
+/** Every node serves every Ingress. One is named, for people and scripts to copy: the same for as long as it serves. */
+function namedBy({ metadata, status }: Observed<Ingress>, serving: readonly string[]): readonly string[] {
+  if (metadata.annotations?.[addressesAnnotation] === "all") return serving;
+  const kept = serving.find((address) => status?.loadBalancer?.ingress?.some(({ ip }) => ip === address));
+  return kept === undefined ? serving.slice(0, 1) : [kept];
+}
+
+function addressesProblem(ingress: Observed<Ingress>): IngressFinding[] {
+  const value = ingress.metadata.annotations?.[addressesAnnotation] ?? "one";
+  if (value === "one" || value === "all") return [];
+  const message = `the annotation ${addressesAnnotation} is ${JSON.stringify(value)}, so one address is named: write "one" or "all"`;
+  return [{ ingress, type: "Warning", reason: "AnnotationIgnored", message }];
+}
+
 /** Says in each Ingress where it is served, and in its events what is not as it asks. */
 export class IngressStatuses {
   readonly #context: Pick<ControlContext, "client" | "clock">;
@@ -29,13 +46,13 @@ export class IngressStatuses {
     const ofPorts = served.flatMap((ingress) =>
       portProblems.map((message): IngressFinding => ({ ingress, type: "Warning", reason: "PortTaken", message })),
     );
-    const wrong = [...findings, ...ofPorts];
+    const wrong = [...findings, ...ofPorts, ...served.flatMap(addressesProblem)];
     const { ready, againAfterMs } = this.#findings.settled(wrong, this.#context.clock.monotonicMs());
     for (const { ingress, type, reason, message } of ready) this.#events.report(ingress, type, reason, message);
     const uids = new Set(served.map(({ metadata }) => metadata.uid));
     for (const ingress of served) {
       this.#told.add(ingress.metadata.uid);
-      await this.#write(ingress, addresses);
+      await this.#write(ingress, namedBy(ingress, addresses));
     }
     for (const ingress of all)
       if (this.#told.has(ingress.metadata.uid) && !uids.has(ingress.metadata.uid)) await this.#write(ingress, []);
