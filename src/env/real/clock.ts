@@ -3,6 +3,8 @@ import type { Clock, Timer } from "../clock.ts";
 /** Longest delay that setTimeout keeps; a longer one would fire at once. */
 const longestDelayMs = 2 ** 31 - 1;
 
+let machineZone: string | undefined;
+
 export const realClock: Clock = {
   now: () => Date.now(),
   monotonicMs: () => performance.now(),
@@ -10,5 +12,9 @@ export const realClock: Clock = {
     const handle = setTimeout(callback, Math.min(Math.max(0, delayMs), longestDelayMs));
     return { cancel: () => clearTimeout(handle) };
   },
-  timeZone: new Intl.DateTimeFormat().resolvedOptions().timeZone,
+  // Asked late: it loads tables that a command and the proxy have no use for.
+  get timeZone() {
+    machineZone ??= new Intl.DateTimeFormat().resolvedOptions().timeZone;
+    return machineZone;
+  },
 };
