@@ -32,6 +32,12 @@ export function proportionalSetSize(pid: number): number {
   return Number(kilobytes ?? 0) * 1024;
 }
 
+/** What a process has written to, without the pages of its program, which the kernel can read again. Bytes. */
+export function anonymousSize(pid: number): number {
+  const kilobytes = /^Pss_Anon:\s+(\d+) kB/m.exec(readFileSync(`/proc/${pid}/smaps_rollup`, "utf8"))?.[1];
+  return Number(kilobytes ?? 0) * 1024;
+}
+
 /** Everything of a process that is in memory, shared or not: as if nobody else ran the same executable. Bytes. */
 export function residentSetSize(pid: number): number {
   const kilobytes = /^VmRSS:\s+(\d+) kB/m.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1];

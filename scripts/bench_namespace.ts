@@ -5,6 +5,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { processesOf } from "./bench_figures.ts";
 
+export const builtExecutable = join(import.meta.dirname, "..", "dist", "wherry");
+
 interface Started {
   readonly pid: number;
   readonly said: string;
@@ -65,7 +67,8 @@ export class BenchNamespaces {
   close(): void {
     for (const child of this.#children) child.kill("SIGKILL");
     // Proxies outlive whoever starts them.
-    for (const pid of processesOf(realpathSync(process.execPath), this.directory)) process.kill(pid, "SIGKILL");
+    for (const program of [realpathSync(process.execPath), builtExecutable])
+      for (const pid of processesOf(program, this.directory)) process.kill(pid, "SIGKILL");
     for (const name of this.#names) spawnSync("ip", ["netns", "del", name]);
     rmSync(this.directory, { recursive: true, force: true });
   }

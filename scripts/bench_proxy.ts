@@ -2,17 +2,16 @@
  * `bun scripts/bench_proxy.ts [--against haproxy,kube-proxy] [--seconds S] [--runs N] [--json]`: Services carried by the kernel and in user space, beside
  * kube-proxy's nftables mode, HAProxy (mode tcp, one thread) and no proxy at all. A client and a back end stand in network namespaces of their own, as two pods of a node
  * do, and call through a third one, the node; kube-proxy has a node of its own. They take turns; medians of N runs. All of them share the machine's processors: read
- * ratios. KUBE_PROXY names the executable where it is not in /opt/k8s/bin (conda-forge: kubernetes-server).
+ * ratios. Needs dist/wherry. KUBE_PROXY names the executable where it is not in /opt/k8s/bin (conda-forge: kubernetes-server).
  */
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { realClock } from "../src/env/real/clock.ts";
-import { type Figure, median, print, processorSeconds, proportionalSetSize } from "./bench_figures.ts";
-import { BenchNamespaces, numberOption } from "./bench_namespace.ts";
+import { anonymousSize, type Figure, median, print, processorSeconds, proportionalSetSize } from "./bench_figures.ts";
+import { BenchNamespaces, builtExecutable, numberOption } from "./bench_namespace.ts";
 import { backend, type LoadKind, load, serveBackend } from "./bench_proxy/load.ts";
 import { runRival } from "./bench_proxy/rivals.ts";
 import { called, servicePorts } from "./bench_proxy/services.ts";
-import { runBenchProxy } from "./bench_proxy_process.ts";
 
 const [role, ...words] = process.argv.slice(2);
 const self = [process.execPath, import.meta.filename];
@@ -80,6 +79,7 @@ async function main(): Promise<void> {
     console.log("bench proxy: skipped, because network namespaces need root");
     return;
   }
+  if (!existsSync(builtExecutable)) throw new Error(`There is no ${builtExecutable}: run ./scripts/build.sh first`);
   const withKubeProxy = against.includes("kube-proxy") && existsSync(kubeProxy);
   if (against.includes("kube-proxy") && !withKubeProxy)
     console.log(
@@ -106,7 +106,7 @@ async function main(): Promise<void> {
         }
         return { node, pid: Number(/^ready (\d+)$/m.exec(said)?.[1]) };
       };
-      const wherry = await rival("wherry", [...self, "proxy"]);
+      const wherry = await rival("wherry", [builtExecutable, "data-plane"]);
       const targets: Target[] = [
         { name: "Wherry, kernel", ...wherry, address: called.kernel, ports: servicePorts, pid: 0 },
         { name: "Wherry, user space", ...wherry, address: called.relayed, ports: servicePorts },
@@ -135,6 +135,7 @@ async function main(): Promise<void> {
               name: `memory after all that (PSS): ${name}`,
               value: proportionalSetSize(pid) / 2 ** 20,
               unit: "MiB",
+              against: `${(anonymousSize(pid) / 2 ** 20).toFixed(1)} of them not the program's file`,
             });
       const beside = others === 0 ? "" : `, beside ${others} Services with ${others * 4} endpoints`;
       print(`proxy (medians of ${runs} runs of ${seconds} s${beside})`, figures, json);
@@ -210,5 +211,4 @@ else if (role === "load") {
 } else if (role === "rival") {
   const [which = "", directory = "", others, rounds, ...command] = words;
   await runRival(which, directory, Number(others), Number(rounds), command);
-} else if (role === "proxy") await runBenchProxy(words[1]);
-else await main();
+} else await main();

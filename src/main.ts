@@ -12,6 +12,10 @@ async function run(): Promise<number> {
       return (await import("./server/process/witness.ts")).witness(rest, version);
     case "data-plane":
       return dataPlane(rest);
+    case "relay-thread":
+      // Hidden, and no process: the data plane starts a thread with this file.
+      await (await import("./proxy/dataplane/thread/thread_main.ts")).runRelayThread();
+      return 0;
     case "inner-door":
       return innerDoor(rest);
     default:
@@ -32,6 +36,7 @@ async function dataPlane([flag, directory]: readonly string[]): Promise<number> 
   await runProxyProcess({
     directory,
     version,
+    entry: import.meta.filename,
     clock: realClock,
     random: (await import("./env/real/random.ts")).realRandom,
     log: await textLog("info"),

@@ -12,6 +12,7 @@ import { serviceKind } from "../../src/kinds/core/service.ts";
 import { type EndpointSlice, endpointSliceKind } from "../../src/kinds/discovery/endpoint_slice.ts";
 import { startProxyController } from "../../src/proxy/controller.ts";
 import { connectProxy } from "../../src/proxy/dataplane/spawn.ts";
+import { version } from "../../src/server/version.ts";
 import { FakeApi } from "../../src/sim/api_fake.ts";
 import { median, proportionalSetSize } from "../bench_figures.ts";
 import { serveApi } from "./api.ts";
@@ -37,7 +38,7 @@ async function startWherry(directory: string, others: number, command: readonly 
   for (const one of services) await client.create(serviceKind, one);
   for (const one of slices) await client.create(endpointSliceKind, one);
   const [executable = "", ...args] = command;
-  const link = await connectProxy({ directory, executable, args, version: "bench", clock: realClock, log: silent });
+  const link = await connectProxy({ directory, executable, args, version, clock: realClock, log: silent });
   const informers = new Informers({ client, clock: realClock, random: realRandom, log: silent });
   const signal = new AbortController().signal;
   const controller = startProxyController(

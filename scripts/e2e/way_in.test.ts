@@ -4,7 +4,7 @@
  */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { type ChildProcess, spawn } from "node:child_process";
-import { cp, mkdtemp, readFile, rm, symlink, writeFile } from "node:fs/promises";
+import { cp, mkdtemp, readdir, readFile, rm, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
@@ -223,6 +223,19 @@ describe("the way in", () => {
     const guest = await comes("10.42.", podAddress);
     for (let times = 0; times < 6; times++)
       expect(await comes("one from", fromGuest)).toStartWith(`one from ${guest} for`);
+  });
+
+  test("a Service that asks for user space is carried by the proxy's thread", async () => {
+    const ports = [{ port: 8080, targetPort: 80, nodePort: 30808 }];
+    const metadata = { name: "retried", annotations: { "wherry.io/retry-refused": "true" } };
+    await apply({ ...service("retried", { type: "NodePort", ports }), metadata });
+    for (const address of addresses) await comes(/^one from .* 200$/, () => curl(`http://${address}:30808/`));
+    const tasks = `/proc/${await proxyPid(machine(0))}/task`;
+    const names = await Promise.all(
+      (await readdir(tasks)).map((id) => readFile(`${tasks}/${id}/comm`, "utf8").catch(() => "")),
+    );
+    expect(names).toContain("Worker\n");
+    await comes("deleted", () => kubectl(["delete", "service/retried"]));
   });
 
   test("bad input is told with what to do, and disturbs nothing else", async () => {

@@ -19,7 +19,7 @@ const signatures: Readonly<Record<keyof Libc, string>> = {
   if_nametoindex: "p",
   close: "i",
 };
-const libraries = ["libc.so.6", "libc.musl-x86_64.so.1", "libc.musl-aarch64.so.1"];
+export const libcNames = ["libc.so.6", "libc.musl-x86_64.so.1", "libc.musl-aarch64.so.1"];
 
 export const [closeOnExec, dontWait] = [0o2000000, 0x40];
 
@@ -38,7 +38,7 @@ export function loadLibc(): Promise<Libc> {
 async function load(): Promise<Libc> {
   const failures: unknown[] = [];
   const types = (signature: string, names: Record<string, string>) => [...signature].map((one) => names[one] ?? "i32");
-  for (const path of libraries)
+  for (const path of libcNames)
     try {
       if ("Deno" in globalThis) {
         // Sound: this is Deno, whose types this project does not load.
@@ -60,5 +60,5 @@ async function load(): Promise<Libc> {
     } catch (error) {
       failures.push(error);
     }
-  throw new AggregateError(failures, `Cannot load the C library, of ${libraries.join(", ")}`);
+  throw new AggregateError(failures, `Cannot load the C library, of ${libcNames.join(", ")}`);
 }

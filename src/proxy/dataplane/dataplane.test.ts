@@ -1,5 +1,6 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import net from "node:net";
+import { join } from "node:path";
 import { Forwarder } from "../../dns/forwarder.ts";
 import { Resolver } from "../../dns/resolver.ts";
 import type { Log } from "../../env/log.ts";
@@ -9,7 +10,7 @@ import { freePort } from "../../env/real/real.test_support.ts";
 import { VirtualClock } from "../../sim/clock.ts";
 import { proxyState } from "../state.test_support.ts";
 import type { EndpointAddress, Listener } from "../state.ts";
-import { Dataplane } from "./dataplane.ts";
+import { Dataplane, type DataplaneOptions } from "./dataplane.ts";
 import type { HostNetwork } from "./host_network.ts";
 import { HttpEngine } from "./http/engine.ts";
 import { bunWires } from "./http/wire_bun.ts";
@@ -18,6 +19,7 @@ import { namesExchange } from "./names_exchange.ts";
 import { PortMemory } from "./port_memory.ts";
 import { bunTcp } from "./tcp_bun.ts";
 import { until } from "./tcp_contract.ts";
+import { ThreadRelays } from "./thread/thread_relays.ts";
 import { bunUdp } from "./udp_sockets.ts";
 
 const address = "127.0.0.1";
@@ -53,12 +55,14 @@ class RememberedNetwork implements HostNetwork {
   /** The private port behind "10.43.0.1 . tcp . 80". */
   port(frontend: string): number | undefined {
     const elements = [...(this.views.at(-1)?.parts.values() ?? [])].flat();
-    const found = elements.find(({ place, key }) => place === "relays" && key === frontend);
+    const found = elements.find(({ place, key }) => place.endsWith("relays") && key === frontend);
     return found && Number(found.value);
   }
 }
 
-describe("the data plane", () => {
+const entry = join(import.meta.dirname, "../../main.ts");
+
+describe.each(["alone", "with its thread"])("the data plane, %s", (how) => {
   const cleanUps: (() => unknown)[] = [];
   afterEach(async () => {
     for (const cleanUp of cleanUps.splice(0)) await cleanUp();
@@ -98,12 +102,19 @@ describe("the data plane", () => {
     });
   }
 
-  function dataplane(options: { ports?: PortMemory; clock?: VirtualClock; warnings?: string[] } = {}) {
+  function dataplane(options: { ports?: PortMemory; clock?: VirtualClock; warnings?: string[]; entry?: string } = {}) {
     const network = new RememberedNetwork();
     const note = (message: string) => void options.warnings?.push(message);
     const log: Log = { debug() {}, info() {}, warn: note, error: note, with: () => log };
     const forwarder = new Forwarder({ exchange: namesExchange(bunUdp, bunTcp), clock: realClock, random: realRandom });
+    let thread: ThreadRelays | undefined;
+    const startThread: DataplaneOptions["startThread"] = async (budget) => {
+      const failed = (error: Error) => note(error.message);
+      thread = await ThreadRelays.start({ entry: options.entry ?? entry, clock: realClock, budget, failed });
+      return thread;
+    };
     const under = new Dataplane({
+      startThread: how === "alone" ? undefined : startThread,
       tcp: bunTcp,
       udp: bunUdp,
       network,
@@ -123,7 +134,8 @@ describe("the data plane", () => {
     });
     cleanUps.push(async () => {
       await under.stop({ removeRules: false });
-      under.abort();
+      await under.abort();
+      await thread?.end();
     });
     return { under, network };
   }
@@ -347,8 +359,57 @@ describe("the data plane", () => {
       expect(network.port("10.43.0.1 . tcp . 80")).toBeUndefined();
       (await connect(port)).destroy();
       await clock.advance(101);
+      // The thread carries its orders out in turn.
+      await under.abort();
       await expect(connect(port)).rejects.toThrow("ECONNREFUSED");
     });
+
+    test("a node port that begins to ask gets another socket, and its connections go on", async () => {
+      const { under, network } = dataplane();
+      const frontend = { type: "nodePort", port: 30080 } as const;
+      const endpoints = [await backend("a")];
+      const port = () => network.port("tcp . 30080");
+      await under.apply(stateOf({ ...asking(endpoints, undefined), frontend }));
+      const [before, kept] = [port(), await connect(port())];
+      expect(await say(kept, "1")).toBe("a 1");
+      await under.apply(stateOf({ ...asking(endpoints, {}), frontend }));
+      expect(port()).not.toBe(before);
+      expect([await say(await connect(port()), "2"), await say(kept, "3")]).toEqual(["a 2", "a 3"]);
+      expect(under.status.connections).toBe(2);
+    });
+
+    test("an endpoint that was just chosen is acknowledged as gone 100 ms later", async () => {
+      const { under, network } = dataplane();
+      const [a, b] = [await backend("a"), await backend("b")];
+      await under.apply(stateOf(asking([a], {})));
+      const beforeMs = realClock.monotonicMs();
+      await say(await connect(network.port("10.43.0.1 . tcp . 80")), "x");
+      await under.apply(stateOf(asking([b], {})));
+      expect(realClock.monotonicMs() - beforeMs).toBeGreaterThan(95);
+      expect(await say(await connect(network.port("10.43.0.1 . tcp . 80")), "x")).toBe("b x");
+    });
+
+    test("the end cuts connections, also those of a Service that is gone, and no client takes that for a whole answer", async () => {
+      const { under, network } = dataplane();
+      await under.apply(stateOf(asking([await backend("a")], {})));
+      const kept = await connect(network.port("10.43.0.1 . tcp . 80"));
+      await say(kept, "x");
+      await under.apply(stateOf());
+      const cut = new Promise((resolve) => kept.on("error", resolve));
+      await under.abort();
+      expect(await cut).toMatchObject({ code: "ECONNRESET" });
+      expect(under.status.connections).toBe(0);
+    });
+
+    if (how !== "alone")
+      test("a thread that cannot start is told of once, and the Service is carried without", async () => {
+        const warnings: string[] = [];
+        const { under, network } = dataplane({ warnings, entry: "/no/such/file.ts" });
+        const a = await backend("a");
+        await under.apply(stateOf(asking([a], {}), { ...service(2, [a]), relay: {} }));
+        expect(await say(await connect(network.port("10.43.0.2 . tcp . 80")), "x")).toBe("a x");
+        expect(warnings).toEqual([expect.stringContaining("no thread of their own")]);
+      });
 
     test("more connections than it wants are reset", async () => {
       const { under, network } = dataplane();

@@ -2,7 +2,7 @@ import type { Resolver } from "../../dns/resolver.ts";
 import { type Clock, sleep, type Timer } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
-import { Balancer, endpointKey } from "../balancer.ts";
+import { endpointKey } from "../balancer.ts";
 import type { HttpFigures } from "../http_figures.ts";
 import type { Listener, ProxyState } from "../state.ts";
 import { type Element, elementsOf, httpElements, type Relay, relaysOf } from "./carriage.ts";
@@ -11,9 +11,11 @@ import { defaultPrivateAddress, type HostNetwork } from "./host_network.ts";
 import type { KernelView } from "./kernel_rules.ts";
 import { type NamesServer, startNamesServer } from "./names_server.ts";
 import type { PortMemory } from "./port_memory.ts";
+import { type Leading, type LiveRelay, LocalTcpRelays, openUdpRelay, type TcpRelays } from "./relays.ts";
+import { SharedBudget } from "./shared_budget.ts";
 import type { TcpSockets } from "./stream.ts";
-import { type ConnectionBudget, listenTcp, type TcpListener } from "./tcp.ts";
-import { type FlowBudget, listenUdp, type UdpListener } from "./udp.ts";
+import type { ConnectionBudget } from "./tcp.ts";
+import type { FlowBudget } from "./udp.ts";
 import type { UdpSockets } from "./udp_sockets.ts";
 
 /** What the HTTP engine (http/engine.ts) is to the data plane: it is loaded when a state has a part for it. */
@@ -41,6 +43,8 @@ export interface DataplaneOptions {
   /** Answers as the cluster's DNS server. */
   readonly resolver: Resolver;
   readonly loadHttp: (budget: ConnectionBudget) => Promise<HttpServer>;
+  /** For Services whose every caller goes through user space; called for the first of them. Absent: they are carried like the others. */
+  readonly startThread?: ((budget: SharedBudget) => Promise<TcpRelays>) | undefined;
   readonly clock: Clock;
   readonly log: Log;
   /** Where the private sockets are bound. */
@@ -52,20 +56,19 @@ export interface DataplaneOptions {
   readonly restoreEveryMs?: number;
 }
 
-/** A private socket and who it leads to. */
-interface LiveRelay {
+/** A private socket. */
+interface Bound {
   /** Of its listener. */
   readonly key: string;
-  readonly balancer: Balancer;
-  readonly port: number;
-  readonly tcp?: TcpListener;
-  readonly udp?: UdpListener;
+  readonly relay: LiveRelay;
+  /** It was made for all callers of its Service, not for the few that the kernel cannot lead. */
+  readonly isBusy: boolean;
 }
 
 interface Live {
   readonly frontend: string;
   listener: Listener;
-  readonly relays: Map<Relay["of"], LiveRelay>;
+  readonly relays: Map<Relay["of"], Bound>;
   /** What the kernel is told of it, when it has its frontend. */
   elements: readonly Element[];
 }
@@ -91,13 +94,13 @@ const noHttp: HttpState = { listeners: [], certificates: [] };
 export class Dataplane {
   readonly #options: DataplaneOptions;
   readonly #address: string;
-  readonly #budget: ConnectionBudget;
+  readonly #budget: SharedBudget;
+  readonly #relays: TcpRelays;
+  #thread: Promise<TcpRelays> | undefined;
   readonly #flows: FlowBudget;
   readonly #live = new Map<string, Live>();
-  /** Sockets of Services that the kernel has taken over a moment ago. */
-  readonly #leaving = new Set<LiveRelay>();
-  /** TCP listeners that are stopped, but have connections. */
-  readonly #draining = new Set<TcpListener>();
+  /** Sockets of Services that the kernel, or the thread, has taken over a moment ago. */
+  readonly #leaving = new Set<Bound>();
   #names: NamesServer | undefined;
   readonly #health: HealthChecks;
   #http: HttpServer | undefined;
@@ -119,7 +122,8 @@ export class Dataplane {
     this.#options = options;
     this.#address = options.privateAddress ?? defaultPrivateAddress;
     this.#health = new HealthChecks(options.tcp, this.#address);
-    this.#budget = { limit: options.maxConnections, open: 0, refused: 0 };
+    this.#budget = new SharedBudget(options.maxConnections);
+    this.#relays = new LocalTcpRelays(options.tcp, options.clock, this.#budget);
     this.#flows = { limit: options.maxFlows, open: 0 };
     this.#restoreLater();
   }
@@ -128,8 +132,8 @@ export class Dataplane {
     return {
       generation: this.#generation,
       listeners: this.#live.size,
-      connections: this.#budget.open,
-      refusedConnections: this.#budget.refused,
+      connections: this.#budget.sums.open,
+      refusedConnections: this.#budget.sums.refused,
       flows: this.#flows.open,
       ...(this.#http === undefined ? {} : { http: this.#http.status }),
     };
@@ -156,10 +160,10 @@ export class Dataplane {
       this.#ownsRules = false;
       this.#restoring?.cancel();
       if (options.removeRules) await this.#options.network.remove();
-      for (const live of this.#live.values()) for (const relay of live.relays.values()) this.#retire(relay);
-      for (const relay of this.#leaving) this.#retire(relay);
+      const bound = [...this.#leaving, ...[...this.#live.values()].flatMap(({ relays }) => [...relays.values()])];
       this.#leaving.clear();
       this.#live.clear();
+      await Promise.all(bound.map(({ relay }) => relay.stop()));
       this.#names?.close();
       this.#names = undefined;
       this.#http?.stop();
@@ -174,10 +178,10 @@ export class Dataplane {
   }
 
   /** Cuts every connection. */
-  abort(): void {
-    for (const { relays } of this.#live.values()) for (const { tcp } of relays.values()) tcp?.abort();
-    for (const tcp of this.#draining) tcp.abort();
+  async abort(): Promise<void> {
     this.#http?.abort();
+    await this.#relays.abort();
+    await (await this.#thread)?.abort();
   }
 
   #inTurn<T>(work: () => Promise<T>): Promise<T> {
@@ -198,7 +202,7 @@ export class Dataplane {
       });
 
     // Endpoints first: what has left must get nothing new, whatever fails below.
-    const { someLeftKernel, idle, takenOver, ...chosen } = this.#replaceEndpoints(wanted);
+    const { someLeftKernel, idle, takenOver, ...chosen } = await this.#replaceEndpoints(wanted);
     let { lastChoiceMs } = chosen;
     await attempt("HTTP", async () => {
       // A state without Ingresses and Gateways has an empty part, as a rule.
@@ -224,11 +228,11 @@ export class Dataplane {
       await this.#tellKernel(state);
       this.#kernelOwes = false;
     });
-    for (const relay of idle) this.#retire(relay);
-    for (const relay of takenOver) {
-      this.#leaving.add(relay);
+    await Promise.all(idle.map(({ relay }) => relay.stop()));
+    for (const bound of takenOver) {
+      this.#leaving.add(bound);
       this.#options.clock.schedule(settleMs, () => {
-        if (this.#leaving.delete(relay)) this.#retire(relay);
+        if (this.#leaving.delete(bound)) void bound.relay.stop();
       });
     }
     this.#options.ports.keepOnly(() =>
@@ -252,32 +256,37 @@ export class Dataplane {
    * Sockets that the state has no use for are returned: to be closed when the kernel leads nobody there. Those of a Service that the kernel takes over go on
    * for whom they were led there last.
    */
-  #replaceEndpoints(wanted: ReadonlyMap<string, Listener>) {
-    let lastChoiceMs = Number.NEGATIVE_INFINITY;
+  async #replaceEndpoints(wanted: ReadonlyMap<string, Listener>) {
+    const choices: Promise<number>[] = [];
     let someLeftKernel = false;
-    const idle: LiveRelay[] = [];
-    const takenOver: LiveRelay[] = [];
-    for (const { key, balancer } of this.#leaving) balancer.replace(wanted.get(key)?.endpoints ?? []);
+    const idle: Bound[] = [];
+    const takenOver: Bound[] = [];
+    for (const { key, relay } of this.#leaving) {
+      const listener = wanted.get(key);
+      choices.push(relay.lead(leadingOf(listener, listener?.endpoints ?? [])));
+    }
     for (const [key, live] of this.#live) {
       const listener = wanted.get(key);
       if (listener === live.listener) continue;
       const relays = listener === undefined ? [] : relaysOf(listener, this.#kernelCarries === true);
-      for (const [of, relay] of live.relays) {
+      for (const [of, bound] of live.relays) {
         const now = relays.find((one) => one.of === of);
-        relay.balancer.prefersIdle = listener?.relay?.balance === "leastConnections";
         const rest = listener?.inside ?? listener?.endpoints ?? [];
-        const chosenMs = relay.balancer.replace(now?.endpoints ?? rest, listener?.affinitySeconds);
-        lastChoiceMs = Math.max(lastChoiceMs, chosenMs);
-        relay.udp?.endpointsChanged();
-        if (now !== undefined) continue;
+        choices.push(bound.relay.lead(leadingOf(listener, now?.endpoints ?? rest)));
+        if (now !== undefined && listener !== undefined && (bound.isBusy || !this.#isBusy(listener))) continue;
         live.relays.delete(of);
-        (listener === undefined ? idle : takenOver).push(relay);
+        (listener === undefined ? idle : takenOver).push(bound);
       }
       someLeftKernel ||=
         live.elements.some(({ place }) => place.endsWith("endpoints")) && someLeft(live.listener, listener);
       if (listener === undefined) this.#live.delete(key);
     }
+    const lastChoiceMs = (await Promise.all(choices)).reduce((a, b) => Math.max(a, b), Number.NEGATIVE_INFINITY);
     return { lastChoiceMs, someLeftKernel, idle, takenOver };
+  }
+
+  #isBusy({ protocol, relay }: Listener): boolean {
+    return protocol === "TCP" && (relay !== undefined || this.#kernelCarries !== true);
   }
 
   async #tellKernel(state: ProxyState): Promise<void> {
@@ -363,45 +372,35 @@ export class Dataplane {
         if (!live.relays.has(relay.of)) live.relays.set(relay.of, await this.#bind(listener, relay));
       live.listener = listener;
     } finally {
-      live.elements = elementsOf(listener, carries, (of) => live.relays.get(of)?.port);
+      live.elements = elementsOf(listener, carries, (of) => live.relays.get(of)?.relay.port);
     }
   }
 
-  async #bind(listener: Listener, { of, endpoints }: Relay): Promise<LiveRelay> {
-    const { tcp, udp, clock, ports } = this.#options;
+  async #bind(listener: Listener, { of, endpoints }: Relay): Promise<Bound> {
+    const { udp, clock, ports } = this.#options;
     const address = this.#address;
-    const balancer = new Balancer({ nowMs: () => clock.monotonicMs() });
-    balancer.replace(endpoints, listener.affinitySeconds);
-    balancer.prefersIdle = listener.relay?.balance === "leastConnections";
-    /** Asked anew for each connection: the Service may ask for something else by then. */
-    const asked = () => this.#live.get(listener.key)?.listener.relay ?? {};
-    const called = { address, ...listener.frontend };
+    const leading = leadingOf(listener, endpoints);
+    const isBusy = this.#isBusy(listener);
+    const tcp = isBusy ? await this.#busyRelays() : this.#relays;
+    const open = (port: number) =>
+      listener.protocol === "TCP"
+        ? tcp.open({ address, port, frontend: { address, ...listener.frontend } }, leading)
+        : openUdpRelay({ sockets: udp, clock, address, port, budget: this.#flows }, leading);
     const frontend = frontendKey(listener) + of;
     const preferred = ports.recall(frontend);
-    /** On the port that the frontend had before, if that is free. */
-    const bind = async <T>(listen: (port: number) => Promise<T>): Promise<T> => {
-      if (preferred === undefined) return listen(0);
-      return listen(preferred).catch(() => listen(0));
-    };
-    const isTcp = listener.protocol === "TCP";
-    const sockets = isTcp
-      ? {
-          tcp: await bind((port) =>
-            listenTcp({ sockets: tcp, clock, address, port, balancer, budget: this.#budget, asked, frontend: called }),
-          ),
-        }
-      : { udp: await bind((port) => listenUdp({ sockets: udp, clock, address, port, balancer, budget: this.#flows })) };
-    const port = (sockets.tcp ?? sockets.udp)?.port ?? 0;
-    ports.remember(frontend, port);
-    return { key: listener.key, balancer, port, ...sockets };
+    // On the port that the frontend had before, if that is free.
+    const relay = await (preferred === undefined ? open(0) : open(preferred).catch(() => open(0)));
+    ports.remember(frontend, relay.port);
+    return { key: listener.key, relay, isBusy };
   }
 
-  #retire({ tcp, udp }: LiveRelay): void {
-    udp?.close();
-    if (tcp === undefined) return;
-    tcp.stop();
-    for (const old of this.#draining) if (old.connections === 0) this.#draining.delete(old);
-    if (tcp.connections > 0) this.#draining.add(tcp);
+  #busyRelays(): Promise<TcpRelays> {
+    const { startThread, log } = this.#options;
+    this.#thread ??= startThread?.(this.#budget).catch((error: unknown) => {
+      log.warn("Services in user space have no thread of their own, and are slower", { error: describeError(error) });
+      return this.#relays;
+    });
+    return this.#thread ?? Promise.resolve(this.#relays);
   }
 
   #restoreLater(): void {
@@ -440,4 +439,8 @@ function frontendKey({ protocol, frontend }: Listener): string {
 function someLeft(old: Listener, now: Listener | undefined): boolean {
   const present = new Set([...(now?.endpoints ?? []), ...(now?.inside ?? [])].map(endpointKey));
   return [...old.endpoints, ...(old.inside ?? [])].some((endpoint) => !present.has(endpointKey(endpoint)));
+}
+
+function leadingOf(listener: Listener | undefined, endpoints: Leading["endpoints"]): Leading {
+  return { endpoints, affinitySeconds: listener?.affinitySeconds, asked: listener?.relay ?? {} };
 }

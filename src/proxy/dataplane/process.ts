@@ -14,7 +14,9 @@ import { type HostNetwork, LinuxNetwork } from "./host_network.ts";
 import { namesExchange } from "./names_exchange.ts";
 import { PortMemory } from "./port_memory.ts";
 import { succeed } from "./predecessor.ts";
+import type { SharedBudget } from "./shared_budget.ts";
 import { changedState } from "./state_change.ts";
+import type { ThreadRelays } from "./thread/thread_relays.ts";
 import { bunUdp, nodeUdp } from "./udp_sockets.ts";
 
 export interface ProxyProcessOptions {
@@ -22,6 +24,8 @@ export interface ProxyProcessOptions {
   readonly directory: string;
   /** Of the executable. */
   readonly version: string;
+  /** Path of the executable's entry, for the thread (thread/DESIGN.md). Absent: there is none. */
+  readonly entry?: string;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
@@ -53,6 +57,18 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
   const tcp = isBun ? (await import("./tcp_bun.ts")).bunTcp : (await import("./tcp_node.ts")).nodeTcp;
   const udp = isBun ? bunUdp : nodeUdp;
   const forwarder = new Forwarder({ exchange: namesExchange(udp, tcp), clock, random: options.random });
+  const ended = Promise.withResolvers<void>();
+  const { entry } = options;
+  let thread: ThreadRelays | undefined;
+  let threadFailure: Error | undefined;
+  const startThread = async (budget: SharedBudget, at: string) => {
+    const failed = (error: Error) => {
+      threadFailure = error;
+      ended.resolve();
+    };
+    thread = await (await import("./thread/thread_relays.ts")).ThreadRelays.start({ entry: at, clock, budget, failed });
+    return thread;
+  };
   const dataplane = new Dataplane({
     tcp,
     udp,
@@ -68,6 +84,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
       const accessLogPath = join(options.directory, "access.log");
       return new HttpEngine({ wires, clock, random: options.random, log, budget, accessLogPath });
     },
+    startThread: isBun && entry !== undefined ? (budget) => startThread(budget, entry) : undefined,
     clock,
     log,
     ...limits(),
@@ -81,13 +98,12 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
       log.error("Cannot restore the whole last state", { error: describeError(error) });
     });
 
-  const ended = Promise.withResolvers<void>();
   let ending = false;
   let retired = false;
   const finish = async (drainMs: number) => {
     const giveUpMs = clock.monotonicMs() + drainMs;
     while (dataplane.status.connections > 0 && clock.monotonicMs() < giveUpMs) await sleep(clock, 50, options.signal);
-    dataplane.abort();
+    await dataplane.abort();
     ended.resolve();
   };
 
@@ -167,7 +183,9 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
     directory.release(process.pid);
   }
   await dataplane.stop({ removeRules: false });
-  dataplane.abort();
+  await dataplane.abort();
+  await thread?.end();
+  if (threadFailure !== undefined) throw threadFailure;
   log.info("Proxy ended");
 }
 

@@ -153,7 +153,7 @@ class Side implements StreamEvents {
     const peer = this.peer;
     if (peer === undefined) {
       this.#early ??= [];
-      this.#early.push(chunk);
+      this.#early.push(new Uint8Array(chunk));
       this.#earlyBytes += chunk.length;
       if (this.#earlyBytes > earlyLimitBytes) this.stream?.pause();
     } else if (peer.stream === undefined || peer.gone) {

@@ -18,6 +18,7 @@ export interface Stream {
 
 /** What a stream tells. After `closed` it tells nothing more. */
 export interface StreamEvents {
+  /** Who keeps `chunk` beyond the call copies it. */
   data(chunk: Uint8Array): void;
   drained(): void;
   /** The peer's FIN: no more data, but it may still read. */
@@ -38,7 +39,7 @@ export interface Listening {
   stop(): void;
 }
 
-/** TCP as an effect: tcp_bun.ts is the fast one, tcp_node.ts runs everywhere. Both pass tcp_contract.ts. */
+/** TCP as an effect: tcp_node.ts runs everywhere, tcp_bun.ts is faster, thread/tcp_epoll.ts takes a thread. All pass tcp_contract.ts. */
 export interface TcpSockets {
   /** `accept` returns who listens to the stream; the client's address and port cost a system call. Port 0: the kernel's choice. */
   listen(

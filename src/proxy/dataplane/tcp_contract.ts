@@ -66,6 +66,13 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
     });
   }
 
+  /** The RST may come before the client has heard that it is connected. */
+  function refusalAt(port: number): Promise<string> {
+    const socket = net.connect({ port, host: address, allowHalfOpen: true });
+    cleanUps.push(() => socket.destroy());
+    return errorOf(socket);
+  }
+
   const answering = (text: string) => backend((socket) => socket.end(text));
   const deadPort = async (): Promise<EndpointAddress> => {
     const server = net.createServer();
@@ -151,15 +158,13 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
 
     test("a client is reset when every back end is dead", async () => {
       const listener = await proxy([await deadPort(), await deadPort()]);
-      const socket = await client(listener.port);
-      expect(await errorOf(socket)).toBe("ECONNRESET");
+      expect(await refusalAt(listener.port)).toBe("ECONNRESET");
       await until(() => listener.connections === 0);
     });
 
     test("a client is reset when there is no back end", async () => {
       const listener = await proxy([]);
-      const socket = await client(listener.port);
-      expect(await errorOf(socket)).toBe("ECONNRESET");
+      expect(await refusalAt(listener.port)).toBe("ECONNRESET");
       await until(() => listener.connections === 0);
     });
 
@@ -269,7 +274,7 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
       const first = await client(listener.port);
       expect(await exchange(first, "1")).toBe("1");
       expect(await exchange(await client(listener.port), "2")).toBe("2");
-      expect(await errorOf(await client(listener.port))).toBe("ECONNRESET");
+      expect(await refusalAt(listener.port)).toBe("ECONNRESET");
       expect(budget.refused).toBe(1);
       first.end();
       await until(() => budget.open === 1);

@@ -1,4 +1,5 @@
 /** The hidden command `data-plane --directory DIR` as src/main.ts runs it, with shorter times: what tests start as the proxy process. */
+import { join } from "node:path";
 import { describeError } from "../../../env/log.ts";
 import { realClock } from "../../../env/real/clock.ts";
 import { createLog } from "../../../env/real/log.ts";
@@ -16,6 +17,7 @@ try {
   await runProxyProcess({
     directory,
     version,
+    entry: join(import.meta.dirname, "../../../main.ts"),
     clock: realClock,
     random: realRandom,
     dnsServers: () => [],

@@ -1,0 +1,47 @@
+import type { ConnectionBudget } from "./tcp.ts";
+
+const shares = { main: 0, thread: 1 } as const;
+
+/** One limit for the proxy's two threads. Each counts its own connections, and has what the other one leaves. */
+export class SharedBudget implements ConnectionBudget {
+  readonly total: number;
+  /** Open ones of each thread, then refused ones. */
+  readonly counts: Int32Array;
+  readonly #own: number;
+
+  constructor(
+    total: number,
+    counts: Int32Array = new Int32Array(new SharedArrayBuffer(16)),
+    of: keyof typeof shares = "main",
+  ) {
+    this.total = total;
+    this.counts = counts;
+    this.#own = shares[of];
+  }
+
+  get limit(): number {
+    return this.total - Atomics.load(this.counts, 1 - this.#own);
+  }
+
+  get open(): number {
+    return Atomics.load(this.counts, this.#own);
+  }
+
+  set open(count: number) {
+    Atomics.store(this.counts, this.#own, count);
+  }
+
+  get refused(): number {
+    return Atomics.load(this.counts, 2 + this.#own);
+  }
+
+  set refused(count: number) {
+    Atomics.store(this.counts, 2 + this.#own, count);
+  }
+
+  /** Of both threads. */
+  get sums(): { readonly open: number; readonly refused: number } {
+    const both = (at: number) => Atomics.load(this.counts, at) + Atomics.load(this.counts, at + 1);
+    return { open: both(0), refused: both(2) };
+  }
+}

@@ -1,0 +1,8 @@
+/** A thread that answers its first order and then has a fault. */
+import { workerData } from "node:worker_threads";
+
+let orders = 0;
+workerData.port.on("message", () => {
+  if (++orders > 1) throw new Error("a fault");
+  workerData.port.postMessage({ value: 0 });
+});

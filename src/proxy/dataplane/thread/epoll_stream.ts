@@ -1,0 +1,155 @@
+import { ptr } from "bun:ffi";
+import type { Stream, StreamEvents } from "../stream.ts";
+import {
+  type EventLoop,
+  failed,
+  hungUp,
+  peerFinished,
+  readable,
+  urgent,
+  type Watcher,
+  writable,
+} from "./event_loop.ts";
+import { keepAlive, resetOnClose } from "./socket_options.ts";
+import { errno, lastError, system, wouldBlock } from "./system_calls.ts";
+
+/** All streams of the thread read into it: what one has read is written, or copied, before the next reads. */
+const buffer = new ArrayBuffer(256 * 1024);
+const bufferPlace = ptr(buffer);
+const [noSignal, shutWrite] = [0x4000, 1];
+
+/** A connected socket. The loop tells each change once, so it remembers whether there is more to read. */
+export class EpollStream implements Stream, Watcher {
+  events: StreamEvents | undefined;
+  readonly #loop: EventLoop;
+  /** Below 0: it is closed. */
+  #fd: number;
+  #queue: Uint8Array[] | undefined;
+  #hasInput = false;
+  /** A read that does not fill the buffer has taken all there is, unless a FIN, an error or an urgent byte has stopped it. */
+  #readsOn = false;
+  #hasEnded = false;
+  #isPaused = false;
+  #isReadDue = false;
+  #onceWritten: "finish" | "close" | undefined;
+
+  constructor(loop: EventLoop, fd: number) {
+    this.#loop = loop;
+    this.#fd = fd;
+  }
+
+  happened(events: number): void {
+    if (events & (peerFinished | hungUp | failed | urgent)) this.#readsOn = true;
+    if (events & (readable | peerFinished | hungUp | failed)) this.#hasInput = true;
+    if (events & writable && this.#queue !== undefined) this.#flush(this.#queue);
+    this.#read();
+    if (!(events & failed)) return;
+    // What came before the RST is still passed on, as far as the other side takes it.
+    while (this.#mayRead) this.#read();
+    this.#end(new Error("the connection was reset"));
+  }
+
+  get #mayRead(): boolean {
+    return this.#hasInput && !this.#isPaused && !this.#hasEnded && this.#fd >= 0;
+  }
+
+  /** Once: who sends without end must not keep others waiting. */
+  #read(): void {
+    if (!this.#mayRead) return;
+    const count = system.recv(this.#fd, bufferPlace, buffer.byteLength, 0);
+    if (count > 0) {
+      this.#hasInput = count === buffer.byteLength || this.#readsOn;
+      this.events?.data(new Uint8Array(buffer, 0, count));
+      this.#readLater();
+    } else if (count === 0) {
+      this.#hasEnded = true;
+      this.events?.ended();
+    } else if (errno() === wouldBlock) this.#hasInput = false;
+    else this.#end(lastError("read"));
+  }
+
+  #readLater(): void {
+    if (!this.#mayRead || this.#isReadDue) return;
+    this.#isReadDue = true;
+    this.#loop.later(() => {
+      this.#isReadDue = false;
+      this.#read();
+    });
+  }
+
+  write(chunk: Uint8Array): boolean {
+    const written = this.#queue === undefined ? this.#send(chunk) : 0;
+    if (written === chunk.length) return true;
+    if (this.#fd < 0) return false;
+    this.#queue ??= [];
+    this.#queue.push(new Uint8Array(chunk.subarray(written)));
+    return false;
+  }
+
+  /** How much of it the kernel took. */
+  #send(chunk: Uint8Array): number {
+    if (this.#fd < 0 || chunk.length === 0) return 0;
+    const count = system.send(this.#fd, chunk, chunk.length, noSignal);
+    if (count >= 0) return count;
+    if (errno() === wouldBlock) return 0;
+    const error = lastError("write");
+    this.reset();
+    // Not into the call of whoever writes.
+    this.#loop.later(() => this.events?.closed(error));
+    return 0;
+  }
+
+  #flush(queue: Uint8Array[]): void {
+    for (let chunk = queue.shift(); chunk !== undefined; chunk = queue.shift()) {
+      const written = this.#send(chunk);
+      if (written === chunk.length) continue;
+      queue.unshift(chunk.subarray(written));
+      return;
+    }
+    this.#queue = undefined;
+    if (this.#onceWritten === "close") this.close();
+    else if (this.#onceWritten === "finish") this.finish();
+    else this.events?.drained();
+  }
+
+  pause(): void {
+    this.#isPaused = true;
+  }
+
+  resume(): void {
+    this.#isPaused = false;
+    this.#readLater();
+  }
+
+  finish(): void {
+    if (this.#queue !== undefined) this.#onceWritten ??= "finish";
+    else if (this.#fd >= 0) system.shutdown(this.#fd, shutWrite);
+  }
+
+  close(): void {
+    if (this.#queue === undefined) this.#end(undefined);
+    else this.#onceWritten = "close";
+  }
+
+  keepAlive(): void {
+    if (this.#fd >= 0) keepAlive(this.#fd);
+  }
+
+  reset(): void {
+    if (this.#fd < 0) return;
+    resetOnClose(this.#fd);
+    this.#release();
+  }
+
+  #end(error: Error | undefined): void {
+    if (this.#fd < 0) return;
+    this.#release();
+    this.events?.closed(error);
+  }
+
+  #release(): void {
+    this.#loop.release(this.#fd);
+    this.#fd = -1;
+    this.#queue = undefined;
+  }
+}

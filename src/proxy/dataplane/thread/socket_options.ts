@@ -1,0 +1,27 @@
+import { system } from "./system_calls.ts";
+
+const [socketLevel, tcpLevel] = [1, 6];
+/** Seconds of silence after which the kernel asks whether the peer is still there; then every second, ten times, as on Bun's sockets. */
+const probes = { idleSeconds: 60, everySeconds: 1, count: 10 };
+
+const value = new Int32Array(2);
+
+function set(fd: number, level: number, name: number, first: number, bytes = 4): void {
+  value[0] = first;
+  system.setsockopt(fd, level, name, value, bytes);
+}
+
+/** TCP_NODELAY. What a listener accepts has it too. */
+export const sendAtOnce = (fd: number): void => set(fd, tcpLevel, 1, 1);
+/** SO_REUSEADDR: connections of an earlier life do not keep the port. */
+export const reuseAddress = (fd: number): void => set(fd, socketLevel, 2, 1);
+/** SO_LINGER, for no time. */
+export const resetOnClose = (fd: number): void => set(fd, socketLevel, 13, 1, 8);
+
+/** SO_KEEPALIVE, TCP_KEEPIDLE, TCP_KEEPINTVL, TCP_KEEPCNT */
+export function keepAlive(fd: number): void {
+  set(fd, socketLevel, 9, 1);
+  set(fd, tcpLevel, 4, probes.idleSeconds);
+  set(fd, tcpLevel, 5, probes.everySeconds);
+  set(fd, tcpLevel, 6, probes.count);
+}

@@ -1,0 +1,64 @@
+/** The thread's whole life: the same relays as anywhere, on sockets and a loop of its own. */
+import { receiveMessageOnPort, workerData } from "node:worker_threads";
+import { describeError } from "../../../env/log.ts";
+import { type LiveRelay, LocalTcpRelays } from "../relays.ts";
+import { SharedBudget } from "../shared_budget.ts";
+import { EventLoop } from "./event_loop.ts";
+import type { Answer, Order, ThreadSetup } from "./orders.ts";
+import { lastError } from "./system_calls.ts";
+import { epollTcp } from "./tcp_epoll.ts";
+
+/** As long as epoll can wait. */
+const foreverMs = 2 ** 31 - 1;
+
+export async function runRelayThread(): Promise<void> {
+  const setup: ThreadSetup | null = workerData;
+  if (setup === null) throw new Error("wherry relay-thread is a part of the proxy, which starts it by itself");
+  const { port, bell, budget } = setup;
+  const loop = new EventLoop();
+  const relays = new LocalTcpRelays(epollTcp(loop), loop, new SharedBudget(budget.limit, budget.counts, "thread"));
+  const live = new Map<number, LiveRelay>();
+  let hasRung = true;
+  const happened = () => {
+    hasRung = true;
+  };
+  if (!loop.watch(bell, { happened })) throw lastError("wait for orders");
+
+  const carryOut = async (order: Order): Promise<number> => {
+    switch (order.type) {
+      case "open": {
+        const relay = await relays.open(order.place, order.leading);
+        live.set(order.relay, relay);
+        return relay.port;
+      }
+      case "lead": {
+        const chosenMs = await live.get(order.relay)?.lead(order.leading);
+        return loop.monotonicMs() - (chosenMs ?? Number.NEGATIVE_INFINITY);
+      }
+      case "stop":
+        await live.get(order.relay)?.stop();
+        live.delete(order.relay);
+        return 0;
+      case "abort":
+      case "end":
+        await relays.abort();
+        return 0;
+    }
+  };
+  const nextOrder = (): Order | undefined => receiveMessageOnPort(port)?.message;
+
+  while (true) {
+    for (let order = hasRung ? nextOrder() : undefined; order !== undefined; order = nextOrder()) {
+      const answer: Answer = await carryOut(order).then(
+        (value) => ({ value }),
+        (error: unknown) => ({ error: describeError(error) }),
+      );
+      port.postMessage(answer);
+      if (order.type === "end") return loop.close();
+    }
+    hasRung = false;
+    loop.turn(foreverMs);
+    // What was put off until this call has returned.
+    await undefined;
+  }
+}
