@@ -171,13 +171,14 @@ export const deploymentKind = defineKind<typeof Deployment>({
     },
     {
       name: "Up-to-date",
-      type: "integer",
+      // Numbers, but Kubernetes calls this column and the next one so.
+      type: "string",
       description: "How many pods are of the newest template.",
       cell: ({ status }) => status.updatedReplicas ?? 0,
     },
     {
       name: "Available",
-      type: "integer",
+      type: "string",
       description: "How many pods have been ready for long enough.",
       cell: ({ status }) => status.availableReplicas ?? 0,
     },
