@@ -208,3 +208,6 @@ export class NodeInTest {
     return found.id;
   }
 }
+
+export const web = { name: "web", image: "nginx" };
+export const telling = (...words: string[]) => ({ name: "main", image: "busybox", command: ["sim", ...words] });

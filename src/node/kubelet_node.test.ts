@@ -1,0 +1,151 @@
+import { afterEach, describe, expect, test } from "bun:test";
+import { nodeKind } from "../kinds/core/node.ts";
+import { StatusError } from "../kinds/status_error.ts";
+import { NodeInTest, telling, web } from "./kubelet.test_support.ts";
+
+let node: NodeInTest;
+afterEach(() => node.stop());
+
+async function started(seed = 1): Promise<NodeInTest> {
+  node = new NodeInTest(seed);
+  node.start();
+  await node.until(() => node.nodeReady(), "a ready node");
+  return node;
+}
+
+const ready = () => node.kubelet?.ready ?? Promise.reject(new Error("no kubelet was started"));
+
+describe("the node", () => {
+  test("says once that its status cannot be written, however long that lasts, and again the next time", async () => {
+    await started();
+    const told = () => node.warnings.filter((text) => text.startsWith("the node's status could not be written")).length;
+    for (const times of [1, 2]) {
+      node.api.intercept = () => {
+        throw new StatusError(503, "ServiceUnavailable", "There has been no leader for 6 s");
+      };
+      await node.clock.advance(120_000);
+      expect(told()).toBe(times);
+      node.api.intercept = undefined;
+      await node.clock.advance(60_000);
+    }
+  });
+
+  test("has its pods by the one informer that it shares with the proxy", async () => {
+    await started();
+    await node.createPod("web", { containers: [web] });
+    await node.until(() => node.isReady("web"), "a ready pod");
+    expect(node.api.calls.filter((call) => call.startsWith("list pods"))).toHaveLength(1);
+  });
+
+  test("registers itself, renews its lease, and writes little else", async () => {
+    await started();
+    expect(node.node()).toMatchObject({
+      metadata: { name: "boat", labels: { "kubernetes.io/hostname": "boat", "kubernetes.io/arch": "amd64" } },
+      spec: { podCIDR: "10.42.0.0/24" },
+      status: {
+        capacity: { cpu: "4", memory: "8Gi", pods: "110" },
+        nodeInfo: { kubeletVersion: "v1.35.0+wherry.0.1.0", containerRuntimeVersion: "docker://0.0.0" },
+      },
+    });
+    await node.clock.advance(5000);
+    const from = node.api.calls.length;
+    await node.clock.advance(600_000);
+    const writes = node.api.calls.slice(from).filter((call) => !/^(get|list) /.test(call));
+    const leases = writes.filter((call) => call.includes("leases"));
+    expect(leases.length).toBeGreaterThanOrEqual(59);
+    expect(leases.length).toBeLessThanOrEqual(61);
+    expect(writes.length - leases.length).toBeLessThanOrEqual(3);
+  });
+
+  test("is Ready from its first moment, and stays so when the kubelet is started again", async () => {
+    const transition = () =>
+      node.node()?.status.conditions?.find(({ type, status }) => type === "Ready" && status === "True")
+        ?.lastTransitionTime;
+    await started();
+    const first = transition();
+    expect(first).toBeDefined();
+    expect(node.api.calls.filter((call) => !/^(get|list|watch) /.test(call) && call.includes("nodes"))).toHaveLength(1);
+    await node.stop();
+    node.start();
+    await node.clock.complete(ready(), 5000);
+    await node.clock.advance(20_000);
+    expect(transition()).toBe(first);
+  });
+
+  test("is said to be ready when its taint is gone, and not much later if nobody removes it", async () => {
+    await started();
+    const taints = [{ key: "node.kubernetes.io/not-ready", effect: "NoSchedule" }];
+    for (const removed of [true, false]) {
+      await node.stop();
+      const patch = (spec: unknown) =>
+        node.client.patch(nodeKind, { name: "boat" }, "application/merge-patch+json", { spec });
+      await node.clock.complete(patch({ taints }), 1000);
+      node.start();
+      const from = node.clock.monotonicMs();
+      let isReady = false;
+      ready().then(() => {
+        isReady = true;
+      });
+      await node.clock.advance(1500);
+      expect(isReady).toBe(false);
+      if (removed) await node.clock.complete(patch({ taints: null }), 1000);
+      await node.until(() => isReady, "a node that is ready for pods", 5000);
+      expect(node.clock.monotonicMs() - from).toBeLessThan(removed ? 1700 : 3500);
+    }
+  });
+
+  test("runs an ephemeral container once, beside the others and for nothing in the pod's life", async () => {
+    await started();
+    const uid = await node.createPod("web", { containers: [web] });
+    await node.until(() => node.isReady("web"), "a ready pod");
+    const state = () => node.pod("web")?.status.ephemeralContainerStatuses?.[0]?.state;
+    const debug = { ...telling("sleep", "5000", "exit", "3"), name: "debug" };
+    await node.debug("web", { ...debug, targetContainerName: "web" });
+    await node.until(() => state()?.running !== undefined, "the ephemeral container");
+    expect(node.engine.containers.get(node.containerOf("debug"))?.config.processesOf).toBe(node.containerOf("web"));
+    const debugId = node.containerOf("debug");
+    await node.until(() => state()?.terminated?.exitCode === 3, "its end");
+    // Nor does a kubelet that is started again run it again, also when somebody has removed it.
+    node.engine.removeByHand(debugId);
+    await node.stop();
+    node.start();
+    await node.clock.advance(60_000);
+    expect(node.containers()).toEqual(["web/0 running"]);
+    expect(state()?.terminated?.exitCode).toBe(3);
+    expect([node.pod("web")?.metadata.uid, node.isReady("web")]).toEqual([uid, true]);
+    await node.debug("web", { ...debug, name: "lost", targetContainerName: "nobody" });
+    const waiting = () => node.pod("web")?.status.ephemeralContainerStatuses?.[1]?.state?.waiting;
+    await node.until(() => waiting()?.reason === "CreateContainerConfigError", "the reason");
+    expect(waiting()?.message).toBe("unable to find target container nobody");
+  });
+
+  test("gives logs of this and the last instance, and says why where there are none", async () => {
+    await started();
+    const uid = await node.createPod("web", { containers: [telling("print", "hello", "sleep", "5000", "exit", "1")] });
+    const link = node.kubelet?.link;
+    if (!link) throw new Error("no kubelet");
+    const request = (more: object) => ({
+      pod: { namespace: "default", name: "web", uid },
+      container: "main",
+      follow: false,
+      previous: false,
+      timestamps: false,
+      ...more,
+    });
+    const read = async (more: object) => {
+      let text = "";
+      const open = link.logs(request(more), new AbortController().signal);
+      for await (const bytes of await node.clock.complete(open, 1000)) text += new TextDecoder().decode(bytes);
+      return text;
+    };
+    await node.until(() => node.isReady("web"), "a ready pod");
+    expect(await read({})).toBe("hello\n");
+    expect(await read({ limitBytes: 3 })).toBe("hel");
+    expect(read({ previous: true })).rejects.toThrow('previous terminated container "main" in pod "web" not found');
+    expect(read({ container: "none" })).rejects.toThrow("container none is not valid for pod web");
+    expect(read({ pod: { namespace: "default", name: "gone", uid: "gone" } })).rejects.toMatchObject({ code: 404 });
+    await node.until(() => node.containers().includes("main/1 running"), "a second instance");
+    await node.clock.advance(100);
+    expect(await read({ previous: true })).toBe("hello\n");
+  });
+});
