@@ -16,7 +16,7 @@ Runs a whole node with simulated time, disk and engine under load and faults tha
   --minutes M  virtual minutes of load and faults (10; with --fleet 2, with --store 0.5)
   --fleet      three whole servers with workloads of all kinds
   --workloads N  how many (100)
-  --small N    so many of them begin with a single pod (0)
+  --small N    so many of them begin with a single pod, and users change less (0)
   --store      several members of the store alone, on simulated disks and links
   --members N  how many (3)
   --witness    and one that votes and holds no data
@@ -73,6 +73,7 @@ if (parsed.help) {
 const minutes = number("minutes", parsed.minutes ?? (parsed.store ? "0.5" : parsed.fleet ? "2" : "10"), 0);
 const workloads = number("workloads", parsed.workloads, 1);
 const small = number("small", parsed.small, 0);
+if (small >= workloads) wrong(`--small ${small} must be less than --workloads ${workloads}`);
 const members = number("members", parsed.members, 1);
 let first: number;
 let last: number;

@@ -1,6 +1,6 @@
 /**
  * Runs every test that CI runs: types, format and lint, house rules, unit and contract tests, simulated scenarios, the
- * build, and end to end with real Docker. `bun scripts/test.ts [check|unit|fleet|e2e]...` runs a part. Ends with "N passed, N failed".
+ * build, and end to end with real Docker. `bun scripts/test.ts [check|unit|sim|e2e]...` runs a part. Ends with "N passed, N failed".
  */
 import { spawn } from "node:child_process";
 import { readdirSync } from "node:fs";
@@ -51,17 +51,29 @@ function count(name: string, code: number | null): boolean {
   return code === 0;
 }
 
-/** One process for each core of a small machine. */
-const fleetSeeds = ["1..100", "101..200"];
+/** A tenth of a simulation's time is the kernel's, for pages that the allocator has given back and asks for again. */
+const keepsPages = ["env", "MIMALLOC_PURGE_DELAY=-1", "MIMALLOC_ALLOW_THP=1", "MIMALLOC_ALLOW_LARGE_OS_PAGES=1"];
 
-/** In virtual time: it takes what the other tests leave of the machine, and none of its promises depends on that. */
 async function simulateFleet(seeds: string): Promise<void> {
   const name = `three simulated servers with a hundred workloads, seeds ${seeds}`;
-  const options = ["--fleet", "--workloads", "100", "--small", "80", "--minutes", "0.5", "--seeds", seeds];
-  const { code, output } = await runInSpareTime([bun, "scripts/simulate.ts", ...options], root);
+  const options = ["--fleet", "--workloads", "100", "--small", "90", "--minutes", "0.5", "--seeds", seeds];
+  const { code, output } = await runInSpareTime([...keepsPages, bun, "scripts/simulate.ts", ...options], root);
   say(name);
   console.log(output.replaceAll(/^seed \d+: ok .*\n/gm, "").trimEnd());
   count(name, code);
+}
+
+async function testSimulator(): Promise<void> {
+  const name = "tests in the simulator";
+  const ran = await runInSpareTime([bun, "test", "--timeout", "600000", "./src/sim"], root);
+  say(name);
+  process.stdout.write(ran.output);
+  await countSuite(name, ran);
+}
+
+/** What runs in virtual time takes what the other tests leave of the machine: none of its promises depends on that. One line for each of two cores. */
+function simulate(): Promise<unknown> {
+  return Promise.all([simulateFleet("1..115"), testSimulator().then(() => simulateFleet("116..200"))]);
 }
 
 /** Failed, and passed when their file was run again by itself. */
@@ -69,10 +81,13 @@ const shaky: string[] = [];
 /** So many files may have had bad luck; with more of them something is broken. */
 const mostShakyFiles = 3;
 
-/** A run of bun test: its own counts. A run that ends badly without a failed test counts as one failure. */
 async function suite(name: string, ...args: string[]): Promise<void> {
   say(name);
-  const { code, output } = await testRun(args);
+  await countSuite(name, await testRun(args));
+}
+
+/** A run of bun test: its own counts. A run that ends badly without a failed test counts as one failure. */
+async function countSuite(name: string, { code, output }: Awaited<ReturnType<typeof run>>): Promise<void> {
   const said = (word: string) => Number(new RegExp(`^ *(\\d+) ${word}$`, "m").exec(output)?.[1] ?? 0);
   const [passed, failed] = [said("pass"), said("fail")];
   tally.passed += passed;
@@ -117,7 +132,7 @@ function failedTests(output: string): { readonly file: string; readonly test: st
 
 const wanted = process.argv.slice(2);
 const runs = (part: string) => wanted.length === 0 || wanted.includes(part);
-const fleet = runs("fleet") ? fleetSeeds.map(simulateFleet) : [];
+const simulated = runs("sim") ? simulate() : undefined;
 let engine: Engine | undefined;
 try {
   if (runs("check")) {
@@ -141,7 +156,10 @@ try {
   );
   if (runs("unit")) {
     await step("test images", bun, "scripts/test_images.ts");
-    await suite("unit, contract and simulator tests", "src", "scripts/tidy.test.ts");
+    const rooms = readdirSync(join(root, "src"), { withFileTypes: true }).filter((one) =>
+      one.isDirectory() ? one.name !== "sim" : one.name.endsWith(".test.ts"),
+    );
+    await suite("unit and contract tests", ...rooms.map(({ name }) => `./src/${name}`), "./scripts/tidy.test.ts");
   }
   if (runs("e2e")) {
     try {
@@ -161,7 +179,7 @@ try {
 } finally {
   await engine?.stop();
 }
-await Promise.all(fleet);
+await simulated;
 for (const test of shaky) say(`SHAKY, passed when run again: ${test}`);
 for (const failure of failures) say(`FAILED: ${failure}`);
 console.log(`${tally.passed} passed, ${tally.failed} failed`);

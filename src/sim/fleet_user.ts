@@ -25,15 +25,27 @@ export class FleetUser {
     this.#checker = checker;
   }
 
-  async run(wishes: readonly Wish[], untilMs: number): Promise<void> {
+  /** `steps`: about so often it changes or evicts something. A server that keeps a creation waiting holds up no change. */
+  async run(wishes: readonly Wish[], steps: number, untilMs: number): Promise<void> {
+    const thirdMs = (untilMs - this.#sim.clock.monotonicMs()) / 3;
+    await Promise.all([
+      this.#bring(wishes, Math.floor(thirdMs / wishes.length)),
+      sleep(this.#sim.clock, thirdMs).then(() => this.#meddle(wishes, Math.floor((2 * thirdMs) / steps), untilMs)),
+    ]);
+  }
+
+  async #bring(wishes: readonly Wish[], pauseMs: number): Promise<void> {
+    const random = this.#sim.random.fork();
+    for (const wish of wishes) {
+      await this.#create(wish);
+      await sleep(this.#sim.clock, random.below(2 * pauseMs));
+    }
+  }
+
+  async #meddle(wishes: readonly Wish[], pauseMs: number, untilMs: number): Promise<void> {
     const { clock } = this.#sim;
     const random = this.#sim.random.fork();
     const budgeted = new Set(wishes.filter(({ kind }) => kind === podDisruptionBudgetKind).map(({ name }) => name));
-    const pauseMs = Math.floor((untilMs - clock.monotonicMs()) / 3 / wishes.length);
-    for (const wish of wishes) {
-      await this.#create(wish);
-      await sleep(clock, random.below(2 * pauseMs));
-    }
     while (clock.monotonicMs() < untilMs) {
       await sleep(clock, random.below(2 * pauseMs));
       const pod = random.chance(0.3) ? this.#checker.somePod(random, budgeted) : undefined;

@@ -18,7 +18,7 @@ import { Violation } from "./verdict.ts";
 
 export interface FleetWorkloadOptions {
   readonly workloads: number;
-  /** So many of them, the last ones, begin with a single pod. */
+  /** So many of them, the last ones, begin with a single pod, and add nothing to how much users change. */
   readonly small?: number;
   /** Virtual minutes of changes and faults; what follows until everything is at rest comes on top. */
   readonly minutes: number;
@@ -54,7 +54,7 @@ export async function runFleetWorkload(sim: Simulation, options: FleetWorkloadOp
 
   const work = async (): Promise<FleetReport> => {
     const untilMs = clock.monotonicMs() + options.minutes * 60_000;
-    await Promise.all([faults.run(untilMs), user.run(wishes, untilMs)]);
+    await Promise.all([faults.run(untilMs), user.run(wishes, 2 * (wishes.length - small), untilMs)]);
     trace.note("the faults are over");
     const mendedMs = clock.monotonicMs();
     await converge(sim, nodes, first);
