@@ -21,6 +21,7 @@ const [noSignal, shutWrite] = [0x4000, 1];
 /** A connected socket. The loop tells each change once, so it remembers whether there is more to read. */
 export class EpollStream implements Stream, Watcher {
   events: StreamEvents | undefined;
+  hasWritten = false;
   readonly #loop: EventLoop;
   /** Below 0: it is closed. */
   #fd: number;
@@ -78,6 +79,7 @@ export class EpollStream implements Stream, Watcher {
   }
 
   write(chunk: Uint8Array): boolean {
+    this.hasWritten = true;
     const written = this.#queue === undefined ? this.#send(chunk) : 0;
     if (written === chunk.length) return true;
     if (this.#fd < 0) return false;

@@ -3,7 +3,7 @@ import type { EndpointAddress } from "../../state.ts";
 import type { ConnectOutcome, Listening, TcpSockets } from "../stream.ts";
 import { EpollStream } from "./epoll_stream.ts";
 import { type EventLoop, failed, hungUp, type Watcher } from "./event_loop.ts";
-import { resetOnClose, reuseAddress, sendAtOnce } from "./socket_options.ts";
+import { acknowledgeAtOnce, resetOnClose, reuseAddress, sendAtOnce } from "./socket_options.ts";
 import { closeOnExec, errno, inProgress, lastError, nonBlocking, system, wouldBlock } from "./system_calls.ts";
 
 const [internet, stream] = [2, 1];
@@ -109,6 +109,8 @@ class Attempt implements Watcher {
     const fd = this.#fd;
     if (fd >= 0) {
       sendAtOnce(fd);
+      // Most clients have spoken by the time the endpoint answers: a packet less.
+      acknowledgeAtOnce(fd, false);
       const hasBegun = system.connect(fd, placeOf(endpoint), place.length) === 0 || errno() === inProgress;
       if (hasBegun && loop.watch(fd, this)) return;
     }
@@ -127,6 +129,7 @@ class Attempt implements Watcher {
     const backend = new EpollStream(this.#loop, this.#fd);
     this.#loop.pass(this.#fd, backend);
     backend.events = this.#outcome.opened(backend);
+    if (!backend.hasWritten) acknowledgeAtOnce(this.#fd, true);
     backend.happened(events);
   }
 
