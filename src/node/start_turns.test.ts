@@ -34,7 +34,7 @@ test("a step that hangs keeps its turn for a while only, and one that fails give
   void turns.take(turns.newPlace(), () => new Promise(() => undefined));
   const failing = turns.take(turns.newPlace(), () => Promise.reject(new Error("no")));
   const last = turns.take(turns.newPlace(), async () => "done");
-  await expect(clock.complete(failing, 20_000)).rejects.toThrow("no");
+  expect(await clock.complete(failing, 20_000).catch(String)).toBe("Error: no");
   expect(await clock.complete(last, 1000)).toBe("done");
   expect(clock.monotonicMs()).toBe(10_000);
 });

@@ -85,7 +85,7 @@ export class VirtualClock implements Clock {
     throw new Error(`Waited in vain for ${what}: ${why} (since ${startMs} ms, now ${this.#elapsedMs} ms)`);
   }
 
-  /** Waits for a promise that needs virtual time to pass. */
+  /** Waits for a promise that needs virtual time to pass. Not inside Bun's `expect().rejects`, which stalls it where any socket is open. */
   async complete<T>(promise: Promise<T>, limitMs: number, what = "a promise"): Promise<T> {
     let settled = false;
     const mark = () => {

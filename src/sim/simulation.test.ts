@@ -46,9 +46,11 @@ test("waiting for a condition ends when it holds, and fails when time or timers 
   });
   await clock.runUntil(() => done, 1000);
   expect(clock.monotonicMs()).toBe(500);
-  await expect(clock.runUntil(() => false, 1000, "godot")).rejects.toThrow("in vain for godot: nothing is left");
+  expect(await clock.runUntil(() => false, 1000, "godot").catch(String)).toContain(
+    "in vain for godot: nothing is left",
+  );
   clock.schedule(5000, () => {});
-  await expect(clock.runUntil(() => false, 1000)).rejects.toThrow("1000 ms of virtual time");
+  expect(await clock.runUntil(() => false, 1000).catch(String)).toContain("1000 ms of virtual time");
 });
 
 test("a jump of the wall clock leaves durations alone", async () => {

@@ -197,14 +197,14 @@ describe("who is a member of a store", () => {
     const role = "learner";
     const learner = { name: fresh.name, publicKey, peerAddresses: [fresh.peerAddress], clientUrls: [], role } as const;
     const { id: memberId } = await cluster.wait(store.memberAdd(learner));
-    await expect(cluster.wait(store.memberPromote(memberId))).rejects.toThrow("it does not answer");
+    expect(await cluster.wait(store.memberPromote(memberId)).catch(String)).toContain("it does not answer");
     await cluster.wait(put(store, "a", "1"));
 
     await cluster.wait(fresh.start({ clusterId: store.status().clusterId, memberId, members: store.members() }));
     await cluster.wait(fresh.store.ready);
     fresh.kill();
     await cluster.clock.advance(2000);
-    await expect(cluster.wait(store.memberPromote(memberId))).rejects.toThrow("it does not answer");
+    expect(await cluster.wait(store.memberPromote(memberId)).catch(String)).toContain("it does not answer");
     await cluster.wait(fresh.start());
     await cluster.wait(store.memberPromote(memberId));
     await cluster.wait(put(fresh.store, "a", "2"));
@@ -234,7 +234,7 @@ describe("who is a member of a store", () => {
     await cluster.clock.advance(2000);
     expect(leader.store.connections().every(({ connected }) => connected)).toBe(true);
     const removal = () => leader.store.memberRemove(idOf(leader.store, gone.name));
-    await expect(cluster.wait(removal())).rejects.toThrow("1 can be reached, which is no quorum");
+    expect(await cluster.wait(removal()).catch(String)).toContain("1 can be reached, which is no quorum");
     silent.goOn();
     await cluster.clock.advance(2000);
     await cluster.wait(removal());
