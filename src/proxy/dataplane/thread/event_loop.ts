@@ -82,8 +82,8 @@ export class EventLoop implements Clock {
     system.close(fd);
   }
 
-  /** Waits until there is something to do, `limitMs` at most, and does it. */
-  turn(limitMs: number): void {
+  /** Waits until there is something to do, `limitMs` at most, and does it. False: all that time there was nothing. */
+  turn(limitMs: number): boolean {
     const waitMs = this.#later.length > 0 ? 0 : Math.min(limitMs, this.#untilTimerMs());
     // Below 0: a signal has come between.
     const count = system.epoll_wait(this.#fd, this.#eventsPlace, batch, waitMs);
@@ -98,6 +98,7 @@ export class EventLoop implements Clock {
       for (const work of due) work();
     }
     this.#fireTimers();
+    return count !== 0 || waitMs < limitMs;
   }
 
   #untilTimerMs(): number {

@@ -10,6 +10,8 @@ import { epollTcp } from "./tcp_epoll.ts";
 
 /** As long as epoll can wait. */
 const foreverMs = 2 ** 31 - 1;
+/** After so long without work its garbage is collected, which nothing else does while nothing is allocated. */
+const restMs = 10_000;
 
 export async function runRelayThread(): Promise<void> {
   const setup: ThreadSetup | null = workerData;
@@ -47,6 +49,7 @@ export async function runRelayThread(): Promise<void> {
   };
   const nextOrder = (): Order | undefined => receiveMessageOnPort(port)?.message;
 
+  let isAtRest = false;
   while (true) {
     for (let order = hasRung ? nextOrder() : undefined; order !== undefined; order = nextOrder()) {
       const answer: Answer = await carryOut(order).then(
@@ -57,7 +60,9 @@ export async function runRelayThread(): Promise<void> {
       if (order.type === "end") return loop.close();
     }
     hasRung = false;
-    loop.turn(foreverMs);
+    const wasAtRest = isAtRest;
+    isAtRest = !loop.turn(isAtRest ? foreverMs : restMs);
+    if (isAtRest && !wasAtRest) Bun.gc(true);
     // What was put off until this call has returned.
     await undefined;
   }
