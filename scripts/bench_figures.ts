@@ -28,20 +28,21 @@ export function processesOf(executable: string, argument: string): number[] {
 
 /** Proportional set size: shared pages are divided among those who share them. Bytes. */
 export function proportionalSetSize(pid: number): number {
-  const kilobytes = /^Pss:\s+(\d+) kB/m.exec(readFileSync(`/proc/${pid}/smaps_rollup`, "utf8"))?.[1];
-  return Number(kilobytes ?? 0) * 1024;
+  return bytesIn(`/proc/${pid}/smaps_rollup`, "Pss");
 }
 
 /** What a process has written to, without the pages of its program, which the kernel can read again. Bytes. */
 export function anonymousSize(pid: number): number {
-  const kilobytes = /^Pss_Anon:\s+(\d+) kB/m.exec(readFileSync(`/proc/${pid}/smaps_rollup`, "utf8"))?.[1];
-  return Number(kilobytes ?? 0) * 1024;
+  return bytesIn(`/proc/${pid}/smaps_rollup`, "Pss_Anon");
 }
 
 /** Everything of a process that is in memory, shared or not: as if nobody else ran the same executable. Bytes. */
 export function residentSetSize(pid: number): number {
-  const kilobytes = /^VmRSS:\s+(\d+) kB/m.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1];
-  return Number(kilobytes ?? 0) * 1024;
+  return bytesIn(`/proc/${pid}/status`, "VmRSS");
+}
+
+function bytesIn(path: string, field: string): number {
+  return Number(new RegExp(`^${field}:\\s+(\\d+) kB`, "m").exec(readFileSync(path, "utf8"))?.[1] ?? 0) * 1024;
 }
 
 /** What a process holds that is no file's: unlike the whole PSS it does not depend on who else runs the same executable. */

@@ -1,7 +1,9 @@
 /** An event loop on epoll, with its own timers. Who turns it gives it the thread: nothing else of that thread happens while it waits. */
+
 import { ptr } from "bun:ffi";
 import type { Clock, Timer } from "../../../env/clock.ts";
-import { closeOnExec, lastError, system } from "./system_calls.ts";
+import { closeOnExec } from "../../../env/real/libc.ts";
+import { lastError, system } from "./system_calls.ts";
 
 /** EPOLLIN, EPOLLPRI, EPOLLOUT, EPOLLERR, EPOLLHUP, EPOLLRDHUP */
 export const [readable, urgent, writable, failed, hungUp, peerFinished] = [0x1, 0x2, 0x4, 0x8, 0x10, 0x2000];
@@ -82,7 +84,7 @@ export class EventLoop implements Clock {
     system.close(fd);
   }
 
-  /** Waits until there is something to do, `limitMs` at most, and does it. False: all that time there was nothing. */
+  /** Waits until there is something to do, `limitMs` at most, and does it. False: no descriptor had news. */
   turn(limitMs: number): boolean {
     const waitMs = this.#later.length > 0 ? 0 : Math.min(limitMs, this.#untilTimerMs());
     // Below 0: a signal has come between.
@@ -98,7 +100,7 @@ export class EventLoop implements Clock {
       for (const work of due) work();
     }
     this.#fireTimers();
-    return count !== 0 || waitMs < limitMs;
+    return count > 0;
   }
 
   #untilTimerMs(): number {

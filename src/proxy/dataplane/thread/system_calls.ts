@@ -46,8 +46,8 @@ const errnoCell = new Int32Array(toArrayBuffer(errnoPlace, 0, 4));
 
 export const errno = (): number => errnoCell[0] ?? 0;
 export const [wouldBlock, inProgress] = [11, 115];
-/** SOCK_NONBLOCK and SOCK_CLOEXEC, which are the same for epoll and eventfd. */
-export const [nonBlocking, closeOnExec] = [0o4000, 0o2000000];
+/** SOCK_NONBLOCK, which is the same for an eventfd. */
+export const nonBlocking = 0o4000;
 
 /** Of the call that has just failed. */
 export function lastError(what: string): Error {

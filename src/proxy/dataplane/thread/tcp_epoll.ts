@@ -1,10 +1,11 @@
 /** TCP over IPv4 by system calls alone: two for each chunk that is passed on, and no promise for a connection. */
+import { closeOnExec } from "../../../env/real/libc.ts";
 import type { EndpointAddress } from "../../state.ts";
 import type { ConnectOutcome, Listening, TcpSockets } from "../stream.ts";
 import { EpollStream } from "./epoll_stream.ts";
 import { type EventLoop, failed, hungUp, type Watcher } from "./event_loop.ts";
 import { acknowledgeAtOnce, resetOnClose, reuseAddress, sendAtOnce } from "./socket_options.ts";
-import { closeOnExec, errno, inProgress, lastError, nonBlocking, system, wouldBlock } from "./system_calls.ts";
+import { errno, inProgress, lastError, nonBlocking, system, wouldBlock } from "./system_calls.ts";
 
 const [internet, stream] = [2, 1];
 /** The kernel cuts it to net.core.somaxconn. */

@@ -1,5 +1,6 @@
 /** The thread's whole life: the same relays as anywhere, on sockets and a loop of its own. */
 import { receiveMessageOnPort, workerData } from "node:worker_threads";
+import type { Clock } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { type LiveRelay, LocalTcpRelays } from "../relays.ts";
 import { SharedBudget } from "../shared_budget.ts";
@@ -10,8 +11,21 @@ import { epollTcp } from "./tcp_epoll.ts";
 
 /** As long as epoll can wait. */
 const foreverMs = 2 ** 31 - 1;
-/** After so long without work its garbage is collected, which nothing else does while nothing is allocated. */
 const restMs = 10_000;
+
+/** Collects garbage once when work has ceased, which nothing else does while nothing is allocated. What is returned is told of work. */
+function collectAtRest(clock: Clock): () => void {
+  let state: "resting" | "working" | "pausing" = "resting";
+  const look = () => {
+    state = state === "working" ? "pausing" : "resting";
+    if (state === "resting") Bun.gc(true);
+    else clock.schedule(restMs, look);
+  };
+  return () => {
+    if (state === "resting") clock.schedule(restMs, look);
+    state = "working";
+  };
+}
 
 export async function runRelayThread(): Promise<void> {
   const setup: ThreadSetup | null = workerData;
@@ -49,7 +63,7 @@ export async function runRelayThread(): Promise<void> {
   };
   const nextOrder = (): Order | undefined => receiveMessageOnPort(port)?.message;
 
-  let isAtRest = false;
+  const worked = collectAtRest(loop);
   while (true) {
     for (let order = hasRung ? nextOrder() : undefined; order !== undefined; order = nextOrder()) {
       const answer: Answer = await carryOut(order).then(
@@ -60,9 +74,7 @@ export async function runRelayThread(): Promise<void> {
       if (order.type === "end") return loop.close();
     }
     hasRung = false;
-    const wasAtRest = isAtRest;
-    isAtRest = !loop.turn(isAtRest ? foreverMs : restMs);
-    if (isAtRest && !wasAtRest) Bun.gc(true);
+    if (loop.turn(foreverMs)) worked();
     // What was put off until this call has returned.
     await undefined;
   }

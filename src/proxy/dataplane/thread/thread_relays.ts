@@ -1,10 +1,12 @@
 /** The proxy's end of the thread that carries Services which ask for user space. DESIGN.md beside this file says why there is one. */
+
 import { MessageChannel, type MessagePort, Worker } from "node:worker_threads";
 import type { Clock } from "../../../env/clock.ts";
+import { closeOnExec } from "../../../env/real/libc.ts";
 import type { Leading, LiveRelay, RelayPlace, TcpRelays } from "../relays.ts";
 import type { SharedBudget } from "../shared_budget.ts";
 import type { Answer, Order, ThreadSetup } from "./orders.ts";
-import { closeOnExec, lastError, nonBlocking, system } from "./system_calls.ts";
+import { lastError, nonBlocking, system } from "./system_calls.ts";
 
 export interface ThreadOptions {
   /** The executable's entry, which knows the hidden command `relay-thread`. */
