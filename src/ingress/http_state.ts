@@ -1,3 +1,6 @@
+import type { HttpAccessFilter } from "./http_access.ts";
+import type { HttpSettings } from "./http_settings.ts";
+
 /**
  * What the HTTP engine of a node is told: Ingresses and Gateways, already decided. It is the whole desired state, every time. `ingress/` makes it from objects (pure),
  * `proxy/dataplane/http/` carries it out, in the process that outlives the control plane.
@@ -6,12 +9,14 @@ export interface HttpState {
   readonly listeners: readonly HttpListener[];
   /** By name, for listeners with TLS. The first whose hosts fit the name that the client asks for; without one, the engine's own, self-signed. */
   readonly certificates: readonly HttpCertificate[];
+  /** If a setting is absent, its default applies. */
+  readonly settings?: Partial<HttpSettings>;
 }
 
 /** A port of the node, on every address of it or on one. */
 export interface HttpListener {
   readonly port: number;
-  /** IPv4; absent: every one. */
+  /** If absent, every IPv4 and IPv6 address. */
   readonly address?: string;
   /** By what clients call it, where a Service leads them here from another port. Absent: `port`. */
   readonly publicPort?: number;
@@ -51,7 +56,13 @@ export interface HttpRoute {
   readonly backends: readonly HttpBackend[];
   /** Of the client's body; absent: no limit. 413 beyond it. */
   readonly maxBodyBytes?: number;
-  /** Until the back end's answer begins: 504. */
+  /** Between two reads from the backend, counted from the end of the request. It also limits an idle WebSocket. */
+  readonly readTimeoutMs?: number;
+  /** How long the backend may accept nothing of the request body. */
+  readonly sendTimeoutMs?: number;
+  /** When another endpoint is tried. A non-idempotent request is never resent once a byte of it was written. */
+  readonly retries?: { readonly maxAttempts?: number; readonly timeoutMs?: number };
+  /** From the start of an attempt until the response headers: 504. */
   readonly responseTimeoutMs?: number;
   /** For the whole exchange. */
   readonly requestTimeoutMs?: number;
@@ -77,6 +88,15 @@ export interface HttpBackend {
   readonly weight: number;
   /** Ready ones only. */
   readonly endpoints: readonly { readonly address: string; readonly port: number }[];
+  /** A host outside the cluster, in place of `endpoints`. The proxy resolves the name and follows changes. */
+  readonly dnsName?: { readonly name: string; readonly port: number };
+  /** For "https" and "h2". Without `verify`, any certificate is accepted. */
+  readonly tls?: {
+    /** Sent as SNI. */
+    readonly serverName?: string;
+    /** The certificate must be valid for `name`, and signed by `ca` (PEM) or else by a public CA. */
+    readonly verify?: { readonly name: string; readonly ca?: string };
+  };
   /** What its pods speak; "h2c" for gRPC. */
   readonly protocol: "http" | "https" | "h2c" | "h2";
   readonly filters?: readonly HttpFilter[];
@@ -91,6 +111,7 @@ export interface HttpHeaderChange {
 }
 
 export type HttpFilter =
+  | HttpAccessFilter
   | { readonly type: "requestHeaders"; readonly change: HttpHeaderChange }
   | { readonly type: "responseHeaders"; readonly change: HttpHeaderChange }
   /** Absent parts stay the request's. Answers by itself. */
@@ -105,10 +126,6 @@ export type HttpFilter =
   | { readonly type: "rewrite"; readonly host?: string; readonly path?: HttpPathChange }
   /** A copy of the request to others, whose answer nobody reads. */
   | { readonly type: "mirror"; readonly backend: HttpBackend; readonly percent?: number }
-  /** Only these clients; others get 403. CIDRs, IPv4. */
-  | { readonly type: "sources"; readonly allowed: readonly string[] }
-  /** Lines of an htpasswd file: bcrypt, {SHA} or apr1. 401 with the realm. */
-  | { readonly type: "basicAuth"; readonly realm: string; readonly users: readonly string[] }
   | {
       readonly type: "cors";
       readonly origins: readonly string[];

@@ -3,6 +3,9 @@ import type { Observed } from "../kinds/kind.ts";
 import type { HTTPIngressPath, Ingress, IngressBackend } from "../kinds/networking/ingress.ts";
 import type { IngressClass } from "../kinds/networking/ingress_class.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
+import { accessFilters } from "./annotations/access.ts";
+import { closed, mustClose } from "./annotations/closing.ts";
+import { Annotations } from "./annotations/reader.ts";
 import { ingressHosts, type PlacedRoute } from "./hosts.ts";
 import type { HttpBackend, HttpCertificate, HttpFilter, HttpHost, HttpPathMatch, HttpRoute } from "./http_state.ts";
 import { HostCertificates } from "./ingress_certificates.ts";
@@ -131,9 +134,14 @@ class IngressReader {
     this.#objects = objects;
     this.#table = table;
     this.#report = report;
-    this.#settings = ingressSettings(ingress);
+    const given = new Annotations(ingress.metadata.annotations ?? {});
+    const context = { ingress, objects, report };
+    this.#settings = ingressSettings(given, context);
     this.#key = `ingress/${ingress.metadata.namespace}/${ingress.metadata.name}`;
-    this.#guards = this.#guardsOf(this.#settings);
+    // A CORS preflight carries no credentials, so it comes before authentication.
+    const { cors } = this.#settings;
+    const guards = [...(cors === undefined ? [] : [cors]), ...accessFilters(given, context)];
+    this.#guards = mustClose(given, context) ? [closed] : guards;
   }
 
   read(): void {
@@ -225,46 +233,10 @@ class IngressReader {
     return {
       ...shared,
       key: `${namespace}/${service.name}:${port}`,
-      endpoints: "problem" in found ? [] : found.endpoints,
+      ...("problem" in found ? { endpoints: [] } : found.target),
     };
   }
-
-  /** Who may come in. Where that cannot be told, nobody may. */
-  #guardsOf({ cors, allowedSources, basicAuth, ignored, missingGuards }: IngressSettings): HttpFilter[] {
-    if (ignored.length > 0)
-      this.#report("AnnotationIgnored", `not known here, and served without: ${ignored.join(", ")}`);
-    if (missingGuards.length > 0) {
-      this.#report(
-        "NotServed",
-        `nothing is served, for what keeps people out is not known here: ${missingGuards.join(", ")}`,
-      );
-      return [closed];
-    }
-    // A browser asks what it may before it signs in.
-    const filters = cors === undefined ? [] : [cors];
-    if (allowedSources !== undefined) filters.push({ type: "sources", allowed: allowedSources });
-    if (basicAuth !== undefined) filters.push(this.#basicAuth(basicAuth));
-    return filters;
-  }
-
-  #basicAuth({ secret: named, realm }: NonNullable<IngressSettings["basicAuth"]>): HttpFilter {
-    const [namespace = "", name = ""] = named.includes("/")
-      ? named.split("/")
-      : [this.#ingress.metadata.namespace, named];
-    const file = this.#objects.secret(namespace, name)?.data?.auth;
-    if (file === undefined) {
-      this.#report(
-        "NotServed",
-        `nothing is served: Secret "${name}" with the key "auth", a file of htpasswd, is missing`,
-      );
-      return closed;
-    }
-    const users = Buffer.from(file, "base64").toString().split(/\r?\n/);
-    return { type: "basicAuth", realm, users: users.filter((line) => line.includes(":")) };
-  }
 }
-
-const closed: HttpFilter = { type: "answer", status: 503, body: "Service Unavailable\n", contentType: "text/plain" };
 
 const nameOf = ({ metadata }: Observed<Ingress>) => `${metadata.namespace}/${metadata.name}`;
 

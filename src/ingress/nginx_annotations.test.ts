@@ -1,4 +1,6 @@
 import { expect, test } from "bun:test";
+import { accessFilters } from "./annotations/access.ts";
+import { Annotations } from "./annotations/reader.ts";
 import { ingressRoutes } from "./ingress_routes.ts";
 import { ingressSettings } from "./nginx_annotations.ts";
 import { answerFor, clusterOf, ingressOf, routeFor, stored } from "./objects.test_support.ts";
@@ -9,13 +11,20 @@ const ingressWith = (words: Readonly<Record<string, string>>, className?: string
   );
   return ingressOf("web", { annotations, paths: [{ to: "web" }], ...(className && { className }) });
 };
-const settingsOf = (words: Readonly<Record<string, string>>) => ingressSettings(ingressWith(words));
+const settingsOf = (words: Readonly<Record<string, string>>) => {
+  const ingress = ingressWith(words);
+  const given = new Annotations(ingress.metadata.annotations ?? {});
+  const context = { ingress, objects: clusterOf([]), report() {} };
+  const settings = ingressSettings(given, context);
+  accessFilters(given, context);
+  return { ...settings, ...given.rest() };
+};
 
 test("Sizes and times are read as nginx writes them", () => {
   const limits = (words: Readonly<Record<string, string>>) => settingsOf(words).limits;
   expect(limits({ "proxy-body-size": "8m", "proxy-read-timeout": "3600", "proxy-connect-timeout": "5s" })).toEqual({
     maxBodyBytes: 8 * 1024 * 1024,
-    responseTimeoutMs: 3_600_000,
+    readTimeoutMs: 3_600_000,
     connectTimeoutMs: 5000,
   });
   expect(limits({ "proxy-body-size": "0" })).toEqual({});

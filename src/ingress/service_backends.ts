@@ -13,8 +13,15 @@ export interface ServiceObjects {
   slices(namespace: string, serviceName: string): readonly Observed<EndpointSlice>[];
 }
 
+/** The part of a backend that the Service determines. */
+export type BackendTarget = Pick<HttpBackend, "endpoints" | "dnsName"> & Partial<Pick<HttpBackend, "protocol">>;
+
 export type FoundPort =
-  | { readonly port: DeepReadonly<ServicePort>; readonly endpoints: readonly Endpoint[] }
+  | {
+      readonly port: DeepReadonly<ServicePort>;
+      readonly endpoints: readonly Endpoint[];
+      readonly target: BackendTarget;
+    }
   /** Why it leads nowhere, for people. */
   | { readonly problem: string };
 
@@ -37,7 +44,8 @@ export function findServicePort(
     const there = ports.map((one) => (one.name ? `${one.port} (${one.name})` : `${one.port}`)).join(", ");
     return { problem: `Service "${name}" has no TCP port ${wanted}: it has ${there || "none"}` };
   }
-  return { port, endpoints: endpointsOf(objects.slices(namespace, name), port.name ?? "") };
+  const endpoints = endpointsOf(objects.slices(namespace, name), port.name ?? "");
+  return { port, endpoints, target: { endpoints } };
 }
 
 /** Ready ones, each once, in the order of their addresses; where there is none, those that still serve while they end (KEP-1669). */

@@ -1,3 +1,4 @@
+import { accessFilterTypes } from "../../ingress/http_access.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
 import { array, integer, ipv4, object, ProtocolError, port, text } from "./checks.ts";
 
@@ -65,8 +66,7 @@ const filterTypes = [
   "redirect",
   "rewrite",
   "mirror",
-  "sources",
-  "basicAuth",
+  ...accessFilterTypes,
   "cors",
   "answer",
 ];
@@ -76,6 +76,6 @@ function checkFilters(value: unknown, at: string): void {
   each(value, at, (item, place) => {
     const filter = object(item, place);
     oneOf(filter.type, filterTypes, `${place}.type`);
-    if (filter.type === "mirror") checkBackend(filter.backend, `${place}.backend`);
+    if (filter.backend !== undefined) checkBackend(filter.backend, `${place}.backend`);
   });
 }

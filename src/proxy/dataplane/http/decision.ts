@@ -1,18 +1,18 @@
 import type { HttpFilter, HttpHeaderChange, HttpRoute } from "../../../ingress/http_state.ts";
-import { type Passwords, signInPage } from "./basic_auth.ts";
+import type { AccessControl, AccessVerdict } from "./access/access_control.ts";
 import { forwardedHeaders } from "./forwarded.ts";
 import { changeHeaders } from "./header_change.ts";
 import { chooseBackend, type LiveBackend, type LiveRoute } from "./live_route.ts";
 import { errorPage, type OwnAnswer } from "./pages.ts";
 import type { CallHead, Client, ClientRequest } from "./parties.ts";
 import { Plan } from "./plan.ts";
-import { headerValue, type Match, type RouteTable } from "./route_table.ts";
+import type { Match, RouteTable } from "./route_table.ts";
 
 export interface DecisionTools {
   /** In [0, 1). */
   readonly fraction: () => number;
   readonly requestId: () => string;
-  readonly passwords: Passwords;
+  readonly access: AccessControl;
 }
 
 /** What becomes of a request: an answer of our own, or a back end that is asked. */
@@ -23,6 +23,8 @@ export interface Decision {
   readonly answer?: OwnAnswer;
   /** Of every answer. */
   readonly answerChanges: readonly HttpHeaderChange[];
+  /** To be called when the request is over. */
+  readonly releases?: readonly (() => void)[];
   readonly call?: {
     readonly backend: LiveBackend;
     readonly head: CallHead;
@@ -37,7 +39,7 @@ const answered = (status: number, match?: Match<LiveRoute>): Decision => ({
   answerChanges: none,
 });
 
-/** Takes time only where a password must be checked. */
+/** Asynchronous only where an access filter is. */
 export function decide(
   client: Client,
   request: ClientRequest,
@@ -61,26 +63,29 @@ export function decide(
   }
 
   const plan = new Plan(client, request, match, tools.fraction);
+  const releases: (() => void)[] = [];
   const finish = (): Decision => {
     const { answer, answerChanges, requestChanges, target, authority } = plan;
-    if (answer !== undefined) return { live, route, answer, answerChanges };
-    if (backend === undefined) return answered(500, match);
+    if (answer !== undefined) return { live, route, answer, answerChanges, releases };
+    if (backend === undefined) return { ...answered(500, match), releases };
     const changed = requestChanges.reduce<readonly string[]>(changeHeaders, headers());
     const { method, length, upgrade } = request;
     const head = { method, target, authority, headers: changed, length, upgrade };
-    const mirrors = plan.mirrors.flatMap((mirror) => live.mirrors.get(mirror) ?? []);
-    return { live, route, answerChanges, call: { backend, head, mirrors } };
+    const mirrors = plan.mirrors.flatMap((mirror) => live.filterBackends.get(mirror) ?? []);
+    return { live, route, answerChanges, releases, call: { backend, head, mirrors } };
   };
   const follow = (all: readonly HttpFilter[], from: number): Decision | Promise<Decision> => {
     const stop = plan.follow(all, from);
     if (stop === undefined) return finish();
-    const admitted = tools.passwords.admits(stop.auth, headerValue(request.headers, "authorization"));
-    const goOn = (isAdmitted: boolean) => {
-      if (isAdmitted) return follow(all, stop.next);
-      plan.answer = signInPage(stop.auth.realm);
-      return finish();
+    const proceed = ({ denial, requestChange, responseChange, release }: AccessVerdict) => {
+      if (requestChange !== undefined) plan.requestChanges.push(requestChange);
+      if (responseChange !== undefined) plan.answerChanges.push(responseChange);
+      if (release !== undefined) releases.push(release);
+      plan.answer = denial;
+      return follow(all, stop.next);
     };
-    return typeof admitted === "boolean" ? goOn(admitted) : admitted.then(goOn);
+    const verdict = tools.access.check(stop.access, { client, request, match });
+    return verdict instanceof Promise ? verdict.then(proceed) : proceed(verdict);
   };
   return follow(filters, 0);
 }

@@ -4,8 +4,8 @@ import type { Random } from "../../../env/random.ts";
 import type { HttpBackend, HttpListener, HttpState } from "../../../ingress/http_state.ts";
 import type { HttpServer, HttpStatus } from "../dataplane.ts";
 import type { ConnectionBudget } from "../tcp.ts";
+import { AccessControl } from "./access/access_control.ts";
 import { AccessLog } from "./access_log.ts";
-import { Passwords } from "./basic_auth.ts";
 import { Certificates, KeyPairs } from "./certificates.ts";
 import { Deadlines } from "./deadlines.ts";
 import { Endpoints } from "./endpoints.ts";
@@ -13,7 +13,7 @@ import type { ExchangeTools } from "./exchange.ts";
 import { RouteFigures } from "./figures.ts";
 import { requestIds } from "./forwarded.ts";
 import { Listener, type ListenerOptions } from "./listener.ts";
-import { Backends, mirroredBackends } from "./live_route.ts";
+import { Backends, filterBackends } from "./live_route.ts";
 import { RouteTable } from "./route_table.ts";
 import { selfSigned } from "./self_signed.ts";
 import type { KeyPair, Wires } from "./wire.ts";
@@ -62,7 +62,7 @@ export class HttpEngine implements HttpServer {
       fraction: () => random.fraction(),
       requestId: requestIds((length) => random.bytes(length)),
       deadlines: new Deadlines(clock, 100),
-      passwords: new Passwords(),
+      access: new AccessControl({ clock, log }),
       accessLog: new AccessLog(options.accessLogPath, clock),
     };
     this.#endpoints = new Endpoints({ wires, clock });
@@ -109,7 +109,7 @@ export class HttpEngine implements HttpServer {
     const backends: HttpBackend[] = [];
     for (const listener of state.listeners) {
       const table = new RouteTable(listener.hosts, (route) => {
-        backends.push(...route.backends, ...mirroredBackends(route));
+        backends.push(...route.backends, ...filterBackends(route));
         return this.#backends.routeOf(route, this.#figuresOf(route.key));
       });
       const key = keyOf(listener);

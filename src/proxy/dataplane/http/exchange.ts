@@ -65,6 +65,7 @@ export class Exchange implements ClientEvents, CallEvents, EndpointOutcome, Expi
   #responseMs = never;
   #endMs = never;
   #isOver = false;
+  #releases: Decision["releases"];
 
   constructor(client: Client, request: ClientRequest, table: RouteTable<LiveRoute>, tools: ExchangeTools) {
     this.#client = client;
@@ -80,8 +81,12 @@ export class Exchange implements ClientEvents, CallEvents, EndpointOutcome, Expi
     else this.#carryOut(decision);
   }
 
-  #carryOut({ live, route, answer, answerChanges, call }: Decision): void {
-    if (this.#isOver) return;
+  #carryOut({ live, route, answer, answerChanges, call, releases }: Decision): void {
+    if (this.#isOver) {
+      for (const release of releases ?? []) release();
+      return;
+    }
+    this.#releases = releases;
     this.#live = live;
     this.#answerChanges = answerChanges;
     if (answer !== undefined || call === undefined) {
@@ -90,7 +95,7 @@ export class Exchange implements ClientEvents, CallEvents, EndpointOutcome, Expi
     }
     this.#maxBodyBytes = route?.maxBodyBytes ?? never;
     this.#connectMs = route?.connectTimeoutMs ?? defaultConnectMs;
-    this.#responseMs = route?.responseTimeoutMs ?? never;
+    this.#responseMs = route?.responseTimeoutMs ?? route?.readTimeoutMs ?? never;
     if (route?.requestTimeoutMs !== undefined) this.#endMs = this.#startedMs + route.requestTimeoutMs;
     if (this.#receivedBytes > this.#maxBodyBytes) {
       this.#answerOwn(errorPage(413));
@@ -339,6 +344,7 @@ export class Exchange implements ClientEvents, CallEvents, EndpointOutcome, Expi
     if (this.#isOver) return;
     this.#isOver = true;
     if (this.deadlineMs !== never) this.#tools.deadlines.forget(this);
+    if (this.#releases !== undefined) for (const release of this.#releases) release();
     if (!this.#isAsked) for (const mirror of this.#mirrors) mirror.stop();
     const { accessLog } = this.#tools;
     const nowMs = this.#tools.monotonicMs();

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { HttpFilter, HttpPathMatch } from "../../../ingress/http_state.ts";
-import { Passwords } from "./basic_auth.ts";
+import { Passwords } from "./access/basic_auth.ts";
 import type { Client, ClientRequest } from "./parties.ts";
 import { Plan } from "./plan.ts";
 import { RouteTable } from "./route_table.ts";

@@ -16,8 +16,8 @@ export interface LiveRoute {
   /** Of their weights. */
   readonly weight: number;
   readonly figures: RouteFigures;
-  /** For those of its filters that copy requests. */
-  readonly mirrors: ReadonlyMap<HttpBackend, LiveBackend>;
+  /** The backends that its filters call. */
+  readonly filterBackends: ReadonlyMap<HttpBackend, LiveBackend>;
 }
 
 /** Balancers live as long as their back ends, so that one remembers what failed. */
@@ -44,13 +44,13 @@ export class Backends {
 
   routeOf(route: HttpRoute, figures: RouteFigures): LiveRoute {
     const backends = route.backends.filter(({ weight }) => weight > 0).map((backend) => this.want(backend));
-    const mirrored = mirroredBackends(route);
+    const called = filterBackends(route);
     return {
       key: route.key,
       backends,
       weight: backends.reduce((sum, { state }) => sum + state.weight, 0),
       figures,
-      mirrors: new Map(mirrored.map((backend) => [backend, this.want(backend)])),
+      filterBackends: new Map(called.map((backend) => [backend, this.want(backend)])),
     };
   }
 
@@ -71,10 +71,10 @@ export class Backends {
   }
 }
 
-/** Those that get copies of requests. */
-export function mirroredBackends({ filters = [], backends }: HttpRoute): HttpBackend[] {
+/** The backends that filters call: mirrors and authentication services. */
+export function filterBackends({ filters = [], backends }: HttpRoute): HttpBackend[] {
   const all = [...filters, ...backends.flatMap((backend) => backend.filters ?? [])];
-  return all.flatMap((filter) => (filter.type === "mirror" ? [filter.backend] : []));
+  return all.flatMap((filter) => ("backend" in filter ? [filter.backend] : []));
 }
 
 /** By weight. `fraction`: in [0, 1). undefined: there is none. */

@@ -1,12 +1,13 @@
+import { accessFilterTypes, type HttpAccessFilter } from "../../../ingress/http_access.ts";
 import type { HttpBackend, HttpFilter, HttpHeaderChange } from "../../../ingress/http_state.ts";
-import type { BasicAuth } from "./basic_auth.ts";
 import { corsOutcome } from "./cors.ts";
-import { errorPage, type OwnAnswer } from "./pages.ts";
+import type { OwnAnswer } from "./pages.ts";
 import type { Client, ClientRequest } from "./parties.ts";
 import { changedTarget } from "./path_change.ts";
 import { redirectAnswer } from "./redirect.ts";
 import type { Match } from "./route_table.ts";
-import { isWithin } from "./sources.ts";
+
+const isAccessFilter = (filter: HttpFilter): filter is HttpAccessFilter => accessFilterTypes.includes(filter.type);
 
 /** What a route's filters make of one request. */
 export class Plan {
@@ -32,19 +33,23 @@ export class Plan {
   }
 
   /**
-   * Follows the filters from `from` on, in their order, until one answers. Stops at one that asks for a password and returns it: who checks that
-   * goes on behind it.
+   * Follows the filters from `from` on, in their order, until one answers. Stops at an access filter and returns it, so
+   * that the caller can run it and continue.
    */
-  follow(filters: readonly HttpFilter[], from = 0): { readonly auth: BasicAuth; readonly next: number } | undefined {
+  follow(
+    filters: readonly HttpFilter[],
+    from = 0,
+  ): { readonly access: HttpAccessFilter; readonly next: number } | undefined {
     for (let at = from; at < filters.length && this.answer === undefined; at++) {
       const filter = filters[at];
-      if (filter?.type === "basicAuth") return { auth: filter, next: at + 1 };
-      if (filter !== undefined) this.#apply(filter);
+      if (filter === undefined) continue;
+      if (isAccessFilter(filter)) return { access: filter, next: at + 1 };
+      this.#apply(filter);
     }
     return undefined;
   }
 
-  #apply(filter: Exclude<HttpFilter, BasicAuth>): void {
+  #apply(filter: Exclude<HttpFilter, HttpAccessFilter>): void {
     const [request, client, match] = [this.#request, this.#client, this.#match];
     switch (filter.type) {
       case "requestHeaders":
@@ -62,9 +67,6 @@ export class Plan {
         break;
       case "mirror":
         if (filter.percent === undefined || this.#fraction() * 100 < filter.percent) this.mirrors.push(filter.backend);
-        break;
-      case "sources":
-        if (!isWithin(client.address(), filter.allowed)) this.answer = errorPage(403);
         break;
       case "cors": {
         const { answer, change } = corsOutcome(filter, request);

@@ -1,8 +1,8 @@
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
-import type { HttpFilter } from "../../../ingress/http_state.ts";
+import type { HttpFilter } from "../../../../ingress/http_state.ts";
+import { errorPage, type OwnAnswer } from "../pages.ts";
 import { fitsHash } from "./htpasswd.ts";
-import { errorPage, type OwnAnswer } from "./pages.ts";
 
 export type BasicAuth = Extract<HttpFilter, { type: "basicAuth" }>;
 
