@@ -160,7 +160,10 @@ async function* texts(cli: Cli, source: string, recursive: boolean): AsyncGenera
     return;
   }
   if (/^https?:\/\//.test(source)) {
-    const response = await cli.env.httpClient.fetch(source);
+    const response = await cli.env.httpClient.fetch(source, {
+      isOutside: true,
+      limits: { maxBytes: 256 << 20, totalMs: 600_000, attempts: 2 },
+    });
     if (!response.ok) throw new Error(`unable to read URL "${source}", server reported ${response.status}`);
     yield [source, await response.text()];
     return;

@@ -139,8 +139,38 @@ export interface ClientTls {
 
 export interface ClientInit extends RequestInit {
   readonly tls?: ClientTls;
-  /** It is asked of who is no part of the cluster: a server does so through the machine's HTTP proxy, if it has one, and else never. */
+  /**
+   * The target is outside the cluster. The request then has time and size limits and may be retried (outbound.ts). A
+   * server uses the host's HTTP proxy only for such requests.
+   */
   readonly isOutside?: boolean | undefined;
+  /** Overrides the default limits of a request with `isOutside`. */
+  readonly limits?: Partial<OutboundLimits>;
+}
+
+export interface OutboundLimits {
+  /** For the DNS lookup, the TCP connection and the TLS handshake. */
+  readonly connectMs: number;
+  /** For the response headers. Progress in sending the request body restarts it. */
+  readonly headersMs: number;
+  /** Between two chunks of the response body. */
+  readonly bodyIdleMs: number;
+  /** For the whole call, with its retries and redirects. */
+  readonly totalMs: number;
+  /** Of the response body. */
+  readonly maxBytes: number;
+  /** Including the first attempt. */
+  readonly attempts: number;
+  /**
+   * Which failures are retried. "always": network errors, timeouts and the statuses 408, 429, 500, 502, 503 and 504.
+   * "unprocessed": only failures to connect, 429 and 503. The default is "always" for idempotent methods, else "never".
+   */
+  readonly retry: "never" | "unprocessed" | "always";
+  /**
+   * Returns a 2xx response as soon as its headers arrive. Only `bodyIdleMs` applies to its body, which the caller must
+   * read or cancel. By default the body is read before the response is returned.
+   */
+  readonly stream: boolean;
 }
 
 /** A global-fetch-like client that takes PEM for TLS. */

@@ -30,7 +30,7 @@ export function realEnv(options: RealEnvOptions): Env {
     disk: realDisk,
     log,
     http: realHttpServer(log.with({ area: "http" })),
-    httpClient: clusterHttpClient,
+    httpClient: clusterHttpClient(log.with({ area: "outbound" })),
     httpRelay: realHttpRelay,
     mailer: realMailer,
     pki: realPki(realClock, realRandom),

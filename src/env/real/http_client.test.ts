@@ -43,8 +43,8 @@ test("commands use the proxy of the environment by Go's rules, servers only for 
     const elsewhere = "0.0.0.0";
     expect(await ask(realHttpClient, elsewhere)).toBe("by the proxy");
     expect(await ask(realHttpClient, "127.0.0.1")).toBe("directly");
-    expect(await ask(clusterHttpClient, elsewhere)).toBe("directly");
-    expect(await ask(clusterHttpClient, elsewhere, true)).toBe("by the proxy");
+    expect(await ask(clusterHttpClient(), elsewhere)).toBe("directly");
+    expect(await ask(clusterHttpClient(), elsewhere, true)).toBe("by the proxy");
   } finally {
     if (before === undefined) delete process.env.HTTP_PROXY;
     else process.env.HTTP_PROXY = before;
@@ -63,7 +63,7 @@ test("a server is trusted by its authority or by its own certificate, and by no 
   const address = server.address();
   const port = typeof address === "object" && address !== null ? address.port : 0;
   try {
-    // Several headers of one name go by node:https, the rest by fetch.
+    // Several headers of one name go by undici, the rest by fetch.
     for (const headers of [new Headers(), new Headers({ "impersonate-group": headerOf(["a", "b"]) })]) {
       const ask = (caPem: string, serverName = "hook.example") =>
         realHttpClient.fetch(`https://127.0.0.1:${port}/`, { headers, tls: { caPem, serverName } });

@@ -1,39 +1,50 @@
-import { request as plainRequest } from "node:http";
-import { request as secureRequest } from "node:https";
-import type { Readable } from "node:stream";
 import { type ClientInit, type HttpClient, sentHeader } from "../http.ts";
+import type { Log } from "../log.ts";
+import { outboundClient, type Transport } from "../outbound.ts";
+import { realClock } from "./clock.ts";
 import { withDialFailure } from "./dialer.ts";
-import { proxyAgent } from "./proxy_agent.ts";
 import { proxyFor } from "./proxy_choice.ts";
+import { realRandom } from "./random.ts";
 import { trustIn } from "./trust.ts";
 
-/** For commands: through the proxy that the environment names, by the rules of Go's programs (proxy_choice.ts). */
-export const realHttpClient: HttpClient = {
-  fetch: (url, init = {}) => fetchReal(url, init, proxyFor(url, process.env)),
-};
+/** Imported on first use, so that a process that never calls out does not pay for undici. */
+const loadUndici = () => import("./undici_transport.ts");
 
-/** For servers: probes, other servers and what runs in pods are never asked through a proxy. */
-export const clusterHttpClient: HttpClient = {
-  fetch: (url, init = {}) => fetchReal(url, init, init.isOutside ? proxyFor(url, process.env) : undefined),
-};
+const transport: Transport = async (url, init, limits) =>
+  (await loadUndici()).send(url, init, limits, proxyFor(url, process.env));
+
+function httpClient(proxyInside: (url: string) => string | undefined, log?: Log): HttpClient {
+  const outbound = outboundClient({ transport, clock: realClock, random: realRandom, log });
+  return {
+    fetch: (url, init = {}) => (init.isOutside ? outbound.fetch(url, init) : fetchInside(url, init, proxyInside(url))),
+  };
+}
+
+/** For commands. Every request uses the proxy of the environment, by the rules of Go programs (proxy_choice.ts). */
+export const realHttpClient: HttpClient = httpClient((url) => proxyFor(url, process.env));
+
+/** For servers. Requests to pods and other servers never use a proxy. Failed outbound calls are logged. */
+export function clusterHttpClient(log?: Log): HttpClient {
+  return httpClient(() => undefined, log);
+}
+
+/** Watches and log streams may be silent for any time, so callers set their own deadline with `signal`. */
+const insideLimits = { connectMs: 30_000, headersMs: 0, bodyIdleMs: 0 };
 
 /**
- * fetch that takes PEM. Bun's own fetch knows `tls`; node:https serves on Node and Deno, whose fetch takes no
- * certificates.
+ * A request to the cluster. Bun's fetch costs no start time, but it joins repeated headers with commas. The fetch of
+ * other runtimes does not accept certificates.
  */
-function fetchReal(url: string, init: ClientInit, proxy: string | undefined): Promise<Response> {
-  const headers = new Headers(init.headers);
-  const sent: Record<string, string | string[]> = {};
-  for (const [name, value] of headers) sent[name] = sentHeader(value);
-  // Bun's fetch too would join several headers of one name.
-  const mustBeNode = Object.values(sent).some(Array.isArray);
-  return "Bun" in globalThis && !mustBeNode ? fetchOnBun(url, init, proxy) : fetchOnNode(url, init, sent, proxy);
+async function fetchInside(url: string, init: ClientInit, proxy: string | undefined): Promise<Response> {
+  const repeatsHeader = [...new Headers(init.headers).values()].some((value) => Array.isArray(sentHeader(value)));
+  if ("Bun" in globalThis && !repeatsHeader) return fetchOnBun(url, init, proxy);
+  return (await loadUndici()).send(url, init, insideLimits, proxy);
 }
 
 function fetchOnBun(url: string, init: ClientInit, proxy: string | undefined): Promise<Response> {
-  const { tls, isOutside: _, ...rest } = init;
-  // Bun's fetch takes more than the standard's RequestInit: `tls`, `timeout: false` for watches that last, and `proxy`, without which it reads the
-  // environment by rules of its own.
+  const { tls, isOutside: _, limits: __, ...rest } = init;
+  // Bun extends RequestInit. `timeout: false` keeps watches open. Without `proxy`, Bun would read the environment by
+  // different rules.
   const extended: RequestInit & { tls?: object; timeout?: boolean; proxy?: string | false } = {
     ...rest,
     timeout: false,
@@ -50,57 +61,5 @@ function fetchOnBun(url: string, init: ClientInit, proxy: string | undefined): P
   }
   return fetch(url, extended).catch((error: unknown) => {
     throw withDialFailure(error, url);
-  });
-}
-
-async function fetchOnNode(
-  url: string,
-  init: ClientInit,
-  headers: Readonly<Record<string, string | string[]>>,
-  proxy: string | undefined,
-): Promise<Response> {
-  const { tls, body } = init;
-  if (body !== undefined && body !== null && typeof body !== "string" && !(body instanceof Uint8Array))
-    throw new TypeError("Cannot send this body: only strings and bytes are supported");
-  const agent = proxy === undefined ? {} : { agent: await proxyAgent(proxy, url) };
-
-  return new Promise((resolve, reject) => {
-    const request = (url.startsWith("https:") ? secureRequest : plainRequest)(url, {
-      method: init.method ?? "GET",
-      headers,
-      ...agent,
-      ...(init.signal ? { signal: init.signal } : {}),
-      ...trustIn(tls?.caPem),
-      ...(tls?.serverName === undefined ? {} : { servername: tls.serverName }),
-      ...(tls?.certificatePem === undefined ? {} : { cert: tls.certificatePem }),
-      ...(tls?.privateKeyPem === undefined ? {} : { key: tls.privateKeyPem }),
-      ...(tls?.insecureSkipVerify ? { rejectUnauthorized: false } : {}),
-    });
-    request.once("error", reject);
-    request.once("response", (incoming) => {
-      const answered = new Headers();
-      for (const [name, value] of Object.entries(incoming.headers))
-        for (const one of Array.isArray(value) ? value : [value ?? ""]) answered.append(name, one);
-      const status = incoming.statusCode ?? 500;
-      const empty = status === 204 || status === 304 || init.method === "HEAD";
-      if (empty) incoming.resume();
-      resolve(new Response(empty ? null : streamOf(incoming), { status, headers: answered }));
-    });
-    request.end(body ?? undefined);
-  });
-}
-
-/** A body as it comes in, no faster than it is read. */
-export function streamOf(readable: Readable): ReadableStream<Uint8Array> {
-  const chunks = readable[Symbol.asyncIterator]();
-  return new ReadableStream<Uint8Array>({
-    async pull(controller) {
-      const { done, value } = await chunks.next();
-      if (done) controller.close();
-      else controller.enqueue(value);
-    },
-    cancel() {
-      readable.destroy();
-    },
   });
 }

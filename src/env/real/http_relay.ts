@@ -2,10 +2,10 @@ import { type Agent, type ClientRequest, type IncomingMessage, request as plainR
 import { type RequestOptions, request as secureRequest } from "node:https";
 import { bodyChunks, type HttpRelay, type RelayedAnswer, type RelayedRequest } from "../http.ts";
 import { dialFailure } from "./dialer.ts";
-import { streamOf } from "./http_client.ts";
 import { proxyAgent } from "./proxy_agent.ts";
 import { proxyFor } from "./proxy_choice.ts";
 import { rawConnection } from "./raw_connection.ts";
+import { streamOf } from "./readable_stream.ts";
 import { trustIn } from "./trust.ts";
 
 /** How long a server may take to accept a connection; what it answers may take as long as it likes. */

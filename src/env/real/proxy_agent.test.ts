@@ -67,7 +67,7 @@ test.each([
       const urls = [`http://boat.invalid:${await portOf(plain)}/`, `https://boat.invalid:${await portOf(secure)}/`];
       const walk = join(import.meta.dirname, "testdata/proxy_walk.ts");
       const { stdout } = await promisify(execFile)(runtime, [...flags, walk, ...urls], { env });
-      expect(stdout.trim()).toBe("page,page,page,message,page,page,page,message,page,refused");
+      expect(stdout.trim()).toBe("page,page,page,page,message,page,page,page,page,message,page,refused");
     } finally {
       for (const server of [plain, secure, between]) server.close();
     }

@@ -10,6 +10,7 @@ const answers: string[] = [];
 for (const url of [plain, secure]) {
   for (const headers of [{}, { "impersonate-group": headerOf(["a", "b"]) }])
     answers.push(await (await realHttpClient.fetch(url, { headers, tls })).text());
+  answers.push(await (await clusterHttpClient().fetch(url, { tls, isOutside: true })).text());
   const { signal } = new AbortController();
   const relayed = await commandHttpRelay.send({ url, method: "GET", headers: new Headers(), body: null, tls, signal });
   answers.push(await new Response(relayed.body).text());
@@ -17,7 +18,7 @@ for (const url of [plain, secure]) {
   for await (const message of socket.messages) answers.push(new TextDecoder().decode(message));
 }
 // What a server asks inside its cluster goes past the proxy, which knows no such address.
-answers.push(await (await clusterHttpClient.fetch(plain.replace("boat.invalid", "0.0.0.0"))).text());
+answers.push(await (await clusterHttpClient().fetch(plain.replace("boat.invalid", "0.0.0.0"))).text());
 // The tunnel is no reason to trust whoever is at its end.
 const headers = { "impersonate-group": headerOf(["a", "b"]) };
 const stranger = realHttpClient.fetch(secure, { headers, tls: { caPem, serverName: "other.invalid" } });

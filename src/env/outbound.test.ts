@@ -1,0 +1,103 @@
+import { expect, test } from "bun:test";
+import { VirtualClock } from "../sim/clock.ts";
+import type { ClientInit } from "./http.ts";
+import type { Log, LogFields } from "./log.ts";
+import { OutboundError, outboundClient, retryAfterMs } from "./outbound.ts";
+
+type Step = Response | OutboundError | "hang";
+
+const status = (code: number, headers: Record<string, string> = {}) => new Response("", { status: code, headers });
+const refused = new OutboundError("refused", "ECONNREFUSED", "unsent");
+const reset = new OutboundError("reset", "ECONNRESET", "interrupted");
+
+/** Calls a server that goes through `steps` and then responds with 200. */
+async function call(steps: Step[], init: ClientInit = {}) {
+  const clock = new VirtualClock();
+  const sent: { url: string; atMs: number; init: ClientInit }[] = [];
+  const logged: (LogFields | undefined)[] = [];
+  const ignore = () => undefined;
+  const log: Log = {
+    debug: ignore,
+    info: ignore,
+    error: ignore,
+    warn: (_, fields) => logged.push(fields),
+    with: () => log,
+  };
+  const client = outboundClient({
+    clock,
+    log,
+    random: { fraction: () => 0 },
+    async transport(url, init) {
+      sent.push({ url, atMs: clock.monotonicMs(), init });
+      const step = steps.shift() ?? status(200);
+      if (step === "hang") return new Promise((_, reject) => init.signal?.addEventListener("abort", reject));
+      if (step instanceof OutboundError) throw step;
+      return step;
+    },
+  });
+  const pending = client.fetch("https://a.example/secret", init).then(({ status }) => status, String);
+  const result = await clock.complete(pending, 3_600_000);
+  return { result, sent, logged, times: sent.map(({ atMs }) => atMs), elapsedMs: clock.monotonicMs() };
+}
+
+test("idempotent requests are retried with exponential back-off, at most four times", async () => {
+  expect(await call([refused, reset, status(500)])).toMatchObject({
+    result: 200,
+    times: [0, 500, 1500, 3500],
+    logged: [],
+  });
+  const failed = await call([status(503), status(503), status(503), status(502), status(200)], { method: "PUT" });
+  expect(failed).toMatchObject({
+    result: 502,
+    logged: [{ method: "PUT", host: "a.example", error: "HTTP status 502" }],
+  });
+  expect((await call([status(404)])).times).toEqual([0]);
+  expect((await call([new OutboundError("bad certificate", "CERT_HAS_EXPIRED", "permanent")])).times).toEqual([0]);
+});
+
+test("a POST is resent only if the caller allows it and the server did not process it", async () => {
+  expect((await call([refused], { method: "POST" })).times).toEqual([0]);
+  const init: ClientInit = { method: "POST", limits: { retry: "unprocessed" } };
+  expect((await call([refused, status(429), status(503)], init)).result).toBe(200);
+  for (const step of [reset, status(500), status(502), status(504)])
+    expect((await call([step], init)).times).toEqual([0]);
+});
+
+test("Retry-After is honoured, and a response that requests a long wait is returned", async () => {
+  expect((await call([status(429, { "retry-after": "7" })])).times).toEqual([0, 7000]);
+  expect((await call([status(503, { "retry-after": "Thu, 01 Jan 2026 00:00:09 GMT" })])).times).toEqual([0, 9000]);
+  expect(await call([status(429, { "retry-after": "3600" })])).toMatchObject({ result: 429, elapsedMs: 0 });
+  expect((await call([status(429, { "retry-after": "7" })], { limits: { totalMs: 5000 } })).result).toBe(429);
+  for (const value of ["-1", "1.5", "soon", ""])
+    expect(retryAfterMs(new Headers({ "retry-after": value }), 0)).toBeUndefined();
+});
+
+test("a call that hangs fails at its deadline and is logged without its path", async () => {
+  const { result, elapsedMs, logged } = await call(["hang"]);
+  expect([result, elapsedMs]).toEqual(["OutboundError: a.example: timed out after 120 s", 120_000]);
+  expect(logged).toEqual([{ method: "GET", host: "a.example", error: "a.example: timed out after 120 s" }]);
+});
+
+test("a response that exceeds the size limit is rejected, unless it is streamed", async () => {
+  const large = () => [new Response("x".repeat(11))];
+  expect((await call(large(), { limits: { maxBytes: 10 } })).result).toContain("longer than 10 bytes");
+  expect((await call(large(), { limits: { maxBytes: 10, stream: true } })).result).toBe(200);
+});
+
+test("a redirect never changes the method, drops TLS or passes credentials to another origin", async () => {
+  const post = { method: "POST", body: "x", headers: { "x-token": "t", "content-type": "text/plain" } };
+  for (const code of [301, 302, 303]) expect((await call([status(code, { location: "/b" })], post)).result).toBe(code);
+  const { sent } = await call([status(308, { location: "/b" }), status(307, { location: "https://c.example/" })], post);
+  expect(
+    sent.map(({ url, init }) => [url, init.method, init.body, [...new Headers(init.headers).keys()].join()]),
+  ).toEqual([
+    ["https://a.example/secret", "POST", "x", "content-type,x-token"],
+    ["https://a.example/b", "POST", "x", "content-type,x-token"],
+    ["https://c.example/", "POST", "x", "content-type"],
+  ]);
+  expect((await call([status(301, { location: "/b" })])).result).toBe(200);
+  expect((await call([status(301, { location: "/b" })], { redirect: "manual" })).result).toBe(301);
+  expect((await call([status(301, { location: "http://a.example/" })])).result).toBe(301);
+  const loop = Array.from({ length: 20 }, () => status(302, { location: "/b" }));
+  expect((await call(loop)).result).toContain("stopped after 10 redirects");
+});
