@@ -1,20 +1,10 @@
-/** Addresses of IPv4 and their networks, as numbers. */
-function numberOf(address: string): number | undefined {
-  const [, a, b, c, d] = /^(\d{1,3})\.(\d{1,3})\.(\d{1,3})\.(\d{1,3})$/.exec(address) ?? [];
-  if (d === undefined) return undefined;
-  return ((Number(a) << 24) | (Number(b) << 16) | (Number(c) << 8) | Number(d)) >>> 0;
-}
+import { CidrSet } from "../../../../ingress/cidr.ts";
 
-/** Whether an address is in one of the networks. A network that cannot be read has nobody in it. */
-export function isWithin(address: string, networks: readonly string[]): boolean {
-  const given = numberOf(address);
-  if (given === undefined) return false;
-  return networks.some((network) => {
-    const [base = "", length = "32"] = network.split("/");
-    const from = numberOf(base);
-    const bits = Number(length);
-    if (from === undefined || !/^\d{1,2}$/.test(length) || bits > 32) return false;
-    const size = 2 ** (32 - bits);
-    return Math.floor(given / size) === Math.floor(from / size);
-  });
+const parsed = new WeakMap<readonly string[], CidrSet>();
+
+/** Whether an address is in one of the ranges. Each list of a state is parsed once. */
+export function isWithin(address: string, cidrs: readonly string[]): boolean {
+  const set = parsed.get(cidrs) ?? new CidrSet(cidrs);
+  parsed.set(cidrs, set);
+  return set.has(address);
 }

@@ -1,0 +1,59 @@
+import { formatIp, type IpNumber, parseIp } from "../kinds/ip.ts";
+
+/** A range of addresses. `value` is its first address. */
+export interface Cidr extends IpNumber {
+  readonly prefixLength: number;
+}
+
+const bitsOf = { IPv4: 32, IPv6: 128 } as const;
+
+/** Parses "10.0.0.0/8", "2001:db8::/32" or a bare address. Host bits are cleared, and an IPv4-mapped range is IPv4. */
+export function parseCidr(text: string): Cidr | undefined {
+  const [address = "", length, ...extra] = text.split("/");
+  const ip = parseIp(address);
+  if (ip === undefined || extra.length > 0 || (length !== undefined && !/^\d{1,3}$/.test(length))) return undefined;
+  const prefixLength = length === undefined ? bitsOf[ip.family] : Number(length);
+  if (prefixLength > bitsOf[ip.family]) return undefined;
+  const hostBits = BigInt(bitsOf[ip.family] - prefixLength);
+  const value = (ip.value >> hostBits) << hostBits;
+  if (ip.family === "IPv6" && value >> 32n === 0xffffn)
+    return { family: "IPv4", value: value & 0xffffffffn, prefixLength: prefixLength - 96 };
+  return { family: ip.family, value, prefixLength };
+}
+
+/** Parses a socket's peer address, which may have a zone ("fe80::1%eth0"). */
+function parseAddress(address: string): Cidr | undefined {
+  return address.includes("/") ? undefined : parseCidr(address.replace(/%.*$/, ""));
+}
+
+/** Identifies a client for per-client limits: its IPv4 address, or its IPv6 /64, which one subscriber controls. */
+export function clientKey(address: string): string {
+  const ip = address.includes(":") ? parseAddress(address) : undefined;
+  if (ip === undefined) return address;
+  return ip.family === "IPv4" ? formatIp(ip) : `${formatIp({ family: "IPv6", value: (ip.value >> 64n) << 64n })}/64`;
+}
+
+/** A set of address ranges. An invalid range contains no address, and a range matches only its own address family. */
+export class CidrSet {
+  /** For each family: the prefixes, grouped by their number of host bits. */
+  readonly #prefixes = { IPv4: new Map<bigint, Set<bigint>>(), IPv6: new Map<bigint, Set<bigint>>() };
+
+  constructor(cidrs: readonly string[]) {
+    for (const { family, value, prefixLength } of cidrs.flatMap((text) => parseCidr(text) ?? [])) {
+      const hostBits = BigInt(bitsOf[family] - prefixLength);
+      const groups = this.#prefixes[family];
+      groups.set(hostBits, (groups.get(hostBits) ?? new Set<bigint>()).add(value >> hostBits));
+    }
+  }
+
+  has(address: string): boolean {
+    if (this.#prefixes.IPv4.size + this.#prefixes.IPv6.size === 0) return false;
+    const ip = parseAddress(address);
+    if (ip === undefined) return false;
+    for (const [hostBits, prefixes] of this.#prefixes[ip.family]) if (prefixes.has(ip.value >> hostBits)) return true;
+    return false;
+  }
+}
+
+/** Whether the text is an IPv4 or IPv6 address. */
+export const isAddress = (text: string): boolean => parseAddress(text) !== undefined;
