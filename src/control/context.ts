@@ -13,6 +13,8 @@ export interface ControlContext {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
+  /** Default: "cluster.local". */
+  readonly clusterDomain?: string | undefined;
   readonly meters?: ControllerMeters | undefined;
 }
 

@@ -20,6 +20,8 @@ const byService = "service";
 export interface RouteSources extends SecretOptions {
   /** For Ingresses, Gateways and their like. */
   readonly informers: Informers;
+  /** Default: "cluster.local". */
+  readonly clusterDomain?: string | undefined;
 }
 
 export interface RoutesOptions extends RouteSources {
@@ -60,8 +62,10 @@ export class ObservedRoutes {
   }
 
   routes(): { readonly ingresses: IngressRoutes; readonly gateways: GatewayRoutes } {
-    const { services, slices, clock } = this.#options;
+    const { services, slices, clock, clusterDomain } = this.#options;
     const named = {
+      clusterDomain,
+      serviceByClusterIp: (address: string) => services.list().find(({ spec }) => spec.clusterIP === address),
       service: (namespace: string, name: string) => services.get(namespace, name),
       slices: (namespace: string, name: string) => slices?.byIndex(byService, `${namespace}/${name}`) ?? [],
       secret: (namespace: string, name: string) => this.#secrets.get(namespace, name),

@@ -1,31 +1,42 @@
+/** Resolves the Service or host that a route names to the addresses that the proxy connects to. Pure. */
 import type { Service, ServicePort } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
+import { parseBackendHost } from "./backend_hosts.ts";
 import type { HttpBackend } from "./http_state.ts";
 
 type Endpoint = HttpBackend["endpoints"][number];
+type Port = DeepReadonly<ServicePort>;
 
-/** Services and what is behind them, as they are known now. */
+/** The current Services and their EndpointSlices. */
 export interface ServiceObjects {
+  /** Default: "cluster.local". */
+  readonly clusterDomain?: string | undefined;
   service(namespace: string, name: string): Observed<Service> | undefined;
-  /** Of a Service. */
+  serviceByClusterIp?(address: string): Observed<Service> | undefined;
   slices(namespace: string, serviceName: string): readonly Observed<EndpointSlice>[];
 }
 
 /** The part of a backend that the Service determines. */
 export type BackendTarget = Pick<HttpBackend, "endpoints" | "dnsName"> & Partial<Pick<HttpBackend, "protocol">>;
 
+/** `problem` is the text of an event. */
+export type FoundTarget = { readonly target: BackendTarget } | { readonly problem: string };
+
 export type FoundPort =
   | {
-      readonly port: DeepReadonly<ServicePort>;
-      readonly endpoints: readonly Endpoint[];
+      /** The Service that was asked for, even if it is an ExternalName for another one. */
+      readonly service: Observed<Service>;
+      readonly port: Port;
       readonly target: BackendTarget;
     }
-  /** Why it leads nowhere, for people. */
   | { readonly problem: string };
 
-/** A Service's port, by its name or its number, and the pods that answer there. */
+/** The cluster's DNS server gives up after as many. */
+const maxAliases = 8;
+
+/** Finds a Service's port by name or number, and where its requests go. Follows ExternalName Services. */
 export function findServicePort(
   objects: ServiceObjects,
   namespace: string,
@@ -33,38 +44,134 @@ export function findServicePort(
   wanted: string | number,
 ): FoundPort {
   const service = objects.service(namespace, name);
-  if (service === undefined) return { problem: `there is no Service "${name}" in namespace "${namespace}"` };
-  if (service.spec.type === "ExternalName")
-    return {
-      problem: `Service "${name}" is an ExternalName, which leads out of the cluster and is not served: give it no selector and an EndpointSlice with the addresses`,
-    };
-  const ports = (service.spec.ports ?? []).filter(({ protocol = "TCP" }) => protocol === "TCP");
-  const port = ports.find((one) => (typeof wanted === "number" ? one.port === wanted : one.name === wanted));
-  if (port === undefined) {
-    const there = ports.map((one) => (one.name ? `${one.port} (${one.name})` : `${one.port}`)).join(", ");
-    return { problem: `Service "${name}" has no TCP port ${wanted}: it has ${there || "none"}` };
+  if (service === undefined) return { problem: noSuchService(namespace, name) };
+  const listed = listedPort(service, wanted);
+  if (service.spec.type !== "ExternalName") {
+    if (listed === undefined) return { problem: noSuchPort(service, wanted) };
+    return { service, port: listed, target: { endpoints: endpointsOfPort(objects, service, listed) } };
   }
-  const endpoints = endpointsOf(objects.slices(namespace, name), port.name ?? "");
-  return { port, endpoints, target: { endpoints } };
+  // As in ingress-nginx, an ExternalName need not list a numeric port, and its targetPort applies if it does.
+  const port = listed ?? (typeof wanted === "number" && wanted > 0 ? { port: wanted } : undefined);
+  if (port === undefined) return { problem: noSuchPort(service, wanted) };
+  const host = service.spec.externalName ?? "";
+  const targetPort = (typeof port.targetPort === "number" && port.targetPort) || port.port;
+  const found = resolveHost(objects, host, targetPort, [service]);
+  if ("problem" in found) return { problem: `Service "${name}" is an ExternalName for ${host}, but ${found.problem}` };
+  return { service, port, target: found.target };
 }
 
-/** Ready ones, each once, in the order of their addresses; where there is none, those that still serve while they end (KEP-1669). */
-function endpointsOf(slices: readonly Observed<EndpointSlice>[], portName: string): Endpoint[] {
+/**
+ * Finds where requests for `host` go. The name or cluster IP of a Service becomes that Service's endpoints, so that
+ * NetworkPolicies apply to them. Any other name is left for the proxy to resolve.
+ */
+export function findBackendForHost(objects: ServiceObjects, host: string, port: number): FoundTarget {
+  return resolveHost(objects, host, port, []);
+}
+
+function resolveHost(
+  objects: ServiceObjects,
+  host: string,
+  port: number,
+  aliases: readonly Observed<Service>[],
+): FoundTarget {
+  const parsed = parseBackendHost(host, objects.clusterDomain);
+  switch (parsed.type) {
+    case "rejected":
+      return { problem: parsed.problem };
+    case "address": {
+      const service = objects.serviceByClusterIp?.(parsed.address);
+      if (service !== undefined) return resolveService(objects, service, port, aliases);
+      return { target: { endpoints: [{ address: parsed.address, port }] } };
+    }
+    case "service": {
+      const service = objects.service(parsed.namespace, parsed.name);
+      if (service === undefined) return { problem: noSuchService(parsed.namespace, parsed.name) };
+      if (parsed.hostname === undefined) return resolveService(objects, service, port, aliases);
+      return { target: { endpoints: podsAt(objects, service, port, parsed.hostname) } };
+    }
+    case "name": {
+      // A pod's search path makes "service.namespace" a cluster name if that Service exists.
+      const [, name = "", namespace = ""] = /^([^.]+)\.([^.]+)$/.exec(host.toLowerCase()) ?? [];
+      const service = name === "" ? undefined : objects.service(namespace, name);
+      if (service !== undefined) return resolveService(objects, service, port, aliases);
+      return { target: { endpoints: [], dnsName: { name: parsed.name, port } } };
+    }
+  }
+}
+
+/** Where a client ends up that resolves the Service's DNS name and connects to `port`. */
+function resolveService(
+  objects: ServiceObjects,
+  service: Observed<Service>,
+  port: number,
+  aliases: readonly Observed<Service>[],
+): FoundTarget {
+  const { type, externalName = "", clusterIP } = service.spec;
+  if (type === "ExternalName") {
+    const chain = [...aliases, service].map(({ metadata }) => `${metadata.namespace}/${metadata.name}`);
+    if (new Set(chain).size < chain.length) return { problem: `ExternalNames form a loop: ${chain.join(" -> ")}` };
+    if (chain.length > maxAliases) return { problem: `more than ${maxAliases} ExternalNames refer to each other` };
+    return resolveHost(objects, externalName, port, [...aliases, service]);
+  }
+  // The name of a headless Service resolves to its pods, so no port is translated.
+  if (clusterIP === "None") return { target: { endpoints: podsAt(objects, service, port) } };
+  const listed = listedPort(service, port);
+  if (listed === undefined) return { problem: noSuchPort(service, port) };
+  return { target: { endpoints: endpointsOfPort(objects, service, listed) } };
+}
+
+const tcpPorts = ({ spec }: Observed<Service>) =>
+  (spec.ports ?? []).filter(({ protocol = "TCP" }) => protocol === "TCP");
+
+function listedPort(service: Observed<Service>, wanted: string | number): Port | undefined {
+  return tcpPorts(service).find(({ port, name }) => (typeof wanted === "number" ? port === wanted : name === wanted));
+}
+
+const noSuchService = (namespace: string, name: string) => `there is no Service "${name}" in namespace "${namespace}"`;
+
+function noSuchPort(service: Observed<Service>, wanted: string | number): string {
+  const ports = tcpPorts(service).map(({ port, name }) => (name ? `${port} (${name})` : `${port}`));
+  return `Service "${service.metadata.name}" has no TCP port ${wanted}: it has ${ports.join(", ") || "none"}`;
+}
+
+function endpointsOfPort(objects: ServiceObjects, { metadata }: Observed<Service>, { name = "" }: Port): Endpoint[] {
+  return usableEndpoints(
+    objects.slices(metadata.namespace ?? "", metadata.name),
+    ({ ports }) => ports?.find((one) => (one.name ?? "") === name && (one.protocol ?? "TCP") === "TCP")?.port,
+  );
+}
+
+/** The pods of a Service at `port`, or only the pod that has `hostname`. */
+function podsAt(objects: ServiceObjects, { metadata }: Observed<Service>, port: number, hostname?: string): Endpoint[] {
+  const slices = objects.slices(metadata.namespace ?? "", metadata.name).map((slice) => ({
+    ...slice,
+    endpoints: slice.endpoints.filter(
+      (one) => hostname === undefined || hostname === (one.hostname ?? one.addresses[0]?.replaceAll(".", "-")),
+    ),
+  }));
+  return usableEndpoints(slices, () => port);
+}
+
+/** The ready endpoints, sorted and without duplicates. If none is ready, the terminating ones that still serve (KEP-1669). */
+function usableEndpoints(
+  slices: readonly Observed<EndpointSlice>[],
+  portOf: (slice: Observed<EndpointSlice>) => number | undefined,
+): Endpoint[] {
   const ready = new Map<string, Endpoint>();
-  const ending = new Map<string, Endpoint>();
-  for (const { addressType, ports = [], endpoints } of slices) {
-    if (addressType !== "IPv4") continue;
-    const port = ports?.find((one) => (one.name ?? "") === portName && (one.protocol ?? "TCP") === "TCP")?.port;
-    if (!port) continue;
-    for (const { addresses, conditions = {} } of endpoints) {
+  const terminating = new Map<string, Endpoint>();
+  for (const slice of slices) {
+    const port = portOf(slice);
+    if (slice.addressType !== "IPv4" || !port) continue;
+    for (const { addresses, conditions = {} } of slice.endpoints) {
       // The addresses of one endpoint are the same pod: consumers use the first.
       const [address] = addresses;
       if (address === undefined) continue;
       const found = { address, port };
       if (conditions.ready !== false) ready.set(`${address}:${port}`, found);
-      else if (conditions.serving !== false && conditions.terminating === true) ending.set(`${address}:${port}`, found);
+      else if (conditions.serving !== false && conditions.terminating === true)
+        terminating.set(`${address}:${port}`, found);
     }
   }
-  const used = ready.size > 0 ? ready : ending;
+  const used = ready.size > 0 ? ready : terminating;
   return [...used].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, endpoint]) => endpoint);
 }

@@ -45,7 +45,7 @@ export function runIngressController(context: IngressContext, signal: AbortSigna
 
   services.on({
     add: look,
-    update: (service, old) => !same(wishOf(service), wishOf(old)) && look(),
+    update: (service, old) => !same(routingFields(service), routingFields(old)) && look(),
     delete: look,
   });
   nodes.on({
@@ -77,4 +77,11 @@ export function runIngressController(context: IngressContext, signal: AbortSigna
 }
 
 const servingOf = (node: Observed<Node>) => [servingAddresses([node]), portProblem(node)];
-const wishOf = ({ spec, status }: Observed<Service>) => [spec.ports, spec.type, status.loadBalancer];
+const routingFields = ({ metadata, spec, status }: Observed<Service>) => [
+  metadata.annotations,
+  spec.ports,
+  spec.type,
+  spec.externalName,
+  spec.clusterIP,
+  status.loadBalancer,
+];

@@ -46,11 +46,17 @@ export function backendOf(
     return invalid("RefNotPermitted", `no ReferenceGrant in ${inNamespace} lets this route have Service "${name}"`);
   const found = findServicePort(objects, inNamespace, name, port ?? 0);
   if ("problem" in found) return invalid("BackendNotFound", found.problem);
+  // An ExternalName could reach another namespace without a ReferenceGrant, so the Gateway API advises against it.
+  if (found.service.spec.type === "ExternalName")
+    return invalid(
+      "BackendNotFound",
+      `Service "${name}" is an ExternalName, which only an Ingress can use: refer to the target Service with a ReferenceGrant, or create a Service without a selector and an EndpointSlice`,
+    );
   const { appProtocol = "" } = found.port;
   return {
     key: `${inNamespace}/${name}:${port}`,
     weight,
-    endpoints: found.endpoints,
+    endpoints: found.target.endpoints,
     protocol: protocols[appProtocol] ?? by.protocol,
   };
 }

@@ -1,0 +1,72 @@
+/** Classifies the host of an ExternalName Service or of a URL in an annotation. Pure. */
+import { formatIp, type IpNumber, parseCidr, parseIp } from "../kinds/ip.ts";
+
+export type BackendHost =
+  | { readonly type: "address"; readonly address: string }
+  /** With `hostname`: one pod of the Service. */
+  | { readonly type: "service"; readonly namespace: string; readonly name: string; readonly hostname?: string }
+  /** In lower case, without a trailing dot. */
+  | { readonly type: "name"; readonly name: string }
+  | { readonly type: "rejected"; readonly problem: string };
+
+const defaultClusterDomain = "cluster.local";
+
+/** The proxy runs on the host's network, where these reach the node's private services or the cloud's metadata. */
+const forbiddenNetworks = [
+  { cidr: "127.0.0.0/8", kind: "a loopback address" },
+  { cidr: "::1/128", kind: "a loopback address" },
+  { cidr: "0.0.0.0/8", kind: "an unspecified address" },
+  { cidr: "::/128", kind: "an unspecified address" },
+  { cidr: "169.254.0.0/16", kind: "a link-local address" },
+  { cidr: "fe80::/10", kind: "a link-local address" },
+].map(({ cidr, kind }) => ({ network: parseCidr(cidr), kind }));
+
+/** Why the proxy must not connect to an IP address on behalf of an Ingress, or undefined if it may. */
+export function forbiddenAddressKind(address: string): string | undefined {
+  const parsed = parseIp(address);
+  if (parsed === undefined) return undefined;
+  const { family, value } = unmapped(parsed);
+  return forbiddenNetworks.find(({ network }) => {
+    if (network?.family !== family) return false;
+    const hostBits = BigInt((family === "IPv4" ? 32 : 128) - network.length);
+    return value >> hostBits === network.value >> hostBits;
+  })?.kind;
+}
+
+function unmapped(ip: IpNumber): IpNumber {
+  return ip.family === "IPv6" && ip.value >> 32n === 0xffffn ? { family: "IPv4", value: ip.value & 0xffffffffn } : ip;
+}
+
+/** `host` is a DNS name or an IP address. An IPv6 address may be in brackets. */
+export function parseBackendHost(host: string, clusterDomain = defaultClusterDomain): BackendHost {
+  const name = host
+    .toLowerCase()
+    .replace(/\.$/, "")
+    .replace(/^\[(.*)\]$/, "$1");
+  const ip = parseIp(name);
+  if (ip !== undefined) return addressHost(formatIp(unmapped(ip)));
+  if (/(^|\.)localhost$/.test(name)) return forbidden(name, "a loopback name");
+  // Resolvers read "127.1", "0x7f000001" and "0177.0.0.1" as addresses.
+  if (!/^[a-z0-9_-]+(\.[a-z0-9_-]+)*$/.test(name) || /(^|\.)(\d+|0x[0-9a-f]*)$/.test(name))
+    return { type: "rejected", problem: `${JSON.stringify(host)} is neither a DNS name nor an IP address` };
+  // Manifests spell out "cluster.local" even where the cluster has another domain.
+  const domain = [clusterDomain.toLowerCase(), defaultClusterDomain].find((one) => name.endsWith(`.${one}`));
+  const labels = (domain === undefined ? name : name.slice(0, -domain.length - 1)).split(".");
+  const [zone, namespace, first, hostname, ...more] = labels.toReversed();
+  if (namespace === undefined || first === undefined || more.length > 0) return { type: "name", name };
+  if (zone === "svc")
+    return { type: "service", namespace, name: first, ...(hostname === undefined ? {} : { hostname }) };
+  const podAddress = first.replaceAll("-", ".");
+  if (zone === "pod" && hostname === undefined && parseIp(podAddress) !== undefined) return addressHost(podAddress);
+  return { type: "name", name };
+}
+
+function addressHost(address: string): BackendHost {
+  const kind = forbiddenAddressKind(address);
+  return kind === undefined ? { type: "address", address } : forbidden(address, kind);
+}
+
+function forbidden(host: string, kind: string): BackendHost {
+  const problem = `${host} is ${kind}, which would expose the node's private services. Use a Service or a routable address`;
+  return { type: "rejected", problem };
+}
