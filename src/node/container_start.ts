@@ -8,7 +8,7 @@ import { hookLimitMs, runHook } from "./lifecycle_hook.ts";
 import { type ContainerStart, instancesOf } from "./pod_actions.ts";
 import { ConfigError, environmentOf } from "./pod_environment.ts";
 import type { PodFolder } from "./pod_folder.ts";
-import { readLogins, readSources } from "./pod_sources.ts";
+import { readLogins } from "./pod_sources.ts";
 import type { Waiting } from "./pod_status.ts";
 import { volumeDevices } from "./pod_volumes.ts";
 import { VolumeError } from "./volumes/volume_error.ts";
@@ -20,6 +20,7 @@ export interface PreparedContainer {
 }
 
 const configRetryMs = 5000;
+const sourcesMaxAgeMs = 1000;
 
 export class ContainerStarts {
   readonly #worked: WorkedPod;
@@ -93,16 +94,17 @@ export class ContainerStarts {
     const { name } = container;
     const event = (type: "Normal" | "Warning", reason: string, message: string) =>
       this.#worked.event(type, reason, message, name);
+    const beganMs = clock.monotonicMs();
     // A server of storage that does not answer holds up the start, not the end.
     const volumes = Promise.race([this.#folder.prepare(pod, podIp), this.#worked.givenUp]);
-    const [outcome, { places, sources: first }] = await Promise.all([
+    const [outcome, { places, sources: prepared, readAtMs }] = await Promise.all([
       puller.ensure(identity.uid, container, event, starting, (image) => readLogins(client, pod, image)),
       volumes,
     ]);
     if (!("image" in outcome)) return this.#waitFor(name, outcome.waiting, outcome.againMs);
-    // A restart, and a try after one that failed, see what the objects say now.
-    const again = attempt > 0 || start.ephemeral !== undefined || this.#waiting.has(name);
-    const sources = again ? await readSources(context, pod, podIp, async () => first.token) : first;
+    // Every container starts with the current ConfigMaps and Secrets: after a restart, an init container or a pull.
+    const isCurrent = readAtMs >= beganMs && clock.monotonicMs() - readAtMs < sourcesMaxAgeMs;
+    const sources = isCurrent ? prepared : await this.#folder.reload(pod, podIp);
     const env = environmentOf(container, sources);
     const mounts = await this.#folder.mounts(pod, container, attempt, places, env);
     const config = containerConfig({

@@ -27,6 +27,8 @@ export interface PreparedVolumes {
   /** Where each volume lies. */
   readonly places: ReadonlyMap<string, MountedStorage>;
   readonly sources: EnvironmentSources;
+  /** Monotonic: when `sources` was read. */
+  readonly readAtMs: number;
 }
 
 const encoder = new TextEncoder();
@@ -54,7 +56,8 @@ export class PodFolder {
   readonly #worked: WorkedPod;
   readonly #tokens: PodTokens;
   #prepared: Promise<PreparedVolumes> | undefined;
-  /** How many volumes that is. */
+  #reloading: Promise<EnvironmentSources> | undefined;
+  /** How many volumes are prepared. */
   #preparedCount = 0;
   /** Monotonic: when volumes are compared with the API again. */
   #refreshDueMs = 0;
@@ -90,7 +93,9 @@ export class PodFolder {
     const { context, root } = this.#worked;
     const { files, storage, facts, dns } = context;
     this.#showFrom(pod);
+    this.#madeOf = [];
     const sources = await readSources(context, pod, podIp, (of) => this.#tokens.fetch(of));
+    const readAtMs = context.clock.monotonicMs();
     const places = new Map<string, MountedStorage>();
     const resolver = resolvConf(pod, dns, await context.nodeResolvConf());
     for (const complaint of resolver.complaints) this.#worked.event("Warning", "DNSConfigForming", complaint);
@@ -105,7 +110,44 @@ export class PodFolder {
         places.set(volume.name, place);
       }),
     ]);
-    return { places, sources };
+    return { places, sources, readAtMs };
+  }
+
+  /**
+   * Reads the pod's ConfigMaps and Secrets again and updates its volumes, for a container that starts later than the
+   * volumes were prepared. Rejects with StatusError if the API does not respond.
+   */
+  reload(pod: Observed<Pod>, podIp: string): Promise<EnvironmentSources> {
+    // Containers that start together share one reload, so that they do not write the same volume concurrently.
+    this.#reloading ??= (async () => {
+      const sources = await readSources(this.#worked.context, pod, podIp, (of) => this.#tokens.current(of));
+      await this.#update(pod, podIp, sources);
+      return sources;
+    })().finally(() => {
+      this.#reloading = undefined;
+    });
+    return this.#reloading;
+  }
+
+  /** Writes the volumes that show API objects, if those changed. A volume whose source is gone keeps its files. */
+  async #update(pod: Observed<Pod>, podIp: string, sources: EnvironmentSources): Promise<void> {
+    const { context, root } = this.#worked;
+    const shown = mountedVolumes(pod).filter(isFromApi);
+    const madeOf = makings(pod, podIp, shown, sources);
+    if (sameValue(madeOf, this.#madeOf)) return;
+    this.#madeOf = [];
+    let isComplete = true;
+    for (const volume of shown)
+      await makeVolume(context, root, volume, sources).catch((error: unknown) => {
+        isComplete = false;
+        this.#report(error);
+      });
+    if (isComplete) this.#madeOf = madeOf;
+  }
+
+  #report(error: unknown): void {
+    if (!(error instanceof VolumeError)) throw error;
+    this.#worked.event("Warning", error.reason, error.message);
   }
 
   /** What one instance of a container mounts; the files and folders are there then. */
@@ -163,26 +205,11 @@ export class PodFolder {
     const { labels, annotations } = pod.metadata;
     if (leftMs > 0 && sameValue(this.#shown, { labels, annotations })) return leftMs;
     this.#showFrom(pod);
-    const told = (error: unknown) => {
-      if (!(error instanceof VolumeError)) throw error;
-      this.#worked.event("Warning", error.reason, error.message);
-    };
     try {
-      if (shown.length > 0) {
-        const sources = await readVolumeSources(context, pod, podIp, (of) => this.#tokens.current(of));
-        const madeOf = makings(pod, podIp, shown, sources);
-        if (!sameValue(madeOf, this.#madeOf)) {
-          this.#madeOf = [];
-          let isWhole = true;
-          for (const volume of shown)
-            await makeVolume(context, root, volume, sources).catch((error: unknown) => {
-              isWhole = false;
-              told(error);
-            });
-          if (isWhole) this.#madeOf = madeOf;
-        }
-      }
-      for (const volume of stored) await context.storage.refresh(pod, volume, root, starting).catch(told);
+      if (shown.length > 0)
+        await this.#update(pod, podIp, await readVolumeSources(context, pod, podIp, (of) => this.#tokens.current(of)));
+      for (const volume of stored)
+        await context.storage.refresh(pod, volume, root, starting).catch((error: unknown) => this.#report(error));
     } catch (error) {
       log.warn("the pod's volumes could not be brought up to date: it is tried again", { error: describeError(error) });
     }

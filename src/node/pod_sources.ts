@@ -15,6 +15,7 @@ import { isStaticPod } from "./static_manifest.ts";
 
 export interface SourcesOptions {
   readonly client: Client;
+  readonly recent: RecentObjects;
   readonly nodeIp: string;
   readonly allocatable: EnvironmentSources["allocatable"];
 }
@@ -56,14 +57,14 @@ export async function readSources(
     // A static pod runs whether the API answers or not.
     if (!isStaticPod(pod)) throw error;
   });
-  const read: FindObject = (kind, ofNamespace, name) => findObject(client, kind, ofNamespace, name);
+  const read: FindObject = (kind, ofNamespace, name) => options.recent.fetch(kind, ofNamespace, name);
   const [sources] = await Promise.all([sourcesOf(options, read, pod, podIp, references, fetchTokens), told]);
   return { ...sources, services };
 }
 
 /** The same for the volumes alone, of a pod that runs: as the objects were a moment ago. */
 export async function readVolumeSources(
-  options: SourcesOptions & { readonly recent: RecentObjects },
+  options: SourcesOptions,
   pod: Observed<Pod>,
   podIp: string,
   fetchTokens: (pod: Observed<Pod>) => Promise<EnvironmentSources["token"]>,

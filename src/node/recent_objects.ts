@@ -9,6 +9,8 @@ interface Answer {
   readonly object: Promise<unknown>;
 }
 
+const keyOf = ({ kind }: { readonly kind: string }, namespace: string, name: string) => `${kind} ${namespace}/${name}`;
+
 export class RecentObjects {
   readonly #client: Client;
   readonly #clock: Clock;
@@ -24,18 +26,29 @@ export class RecentObjects {
 
   /** Undefined: there is none. Rejects with StatusError when the API does not answer; that is asked again by the next one. */
   find<T extends KubeObject>(kind: Kind<T>, namespace: string, name: string): Promise<Observed<T> | undefined> {
+    this.#expire();
+    const known = this.#answers.get(keyOf(kind, namespace, name));
+    if (known !== undefined) return known.object as Promise<Observed<T> | undefined>;
+    return this.fetch(kind, namespace, name);
+  }
+
+  /** Like `find`, but always reads from the API. Later calls of `find` never return an older version. */
+  fetch<T extends KubeObject>(kind: Kind<T>, namespace: string, name: string): Promise<Observed<T> | undefined> {
+    this.#expire();
+    const key = keyOf(kind, namespace, name);
+    const object = findObject(this.#client, kind, namespace, name);
+    this.#answers.delete(key);
+    this.#answers.set(key, { atMs: this.#clock.monotonicMs(), object });
+    object.catch(() => this.#answers.delete(key));
+    return object;
+  }
+
+  #expire(): void {
     const nowMs = this.#clock.monotonicMs();
     for (const [key, { atMs }] of this.#answers) {
       if (nowMs - atMs < this.#maxAgeMs) break;
       this.#answers.delete(key);
     }
-    const key = `${kind.kind} ${namespace}/${name}`;
-    const known = this.#answers.get(key);
-    if (known !== undefined) return known.object as Promise<Observed<T> | undefined>;
-    const object = findObject(this.#client, kind, namespace, name);
-    this.#answers.set(key, { atMs: nowMs, object });
-    object.catch(() => this.#answers.delete(key));
-    return object;
   }
 }
 

@@ -25,7 +25,6 @@ import type { SourcesOptions } from "./pod_sources.ts";
 import { PodStatusWriter, type PodVoice } from "./pod_status_writer.ts";
 import type { PolicyGate } from "./policy_gate.ts";
 import type { ProbeEffects } from "./probe_actions.ts";
-import type { RecentObjects } from "./recent_objects.ts";
 import type { StartTurns } from "./start_turns.ts";
 import { withVanished } from "./vanished_containers.ts";
 import type { PodStorage } from "./volumes/pod_storage.ts";
@@ -50,7 +49,6 @@ export interface WorkerContext extends SourcesOptions {
   readonly log: Log;
   readonly facts: HostFacts;
   readonly room: NodeRoom;
-  readonly recent: RecentObjects;
   readonly settings: NodeSettings;
   readonly turns: StartTurns;
   readonly dns: DnsSettings;
