@@ -36,6 +36,11 @@ export interface PodFiles {
    * what `mount` says, or that the machine lacks the program for this type.
    */
   mountNetwork(type: "nfs", source: string, target: string, options: readonly string[]): Promise<void>;
+  /**
+   * Bind-mounts the directory `source`, without the mounts below it, at `target`, which is created. Does nothing if
+   * that directory is already mounted there. After a failure `target` does not exist.
+   */
+  bindMount(source: string, target: string, options: readonly string[]): Promise<void>;
   /** Whether something is mounted at the very path. */
   isMounted(path: string): Promise<boolean>;
   /**

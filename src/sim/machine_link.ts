@@ -76,6 +76,11 @@ export class SimPodFiles implements PodFiles {
     await this.makeDirectory(target, 0o755);
   }
 
+  async bindMount(source: string, target: string, _options: readonly string[]): Promise<void> {
+    await this.makeDirectory(target, 0o755);
+    this.mounts.set(target, source);
+  }
+
   async unmount(path: string): Promise<void> {
     this.mounts.delete(path);
     await this.removeTree(path);

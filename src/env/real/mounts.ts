@@ -1,6 +1,7 @@
 /** What is mounted on this machine, and by whom it is done. */
 import { spawn } from "node:child_process";
-import { readFile } from "node:fs/promises";
+import { readFile, realpath } from "node:fs/promises";
+import { basename, dirname, join, resolve } from "node:path";
 
 export interface MountPoint {
   readonly path: string;
@@ -21,12 +22,65 @@ export async function mountPoints(): Promise<MountPoint[]> {
   });
 }
 
-/** Mount points at `path` and below, the deepest first. */
+/**
+ * The path as the mount table spells it: the data directory may be behind a symbolic link. The last component is not
+ * resolved, because it may be a mount of a server that does not respond.
+ */
+async function canonical(path: string): Promise<string> {
+  const absolute = resolve(path);
+  const parent = dirname(absolute);
+  return join(await realpath(parent).catch(() => parent), basename(absolute));
+}
+
+/** Mount points at `path` and below, the most recent first. */
 export async function mountsBelow(path: string): Promise<string[]> {
+  const top = await canonical(path);
   return (await mountPoints())
     .map((point) => point.path)
-    .filter((point) => point === path || point.startsWith(`${path}/`))
+    .filter((point) => point === top || point.startsWith(`${top}/`))
     .reverse();
+}
+
+export async function isMountPoint(path: string): Promise<boolean> {
+  return (await mountsBelow(path)).includes(await canonical(path));
+}
+
+/**
+ * Unmounts everything at and below `path`. `lazily`: a mount that is still in use is detached instead of failing.
+ */
+export async function unmountAll(path: string, lazily = false): Promise<void> {
+  const points = await mountsBelow(path);
+  // Unmounting a child of a shared bind mount would also unmount the same child at the bind mount's source.
+  for (const point of points)
+    if (point.includes("~local-volume/") && points.some((other) => other.startsWith(`${point}/`)))
+      await runProgram("mount", ["--make-rprivate", point]);
+  for (const point of points)
+    await runProgram("umount", [point]).catch(async (error: unknown) => {
+      // Unmounting a peer may have removed it already.
+      if (!(await isMountPoint(point))) return;
+      if (!lazily) throw error;
+      await runProgram("umount", ["--lazy", point]);
+    });
+}
+
+let isInOwnImage: Promise<boolean> | undefined;
+
+/** In Wherry's container image, a mount reaches Docker only if the data directory is shared with the host. */
+async function checkVisibleToDocker(target: string): Promise<void> {
+  isInOwnImage ??= readFile("/etc/os-release", "utf8").then(
+    (text) => /^ID=wherry$/m.test(text),
+    () => false,
+  );
+  if ((await isInOwnImage) && !(await handsMountsOn(target)))
+    throw new Error(
+      `Cannot mount ${target}: Docker would not see it. Start Wherry's container with ":rshared" on the data directory`,
+    );
+}
+
+/** Runs mount(8) with `args`, followed by `target`. */
+export async function mount(args: readonly string[], target: string): Promise<void> {
+  await checkVisibleToDocker(target);
+  await runProgram("mount", [...args, target]);
 }
 
 /** Whether the mount that `path` lies in is shared. */
@@ -40,7 +94,8 @@ export function canFollowMounts(path: string): Promise<boolean> {
 }
 
 /** By the fields that proc_pid_mountinfo(5) describes. */
-async function isOfPeers(path: string, peers: RegExp): Promise<boolean> {
+async function isOfPeers(given: string, peers: RegExp): Promise<boolean> {
+  const path = await canonical(given);
   let [longest, isFound] = ["", false];
   for (const line of (await readFile("/proc/self/mountinfo", "utf8")).split("\n")) {
     const fields = line.split(" ");

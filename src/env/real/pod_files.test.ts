@@ -1,8 +1,21 @@
 import { expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  closeSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { findMountPoint, removeUnlessMounted } from "./mount_safe_remove.ts";
 import { realPodFiles } from "./pod_files.ts";
 
 const mountsAt = (path: string) =>
@@ -81,3 +94,63 @@ test("what was mounted is unmounted and its empty place removed, but nothing tha
     rmSync(top, { recursive: true });
   }
 });
+
+/** A volume with one file, and a pod directory in a data directory that is reached through a symbolic link. */
+async function withVolume(body: (paths: { volume: string; pod: string; target: string }) => Promise<void>) {
+  const top = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
+  // Shared, like the root file system under systemd.
+  expect(spawnSync("mount", ["-t", "tmpfs", "--make-shared", "tmpfs", top]).status).toBe(0);
+  const [volume, pod] = [join(top, "volume"), join(top, "link", "pod")];
+  for (const path of [join(volume, "sub"), join(top, "data", "pod")]) mkdirSync(path, { recursive: true });
+  symlinkSync(join(top, "data"), join(top, "link"));
+  writeFileSync(join(volume, "sub", "file"), "kept");
+  try {
+    await body({ volume, pod, target: join(pod, "volumes", "kubernetes.io~local-volume", "pv") });
+    expect(readFileSync(join(volume, "sub", "file"), "utf8")).toBe("kept");
+  } finally {
+    spawnSync("umount", ["--lazy", top]);
+    rmSync(top, { recursive: true });
+  }
+}
+
+test("removing a pod directory behind a symbolic link keeps the data of its volumes and subPaths", () =>
+  withVolume(async ({ volume, pod, target }) => {
+    for (const _restart of [1, 2]) {
+      await realPodFiles.bindMount(volume, target, []);
+      await realPodFiles.mountInside(volume, "sub", join(pod, "volume-subpaths", "0"));
+    }
+    expect(mountsAt(realpathSync(target))).toHaveLength(1);
+    expect(readdirSync(join(target, "sub"))).toEqual(["file"]);
+    await realPodFiles.removeTree(pod);
+    expect(existsSync(pod)).toBe(false);
+  }));
+
+test("a pod directory is not removed while a volume in it cannot be unmounted", () =>
+  withVolume(async ({ volume, pod, target }) => {
+    await realPodFiles.bindMount(volume, target, []);
+    const reader = openSync(join(target, "sub", "file"), "r");
+    await expect(realPodFiles.removeTree(pod)).rejects.toThrow("busy");
+    closeSync(reader);
+    await expect(removeUnlessMounted(pod)).rejects.toThrow("something is mounted at");
+    expect(await findMountPoint(pod)).toBe(target);
+  }));
+
+test("unmounting a volume leaves a disk mounted inside it, even if a crash left the bind mount shared", () =>
+  withVolume(async ({ volume, target }) => {
+    for (const path of [target, join(volume, "disk")]) mkdirSync(path, { recursive: true });
+    expect(spawnSync("mount", ["--bind", volume, target]).status).toBe(0);
+    expect(spawnSync("mount", ["-t", "tmpfs", "tmpfs", join(volume, "disk")]).status).toBe(0);
+    await realPodFiles.unmount(target);
+    expect(mountsAt(join(volume, "disk"))).toHaveLength(1);
+  }));
+
+test("a bind mount has its options, follows a replaced source, and leaves no empty directory if it fails", () =>
+  withVolume(async ({ volume, target }) => {
+    await realPodFiles.bindMount(join(volume, "sub"), target, []);
+    await realPodFiles.bindMount(volume, target, ["noexec"]);
+    expect(readdirSync(target)).toEqual(["sub"]);
+    expect(mountsAt(realpathSync(target))).toEqual([expect.stringContaining("noexec")]);
+    await realPodFiles.unmount(target);
+    await expect(realPodFiles.bindMount(join(volume, "none"), target, [])).rejects.toThrow("Cannot mount");
+    expect(existsSync(target)).toBe(false);
+  }));

@@ -7,7 +7,6 @@ import {
   open,
   readdir,
   rename,
-  rm,
   rmdir,
   stat,
   symlink,
@@ -19,7 +18,8 @@ import { dirname, join } from "node:path";
 import { type FolderFile, writeFolder } from "./atomic_folder.ts";
 import { giveToGroup } from "./group_ownership.ts";
 import { openInside } from "./inner_path.ts";
-import { canFollowMounts, handsMountsOn, mountsBelow, runProgram } from "./mounts.ts";
+import { removeUnlessMounted } from "./mount_safe_remove.ts";
+import { canFollowMounts, handsMountsOn, isMountPoint, mount, mountsBelow, unmountAll } from "./mounts.ts";
 
 type FileKind = "file" | "directory" | "socket" | "characterDevice" | "blockDevice";
 
@@ -116,17 +116,17 @@ export const realPodFiles = {
   },
 
   async mountMemory(path: string, sizeBytes: number | undefined): Promise<void> {
-    if ((await mountsBelow(path)).includes(path)) return;
+    if (await isMountPoint(path)) return;
     const { mode, gid } = await stat(path);
     const options = [`mode=${(mode & 0o7777).toString(8)}`, `gid=${gid}`];
     if (sizeBytes !== undefined) options.push(`size=${sizeBytes}`);
-    const attempt = (of: readonly string[]) => runProgram("mount", ["-t", "tmpfs", "-o", of.join(","), "tmpfs", path]);
+    const attempt = (of: readonly string[]) => mount(["-t", "tmpfs", "-o", of.join(","), "tmpfs"], path);
     // What is kept in memory should not come to lie on the disk by way of swap; kernels before 6.4 do not know that.
     await attempt([...options, "noswap"]).catch(() => attempt(options));
   },
 
   async mountNetwork(type: "nfs", source: string, target: string, options: readonly string[]): Promise<void> {
-    if ((await mountsBelow(target)).includes(target)) return;
+    if (await isMountPoint(target)) return;
     await makeFolder(target);
     const program = `mount.${type}`;
     if (!(await isInstalled(program)))
@@ -134,11 +134,27 @@ export const realPodFiles = {
         `mount failed: ${program} is not installed on this node; on Debian and Ubuntu it comes with "apt install nfs-common"`,
       );
     const settings = options.length === 0 ? [] : ["-o", options.join(",")];
-    await runProgram("mount", ["-t", type, ...settings, source, target]);
+    await mount(["-t", type, ...settings, source], target);
+  },
+
+  async bindMount(source: string, target: string, options: readonly string[]): Promise<void> {
+    if (await isMountPoint(target)) {
+      const [wanted, mounted] = await Promise.all([stat(source, { bigint: true }), stat(target, { bigint: true })]);
+      if (wanted.dev === mounted.dev && wanted.ino === mounted.ino) return;
+      await unmountAll(target, true);
+    }
+    await makeFolder(target);
+    try {
+      await mount(["--make-private", "-o", ["bind", ...options].join(","), source], target);
+    } catch (error) {
+      // An empty directory would look like an empty volume.
+      await this.unmount(target);
+      throw error;
+    }
   },
 
   async unmount(path: string): Promise<void> {
-    for (const point of await mountsBelow(path)) await runProgram("umount", [point]);
+    await unmountAll(path);
     const left = await lstat(path).catch(() => undefined);
     // The kernel refuses a folder while something is mounted there, and when it is not empty. On a file a device was mounted.
     if (left?.isDirectory()) await rmdir(path);
@@ -149,23 +165,21 @@ export const realPodFiles = {
     const { mode, gid } = await stat(base);
     const place = await openInside(base, path, { mode: mode & 0o7777, group: gid });
     try {
-      if ((await mountsBelow(target)).includes(target)) await runProgram("umount", ["-l", target]);
-      await rm(target, { recursive: true, force: true });
+      await unmountAll(target, true);
+      await removeUnlessMounted(target);
       if ((await place.stat()).isDirectory()) await makeFolder(target);
       else {
         await makeFolder(dirname(target));
         await writeFile(target, "");
       }
       // Not by its name, which may mean something else by now.
-      await runProgram("mount", ["--no-canonicalize", "--bind", `/proc/${process.pid}/fd/${place.fd}`, target]);
+      await mount(["--no-canonicalize", "--bind", `/proc/${process.pid}/fd/${place.fd}`], target);
     } finally {
       await place.close();
     }
   },
 
-  async isMounted(path: string): Promise<boolean> {
-    return (await mountsBelow(path)).includes(path);
-  },
+  isMounted: isMountPoint,
 
   giveToGroup,
 
@@ -176,8 +190,8 @@ export const realPodFiles = {
     // What is mounted below would be hidden, and could not be unmounted any more.
     if ((await mountsBelow(path)).length > 0)
       throw new Error(`${path} does not hand mounts on to containers, and something is mounted in it`);
-    await runProgram("mount", ["--bind", path, path]);
-    await runProgram("mount", ["--make-shared", path]);
+    await mount(["--bind", path], path);
+    await mount(["--make-shared"], path);
   },
 
   async moveFolder(from: string, to: string): Promise<void> {
@@ -192,10 +206,7 @@ export const realPodFiles = {
       if (isMissing(error)) return;
       throw error;
     }
-    for (const point of await mountsBelow(path)) await runProgram("umount", [point]);
-    // What lies behind a mount point is not the pod's to lose.
-    const [left] = await mountsBelow(path);
-    if (left !== undefined) throw new Error(`Cannot remove ${path}: something is mounted at ${left}`);
-    await rm(path, { recursive: true, force: true });
+    await unmountAll(path);
+    await removeUnlessMounted(path);
   },
 };

@@ -1,45 +1,100 @@
+/** `local` PersistentVolumes, including those of the local-path provisioner. */
+import { describeError } from "../../env/log.ts";
 import { localPathPlace } from "../../kinds/storage/local_path.ts";
+import { Turns } from "../csi/turns.ts";
 import type { PodFiles } from "../machine_link.ts";
 import { fsGroupOf } from "../pod_volumes.ts";
-import type { StoragePlugin } from "./storage_plugin.ts";
+import type { StoragePlugin, WantedStorage } from "./storage_plugin.ts";
 import { VolumeError } from "./volume_error.ts";
 
-/** In a pod's folder: an empty folder for each volume that its containers may have. */
-const notes = (root: string) => `${root}/volumes/kubernetes.io~local-volume`;
+/** An empty directory for each volume that the pod's containers may be using. */
+const markersDir = (root: string) => `${root}/local-volumes`;
+/** Where the kubelet mounts local volumes, and backup agents look for them. Older versions kept the markers here. */
+const mountsDir = (root: string) => `${root}/volumes/kubernetes.io~local-volume`;
+/** Where the kubelet links block devices. */
+const devicesDir = (root: string) => `${root}/volumeDevices/kubernetes.io~local-volume`;
 
-/** Folders and devices of this node that a PersistentVolume names. What is not there is never made: its disk may only be missing. */
+const pathOf = ({ persistent }: WantedStorage) => persistent?.volume.spec.local?.path ?? "";
+const optionsOf = ({ persistent }: WantedStorage) => persistent?.volume.spec.mountOptions ?? [];
+
+/** A missing path is never created, because its disk may only be unmounted. */
 export function localStorage(files: PodFiles): StoragePlugin {
+  /** By pod directory: a mount that is in flight must finish before the directory is cleaned up. */
+  const queue = new Turns();
+
+  async function checkedKind(wanted: WantedStorage) {
+    const kind = await files.kindOf(pathOf(wanted));
+    if (kind !== undefined) return kind;
+    const step = "MountVolume.NewMounter initialization failed";
+    throw new VolumeError(wanted.name, `path "${pathOf(wanted)}" does not exist`, undefined, step);
+  }
+
+  async function applyFsGroup(wanted: WantedStorage): Promise<void> {
+    const { pod, name, persistent, root, readOnly } = wanted;
+    const group = fsGroupOf(pod);
+    if (group === undefined || readOnly) return;
+    // A volume that another pod is using keeps its group.
+    if (await isLocalVolumeInUse(files, root.slice(0, root.lastIndexOf("/")), name)) return;
+    // Databases refuse to start if their files become group-writable, so by default a local-path volume is changed
+    // only once.
+    const isProvisioned = persistent !== undefined && localPathPlace(persistent.volume) !== undefined;
+    const { fsGroupChangePolicy = isProvisioned ? "OnRootMismatch" : "Always" } = pod.spec.securityContext ?? {};
+    await files.giveToGroup(pathOf(wanted), group, fsGroupChangePolicy === "OnRootMismatch");
+  }
+
+  /** Marks the volume as in use and shows it in the pod's directory. Resolves to the error if the mount fails. */
+  function publish(wanted: WantedStorage, kind: string): Promise<VolumeError | undefined> {
+    const { name, root, signal } = wanted;
+    return queue.take(root, async () => {
+      signal.throwIfAborted();
+      await files.makeDirectory(`${markersDir(root)}/${name}`, 0o700);
+      if (kind === "blockDevice") await files.link(`${devicesDir(root)}/${name}`, pathOf(wanted));
+      if (kind !== "directory") return undefined;
+      try {
+        await files.bindMount(pathOf(wanted), `${mountsDir(root)}/${name}`, optionsOf(wanted));
+        return undefined;
+      } catch (error) {
+        const problem = `cannot mount it in the pod's directory, where backup agents read it: ${describeError(error)}`;
+        return new VolumeError(name, problem, error);
+      }
+    });
+  }
+
   return {
     source: "local",
-    async setUp({ pod, name, persistent, root, readOnly }) {
-      const path = persistent?.volume.spec.local?.path ?? "";
-      const kind = await files.kindOf(path);
-      if (kind === undefined) {
-        const step = "MountVolume.NewMounter initialization failed";
-        throw new VolumeError(name, `path "${path}" does not exist`, undefined, step);
-      }
-      const group = fsGroupOf(pod);
-      // Who has it already, keeps the group that it has.
-      const isNew = !(await isLocalVolumeInUse(files, root.slice(0, root.lastIndexOf("/")), name));
-      if (kind === "directory" && group !== undefined && !readOnly && isNew) {
-        // A database keeps others out of its files, and refuses to start when the next mount lets them in. So what lies in a volume of ours stays as
-        // it is once the group has it, unless the pod says otherwise.
-        const isOurs = persistent !== undefined && localPathPlace(persistent.volume) !== undefined;
-        const { fsGroupChangePolicy = isOurs ? "OnRootMismatch" : "Always" } = pod.spec.securityContext ?? {};
-        await files.giveToGroup(path, group, fsGroupChangePolicy === "OnRootMismatch");
-      }
-      await files.makeDirectory(`${notes(root)}/${name}`, 0o700);
-      return path;
+    async setUp(wanted) {
+      const kind = await checkedKind(wanted);
+      if (kind === "directory") await applyFsGroup(wanted);
+      const failure = await publish(wanted, kind);
+      // Containers mount the volume's own path, so they do not depend on the bind mount; `refresh` reports a failure.
+      if (kind !== "directory" || optionsOf(wanted).length === 0) return pathOf(wanted);
+      // Only the bind mount has the volume's mountOptions.
+      if (failure !== undefined) throw failure;
+      return `${mountsDir(wanted.root)}/${wanted.name}`;
     },
-    async tearDown({ root }) {
-      for (const name of await files.list(notes(root))) await files.unmount(`${notes(root)}/${name}`);
+    /** Covers pods that an older version started, and retries a mount that failed. */
+    async refresh(wanted) {
+      const { name, root } = wanted;
+      if (await files.isMounted(`${mountsDir(root)}/${name}`)) return;
+      if ((await files.list(devicesDir(root))).includes(name)) return;
+      const failure = await publish(wanted, await checkedKind(wanted));
+      if (failure !== undefined) throw failure;
+    },
+    tearDown({ root }) {
+      return queue.take(root, async () => {
+        for (const name of await files.list(devicesDir(root))) await files.removeTree(`${devicesDir(root)}/${name}`);
+        // Markers last: the provisioner may delete a volume as soon as its marker is gone.
+        for (const directory of [mountsDir(root), markersDir(root)])
+          for (const name of await files.list(directory)) await files.unmount(`${directory}/${name}`);
+      });
     },
   };
 }
 
-/** Whether containers of a pod on this node may still have the volume, also of one that the API has forgotten. */
+/** Whether containers on this node may still be using the volume, even if their pod is gone from the API. */
 export async function isLocalVolumeInUse(files: PodFiles, podsDir: string, volumeName: string): Promise<boolean> {
   for (const uid of await files.list(podsDir))
-    if ((await files.list(notes(`${podsDir}/${uid}`))).includes(volumeName)) return true;
+    for (const directoryOf of [markersDir, mountsDir])
+      if ((await files.list(directoryOf(`${podsDir}/${uid}`))).includes(volumeName)) return true;
   return false;
 }

@@ -7,12 +7,13 @@ const folder = (root: string) => `${root}/volumes/kubernetes.io~nfs`;
 export function nfsStorage(files: PodFiles): StoragePlugin {
   return {
     source: "nfs",
-    async setUp({ name, volume, persistent, readOnly, root }) {
+    async setUp({ name, volume, persistent, readOnly, root, signal }) {
       const { server, path } = persistent?.volume.spec.nfs ?? volume.nfs ?? { server: "", path: "" };
       const target = `${folder(root)}/${name}`;
       const options = [...(persistent?.volume.spec.mountOptions ?? []), ...(readOnly ? ["ro"] : [])];
       // An IPv6 address stands in brackets.
       const host = server.includes(":") && !server.startsWith("[") ? `[${server}]` : server;
+      signal.throwIfAborted();
       await files.mountNetwork("nfs", `${host}:${path}`, target, options);
       return target;
     },

@@ -1,10 +1,12 @@
-import { afterEach, expect, test } from "bun:test";
+import { afterEach, expect, spyOn, test } from "bun:test";
+import { sleep } from "../../env/clock.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import type { Volume } from "../../kinds/core/volume.ts";
 import { editable } from "../../kinds/kind.ts";
 import { NodeInTest } from "../kubelet.test_support.ts";
+import { isLocalVolumeInUse } from "./local_storage.ts";
 
 let node: NodeInTest;
 afterEach(() => node.stop());
@@ -132,4 +134,70 @@ test("a container that wants to follow the machine's mounts starts also where th
   const mounts = [...node.engine.containers.values()].flatMap(({ config }) => config.mounts);
   const propagationOf = (path: string) => mounts.find(({ hostPath }) => hostPath === path)?.propagation;
   expect([propagationOf("/"), propagationOf("/srv")]).toEqual([undefined, "rslave"]);
+});
+
+const inPodDirectory = (uid: string) => `/data/kubelet/pods/${uid}/volumes/kubernetes.io~local-volume/pv`;
+const isInUse = () => isLocalVolumeInUse(node.files, "/data/kubelet/pods", "pv");
+
+async function withLocalVolume(spec: PersistentVolume["spec"] = {}): Promise<void> {
+  await started();
+  await node.files.makeDirectory("/srv/data", 0o755);
+  await bind({ local: { path: "/srv/data" }, ...spec });
+}
+
+test("a local volume is mounted in the pod's directory, also for a running pod of an older version", async () => {
+  await withLocalVolume();
+  const uid = await node.createPod("web", { containers: [mounting], volumes: [claimed] });
+  await node.until(() => node.isReady("web"), "a ready pod");
+  expect([...node.files.mounts]).toEqual([[inPodDirectory(uid), "/srv/data"]]);
+
+  // Older versions left only an empty directory.
+  await node.stop();
+  node.files.mounts.clear();
+  await node.files.removeTree(`/data/kubelet/pods/${uid}/local-volumes`);
+  expect(await isInUse()).toBe(true);
+  node.start();
+  await node.until(() => node.files.mounts.has(inPodDirectory(uid)), "the mount", 5000);
+  expect(node.containers()).toEqual(["main/0 running"]);
+
+  await node.deletePod("web");
+  expect(node.files.mounts.size).toBe(0);
+  expect(await isInUse()).toBe(false);
+});
+
+test("a pod runs, with a warning, if its local volume cannot be mounted in its directory", async () => {
+  await withLocalVolume();
+  node.files.bindMount = () => Promise.reject(new Error("not permitted"));
+  await node.createPod("web", { containers: [mounting], volumes: [claimed] });
+  await node.until(() => node.isReady("web"), "a ready pod");
+  const isWarned = () => node.events("web").some((event) => /FailedMount.*backup agents.*not permitted/.test(event));
+  await node.until(isWarned, "the warning", 70_000);
+  expect(await isInUse()).toBe(true);
+});
+
+test("containers get a local volume with its mountOptions", async () => {
+  await withLocalVolume({ mountOptions: ["noexec"] });
+  const bindMount = spyOn(node.files, "bindMount");
+  const uid = await node.createPod("web", { containers: [mounting], volumes: [claimed] });
+  await node.until(() => node.isReady("web"), "a ready pod");
+  expect(bindMount).toHaveBeenCalledWith("/srv/data", inPodDirectory(uid), ["noexec"]);
+  expect(mountsOfMain()?.hostPath).toBe(inPodDirectory(uid));
+});
+
+test.each(["giveToGroup", "bindMount"] as const)("a pod deleted during %s leaves no mount behind", async (step) => {
+  await withLocalVolume();
+  let isRunning = false;
+  const slowly = async () => {
+    isRunning = true;
+    await sleep(node.clock, 5000);
+  };
+  const bindMount = node.files.bindMount.bind(node.files);
+  if (step === "giveToGroup") node.files.giveToGroup = slowly;
+  else node.files.bindMount = (...args) => slowly().then(() => bindMount(...args));
+  await node.createPod("web", { securityContext: { fsGroup: 9 }, containers: [mounting], volumes: [claimed] });
+  await node.until(() => isRunning, step);
+  await node.deletePod("web");
+  await node.clock.advance(10_000);
+  expect(node.files.mounts.size).toBe(0);
+  expect(await node.files.list("/data/kubelet/pods")).toEqual([]);
 });

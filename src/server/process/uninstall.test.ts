@@ -9,6 +9,7 @@ import {
   readdirSync,
   rmdirSync,
   rmSync,
+  symlinkSync,
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
@@ -80,4 +81,28 @@ test("the folder of volumes goes when it is empty, and stays with a word when it
     ],
     left: ["storage", "storage/pvc-1"],
   });
+});
+
+test("uninstall keeps mounted volumes and storage disks when the data directory is a symbolic link", async () => {
+  const top = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
+  const dataDir = join(top, "link");
+  const [disk, mounted] = [join(top, "data/storage/disk"), join(top, "data/kubelet/pods/1/volume")];
+  for (const path of [disk, mounted, join(top, "data/witness")]) mkdirSync(path, { recursive: true });
+  symlinkSync(join(top, "data"), dataDir);
+  expect(spawnSync("mount", ["-t", "tmpfs", "tmpfs", disk]).status).toBe(0);
+  writeFileSync(join(disk, "file"), "kept");
+  expect(spawnSync("mount", ["--bind", disk, mounted]).status).toBe(0);
+  try {
+    // Nothing is unmounted for a witness, so the removal itself must refuse.
+    const uninstall = () => removeNode({ dataDir, dockerHost: undefined }, async () => {});
+    await expect(uninstall()).rejects.toThrow("something is mounted at");
+    mkdirSync(join(dataDir, "witness"), { recursive: true });
+    await unmountBelow(dataDir);
+    await uninstall();
+    expect(readdirSync(dataDir)).toEqual(["storage"]);
+    expect(readdirSync(disk)).toEqual(["file"]);
+  } finally {
+    for (const path of [mounted, disk]) spawnSync("umount", [path]);
+    rmSync(top, { recursive: true });
+  }
 });

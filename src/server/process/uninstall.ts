@@ -7,6 +7,8 @@ import { realEnv } from "../../env/real/env.ts";
 import { HeldAddresses } from "../../env/real/held_addresses.ts";
 import { installedFiles, removeInstallation, stopService } from "../../env/real/installation.ts";
 import { logindSettings } from "../../env/real/machine_power.ts";
+import { removeUnlessMounted } from "../../env/real/mount_safe_remove.ts";
+import { unmountAll } from "../../env/real/mounts.ts";
 import { realPodFiles } from "../../env/real/pod_files.ts";
 import type { ContainerRuntime } from "../../node/container_runtime.ts";
 import { createDockerRuntime } from "../../node/docker.ts";
@@ -77,7 +79,7 @@ export async function removeNode(
     // On the machine of a witness there may be a node too, with a data directory of its own: what is shared is that one's.
     if (!isOfWitness(dataDir)) await removeFromMachine(dataDir, dockerHost, say);
     for (const entry of ownEntriesIn(dataDir).filter((name) => name !== "lock"))
-      await rm(join(dataDir, entry), { recursive: true, force: true });
+      await removeUnlessMounted(join(dataDir, entry));
   } finally {
     await unlock();
   }
@@ -164,21 +166,9 @@ async function removeContainers(runtime: ContainerRuntime): Promise<number> {
 }
 
 /**
- * Pods' volumes are mounted below the data directory: deepest first. What is in use goes too, as soon as it is not. Rejects when something stays:
- * it may be storage of somebody else's, and what comes next removes files. A disk for local volumes stays, as they do.
+ * Unmounts everything in the entries that uninstall removes, such as pods' volumes. Other mounts in the data directory,
+ * such as disks for local volumes, stay. Rejects if a mount cannot be detached.
  */
 export async function unmountBelow(dataDir: string): Promise<void> {
-  const { spawnSync } = await import("node:child_process");
-  const mounts = readFileSync("/proc/mounts", "utf8")
-    .split("\n")
-    .map((line) =>
-      (line.split(" ")[1] ?? "").replace(/\\(\d{3})/g, (_, octal) => String.fromCharCode(parseInt(octal, 8))),
-    )
-    .filter((path) => path.startsWith(`${dataDir}/`) && path !== `${dataDir}/storage`)
-    .sort((a, b) => b.length - a.length);
-  for (const path of mounts) {
-    if (spawnSync("umount", [path]).status === 0) continue;
-    const { status, stderr } = spawnSync("umount", ["--lazy", path], { encoding: "utf8" });
-    if (status !== 0) throw new Error(`Cannot unmount ${path}, so that no files are removed: ${stderr.trim()}`);
-  }
+  for (const entry of ownEntriesIn(dataDir)) await unmountAll(join(dataDir, entry), true);
 }
