@@ -31,6 +31,9 @@ export class HpackError extends Error {
   override readonly name = "HpackError";
 }
 
+/** Headers in turn: name, value, name, value. */
+export type HeaderList = readonly string[];
+
 export interface HeaderSink {
   header(name: string, value: string): void;
 }

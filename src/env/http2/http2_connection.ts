@@ -1,6 +1,8 @@
 import { Buffer } from "node:buffer";
+import type { Clock } from "../clock.ts";
 import { UnderWay } from "../under_way.ts";
-import { emptyTable, entryOverheadBytes, type HeaderSink, HpackDecoder, HpackError } from "./hpack.ts";
+import { ClosedStreams } from "./closed_streams.ts";
+import { emptyTable, entryOverheadBytes, type HeaderList, type HeaderSink, HpackDecoder, HpackError } from "./hpack.ts";
 import {
   defaultFrameBytes,
   defaultWindowBytes,
@@ -21,6 +23,7 @@ import {
   setting,
 } from "./http2_frames.ts";
 import { giveLongBuffer, longBytes, takeLongBuffer } from "./long_buffers.ts";
+import { declaredLength, hasPseudoHeader } from "./request_head.ts";
 import { TokenBucket } from "./token_bucket.ts";
 
 /** The transport under a connection. Its owner feeds `receive`, `drained` and `lost`. */
@@ -52,10 +55,14 @@ export interface Http2Options {
   readonly transportBytes?: number;
   /** Of a request's or an answer's headers, as they come and decoded. */
   readonly maxHeaderListBytes?: number;
+  /**
+   * Server: with a clock, an upload that outlasts its response is discarded for `discardMs` before the stream is reset.
+   * Without one, the reset follows the response immediately, which is what gRPC clients expect.
+   */
+  readonly clock?: Pick<Clock, "schedule">;
 }
 
-/** Headers in turn: name, value, name, value. */
-export type HeaderList = readonly string[];
+export type { HeaderList };
 
 /** Stands for a list that is larger than is allowed. */
 export const oversizedHeaders: HeaderList = [];
@@ -97,12 +104,25 @@ export const highWaterBytes = 256 << 10;
 /** Frames that cost us more than their sender: that many at once, and a second. Traffic of use earns more. */
 const nuisanceBurst = 4096;
 const nuisancesPerSecond = 500;
-/** Requests taken back by the client (CVE-2023-44487), a second; all that may be open, at once. */
+/**
+ * Streams that the client resets (CVE-2023-44487) or makes the server reset (CVE-2025-8671), per second. The burst is
+ * the stream limit.
+ */
 const resetsPerSecond = 200;
+/** When this much waits in all streams together, every stream that has to queue data applies backpressure. */
+export const connectionHighWaterBytes = 1 << 20;
+/** Per SETTINGS frame, as in Go's server. An entry can cost a pass over all streams. */
+const maxSettings = 100;
+/**
+ * curl 7.88 drops a response that arrives together with RST_STREAM. Browsers show an early response only after the
+ * reset, so the wait is short.
+ */
+export const discardMs = 2000;
 
 const nothing = new Uint8Array();
 const pingPayload = Buffer.from("wherry\0\0", "latin1");
 const messagePrefixBytes = 5;
+const priorityBytes = 5;
 
 /** One stream (RFC 9113, 5.1). It is open until both sides have ended it or one has reset it; idle and closed ones have no object. */
 export class Http2Stream {
@@ -120,7 +140,10 @@ export class Http2Stream {
   waitingBytes = 0;
   /** What follows it: trailers, or the end of the stream. */
   last: Uint8Array | "end" | undefined;
+  /** True while the owner should stop sending and wait for `writable`. */
   wasHigh = false;
+  /** Server: request body bytes that Content-Length still promises. Undefined without that header. */
+  expectedBytes: number | undefined;
   /** Of what has come; only where reading is paced. */
   unreadBytes = 0;
   /** Called once, when nothing of this side's is left to send, or will be sent. */
@@ -160,6 +183,8 @@ export class Http2Connection implements FrameSink, HeaderSink {
   readonly #maxHeaderListBytes: number;
   readonly #nuisances: TokenBucket;
   readonly #resets: TokenBucket;
+  readonly #closed = new ClosedStreams();
+  #hasTooManyResets = false;
 
   /** Bytes of the preface that have come. */
   #prefaceBytes: number;
@@ -174,6 +199,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   #sendWindow = defaultWindowBytes;
   #receiveWindow: number;
   #unreadBytes = 0;
+  #waitingBytes = 0;
   #owesTableSize = false;
   /** Of streams that could send now, if the connection could. */
   readonly #ready = new Set<Http2Stream>();
@@ -246,6 +272,11 @@ export class Http2Connection implements FrameSink, HeaderSink {
   /** Streams that are open. */
   get size(): number {
     return this.#streams.size;
+  }
+
+  /** Bytes held for this connection: queued in streams, queued in the transport, and received but not read. */
+  get bufferedBytes(): number {
+    return this.#waitingBytes + this.#outBytes + this.#bytes.bufferedAmount + this.#unreadBytes;
   }
 
   get isOver(): boolean {
@@ -380,13 +411,18 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#wait(stream, prefix, message);
   }
 
+  get #isCongested(): boolean {
+    return this.#waitingBytes > connectionHighWaterBytes;
+  }
+
   #wait(stream: Http2Stream, ...parts: readonly Uint8Array[]): void {
     stream.waiting ??= [];
     for (const part of parts) {
       if (part.length > 0) stream.waiting.push(part);
       stream.waitingBytes += part.length;
+      this.#waitingBytes += part.length;
     }
-    if (stream.waitingBytes > highWaterBytes) stream.wasHigh = true;
+    if (stream.waitingBytes > highWaterBytes || this.#isCongested) stream.wasHigh = true;
     this.#ready.add(stream);
     this.#pump();
   }
@@ -434,6 +470,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   /** The owner is not told. */
   reset(stream: Http2Stream, code: number): void {
     if (stream.isOver) return;
+    if (code === errorCode.protocolError) this.#countReset();
     this.#resetFrame(stream.id, code);
     this.#forget(stream);
   }
@@ -549,10 +586,28 @@ export class Http2Connection implements FrameSink, HeaderSink {
   /** This side has said all. */
   #ended(stream: Http2Stream): void {
     stream.localEnded = true;
-    // The answer is whole: what the client may still send is not wanted (RFC 9113, 8.1).
-    if (!stream.remoteEnded && this.#isServer) this.#resetFrame(stream.id, errorCode.noError);
-    if (stream.remoteEnded || this.#isServer) this.#forget(stream);
+    if (stream.remoteEnded) this.#forget(stream);
+    else if (this.#isServer) this.#discardUpload(stream);
     else this.#tellSent(stream);
+  }
+
+  /**
+   * The response is complete before the request (RFC 9113, 8.1). The stream is over for its owner; a stand-in with the
+   * same ID keeps it half-closed for the client, and counts against the stream limit.
+   */
+  #discardUpload(stream: Http2Stream): void {
+    const { clock } = this.#options;
+    if (clock === undefined) {
+      this.reset(stream, errorCode.noError);
+      return;
+    }
+    const standIn = new Http2Stream(stream.id, nobody, stream.sendWindow, stream.receiveWindow);
+    standIn.localEnded = true;
+    standIn.expectedBytes = stream.expectedBytes;
+    const timer = clock.schedule(discardMs, () => this.reset(standIn, errorCode.noError));
+    standIn.whenSent = () => timer.cancel();
+    standIn.owner = { ...nobody, data: () => this.hasRead(standIn, standIn.unreadBytes) };
+    this.#drop(stream, standIn);
   }
 
   #tellSent(stream: Http2Stream): void {
@@ -574,6 +629,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   #resetFrame(streamId: number, code: number): void {
+    if (this.#isServer) this.#closed.reset(streamId);
     const at = this.#reserve(frameHeaderBytes + 4);
     putFrameHeader(this.#out, at, 4, frameType.rstStream, 0, streamId);
     putUint32(this.#out, at + frameHeaderBytes, code);
@@ -615,6 +671,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     putFrameHeader(this.#out, at, length, frameType.data, ends ? flag.endStream : 0, stream.id);
     at += frameHeaderBytes;
     stream.waitingBytes -= length;
+    this.#waitingBytes -= length;
     this.#sent(stream, length);
     let whole = 0;
     while (length > 0) {
@@ -635,7 +692,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
       this.#ended(stream);
     } else if (isLast) this.#sendLast(stream);
     else this.#ready.add(stream);
-    if (stream.wasHigh && stream.waitingBytes < lowWaterBytes && !stream.isOver) {
+    if (stream.wasHigh && !stream.isOver && (isLast || (stream.waitingBytes < lowWaterBytes && !this.#isCongested))) {
       stream.wasHigh = false;
       stream.owner.writable();
     }
@@ -656,11 +713,16 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#dropped();
   }
 
-  #drop(stream: Http2Stream): void {
+  #drop(stream: Http2Stream, standIn?: Http2Stream): void {
     stream.isOver = true;
     stream.waiting = undefined;
+    this.#waitingBytes -= stream.waitingBytes;
     stream.waitingBytes = 0;
     this.#streams.delete(stream.id);
+    if (standIn !== undefined) {
+      this.#streams.add(standIn.id, standIn);
+      this.#reopenStream(standIn);
+    }
     if (this.#ready.size > 0) this.#ready.delete(stream);
     if (stream.unreadBytes > 0) {
       this.#unreadBytes -= stream.unreadBytes;
@@ -686,8 +748,14 @@ export class Http2Connection implements FrameSink, HeaderSink {
 
   /** A stream that the peer broke. */
   #breakStream(stream: Http2Stream, code: number, reason: string): void {
+    this.#countReset();
     this.#resetFrame(stream.id, code);
     this.#cutOff(stream, code, reason, true);
+  }
+
+  /** A client that exceeds the limit loses its connection when it opens the next stream. */
+  #countReset(): void {
+    if (this.#isServer && !this.#resets.take()) this.#hasTooManyResets = true;
   }
 
   #fail(code: number, reason: string): void {
@@ -703,6 +771,8 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#handOver();
     this.#bytes.end();
     this.#ready.clear();
+    this.#waitingBytes = 0;
+    this.#unreadBytes = 0;
     const streams = this.#streams.list();
     this.#streams.clear();
     for (const stream of streams) {
@@ -742,7 +812,8 @@ export class Http2Connection implements FrameSink, HeaderSink {
     else if (type === frameType.goaway) this.#goneAway(streamId, bytes, from, to);
     else if (type === frameType.pushPromise)
       throw new Http2Error(errorCode.protocolError, "PUSH_PROMISE, which is off");
-    // PRIORITY, and what is not known.
+    else if (type === frameType.priority) this.#priority(streamId, bytes, from, to);
+    // Unknown frame types are ignored (RFC 9113, 4.1).
     else this.#nuisance();
     return !this.#isOver;
   }
@@ -765,8 +836,8 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if (this.#receiveWindow < 0) throw new Http2Error(errorCode.flowControlError, "more DATA than the window allows");
     const end = this.#unpadded(flags, bytes, from, to);
     const isEnd = (flags & flag.endStream) !== 0;
-    if (length === 0 && !isEnd) this.#nuisance();
     const start = (flags & flag.padded) === 0 ? from : from + 1;
+    if (start === end && !isEnd) this.#nuisance();
     const stream = this.#streams.get(streamId);
     if (stream !== undefined && !stream.remoteEnded && this.#options.isPaced === true) {
       stream.unreadBytes += end - start;
@@ -775,6 +846,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#reopen();
     if (stream === undefined) {
       this.#isKnown(streamId, "DATA");
+      if (this.#wasClosedByClient(streamId)) this.#resetFrame(streamId, errorCode.streamClosed);
       return;
     }
     if (stream.remoteEnded) {
@@ -786,10 +858,36 @@ export class Http2Connection implements FrameSink, HeaderSink {
       this.#breakStream(stream, errorCode.flowControlError, "more DATA than the stream's window allows");
       return;
     }
+    if (!this.#fitsContentLength(stream, end - start, isEnd)) return;
     if (isEnd) stream.remoteEnded = true;
     else this.#reopenStream(stream);
-    stream.owner.data(bytes, start, end, isEnd);
+    // An owner with a backlog keeps the view, and with it the whole chunk, of which the windows count only the payload.
+    if (stream.unreadBytes > end - start && (end - start) * 8 < bytes.length)
+      stream.owner.data(copyOf(bytes, start, end), 0, end - start, isEnd);
+    else stream.owner.data(bytes, start, end, isEnd);
     if (isEnd && stream.localEnded && !stream.isOver) this.#forget(stream);
+  }
+
+  /** Resets the stream and returns false if the body contradicts Content-Length (RFC 9113, 8.1.1). */
+  #fitsContentLength(stream: Http2Stream, bytes: number, isEnd: boolean): boolean {
+    if (stream.expectedBytes === undefined) return true;
+    stream.expectedBytes -= bytes;
+    if (isEnd ? stream.expectedBytes === 0 : stream.expectedBytes >= 0) return true;
+    this.#breakStream(stream, errorCode.protocolError, "the request body does not match its Content-Length");
+    return false;
+  }
+
+  /** Server: true if the client knew that the stream was closed, so that a frame on it cannot have been in flight. */
+  #wasClosedByClient(streamId: number): boolean {
+    return this.#isServer && streamId <= this.#lastOpened && !this.#closed.mayHaveBeenReset(streamId);
+  }
+
+  /** Priorities are validated and then ignored (RFC 9113, 5.3.2). */
+  #priority(streamId: number, bytes: Uint8Array, from: number, to: number): void {
+    if (streamId === 0) throw new Http2Error(errorCode.protocolError, "PRIORITY on stream 0");
+    if (to - from !== priorityBytes) throw new Http2Error(errorCode.frameSizeError, `PRIORITY of ${to - from} bytes`);
+    checkDependency(streamId, bytes, from);
+    this.#nuisance();
   }
 
   /** Opens the window of the whole connection again, once that is worth a frame. */
@@ -818,10 +916,11 @@ export class Http2Connection implements FrameSink, HeaderSink {
 
   #headersBegin(flags: number, streamId: number, bytes: Uint8Array, from: number, to: number): void {
     const end = this.#unpadded(flags, bytes, from, to);
-    const start = from + ((flags & flag.padded) === 0 ? 0 : 1) + ((flags & flag.priority) === 0 ? 0 : 5);
+    const start = from + ((flags & flag.padded) === 0 ? 0 : 1) + ((flags & flag.priority) === 0 ? 0 : priorityBytes);
     if (start > end) throw new Http2Error(errorCode.frameSizeError, "HEADERS too short for their flags");
     if (streamId === 0 || streamId % 2 === 0)
       throw new Http2Error(errorCode.protocolError, `HEADERS on stream ${streamId}`);
+    if ((flags & flag.priority) !== 0) checkDependency(streamId, bytes, start - priorityBytes);
     const isEnd = (flags & flag.endStream) !== 0;
     if ((flags & flag.endHeaders) !== 0) {
       this.#headersWhole(streamId, isEnd, bytes, start, end);
@@ -853,7 +952,9 @@ export class Http2Connection implements FrameSink, HeaderSink {
     const stream = this.#streams.get(streamId);
     if (stream !== undefined) {
       if (stream.remoteEnded) this.#breakStream(stream, errorCode.streamClosed, "HEADERS after the end");
-      else {
+      else if (this.#isServer && (!isEnd || headers === oversizedHeaders || hasPseudoHeader(headers)))
+        this.#breakStream(stream, errorCode.protocolError, "malformed or oversized request trailers");
+      else if (this.#fitsContentLength(stream, 0, isEnd)) {
         if (isEnd) stream.remoteEnded = true;
         stream.owner.headers(headers, isEnd);
         if (isEnd && stream.localEnded && !stream.isOver) this.#forget(stream);
@@ -862,10 +963,17 @@ export class Http2Connection implements FrameSink, HeaderSink {
     }
     if (!this.#isServer || streamId <= this.#lastOpened) {
       this.#isKnown(streamId, "HEADERS");
+      if (!this.#wasClosedByClient(streamId)) return;
+      const code = this.#closed.mayHaveBeenSkipped(streamId) ? errorCode.protocolError : errorCode.streamClosed;
+      throw new Http2Error(code, `HEADERS on stream ${streamId}, which is closed`);
+    }
+    // Beyond GOAWAY's last stream: the client knows that the request is ignored.
+    if (this.#isLeaving) {
+      this.#nuisance();
       return;
     }
-    // Beyond GOAWAY's last stream: the client knows that we ignore it.
-    if (this.#isLeaving) return;
+    if (this.#hasTooManyResets) throw new Http2Error(errorCode.enhanceYourCalm, "too many malformed streams");
+    if (streamId > this.#lastOpened + 2) this.#closed.skipped(streamId - 2);
     this.#lastOpened = streamId;
     if (this.#streams.size + this.lingering >= this.#maxStreams) {
       this.#nuisance();
@@ -874,6 +982,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     }
     const opened = new Http2Stream(streamId, nobody, this.#peerStreamWindow, this.#newWindow);
     opened.remoteEnded = isEnd;
+    if (!isEnd) opened.expectedBytes = declaredLength(headers);
     this.#streams.add(streamId, opened);
     this.#nuisances.earn(2);
     opened.owner = this.#owner.opened(opened, headers, isEnd);
@@ -961,6 +1070,8 @@ export class Http2Connection implements FrameSink, HeaderSink {
     const isAck = (flags & flag.ack) !== 0;
     if ((to - from) % 6 !== 0 || (isAck && to !== from))
       throw new Http2Error(errorCode.frameSizeError, `SETTINGS of ${to - from} bytes`);
+    if (to - from > 6 * maxSettings)
+      throw new Http2Error(errorCode.enhanceYourCalm, `SETTINGS with more than ${maxSettings} entries`);
     if (isAck && !this.#hasPeerSettings)
       throw new Http2Error(errorCode.protocolError, "SETTINGS acknowledged before they were sent");
     this.#nuisance();
@@ -1020,6 +1131,12 @@ export class Http2Connection implements FrameSink, HeaderSink {
 interface KnownBlock {
   readonly block: Uint8Array;
   readonly headers: HeaderList;
+}
+
+/** RFC 7540, 5.3.1. */
+function checkDependency(streamId: number, bytes: Uint8Array, at: number): void {
+  if ((readUint32(bytes, at) & lastStreamId) === streamId)
+    throw new Http2Error(errorCode.protocolError, `stream ${streamId} depends on itself`);
 }
 
 /** Not `slice`, which of a Buffer is a view and would hold all that came in with it. */

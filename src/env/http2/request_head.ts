@@ -1,4 +1,4 @@
-import type { HeaderList } from "./http2_connection.ts";
+import type { HeaderList } from "./hpack.ts";
 
 /** What a request asks for (RFC 9113, 8.3.1). */
 export interface RequestHead {
@@ -36,6 +36,21 @@ export function readRequestHead(headers: HeaderList): RequestHead | undefined {
   for (let rest = at; rest < headers.length; rest += 2) {
     const name = headers[rest] ?? "";
     if (name.startsWith(":") || connectionHeaders.has(name) || /[A-Z]/.test(name)) return undefined;
+    if (name === "te" && headers[rest + 1]?.toLowerCase() !== "trailers") return undefined;
   }
-  return method === undefined || path === undefined ? undefined : { method, path, authority, rest: at };
+  return method && path && scheme ? { method, path, authority, rest: at } : undefined;
+}
+
+/** The value of Content-Length. Undefined if it is absent or not a number, which the stream's owner has to check. */
+export function declaredLength(headers: HeaderList): number | undefined {
+  for (let at = 0; at < headers.length; at += 2) {
+    if (headers[at] !== "content-length") continue;
+    const value = headers[at + 1] ?? "";
+    return /^\d{1,15}$/.test(value) ? Number(value) : undefined;
+  }
+  return undefined;
+}
+
+export function hasPseudoHeader(headers: HeaderList): boolean {
+  return headers.some((text, at) => at % 2 === 0 && text.startsWith(":"));
 }

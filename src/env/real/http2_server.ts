@@ -7,7 +7,6 @@ import {
   Http2Connection,
   type Http2ConnectionOwner,
   type Http2Stream,
-  highWaterBytes,
   nobody,
   oversizedHeaders,
   type StreamOwner,
@@ -52,6 +51,7 @@ export class Http2Session implements Http2ConnectionOwner {
         role: "server",
         defer: afterTurn,
         monotonicMs: realClock.monotonicMs,
+        clock: realClock,
         isPaced: true,
         transportBytes: pieceBytes,
         ...limits,
@@ -177,7 +177,7 @@ class Exchange implements StreamOwner {
       http2.send(stream, value);
       const turn = turnAfter(value.length);
       if (turn) await turn;
-      if (stream.waitingBytes > highWaterBytes)
+      if (stream.wasHigh && !stream.isOver)
         await new Promise<void>((resolve) => {
           this.#wake = resolve;
         });
