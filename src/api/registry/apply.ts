@@ -24,6 +24,7 @@ import { type ApiObject, copyJson, type Fields, isFields, type StoredObject, set
 import { entriesOf, ownedByCreator, statusField, versionsOf } from "./ownership.ts";
 import { isTrue, writeOptions } from "./query.ts";
 import type { Registry, Subject } from "./registry.ts";
+import { statusMetadataRule } from "./status_metadata.ts";
 import { yamlFault } from "./strict_decoding.ts";
 
 /** A PATCH of type application/apply-patch+yaml. `part`: what of the object this resource can change. */
@@ -159,8 +160,8 @@ function ignoredFields(kind: AnyKind, part: "main" | "status"): FieldSet {
   const ignored: Record<string, FieldSet> = {};
   for (const field of Object.keys(kind.schema.fields))
     if (field !== "status" && field !== "metadata") ignored[`f:${field}`] = member;
-  const kept = ["f:finalizers", "f:ownerReferences", "f:generateName", ...(kind.group === "" ? [] : ["f:labels"])];
-  return { ...ignored, "f:metadata": Object.fromEntries(kept.map((field) => [field, member])) };
+  const kept = ["generateName", ...statusMetadataRule(kind).unowned];
+  return { ...ignored, "f:metadata": Object.fromEntries(kept.map((field) => [`f:${field}`, member])) };
 }
 
 async function appliedTo(kind: AnyKind, application: OwnApplication, old: StoredObject): Promise<ApiObject> {

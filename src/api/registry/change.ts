@@ -16,6 +16,7 @@ import type { Entry } from "./object_storage.ts";
 import { entriesOf, type FieldManager, isUnchanged, ownersAfter } from "./ownership.ts";
 import { saidOptions, type WriteOptions } from "./query.ts";
 import { claimsOf, type Registry, type Subject } from "./registry.ts";
+import { copyMetadata, statusMetadataRule, writableMetadata } from "./status_metadata.ts";
 
 /** Unconditional changes start again on the newest object this often before they give up. */
 const attempts = 50;
@@ -33,8 +34,8 @@ export interface Change {
    */
   wish(old: StoredObject): ApiObject | Promise<ApiObject>;
   /**
-   * Which part the caller may change. "main": all but status. "status": status, and labels and annotations. "exact": the
-   * registry's own change of metadata or spec, which the kind does not validate.
+   * Which part the caller may change. "main": all but status. "status": status, and the metadata that
+   * status_metadata.ts allows. "exact": the registry's own change of metadata or spec, which the kind does not validate.
    */
   readonly part: "main" | "status" | "exact";
   /** Owns what it changes. "wish": the wish's managedFields say all (apply). Absent: a change that nobody owns (a binding). */
@@ -167,6 +168,7 @@ async function prepare(
   });
   await mutate(registry.admission, admission);
   if (view && admission.object) view.take(wished, admission.object);
+  if (change.part === "status") copyMetadata(wished, old, statusMetadataRule(kind).reset);
   if (change.part === "exact") {
     await validate(registry.admission, admission);
     return admission.conditions;
@@ -226,14 +228,8 @@ function settleGeneration(kind: AnyKind, wished: ApiObject, old: StoredObject): 
 
 function withStatusOf(kind: AnyKind, object: ApiObject, old: StoredObject): ApiObject {
   const result = draftOf(old);
-  if (kind.custom) {
-    result.status = object.status;
-    return result;
-  }
-  result.status = object.status ?? {};
-  const { annotations, labels } = object.metadata;
-  result.metadata.annotations = annotations;
-  if (kind.group === "") result.metadata.labels = labels;
+  result.status = kind.custom ? object.status : (object.status ?? {});
+  copyMetadata(result, object, writableMetadata);
   return result;
 }
 

@@ -16,6 +16,7 @@ import {
 import { zeroObject } from "../fields/zero_object.ts";
 import { type ApiObject, equalJson, type Fields, type StoredObject } from "./object.ts";
 import type { Registry } from "./registry.ts";
+import { statusMetadataRule } from "./status_metadata.ts";
 import { inVersionOf } from "./versions.ts";
 
 /** Who writes, as metadata.managedFields will say it. */
@@ -79,7 +80,9 @@ export async function ownersAfter(
   const manager = updaterOf(kind, by);
   // Nothing but status and metadata can have changed through status, which is most of all updates.
   const isStatus = by.subresource === "status";
-  const seen = (object: Readonly<Fields>) => (isStatus ? { metadata: object.metadata, status: object.status } : object);
+  const unowned = Object.fromEntries(statusMetadataRule(kind).unowned.map((field) => [field, undefined]));
+  const seen = (object: ApiObject | StoredObject): Readonly<Fields> =>
+    isStatus ? { metadata: { ...object.metadata, ...unowned }, status: object.status } : object;
   const changes = ownable(changesOf(kind.schema, seen(old), seen(wished)));
   if (isEmptySet(changes.changed) && isEmptySet(changes.removed)) return own ? writeEntries(owned) : present;
   const at = [kind.apiVersion, changes] as const;
