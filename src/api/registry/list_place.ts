@@ -20,6 +20,16 @@ export interface ListPlace {
   readonly atLeast: number;
   /** Any state will do. */
   readonly any: boolean;
+  /** When the first page was served, in seconds since the epoch. Only in a continue token that pins a revision. */
+  readonly issuedAt?: number;
+}
+
+/** Kubernetes' tokens expire with etcd's compaction, after five to ten minutes. */
+const tokenLifetimeSeconds = 300;
+
+/** A token carries its age, because an idle store does not compact: that would be a write. */
+export function isTokenExpired({ issuedAt }: ListPlace, nowMs: number): boolean {
+  return issuedAt !== undefined && Math.floor(nowMs / 1000) - issuedAt > tokenLifetimeSeconds;
 }
 
 function refuse(errors: readonly FieldError[]): void {
@@ -77,28 +87,29 @@ export function checkWatchOptions({
 /** Of a token that outlived its revision: the rest of the list as it is now. */
 const newest = -1;
 
-export function continueToken(revision: number, start: string): string {
-  const json = JSON.stringify({ v: "meta.k8s.io/v1", rv: revision, start });
+export function continueToken(revision: number, start: string, issuedAt?: number): string {
+  const json = JSON.stringify({ v: "meta.k8s.io/v1", rv: revision, start, issuedAt });
   return new TextEncoder().encode(json).toBase64({ alphabet: "base64url", omitPadding: true });
 }
 
-function readToken(token: string): { readonly revision: number; readonly start: string } {
+function readToken(token: string): Pick<ListPlace, "revision" | "start" | "issuedAt"> {
   let parsed: unknown;
   try {
     parsed = JSON.parse(new TextDecoder().decode(Uint8Array.fromBase64(token, { alphabet: "base64url" })));
   } catch (error) {
     throw badRequest(`continue key is not valid: ${String(error)}`, error);
   }
-  const { v, rv, start } = isFields(parsed) ? parsed : {};
+  const { v, rv, start, issuedAt } = isFields(parsed) ? parsed : {};
   if (v !== "meta.k8s.io/v1")
     throw badRequest(`continue key is not valid: server does not recognize this encoded version ${JSON.stringify(v)}`);
   if (typeof rv !== "number" || !Number.isSafeInteger(rv) || rv === 0 || rv < newest || typeof start !== "string")
     throw badRequest("continue key is not valid: incorrect encoded start resourceVersion (version meta.k8s.io/v1)");
-  return { revision: rv === newest ? 0 : rv, start };
+  if (rv === newest) return { revision: 0, start };
+  return { revision: rv, start, ...(typeof issuedAt === "number" ? { issuedAt } : {}) };
 }
 
-/** 410 for a list whose revision was compacted. One that goes on gets a token to go on with, at the price of consistency. */
-export function tooOld(place: ListPlace, cause: unknown): StatusError {
+/** 410 for a compacted revision or an expired token. A continued list gets a token for an inconsistent remainder. */
+export function tooOld(place: ListPlace, cause?: unknown): StatusError {
   if (place.start === "")
     return new StatusError(410, "Expired", "The resourceVersion for the provided list is too old.", undefined, cause);
   const text =

@@ -1,7 +1,8 @@
+import { describeError } from "../../env/log.ts";
 import { type AnyKind, listKindOf } from "../../kinds/kind.ts";
 import { badRequest, notFound } from "../../kinds/status_error.ts";
-import { collectionPrefix, objectKey } from "./keys.ts";
-import { continueToken, type ListPlace, listPlace, tooLarge, tooOld } from "./list_place.ts";
+import { collectionPrefix, keyBytes, objectKey } from "./keys.ts";
+import { continueToken, isTokenExpired, type ListPlace, listPlace, tooLarge, tooOld } from "./list_place.ts";
 import type { StoredObject } from "./object.ts";
 import { type Entry, isStoreError } from "./object_storage.ts";
 import { integerOf, type Query, revisionOf, type Selection, selectionOf } from "./query.ts";
@@ -59,12 +60,32 @@ export async function listByPages(
   whole = wholeList,
 ): Promise<PagedList> {
   const place = listPlace(query);
+  if (isTokenExpired(place, registry.clock.now())) {
+    await advancePast(registry, place.revision);
+    throw tooOld(place);
+  }
   try {
     return await listAt(registry, subject, query, place, whole);
   } catch (error) {
     if (isStoreError(error, "Compacted")) throw tooOld(place, error);
     if (isStoreError(error, "FutureRevision")) throw tooLarge(place.revision, registry.storage.store.status().revision);
     throw error;
+  }
+}
+
+const expiredListKey = keyBytes("/wherry/expired-list");
+
+/**
+ * In Kubernetes the remainder of an expired list always has a newer resourceVersion, because compaction is itself a
+ * write. If nothing was written since the first page, one empty write does the same here.
+ */
+async function advancePast({ storage: { store }, log }: Registry, revision: number): Promise<void> {
+  if (store.status().revision !== revision) return;
+  try {
+    const put = { type: "put", key: expiredListKey, value: new Uint8Array(0) } as const;
+    await store.txn({ compare: [], success: [put], failure: [] });
+  } catch (error) {
+    log.debug("could not advance the revision after a continue token expired", { error: describeError(error) });
   }
 }
 
@@ -143,7 +164,8 @@ async function limited(
     if (!page.more && taken === page.entries.length) return { items, revision };
     if (items.length < limit) continue;
     const remaining = selection.everything ? { remainingItemCount: page.count - taken } : {};
-    return { items, revision, continue: continueToken(revision, from.slice(prefix.length)), ...remaining };
+    const issuedAt = place.issuedAt ?? Math.floor(registry.clock.now() / 1000);
+    return { items, revision, continue: continueToken(revision, from.slice(prefix.length), issuedAt), ...remaining };
   }
 }
 
