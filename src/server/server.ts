@@ -27,8 +27,9 @@ import { keepLastWords } from "./history/last_words.ts";
 import { alert, backUp, keepEncrypted, lead } from "./leading.ts";
 import { followPods, keepDiary, startKubelet, startLocalStorage } from "./node/kubelet_part.ts";
 import { announceAddresses, startProxy } from "./node/proxy_part.ts";
-import { Parts } from "./parts.ts";
+import type { Parts } from "./parts.ts";
 import type { Config } from "./process/config.ts";
+import { startRejoining } from "./rejoining.ts";
 import type { ServerEnv } from "./server_env.ts";
 
 export interface Server {
@@ -46,14 +47,8 @@ export interface Server {
  * Rejects when the store cannot be trusted, the port is taken or the credentials cannot be made; the cause says which. What
  * was started until then is stopped again.
  */
-export async function startServer(config: Config, env: ServerEnv): Promise<Server> {
-  const parts = new Parts(env);
-  try {
-    return await startParts(config, env, parts);
-  } catch (error) {
-    await parts.stop().catch(() => undefined);
-    throw error;
-  }
+export function startServer(config: Config, env: ServerEnv): Promise<Server> {
+  return startRejoining(env, (ownEnv, parts) => startParts(config, ownEnv, parts));
 }
 
 async function startParts(config: Config, env: ServerEnv, parts: Parts): Promise<Server> {

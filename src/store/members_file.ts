@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { type Disk, DiskError } from "../env/disk.ts";
 import type { Member } from "./cluster.ts";
+import { StoreError } from "./store.ts";
 
 /** Beside snapshot and log: who the others are, for a member that can read neither. A hint, never what counts. */
 export interface KnownMembers {
@@ -60,6 +61,13 @@ export async function readMembersFile(disk: Disk, directory: string): Promise<Kn
   } catch (error) {
     if (error instanceof DiskError || error instanceof SyntaxError || error instanceof z.ZodError) return undefined;
     throw error;
+  }
+}
+
+/** The store has stopped because it must not continue under its member ID. Opening it again rejoins the cluster. */
+export class PlaceLostError extends StoreError {
+  constructor(message: string) {
+    super("Unavailable", message);
   }
 }
 

@@ -10,7 +10,7 @@ import { type Command, decodeProposal, encodeProposal } from "./command.ts";
 import { FullDisks } from "./full_disks.ts";
 import { lostQuorumText, spanText } from "./lost_quorum.ts";
 import type { MemberChange } from "./members.ts";
-import { markPlaceLost } from "./members_file.ts";
+import { markPlaceLost, PlaceLostError } from "./members_file.ts";
 import { type ClusterOptions, Neighbours } from "./neighbours.ts";
 import { OwnSnapshots } from "./own_snapshots.ts";
 import type { PeerAnswer, PeerCall, PeerFrame } from "./peer_message.ts";
@@ -819,7 +819,7 @@ export class Replica {
       .noteKnown()
       .then(() => markPlaceLost(disk, directory))
       .then(
-        () => this.#fail(new StoreError("Unavailable", why)),
+        () => this.#fail(new PlaceLostError(why)),
         (error: unknown) => {
           this.#isLosingPlace = false;
           this.#log.warn("cannot note that this member's place is lost", { error: describeError(error) });

@@ -71,7 +71,12 @@ export async function openEmbeddedDatastore(
   const settled = Promise.race([cluster.ready, removed]);
   const isPortFree = answerWhileWaiting(cluster, config, env, credentials, settled, ending);
   // A server that nobody lets in any more would wait for the others for ever.
-  const isRemoved = await settled.finally(() => isPortFree);
+  const isRemoved = await settled
+    .finally(() => isPortFree)
+    .catch(async (error: unknown) => {
+      await cluster.close();
+      throw error;
+    });
   if (isRemoved) {
     const why = serverRemoved(config, cluster.members());
     await cluster.close();

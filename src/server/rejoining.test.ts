@@ -1,0 +1,75 @@
+import { expect, test } from "bun:test";
+import { configMapKind } from "../kinds/core/config_map.ts";
+import { nodeKind } from "../kinds/core/node.ts";
+import { fleet, membersAt } from "../sim/fleet.ts";
+import { type Simulation, simulate } from "../sim/simulation.ts";
+import { PlaceLostError } from "../store/members_file.ts";
+import { startRejoining } from "./rejoining.ts";
+import type { Server } from "./server.ts";
+import type { ServerEnv } from "./server_env.ts";
+
+const metadata = { namespace: "default", name: "order" };
+
+test("a follower whose disk was rolled back rejoins with one start, and no acknowledged write is lost", async () => {
+  for (const seed of [1, 2])
+    await simulate(seed, async (sim) => {
+      const { clock } = sim;
+      const [first, second, third] = await fleet(sim);
+      if (!first || !second || !third) throw new Error("there are three");
+      const idOfSecond = async () => (await membersAt(first, sim)).members.find(({ name }) => name === "n2")?.id;
+      const oldId = await idOfSecond();
+      const image = second.disk.copy(sim.random.fork());
+      // The write is only on the leader's disk and on the one that is rolled back.
+      third.kill();
+      await clock.complete(first.server.client.create(configMapKind, { metadata, data: { paid: "yes" } }), 5000);
+      second.kill();
+      second.disk.goBackTo(image);
+
+      await clock.complete(Promise.all([second.start(), third.start()]), 60_000, "one start of each");
+      await clock.complete(second.server.ready, 60_000, "the node's readiness");
+      await clock.advance(5000);
+      expect(second.failure).toBeUndefined();
+      expect(await idOfSecond()).not.toBe(oldId);
+      expect((await membersAt(first, sim)).tolerates).toBe(1);
+      first.kill();
+      expect((await clock.complete(second.client.get(configMapKind, metadata), 15_000)).data).toEqual({ paid: "yes" });
+      expect((await clock.complete(second.server.client.list(nodeKind), 5000)).items).toHaveLength(3);
+    });
+});
+
+/** A server whose parts only record their starts and stops. */
+async function recorded({ clock, log }: Simulation) {
+  const events: string[] = [];
+  const runs: ServerEnv[] = [];
+  const failed = (error: Error) => void events.push(`failed: ${error.message}`);
+  // startRejoining uses only these three.
+  const env = { clock, log, failed } as unknown as ServerEnv;
+  const server = await startRejoining(env, async (own, parts) => {
+    const run = runs.push(own);
+    events.push(`start ${run}`);
+    parts.onStop(() => events.push(`stop ${run}`));
+    return { url: "", ready: Promise.resolve() } as Server;
+  });
+  return { events, runs, server };
+}
+
+test("a running server restarts when its membership is lost, and only then", async () => {
+  await simulate(1, async (sim) => {
+    const { events, runs, server } = await recorded(sim);
+    runs[0]?.failed(new PlaceLostError("rolled back"));
+    await sim.clock.advance(10);
+    runs[1]?.failed(new Error("a sync failed"));
+    await sim.clock.complete(server.stop(), 1000);
+    expect(events).toEqual(["start 1", "stop 1", "start 2", "failed: a sync failed", "stop 2"]);
+  });
+});
+
+test("a server that is being stopped does not restart", async () => {
+  await simulate(1, async (sim) => {
+    const { runs, server } = await recorded(sim);
+    runs[0]?.failed(new PlaceLostError("rolled back"));
+    await sim.clock.complete(server.stop(), 1000);
+    await sim.clock.advance(10);
+    expect(runs).toHaveLength(1);
+  });
+});

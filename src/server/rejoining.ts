@@ -1,0 +1,68 @@
+/**
+ * A member whose disk was rolled back must not continue under its member ID (store/DESIGN.md). Its store stops, and the
+ * next start joins the cluster as a new member. That start happens here, in the same process.
+ */
+import { PlaceLostError } from "../store/members_file.ts";
+import { Parts } from "./parts.ts";
+import type { Server } from "./server.ts";
+import type { ServerEnv } from "./server_env.ts";
+
+/** Starts the parts of a server, and stops and restarts them whenever the store has lost its membership. */
+export async function startRejoining(
+  env: ServerEnv,
+  startParts: (env: ServerEnv, parts: Parts) => Promise<Server>,
+): Promise<Server> {
+  const ready = Promise.withResolvers<void>();
+  ready.promise.catch(() => undefined);
+  let parts: Parts;
+  let isStopped = false;
+
+  const start = async (): Promise<Server> => {
+    const own = new Parts(env);
+    parts = own;
+    const lost = Promise.withResolvers<void>();
+    let isLost = false;
+    const failed = (error: Error) => {
+      if (!(error instanceof PlaceLostError)) return env.failed(error);
+      isLost = true;
+      lost.resolve();
+    };
+    const restart = async () => {
+      await own.stop();
+      if (isStopped) return undefined;
+      env.log.warn("restarting this server to rejoin the cluster as a new member; pods keep running");
+      return start();
+    };
+    let server: Server;
+    try {
+      server = await startParts({ ...env, failed }, own);
+    } catch (error) {
+      const next = isLost ? await restart() : await own.stop().catch(() => undefined);
+      if (next === undefined) throw error;
+      return next;
+    }
+    // Stopped during a restart: the parts that started since then are still running.
+    if (isStopped) await own.stop();
+    server.ready.then(ready.resolve, (error: unknown) => isLost || ready.reject(error));
+    lost.promise.then(restart).then(
+      (next) => {
+        current = next ?? current;
+      },
+      (error: unknown) => isStopped || env.failed(error instanceof Error ? error : new Error(String(error))),
+    );
+    return server;
+  };
+
+  let current = await start();
+  return {
+    url: current.url,
+    ready: ready.promise,
+    get client() {
+      return current.client;
+    },
+    stop() {
+      isStopped = true;
+      return parts.stop();
+    },
+  };
+}
