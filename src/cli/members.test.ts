@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { fullDisksOf, lostOf, type Members } from "./members.ts";
+import { fullDisksOf, lostOf, type Members, toleranceOf } from "./members.ts";
 
 const member = (name: string, role: string, connected: boolean): Members["members"][number] => ({
   id: name,
@@ -31,4 +31,12 @@ test("who has a full disk is named with the directory that wants room", () => {
   expect(fullDisksOf({ ...rest, members: [a, { ...b, fullDisk: "/data/store" }] })).toStartWith(
     "b (/data/store): make room there",
   );
+});
+
+test("servers with a full disk do not count as able to write", () => {
+  const rest = { tolerates: 0, hasQuorum: true };
+  const full = (name: string) => ({ ...member(name, "voter", true), fullDisk: "/data/store" });
+  const [a, b] = [member("a", "voter", true), member("b", "voter", true)];
+  expect(toleranceOf({ ...rest, members: [a, b, full("c")] })).toContain("2 can write: the loss of one stops changes");
+  expect(toleranceOf({ ...rest, members: [a, full("b"), full("c")] })).toContain("1 can write: too few for changes");
 });

@@ -27,15 +27,18 @@ export async function readMembers(api: ApiConnection): Promise<Members> {
   return Members.parse(await api.json({ method: "GET", path: "/wherry/v1/members" }));
 }
 
-/** What the cluster stands, in words. */
+/** How many more servers may fail, in words. Only servers that can write count. */
 export function toleranceOf({ members, tolerates, hasQuorum }: Members): string {
   const voting = members.filter(({ role }) => role !== "learner");
   const connected = voting.filter((member) => member.connected).length;
   const servers = `${connected} of ${voting.length} ${voting.length === 1 ? "server" : "servers"} with a vote`;
   if (!hasQuorum) return `${servers}: no quorum, nothing can be changed until another one is back`;
+  const writable = voting.filter((member) => member.connected && member.fullDisk === undefined).length;
+  const counted = writable === connected ? servers : `${servers}, ${writable} can write`;
+  if (writable <= voting.length / 2) return `${counted}: too few for changes; running pods are not affected`;
   return tolerates === 0
-    ? `${servers}: the loss of one stops changes; what runs goes on`
-    : `${servers}: tolerates the loss of ${tolerates} more`;
+    ? `${counted}: the loss of one stops changes; what runs goes on`
+    : `${counted}: tolerates the loss of ${tolerates} more`;
 }
 
 /** Who is not there, by name, and since when; "" when all are. A witness has no Node that would show it. */

@@ -6,7 +6,7 @@ import { podSummary } from "../kinds/core/pod_columns.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { timeMs } from "../kinds/timestamp.ts";
-import { command } from "./command_text.ts";
+import { command, quoted } from "./command_text.ts";
 import type { Finding } from "./finding.ts";
 import { inTrouble, isDone, isReady } from "./pod_view.ts";
 
@@ -15,7 +15,12 @@ export interface ClusterFacts {
   readonly nowMs: number;
   readonly servers:
     | {
-        readonly members: readonly { readonly name: string; readonly role: string; readonly connected: boolean }[];
+        readonly members: readonly {
+          readonly name: string;
+          readonly role: string;
+          readonly connected: boolean;
+          readonly fullDisk?: string | undefined;
+        }[];
         readonly hasQuorum: boolean;
       }
     | undefined;
@@ -42,6 +47,7 @@ export interface CertificateView {
 export function clusterFindings(facts: ClusterFacts): Finding[] {
   return [
     ...memberFindings(facts),
+    ...fullStoreFindings(facts),
     ...facts.nodes.flatMap(nodeFindings),
     ...clockFindings(facts),
     ...backupFindings(facts),
@@ -95,6 +101,35 @@ function memberFindings({ servers }: ClusterFacts): Finding[] {
       mends: false,
     },
   ];
+}
+
+/** A member with a full disk is connected, but does not count towards the quorum for writes. */
+function fullStoreFindings({ servers }: ClusterFacts): Finding[] {
+  const members = servers?.members ?? [];
+  const voting = members.filter(({ role }) => role !== "learner");
+  const writable = voting.filter(({ connected, fullDisk }) => connected && fullDisk === undefined).length;
+  const spare = writable - (Math.floor(voting.length / 2) + 1);
+  const effect =
+    spare < 0
+      ? "nothing can be changed"
+      : spare === 0
+        ? "the loss of one more stops all changes"
+        : `${spare} more may fail`;
+  return members.flatMap(({ name, fullDisk }): Finding[] =>
+    fullDisk === undefined
+      ? []
+      : [
+          {
+            id: "MemberDiskFull",
+            about: name,
+            gravity: "high",
+            finding: `the server ${name} cannot write: the disk of ${fullDisk} is full`,
+            risk: `${writable} of ${voting.length} voting servers can write, so ${effect}`,
+            command: `df -h ${quoted(fullDisk)}   # on ${name}: free some space; writes resume automatically`,
+            mends: false,
+          },
+        ],
+  );
 }
 
 function nodeFindings({ metadata: { name }, status, spec }: Observed<Node>): Finding[] {

@@ -1,6 +1,6 @@
 /** A whole node, `startServer` unchanged, on a simulated machine. */
 import { Client } from "../client/client.ts";
-import { httpTransport } from "../client/http_transport.test_support.ts";
+import { httpTransport } from "../client/http_transport.ts";
 import type { Transport } from "../client/transport.ts";
 import { sleep } from "../env/clock.ts";
 import type { HttpClient } from "../env/http.ts";

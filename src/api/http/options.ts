@@ -30,6 +30,8 @@ export interface HttpOptions {
   /** For what HTTP does without the core: logs and streams of pods. */
   readonly authorizer: Authorizer;
   readonly kubelets: KubeletDirectory;
+  /** Finds the pod for logs and streams, even while this server's disk is full. Default: through `core`. */
+  readonly readPod?: (namespace: string, name: string) => Promise<unknown>;
   /** Absent: every request is served at once. */
   readonly flowControl?: FlowControl;
   /** Absent: there is no audit log. */

@@ -28,8 +28,15 @@ export async function podTarget(options: HttpOptions, resource: ResourceRequest,
   });
   // A log can be read without a majority of the servers, by who asks as for any other read.
   const isAnyState = subresource === "log" && resource.url.searchParams.get("resourceVersion") === "0";
-  const { object: pod } = await options.core.call({
-    // Who may read a pod's log need not be allowed to read the pod: the server itself looks it up.
+  const pod = await readPod(options, namespace, name, isAnyState);
+  const uid = stringAt(recordAt(pod, "metadata"), "uid");
+  return { pod, ref: { namespace, name, uid }, nodeName: stringAt(recordAt(pod, "spec"), "nodeName") };
+}
+
+/** As the server itself: a user who may read a pod's log need not be allowed to read the pod. */
+async function readPod(options: HttpOptions, namespace: string, name: string, isAnyState: boolean): Promise<unknown> {
+  if (!isAnyState && options.readPod !== undefined) return options.readPod(namespace, name);
+  const { object } = await options.core.call({
     identity: { name: "system:apiserver", groups: ["system:masters"] },
     verb: "get",
     resource: { group: "", version: "v1", plural: "pods" },
@@ -37,8 +44,7 @@ export async function podTarget(options: HttpOptions, resource: ResourceRequest,
     name,
     query: isAnyState ? { resourceVersion: "0" } : {},
   });
-  const uid = stringAt(recordAt(pod, "metadata"), "uid");
-  return { pod, ref: { namespace, name, uid }, nodeName: stringAt(recordAt(pod, "spec"), "nodeName") };
+  return object;
 }
 
 /** The kubelet of the pod's node. */

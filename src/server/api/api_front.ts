@@ -1,4 +1,5 @@
 /** What stands before the API's objects: other servers' groups, priority and fairness, the audit log. Composed for server.ts. */
+
 import { Aggregator } from "../../api/aggregation/aggregator.ts";
 import {
   type Availability,
@@ -9,11 +10,13 @@ import {
 import type { Audit } from "../../api/audit/audit.ts";
 import type { CredentialOptions } from "../../api/credentials.ts";
 import { FlowControl } from "../../api/flowcontrol/flow_control.ts";
+import type { HttpOptions } from "../../api/http/options.ts";
 import { Informers } from "../../client/informers.ts";
 import type { Env } from "../../env/env.ts";
 import type { Family } from "../../env/exposition.ts";
 import { Counter } from "../../env/meters.ts";
 import { type APIService, apiServiceKind } from "../../kinds/apiregistration/api_service.ts";
+import { podKind } from "../../kinds/core/pod.ts";
 import { flowSchemaKind } from "../../kinds/flowcontrol/flow_schema.ts";
 import { priorityLevelConfigurationKind } from "../../kinds/flowcontrol/priority_level_configuration.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -25,7 +28,11 @@ import { frontProxyCertificate, publishFrontProxy } from "./front_proxy.ts";
 
 export interface ApiFront {
   /** For createHttpHandler. */
-  readonly http: { readonly aggregator: Aggregator; readonly flowControl: FlowControl; readonly audit?: Audit };
+  readonly http: {
+    readonly aggregator: Aggregator;
+    readonly flowControl: FlowControl;
+    readonly audit?: Audit;
+  } & Required<Pick<HttpOptions, "readPod">>;
   /** For the controller of APIServices. */
   checkExtension(apiService: Observed<APIService>): Promise<Availability>;
   /** For autoscalers: GET of a path that another server answers; undefined when none is registered for it. */
@@ -98,7 +105,12 @@ export async function openApiFront(
   };
   const aggregator = new Aggregator({ ...extensions, apiServices: () => apiServices.list() });
   return {
-    http: { aggregator, flowControl, ...(auditing === undefined ? {} : { audit: auditing.audit }) },
+    http: {
+      aggregator,
+      flowControl,
+      readPod: (namespace, name) => client.get(podKind, { namespace, name }),
+      ...(auditing === undefined ? {} : { audit: auditing.audit }),
+    },
     families: () => [
       {
         name: "aggregator_unavailable_apiservice",

@@ -1,4 +1,5 @@
 /** The API over the store, without HTTP: everything in this process talks to it directly. */
+
 import { signingKeysAt } from "../../api/authentication/signing_keys.ts";
 import { type CredentialOptions, loadAdminToken, loadAuthority } from "../../api/credentials.ts";
 import type { KubeletDirectory } from "../../api/kubelet_link.ts";
@@ -21,6 +22,7 @@ import { whileLeading } from "../leadership.ts";
 import { type Datastore, keepApiAddresses } from "../members/membership.ts";
 import type { Parts } from "../parts.ts";
 import type { Config } from "../process/config.ts";
+import { ApiFailover } from "./api_failover.ts";
 import { frontProxyAuthority } from "./front_proxy.ts";
 import { agentOf, componentIdentity, inProcessTransport } from "./in_process_transport.ts";
 import { signInOptions } from "./sign_in.ts";
@@ -39,8 +41,8 @@ export interface ApiServer {
   readonly admin: Client;
   /** Settled when the default roles are there, or could not be brought up to date. */
   readonly defaultRoles: Promise<void>;
-  /** For a part of Wherry, with the rights of that name. */
-  clientOf(name: string, ...groups: string[]): Client;
+  /** For a part of Wherry, with the rights of that name. Uses another server while this server's disk is full. */
+  clientOf(name: string, group?: string): Client;
   /** For what runs where the lead is: its writes are void once another term has begun. */
   leadersClient(name: string, term: number): Client;
 }
@@ -100,8 +102,18 @@ export async function openApiServer(
   );
 
   const requests = new ClientMeters(clock, `${config.nodeIp}:${config.httpsListenPort}`);
-  const clientOf = (name: string, ...groups: string[]) =>
-    new Client(requests.follow(inProcessTransport(core, componentIdentity(name, ...groups), agentOf(name))));
+  const failover = new ApiFailover({ ...env, servers, caPem: authority.certificatePem, adminToken });
+  parts.keep("api failover", failover.run(parts.ending));
+  // Other servers' requests for logs and exec are verified with these keys, and a full disk would prevent reading them.
+  core.authentication.keys.load().catch(() => undefined);
+  const clientOf = (name: string, group?: string) => {
+    const local = inProcessTransport(
+      core,
+      componentIdentity(name, ...(group === undefined ? [] : [group])),
+      agentOf(name),
+    );
+    return new Client(requests.follow(failover.transport(local, { name, group }, agentOf(name))));
+  };
   return {
     core,
     kinds,

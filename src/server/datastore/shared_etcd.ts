@@ -190,6 +190,11 @@ export class EtcdServers implements Servers {
     return [...this.#servers.values()].flatMap((server) => (server === undefined ? [] : [server.url]));
   }
 
+  /** The store is not on this server's disk. */
+  failoverUrl(): undefined {
+    return undefined;
+  }
+
   reachability(nodeName: string): boolean | undefined {
     if (nodeName === this.#own.name) return true;
     return this.#servers.has(nodeName) ? this.#servers.get(nodeName) !== undefined : undefined;

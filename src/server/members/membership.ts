@@ -202,26 +202,44 @@ export interface Datastore {
 export interface Servers {
   /** Where a node's API answers; undefined: no server is on it. */
   urlOf(nodeName: string): string | undefined;
-  /** Whether a node that is a server is heard of here, which this one is itself; undefined: it is none. */
+  /**
+   * Whether a server's node is connected to this one, or is this one. Undefined if only its Lease can tell: the node is
+   * not a server, or its disk is full, so its kubelet may be unable to report.
+   */
   reachability(nodeName: string): boolean | undefined;
   /** The APIs of all other servers, also of those that are away. */
   others(): string[];
-  /** Where the cluster's API answers: of its servers those that are not known to be away, sorted. */
+  /** The addresses of the servers that are not known to be down or to have a full disk, sorted. */
   apiAddresses(): string[];
+  /** While this server's disk is full: the API of a server that can write, preferably the leader's. */
+  failoverUrl(): string | undefined;
 }
 
 /** The members of the embedded store. `own`: this server's address. */
 export function memberServers(store: ClusterStore, own: string): Servers {
+  const failoverUrl = () => {
+    const full = store.fullDisks();
+    if (full.size === 0) return undefined;
+    const { memberId, leaderId } = store.status();
+    if (!full.has(memberId)) return undefined;
+    const connected = new Set(store.connections().flatMap(({ id, connected }) => (connected ? [id] : [])));
+    const writable = store.members().filter(({ id, role }) => role === "voter" && connected.has(id) && !full.has(id));
+    return (writable.find(({ id }) => id === leaderId) ?? writable[0])?.clientUrls[0];
+  };
   return {
+    failoverUrl,
+
     urlOf: (nodeName) => store.members().find(({ name }) => name === nodeName)?.clientUrls[0],
 
     reachability(nodeName) {
       const member = store.members().find(({ name, role }) => name === nodeName && role !== "witness");
       if (member === undefined) return undefined;
-      return (
-        member.id === store.status().memberId ||
-        store.connections().some(({ id, connected }) => id === member.id && connected)
-      );
+      const { memberId } = store.status();
+      if (member.id === memberId) return true;
+      const full = store.fullDisks();
+      // It renews its Lease at the leader only if the leader's disk has space.
+      if (full.has(member.id) && !full.has(memberId)) return undefined;
+      return store.connections().some(({ id, connected }) => id === member.id && connected);
     },
 
     others() {
@@ -233,11 +251,12 @@ export function memberServers(store: ClusterStore, own: string): Servers {
     apiAddresses() {
       const { memberId } = store.status();
       const lost = new Set(store.connections().flatMap(({ id, connected }) => (connected ? [] : [id])));
+      const full = store.fullDisks();
       const hosts = store
         .members()
-        .filter(({ id, role }) => role !== "witness" && id !== memberId && !lost.has(id))
+        .filter(({ id, role }) => role !== "witness" && id !== memberId && !lost.has(id) && !full.has(id))
         .flatMap(({ clientUrls }) => clientUrls.map((url) => new URL(url).hostname));
-      return [...new Set([own, ...hosts])].sort();
+      return [...new Set([...(failoverUrl() === undefined ? [own] : []), ...hosts])].sort();
     },
   };
 }

@@ -26,6 +26,9 @@ export function membersSeenBy(
     };
   });
   const voting = members.filter(({ role }) => role !== "learner");
-  const spare = voting.filter(({ connected }) => connected).length - (Math.floor(voting.length / 2) + 1);
-  return { clusterId: idText(clusterId), members, tolerates: Math.max(0, spare), hasQuorum: spare >= 0 };
+  const quorum = Math.floor(voting.length / 2) + 1;
+  const connected = voting.filter((member) => member.connected);
+  // A member with a full disk still votes and confirms reads, but does not acknowledge writes.
+  const tolerates = Math.max(0, connected.filter(({ fullDisk }) => fullDisk === undefined).length - quorum);
+  return { clusterId: idText(clusterId), members, tolerates, hasQuorum: connected.length >= quorum };
 }

@@ -82,7 +82,11 @@ async function answer(
   if (!isAdmin)
     return refusal("This server waits for the other servers of its cluster: wherry status on it says for whom");
   if (pathname === "/wherry/v1/members") return Response.json(membersSeenBy(store, clock));
-  const why = store.whyNotLed();
+  const fullDisk = store.fullDisks().get(store.status().memberId);
+  const why =
+    fullDisk === undefined || store.status().leaderId === 0n
+      ? store.whyNotLed()
+      : `The disk of ${fullDisk} is full, so this server cannot catch up and start: free some space, or use another server`;
   // Of a refusal to say which kinds there are kubectl shows no word; of warnings it does.
   if (/^\/apis?$/.test(pathname)) return refusal(why, { warning: `299 - ${JSON.stringify(why)}` });
   return refusal(why);

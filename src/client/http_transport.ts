@@ -15,6 +15,8 @@ export interface HttpTransportOptions {
   };
   /** Becomes the field manager of writes that name none. */
   readonly userAgent?: string;
+  /** Requests are authorized as this user. One group at most, because fetch joins repeated headers with commas. */
+  readonly impersonate?: { readonly name: string; readonly group: string | undefined };
 }
 
 const methods: Readonly<Record<ApiCall["verb"], string>> = {
@@ -27,16 +29,17 @@ const methods: Readonly<Record<ApiCall["verb"], string>> = {
   deletecollection: "DELETE",
 };
 
-/**
- * The API over HTTPS, for parts on other nodes. Until there are such parts only tests of the whole way use it, and its
- * name says so; the command line has a connection of its own, for Tables and streams.
- */
+/** The API of another server, over HTTPS. The command line has a separate connection, for Tables and streams. */
 export function httpTransport(options: HttpTransportOptions): Transport {
   const request = (path: string, init: RequestInit): Promise<Response> => {
     const headers = new Headers(init.headers);
     headers.set("accept", "application/json");
     headers.set("user-agent", options.userAgent ?? "wherry");
     if (options.token !== undefined) headers.set("authorization", `Bearer ${options.token}`);
+    if (options.impersonate !== undefined) {
+      headers.set("impersonate-user", options.impersonate.name);
+      if (options.impersonate.group !== undefined) headers.set("impersonate-group", options.impersonate.group);
+    }
     return options.http.fetch(`${options.server}${path}`, {
       ...init,
       headers,

@@ -1,0 +1,91 @@
+import { expect, test } from "bun:test";
+import { clusterFindings } from "../../diagnosis/cluster_findings.ts";
+import { configMapKind } from "../../kinds/core/config_map.ts";
+import { endpointsKind } from "../../kinds/core/endpoints.ts";
+import { eventKind } from "../../kinds/core/event.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import { podKind } from "../../kinds/core/pod.ts";
+import { fleet, membersAt } from "../../sim/fleet.ts";
+import { type Simulation, simulate } from "../../sim/simulation.ts";
+
+const at = (name: string) => ({ namespace: "default", name });
+const podOnSecond = (name: string) => ({
+  metadata: at(name),
+  spec: { nodeName: "n2", restartPolicy: "Never", containers: [{ name: "c", image: "nginx:1" }] },
+});
+
+/** Three servers, and a running pod "web" on the second, whose store has no space left and has fallen behind. */
+async function withFullDisk(sim: Simulation) {
+  const { clock } = sim;
+  const [first, second, third] = await fleet(sim);
+  if (!first || !second || !third) throw new Error("there are three");
+  const run = <T>(work: Promise<T>) => clock.complete(work, 20_000);
+  const until = async (what: string, holds: () => Promise<boolean>, limitMs = 10_000) => {
+    for (const endMs = clock.monotonicMs() + limitMs; !(await holds()); await clock.advance(250))
+      if (clock.monotonicMs() > endMs) throw new Error(`not within ${limitMs} ms: ${what}`);
+  };
+  const { client } = third;
+  const statusOf = async (name: string) => (await run(client.get(podKind, at(name)))).status;
+  const isReady = async (name: string) =>
+    (await statusOf(name)).conditions?.some(({ type, status }) => type === "Ready" && status === "True") === true;
+  const nodeStatus = async () =>
+    (await run(client.get(nodeKind, { name: "n2" }))).status.conditions?.find(({ type }) => type === "Ready")?.status;
+  await run(client.create(podKind, podOnSecond("web")));
+  await until("the pod is ready", () => isReady("web"));
+
+  second.disk.capacityBytes = second.disk.usedBytes() + 100_000;
+  for (let count = 0; count < 12; count++) {
+    await run(client.create(configMapKind, { metadata: at(`large-${count}`), data: { v: "x".repeat(900_000) } }));
+    await clock.advance(100);
+  }
+  await clock.advance(3000);
+  const refusal = await run(second.client.create(configMapKind, { metadata: at("refused") }).catch(String));
+  expect(refusal).toContain("is full");
+  return { first, second, third, client, run, until, statusOf, isReady, nodeStatus };
+}
+
+test("a node with a full disk keeps running pods and reporting them, and counts as unable to write", async () => {
+  await simulate(1, async (sim) => {
+    const { first, second, client, run, until, statusOf, isReady, nodeStatus } = await withFullDisk(sim);
+    const servers = await membersAt(first, sim);
+    expect(servers).toMatchObject({ tolerates: 0, hasQuorum: true });
+    const nothing = { nodes: [], leases: [], pods: [], claims: [], services: [], certificates: [], backups: undefined };
+    expect(clusterFindings({ ...nothing, nowMs: 0, servers })).toMatchObject([{ id: "MemberDiskFull", about: "n2" }]);
+    const apiAddresses = async () =>
+      (await run(client.get(endpointsKind, at("kubernetes")))).subsets?.[0]?.addresses?.map(({ ip }) => ip);
+    expect(await apiAddresses()).toEqual(["192.0.2.1", "192.0.2.3"]);
+
+    for (const id of second.running()) second.engine.kill(id, 1);
+    await until("the dead pod is reported", async () => (await statusOf("web")).phase === "Failed");
+    await run(client.create(podKind, podOnSecond("new")));
+    await until("a new pod is started", () => isReady("new"));
+    await sim.clock.advance(70_000);
+    expect(await nodeStatus()).toBe("True");
+    const { items: events } = await run(client.list(eventKind));
+    expect(events.some(({ reason, involvedObject }) => reason === "Started" && involvedObject?.name === "new")).toBe(
+      true,
+    );
+    expect(events.filter(({ reason }) => reason === "NodeNotReady")).toEqual([]);
+
+    second.disk.capacityBytes = Number.POSITIVE_INFINITY;
+    await until("all three can write", async () => (await membersAt(first, sim)).tolerates === 1);
+    await until("the API has three endpoints", async () => (await apiAddresses())?.length === 3);
+    first.kill();
+    await run(client.delete(podKind, at("new")));
+    await until("the deleted pod is stopped", async () => second.running().length === 0, 60_000);
+  });
+});
+
+test("a server that restarts on a full disk cannot report, so its pods are no longer ready", async () => {
+  await simulate(2, async (sim) => {
+    const { second, until, isReady, nodeStatus } = await withFullDisk(sim);
+    second.kill();
+    const starting = second.start();
+    await until("the pod is not ready", async () => !(await isReady("web")), 70_000);
+    await sim.clock.advance(10_000);
+    expect(await nodeStatus()).toBe("Unknown");
+    second.disk.capacityBytes = Number.POSITIVE_INFINITY;
+    await sim.clock.complete(starting, 60_000, "the start");
+    await until("the pod is ready again", () => isReady("web"), 30_000);
+  });
+});

@@ -1,0 +1,99 @@
+/**
+ * A server with a full disk falls behind the others, so its own API can neither write nor show current state. Meanwhile
+ * its kubelet, proxy and other in-process clients use the API of another server, under their usual identities.
+ */
+import { type HttpTransportOptions, httpTransport } from "../../client/http_transport.ts";
+import type { ApiCall, Transport, TransportEvent, WatchCall } from "../../client/transport.ts";
+import { abortAfter, nextBeat } from "../../env/clock.ts";
+import type { Env } from "../../env/env.ts";
+import { StatusError } from "../../kinds/status_error.ts";
+import type { Servers } from "../members/membership.ts";
+
+export interface ApiFailoverOptions extends Pick<Env, "clock" | "log" | "httpClient"> {
+  readonly servers: Pick<Servers, "failoverUrl" | "others">;
+  readonly caPem: string;
+  /** The same on every server. It is used only to impersonate the client's own identity. */
+  readonly adminToken: string;
+}
+
+/** Longer than the other server waits for a quorum, so that its own error arrives first. */
+const requestTimeoutMs = 15_000;
+const checkEveryMs = 1000;
+const checkAloneEveryMs = 5000;
+
+export class ApiFailover {
+  readonly #options: ApiFailoverOptions;
+  /** The server that each open watch reads from; undefined is this one. */
+  readonly #watches = new Map<AbortController, string | undefined>();
+
+  constructor(options: ApiFailoverOptions) {
+    this.#options = options;
+  }
+
+  /** Uses `local` unless there is a server to fail over to. A request is sent once, to one server. */
+  transport(
+    local: Transport,
+    impersonate: NonNullable<HttpTransportOptions["impersonate"]>,
+    userAgent: string,
+  ): Transport {
+    const { servers, httpClient: http, caPem, adminToken: token } = this.#options;
+    const remote = (server: string) => httpTransport({ http, server, token, tls: { caPem }, userAgent, impersonate });
+    return {
+      send: (call, signal) => {
+        const url = servers.failoverUrl();
+        return url === undefined ? local.send(call, signal) : this.#send(remote(url), url, call, signal);
+      },
+      watch: (call, signal) => this.#watch((url) => (url === undefined ? local : remote(url)), call, signal),
+    };
+  }
+
+  /** Ends the watches that read from the wrong server, until `signal` is aborted. Informers resume them by themselves. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { servers, clock, log } = this.#options;
+    let previous: string | undefined;
+    while (!signal.aborted) {
+      const url = servers.failoverUrl();
+      if (url !== previous) {
+        if (url === undefined) log.info("this node uses its own API again");
+        else log.warn("the store's disk is full: this node reads and writes through another server", { server: url });
+        previous = url;
+      }
+      for (const [watch, source] of this.#watches) if (source !== url) watch.abort();
+      await nextBeat(clock, servers.others().length === 0 ? checkAloneEveryMs : checkEveryMs, signal);
+    }
+  }
+
+  async #send(remote: Transport, url: string, call: ApiCall, signal: AbortSignal | undefined): Promise<unknown> {
+    const timeout = abortAfter(this.#options.clock, requestTimeoutMs);
+    try {
+      return await remote.send(call, signal === undefined ? timeout.signal : AbortSignal.any([signal, timeout.signal]));
+    } catch (error) {
+      if (error instanceof StatusError || signal?.aborted) throw error;
+      const message = `no complete response from ${url}: the request may or may not have been carried out`;
+      throw new StatusError(503, "ServiceUnavailable", message, undefined, error);
+    } finally {
+      timeout.cancel();
+    }
+  }
+
+  async *#watch(
+    transportFor: (url: string | undefined) => Transport,
+    call: WatchCall,
+    signal: AbortSignal,
+  ): AsyncIterable<TransportEvent> {
+    if (signal.aborted) return;
+    const url = this.#options.servers.failoverUrl();
+    const watch = new AbortController();
+    const abort = () => watch.abort();
+    signal.addEventListener("abort", abort, { once: true });
+    this.#watches.set(watch, url);
+    try {
+      yield* transportFor(url).watch(call, watch.signal);
+    } catch (error) {
+      if (!watch.signal.aborted) throw error;
+    } finally {
+      this.#watches.delete(watch);
+      signal.removeEventListener("abort", abort);
+    }
+  }
+}
