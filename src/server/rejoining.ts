@@ -4,7 +4,7 @@
  */
 import { PlaceLostError } from "../store/members_file.ts";
 import { Parts } from "./parts.ts";
-import type { Server } from "./server.ts";
+import type { Server } from "./running_server.ts";
 import type { ServerEnv } from "./server_env.ts";
 
 /** Starts the parts of a server, and stops and restarts them whenever the store has lost its membership. */

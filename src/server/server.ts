@@ -5,7 +5,6 @@
 
 import type { ImageDesk } from "../api/image_desk.ts";
 import type { KubeletDirectory, KubeletLink } from "../api/kubelet_link.ts";
-import type { Client } from "../client/client.ts";
 import { ControllerMeters } from "../client/controller_meters.ts";
 import type { HttpState } from "../ingress/http_state.ts";
 import { namespaceKind } from "../kinds/core/namespace.ts";
@@ -30,18 +29,10 @@ import { announceAddresses, startProxy } from "./node/proxy_part.ts";
 import type { Parts } from "./parts.ts";
 import type { Config } from "./process/config.ts";
 import { startRejoining } from "./rejoining.ts";
+import type { Server } from "./running_server.ts";
 import type { ServerEnv } from "./server_env.ts";
 
-export interface Server {
-  /** "https://192.0.2.7:6443" */
-  readonly url: string;
-  /** Resolves when the API answers and the Node is Ready. */
-  readonly ready: Promise<void>;
-  /** A client inside this process, with the rights of an administrator. */
-  readonly client: Client;
-  /** Stops taking work and closes the store. Containers, kernel rules and proxied connections go on. */
-  stop(): Promise<void>;
-}
+export type { Server };
 
 /**
  * Rejects when the store cannot be trusted, the port is taken or the credentials cannot be made; the cause says which. What
