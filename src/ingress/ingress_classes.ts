@@ -51,3 +51,13 @@ export function isForNginx(ingress: Observed<Ingress>): boolean {
 }
 
 export const nginxPrefix = "nginx.ingress.kubernetes.io/";
+export const traefikPrefix = "traefik.ingress.kubernetes.io/";
+
+/** Whether the Ingress was written for Traefik, so that its author expects Traefik's defaults. */
+export function isForTraefik(ingress: Observed<Ingress>): boolean {
+  const className = classNameOf(ingress);
+  const annotations = Object.keys(ingress.metadata.annotations ?? {});
+  return (
+    className === "traefik" || (className !== "nginx" && annotations.some((name) => name.startsWith(traefikPrefix)))
+  );
+}

@@ -1,6 +1,6 @@
 import type { HttpFilter } from "../http_state.ts";
 import type { AnnotationContext } from "./context.ts";
-import type { Annotations } from "./reader.ts";
+import { type Annotations, waiverAnnotation } from "./reader.ts";
 
 /** Responds 503 to every request. */
 export const closed: HttpFilter = {
@@ -10,11 +10,27 @@ export const closed: HttpFilter = {
   contentType: "text/plain",
 };
 
-/** Reports the annotations that have no effect. Call it after every parser has run. If it returns true, no route of the Ingress may be served. */
-export function mustClose(given: Annotations, { report }: AnnotationContext): boolean {
-  const { ignored, missingGuards } = given.rest();
-  if (ignored.length > 0) report("AnnotationIgnored", `not known here, and served without: ${ignored.join(", ")}`);
+/** The reason of every event about a closed route. `wherry doctor` lists them. */
+export const closedReason = "NotServed";
+
+/**
+ * Reports the annotations that have no effect. Call it after every parser has run. If it returns true, no route of the
+ * Ingress may be served. If `given` are the annotations of a backend, `serviceName` names it.
+ */
+export function mustClose(given: Annotations, { ingress, report }: AnnotationContext, serviceName?: string): boolean {
+  const waiver = ingress.metadata.annotations?.[waiverAnnotation] ?? "";
+  const { ignored, missingGuards, waived } = given.rest(waiver);
+  const where = serviceName === undefined ? "" : ` on Service "${serviceName}"`;
+  if (ignored.length > 0) report("AnnotationIgnored", `annotations${where} that have no effect: ${ignored.join(", ")}`);
+  if (waived.length > 0)
+    report("AccessControlWaived", `as ${waiverAnnotation} asks, not enforced${where}: ${waived.join(", ")}`);
   if (missingGuards.length === 0) return false;
-  report("NotServed", `nothing is served, for what keeps people out is not known here: ${missingGuards.join(", ")}`);
+  const keys = [...new Set([...waived, ...missingGuards].map((entry) => entry.split(" ")[0]))];
+  const subject = serviceName === undefined ? "this Ingress returns" : `requests for Service "${serviceName}" return`;
+  report(
+    closedReason,
+    `${subject} 503 because access control${where} cannot be enforced: ${missingGuards.join(", ")}. ` +
+      `Fix or replace the annotation. To serve without it, annotate the Ingress with ${waiverAnnotation}=${keys.join(",")}`,
+  );
   return true;
 }

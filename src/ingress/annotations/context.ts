@@ -1,3 +1,4 @@
+import type { ConfigMap } from "../../kinds/core/config_map.ts";
 import type { Secret } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
@@ -7,7 +8,10 @@ import type { ServiceObjects } from "../service_backends.ts";
 /** What an annotation parser needs besides the annotations. */
 export interface AnnotationContext {
   readonly ingress: Observed<Ingress>;
-  readonly objects: ServiceObjects & { secret(namespace: string, name: string): Observed<Secret> | undefined };
+  readonly objects: ServiceObjects & {
+    secret(namespace: string, name: string): Observed<Secret> | undefined;
+    configMap?(namespace: string, name: string): Observed<ConfigMap> | undefined;
+  };
   /** Raises a warning event on the Ingress. */
   readonly report: Report;
 }

@@ -1,106 +1,144 @@
 import { nginxPrefix } from "../ingress_classes.ts";
+import { canonicalName, classify } from "./catalog.ts";
 
+/** Lists annotations that restrict access and cannot be enforced, and without which the Ingress is served anyway. */
+export const waiverAnnotation = "wherry.io/serve-without";
+
+/** Each entry is an annotation's key, followed by the reason in parentheses if there is one. */
 export interface UnusedAnnotations {
-  /** Annotations that have no effect, with the reason where there is one. */
+  /** Annotations that have no effect. */
   readonly ignored: readonly string[];
   /** Annotations that restrict access and cannot be enforced. */
   readonly missingGuards: readonly string[];
+  /** The same, but listed in the waiver. */
+  readonly waived: readonly string[];
 }
 
-/** About how nginx itself works: without them all is well too. */
-const meaningless: ReadonlySet<string> = new Set([
-  "client-body-buffer-size",
-  "connection-proxy-header",
-  "enable-access-log",
-  "enable-rewrite-log",
-  "http2-push-preload",
-  "load-balance",
-  "proxy-buffer-size",
-  "proxy-buffering",
-  "proxy-buffers-number",
-  "proxy-busy-buffers-size",
-  "proxy-http-version",
-  "proxy-max-temp-file-size",
-  "proxy-next-upstream",
-  "proxy-next-upstream-timeout",
-  "proxy-next-upstream-tries",
-  "proxy-request-buffering",
-  "proxy-send-timeout",
-  "service-upstream",
-  "upstream-hash-by",
-  "websocket-services",
-]);
-const guards: ReadonlySet<string> = new Set([
-  "auth-signin",
-  "auth-tls-secret",
-  "auth-tls-verify-client",
-  "auth-url",
-  "denylist-source-range",
-  "enable-global-auth",
-]);
-/** Lines of nginx' own configuration: those with one of these words keep people out. */
-const snippets: ReadonlySet<string> = new Set(["configuration-snippet", "server-snippet"]);
-const guardingWords = /\b(deny|allow|auth_basic|auth_request|auth_jwt|satisfy|return\s+4\d\d)\b/;
-/** Traefik's filters are objects of their own, which nobody here reads: passwords and lists of addresses are among them. */
-const traefikFilters = "traefik.ingress.kubernetes.io/router.middlewares";
+/** An annotation that is not honoured. */
+export interface Omission {
+  readonly key: string;
+  readonly restricts: boolean;
+  readonly reason: string | undefined;
+}
 
-/** The annotations of one Ingress. Names are given without the prefix of ingress-nginx. `rest` reports those that no parser took. */
+export const describeOmission = ({ key, reason }: Omission) => (reason === undefined ? key : `${key} (${reason})`);
+
+/** Whether a waiver, given as the value of its annotation, lists `key` with or without its prefix. */
+export function isWaived(key: string, waiver = ""): boolean {
+  const name = key.toLowerCase();
+  return waiver.split(/[\s,]+/).some((listed) => [name, name.split("/")[1]].includes(listed.toLowerCase()));
+}
+
+/**
+ * The annotations of one object. A name without a dot is one of ingress-nginx, without its prefix; an equivalent of
+ * another controller is found under that name too. `rest` classifies the annotations that no parser took.
+ */
 export class Annotations {
   readonly #values: Readonly<Record<string, string>>;
-  readonly #left: Set<string>;
-  readonly #ignored: string[] = [];
-  readonly #guards: string[] = [];
+  /** For each name that parsers use, the keys that spell it. The first one applies. */
+  readonly #keys = new Map<string, string[]>();
+  readonly #left = new Set<string>();
+  readonly #omissions: Omission[] = [];
 
   constructor(annotations: Readonly<Record<string, string>>) {
     this.#values = annotations;
-    const names = Object.keys(annotations).filter((name) => name.startsWith(nginxPrefix));
-    this.#left = new Set(names.map((name) => name.slice(nginxPrefix.length)));
+    const nginxFirst = (a: string, b: string) => Number(b.startsWith(nginxPrefix)) - Number(a.startsWith(nginxPrefix));
+    for (const key of Object.keys(annotations).sort().sort(nginxFirst)) {
+      const classification = classify(key);
+      if (classification === undefined) continue;
+      const name = classification.sameAs ?? canonicalName(key).replace(nginxPrefix, "");
+      this.#keys.set(name, [...(this.#keys.get(name) ?? []), key]);
+      this.#left.add(key);
+    }
   }
 
+  /** Also true if the value is empty. */
+  has(name: string): boolean {
+    return this.#keys.has(name);
+  }
+
+  /** The names of all annotations, as the other methods take them. */
+  names(): string[] {
+    return [...this.#keys.keys()];
+  }
+
+  /** Returns undefined for an empty value. */
   peek(name: string): string | undefined {
-    return this.#values[`${nginxPrefix}${name}`]?.trim() || undefined;
+    return this.#valueOf(this.#keyOf(name)) || undefined;
   }
 
+  /** Marks the annotation as honoured. Another spelling of it with a different value is left for `rest`. */
   take(name: string): string | undefined {
-    this.#left.delete(name);
-    return this.peek(name);
+    const value = this.peek(name);
+    for (const key of this.#keys.get(name) ?? []) if (this.#valueOf(key) === (value ?? "")) this.#left.delete(key);
+    return value;
   }
 
   read<T>(name: string, reader: (text: string) => T | undefined): T | undefined {
     const text = this.take(name);
     if (text === undefined) return undefined;
     const value = reader(text);
-    if (value === undefined) this.#ignored.push(`${nginxPrefix}${name} (cannot be read: ${JSON.stringify(text)})`);
+    if (value === undefined) this.ignore(name, `cannot be read: ${JSON.stringify(text)}`);
     return value;
   }
 
+  /** Accepts the spellings of Go's `strconv.ParseBool`, in any case. */
   flag(name: string): boolean | undefined {
-    return this.read(name, (text) => ({ true: true, false: false })[text.toLowerCase()]);
+    return this.read(name, (text) =>
+      /^(true|t|1)$/i.test(text) ? true : /^(false|f|0)$/i.test(text) ? false : undefined,
+    );
   }
 
   /** The value cannot be honoured. The Ingress is served without it, and an event gives the reason. */
   ignore(name: string, reason: string): void {
-    this.#left.delete(name);
-    this.#ignored.push(`${nginxPrefix}${name} (${reason})`);
+    this.take(name);
+    this.#omissions.push({ key: this.#keyOf(name), restricts: false, reason });
   }
 
   /** The annotation restricts access and cannot be enforced, so the Ingress is not served. */
   guard(name: string, reason?: string): void {
-    this.#left.delete(name);
-    this.#guards.push(`${nginxPrefix}${name}${reason === undefined ? "" : ` (${reason})`}`);
+    this.take(name);
+    this.#omissions.push({ key: this.#keyOf(name), restricts: true, reason });
   }
 
-  rest(): UnusedAnnotations {
-    if (this.#values[traefikFilters]?.trim()) this.#guards.push(traefikFilters);
-    for (const name of [...this.#left]) {
-      if (name.startsWith("canary-")) this.#left.delete(name);
-      else if (snippets.has(name) && guardingWords.test(this.peek(name) ?? "")) this.guard(name);
-      else if (guards.has(name) && this.peek(name) !== "false" && this.peek(name) !== "off") this.guard(name);
-      else if (meaningless.has(name) || guards.has(name)) this.#left.delete(name);
-    }
+  /** Everything that is not honoured so far, sorted by key. */
+  omissions(): Omission[] {
+    const untaken = [...this.#left].flatMap((key) => this.#omissionOf(key) ?? []);
+    return [...this.#omissions, ...untaken].sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0));
+  }
+
+  rest(waiver = this.#values[waiverAnnotation]): UnusedAnnotations {
+    const omissions = this.omissions();
+    const guards = omissions.filter(({ restricts }) => restricts);
     return {
-      ignored: [...this.#ignored, ...[...this.#left].map((name) => `${nginxPrefix}${name}`)].sort(),
-      missingGuards: this.#guards.sort(),
+      ignored: omissions.filter(({ restricts }) => !restricts).map(describeOmission),
+      missingGuards: guards.filter(({ key }) => !isWaived(key, waiver)).map(describeOmission),
+      waived: guards.filter(({ key }) => isWaived(key, waiver)).map(describeOmission),
     };
+  }
+
+  #keyOf(name: string): string {
+    return this.#keys.get(name)?.[0] ?? (name.includes(".") ? name : `${nginxPrefix}${name}`);
+  }
+
+  #valueOf(key: string): string {
+    const value = this.#values[key]?.trim() ?? "";
+    const translations = Object.entries(classify(key)?.values ?? {});
+    return translations.find(([from]) => from === value)?.[1] ?? value;
+  }
+
+  #omissionOf(key: string): Omission | undefined {
+    const value = this.#valueOf(key);
+    const classification = classify(key);
+    if (classification === undefined || value === "" || classification.noop?.test(value)) return undefined;
+    const { restricts, implemented, note, risk, needs, sameAs } = classification;
+    if (sameAs !== undefined && this.#keyOf(sameAs) !== key)
+      return { key, restricts, reason: `it conflicts with ${this.#keyOf(sameAs)}` };
+    if (needs !== undefined && this.peek(needs) === undefined)
+      return { key, restricts: false, reason: `it applies only with ${nginxPrefix}${needs}` };
+    const reason = implemented ? "it does not apply here" : note;
+    if (risk === undefined) return { key, restricts, reason };
+    const found = risk(value);
+    return { key, restricts: found !== undefined, reason: found ?? reason };
   }
 }

@@ -1,0 +1,396 @@
+/**
+ * Every documented annotation of ingress-nginx, Traefik and F5's NGINX Ingress Controller, and what leaving it out
+ * means. docs/ingress-annotations.md is generated from this table: run `bun scripts/annotation_docs.ts` after a change.
+ */
+import { nginxPrefix, traefikPrefix } from "../ingress_classes.ts";
+import { isSecurityHeader, snippetRisk } from "./snippets.ts";
+import { words } from "./values.ts";
+
+export interface Classification {
+  /** Whether serving the Ingress without the annotation could let in a request that it keeps out. */
+  readonly restricts: boolean;
+  /** A parser takes it. If none does, for example because it is incomplete, the other fields apply. */
+  readonly implemented?: boolean;
+  /** Completes "name (...)" in events, and appears in the docs. */
+  readonly note?: string;
+  /** Values that ask for what Wherry does anyway. They raise no event. */
+  readonly noop?: RegExp;
+  /** Decides by the value: why it restricts access, or undefined if it is harmless. */
+  readonly risk?: (value: string) => string | undefined;
+  /** It restricts access only together with this ingress-nginx annotation. */
+  readonly needs?: string;
+  /** "host": it applies to all Ingresses of the host. "paths": it changes which paths the Ingress matches. */
+  readonly scope?: "host" | "paths";
+  /** Parsers see it under this ingress-nginx name, with its value translated by `values`. */
+  readonly sameAs?: string;
+  readonly values?: Readonly<Record<string, string>>;
+  /** It is set on the Service, not on the Ingress. */
+  readonly onService?: boolean;
+}
+
+export interface CatalogRow extends Classification {
+  readonly names: readonly string[];
+}
+
+export interface CatalogSection {
+  readonly title: string;
+  readonly prefixes: readonly string[];
+  readonly rows: readonly CatalogRow[];
+}
+
+type Details = Omit<Classification, "restricts">;
+
+const row = (restricts: boolean, names: string, details: Details): CatalogRow => ({
+  names: names.trim().split(/\s+/),
+  restricts,
+  ...details,
+});
+const harmless = (names: string, details: Details = {}) => row(false, names, details);
+const restricts = (names: string, details: Details = {}) => row(true, names, details);
+const implemented = (entry: CatalogRow): CatalogRow => ({ ...entry, implemented: true });
+const alias = (entry: CatalogRow, sameAs: string): CatalogRow => ({ ...entry, implemented: true, sameAs });
+
+const always = /^/;
+const off = /^(false|off)$/i;
+const on = /^(true|on)$/i;
+const unless = (pattern: RegExp, reason: string) => (value: string) => (pattern.test(value) ? undefined : reason);
+const rewriteRisk = "without the rewrite, other paths of the backend would be exposed";
+
+function requestHeaderRisk(separator: string) {
+  return (value: string) => {
+    const headers = value.split(separator).map((header) => header.split(/:(.*)/s).map((part) => part.trim()));
+    const found = headers.find(([name = "", text]) => text !== undefined && isSecurityHeader(name, text));
+    return found && `the backend may trust the header ${found[0]}`;
+  };
+}
+
+const portRisk = (port: string) => (value: string) =>
+  words(value).includes(port) ? undefined : `Wherry would serve it on port ${port} instead`;
+
+const notes = {
+  balancing: "Wherry uses its own load balancing",
+  buffers: "Wherry streams bodies and sizes its own buffers",
+  ciphers: "Wherry uses its own TLS settings",
+  errors: "error responses are passed on unchanged",
+  headers: "the response header is not changed; set it in the application",
+  health: "endpoints are chosen by their readiness probes",
+  logs: "the access log is enabled per node",
+  option: "it configures a feature that Wherry does not have",
+  priority: "the longest matching path wins",
+  redirect: "use nginx.ingress.kubernetes.io/force-ssl-redirect",
+  sticky: "use nginx.ingress.kubernetes.io/affinity",
+  tracing: "the proxy does not emit traces",
+  waf: "Wherry has no web application firewall",
+} as const;
+
+const ingressNginx: readonly CatalogRow[] = [
+  // Access control
+  implemented(restricts("allowlist-source-range whitelist-source-range denylist-source-range")),
+  implemented(restricts("auth-type auth-url")),
+  implemented(harmless("auth-secret auth-secret-type auth-realm satisfy")),
+  implemented(restricts("auth-method auth-proxy-set-headers auth-response-headers", { needs: "auth-url" })),
+  implemented(restricts("auth-snippet", { needs: "auth-url", note: "only proxy_set_header" })),
+  implemented(harmless("auth-signin auth-signin-redirect-param auth-request-redirect auth-always-set-cookie")),
+  implemented(harmless("auth-cache-key auth-cache-duration")),
+  harmless("auth-keepalive auth-keepalive-requests auth-keepalive-share-vars auth-keepalive-timeout", {
+    noop: always,
+    note: "Wherry reuses its connections anyway",
+  }),
+  restricts("enable-global-auth", { noop: off, note: "there is no global authentication; set auth-url" }),
+  implemented(restricts("auth-tls-secret")),
+  implemented(restricts("auth-tls-verify-client", { noop: off })),
+  implemented(restricts("auth-tls-verify-depth auth-tls-match-cn", { needs: "auth-tls-secret" })),
+  implemented(harmless("auth-tls-error-page auth-tls-pass-certificate-to-upstream")),
+  implemented(restricts("limit-rps limit-rpm limit-connections", { noop: /^0$/ })),
+  implemented(harmless("limit-burst-multiplier limit-allowlist limit-whitelist")),
+  harmless("limit-rate limit-rate-after", { noop: /^0$/, note: "bandwidth is not limited" }),
+  restricts("global-rate-limit", { noop: /^0$/, note: "use limit-rps or limit-rpm" }),
+  harmless("global-rate-limit-window global-rate-limit-key global-rate-limit-ignored-cidrs", { note: notes.option }),
+  restricts("enable-modsecurity enable-owasp-core-rules", { noop: off, note: notes.waf }),
+  restricts("modsecurity-snippet", { noop: /^SecRuleEngine\s+Off$/i, note: notes.waf }),
+  restricts("lua-resty-waf", { noop: /^inactive$/, note: notes.waf }),
+  harmless(
+    `modsecurity-transaction-id lua-resty-waf-allow-unknown-content-types lua-resty-waf-debug lua-resty-waf-extra-rules
+    lua-resty-waf-ignore-rulesets lua-resty-waf-process-multipart-body lua-resty-waf-score-threshold`,
+    { note: notes.option },
+  ),
+  restricts("configuration-snippet stream-snippet", { risk: snippetRisk }),
+  restricts("server-snippet", { risk: snippetRisk, scope: "host" }),
+
+  // Routing
+  implemented(harmless("app-root rewrite-target use-regex ssl-redirect force-ssl-redirect")),
+  implemented(harmless("permanent-redirect permanent-redirect-code temporal-redirect temporal-redirect-code")),
+  implemented(harmless("from-to-www-redirect preserve-trailing-slash relative-redirects", { noop: off })),
+  harmless("use-port-in-redirects", { noop: off, note: "redirects to HTTPS use port 443" }),
+  harmless("server-alias", { note: "add a rule for each host" }),
+  harmless("default-backend", { note: "a Service without endpoints returns 503" }),
+  implemented(harmless("canary canary-weight canary-weight-total canary-by-cookie")),
+  implemented(harmless("canary-by-header canary-by-header-value canary-by-header-pattern")),
+  implemented(harmless("enable-cors cors-allow-origin cors-allow-methods cors-allow-headers cors-allow-credentials")),
+  implemented(harmless("cors-expose-headers cors-max-age")),
+  harmless("custom-headers", { note: notes.headers }),
+  harmless("custom-http-errors", { note: notes.errors }),
+  harmless("disable-proxy-intercept-errors", { noop: always, note: notes.errors }),
+  harmless("mirror-target mirror-host mirror-request-body mirror-uri", { note: "use an HTTPRoute to mirror requests" }),
+  harmless("add-base-url base-url-scheme", { note: "response bodies are not changed" }),
+  harmless("ssl-passthrough", { noop: off, note: "Wherry terminates TLS; set backend-protocol to HTTPS" }),
+  harmless("ssl-ciphers ssl-prefer-server-ciphers", { note: notes.ciphers }),
+
+  // Backends
+  implemented(harmless("backend-protocol")),
+  harmless("secure-backends grpc-backend", { noop: off, note: "use backend-protocol" }),
+  harmless("fastcgi-index fastcgi-params-configmap", { note: notes.option }),
+  implemented(harmless("proxy-body-size proxy-connect-timeout proxy-read-timeout proxy-send-timeout")),
+  implemented(harmless("proxy-next-upstream proxy-next-upstream-timeout proxy-next-upstream-tries")),
+  implemented(restricts("proxy-ssl-verify", { noop: off })),
+  restricts("secure-verify-ca-secret", { note: "use proxy-ssl-secret and proxy-ssl-verify" }),
+  implemented(harmless("proxy-ssl-secret proxy-ssl-name proxy-ssl-server-name")),
+  harmless("proxy-ssl-ciphers proxy-ssl-protocols proxy-ssl-verify-depth", { note: notes.ciphers }),
+  implemented(harmless("upstream-vhost x-forwarded-prefix")),
+  harmless("proxy-cookie-domain proxy-cookie-path proxy-redirect-from proxy-redirect-to", {
+    noop: off,
+    note: notes.headers,
+  }),
+  implemented(harmless("affinity session-cookie-name session-cookie-path session-cookie-max-age")),
+  implemented(
+    harmless("affinity-mode affinity-canary-behavior session-cookie-change-on-failure session-cookie-domain"),
+  ),
+  implemented(harmless("session-cookie-expires session-cookie-samesite session-cookie-secure")),
+  implemented(harmless("session-cookie-conditional-samesite-none")),
+  harmless("session-cookie-hash", { noop: always, note: "the cookie's value is opaque" }),
+  implemented(harmless("load-balance upstream-hash-by")),
+  harmless("upstream-hash-by-subset upstream-hash-by-subset-size", {
+    note: notes.balancing,
+  }),
+  harmless("service-upstream", { noop: off, note: "requests go directly to the Service's endpoints" }),
+  harmless("upstream-fail-timeout upstream-max-fails", { note: notes.health }),
+
+  // Tuning and observability
+  harmless(
+    "client-body-buffer-size proxy-buffer-size proxy-buffers-number proxy-busy-buffers-size proxy-max-temp-file-size",
+    { noop: always, note: notes.buffers },
+  ),
+  harmless("proxy-buffering proxy-request-buffering", { noop: off, note: notes.buffers }),
+  harmless("proxy-http-version", { noop: /^1\.1$/, note: "backends get HTTP/1.1" }),
+  harmless("connection-proxy-header", { noop: /^(keep-alive|upgrade)$/i, note: "Wherry manages its own connections" }),
+  harmless("websocket-services", { noop: always, note: "WebSockets need no annotation" }),
+  harmless("http2-push-preload", { noop: off, note: "HTTP/2 server push is not used" }),
+  harmless("enable-access-log", { note: notes.logs }),
+  harmless("enable-rewrite-log", { noop: off, note: "rewrites are not logged" }),
+  harmless(
+    `enable-opentelemetry opentelemetry-operation-name opentelemetry-trust-incoming-span enable-opentracing
+    opentracing-trust-incoming-span`,
+    { noop: off, note: notes.tracing },
+  ),
+  harmless("enable-influxdb influxdb-host influxdb-measurement influxdb-port influxdb-server-name", {
+    noop: off,
+    note: "scrape the node's metrics instead",
+  }),
+];
+
+const traefik: readonly CatalogRow[] = [
+  implemented(restricts("router.entrypoints", { note: "web and websecure; other entry points close the route" })),
+  implemented(restricts("router.tls", { note: "HTTPS only" })),
+  restricts("router.middlewares", { note: "Middleware objects are not read, and may authenticate or filter clients" }),
+  restricts("router.tls.options", { note: "TLSOption objects are not read, and may require client certificates" }),
+  restricts("router.pathmatcher", { noop: /^PathPrefix$/, scope: "paths", note: "use pathType" }),
+  harmless("router.tls.certresolver router.tls.domains.n.main router.tls.domains.n.sans", {
+    note: "set wherry.io/tls to auto to get a certificate",
+  }),
+  harmless("router.priority", { note: notes.priority }),
+  harmless("router.rulesyntax", { note: "paths are matched as Kubernetes defines" }),
+  harmless("router.observability.accesslogs", { note: notes.logs }),
+  harmless("router.observability.metrics", { noop: on, note: "every route has metrics" }),
+  harmless("router.observability.tracing router.observability.traceverbosity", { noop: off, note: notes.tracing }),
+  implemented(harmless("service.serversscheme", { onService: true })),
+  implemented(
+    harmless(
+      "service.sticky.cookie service.sticky.cookie.name service.sticky.cookie.path service.sticky.cookie.maxage",
+      {
+        onService: true,
+      },
+    ),
+  ),
+  harmless(
+    "service.sticky.cookie.secure service.sticky.cookie.httponly service.sticky.cookie.samesite service.sticky.cookie.domain",
+    { onService: true },
+  ),
+  restricts("service.middlewares", { onService: true, note: "Middleware objects are not read" }),
+  harmless("service.serverstransport", { onService: true, note: "ServersTransport objects are not read" }),
+  harmless("service.passhostheader", { onService: true, noop: on, note: "the client's Host header is passed on" }),
+  harmless("service.nativelb service.nodeportlb", {
+    onService: true,
+    noop: off,
+    note: "requests go directly to the Service's endpoints",
+  }),
+];
+
+const traefikV1: readonly CatalogRow[] = [
+  alias(restricts("auth-type"), "auth-type"),
+  alias(harmless("auth-secret"), "auth-secret"),
+  alias(harmless("auth-realm"), "auth-realm"),
+  alias(restricts("whitelist-source-range"), "whitelist-source-range"),
+  alias(harmless("app-root"), "app-root"),
+  alias(harmless("ssl-redirect"), "ssl-redirect"),
+  alias(harmless("force-ssl-redirect"), "force-ssl-redirect"),
+  alias(harmless("proxy-body-size"), "proxy-body-size"),
+  alias(harmless("protocol", { values: { http: "HTTP", https: "HTTPS", h2c: "GRPC" } }), "backend-protocol"),
+  implemented(restricts("frontend-entry-points", { note: "http and https; other entry points close the route" })),
+  implemented(restricts("redirect-entry-point", { note: "https; other entry points close the route" })),
+  restricts("auth-url auth-tls-secret", { note: "use the annotation of ingress-nginx" }),
+  restricts("auth-header-field", { note: "clients could set this header themselves" }),
+  harmless("auth-response-headers auth-trust-headers auth-tls-insecure pass-tls-cert pass-client-tls-cert", {
+    note: notes.option,
+  }),
+  harmless("auth-remove-header", { noop: on, note: "the password is never passed on" }),
+  restricts("whitelist-x-forwarded-for", { noop: off, note: "list the proxy among the trusted proxies instead" }),
+  restricts("allowed-hosts", { note: "list the hosts in the Ingress's rules" }),
+  restricts("rate-limit", { note: "use nginx.ingress.kubernetes.io/limit-rps" }),
+  restricts("redirect-regex", { note: "the redirect may hide paths of the backend" }),
+  restricts("request-modifier", { note: rewriteRisk }),
+  restricts("rewrite-target", { risk: unless(/^\/$/, rewriteRisk), note: "use the annotation of ingress-nginx" }),
+  restricts("rule-type", {
+    noop: /^PathPrefix$/,
+    risk: unless(/^PathPrefixStrip$/, "it changes which paths match"),
+    note: "use pathType and nginx.ingress.kubernetes.io/rewrite-target",
+  }),
+  restricts("custom-request-headers", { risk: requestHeaderRisk("||"), note: "request headers are not changed" }),
+  harmless("redirect-permanent redirect-replacement is-development proxy-headers ssl-proxy-headers", {
+    note: notes.option,
+  }),
+  harmless("ssl-temporary-redirect ssl-host ssl-force-host", { noop: off, note: notes.redirect }),
+  harmless(
+    `browser-xss-filter content-security-policy content-type-nosniff custom-browser-xss-value custom-frame-options-value
+    custom-response-headers force-hsts frame-deny hsts-include-subdomains hsts-max-age hsts-preload public-key
+    referrer-policy`,
+    { noop: off, note: notes.headers },
+  ),
+  harmless("affinity session-cookie-name session-secure session-http-only session-same-site", { note: notes.sticky }),
+  harmless("load-balancer-method service-weights circuit-breaker-expression max-conn-amount max-conn-extractor-func", {
+    note: notes.balancing,
+  }),
+  harmless("buffering responseforwarding-flushinterval", { note: notes.buffers }),
+  harmless("error-pages", { note: notes.errors }),
+  harmless("preserve-host", { noop: on, note: "the client's Host header is passed on" }),
+  harmless("priority", { note: notes.priority }),
+];
+
+const traefikLabels: readonly CatalogRow[] = [
+  implemented(restricts("frontend.entrypoints frontend.redirect.entrypoint")),
+  restricts("frontend.redirect.regex", { note: "the redirect may hide paths of the backend" }),
+  restricts("frontend.rule.type", {
+    noop: /^PathPrefix$/,
+    risk: unless(/^PathPrefixStrip$/, "it changes which paths match"),
+  }),
+  harmless(
+    `frontend.passhostheader frontend.passtlscert frontend.priority frontend.redirect.replacement backend.circuitbreaker
+    backend.loadbalancer.method backend.loadbalancer.sticky backend.loadbalancer.stickiness
+    backend.loadbalancer.stickiness.cookiename`,
+  ),
+];
+
+const f5: readonly CatalogRow[] = [
+  alias(harmless("client-max-body-size"), "proxy-body-size"),
+  alias(harmless("proxy-connect-timeout"), "proxy-connect-timeout"),
+  alias(harmless("proxy-read-timeout"), "proxy-read-timeout"),
+  alias(harmless("proxy-send-timeout"), "proxy-send-timeout"),
+  alias(harmless("app-root"), "app-root"),
+  alias(harmless("ssl-redirect"), "ssl-redirect"),
+  restricts("basic-auth-secret", { note: "use nginx.ingress.kubernetes.io/auth-secret" }),
+  restricts("jwt-key", { note: "use nginx.ingress.kubernetes.io/auth-url" }),
+  restricts("policies", { note: "Policy objects are not read, and may authenticate or filter clients" }),
+  restricts("limit-req-rate", { note: "use nginx.ingress.kubernetes.io/limit-rps" }),
+  restricts("listen-ports", { noop: /^80$/, risk: portRisk("80"), note: "Ingresses use port 80" }),
+  restricts("listen-ports-ssl", { noop: /^443$/, risk: portRisk("443"), note: "Ingresses use port 443" }),
+  restricts("location-snippets", { risk: snippetRisk }),
+  restricts("server-snippets", { risk: snippetRisk, scope: "host" }),
+  restricts("path-regex", { scope: "paths", note: "use pathType or nginx.ingress.kubernetes.io/use-regex" }),
+  restricts("rewrite-target", { risk: unless(/^\/$/, rewriteRisk), note: "use the annotation of ingress-nginx" }),
+  restricts("rewrites", {
+    risk: unless(/^(\s*serviceName=\S+ rewrite=\/\s*(;|$))+$/, rewriteRisk),
+    note: "use nginx.ingress.kubernetes.io/rewrite-target",
+  }),
+  restricts("proxy-set-headers", { risk: requestHeaderRisk(","), note: "request headers are not changed" }),
+  harmless(
+    `basic-auth-realm jwt-login-url jwt-realm jwt-token limit-req-burst limit-req-delay limit-req-dry-run limit-req-key
+    limit-req-log-level limit-req-no-delay limit-req-reject-code limit-req-scale limit-req-zone-size`,
+    { note: notes.option },
+  ),
+  harmless("mergeable-ingress-type", { note: "Ingresses of one host are merged, but do not inherit annotations" }),
+  harmless("redirect-to-https http-redirect-code", { noop: off, note: notes.redirect }),
+  harmless("ssl-services grpc-services", { note: "use nginx.ingress.kubernetes.io/backend-protocol" }),
+  harmless("sticky-cookie-services", { note: notes.sticky }),
+  harmless(
+    `add-header add-header-inherit hsts hsts-behind-proxy hsts-include-subdomains hsts-max-age proxy-hide-headers
+    proxy-pass-headers proxy-redirect-from proxy-redirect-to server-tokens`,
+    { noop: off, note: notes.headers },
+  ),
+  harmless("custom-http-errors", { note: notes.errors }),
+  harmless("fail-timeout max-fails health-checks health-checks-mandatory health-checks-mandatory-queue", {
+    note: notes.health,
+  }),
+  harmless(
+    `keepalive lb-method max-conns proxy-next-upstream proxy-next-upstream-timeout proxy-next-upstream-tries slow-start
+    use-cluster-ip`,
+    { note: notes.balancing },
+  ),
+  harmless("ssl-ciphers ssl-prefer-server-ciphers", { note: notes.ciphers }),
+  harmless("proxy-buffering", { noop: off, note: notes.buffers }),
+  harmless(
+    `client-body-buffer-size proxy-buffer-size proxy-buffers proxy-busy-buffers-size proxy-max-temp-file-size
+    upstream-zone-size`,
+    { noop: always, note: notes.buffers },
+  ),
+  harmless("websocket-services", { noop: always, note: "WebSockets need no annotation" }),
+];
+
+const appProtect: readonly CatalogRow[] = [
+  restricts("app-protect-enable", { noop: off, note: notes.waf }),
+  restricts("app-protect-policy app-protect-dos-resource", { note: notes.waf }),
+  harmless("app-protect-security-log app-protect-security-log-destination app-protect-security-log-enable", {
+    note: notes.option,
+  }),
+];
+
+/** Traefik 1 and early versions of ingress-nginx both read this prefix. */
+const legacyPrefix = "ingress.kubernetes.io/";
+
+export const catalog: readonly CatalogSection[] = [
+  { title: "ingress-nginx", prefixes: [nginxPrefix], rows: ingressNginx },
+  { title: "Traefik 2 and 3", prefixes: [traefikPrefix], rows: traefik },
+  { title: "Traefik 1 and the old prefix", prefixes: [legacyPrefix, traefikPrefix], rows: traefikV1 },
+  { title: "Traefik 1 labels", prefixes: ["traefik."], rows: traefikLabels },
+  { title: "F5 NGINX Ingress Controller", prefixes: ["nginx.org/", "nginx.com/"], rows: f5 },
+  { title: "F5 App Protect", prefixes: ["appprotect.f5.com/", "appprotectdos.f5.com/"], rows: appProtect },
+];
+
+const byName: ReadonlyMap<string, Classification> = new Map(
+  catalog.flatMap(({ prefixes, rows }) =>
+    rows.flatMap((entry) => prefixes.flatMap((prefix) => entry.names.map((name) => [prefix + name, entry] as const))),
+  ),
+);
+
+/** Traefik ignores the case of its keys, and numbers its domains. */
+export function canonicalName(key: string): string {
+  return key.startsWith("traefik.") ? key.toLowerCase().replace(/\.domains\.\d+\./, ".domains.n.") : key;
+}
+
+const suggestsAccessControl =
+  /auth|allow|deny|block|whitelist|blacklist|source|cidr|acl|limit|snippet|config|waf|secur|protect|jwt|oidc|key|secret|passw|verify|polic|middleware|entry-?point|tls|internal|private|restrict/i;
+
+/** Returns undefined for an annotation that belongs to none of these controllers. */
+export function classify(key: string): Classification | undefined {
+  const name = canonicalName(key);
+  const known = byName.get(name);
+  if (known !== undefined) return known;
+  const prefix = catalog.flatMap(({ prefixes }) => prefixes).find((one) => name.startsWith(one));
+  // Keys such as "traefik.io/..." are not Traefik 1 labels.
+  if (prefix === undefined || name.includes("/", prefix.length)) return undefined;
+  const shortName = name.slice(prefix.length);
+  const current = prefix === legacyPrefix ? byName.get(nginxPrefix + shortName) : undefined;
+  if (current?.implemented) return { ...current, implemented: false, note: `use the prefix ${nginxPrefix}` };
+  if (current !== undefined) return current;
+  return suggestsAccessControl.test(shortName) && !shortName.startsWith("cors-")
+    ? { restricts: true, note: "unknown, and its name suggests access control" }
+    : { restricts: false, note: "unknown" };
+}

@@ -1,0 +1,93 @@
+/** Parses snippets of nginx configuration, and decides whether one can be left out without opening access. Pure. */
+
+export interface Directive {
+  readonly name: string;
+  /** Without their quotes. */
+  readonly args: readonly string[];
+  readonly block?: readonly Directive[];
+}
+
+/** As in nginx, quotes, "#" and "}" are special only at the start of a token, and "${name}" does not open a block. */
+const token = /\s+|#[^\n]*|([;{}])|"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)'|((?!["'])(?:\$\{|\\.|[^\s;{\\])+)/gsy;
+
+/** Returns undefined if quotes or braces are unbalanced. The last semicolon may be missing. */
+export function parseSnippet(text: string): Directive[] | undefined {
+  const top: Directive[] = [];
+  const open = [top];
+  let words: string[] = [];
+  let parsedLength = 0;
+  const finish = (block?: Directive[]) => {
+    const [name = "", ...args] = words;
+    open.at(-1)?.push({ name, args, ...(block === undefined ? {} : { block }) });
+    if (block !== undefined) open.push(block);
+    words = [];
+  };
+  for (const [all, punctuation, doubleQuoted, singleQuoted, bare] of text.matchAll(token)) {
+    parsedLength += all.length;
+    const word = doubleQuoted ?? singleQuoted ?? bare;
+    if (word !== undefined) words.push(word.replace(/\\(["'\\])/g, "$1"));
+    else if (punctuation === "}") {
+      if (words.length > 0 || open.length === 1) return undefined;
+      open.pop();
+    } else if (punctuation !== undefined) {
+      if (words.length === 0 || open.length > maxDepth) return undefined;
+      finish(punctuation === "{" ? [] : undefined);
+    }
+  }
+  if (parsedLength < text.length || open.length > 1) return undefined;
+  if (words.length > 0) finish();
+  return top;
+}
+
+const maxDepth = 32;
+
+/** These change response headers, logging, compression, caching or tuning, and never which requests reach the backend. */
+export const harmlessDirectives: readonly string[] = `
+  access_log add_header add_trailer brotli brotli_* charset chunked_transfer_encoding client_body_buffer_size
+  client_body_timeout client_header_buffer_size client_header_timeout client_max_body_size default_type error_log etag
+  expires grpc_connect_timeout grpc_read_timeout grpc_send_timeout gzip gzip_* http2_push_preload keepalive_requests
+  keepalive_timeout large_client_header_buffers log_not_found more_clear_headers more_set_headers port_in_redirect
+  proxy_buffer_size proxy_buffering proxy_buffers proxy_busy_buffers_size proxy_cache proxy_cache_* proxy_connect_timeout
+  proxy_cookie_* proxy_hide_header proxy_http_version proxy_ignore_headers proxy_max_temp_file_size proxy_next_upstream
+  proxy_next_upstream_* proxy_no_cache proxy_pass_header proxy_read_timeout proxy_redirect proxy_request_buffering
+  proxy_send_timeout proxy_socket_keepalive rewrite_log send_timeout sendfile server_tokens sub_filter sub_filter_*
+  tcp_nodelay tcp_nopush underscores_in_headers`
+  .trim()
+  .split(/\s+/);
+
+const identityHeader =
+  /auth|user|mail|group|role|admin|tenant|token|secret|key|cert|client|verif|remote|internal|cookie/i;
+const identityVariable = /\$\{?(ssl_client|remote_user|upstream_http|jwt_|auth)/i;
+const transportHeader = /^(connection|upgrade|accept-encoding|sec-websocket-.*)$/i;
+/** Variables that the generated configuration or nginx itself reads to route a request. */
+const routingVariable = /^\$(proxy_|pass_|service_|best_http_host|target|namespace|ingress_name|location_path|args$)/;
+
+/** Whether a backend may rely on this request header being overwritten or removed, because it identifies the client. */
+export function isSecurityHeader(name: string, value: string): boolean {
+  return !transportHeader.test(name) && (value === "" || identityHeader.test(name) || identityVariable.test(value));
+}
+
+function isHarmless({ name, args, block }: Directive): boolean {
+  // A `location` is never harmless: even an empty one takes its path away from the backend.
+  if (block !== undefined) return name === "if" && block.every(isHarmless);
+  const [first = "", second = ""] = args;
+  if (name === "proxy_set_header" || name === "grpc_set_header") return !isSecurityHeader(first, second);
+  if (name === "set") return !routingVariable.test(first);
+  return harmlessDirectives.some((known) =>
+    known.endsWith("*") ? name.startsWith(known.slice(0, -1)) : name === known,
+  );
+}
+
+/** Why the snippet may restrict access, or undefined if all its directives are known to be harmless. */
+export function snippetRisk(text: string): string | undefined {
+  const directives = parseSnippet(text);
+  if (directives === undefined) return "it cannot be parsed";
+  const risky = (directive: Directive): string[] => {
+    if (isHarmless(directive)) return [];
+    const { name, args, block } = directive;
+    if (name === "if" && block !== undefined) return block.flatMap(risky);
+    return [name.endsWith("_set_header") ? `${name} ${args[0] ?? ""}` : name];
+  };
+  const names = [...new Set(directives.flatMap(risky))];
+  return names.length === 0 ? undefined : `it contains ${names.map((name) => JSON.stringify(name)).join(", ")}`;
+}
