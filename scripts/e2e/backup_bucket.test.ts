@@ -3,8 +3,10 @@ import { expect, test } from "bun:test";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { ownerOf } from "../../src/backup/names.ts";
+import { prune } from "../../src/backup/prune.ts";
 import { type S3Access, s3Place } from "../../src/backup/s3.ts";
-import { listBackups, removeOldest, saveBackup } from "../../src/backup/save.ts";
+import { listBackups, saveBackup } from "../../src/backup/save.ts";
 import { opened } from "../../src/backup/seal.ts";
 import { realHttpClient } from "../../src/env/real/http_client.ts";
 import { freePort } from "../../src/env/real/real.test_support.ts";
@@ -66,9 +68,10 @@ async function withStore(work: (access: S3Access) => Promise<void>): Promise<voi
 async function makeBucket(access: S3Access, name: string): Promise<void> {
   const { AwsV4Signer } = await import("aws4fetch");
   for (let attempt = 0; ; attempt++) {
-    const { endpoint, ...rest } = access;
+    const { endpoint, region } = access;
     const { url, headers } = await new AwsV4Signer({
-      ...rest,
+      ...keys,
+      region,
       service: "s3",
       method: "PUT",
       url: `${endpoint}/${name}`,
@@ -85,10 +88,12 @@ test.skipIf(weed === null)(
   async () => {
     await withStore(async (access) => {
       await makeBucket(access, "harbour");
-      const place = s3Place(realHttpClient, "s3://harbour/a b", access);
+      const place = s3Place(realHttpClient, "s3://harbour/a b's+(c)&d", access);
       const seal = { passphrase: "correct horse", workFactor: 4 };
       const atMs = Date.parse("2026-11-23T12:00:00Z");
       // Random, or it would be compressed to nothing: the second takes three parts.
+      const owner = ownerOf("the-uid", "1", "nightly");
+      let latest = "";
       const sizes = [1000, 40_000_000];
       for (const [minute, size] of sizes.entries()) {
         const content = new Uint8Array(size);
@@ -96,12 +101,14 @@ test.skipIf(weed === null)(
         const archive = async function* () {
           yield content;
         };
-        const { name } = await saveBackup({ archive: archive(), seal, place, nowMs: atMs + minute * 60_000 });
+        const { name } = await saveBackup({ archive: archive(), seal, place, owner, nowMs: atMs + minute * 60_000 });
+        latest = name;
         const back = await Array.fromAsync(await opened(name, place.read(name), seal));
         expect(Buffer.concat(back).equals(content)).toBe(true);
       }
-      expect(await removeOldest(place, 1)).toEqual(["wherry-20261123T120000Z.tar.gz.age"]);
-      expect(await listBackups(place)).toHaveLength(1);
+      const retention = { schedule: { keep: 1 }, owner, incarnation: "1", latest };
+      expect(await prune(place, retention, new AbortController().signal)).toEqual({ unadopted: 0 });
+      expect((await listBackups(place)).map(({ name }) => name)).toEqual([latest]);
       const stranger = s3Place(realHttpClient, "s3://harbour", { ...access, secretAccessKey: "wrong" });
       await expect(stranger.list()).rejects.toThrow(/refuses GET s3:\/\/harbour: 403, /);
       await expect(s3Place(realHttpClient, "s3://nobody", access).list()).rejects.toThrow(/404, /);

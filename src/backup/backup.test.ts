@@ -8,8 +8,10 @@ import { openEmbeddedStore } from "../store/embedded_store.ts";
 import { silentLog } from "../store/log.test_support.ts";
 import { type Backup, type Credentials, readArchive, writeArchive } from "./archive.ts";
 import { folder } from "./folder.ts";
+import { ownerOf } from "./names.ts";
+import { prune } from "./prune.ts";
 import { restoreBackup } from "./restore.ts";
-import { listBackups, removeOldest, saveBackup } from "./save.ts";
+import { listBackups, saveBackup } from "./save.ts";
 import { type Opening, opened } from "./seal.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
@@ -123,8 +125,7 @@ describe("an archive", () => {
 
 describe("a folder of backups", () => {
   const at = (disk: SimulatedDisk) => folder(disk, "/backups");
-  const save = (disk: SimulatedDisk, minute = 0) =>
-    saveBackup({ archive: from(made), seal, place: at(disk), nowMs: atMs + minute * 60_000 });
+  const save = (disk: SimulatedDisk) => saveBackup({ archive: from(made), seal, place: at(disk), nowMs: atMs });
   const open = async (disk: SimulatedDisk, name: string, opening: Opening) =>
     readArchive(name, await opened(name, at(disk).read(name), opening));
   const empty = async () => {
@@ -159,9 +160,15 @@ describe("a folder of backups", () => {
 
   test("keeps the newest, and nothing that was not written whole", async () => {
     const disk = await empty();
-    for (const minute of [0, 1, 2]) await save(disk, minute);
+    const owner = ownerOf("the-uid", "1", "nightly");
+    let latest = "";
+    for (const minute of [0, 1, 2]) {
+      const nowMs = atMs + minute * 60_000;
+      latest = (await saveBackup({ archive: from(made), seal, place: at(disk), nowMs, owner })).name;
+    }
     await disk.writeFileAtomic("/backups/letter", bytes("mine"));
-    expect(await removeOldest(at(disk), 2)).toEqual(["wherry-20261123T120000Z.tar.gz.age"]);
+    const retention = { schedule: { keep: 2 }, owner, incarnation: "1", latest };
+    expect(await prune(at(disk), retention, new AbortController().signal)).toEqual({ unadopted: 0 });
     expect((await listBackups(at(disk))).map(({ created }) => created)).toEqual([
       "2026-11-23T12:02:00Z",
       "2026-11-23T12:01:00Z",

@@ -62,6 +62,11 @@ export function folder(disk: Disk, path: string): Place {
       await disk.remove(inside(file));
       await disk.syncDirectory(path);
     },
+
+    async removeIncomplete(isOwn) {
+      for (const name of await disk.list(path))
+        if (name.endsWith(unfinished) && isOwn(name.slice(0, -unfinished.length))) await disk.remove(inside(name));
+    },
   };
 }
 

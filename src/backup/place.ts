@@ -11,6 +11,8 @@ export interface Place {
   /** Rejects with BackupError when there is none. */
   read(file: string): AsyncIterable<Uint8Array>;
   remove(file: string): Promise<void>;
+  /** Deletes what interrupted writes left behind, for the file names that `isOwn` accepts. */
+  removeIncomplete?(isOwn: (file: string) => boolean): Promise<void>;
 }
 
 export interface StoredFile {

@@ -1,132 +1,146 @@
-/** Backups in a bucket of an S3-compatible store. Its signer is loaded when it is needed. */
+/** Backups in a bucket of an S3-compatible store. */
 import type { HttpClient } from "../env/http.ts";
 import { BackupError } from "./backup_error.ts";
 import type { Place, StoredFile } from "./place.ts";
+import { type S3Access, S3Client, S3Error } from "./s3_client.ts";
+import { elements, escapeXml, textIn } from "./s3_xml.ts";
 
-export interface S3Access {
-  /** "https://s3.example.com:9000"; the bucket is the first part of the path. */
-  readonly endpoint: string;
-  readonly region: string;
-  readonly accessKeyId: string;
-  readonly secretAccessKey: string;
-  /** The authority of the store's certificate, PEM; absent: the system's. */
-  readonly caPem?: string | undefined;
-}
+export type { S3Access };
 
-/** The store wants 5 MiB at least for all parts but the last, and takes 10 000 of them. */
+/** S3 requires at least 5 MiB for every part but the last, and accepts 10,000 parts. */
 const partBytes = 16 * 1024 * 1024;
 
-/** `url`: s3://BUCKET/PREFIX. */
-export function s3Place(httpClient: HttpClient, url: string, access: S3Access): Place {
-  const [, bucket, folders = ""] = /^s3:\/\/([^/]+)\/?(.*?)\/*$/.exec(url) ?? [];
-  if (bucket === undefined) throw new BackupError(`"${url}" is no bucket: want s3://BUCKET or s3://BUCKET/PREFIX`);
-  const prefix = folders === "" ? "" : `${folders}/`;
+/** `url` is s3://BUCKET/PREFIX. `signal` cancels requests in flight. */
+export function s3Place(httpClient: HttpClient, url: string, access: S3Access, signal?: AbortSignal): Place {
+  const [, bucket, path = ""] = /^s3:\/\/([^/]+)\/?(.*?)\/*$/.exec(url) ?? [];
+  if (bucket === undefined) throw new BackupError(`"${url}" is not a bucket: use s3://BUCKET or s3://BUCKET/PREFIX`);
+  // URLs resolve dot segments, so the object would be written outside the prefix that is listed.
+  if (path.split("/").some((segment) => segment === "." || segment === ".."))
+    throw new BackupError(`"${url}" has "." or ".." in its prefix: write the prefix without them`);
+  const prefix = path === "" ? "" : `${path}/`;
+  const name = url.replace(/\/+$/, "");
+  const client = new S3Client(httpClient, bucket, access, signal);
 
-  const ask = async (
-    method: "GET" | "PUT" | "POST" | "DELETE",
-    file: string,
-    query: Readonly<Record<string, string>> = {},
-    body?: Uint8Array<ArrayBuffer> | string,
-  ): Promise<Response> => {
-    const path = file === "" ? "" : `/${(prefix + file).split("/").map(encodeURIComponent).join("/")}`;
-    const target = new URL(`${access.endpoint.replace(/\/+$/, "")}/${bucket}${path}`);
-    for (const [name, value] of Object.entries(query)) target.searchParams.set(name, value);
-    const { AwsV4Signer } = await import("aws4fetch");
-    const { endpoint: _, caPem, ...keys } = access;
-    const signed = await new AwsV4Signer({ ...keys, service: "s3", method, url: target.href }).sign();
-    const doing = `${method} ${url}${file === "" ? "" : `/${file}`}`;
-    let answer: Response;
-    try {
-      answer = await httpClient.fetch(signed.url.href, {
-        method,
-        headers: signed.headers,
-        isOutside: true,
-        ...(caPem === undefined ? {} : { tls: { caPem } }),
-        ...(body === undefined ? {} : { body }),
-      });
-    } catch (cause) {
-      throw new BackupError(`${access.endpoint} does not answer (${doing}): is the address right, and is it up?`, {
-        cause,
-      });
-    }
-    if (answer.ok) return answer;
-    const text = await answer.text();
-    const why = /<Message>([^<]*)/.exec(text)?.[1] ?? /<Code>([^<]*)/.exec(text)?.[1] ?? "no reason given";
-    throw new BackupError(`${access.endpoint} refuses ${doing}: ${answer.status}, ${why}`);
-  };
-
-  const readFile = async function* (file: string): AsyncGenerator<Uint8Array> {
-    const { body } = await ask("GET", file);
-    if (body !== null) yield* body;
-  };
-
-  const upload = async (file: string, content: AsyncIterable<Uint8Array>): Promise<void> => {
-    const parts = inParts(content);
-    const first = await parts.next();
-    const second = await parts.next();
-    if (first.done === true || second.done === true) {
-      await ask("PUT", file, {}, first.done === true ? new Uint8Array() : first.value);
-      return;
-    }
-    const uploadId = tag(await (await ask("POST", file, { uploads: "" })).text(), "UploadId");
-    try {
-      const etags: string[] = [];
-      const send = async (part: Uint8Array<ArrayBuffer>) => {
-        const answer = await ask("PUT", file, { partNumber: String(etags.length + 1), uploadId }, part);
-        etags.push(answer.headers.get("etag") ?? "");
-      };
-      await send(first.value);
-      await send(second.value);
-      for await (const part of parts) await send(part);
-      const list = etags.map((etag, at) => `<Part><PartNumber>${at + 1}</PartNumber><ETag>${etag}</ETag></Part>`);
-      const wish = `<CompleteMultipartUpload>${list.join("")}</CompleteMultipartUpload>`;
-      const answer = await (await ask("POST", file, { uploadId }, wish)).text();
-      // A failure may come after the status was sent.
-      if (answer.includes("<Error>"))
-        throw new BackupError(`${access.endpoint} could not put ${file} together: ${tag(answer, "Message")}`);
-    } catch (error) {
-      await ask("DELETE", file, { uploadId }).catch(() => undefined);
-      throw error;
+  const list = async (start: string): Promise<StoredFile[]> => {
+    const found: StoredFile[] = [];
+    let query: Record<string, string> = { "list-type": "2", prefix: prefix + start, delimiter: "/" };
+    for (;;) {
+      const { text } = await client.send({ method: "GET", query });
+      if (!/<ListBucket\w*Result/.test(text))
+        throw new BackupError(`${access.endpoint} did not return a bucket listing: check that it is an S3 endpoint`);
+      for (const entry of elements(text, "Contents")) {
+        const key = textIn(entry, "Key");
+        const file = key.slice(prefix.length);
+        if (key.startsWith(prefix) && !file.includes("/"))
+          found.push({ name: file, bytes: Number(textIn(entry, "Size")) });
+      }
+      if (textIn(text, "IsTruncated") !== "true") return found.sort((a, b) => (a.name < b.name ? -1 : 1));
+      const token = textIn(text, "NextContinuationToken");
+      if (token === "" || token === query["continuation-token"])
+        throw new BackupError(`${access.endpoint} truncated the listing of ${name} and gave no way to continue it`);
+      query = { ...query, "continuation-token": token };
     }
   };
 
   return {
-    name: url.replace(/\/+$/, ""),
-
-    async list() {
-      const found: StoredFile[] = [];
-      let query: Record<string, string> = { "list-type": "2", prefix };
-      for (;;) {
-        const text = await (await ask("GET", "", query)).text();
-        for (const [entry] of text.matchAll(/<Contents>.*?<\/Contents>/gs)) {
-          const name = unescaped(tag(entry, "Key")).slice(prefix.length);
-          if (!name.includes("/")) found.push({ name, bytes: Number(tag(entry, "Size")) });
-        }
-        if (!text.includes("<IsTruncated>true")) break;
-        query = { ...query, "continuation-token": unescaped(tag(text, "NextContinuationToken")) };
-      }
-      return found.sort((a, b) => (a.name < b.name ? -1 : 1));
-    },
+    name,
+    list: () => list(""),
 
     async write(file, content, check) {
-      await upload(file, content);
+      if ((await list(file)).some((found) => found.name === file))
+        throw new BackupError(`${name}/${file} is there already`);
+      await upload(client, prefix + file, content);
       try {
-        await check(readFile(file));
+        await check(client.download(prefix + file));
       } catch (error) {
-        await ask("DELETE", file).catch(() => undefined);
+        // Also after a cancellation: an unverified object must not count as a backup.
+        await remove(new S3Client(httpClient, bucket, access), prefix + file).catch(() => undefined);
         throw error;
       }
     },
 
-    read: readFile,
-
-    async remove(file) {
-      await ask("DELETE", file);
-    },
+    read: (file) => client.download(prefix + file),
+    remove: (file) => remove(client, prefix + file),
   };
 }
 
-/** What comes, in parts of equal size but for the last. */
+async function upload(client: S3Client, key: string, content: AsyncIterable<Uint8Array>): Promise<void> {
+  const parts = inParts(content);
+  try {
+    const first = await parts.next();
+    const second = await parts.next();
+    if (first.done === true || second.done === true)
+      await client.send({ method: "PUT", key, body: first.value ?? new Uint8Array() });
+    else await uploadParts(client, key, [[first.value, second.value], parts]);
+  } finally {
+    // Releases the store's snapshot if the upload failed early.
+    await parts.return(undefined);
+  }
+}
+
+type Part = Uint8Array<ArrayBuffer>;
+
+async function uploadParts(
+  client: S3Client,
+  key: string,
+  batches: readonly (Iterable<Part> | AsyncIterable<Part>)[],
+): Promise<void> {
+  const uploadId = textIn((await client.send({ method: "POST", key, query: { uploads: "" } })).text, "UploadId");
+  try {
+    const uploaded: string[] = [];
+    for (const batch of batches)
+      for await (const body of batch) {
+        const partNumber = String(uploaded.length + 1);
+        const { headers } = await client.send({ method: "PUT", key, query: { partNumber, uploadId }, body });
+        const etag = escapeXml(headers.get("etag") ?? "");
+        uploaded.push(`<Part><PartNumber>${partNumber}</PartNumber><ETag>${etag}</ETag></Part>`);
+      }
+    const body = `<CompleteMultipartUpload>${uploaded.join("")}</CompleteMultipartUpload>`;
+    await client.send({ method: "POST", key, query: { uploadId }, body }).catch((error: unknown) => {
+      // A retry after a lost response finds the upload completed. Reading the object back decides.
+      if (!(error instanceof S3Error && error.code === "NoSuchUpload")) throw error;
+    });
+  } catch (error) {
+    await client.send({ method: "DELETE", key, query: { uploadId }, isCleanup: true }).catch(() => undefined);
+    throw error;
+  }
+}
+
+/**
+ * In a versioned bucket, which every Backblaze B2 bucket is, a plain DELETE only hides the object, so its versions are
+ * deleted instead. A locked object stays visible, so that it is deleted once its retention period is over.
+ */
+async function remove(client: S3Client, key: string): Promise<void> {
+  const versions = await versionsOf(client, key);
+  try {
+    for (const versionId of versions) await client.send({ method: "DELETE", key, query: { versionId } });
+    if (versions.length > 0) return;
+  } catch (error) {
+    const isDenied = error instanceof S3Error && (error.status === 403 || error.status === 401);
+    if (!isDenied || /\block|WORM|retention|legal hold/i.test(error.reason)) throw error;
+  }
+  const { headers } = await client.send({ method: "DELETE", key });
+  if (headers.get("x-amz-delete-marker") === "true")
+    throw new BackupError(
+      `${key} is hidden but still uses space, because the bucket is versioned: allow s3:ListBucketVersions and s3:DeleteObjectVersion, or expire noncurrent versions with a lifecycle rule`,
+    );
+}
+
+/** Version IDs of one key. Empty if the bucket is not versioned, or if the store or the credentials cannot list them. */
+async function versionsOf(client: S3Client, key: string): Promise<string[]> {
+  try {
+    const { text } = await client.send({ method: "GET", query: { versions: "", prefix: key } });
+    const ids = [...elements(text, "Version"), ...elements(text, "DeleteMarker")]
+      .filter((entry) => textIn(entry, "Key") === key)
+      .map((entry) => textIn(entry, "VersionId"));
+    return ids.every((id) => id === "null" || id === "") ? [] : ids;
+  } catch (error) {
+    if (error instanceof S3Error && (error.status < 500 || error.status === 501)) return [];
+    throw error;
+  }
+}
+
+/** Splits a stream into parts of equal size, except for the last one. */
 async function* inParts(content: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array<ArrayBuffer>, undefined> {
   let part = new Uint8Array(partBytes);
   let filled = 0;
@@ -143,7 +157,3 @@ async function* inParts(content: AsyncIterable<Uint8Array>): AsyncGenerator<Uint
     }
   if (filled > 0) yield part.slice(0, filled);
 }
-
-const tag = (xml: string, name: string) => new RegExp(`<${name}>([^<]*)`).exec(xml)?.[1] ?? "";
-const escapes: Readonly<Record<string, string>> = { amp: "&", lt: "<", gt: ">", quot: '"', apos: "'" };
-const unescaped = (text: string) => text.replace(/&(amp|lt|gt|quot|apos);/g, (_, name: string) => escapes[name] ?? "");

@@ -1,6 +1,7 @@
-/** A backup is sealed, kept in its place, read again and compared; then the oldest that are too many go. */
+/** Encrypts a backup, writes it to its destination, and verifies it by reading it back. */
 import { createHash } from "node:crypto";
 import { BackupError } from "./backup_error.ts";
+import { backupName, type Owner, parseBackupName } from "./names.ts";
 import type { Place, StoredFile } from "./place.ts";
 import { type Seal, sealed } from "./seal.ts";
 
@@ -9,18 +10,11 @@ export interface KeptBackup extends StoredFile {
   readonly created: string;
 }
 
-const form = /^wherry-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z\.tar\.gz\.age$/;
-
-/** "wherry-20261123T120000Z.tar.gz.age": they sort by their time. */
-export function backupName(nowMs: number): string {
-  return `wherry-${new Date(nowMs).toISOString().replace(/[-:]|\.\d+/g, "")}.tar.gz.age`;
-}
-
-/** Those in a place, the newest first; what others have put there is left out. */
+/** The backups in a destination, newest first. Other files are left out. */
 export async function listBackups(place: Place): Promise<KeptBackup[]> {
   const found = (await place.list()).flatMap((file) => {
-    const [, year, month, day, hour, minute, second] = form.exec(file.name) ?? [];
-    return year === undefined ? [] : [{ ...file, created: `${year}-${month}-${day}T${hour}:${minute}:${second}Z` }];
+    const created = parseBackupName(file.name)?.created;
+    return created === undefined ? [] : [{ ...file, created }];
   });
   return found.reverse();
 }
@@ -31,7 +25,9 @@ export interface Saving {
   readonly seal: Seal;
   readonly place: Place;
   readonly nowMs: number;
-  /** Called after each piece: others may have a turn. */
+  /** Set for scheduled backups. */
+  readonly owner?: Owner;
+  /** Called after each chunk, to yield to other work. If it rejects, the backup is abandoned. */
   readonly rest?: () => Promise<void>;
 }
 
@@ -40,8 +36,8 @@ export interface SavedBackup extends StoredFile {
   readonly sha256: string;
 }
 
-export async function saveBackup({ archive, seal, place, nowMs, rest }: Saving): Promise<SavedBackup> {
-  const name = backupName(nowMs);
+export async function saveBackup({ archive, seal, place, nowMs, owner, rest }: Saving): Promise<SavedBackup> {
+  const name = backupName(nowMs, owner);
   const written = createHash("sha256");
   let bytes = 0;
   const content = async function* () {
@@ -66,11 +62,4 @@ export async function saveBackup({ archive, seal, place, nowMs, rest }: Saving):
       );
   });
   return { name, bytes, sha256 };
-}
-
-/** Leaves the `keep` newest; returns the names of the others. */
-export async function removeOldest(place: Place, keep: number): Promise<string[]> {
-  const names = (await listBackups(place)).slice(keep).map(({ name }) => name);
-  for (const name of names) await place.remove(name);
-  return names;
 }

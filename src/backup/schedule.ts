@@ -18,11 +18,23 @@ export const BackupSchedule = z.object({
   version: z.literal(1),
   /** RFC 3339: a schedule that is set anew begins with a backup. */
   set: z.string(),
+  /** Stays the same when the schedule is changed. If absent, `set` identifies the schedule. */
+  id: z.string().optional(),
   /** As a CronJob's. */
   schedule: z.string(),
   to: z.string(),
   /** How many are kept. */
   keep: z.int().min(1),
+  /** Backups in `to` that the schedule did not write but may prune (`wherry backup adopt`). */
+  adopted: z
+    .object({
+      /** The store's cluster ID at the time of the adoption. */
+      incarnation: z.string(),
+      /** RFC 3339: this cluster's scheduled backups up to this time. */
+      until: z.string().optional(),
+      files: z.array(z.string()),
+    })
+    .optional(),
   seal: z.union([z.object({ passphrase: z.string() }), z.object({ recipients: z.array(z.string()).min(1) })]),
   s3: z
     .object({
@@ -30,11 +42,15 @@ export const BackupSchedule = z.object({
       region: z.string(),
       accessKeyId: z.string(),
       secretAccessKey: z.string(),
+      sessionToken: z.string().optional(),
+      addressingStyle: z.enum(["path", "virtual", "auto"]).optional(),
       caPem: z.string().optional(),
     })
     .optional(),
 });
 export type BackupSchedule = z.infer<typeof BackupSchedule>;
+
+export const scheduleIdOf = ({ id, set }: BackupSchedule) => id ?? set;
 
 /** The ConfigMap's data. */
 export const BackupState = z.object({
@@ -49,6 +65,10 @@ export const BackupState = z.object({
   /** Why the last attempt failed, and when it was. */
   problem: z.string().optional(),
   tried: z.string().optional(),
+  /** Why old backups could not be deleted after the last backup. */
+  pruneProblem: z.string().optional(),
+  /** A count: `PrunePlan.unadopted`. */
+  unadopted: z.string().optional(),
 });
 export type BackupState = z.infer<typeof BackupState>;
 
@@ -68,11 +88,12 @@ export function placeAt(
   to: string,
   access: BackupSchedule["s3"],
   { disk, httpClient }: { readonly disk: Disk; readonly httpClient: HttpClient },
+  signal?: AbortSignal,
 ): Place {
   if (!to.startsWith("s3://")) return folder(disk, to);
   if (access === undefined)
     throw new BackupError(
       `${to} needs AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment`,
     );
-  return s3Place(httpClient, to, access);
+  return s3Place(httpClient, to, access, signal);
 }

@@ -6,23 +6,31 @@ import { placeAt } from "../backup/schedule.ts";
 import { opened } from "../backup/seal.ts";
 import { type OpeningFlags, openingOf, readText } from "./backup_keys.ts";
 import type { Cli } from "./cli.ts";
+import { UsageError } from "./failure.ts";
 import { absolutePath, baseName, directoryOf } from "./path.ts";
 
 export const bucketHelp = `
 To a bucket, as in --to s3://BUCKET/PREFIX, by AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.`;
 
-/** By the variables that other programs for such stores take too. */
+/** Reads the environment variables that other S3 clients use. Returns undefined if a required one is missing. */
 export async function s3AccessOf(cli: Cli): Promise<S3Access | undefined> {
   const { environment } = cli.env;
-  const {
-    AWS_ENDPOINT_URL: endpoint,
-    AWS_ACCESS_KEY_ID: accessKeyId,
-    AWS_SECRET_ACCESS_KEY: secretAccessKey,
-  } = environment;
+  const endpoint = environment.AWS_ENDPOINT_URL_S3 || environment.AWS_ENDPOINT_URL;
+  const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey } = environment;
   if (!endpoint || !accessKeyId || !secretAccessKey) return undefined;
-  const { AWS_REGION: region, AWS_CA_BUNDLE: authority } = environment;
-  const caPem = authority ? { caPem: await readText(cli, authority, "AWS_CA_BUNDLE") } : {};
-  return { endpoint, accessKeyId, secretAccessKey, region: region || "us-east-1", ...caPem };
+  const { AWS_SESSION_TOKEN: sessionToken, AWS_CA_BUNDLE: caFile } = environment;
+  const addressingStyle = environment.AWS_S3_ADDRESSING_STYLE || "auto";
+  if (addressingStyle !== "auto" && addressingStyle !== "path" && addressingStyle !== "virtual")
+    throw new UsageError(`AWS_S3_ADDRESSING_STYLE is "${addressingStyle}": use path, virtual or auto`);
+  return {
+    endpoint,
+    accessKeyId,
+    secretAccessKey,
+    region: environment.AWS_REGION || environment.AWS_DEFAULT_REGION || "us-east-1",
+    addressingStyle,
+    ...(sessionToken ? { sessionToken } : {}),
+    ...(caFile ? { caPem: await readText(cli, caFile, "AWS_CA_BUNDLE") } : {}),
+  };
 }
 
 export const isBucket = (text: string) => text.startsWith("s3://");
@@ -33,7 +41,7 @@ export function locationOf({ env }: Cli, text: string): string {
 }
 
 export async function placeOf(cli: Cli, text: string, access?: S3Access): Promise<Place> {
-  return placeAt(locationOf(cli, text), access ?? (await s3AccessOf(cli)), cli.env);
+  return placeAt(locationOf(cli, text), isBucket(text) ? (access ?? (await s3AccessOf(cli))) : undefined, cli.env);
 }
 
 /** Opens and checks all of it. */

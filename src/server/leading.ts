@@ -8,6 +8,7 @@ import { startControllers } from "../control/controllers.ts";
 import type { CertificateMeans } from "../control/ingress/certificates.ts";
 import { startScheduler } from "../control/scheduler/scheduler.ts";
 import { describeError } from "../env/log.ts";
+import { idText } from "../store/members_file.ts";
 import { alertFindings } from "./alerts/alert_findings.ts";
 import { keepAlerts } from "./alerts/keep_alerts.ts";
 import type { ApiFront } from "./api/api_front.ts";
@@ -49,7 +50,9 @@ export function backUp(
   if (cluster === undefined) return;
   const { admin: client } = api;
   const archive = () => backupArchive({ ...api, ...env, config, client, store: cluster });
-  const options = { ...env, client, archive, nodeName: config.nodeName, log: env.log.with({ area: "backup" }) };
+  const incarnation = () => idText(cluster.status().clusterId);
+  const log = env.log.with({ area: "backup" });
+  const options = { ...env, client, archive, incarnation, nodeName: config.nodeName, log };
   parts.keep(
     "scheduled backups",
     whileLeading(store, parts.ending, (_term, signal) => keepBackups(options, signal)),
@@ -96,12 +99,12 @@ export function lead(
     readRequest: (pem) => pki.readRequest(pem),
     certify: (pem, certification) => pki.certify(api.authority, pem, certification),
   };
-  const { directoryUrl, caFile } = config.acme;
+  const { caFile, ...acme } = config.acme;
   const certificates: CertificateMeans = {
     pki,
     http: env.httpClient,
     addressesOf: (host) => env.addressesOf(host),
-    directoryUrl,
+    ...acme,
     caPem: async () => (caFile === undefined ? undefined : new TextDecoder().decode(await env.disk.readFile(caFile))),
     userAgent: `wherry/${env.version}`,
   };

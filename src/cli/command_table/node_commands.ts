@@ -76,6 +76,11 @@ export const nodeCommands: readonly CommandEntry[] = [
         load: () => import("../commands/backup_schedule.ts"),
       },
       {
+        name: "adopt",
+        summary: "let the schedule prune backups that it did not write",
+        load: () => import("../commands/backup_adopt.ts"),
+      },
+      {
         name: "list",
         aliases: ["ls"],
         summary: "which there are",

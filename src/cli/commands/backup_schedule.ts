@@ -1,15 +1,22 @@
 import { Command } from "@commander-js/extra-typings";
+import { BackupError } from "../../backup/backup_error.ts";
 import { backupProblem } from "../../backup/backup_problem.ts";
-import { type BackupSchedule, type BackupState, scheduleKey, scheduleObject } from "../../backup/schedule.ts";
+import { type BackupSchedule, scheduleIdOf } from "../../backup/schedule.ts";
 import { rfc3339 } from "../../env/clock.ts";
+import { uuid } from "../../env/random.ts";
 import { scheduleProblem } from "../../kinds/batch/cron_schedule.ts";
-import { configMapKind } from "../../kinds/core/config_map.ts";
-import { secretKind } from "../../kinds/core/secret.ts";
 import { isNotFound } from "../../kinds/status_error.ts";
-import { type ApiConnection, resourcePath } from "../api_connection.ts";
+import type { ApiConnection } from "../api_connection.ts";
 import { bucketHelp, isBucket, locationOf, placeOf, s3AccessOf } from "../backup_files.ts";
 import { sealOf } from "../backup_keys.ts";
-import { findBackupState, findSchedule, schedulePath, statePath } from "../backup_schedule.ts";
+import {
+  findBackupState,
+  findSchedule,
+  schedulePath,
+  statePath,
+  writeBackupState,
+  writeSchedule,
+} from "../backup_schedule.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../failure.ts";
 import { collect, wholeNumber } from "../flags.ts";
@@ -19,7 +26,7 @@ export function define(cli: Cli) {
     .description("Let the cluster back itself up; without arguments: say when it does, and whether it went well")
     .argument("[schedule]", 'as a CronJob has it: "0 3 * * *", @daily')
     .option("--to <place>", "a folder on each server (a mounted share), or s3://BUCKET/PREFIX")
-    .option("--keep <number>", "how many are kept there", wholeNumber, 7)
+    .option("--keep <number>", "how many of its own backups the schedule keeps", wholeNumber, 7)
     .option("--passphrase-file <file>", "seal them by the passphrase in this file (else it is asked for)")
     .option("-r, --recipient <key>", "seal them for an age key, age1...; may be repeated", collect)
     .option("--off", "end it; what is there stays")
@@ -41,8 +48,15 @@ export function define(cli: Cli) {
       const seal = await sealOf(cli, flags);
       const set = rfc3339(cli.env.clock.now());
       const place = locationOf(cli, to);
+      const before = await findSchedule(api).catch((error: unknown) => {
+        // An unreadable schedule is replaced.
+        if (!(error instanceof BackupError)) throw error;
+        return undefined;
+      });
       const wanted: BackupSchedule = {
         version: 1,
+        id: before === undefined ? uuid(cli.env.random) : scheduleIdOf(before),
+        adopted: before?.to === place ? before.adopted : undefined,
         set,
         schedule,
         to: place,
@@ -50,9 +64,12 @@ export function define(cli: Cli) {
         seal: "passphrase" in seal ? { passphrase: seal.passphrase } : { recipients: [...seal.recipients] },
         ...(s3 === undefined ? {} : { s3 }),
       };
-      const state: BackupState = { set, to: place, due: set };
-      await replace(api, configMapKind, statePath, { data: state });
-      await replace(api, secretKind, schedulePath, { stringData: { [scheduleKey]: JSON.stringify(wanted) } });
+      await writeBackupState(api, { set, to: place, due: set });
+      await writeSchedule(api, wanted);
+      if (s3?.sessionToken !== undefined)
+        await cli.warn(
+          "warning: AWS_SESSION_TOKEN is set. Scheduled backups fail when these temporary credentials expire: use a long-lived key",
+        );
       await cli.print("The first backup is made within a minute. Whether it went well: wherry backup schedule");
     });
 }
@@ -68,21 +85,15 @@ async function show(cli: Cli, api: ApiConnection): Promise<void> {
   await cli.print(
     state?.last === undefined ? "none made yet" : `last: ${state.last} (${state.file}), next: ${state.due}`,
   );
+  if (state?.pruneProblem !== undefined) await cli.warn(`warning: cannot delete old backups: ${state.pruneProblem}`);
+  if (state?.unadopted !== undefined)
+    await cli.warn(
+      `note: backups from before a restore or from an earlier schedule are not pruned (${state.unadopted} found). To include them: wherry backup adopt`,
+    );
 }
 
 async function remove(api: ApiConnection, path: string): Promise<void> {
   await api.json({ method: "DELETE", path }).catch((error: unknown) => {
     if (!isNotFound(error)) throw error;
   });
-}
-
-async function replace(
-  api: ApiConnection,
-  kind: typeof secretKind | typeof configMapKind,
-  path: string,
-  content: Readonly<Record<string, unknown>>,
-): Promise<void> {
-  await remove(api, path);
-  const body = { apiVersion: kind.apiVersion, kind: kind.kind, metadata: scheduleObject, ...content };
-  await api.json({ method: "POST", path: resourcePath(kind, scheduleObject.namespace), body });
 }

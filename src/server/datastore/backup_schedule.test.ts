@@ -9,6 +9,7 @@ import { eventKind } from "../../kinds/core/event.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { simulate } from "../../sim/simulation.ts";
 import { keepBackups } from "./backup_schedule.ts";
+import type { Attempt, BackupResult } from "./scheduled_backup.ts";
 
 const minuteMs = 60_000;
 
@@ -45,7 +46,7 @@ async function withSchedule(
     const unused = () => {
       throw new Error("nothing here reads the archive");
     };
-    const effects = { disk: unused as never, httpClient: { fetch: unused }, archive: unused };
+    const effects = { incarnation: unused, disk: unused as never, httpClient: { fetch: unused }, archive: unused };
     const lead = () => void keepBackups({ ...effects, clock, client, log, save, nodeName: "n1" }, sim.signal);
     await check(cluster, saved, place, lead);
   });
@@ -97,6 +98,106 @@ describe("a schedule of backups", () => {
       await cluster.clock.advance(11 * minuteMs);
       expect(saved).toHaveLength(1);
       expect(backupProblem(await stateOf(cluster), cluster.clock.now())).toBeUndefined();
+    });
+  });
+});
+
+describe("a destination that does not respond", () => {
+  /** Attempts at "/stuck" never end, and ignore their signal. */
+  async function withStuckDestination(
+    check: (
+      cluster: TestCluster,
+      attempts: readonly Attempt[],
+      controls: { moveTo(to: string): Promise<unknown>; loseLeadership(): Promise<void> },
+    ) => Promise<void>,
+  ) {
+    await simulate(1, async (sim) => {
+      const cluster = testCluster(sim);
+      const { clock, client, log } = cluster;
+      const secretFor = (to: string) => {
+        const seal = { passphrase: "correct horse" };
+        const schedule: BackupSchedule = {
+          version: 1,
+          set: rfc3339(clock.now()),
+          schedule: "@daily",
+          to,
+          keep: 3,
+          seal,
+        };
+        return { metadata: scheduleObject, data: { [scheduleKey]: btoa(JSON.stringify(schedule)) } };
+      };
+      await client.create(secretKind, secretFor("/stuck"));
+      const attempts: Attempt[] = [];
+      const save = (attempt: Attempt): Promise<BackupResult> => {
+        attempts.push(attempt);
+        const { to } = attempt.schedule;
+        const pruned = { unadopted: 0, ...(to === "/locked" ? { problem: "it is locked" } : {}) };
+        return to === "/stuck" ? new Promise(() => {}) : Promise.resolve({ name: "file", pruned });
+      };
+      const unused = () => {
+        throw new Error("not used by the scheduler");
+      };
+      const effects = { incarnation: unused, disk: unused as never, httpClient: { fetch: unused }, archive: unused };
+      const term = new AbortController();
+      const signal = AbortSignal.any([term.signal, sim.signal]);
+      const running = keepBackups({ ...effects, clock, client, log, save, nodeName: "n1" }, signal);
+      await clock.advance(minuteMs);
+      await check(cluster, attempts, {
+        moveTo: (to) => client.update(secretKind, secretFor(to)),
+        loseLeadership: () => {
+          term.abort();
+          return clock.complete(running, 1000);
+        },
+      });
+    });
+  }
+
+  test("does not delay a changed schedule", async () => {
+    await withStuckDestination(async (cluster, attempts, { moveTo }) => {
+      await moveTo("/healthy");
+      await cluster.clock.advance(minuteMs);
+      expect(attempts.map(({ schedule }) => schedule.to)).toEqual(["/stuck", "/healthy"]);
+      expect(attempts[0]?.signal.aborted).toBe(true);
+      expect(await stateOf(cluster)).toMatchObject({ to: "/healthy", file: "file" });
+    });
+  });
+
+  test("is reported, and gets no second attempt while the first one is blocked", async () => {
+    await withStuckDestination(async (cluster, attempts) => {
+      await cluster.clock.advance(60 * minuteMs);
+      expect(attempts).toHaveLength(1);
+      expect(cluster.api.stored(eventKind).map(({ message }) => message)).toEqual([
+        "on n1: /stuck did not respond for 20 minutes",
+        "on n1: an earlier backup to /stuck is still blocked: check that it responds",
+      ]);
+    });
+  });
+
+  test("leaves no state behind when the schedule is turned off", async () => {
+    await withStuckDestination(async ({ client, clock, api }, attempts) => {
+      await client.delete(secretKind, scheduleObject);
+      await clock.advance(60 * minuteMs);
+      expect(attempts[0]?.signal.aborted).toBe(true);
+      expect(api.stored(configMapKind)).toEqual([]);
+    });
+  });
+
+  test("does not hold up a leader change", async () => {
+    await withStuckDestination(async (_, attempts, { loseLeadership }) => {
+      await loseLeadership();
+      expect(attempts[0]?.signal.aborted).toBe(true);
+    });
+  });
+
+  test("to deletions raises a warning, but the backup counts and is not repeated", async () => {
+    await withStuckDestination(async (cluster, attempts, { moveTo }) => {
+      await moveTo("/locked");
+      await cluster.clock.advance(30 * minuteMs);
+      expect(attempts).toHaveLength(2);
+      const state = await stateOf(cluster);
+      expect(state.pruneProblem).toBe("it is locked");
+      expect(backupProblem(state, cluster.clock.now())).toBeUndefined();
+      expect(cluster.api.stored(eventKind).map(({ reason }) => reason)).toContain("BackupPruneFailed");
     });
   });
 });

@@ -1,30 +1,28 @@
-import { removeOldest, type SavedBackup, saveBackup } from "../../backup/save.ts";
-import { type BackupSchedule, BackupState, placeAt, readSchedule, scheduleObject } from "../../backup/schedule.ts";
+/** The backup scheduler: decides when a backup is due, supervises the attempt and records the result. */
+import { BackupError } from "../../backup/backup_error.ts";
+import { type BackupSchedule, BackupState, readSchedule, scheduleObject } from "../../backup/schedule.ts";
 import type { Client } from "../../client/client.ts";
 import { EventRecorder } from "../../client/events.ts";
 import { nextTime } from "../../control/workloads/cron_times.ts";
-import { nextBeat, rfc3339, sleep } from "../../env/clock.ts";
-import type { Env } from "../../env/env.ts";
+import { nextBeat, rfc3339 } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { parseSchedule } from "../../kinds/batch/cron_schedule.ts";
-import { type ConfigMap, configMapKind } from "../../kinds/core/config_map.ts";
+import { configMapKind } from "../../kinds/core/config_map.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
-import { editable, type Observed } from "../../kinds/kind.ts";
+import { editable } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/status_error.ts";
+import { type Attempt, type BackupResult, type BackupSources, runScheduledBackup } from "./scheduled_backup.ts";
 
-export interface ScheduledBackupsOptions extends Pick<Env, "clock" | "log" | "disk" | "httpClient"> {
-  readonly client: Client;
+export interface ScheduledBackupsOptions extends BackupSources {
   readonly nodeName: string;
-  /** backup/archive.ts */
-  readonly archive: () => AsyncIterable<Uint8Array>;
-  /** Default: seals the archive and keeps it where the schedule says. */
-  readonly save?: (schedule: BackupSchedule) => Promise<Pick<SavedBackup, "name">>;
+  /** Default: `runScheduledBackup`. */
+  readonly save?: (attempt: Attempt) => Promise<BackupResult>;
 }
 
-const lookEveryMs = 15_000;
+const pollMs = 15_000;
 const retryMs = 10 * 60_000;
-/** Of scrypt: a tenth of a second and 32 MiB, for a server has other things to do. */
-const workFactor = 15;
+/** An attempt that moves no data for this long fails. Requests to a bucket have shorter timeouts of their own. */
+const stallMs = 20 * 60_000;
 
 /** When a backup is to be made; undefined: never. `state` is of this schedule, or of none. */
 export function dueAt(schedule: BackupSchedule, state: BackupState | undefined, timeZone: string): number | undefined {
@@ -37,88 +35,150 @@ export function dueAt(schedule: BackupSchedule, state: BackupState | undefined, 
 }
 
 /**
- * As the leader: makes the backups that are due, until `signal` is aborted. What was missed while no server ran is made up for by one. One that
- * fails is an event, stands in the state, and is tried again every ten minutes.
+ * Runs on the leader until `signal` is aborted. Missed backups are made up for by a single one. A failure is reported
+ * as an event and in the state, and is retried every ten minutes.
  */
 export async function keepBackups(options: ScheduledBackupsOptions, signal: AbortSignal): Promise<void> {
-  const { clock, client, log, nodeName } = options;
-  const events = new EventRecorder({ client, clock, log, component: "wherry-backup", host: nodeName });
+  const scheduler = new Scheduler(options, signal);
   while (!signal.aborted) {
     try {
-      await tend(options, events);
+      await scheduler.backUpIfDue();
     } catch (error) {
-      log.warn("the schedule of backups could not be looked after; it is tried again", { error: describeError(error) });
+      options.log.warn("cannot process the backup schedule; retrying", { error: describeError(error) });
     }
-    await nextBeat(clock, lookEveryMs, signal);
+    await nextBeat(options.clock, pollMs, signal);
   }
 }
 
-async function tend(options: ScheduledBackupsOptions, events: EventRecorder): Promise<void> {
-  const { client, clock, log, nodeName } = options;
-  const secret = await client.get(secretKind, scheduleObject).catch(absent);
-  if (secret === undefined) return;
-  const schedule = readSchedule(secret.data);
-  const known = await client.get(configMapKind, scheduleObject).catch(absent);
-  const { data: before } = BackupState.safeParse(known?.data);
-  const timeZone = clock.timeZone ?? "UTC";
-  const due = dueAt(schedule, before, timeZone);
-  if (due === undefined || clock.now() < due) return;
-  const startedAt = rfc3339(clock.now());
-  const save = options.save ?? ((wanted: BackupSchedule) => saveScheduled(options, wanted));
-  let state: BackupState;
-  let failure: string | undefined;
-  try {
-    const { name } = await save(schedule);
-    const made: BackupState = { set: schedule.set, to: schedule.to, due: startedAt, last: startedAt, file: name };
-    const next = dueAt(schedule, made, timeZone);
-    // A schedule without an end: it is never late.
-    state = { ...made, due: next === undefined ? "9999-12-31T23:59:59Z" : rfc3339(next) };
-  } catch (error) {
-    failure = `on ${nodeName}: ${describeError(error)}`;
-    const { last, file } = before ?? {};
-    state = {
-      set: schedule.set,
-      to: schedule.to,
-      due: before?.set === schedule.set ? before.due : schedule.set,
-      ...(last === undefined ? {} : { last }),
-      ...(file === undefined ? {} : { file }),
-      problem: failure,
-      tried: startedAt,
+type Outcome = { readonly result: BackupResult } | { readonly error: unknown };
+
+class Scheduler {
+  readonly #options: ScheduledBackupsOptions;
+  readonly #signal: AbortSignal;
+  readonly #events: EventRecorder;
+  /** Directories with an unfinished attempt. A call into a hung file system cannot be cancelled and holds a thread. */
+  readonly #busy = new Set<string>();
+
+  constructor(options: ScheduledBackupsOptions, signal: AbortSignal) {
+    const { client, clock, log, nodeName } = options;
+    this.#options = options;
+    this.#signal = signal;
+    this.#events = new EventRecorder({ client, clock, log, component: "wherry-backup", host: nodeName });
+  }
+
+  async backUpIfDue(): Promise<void> {
+    const { client, clock } = this.#options;
+    const schedule = await findSchedule(client);
+    if (schedule === undefined) return;
+    const { data: before } = BackupState.safeParse((await findState(client))?.data);
+    const due = dueAt(schedule, before, clock.timeZone ?? "UTC");
+    if (due === undefined || clock.now() < due) return;
+    const startedAt = rfc3339(clock.now());
+    const outcome = await this.#supervise(schedule);
+    // The state belongs to the new schedule, or was deleted with the old one.
+    if (outcome === undefined || (await this.#reread(schedule)) === undefined) return;
+    if ("result" in outcome) await this.#recordSuccess(schedule, startedAt, outcome.result);
+    else await this.#recordFailure(schedule, startedAt, before, outcome.error);
+  }
+
+  /** The stored schedule, or undefined if it was changed or turned off. An adoption is not a change. */
+  async #reread(schedule: BackupSchedule): Promise<BackupSchedule | undefined> {
+    const current = await findSchedule(this.#options.client);
+    const settings = (one: BackupSchedule) => JSON.stringify({ ...one, adopted: undefined });
+    return current !== undefined && settings(current) === settings(schedule) ? current : undefined;
+  }
+
+  /** Runs one attempt. Returns undefined, without waiting for it, if the schedule changes or leadership is lost. */
+  async #supervise(schedule: BackupSchedule): Promise<Outcome | undefined> {
+    const options = this.#options;
+    const { clock, save = (attempt: Attempt) => runScheduledBackup(options, attempt) } = options;
+    const { to } = schedule;
+    if (this.#busy.has(to))
+      return { error: new BackupError(`an earlier backup to ${to} is still blocked: check that it responds`) };
+    const ended = new AbortController();
+    const signal = AbortSignal.any([this.#signal, ended.signal]);
+    let progressMs = clock.monotonicMs();
+    const progressed = () => {
+      progressMs = clock.monotonicMs();
     };
+    let outcome: Outcome | undefined;
+    if (schedule.s3 === undefined) this.#busy.add(to);
+    void save({ schedule, signal, progressed, reread: () => this.#reread(schedule) })
+      .then(
+        (result): Outcome => ({ result }),
+        (error: unknown): Outcome => ({ error }),
+      )
+      .then((settled) => {
+        outcome = settled;
+        this.#busy.delete(to);
+        ended.abort();
+      });
+    try {
+      for (;;) {
+        await nextBeat(clock, pollMs, signal);
+        if (this.#signal.aborted) return undefined;
+        if (outcome !== undefined) return outcome;
+        // A short API outage is no reason to give up an upload.
+        if ((await this.#reread(schedule).catch(() => schedule)) === undefined) return undefined;
+        if (clock.monotonicMs() - progressMs >= stallMs)
+          return { error: new BackupError(`${to} did not respond for ${stallMs / 60_000} minutes`) };
+      }
+    } finally {
+      ended.abort();
+    }
   }
-  const object = await writeState(client, known, state);
-  const subject = { ...object, apiVersion: "v1", kind: "ConfigMap" };
-  if (failure === undefined) {
-    log.info("the cluster was backed up", { to: schedule.to, file: state.file });
-    events.report(subject, "Normal", "BackupMade", `${state.file} to ${schedule.to}`);
-  } else {
-    log.error("the cluster could not be backed up", { to: schedule.to, error: failure });
-    events.report(subject, "Warning", "BackupFailed", failure);
+
+  async #recordSuccess(schedule: BackupSchedule, startedAt: string, { name, pruned }: BackupResult): Promise<void> {
+    const { clock, log } = this.#options;
+    const { set, to } = schedule;
+    const made: BackupState = { set, to, due: startedAt, last: startedAt, file: name };
+    const next = dueAt(schedule, made, clock.timeZone ?? "UTC");
+    const subject = await this.#writeState({
+      ...made,
+      // A schedule with no next time is never late.
+      due: next === undefined ? "9999-12-31T23:59:59Z" : rfc3339(next),
+      pruneProblem: pruned?.problem,
+      unadopted: pruned?.unadopted ? String(pruned.unadopted) : undefined,
+    });
+    log.info("the cluster was backed up", { to, file: name });
+    this.#events.report(subject, "Normal", "BackupMade", `${name} to ${to}`);
+    if (pruned?.problem === undefined) return;
+    log.warn("cannot delete old backups; retrying after the next backup", { to, error: pruned.problem });
+    this.#events.report(subject, "Warning", "BackupPruneFailed", pruned.problem);
+  }
+
+  async #recordFailure(
+    { set, to }: BackupSchedule,
+    tried: string,
+    before: BackupState | undefined,
+    error: unknown,
+  ): Promise<void> {
+    const { log, nodeName } = this.#options;
+    const problem = `on ${nodeName}: ${describeError(error)}`;
+    const due = before?.set === set ? before.due : set;
+    const subject = await this.#writeState({ set, to, due, last: before?.last, file: before?.file, problem, tried });
+    log.error("the cluster could not be backed up", { to, error: problem });
+    this.#events.report(subject, "Warning", "BackupFailed", problem);
+  }
+
+  async #writeState(state: BackupState) {
+    const { client } = this.#options;
+    const data: Record<string, string> = {};
+    for (const [name, value] of Object.entries(state)) if (value !== undefined) data[name] = value;
+    const known = await findState(client);
+    const object = await (known === undefined
+      ? client.create(configMapKind, { metadata: scheduleObject, data })
+      : client.update(configMapKind, { ...editable(known), data }));
+    return { ...object, apiVersion: "v1", kind: "ConfigMap" };
   }
 }
 
-function writeState(client: Client, known: Observed<ConfigMap> | undefined, state: BackupState) {
-  const data: Record<string, string> = {};
-  for (const [name, value] of Object.entries(state)) if (value !== undefined) data[name] = value;
-  if (known === undefined) return client.create(configMapKind, { metadata: scheduleObject, data });
-  return client.update(configMapKind, { ...editable(known), data });
+async function findSchedule(client: Client): Promise<BackupSchedule | undefined> {
+  const secret = await client.get(secretKind, scheduleObject).catch(absent);
+  return secret && readSchedule(secret.data);
 }
 
-async function saveScheduled(
-  { archive, clock, disk, httpClient }: ScheduledBackupsOptions,
-  { to, keep, seal, s3 }: BackupSchedule,
-): Promise<SavedBackup> {
-  const place = placeAt(to, s3, { disk, httpClient });
-  const saved = await saveBackup({
-    archive: archive(),
-    seal: "passphrase" in seal ? { ...seal, workFactor } : seal,
-    place,
-    nowMs: clock.now(),
-    rest: () => sleep(clock, 0),
-  });
-  await removeOldest(place, keep);
-  return saved;
-}
+const findState = (client: Client) => client.get(configMapKind, scheduleObject).catch(absent);
 
 function absent(error: unknown): undefined {
   if (!isNotFound(error)) throw error;

@@ -1,0 +1,45 @@
+/** File names of backups. A scheduled backup's name records which cluster and which schedule wrote it. */
+import { createHash } from "node:crypto";
+
+/** Two tags of eight hexadecimal digits. */
+export interface Owner {
+  /** Stays the same when the cluster is restored. */
+  readonly cluster: string;
+  /** Identifies one schedule of one cluster incarnation. */
+  readonly writer: string;
+}
+
+export interface BackupName {
+  /** RFC 3339. */
+  readonly created: string;
+  /** Absent for manual backups, and for scheduled backups of releases that did not record an owner. */
+  readonly owner?: Owner;
+}
+
+const pattern = /^wherry-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z(?:-([0-9a-f]{8})-([0-9a-f]{8}))?\.tar\.gz\.age$/;
+
+const tagOf = (text: string) => createHash("sha256").update(text).digest("hex").slice(0, 8);
+
+/** `incarnation` is the store's cluster ID, which every restore replaces. */
+export function ownerOf(clusterUid: string, incarnation: string, scheduleId: string): Owner {
+  return { cluster: tagOf(clusterUid), writer: tagOf(`${incarnation}/${scheduleId}`) };
+}
+
+/** "wherry-20261123T120000Z.tar.gz.age" or "wherry-20261123T120000Z-CLUSTER-WRITER.tar.gz.age". Names sort by time. */
+export function backupName(nowMs: number, owner?: Owner): string {
+  const time = new Date(nowMs).toISOString().replace(/[-:]|\.\d+/g, "");
+  return `wherry-${time}${owner === undefined ? "" : `-${owner.cluster}-${owner.writer}`}.tar.gz.age`;
+}
+
+/** Returns undefined if `name` is not the name of a backup. */
+export function parseBackupName(name: string): BackupName | undefined {
+  const [, year, month, day, hour, minute, second, cluster, writer] = pattern.exec(name) ?? [];
+  if (year === undefined) return undefined;
+  const created = `${year}-${month}-${day}T${hour}:${minute}:${second}Z`;
+  return cluster === undefined || writer === undefined ? { created } : { created, owner: { cluster, writer } };
+}
+
+export function isWrittenBy(name: string, owner: Owner): boolean {
+  const found = parseBackupName(name)?.owner;
+  return found?.cluster === owner.cluster && found.writer === owner.writer;
+}

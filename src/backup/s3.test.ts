@@ -1,0 +1,133 @@
+import { describe, expect, test } from "bun:test";
+import { s3Failure, TestBucket, testAccess } from "./bucket.test_support.ts";
+import type { Place } from "./place.ts";
+import { type S3Access, s3Place } from "./s3.ts";
+import { bucketUrl } from "./s3_client.ts";
+import { textIn } from "./s3_xml.ts";
+
+function setUp(url = "s3://harbour/p", access: Partial<S3Access> = {}) {
+  const bucket = new TestBucket();
+  return { bucket, place: s3Place(bucket.httpClient, url, { ...testAccess, ...access }) };
+}
+
+async function write(place: Place, file: string, bytes = 10): Promise<void> {
+  const content = async function* () {
+    yield new Uint8Array(bytes).fill(7);
+  };
+  await place.write(file, content(), async (back) => {
+    expect(Buffer.concat(await Array.fromAsync(back)).length).toBe(bytes);
+  });
+}
+
+describe("uploads", () => {
+  test.each([10, 17 << 20])("of %d bytes carry checksums, and survive a failure of every request", async (bytes) => {
+    const { bucket, place } = setUp();
+    bucket.intercept = () =>
+      bucket.requests.length % 2 === 1 ? s3Failure(503, "SlowDown", "Slow down", { "retry-after": "7" }) : undefined;
+    await write(place, "a", bytes);
+    expect(bucket.keys()).toEqual(["p/a"]);
+    expect(new Set(bucket.delaysMs)).toEqual(new Set([7000]));
+  });
+
+  test.each([
+    [200, "InternalError"],
+    [400, "RequestTimeout"],
+    [500, "InternalError"],
+  ])("are retried after status %d with %s, but not for ever", async (status, code) => {
+    const { bucket, place } = setUp();
+    let failures = 1;
+    bucket.intercept = ({ method }) => (method === "PUT" && failures-- > 0 ? s3Failure(status, code) : undefined);
+    await write(place, "a");
+    failures = 100;
+    await expect(write(place, "b")).rejects.toThrow(`refuses PUT s3://harbour/p/b: ${status}, ${code}`);
+    expect(bucket.keys()).toEqual(["p/a"]);
+  });
+
+  test("never replace an object", async () => {
+    const { place } = setUp();
+    await write(place, "a");
+    await expect(write(place, "a")).rejects.toThrow("s3://harbour/p/a is there already");
+  });
+});
+
+test.each(["it's", 'a&b <"c">', "a+b c%20", "größe (1)*"])(
+  "the prefix %s is listed over several pages",
+  async (prefix) => {
+    const { bucket, place } = setUp(`s3://harbour/${prefix}`);
+    for (const file of ["a", "b", "c"]) await write(place, file);
+    bucket.put(`${prefix}/below/d`);
+    expect((await place.list()).map(({ name }) => name)).toEqual(["a", "b", "c"]);
+    expect(bucket.keys()[0]).toBe(`${prefix}/a`);
+  },
+);
+
+test("entities and character references are decoded once", () => {
+  expect(textIn("<Key>&#39;&#x27;&apos;&amp;lt;&#x1F600;&other;</Key>", "Key")).toBe("'''&lt;😀&other;");
+});
+
+test("a listing that is not one, or that never ends, is an error", async () => {
+  const { bucket, place } = setUp();
+  bucket.intercept = () => new Response("<html>Sign in</html>");
+  await expect(place.list()).rejects.toThrow("did not return a bucket listing");
+  bucket.intercept = () => new Response("<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>");
+  await expect(place.list()).rejects.toThrow("gave no way to continue");
+});
+
+describe("in a versioned bucket", () => {
+  async function versioned() {
+    const { bucket, place } = setUp();
+    bucket.isVersioned = true;
+    for (const key of ["p/a", "p/a", "p/a.copy"]) bucket.put(key);
+    return { bucket, place };
+  }
+
+  test("a deletion frees every version of the object, and of no other", async () => {
+    const { bucket, place } = await versioned();
+    await place.remove("a");
+    expect(bucket.versions.map(({ key }) => key)).toEqual(["p/a.copy"]);
+  });
+
+  test.each(["versions", "versionId"])("credentials denied ?%s hide the object, and that is reported", async (name) => {
+    const { bucket, place } = await versioned();
+    bucket.intercept = ({ url }) => (url.searchParams.has(name) ? s3Failure(403, "AccessDenied") : undefined);
+    await expect(place.remove("a")).rejects.toThrow("p/a is hidden but still uses space");
+    expect(bucket.keys()).toEqual(["p/a.copy"]);
+  });
+
+  test("a locked object stays visible, so that it is deleted later", async () => {
+    const { bucket, place } = await versioned();
+    const message = "Access Denied because object protected by object lock.";
+    bucket.intercept = ({ url }) =>
+      url.searchParams.has("versionId") ? s3Failure(403, "AccessDenied", message) : undefined;
+    await expect(place.remove("a")).rejects.toThrow(message);
+    expect(bucket.keys()).toEqual(["p/a", "p/a.copy"]);
+  });
+});
+
+test.each([
+  ["https://s3.eu-west-1.amazonaws.com", "auto", "shop", "https://shop.s3.eu-west-1.amazonaws.com"],
+  ["https://s3.eu-west-1.amazonaws.com", "auto", "shop.example", "https://s3.eu-west-1.amazonaws.com/shop.example"],
+  ["https://s3.eu-west-1.amazonaws.com", undefined, "shop", "https://s3.eu-west-1.amazonaws.com/shop"],
+  ["https://store.test:9000/s3/", "auto", "shop", "https://store.test:9000/s3/shop"],
+  ["https://store.test:9000", "virtual", "shop", "https://shop.store.test:9000"],
+] as const)("%s with style %s addresses %s as %s", (endpoint, addressingStyle, bucket, url) => {
+  expect(bucketUrl({ ...testAccess, endpoint, addressingStyle }, bucket)).toBe(url);
+});
+
+test("requests use the virtual host, and sign the session token", async () => {
+  const { bucket, place } = setUp("s3://harbour", { addressingStyle: "virtual", sessionToken: "token" });
+  await write(place, "a");
+  expect(bucket.requests.at(-1)?.url.href).toBe("https://harbour.store.test/a");
+  for (const { headers } of bucket.requests) {
+    expect(headers.get("x-amz-security-token")).toBe("token");
+    expect(headers.get("authorization")).toContain("x-amz-security-token");
+  }
+});
+
+test("bad settings are named", async () => {
+  expect(() => setUp("s3://harbour", { endpoint: "store.test:9000" })).toThrow('AWS_ENDPOINT_URL is "store.test:9000"');
+  expect(() => setUp("s3://harbour/a/../b")).toThrow("in its prefix");
+  const { bucket, place } = setUp();
+  bucket.intercept = () => s3Failure(301, "PermanentRedirect", "Moved", { "x-amz-bucket-region": "eu-west-1" });
+  await expect(place.list()).rejects.toThrow("the bucket is in eu-west-1: check AWS_REGION");
+});

@@ -1,0 +1,24 @@
+/** Reads S3's responses, which use a small part of XML: elements with text, and no CDATA. */
+
+const named: Readonly<Record<string, string>> = { amp: "&", lt: "<", gt: ">", quot: '"', apos: "'" };
+
+/** The raw content of every element called `name`. */
+export function elements(xml: string, name: string): string[] {
+  const pattern = new RegExp(`<${name}(?:\\s[^>]*)?>(.*?)</${name}>`, "gs");
+  return [...xml.matchAll(pattern)].map(([, content = ""]) => content);
+}
+
+/** The text of the first element called `name`, with entities and character references decoded; "" if there is none. */
+export function textIn(xml: string, name: string): string {
+  const [content = ""] = elements(xml, name);
+  return content.replace(
+    /&(?:#x([\da-f]+)|#(\d+)|(\w+));/gi,
+    (whole, hex?: string, decimal?: string, word?: string) => {
+      if (word !== undefined) return Object.hasOwn(named, word) ? (named[word] ?? whole) : whole;
+      const code = hex === undefined ? Number(decimal) : Number.parseInt(hex, 16);
+      return code <= 0x10ffff ? String.fromCodePoint(code) : whole;
+    },
+  );
+}
+
+export const escapeXml = (text: string) => text.replace(/[&<>]/g, (character) => `&#${character.charCodeAt(0)};`);

@@ -1,0 +1,147 @@
+import { describe, expect, test } from "bun:test";
+import { generateX25519Identity, identityToRecipient } from "age-encryption";
+import { TestBucket, testAccess } from "../../backup/bucket.test_support.ts";
+import { backupName } from "../../backup/names.ts";
+import type { BackupSchedule } from "../../backup/schedule.ts";
+import { Client } from "../../client/client.ts";
+import { type Clock, rfc3339 } from "../../env/clock.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
+import { FakeApi } from "../../sim/api_fake.ts";
+import { VirtualClock } from "../../sim/clock.ts";
+import { SimulatedDisk } from "../../sim/disk.ts";
+import { SeededRandom } from "../../sim/random.ts";
+import { silentLog } from "../../store/log.test_support.ts";
+import { runScheduledBackup } from "./scheduled_backup.ts";
+
+const seal = { recipients: [await identityToRecipient(await generateX25519Identity())] };
+const dayMs = (day: number) => Date.parse("2026-11-01T03:00:00Z") + day * 86_400_000;
+
+interface Run extends Partial<BackupSchedule> {
+  /** The seed of the cluster's UID. */
+  readonly cluster?: number;
+  readonly incarnation?: string;
+  readonly isChangedMeanwhile?: boolean;
+}
+
+async function setUp(kind: string) {
+  const disk = new SimulatedDisk({ random: new SeededRandom(1) });
+  await disk.makeDirectory("/backups");
+  const bucket = new TestBucket();
+  const destination = kind === "bucket" ? { to: "s3://harbour", s3: testAccess } : { to: "/backups" };
+  const backUp = async (
+    day: number,
+    { cluster = 1, incarnation = "first", isChangedMeanwhile, ...settings }: Run = {},
+  ) => {
+    const client = new Client(new FakeApi(new VirtualClock(), new SeededRandom(cluster)));
+    await client.create(namespaceKind, { metadata: { name: "kube-system" } });
+    const clock: Clock = {
+      now: () => dayMs(day),
+      monotonicMs: () => 0,
+      schedule: (_, callback) => {
+        queueMicrotask(callback);
+        return { cancel() {} };
+      },
+    };
+    const archive = async function* () {
+      yield new Uint8Array(100);
+    };
+    const set = rfc3339(dayMs(0));
+    const schedule: BackupSchedule = {
+      version: 1,
+      set,
+      schedule: "@daily",
+      keep: 1,
+      seal,
+      ...destination,
+      ...settings,
+    };
+    return runScheduledBackup(
+      { client, clock, disk, archive, log: silentLog, httpClient: bucket.httpClient, incarnation: () => incarnation },
+      {
+        schedule,
+        signal: new AbortController().signal,
+        progressed() {},
+        reread: async () => (isChangedMeanwhile ? undefined : schedule),
+      },
+    );
+  };
+  return {
+    backUp,
+    nameOf: async (day: number, run?: Run) => (await backUp(day, run)).name,
+    files: async () => (kind === "bucket" ? bucket.keys() : disk.list("/backups")),
+    put: async (name: string) =>
+      kind === "bucket" ? bucket.put(name) : disk.writeFileAtomic(`/backups/${name}`, new Uint8Array(1)),
+  };
+}
+
+describe.each(["directory", "bucket"])("pruning a %s", (kind) => {
+  test("counts and deletes only the schedule's own backups", async () => {
+    const { nameOf, files, put } = await setUp(kind);
+    const first = await nameOf(1, { keep: 2 });
+    // Manual backups, and scheduled ones of earlier releases, have the same form.
+    const others = [backupName(dayMs(0)), backupName(dayMs(9)), `${first}.copy`, "notes.txt"];
+    for (const name of others) await put(name);
+    const kept = [await nameOf(2, { keep: 2 }), await nameOf(3, { keep: 2 })];
+    expect(await files()).toEqual([...others, ...kept].sort());
+  });
+
+  test("spares another cluster that writes to it in the same second", async () => {
+    const { nameOf, files } = await setUp(kind);
+    const other = await nameOf(1, { cluster: 2, incarnation: "other" });
+    await nameOf(1);
+    const own = await nameOf(2, { adopted: { incarnation: "first", until: rfc3339(dayMs(2)), files: [] } });
+    expect(await files()).toEqual([other, own]);
+  });
+
+  test("spares the original's backups after a restore, until they are adopted", async () => {
+    const { backUp, nameOf, files } = await setUp(kind);
+    const original = [await nameOf(1, { keep: 2 }), await nameOf(2, { keep: 2 })];
+    await nameOf(3, { incarnation: "restored" });
+    const { name, pruned } = await backUp(4, { incarnation: "restored" });
+    expect(await files()).toEqual([...original, name]);
+    expect(pruned).toEqual({ unadopted: 2 });
+
+    const adopted = { incarnation: "restored", until: rfc3339(dayMs(4)), files: [] };
+    const drill = await nameOf(5, { incarnation: "drill", adopted });
+    expect(await files()).toEqual([...original, name, drill]);
+    const latest = await nameOf(6, { incarnation: "restored", adopted });
+    expect(await files()).toEqual([drill, latest]);
+  });
+
+  test("deletes a backup without an owner only if it was adopted by name", async () => {
+    const { nameOf, files, put } = await setUp(kind);
+    const [named, unnamed] = [backupName(dayMs(1)), backupName(dayMs(2))];
+    for (const name of [named, unnamed]) await put(name);
+    const latest = await nameOf(3, { adopted: { incarnation: "first", until: rfc3339(dayMs(3)), files: [named] } });
+    expect(await files()).toEqual([unnamed, latest]);
+  });
+
+  test("continues when the schedule is changed, but not when it was turned off in between", async () => {
+    const { nameOf, files } = await setUp(kind);
+    await nameOf(1);
+    const changed = await nameOf(2, { id: rfc3339(dayMs(0)), set: rfc3339(dayMs(2)) });
+    const fresh = await nameOf(3, { id: "another" });
+    expect(await files()).toEqual([changed, fresh]);
+  });
+
+  test("catches up after an attempt that ended between writing and pruning", async () => {
+    const { nameOf, files } = await setUp(kind);
+    const before = [await nameOf(1), await nameOf(2, { isChangedMeanwhile: true })];
+    expect(await files()).toEqual(before);
+    expect([await nameOf(3)]).toEqual(await files());
+  });
+
+  test("keeps the new backup if the clock was set back", async () => {
+    const { nameOf, files } = await setUp(kind);
+    await nameOf(9);
+    expect([await nameOf(1)]).toEqual(await files());
+  });
+});
+
+test("a crash leaves an incomplete file, which only its own schedule deletes", async () => {
+  const { nameOf, files, put } = await setUp("directory");
+  const manual = `${backupName(dayMs(0))}.part`;
+  await put(manual);
+  await put(`${await nameOf(1)}.part`);
+  expect([manual, await nameOf(2)]).toEqual(await files());
+});
