@@ -52,17 +52,21 @@ test("an Ingress says where it is served, until another controller has its class
       await clock.advance(1000);
       return addresses();
     };
-    expect(await ready("b", "192.0.2.2", true)).toBe("192.0.2.1");
-    expect(await ready("a", "192.0.2.1", false)).toBe("192.0.2.2");
-    expect(await ready("a", "192.0.2.1", true)).toBe("192.0.2.2");
-    const ask = (value: string) =>
+    const annotate = (value: string) =>
       client.patch(ingressKind, { namespace: "default", name: "web" }, merge, {
         metadata: { annotations: { "wherry.io/addresses": value } },
       });
-    await ask("all");
-    await clock.runUntil(() => addresses() === "192.0.2.1,192.0.2.2", 1000, "every node's");
-    await ask("every");
-    await clock.runUntil(() => addresses() === "192.0.2.1", 1000, "one again");
+    const both = "192.0.2.1,192.0.2.2";
+    expect(await ready("b", "192.0.2.2", true)).toBe(both);
+    expect(await ready("a", "192.0.2.1", false)).toBe("192.0.2.2");
+    await annotate("one");
+    expect(await ready("a", "192.0.2.1", true)).toBe("192.0.2.2");
+    await annotate("all");
+    await clock.runUntil(() => addresses() === both, 1000, "every node's address");
+    await annotate("one");
+    await clock.runUntil(() => addresses() === "192.0.2.1", 1000, "one address");
+    await annotate("every");
+    await clock.runUntil(() => addresses() === both, 1000, "the default");
 
     const reasons = () => events.list().map(({ reason, count }) => `${reason} ${count}`);
     await clock.runUntil(() => events.list().length === 3, 10_000, "the events");
@@ -102,4 +106,21 @@ test("the class is the default one unless there is one already, and stays away o
     runIngressController(cluster, sim.signal);
     await clock.advance(5000);
     expect(classes.get(undefined, "wherry")).toBeUndefined();
+  }));
+
+test("events follow changes of the Service behind an Ingress", () =>
+  simulate(1, async (sim) => {
+    const cluster = testCluster(sim);
+    const { client, clock, informers } = cluster;
+    await client.create(namespaceKind, { metadata: { name: "kube-system" } });
+    cluster.run(runIngressController);
+    const events = informers.of(eventKind);
+    const metadata = { namespace: "default", name: "far" };
+    await client.create(serviceKind, { metadata, spec: { type: "ExternalName", externalName: "example.com" } });
+    const defaultBackend = { service: { name: "far", port: { number: 80 } } };
+    await client.create(ingressKind, { metadata, spec: { defaultBackend } });
+    await clock.advance(20_000);
+    expect(events.list()).toEqual([]);
+    await client.patch(serviceKind, metadata, merge, { spec: { externalName: "localhost" } });
+    await clock.runUntil(() => events.list().some(({ message }) => message?.includes("loopback")), 10_000, "the event");
   }));

@@ -7,20 +7,20 @@ import type { ControlContext } from "../context.ts";
 import { same } from "../same.ts";
 import { SettledFindings } from "./settled_findings.ts";
 
-/** With the value "all" an Ingress names every node that serves it, for external-dns to publish. */
+/** "all" (the default) lists every node that serves the Ingress in its status; "one" lists a single node. */
 const addressesAnnotation = "wherry.io/addresses";
 
-/** Every node serves every Ingress. One is named, for people and scripts to copy: the same for as long as it serves. */
-function namedBy({ metadata, status }: Observed<Ingress>, serving: readonly string[]): readonly string[] {
-  if (metadata.annotations?.[addressesAnnotation] === "all") return serving;
+/** A single address stays the same for as long as its node serves. */
+function listedAddresses({ metadata, status }: Observed<Ingress>, serving: readonly string[]): readonly string[] {
+  if (metadata.annotations?.[addressesAnnotation] !== "one") return serving;
   const kept = serving.find((address) => status?.loadBalancer?.ingress?.some(({ ip }) => ip === address));
   return kept === undefined ? serving.slice(0, 1) : [kept];
 }
 
 function addressesProblem(ingress: Observed<Ingress>): IngressFinding[] {
-  const value = ingress.metadata.annotations?.[addressesAnnotation] ?? "one";
+  const value = ingress.metadata.annotations?.[addressesAnnotation] ?? "all";
   if (value === "one" || value === "all") return [];
-  const message = `the annotation ${addressesAnnotation} is ${JSON.stringify(value)}, so one address is named: write "one" or "all"`;
+  const message = `the annotation ${addressesAnnotation} is ${JSON.stringify(value)}, so all addresses are listed: use "one" or "all"`;
   return [{ ingress, type: "Warning", reason: "AnnotationIgnored", message }];
 }
 
@@ -52,7 +52,7 @@ export class IngressStatuses {
     const uids = new Set(served.map(({ metadata }) => metadata.uid));
     for (const ingress of served) {
       this.#told.add(ingress.metadata.uid);
-      await this.#write(ingress, namedBy(ingress, addresses));
+      await this.#write(ingress, listedAddresses(ingress, addresses));
     }
     for (const ingress of all)
       if (this.#told.has(ingress.metadata.uid) && !uids.has(ingress.metadata.uid)) await this.#write(ingress, []);
