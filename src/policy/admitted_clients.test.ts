@@ -34,7 +34,16 @@ test("clients count by their addresses: blocks without their exceptions, and pod
   ]);
   expect(admitted(from({ ipBlock: { cidr: "0.0.0.0/0" } }))).toBeUndefined();
   expect(admitted(from({ ipBlock: { cidr: "0.0.0.0/0", except: ["128.0.0.0/1"] } }))).toEqual(["0.0.0.0/1"]);
-  expect(admitted(from({ ipBlock: { cidr: "::/0" } }))).toEqual([]);
+});
+
+test("IPv6 clients are admitted by IPv6 blocks, and by 0.0.0.0/0 unless there are such blocks", () => {
+  const everybody = { ipBlock: { cidr: "0.0.0.0/0" } };
+  const office = { ipBlock: { cidr: "2001:db8::/32", except: ["2001:db8::/33"] } };
+  expect(admitted(from({ ipBlock: { cidr: "::/0" } }))).toEqual(["::/0"]);
+  expect(admitted(from(everybody, { ipBlock: { cidr: "::/0" } }))).toBeUndefined();
+  expect(admitted(from(everybody, office))).toEqual(["0.0.0.0/0", "2001:db8:8000::/33"]);
+  const controller = { namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": "ingress-nginx" } } };
+  expect(admitted(from(controller, office))).toBeUndefined();
 });
 
 test("the pod's port counts, by number, range or name", () => {

@@ -1,37 +1,21 @@
 /**
- * Whom policies let in through an Ingress or a Gateway. The kernel sees the node call there, which may always; so the HTTP engine is told, and holds the
- * client's own address against the same rules. Pure.
+ * Which clients NetworkPolicies admit through an Ingress or a Gateway. The kernel sees the node as the source, which is
+ * always allowed, so the ingress proxy checks the client's own address against the same rules. Pure.
  */
-import { formatIp, parseIp } from "../kinds/ip.ts";
+import { formatIp, type IpFamily, parseIp } from "../kinds/ip.ts";
 import { matchesSelector } from "../kinds/label_selector.ts";
 import type { NetworkPolicyPeer, NetworkPolicyPort } from "../kinds/networking/network_policy.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
+import { selectedControllers, selectsPod } from "./ingress_proxy.ts";
 import { type PolicedPod, type PolicyFacts, restricts, rulesOf } from "./policy_plan.ts";
 import { joined, type Range } from "./ranges.ts";
-import { blockRanges } from "./rule_text.ts";
+import { addressBits, blockRanges } from "./rule_text.ts";
 
-/** Networks of the clients that may call a pod's port of TCP; undefined: all. */
+/** The IPv4 and IPv6 CIDRs of the clients that may reach a pod's TCP port, or undefined if all may. */
 export type AdmittedClients = (address: string, port: number) => readonly string[] | undefined;
 
 type Peer = DeepReadonly<NetworkPolicyPeer>;
 type Facts = Pick<PolicyFacts, "policies" | "pods" | "namespaces">;
-
-const nameLabel = "app.kubernetes.io/name";
-const traefik = { [nameLabel]: "traefik" };
-/** Policies are written for clusters where these pods are the way in. Who lets them in means the way in, with all its clients. */
-const usualControllers = [
-  {
-    namespace: "ingress-nginx",
-    labels: {
-      [nameLabel]: "ingress-nginx",
-      "app.kubernetes.io/instance": "ingress-nginx",
-      "app.kubernetes.io/component": "controller",
-    },
-  },
-  { namespace: "traefik", labels: traefik },
-  { namespace: "kube-system", labels: traefik },
-];
-const everybody: Range = { from: 0n, to: 2n ** 32n - 1n };
 
 /** Works out only what it is asked. */
 export function admittedClients(facts: Facts): AdmittedClients {
@@ -47,14 +31,21 @@ export function admittedClients(facts: Facts): AdmittedClients {
         matchesSelector(spec?.podSelector ?? {}, pod.labels),
     );
     if (selecting.length === 0) return undefined;
-    const ranges = selecting
+    const rules = selecting
       .flatMap(({ spec }) => rulesOf(spec, "ingress"))
-      .filter(({ ports }) => ports.length === 0 || ports.some((one) => isPort(one, pod, port)))
-      .flatMap(({ peers }) =>
-        peers.length === 0 ? [everybody] : peers.flatMap((peer) => rangesOf(peer, pod.namespace, facts)),
+      .filter(({ ports }) => ports.length === 0 || ports.some((one) => isPort(one, pod, port)));
+    const peers = rules.flatMap((rule) => rule.peers);
+    // A policy that admits the ingress controller admits all of its clients.
+    const isController = (peer: Peer) => selectedControllers(peer, pod.namespace, facts.namespaces).length > 0;
+    if (rules.some((rule) => rule.peers.length === 0) || peers.some(isController)) return undefined;
+    const networks = (family: IpFamily) =>
+      joined(peers.flatMap((peer) => rangesOf(peer, family, pod.namespace, facts))).flatMap((range) =>
+        networksOf(range, family),
       );
-    const networks = joined(ranges).flatMap(networksOf);
-    return networks[0] === "0.0.0.0/0" ? undefined : networks;
+    const [ipv4, ipv6] = [networks("IPv4"), networks("IPv6")];
+    // Pods are IPv4, so "0.0.0.0/0" is how a policy says "everybody", unless it also lists IPv6 blocks.
+    if (ipv4[0] === "0.0.0.0/0" && (ipv6.length === 0 || ipv6[0] === "::/0")) return undefined;
+    return [...ipv4, ...ipv6];
   };
 }
 
@@ -65,28 +56,23 @@ function isPort({ protocol = "TCP", port, endPort }: DeepReadonly<NetworkPolicyP
   return port === undefined || (port <= asked && asked <= (endPort ?? port));
 }
 
-function rangesOf({ ipBlock, namespaceSelector, podSelector = {} }: Peer, own: string, facts: Facts): Range[] {
-  if (ipBlock !== undefined) return blockRanges(ipBlock);
-  const labelsOf = (name: string) =>
-    facts.namespaces.get(name) ?? { "kubernetes.io/metadata.name": name, [nameLabel]: name, name };
-  const isMeant = ({ namespace, labels }: Pick<PolicedPod, "namespace" | "labels">) =>
-    (namespaceSelector === undefined ? namespace === own : matchesSelector(namespaceSelector, labelsOf(namespace))) &&
-    matchesSelector(podSelector, labels);
-  if (usualControllers.some(isMeant)) return [everybody];
-  return facts.pods.filter(isMeant).flatMap(({ address }) => {
-    const value = parseIp(address)?.value;
-    return value === undefined ? [] : [{ from: value, to: value }];
+function rangesOf(peer: Peer, family: IpFamily, ownNamespace: string, { pods, namespaces }: Facts): Range[] {
+  if (peer.ipBlock !== undefined) return blockRanges(peer.ipBlock, family);
+  return pods.flatMap((pod) => {
+    const ip = selectsPod(peer, ownNamespace, namespaces, pod) ? parseIp(pod.address) : undefined;
+    return ip?.family === family ? [{ from: ip.value, to: ip.value }] : [];
   });
 }
 
-/** The fewest networks that are just the range. */
-function networksOf({ from, to }: Range): string[] {
+/** The fewest CIDRs that cover exactly the range. */
+function networksOf({ from, to }: Range, family: IpFamily): string[] {
   const networks: string[] = [];
   for (let value = from; value <= to; ) {
-    let [length, size] = [32, 1n];
+    let length: number = addressBits[family];
+    let size = 1n;
     while (length > 0 && value % (2n * size) === 0n && value + 2n * size - 1n <= to)
       [length, size] = [length - 1, 2n * size];
-    networks.push(`${formatIp({ family: "IPv4", value })}/${length}`);
+    networks.push(`${formatIp({ family, value })}/${length}`);
     value += size;
   }
   return networks;

@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { Client } from "../client/client.ts";
 import type { Log } from "../env/log.ts";
 import { namespaceKind } from "../kinds/core/namespace.ts";
+import { nodeKind } from "../kinds/core/node.ts";
 import { type Pod, podKind } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { networkPolicyKind } from "../kinds/networking/network_policy.ts";
@@ -105,6 +106,27 @@ describe("NetworkPolicies on a node", () => {
     world.policies.released(pod.metadata.uid);
     await world.clock.advance(1000);
     expect(world.restricted).toEqual([]);
+  });
+
+  test("let a pod that may reach ingress-nginx reach the nodes, once they serve Ingresses", async () => {
+    await using world = new World();
+    await world.start();
+    const to = [{ namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": "ingress-nginx" } } }];
+    await world.client.create(networkPolicyKind, {
+      metadata: { name: "out", namespace: "shop" },
+      spec: { podSelector: {}, egress: [{ to }] },
+    });
+    const node = await world.client.create(nodeKind, { metadata: { name: "n2" } });
+    await world.clock.complete(world.policies.guarded(await world.pod("web"), "10.42.0.2"), 5000);
+    const rules = () => [...(world.kernel.view?.chains.values() ?? [])].join();
+    expect(rules()).not.toContain("192.0.2.2");
+    const status = {
+      addresses: [{ type: "InternalIP", address: "192.0.2.2" }],
+      conditions: [{ type: "IngressReady", status: "True" }],
+    };
+    await world.client.updateStatus(nodeKind, { metadata: { name: node.metadata.name }, status });
+    await world.clock.advance(1000);
+    expect(rules()).toContain("192.0.2.2 . 443");
   });
 
   test("keep a static pod from the network for seconds only while the API is away", async () => {

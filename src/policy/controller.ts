@@ -172,8 +172,8 @@ export class PolicyController {
       return undefined;
     }
     const { node, clusterDns } = this.#options;
-    const { namespaces } = this.#surroundings;
-    return { node, clusterDns, policies, pods: this.#pods(this.#surroundings), namespaces };
+    const { namespaces, frontends } = this.#surroundings;
+    return { node, clusterDns, frontends, policies, pods: this.#pods(this.#surroundings), namespaces };
   }
 
   /** The node knows its own pods' addresses before the API does. */

@@ -3,6 +3,7 @@ import { labelMatcher, requirementsOf } from "../kinds/label_selector.ts";
 import type { LabelSelector } from "../kinds/meta.ts";
 import type { NetworkPolicy, NetworkPolicyPeer, NetworkPolicySpec } from "../kinds/networking/network_policy.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
+import { type Frontend, type ProxyFacts, proxyRuleText } from "./ingress_proxy.ts";
 import { nameless } from "./names_allowed.ts";
 import type { NodePlace, PolicySet, PolicyView } from "./policy_view.ts";
 import { type Direction, type PolicyRule, peerKey, type RuleSets, ruleText, shortHash } from "./rule_text.ts";
@@ -30,6 +31,8 @@ export interface PolicyFacts {
   readonly node: NodePlace;
   /** Where the cluster's DNS answers, if the nodes are its servers. */
   readonly clusterDns?: string | undefined;
+  /** Where Ingresses and Gateways are served. If absent, egress rules do not consider the ingress proxy. */
+  readonly frontends?: readonly Frontend[] | undefined;
   readonly policies: readonly DeepReadonly<NetworkPolicy>[];
   readonly pods: readonly PolicedPod[];
   /** Labels by name. */
@@ -38,7 +41,8 @@ export interface PolicyFacts {
 
 const directions: readonly Direction[] = ["ingress", "egress"];
 
-export function policyView({ node, clusterDns, policies, pods, namespaces }: PolicyFacts): PolicyView {
+export function policyView({ node, clusterDns, frontends, policies, pods, namespaces }: PolicyFacts): PolicyView {
+  const proxy = frontends && { clusterCidr: node.clusterCidr, frontends, namespaces };
   const ruleSets = new PodSets(pods, namespaces);
   const chains = new Map<string, readonly string[]>();
   const verdicts = { ingress: new Map<string, string>(), egress: new Map<string, string>() };
@@ -48,7 +52,7 @@ export function policyView({ node, clusterDns, policies, pods, namespaces }: Pol
   /** Pods that the same policies select share a chain. */
   const shared = new Map<string, string>();
   const chainOf = (direction: Direction, selecting: readonly DeepReadonly<NetworkPolicy>[]): string => {
-    const rules = new Set(selecting.flatMap((policy) => policyText(direction, policy, ruleSets)));
+    const rules = new Set(selecting.flatMap((policy) => policyText(direction, policy, ruleSets, proxy)));
     const name = `${direction}_${shortHash([...rules].sort().join("\n"))}`;
     chains.set(name, [...[...rules].sort(), "drop"]);
     return name;
@@ -102,8 +106,17 @@ export function rulesOf(spec: DeepReadonly<NetworkPolicySpec> = {}, direction: D
     : (spec.egress ?? []).map(({ to: peers = [], ports = [] }) => ({ peers, ports }));
 }
 
-function policyText(direction: Direction, { metadata, spec }: DeepReadonly<NetworkPolicy>, sets: RuleSets): string[] {
-  return rulesOf(spec, direction).flatMap((rule) => ruleText(direction, rule, metadata?.namespace ?? "", sets));
+function policyText(
+  direction: Direction,
+  { metadata, spec }: DeepReadonly<NetworkPolicy>,
+  sets: RuleSets,
+  proxy: ProxyFacts | undefined,
+): string[] {
+  const namespace = metadata?.namespace ?? "";
+  return rulesOf(spec, direction).flatMap((rule) => [
+    ...ruleText(direction, rule, namespace, sets),
+    ...(direction === "egress" && proxy !== undefined ? proxyRuleText(rule, namespace, proxy) : []),
+  ]);
 }
 
 /** An absent selector beside one that is there selects everything, and so does an empty one. */

@@ -1,6 +1,6 @@
 /** One rule of a NetworkPolicy as rules of nft. Pure. */
 import { createHash } from "node:crypto";
-import { formatIp, parseCidr } from "../kinds/ip.ts";
+import { formatIp, type IpFamily, parseCidr } from "../kinds/ip.ts";
 import { selectorString } from "../kinds/label_selector.ts";
 import type { IPBlock, NetworkPolicyPeer, NetworkPolicyPort } from "../kinds/networking/network_policy.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
@@ -60,19 +60,20 @@ function peerMatches(
 
 const lastAddress = 2n ** 32n - 1n;
 
-/** Addresses of IPv4 that the block means. */
-export function blockRanges({ cidr, except = [] }: DeepReadonly<IPBlock>): Range[] {
-  const [outer] = cidrRange(cidr);
-  return outer === undefined ? [] : without(outer, except.flatMap(cidrRange));
+/** The block's addresses, or none if it is of the other family. */
+export function blockRanges({ cidr, except = [] }: DeepReadonly<IPBlock>, family: IpFamily = "IPv4"): Range[] {
+  const rangeOf = (text: string): Range[] => {
+    const network = parseCidr(text);
+    if (network?.family !== family) return [];
+    return [{ from: network.value, to: network.value + 2n ** BigInt(addressBits[family] - network.length) - 1n }];
+  };
+  const [outer] = rangeOf(cidr);
+  return outer === undefined ? [] : without(outer, except.flatMap(rangeOf));
 }
 
-function cidrRange(cidr: string): Range[] {
-  const network = parseCidr(cidr);
-  if (network?.family !== "IPv4") return [];
-  return [{ from: network.value, to: network.value + 2n ** BigInt(32 - network.length) - 1n }];
-}
+export const addressBits = { IPv4: 32, IPv6: 128 } as const;
 
-function addressText({ from, to }: Range): string {
+export function addressText({ from, to }: Range): string {
   const text = (value: bigint) => formatIp({ family: "IPv4", value });
   return from === to ? text(from) : `${text(from)}-${text(to)}`;
 }

@@ -1,7 +1,8 @@
 /** Run by kernel_policies.test.ts inside a network namespace: `unshare -n -m bun policy_walk.ts`. Prints "done" or throws. */
 import { strict as assert } from "node:assert";
 import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process";
-import type { NetworkPolicySpec } from "../../kinds/networking/network_policy.ts";
+import type { NetworkPolicyEgressRule, NetworkPolicySpec } from "../../kinds/networking/network_policy.ts";
+import { proxyAddress } from "../ingress_proxy.ts";
 import { KernelPolicies, removePolicies } from "../kernel_policies.ts";
 import { type PolicedPod, policyView } from "../policy_plan.ts";
 
@@ -50,6 +51,7 @@ try {
   const view = (present: readonly PolicedPod[], ...specs: NetworkPolicySpec[]) =>
     policyView({
       node,
+      frontends: ["192.0.2.1", "192.0.2.7", "192.0.2.80", "192.0.2.81"].map((address) => ({ address, port: 80 })),
       policies: specs.map((spec, at) => ({ metadata: { name: `p${at}`, namespace: "shop" }, spec })),
       pods: present,
       namespaces: new Map([["shop", {}]]),
@@ -89,6 +91,28 @@ try {
   run("nft", "add table ip node");
   run("nft", "add chain ip node postrouting { type nat hook postrouting priority srcnat; }");
   run("nft", "add rule ip node postrouting ip daddr 198.51.100.1 masquerade");
+
+  // The ingress proxy: this node is .1 and also .2, another node is .7, a Gateway is .80, and a Service has taken .81.
+  for (const address of [proxyAddress, "192.0.2.1", "192.0.2.2"])
+    run("ip", "address", "add", `${address}/32`, "dev", "lo");
+  run("nft", "add chain ip node prerouting { type nat hook prerouting priority dstnat; }");
+  run("nft", `add rule ip node prerouting ip daddr { 192.0.2.1, 192.0.2.2 } tcp dport 80 dnat to ${proxyAddress}:80`);
+  run("nft", "add rule ip node prerouting ip daddr 192.0.2.80 tcp dport 80 dnat to 192.0.2.1:30080");
+  run("nft", "add rule ip node prerouting ip daddr 192.0.2.81 tcp dport 80 dnat to 10.42.0.3:80");
+  const reachable = async (rule: NetworkPolicyEgressRule) => {
+    await kernel.apply(view(pods, { podSelector, policyTypes: ["Egress"], egress: [rule] }));
+    const hosts = [1, 2, 7, 80, 81];
+    const script = `for n in ${hosts.join(" ")}; do
+      (timeout 1 bash -c "echo > /dev/tcp/192.0.2.$n/80" 2>&1 | grep -q refused && echo $n) & done; wait`;
+    const lines = enter(web, "bash", "-c", script).stdout.split("\n");
+    return hosts.filter((host) => lines.includes(`${host}`));
+  };
+  const controller = { namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": "ingress-nginx" } } };
+  const addresses = ["192.0.2.2/32", "192.0.2.80/31"].map((cidr) => ({ ipBlock: { cidr } }));
+  assert.deepEqual(await reachable({ to: [controller] }), [1, 2, 7, 80]);
+  assert.deepEqual(await reachable({ to: addresses }), [2, 80]);
+  assert.deepEqual(await reachable({ to: [controller, ...addresses], ports: [{ port: 443 }] }), []);
+
   // An open connection goes on when a policy closes it, and its answers come.
   await kernel.apply(undefined);
   const echo = spawn("nsenter", ["-t", String(web.pid), "-n", process.execPath, "-e", echoing]);

@@ -1,0 +1,116 @@
+/**
+ * The ingress proxy runs on the nodes, but policies are written for clusters where it is a pod. This file lets an egress
+ * rule reach the proxy if the rule allows the address that the pod connects to, or the usual controllers' pods. Pure.
+ */
+import { parseIp } from "../kinds/ip.ts";
+import { matchesSelector } from "../kinds/label_selector.ts";
+import type { NetworkPolicyPeer } from "../kinds/networking/network_policy.ts";
+import type { DeepReadonly } from "../kinds/schema.ts";
+import { joined } from "./ranges.ts";
+import { addressText, blockRanges, type PolicyRule } from "./rule_text.ts";
+
+type Labels = Readonly<Record<string, string>>;
+type Peer = DeepReadonly<NetworkPolicyPeer>;
+
+/** An IPv4 address and TCP port at which Ingresses or Gateways are served. */
+export interface Frontend {
+  readonly address: string;
+  readonly port: number;
+}
+
+export interface ProxyFacts {
+  readonly clusterCidr: string;
+  readonly frontends: readonly Frontend[];
+  readonly namespaces: ReadonlyMap<string, Labels>;
+}
+
+/** The node translates connections to its own ingress ports to this address, and keeps the port (proxy/DESIGN.md). */
+export const proxyAddress = "169.254.43.1";
+
+const nameLabel = "app.kubernetes.io/name";
+const instanceLabel = "app.kubernetes.io/instance";
+/** For each public port, the number and name of the container port behind it. */
+type ContainerPorts = Readonly<Record<number, readonly (number | string)[]>>;
+const nginxPorts: ContainerPorts = { 80: [80, "http"], 443: [443, "https"] };
+const traefikPorts: ContainerPorts = { 80: [8000, "web"], 443: [8443, "websecure"] };
+
+/** The controllers' pods as their Helm charts and k3s install them. */
+const usualControllers = [
+  {
+    namespace: "ingress-nginx",
+    labels: {
+      [nameLabel]: "ingress-nginx",
+      [instanceLabel]: "ingress-nginx",
+      "app.kubernetes.io/component": "controller",
+    },
+    ports: nginxPorts,
+  },
+  ...["traefik", "kube-system"].map((namespace) => ({
+    namespace,
+    labels: { [nameLabel]: "traefik", [instanceLabel]: `traefik-${namespace}` },
+    ports: traefikPorts,
+  })),
+];
+
+/** Whether a peer without an ipBlock, in a policy of `ownNamespace`, selects the pod. Its namespace need not exist. */
+export function selectsPod(
+  { namespaceSelector, podSelector = {} }: Peer,
+  ownNamespace: string,
+  namespaces: ProxyFacts["namespaces"],
+  { namespace, labels }: { readonly namespace: string; readonly labels: Labels },
+): boolean {
+  const assumed = { "kubernetes.io/metadata.name": namespace, [nameLabel]: namespace, name: namespace };
+  const isInNamespace =
+    namespaceSelector === undefined
+      ? namespace === ownNamespace
+      : matchesSelector(namespaceSelector, namespaces.get(namespace) ?? assumed);
+  return isInNamespace && matchesSelector(podSelector, labels);
+}
+
+/** The usual ingress controllers that the peer selects. */
+export function selectedControllers(peer: Peer, ownNamespace: string, namespaces: ProxyFacts["namespaces"]) {
+  if (peer.ipBlock !== undefined) return [];
+  return usualControllers.filter((controller) => selectsPod(peer, ownNamespace, namespaces, controller));
+}
+
+/** The nft rules, in addition to `ruleText`, by which an egress rule of a policy in `namespace` reaches the proxy. */
+export function proxyRuleText({ peers, ports }: PolicyRule, namespace: string, facts: ProxyFacts): string[] {
+  const allows = (wanted: number | string) =>
+    ports.length === 0 ||
+    ports.some(({ protocol = "TCP", port, endPort }) => {
+      if (protocol !== "TCP") return false;
+      if (typeof port !== "number" || typeof wanted !== "number") return port === undefined || port === wanted;
+      return port <= wanted && wanted <= (endPort ?? port);
+    });
+  const controllers = peers.flatMap((peer) => selectedControllers(peer, namespace, facts.namespaces));
+  const isOpenEverywhere = (port: number) =>
+    peers.length === 0
+      ? [port, ...(nginxPorts[port] ?? [])].some(allows)
+      : controllers.some((controller) => [port, ...(controller.ports[port] ?? [])].some(allows));
+  const blocks = joined(peers.flatMap(({ ipBlock }) => (ipBlock === undefined ? [] : blockRanges(ipBlock))));
+  const isInBlock = (address: string) => {
+    const value = parseIp(address)?.value ?? -1n;
+    return blocks.some(({ from, to }) => from <= value && value <= to);
+  };
+
+  const proxyPorts = [...new Set([80, 443, ...facts.frontends.map(({ port }) => port)])].sort((a, b) => a - b);
+  const frontends = facts.frontends
+    .filter(({ address, port }) => isOpenEverywhere(port) || (allows(port) && isInBlock(address)))
+    .map(({ address, port }) => `${address} . ${port}`);
+  const rule = (match: string, elements: readonly (number | string)[]) =>
+    elements.length === 0 ? [] : [`${match} { ${[...new Set(elements)].join(", ")} } return`];
+  const toThisNode = `ip daddr ${proxyAddress}`;
+  return [
+    // This node, at any of its addresses.
+    ...rule(`${toThisNode} tcp dport`, proxyPorts.filter(isOpenEverywhere)),
+    ...rule(
+      `${toThisNode} ct original ip daddr { ${blocks.map(addressText).join(", ")} } tcp dport`,
+      blocks.length === 0 ? [] : proxyPorts.filter(allows),
+    ),
+    // Other nodes and Gateway addresses, unless a Service or a host port has taken the connection to a pod.
+    ...rule(
+      `ip daddr != ${facts.clusterCidr} meta l4proto tcp ct original ip daddr . ct original proto-dst`,
+      frontends.sort(),
+    ),
+  ];
+}

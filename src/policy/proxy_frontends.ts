@@ -1,0 +1,25 @@
+/** Where the cluster's Ingresses and Gateways are served. Pure. */
+import type { Node } from "../kinds/core/node.ts";
+import type { Gateway } from "../kinds/gateway/gateway.ts";
+import { ipFamily } from "../kinds/ip.ts";
+import type { Observed } from "../kinds/kind.ts";
+import type { Frontend } from "./ingress_proxy.ts";
+
+/** None unless the node's proxy has its ports, because another program might be listening there. */
+export function nodeFrontends({ status }: Observed<Node>): Frontend[] {
+  const isServing = status.conditions?.some(({ type, status }) => type === "IngressReady" && status === "True");
+  return isServing ? frontends(status.addresses?.map(({ address }) => address) ?? [], [80, 443]) : [];
+}
+
+export function gatewayFrontends({ spec, status }: Observed<Gateway>): Frontend[] {
+  if (spec.gatewayClassName !== "wherry") return [];
+  const ports = spec.listeners.flatMap(({ protocol, port }) =>
+    protocol === "HTTP" || protocol === "HTTPS" ? [port] : [],
+  );
+  return frontends(status?.addresses?.map(({ value }) => value) ?? [], ports);
+}
+
+function frontends(addresses: readonly string[], ports: readonly number[]): Frontend[] {
+  const ipv4 = addresses.filter((address) => ipFamily(address) === "IPv4");
+  return ipv4.flatMap((address) => ports.map((port) => ({ address, port })));
+}
