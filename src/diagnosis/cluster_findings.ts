@@ -6,6 +6,7 @@ import { podSummary } from "../kinds/core/pod_columns.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { timeMs } from "../kinds/timestamp.ts";
+import { type CertificateView, certificateFindings } from "./certificate_findings.ts";
 import { command, quoted } from "./command_text.ts";
 import type { Finding } from "./finding.ts";
 import { inTrouble, isDone, isReady } from "./pod_view.ts";
@@ -35,14 +36,7 @@ export interface ClusterFacts {
   readonly certificates: readonly CertificateView[];
 }
 
-export interface CertificateView {
-  /** "the API's certificate", "the certificate in the Secret shop/tls". */
-  readonly name: string;
-  readonly notBeforeMs: number;
-  readonly notAfterMs: number;
-  /** What renews it. */
-  readonly command: string;
-}
+export type { CertificateView };
 
 export function clusterFindings(facts: ClusterFacts): Finding[] {
   return [
@@ -226,35 +220,6 @@ function backupFindings({ backups, servers }: ClusterFacts): Finding[] {
       finding: `the backup ${backups.problem}`,
       risk: "what changed since the last good one is lost with the cluster",
       command: "wherry backup schedule",
-      mends: false,
-    },
-  ];
-}
-
-const dayMs = 86_400_000;
-
-function certificateFindings(certificate: CertificateView, nowMs: number): Finding[] {
-  const { name, notAfterMs, notBeforeMs } = certificate;
-  const days = Math.floor((notAfterMs - nowMs) / dayMs);
-  const day = new Date(notAfterMs).toISOString().slice(0, 10);
-  const finding =
-    notAfterMs <= nowMs
-      ? `${name} ended on ${day}`
-      : notBeforeMs > nowMs
-        ? `${name} is not valid yet: this machine's clock may be wrong`
-        : days < 21
-          ? `${name} ends on ${day}, in ${days} day${days === 1 ? "" : "s"}`
-          : undefined;
-  if (finding === undefined) return [];
-  const isNow = notAfterMs <= nowMs || notBeforeMs > nowMs;
-  return [
-    {
-      id: isNow ? "CertificateInvalid" : "CertificateEnds",
-      about: name,
-      gravity: isNow ? "high" : "medium",
-      finding,
-      risk: "clients refuse the connection",
-      command: certificate.command,
       mends: false,
     },
   ];

@@ -22,9 +22,12 @@ export function tlsOf(ingress: Observed<Ingress>): readonly DeepReadonly<Ingress
   }));
 }
 
-/** Where nodes find what an authority wants to hear from a host (RFC 8555, 8.3): a key "HOST_TOKEN" each. */
+/** On an Ingress. A new value makes Wherry retry a failed certificate order without waiting for its back-off. */
+export const tlsRetryAnnotation = "wherry.io/tls-retry";
+
+/** Holds the responses to pending HTTP-01 challenges (RFC 8555, 8.3), each under the key "HOST_TOKEN". */
 export const challengeSecret = { namespace: "kube-system", name: "wherry-acme-challenges" };
-/** Never behind a redirect, for there may be no certificate yet. */
+/** Never redirected to HTTPS, because there may be no certificate yet. */
 export const challengePath = "/.well-known/acme-challenge/";
 
 export interface Challenge {

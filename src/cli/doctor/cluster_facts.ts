@@ -1,4 +1,5 @@
 import { backupProblem } from "../../backup/backup_problem.ts";
+import { isRenewedAutomatically } from "../../diagnosis/certificate_findings.ts";
 import type { CertificateView, ClusterFacts } from "../../diagnosis/cluster_findings.ts";
 import { leaseKind } from "../../kinds/coordination/lease.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
@@ -41,10 +42,8 @@ export async function readClusterFacts(cli: Cli): Promise<ClusterFacts> {
 async function servedCertificates(cli: Cli): Promise<CertificateView[]> {
   const { api } = await cli.session();
   const secrets = await readList(api, secretKind, undefined, { fieldSelector: "type=kubernetes.io/tls" });
-  const read = async ({
-    metadata: { namespace, name },
-    data,
-  }: (typeof secrets)[number]): Promise<CertificateView[]> => {
+  const read = async ({ metadata, data }: (typeof secrets)[number]): Promise<CertificateView[]> => {
+    const { namespace, name } = metadata;
     const pem = Buffer.from(data?.["tls.crt"] ?? "", "base64").toString();
     const facts = await cli.env.pki.inspect(pem).catch(() => undefined);
     if (facts === undefined) return [];
@@ -53,7 +52,10 @@ async function servedCertificates(cli: Cli): Promise<CertificateView[]> {
         name: `the certificate in the Secret ${namespace}/${name}`,
         notBeforeMs: facts.notBefore,
         notAfterMs: facts.notAfter,
-        command: `wherry create secret tls ${name} --cert=FILE --key=FILE -n ${namespace} --dry-run=client -o yaml | wherry apply -f -`,
+        isRenewedAutomatically: isRenewedAutomatically(metadata),
+        command: isRenewedAutomatically(metadata)
+          ? `wherry describe ingress -n ${namespace}`
+          : `wherry create secret tls ${name} --cert=FILE --key=FILE -n ${namespace} --dry-run=client -o yaml | wherry apply -f -`,
       },
     ];
   };

@@ -1,182 +1,209 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { Client } from "../../client/client.ts";
-import { Informers } from "../../client/informers.ts";
-import type { HttpClient } from "../../env/http.ts";
-import type { Log } from "../../env/log.ts";
-import { realClock } from "../../env/real/clock.ts";
-import { realHttpClient } from "../../env/real/http_client.ts";
-import { realPki } from "../../env/real/pki.ts";
-import { realRandom } from "../../env/real/random.ts";
-import { routeFor } from "../../ingress/objects.test_support.ts";
-import { ObservedRoutes } from "../../ingress/observed_routes.ts";
-import { eventKind } from "../../kinds/core/event.ts";
-import { nodeKind } from "../../kinds/core/node.ts";
+import { challengePath, challengeSecret } from "../../ingress/own_tls.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
-import { serviceKind } from "../../kinds/core/service.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
-import { FakeApi } from "../../sim/api_fake.ts";
-import { startAuthority, type TestAuthority } from "./acme/authority.test_support.ts";
-import { dueMs, madeLabel } from "./certificate_wishes.ts";
-import { runCertificates } from "./certificates.ts";
-import { issueInternally } from "./internal_authority.ts";
-import { keepInSecret } from "./kept_secrets.ts";
+import { startAuthority } from "./acme/authority.test_support.ts";
+import { certificateId } from "./acme/renewal_info.ts";
+import { CertificateCluster, certificateFor, nodeAddress, pki } from "./certificates.test_support.ts";
+import { textIn } from "./kept_secrets.ts";
 
 setDefaultTimeout(60_000);
 
-const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
-const address = "192.0.2.1";
-const host = "shop.example.com";
-const pki = realPki(realClock, realRandom);
+const [host, other] = ["shop.example.com", "www.example.com"];
+const managed = { labels: { "wherry.io/tls": "auto" } };
 
-/** A leader whose one node answers as its Ingresses say, without a socket. `addresses`: what DNS says of every host. */
-class World implements Disposable {
-  readonly client = new Client(new FakeApi(realClock, realRandom));
-  readonly #stop = new AbortController();
-  readonly #options = { client: this.client, clock: realClock, random: realRandom, log: silent };
-  readonly informers = new Informers(this.#options);
-  readonly #routes = new ObservedRoutes(
-    { ...this.#options, informers: this.informers, services: this.informers.of(serviceKind) },
-    () => {},
-    this.#stop.signal,
-  );
-  readonly #http: HttpClient = {
-    fetch: async (url, init) => {
-      if (!url.startsWith(`http://${address}/`)) return realHttpClient.fetch(url, init);
-      const answer = this.answerOf(new Headers(init?.headers).get("host") ?? "", url.slice(`http://${address}`.length));
-      return new Response(answer ?? "", { status: answer === undefined ? 404 : 200 });
+/** The CA cannot validate the hosts in `failing`. */
+async function setUp({ hasNode = true } = {}) {
+  const cluster = new CertificateCluster();
+  const failing = new Set<string>();
+  const startCa = () =>
+    startAuthority(async (name, token) => (failing.has(name) ? "" : cluster.responseTo(name, challengePath + token)));
+  const ca = await startCa();
+  if (hasNode) await cluster.addNode();
+  cluster.lead({ directoryUrl: ca.directoryUrl });
+  return {
+    cluster,
+    ca,
+    failing,
+    startCa,
+    orders: () => ca.calls.filter((call) => call.startsWith("newOrder")).map((call) => call.slice("newOrder ".length)),
+    async [Symbol.asyncDispose]() {
+      cluster[Symbol.dispose]();
+      await ca[Symbol.asyncDispose]();
     },
   };
-
-  answerOf(name: string, path: string): string | undefined {
-    const plain = this.#routes.current().listeners.find(({ port }) => port === 80);
-    const filter = routeFor(plain?.hosts ?? [], name, path)?.filters?.[0];
-    return filter?.type === "answer" ? filter.body : undefined;
-  }
-
-  get served(): string | undefined {
-    return this.#routes.current().certificates[0]?.certificate;
-  }
-
-  async start(authority: TestAuthority, addresses: readonly string[] = [address]): Promise<void> {
-    const conditions = ["Ready", "IngressReady"].map((type) => ({ type, status: "True" }));
-    const status = { addresses: [{ type: "InternalIP", address }], conditions };
-    await this.client.create(nodeKind, { metadata: { name: "a" }, status });
-    const certificates = {
-      pki,
-      http: this.#http,
-      addressesOf: async () => addresses,
-      directoryUrl: authority.directoryUrl,
-      caPem: async () => undefined,
-      userAgent: "test",
-    };
-    runCertificates({ ...this.#options, informers: this.informers, certificates }, this.#stop.signal);
-    this.informers.of(secretKind);
-    this.informers.of(eventKind);
-    this.informers.start(this.#stop.signal);
-  }
-
-  async ask(name: string, mode: string): Promise<void> {
-    const backend = { service: { name: "web", port: { number: 80 } } };
-    await this.client.create(ingressKind, {
-      metadata: { namespace: "default", name, annotations: { "wherry.io/tls": mode } },
-      spec: { rules: [{ host, http: { paths: [{ path: "/", pathType: "Prefix", backend }] } }] },
-    });
-  }
-
-  secret(name: string) {
-    return this.informers.of(secretKind).get("default", name);
-  }
-
-  get events(): string[] {
-    return this.informers
-      .of(eventKind)
-      .list()
-      .map(({ reason, message }) => `${reason}: ${message}`);
-  }
-
-  async until(isSo: () => boolean): Promise<void> {
-    while (!isSo()) await new Promise((resolve) => setTimeout(resolve, 20));
-  }
-
-  [Symbol.dispose](): void {
-    this.#stop.abort();
-  }
 }
 
-test("One annotation brings a host its certificate: the nodes answer the authority, and nothing is left of it", async () => {
-  using world = new World();
-  const challenge = "/.well-known/acme-challenge/";
-  await using authority = await startAuthority(async (name, token) => world.answerOf(name, `${challenge}${token}`));
-  await world.start(authority);
-  await world.ask("web", "auto");
-  await world.until(() => world.events.includes(`CertificateMade: for ${host}`));
-  const { data, type } = await world.client.get(secretKind, { namespace: "default", name: "web-tls" });
-  const certificatePem = Buffer.from(data?.["tls.crt"] ?? "", "base64").toString();
-  const privateKeyPem = Buffer.from(data?.["tls.key"] ?? "", "base64").toString();
-  expect(type).toBe("kubernetes.io/tls");
-  expect((await pki.inspect(certificatePem)).dnsNames).toEqual([host]);
-  expect(await pki.matches({ certificatePem, privateKeyPem })).toBe(true);
-  expect(authority.calls).toEqual(["newAccount 201", `newOrder ${host}`]);
-  const challenges = { namespace: "kube-system", name: "wherry-acme-challenges" };
-  expect(Object.keys((await world.client.get(secretKind, challenges)).data ?? {})).toEqual([]);
+test.concurrent("the annotation gets a certificate, the challenge is removed, and a deleted Secret is reissued", async () => {
+  await using world = await setUp();
+  const { cluster, ca } = world;
+  await cluster.addIngress("web", [host]);
+  expect(await cluster.event("web")).toBe(`web CertificateMade: for ${host}`);
+  const { pem, names } = await cluster.issued("web");
+  expect([names, cluster.secret("web")?.type]).toEqual([[host], "kubernetes.io/tls"]);
+  expect(ca.calls).toEqual(["newAccount 201", `newOrder ${host}`]);
+  expect(Object.keys((await cluster.client.get(secretKind, challengeSecret)).data ?? {})).toEqual([]);
+  await cluster.client.delete(secretKind, { namespace: "default", name: "web-tls" });
+  expect((await cluster.issued("web", pem)).names).toEqual([host]);
 });
 
-test("A certificate is renewed when a third of its time is left, and the nodes serve the new one", async () => {
-  using world = new World();
-  const challenge = "/.well-known/acme-challenge/";
-  await using authority = await startAuthority(async (name, token) => world.answerOf(name, `${challenge}${token}`));
-  const dayMs = 86_400_000;
-  const formerly = realPki({ ...realClock, now: () => realClock.now() - 61 * dayMs }, realRandom);
-  const old = await issueInternally(world.client, formerly, [host]);
-  const place = { namespace: "default", name: "web-tls" };
-  const texts = { "tls.crt": old.certificatePem, "tls.key": old.privateKeyPem };
-  await keepInSecret(world.client, place, texts, { type: "kubernetes.io/tls", labels: { [madeLabel]: "auto" } });
-  await world.start(authority);
-  await world.ask("web", "auto");
-  await world.until(() => world.served !== undefined && world.served !== old.certificatePem.trim());
-  expect(authority.calls).toEqual(["newAccount 201", `newOrder ${host}`]);
-  const wish = { namespace: "default", secretName: place.name, mode: "auto" as const, hosts: [host], ingresses: [] };
-  const next = dueMs(await world.client.get(secretKind, place), wish) ?? 0;
-  expect(Math.round((next - realClock.now()) / dayMs)).toBe(60);
+test.concurrent("a certificate is renewed when a third of its lifetime remains, and the nodes serve the new one", async () => {
+  await using world = await setUp();
+  const old = await certificateFor([host], 61);
+  await world.cluster.addSecret("web", old, managed);
+  await world.cluster.addIngress("web", [host]);
+  const { pem } = await world.cluster.issued("web", old.certificatePem);
+  await world.cluster.until(() => world.cluster.served === pem.trim());
+  expect(world.orders()).toEqual([host]);
 });
 
-test("A name that leads elsewhere is told in words, and costs the authority nothing", async () => {
-  using world = new World();
-  await using authority = await startAuthority(async () => undefined);
-  await world.client.create(nodeKind, {
-    metadata: { name: "outside" },
-    status: {
-      addresses: [{ type: "ExternalIP", address: "198.51.100.7" }],
-      conditions: ["Ready", "IngressReady"].map((type) => ({ type, status: "True" })),
-    },
-  });
-  await world.start(authority, ["203.0.113.9"]);
-  await world.ask("web", "auto");
-  const words = `CertificateWaits: ${host} leads to 203.0.113.9, this cluster is 192.0.2.1, 198.51.100.7: change its A record`;
-  await world.until(() => world.events.includes(words));
-  expect(authority.calls).toEqual([]);
+test.concurrent("the first Ingress waits for a node, and its DNS records are checked", async () => {
+  await using world = await setUp({ hasNode: false });
+  const { cluster, ca } = world;
+  cluster.dns.set(host, ["203.0.113.9"]);
+  await cluster.addIngress("web", [host]);
+  await cluster.addIngress("inner", ["inner.home.arpa"], "internal");
+  expect(await cluster.event("inner")).toContain("trust the CA in ConfigMap kube-public/wherry-internal-authority");
+  await cluster.addNode();
+  expect(await cluster.event("web")).toBe(
+    `web CertificateWaits: ${host} resolves to 203.0.113.9, but this cluster is at ${nodeAddress}: change its A record`,
+  );
+  expect(ca.calls).toEqual([]);
 });
 
-test("A refusal is told with the authority's words, and kept, so that the next leader waits too", async () => {
-  using world = new World();
-  await using authority = await startAuthority(async () => undefined);
-  authority.refuse = { type: "rateLimited", detail: "too many certificates", retryAfter: "7200" };
-  await world.start(authority);
-  await world.ask("web", "auto");
-  await world.until(() => world.events.some((event) => event.startsWith("CertificateRefused")));
-  expect(world.events).toEqual(["CertificateRefused: too many certificates; asked again in 120 minutes"]);
-  const { data } = await world.client.get(secretKind, { namespace: "kube-system", name: "wherry-acme-account" });
-  const kept = JSON.parse(Buffer.from(data?.failures ?? "", "base64").toString());
-  expect(kept["default/web-tls"].notBeforeMs).toBeGreaterThan(realClock.now() + 7_100_000);
+test.concurrent("a back-off follows the host, survives a change of leader, and ends on request", async () => {
+  await using world = await setUp();
+  const { cluster, ca, failing } = world;
+  failing.add(host);
+  await cluster.addIngress("web", [host]);
+  expect(await cluster.event("web CertificateRefused")).toMatch(/validation of shop.* failed: .*wherry.io\/tls-retry/);
+  await cluster.client.delete(ingressKind, { namespace: "default", name: "web" });
+  await cluster.addIngress("web", [other]);
+  expect((await cluster.issued("web")).names).toEqual([other]);
+
+  failing.clear();
+  cluster.lead({ directoryUrl: ca.directoryUrl });
+  await cluster.addIngress("renamed", [host]);
+  await cluster.event("renamed CertificateRefused");
+  expect(world.orders()).toEqual([host, other]);
+  const patch = { metadata: { annotations: { "wherry.io/tls-retry": "1" } } };
+  await cluster.client.patch(
+    ingressKind,
+    { namespace: "default", name: "renamed" },
+    "application/merge-patch+json",
+    patch,
+  );
+  expect((await cluster.issued("renamed")).names).toEqual([host]);
 });
 
-test("Names of the local network have certificates of the cluster's own authority, which everybody may read", async () => {
-  using world = new World();
-  await using authority = await startAuthority(async () => undefined);
-  await world.start(authority);
-  await world.ask("web", "internal");
-  await world.until(() => world.secret("web-tls") !== undefined);
-  await world.until(() => world.events.length === 1);
-  expect(world.events[0]).toContain("trust its authority: ConfigMap kube-public/wherry-internal-authority, ca.crt");
-  expect(authority.calls).toEqual([]);
+test.concurrent("a rate limit is waited out for as long as the CA requests, and a fault of the CA only briefly", async () => {
+  await using world = await setUp();
+  const { cluster, ca } = world;
+  const minutesUntilRetry = (event: string) =>
+    (Date.parse(/attempt at (\S+);/.exec(event)?.[1] ?? "") - Date.now()) / 60_000;
+  ca.busyOrders = 3;
+  await cluster.addIngress("busy", [other]);
+  expect(minutesUntilRetry(await cluster.event("busy CertificateFailed"))).toBeLessThan(1);
+  ca.refuse = { type: "rateLimited", detail: "too many certificates", retryAfter: "7200" };
+  await cluster.addIngress("web", [host]);
+  const event = await cluster.event("web CertificateRefused");
+  expect(event).toContain("too many certificates");
+  expect(minutesUntilRetry(event)).toBeWithin(119, 121);
+});
+
+test.concurrent("an unanswered order delays no other certificate", async () => {
+  await using world = await setUp();
+  world.ca.stalledHosts.add(host);
+  await world.cluster.addIngress("lost", [host]);
+  await world.cluster.until(() => world.orders().length > 0);
+  await world.cluster.addIngress("later", [other]);
+  await world.cluster.addIngress("inner", ["inner.home.arpa"], "internal");
+  await Promise.all([world.cluster.issued("later"), world.cluster.issued("inner")]);
+  expect(world.cluster.events.filter((event) => event.startsWith("lost"))).toEqual([]);
+});
+
+test.concurrent("hosts without DNS or that fail validation do not block the others in their Secret", async () => {
+  await using world = await setUp();
+  const { cluster } = world;
+  const hosts = [host, "gone.example.com", other];
+  const old = await certificateFor(hosts, 70);
+  cluster.dns.set("gone.example.com", []);
+  world.failing.add(other);
+  await cluster.addSecret("web", old, managed);
+  await cluster.addIngress("web", hosts);
+  expect((await cluster.issued("web", old.certificatePem)).names).toEqual([host]);
+  expect(world.orders()).toEqual([`${host},${other}`, host]);
+  expect(await cluster.event("web CertificateWaits")).toContain("gone.example.com has no address in DNS");
+});
+
+test.concurrent("an existing Secret is taken over before it expires, and otherwise reported", async () => {
+  await using world = await setUp();
+  const { cluster } = world;
+  const expiring = await certificateFor([host], 89);
+  await cluster.addSecret("expiring", expiring);
+  await cluster.addSecret("fresh", await certificateFor([host], 1));
+  await cluster.addSecret("shared", await certificateFor(["*.example.com"], 89));
+  for (const name of ["expiring", "fresh", "shared"]) await cluster.addIngress(name, [host]);
+  await cluster.issued("expiring", expiring.certificatePem);
+  const previous = ["previous.crt", "previous.key"].map((key) => textIn(cluster.secret("expiring"), key));
+  expect(previous).toEqual([expiring.certificatePem, expiring.privateKeyPem]);
+  expect(await cluster.event("fresh")).toContain("CertificateKept: Secret fresh-tls was not issued by Wherry");
+  expect(await cluster.event("shared")).toContain("is also valid for *.example.com, so Wherry does not renew it");
+  expect(world.orders()).toEqual([host]);
+});
+
+test.concurrent("certificates are reissued when the CA changes", async () => {
+  await using world = await setUp();
+  await using production = await world.startCa();
+  await world.cluster.addIngress("web", [host]);
+  const staging = await world.cluster.issued("web");
+  world.cluster.lead({ directoryUrl: production.directoryUrl });
+  const { pem } = await world.cluster.issued("web", staging.pem);
+  expect(await pki.isIssuedBy(pem, production.authorityPem)).toBe(true);
+});
+
+test.concurrent("a Secret of an older version is kept if the CA knows its certificate, and reissued if not", async () => {
+  await using world = await setUp();
+  const { cluster, ca } = world;
+  const [known, unknown] = [await certificateFor([host], 1), await certificateFor([other], 1)];
+  ca.renewalInfo = (id) => (id === certificateId(unknown.certificatePem) ? 404 : new Date("2100-01-01"));
+  await cluster.addSecret("known", known, managed);
+  await cluster.addSecret("unknown", unknown, managed);
+  await cluster.addIngress("known", [host]);
+  await cluster.addIngress("unknown", [other]);
+  await cluster.issued("unknown", unknown.certificatePem);
+  await cluster.until(
+    () => cluster.secret("known")?.metadata.annotations?.["wherry.io/acme-directory"] === ca.directoryUrl,
+  );
+  expect(world.orders()).toEqual([other]);
+});
+
+test.concurrent("a certificate is renewed early if the CA advises it, but not in a loop", async () => {
+  await using world = await setUp();
+  const { cluster, ca } = world;
+  const revoked = await certificateFor([host], 1);
+  ca.renewalInfo = () => new Date(0);
+  await cluster.addSecret("web", revoked, { ...managed, annotations: { "wherry.io/acme-directory": ca.directoryUrl } });
+  await cluster.addIngress("web", [host]);
+  await cluster.issued("web", revoked.certificatePem);
+  ca.renewalInfo = (id) => (id === certificateId(textIn(cluster.secret("web"), "tls.crt") ?? "") ? new Date(0) : 503);
+  await cluster.addIngress("later", [other]);
+  await cluster.issued("later");
+  expect(world.orders()).toEqual([`${host} replaces ${certificateId(revoked.certificatePem)}`, other]);
+});
+
+test.concurrent("an AAAA record must not point to another server, and may be a host's only record", async () => {
+  await using world = await setUp();
+  const { cluster } = world;
+  cluster.otherServers.set("[2001:db8::1]", "node").set("[2001:db8::2]", 404);
+  cluster.dns.set("only.example.com", ["2001:db8::1"]);
+  cluster.dns.set("wrong.example.com", [nodeAddress, "2001:db8::2"]);
+  cluster.dns.set("silent.example.com", [nodeAddress, "2001:db8::3"]);
+  for (const name of ["only", "wrong", "silent"]) await cluster.addIngress(name, [`${name}.example.com`]);
+  await Promise.all([cluster.issued("only"), cluster.issued("silent")]);
+  expect(await cluster.event("wrong")).toContain(
+    "the AAAA record of wrong.example.com (2001:db8::2) points to another server",
+  );
+  expect(await cluster.event("silent CertificateCheckAAAA")).toContain("(2001:db8::3) is not reachable");
+  expect(world.orders().sort()).toEqual(["only.example.com", "silent.example.com"]);
 });

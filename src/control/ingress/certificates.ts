@@ -1,121 +1,98 @@
+/** Issues and renews the certificates that Ingresses request by annotation. See acme/DESIGN.md. */
 import { type ControllerOptions, runController } from "../../client/controller.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
-import type { HttpClient } from "../../env/http.ts";
-import { describeError } from "../../env/log.ts";
-import type { KeyPair, Pki } from "../../env/pki.ts";
 import { servedIngresses } from "../../ingress/ingress_classes.ts";
+import { NamedSecrets } from "../../ingress/named_secrets.ts";
 import { onWishes } from "../../ingress/wishes.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { ingressClassKind } from "../../kinds/networking/ingress_class.ts";
-import { publishedAuthority } from "../../kinds/networking/tls_annotation.ts";
+import { publishedAuthority, type TlsMode } from "../../kinds/networking/tls_annotation.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
-import { AcmeAccount, type AcmePlace } from "./acme/acme_account.ts";
-import { type CertificateWish, certificateWishes, dueMs, madeLabel, nameProblem } from "./certificate_wishes.ts";
+import { same } from "../same.ts";
+import { AcmeIssuer, type AcmeMeans } from "./acme/acme_issuer.ts";
+import { challengeNodes } from "./acme/http_challenges.ts";
+import { CertificateEvents, eventRepeatMs } from "./certificate_events.ts";
+import { type CertificateSpec, certificateSpecs, secretState, uncoveredHosts } from "./certificate_plan.ts";
+import { storeCertificate } from "./certificate_secrets.ts";
 import { issueInternally } from "./internal_authority.ts";
-import { keepInSecret, readSecret } from "./kept_secrets.ts";
-import { servingAddresses } from "./serving_nodes.ts";
+import { readSecret } from "./kept_secrets.ts";
 
-/** What certificates need from outside. */
-export interface CertificateMeans extends AcmePlace {
-  readonly pki: Pki;
-  readonly http: HttpClient;
-  /** By DNS; none when the name is not known. */
-  addressesOf(host: string): Promise<readonly string[]>;
-}
+export type CertificateMeans = AcmeMeans;
 
-const longestWaitMs = 86_400_000;
-/** Asking DNS again costs nobody anything. */
-const nameAgainMs = 60_000;
-const failureAgainMs = 120_000;
+/** Timers do not follow the wall clock, so due times are recomputed this often. */
+const resyncMs = 6 * 3_600_000;
+const concurrentOrders = 8;
 
-/** Makes and renews the certificates that Ingresses ask for by annotation, and says in their events how that goes. */
-export function runCertificates(
+export async function runCertificates(
   context: ControlContext & { readonly certificates: CertificateMeans },
   signal: AbortSignal,
 ): Promise<void> {
-  const { client, informers, clock, certificates: means, log } = context;
+  const { client, informers, clock, certificates: means } = context;
   const ingresses = informers.of(ingressKind);
   const classes = informers.of(ingressClassKind);
   const nodes = informers.of(nodeKind);
-  const events = eventRecorder(context, "certificates");
-  const queue = new WorkQueue(clock);
-  const account = new AcmeAccount(client, clock, means);
-  const wishes = () => {
+  const events = new CertificateEvents(eventRecorder(context, "certificates"), context);
+  const acme = new AcmeIssuer(context, means, events, () => challengeNodes(nodes.list()), signal);
+  // Separate queues, so that an unresponsive ACME CA does not delay internal certificates.
+  const queues: Record<TlsMode, WorkQueue> = { auto: new WorkQueue(clock), internal: new WorkQueue(clock) };
+
+  let specs = new Map<string, CertificateSpec>();
+  const enqueueAll = () => {
     const servingOf = servedIngresses(classes.list());
-    return certificateWishes(ingresses.list().filter((ingress) => servingOf(ingress) !== undefined));
-  };
-  const lookAtAll = () => {
-    for (const key of wishes().keys()) queue.add(key);
-  };
-  onWishes(ingresses, lookAtAll);
-
-  const tell = (
-    { ingresses: asking }: CertificateWish,
-    type: "Normal" | "Warning",
-    reason: string,
-    message: string,
-  ) => {
-    for (const ingress of asking) events.report(ingress, type, reason, message);
-    log.info("A certificate", { reason, message });
-  };
-
-  const keep = async (wish: CertificateWish, { certificatePem, privateKeyPem }: KeyPair) => {
-    const texts = { "tls.crt": certificatePem, "tls.key": privateKeyPem };
-    const more = { type: "kubernetes.io/tls", labels: { [madeLabel]: wish.mode } };
-    await keepInSecret(client, { namespace: wish.namespace, name: wish.secretName }, texts, more);
-  };
-
-  /** Returns when to try again; undefined: it is made. */
-  const prove = async (key: string, wish: CertificateWish): Promise<number | undefined> => {
-    const ours = servingAddresses(nodes.list());
-    const problems: string[] = [];
-    for (const host of wish.hosts) {
-      const found = host.startsWith("*.") ? [] : await means.addressesOf(host);
-      const problem = nameProblem(host, found, ours);
-      if (problem !== undefined) problems.push(problem);
+    specs = certificateSpecs(ingresses.list().filter((ingress) => servingOf(ingress) !== undefined));
+    for (const [key, { mode, namespace, secretName }] of specs) {
+      // Watched so that a deleted Secret is issued again at once.
+      secrets.get(namespace, secretName);
+      queues[mode].add(key);
     }
-    if (problems.length > 0) {
-      tell(wish, "Warning", "CertificateWaits", problems.join("; "));
-      return nameAgainMs;
-    }
-    const outcome = await account.certificate(key, wish.hosts, ours, signal);
-    if ("waitMs" in outcome) {
-      if (outcome.message) tell(wish, "Warning", "CertificateRefused", outcome.message);
-      return outcome.waitMs;
-    }
-    await keep(wish, outcome);
-    return undefined;
+    secrets.forgetOthers();
   };
+  const secrets = new NamedSecrets(context, enqueueAll, signal);
+  onWishes(ingresses, enqueueAll);
+  onWishes(classes, enqueueAll);
+  nodes.on({
+    add: enqueueAll,
+    update: (node, old) => !same(challengeNodes([node]), challengeNodes([old])) && enqueueAll(),
+    delete: enqueueAll,
+  });
 
-  const reconcile: ControllerOptions["reconcile"] = async (key) => {
-    const wish = wishes().get(key);
-    if (wish === undefined || wish.hosts.length === 0) return;
-    const due = dueMs(await readSecret(client, { namespace: wish.namespace, name: wish.secretName }), wish);
-    if (due === undefined) return;
-    const leftMs = due - clock.now();
-    if (leftMs > 0) return { requeueAfterMs: Math.min(leftMs, longestWaitMs) };
-    const names = wish.hosts.join(", ");
-    if (wish.mode === "internal") {
-      await keep(wish, await issueInternally(client, means.pki, wish.hosts));
-      const { namespace, name } = publishedAuthority;
-      tell(
-        wish,
-        "Normal",
-        "CertificateMade",
-        `for ${names}; trust its authority: ConfigMap ${namespace}/${name}, ca.crt`,
-      );
-      return { requeueAfterMs: 1000 };
+  /** Returns the time until the next reconcile. */
+  const sync = async (spec: CertificateSpec): Promise<number> => {
+    const secret = await readSecret(client, { namespace: spec.namespace, name: spec.secretName });
+    const state = secretState(secret, spec, means.directoryUrl);
+    if (state.owner === "other") {
+      const message = `Secret ${spec.secretName} ${state.why}, so Wherry does not renew it. Delete the Secret or use another secretName to have a certificate issued`;
+      events.state(spec, "Warning", "CertificateNotManaged", message);
+      return eventRepeatMs;
     }
-    const againMs = await prove(key, wish).catch((error: unknown) => {
-      if (signal.aborted) throw error;
-      tell(wish, "Warning", "CertificateFailed", `no certificate for ${names}: ${describeError(error)}`);
-      return failureAgainMs;
-    });
-    if (againMs === undefined) tell(wish, "Normal", "CertificateMade", `for ${names}`);
-    return { requeueAfterMs: againMs ?? 1000 };
+    const leftMs = state.renewAtMs - clock.now();
+    const isCurrent = leftMs > 0 && uncoveredHosts(state.current, spec.hosts).length === 0;
+    if (state.owner === "user" && isCurrent) {
+      const date = new Date(state.renewAtMs).toISOString().slice(0, 10);
+      const message = `Secret ${spec.secretName} was not issued by Wherry. Its certificate is served until Wherry replaces it on ${date}. Delete the Secret to replace it now`;
+      events.state(spec, "Normal", "CertificateKept", message);
+      return Math.min(leftMs, eventRepeatMs);
+    }
+    if (spec.mode === "auto") return acme.sync(spec, secret, state);
+    if (isCurrent) return leftMs;
+    await storeCertificate(client, spec, await issueInternally(client, means.pki, spec.hosts), means.directoryUrl);
+    const { namespace, name } = publishedAuthority;
+    events.issued(
+      spec,
+      `for ${spec.hosts.join(", ")}; clients must trust the CA in ConfigMap ${namespace}/${name}, key ca.crt`,
+    );
+    return 1000;
   };
 
   const synced = [ingresses.synced, classes.synced, nodes.synced];
-  return runController({ ...context, name: "certificates", queue, synced, reconcile }, signal);
+  const run = (mode: TlsMode, name: string, workers: number) => {
+    const reconcile: ControllerOptions["reconcile"] = async (key) => {
+      const spec = specs.get(key);
+      if (spec?.mode !== mode || spec.hosts.length === 0) return;
+      return { requeueAfterMs: Math.max(1000, Math.min(await sync(spec), resyncMs)) };
+    };
+    return runController({ ...context, name, queue: queues[mode], synced, reconcile, workers }, signal);
+  };
+  await Promise.all([run("auto", "certificates", concurrentOrders), run("internal", "internal-certificates", 1)]);
 }

@@ -99,8 +99,10 @@ export function certificateMaker(clock: Clock, random: Random): Made {
 
     async createRequest(dnsNames) {
       const keys = await crypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
+      // RFC 5280 limits a common name to 64 characters.
+      const commonName = dnsNames.find((name) => name.length <= 64);
       const request = await x509.Pkcs10CertificateRequestGenerator.create({
-        name: distinguishedName(dnsNames[0] ?? "", []),
+        name: commonName === undefined ? [] : distinguishedName(commonName, []),
         keys,
         signingAlgorithm: algorithm,
         extensions: [

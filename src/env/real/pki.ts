@@ -32,7 +32,8 @@ export function realPki(clock: Clock, random: Random): Pki {
 
 function inspect(certificatePem: string): CertificateFacts {
   const certificate = new X509Certificate(certificatePem);
-  const subject = (key: string) => entries(certificate.subject, /\n/, "=", key);
+  // Despite its type, `subject` is undefined if the subject is empty, as in Let's Encrypt's newer profiles.
+  const subject = (key: string) => entries(certificate.subject ?? "", /\n/, "=", key);
   const names = (key: string) => entries(certificate.subjectAltName ?? "", /, /, ":", key);
   return {
     commonName: subject("CN")[0] ?? "",

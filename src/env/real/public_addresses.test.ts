@@ -11,9 +11,20 @@ test("a DNS server that does not answer is named, with where to look", async () 
   resolver.setServers([server]);
   try {
     await expect(publicAddressesOf("shop.example", resolver)).rejects.toThrow(
-      `this server's DNS (${server}) does not say where shop.example leads (ETIMEOUT): look at its /etc/resolv.conf`,
+      `the DNS lookup of shop.example failed (ETIMEOUT, servers ${server}): check this server's /etc/resolv.conf`,
     );
   } finally {
     silent.close();
   }
+});
+
+test("A and AAAA records are both returned, and either may be missing", async () => {
+  const lookUp = (a: string, aaaa: string) => {
+    const result = (text: string) => async () => (text.startsWith("E") ? Promise.reject({ code: text }) : [text]);
+    return publicAddressesOf("shop.example", { resolve4: result(a), resolve6: result(aaaa), getServers: () => [] });
+  };
+  expect(await lookUp("192.0.2.1", "2001:db8::1")).toEqual(["192.0.2.1", "2001:db8::1"]);
+  expect(await lookUp("ENODATA", "2001:db8::1")).toEqual(["2001:db8::1"]);
+  expect(await lookUp("192.0.2.1", "ETIMEOUT")).toEqual(["192.0.2.1"]);
+  expect(await lookUp("ENOTFOUND", "ENOTFOUND")).toEqual([]);
 });

@@ -1,20 +1,28 @@
 import { Resolver } from "node:dns/promises";
 
-const unknown: ReadonlySet<string> = new Set(["ENOTFOUND", "ENODATA", "NXDOMAIN"]);
+interface AddressResolver {
+  resolve4(host: string): Promise<string[]>;
+  resolve6(host: string): Promise<string[]>;
+  getServers(): string[];
+}
 
-/** As others find the host: by DNS, not by this machine's own list. None when DNS does not know it; rejects when it does not answer. */
+const noRecords: ReadonlySet<string> = new Set(["ENOTFOUND", "ENODATA", "NXDOMAIN"]);
+
+/**
+ * The host's A and AAAA records. /etc/hosts is not consulted, because other clients do not see it. Rejects if a lookup
+ * fails and the other finds no address.
+ */
 export async function publicAddressesOf(
   host: string,
-  resolver = new Resolver({ timeout: 3000, tries: 2 }),
+  resolver: AddressResolver = new Resolver({ timeout: 3000, tries: 2 }),
 ): Promise<readonly string[]> {
-  try {
-    return await resolver.resolve4(host);
-  } catch (error) {
-    const code = error instanceof Error && "code" in error ? String(error.code) : "no reason";
-    if (unknown.has(code)) return [];
-    const servers = resolver.getServers().join(", ");
-    throw new Error(
-      `this server's DNS (${servers}) does not say where ${host} leads (${code}): look at its /etc/resolv.conf and its way to the internet`,
-    );
-  }
+  const results = await Promise.allSettled([resolver.resolve4(host), resolver.resolve6(host)]);
+  const addresses = results.flatMap((result) => (result.status === "fulfilled" ? result.value : []));
+  const failure = results
+    .flatMap((result) => (result.status === "rejected" ? [String(result.reason?.code ?? "unknown error")] : []))
+    .find((code) => !noRecords.has(code));
+  if (addresses.length > 0 || failure === undefined) return addresses;
+  throw new Error(
+    `the DNS lookup of ${host} failed (${failure}, servers ${resolver.getServers().join(", ")}): check this server's /etc/resolv.conf and its internet connection`,
+  );
 }

@@ -6,6 +6,7 @@ import { backupProblem } from "../../backup/backup_problem.ts";
 import { BackupState, scheduleObject } from "../../backup/schedule.ts";
 import type { Client } from "../../client/client.ts";
 import { applicationFindings } from "../../diagnosis/application_findings.ts";
+import { isRenewedAutomatically } from "../../diagnosis/certificate_findings.ts";
 import { type CertificateView, type ClusterFacts, clusterFindings } from "../../diagnosis/cluster_findings.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
 import { diskFindings } from "../../diagnosis/machine_findings.ts";
@@ -102,10 +103,8 @@ export async function servedCertificates(
 ): Promise<CertificateView[]> {
   const secrets = await client.list(secretKind, { ...from, fieldSelector: "type=kubernetes.io/tls" });
   const items = secrets.items.filter(({ metadata }) => isSeen(metadata.namespace ?? ""));
-  const read = async ({
-    metadata: { namespace = "", name },
-    data,
-  }: (typeof items)[number]): Promise<CertificateView[]> => {
+  const read = async ({ metadata, data }: (typeof items)[number]): Promise<CertificateView[]> => {
+    const { namespace = "", name } = metadata;
     const facts = await pki.inspect(Buffer.from(data?.["tls.crt"] ?? "", "base64").toString()).catch(() => undefined);
     if (facts === undefined) return [];
     return [
@@ -113,6 +112,7 @@ export async function servedCertificates(
         name: `the certificate in the Secret ${namespace}/${name}`,
         notBeforeMs: facts.notBefore,
         notAfterMs: facts.notAfter,
+        isRenewedAutomatically: isRenewedAutomatically(metadata),
         command: `wherry describe secret ${name} -n ${namespace}`,
       },
     ];

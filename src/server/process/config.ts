@@ -1,6 +1,7 @@
 import { z } from "zod";
 import type { OidcSettings } from "../../api/authentication/oidc_users.ts";
 import type { NodeSettings } from "../../node/node_settings.ts";
+import { type AcmeSettings, acmeFlagShapes, acmeFlags, acmeSettingsOf } from "./acme_flags.ts";
 import { type NetworkSettings, networkFlagShapes, networkFlags, networkSettingsOf } from "./network_flags.ts";
 import { nodeFlagShapes, nodeFlags, nodeSettingsOf } from "./node_flags.ts";
 import { isReachable } from "./reachable_address.ts";
@@ -104,12 +105,7 @@ export const settings: readonly Setting[] = [
   { name: "oidc-groups-claim", value: "CLAIM", help: "the claim that lists the user's groups (none)" },
   { name: "oidc-groups-prefix", value: "TEXT", help: "what stands before each of them" },
   { name: "oidc-ca-file", value: "FILE", help: "the authority of the issuer's certificate, PEM (the system's)" },
-  {
-    name: "acme-directory-url",
-    value: "URL",
-    help: "who certifies Ingresses that ask for wherry.io/tls: auto (Let's Encrypt)",
-  },
-  { name: "acme-ca-file", value: "FILE", help: "the authority of that server's own certificate, PEM (the system's)" },
+  ...acmeFlags,
   { name: "audit-policy-file", value: "FILE", help: "what is audited: a Policy of audit.k8s.io/v1 (nothing)" },
   { name: "audit-log-path", value: "FILE", help: "where to: a line of JSON an event (DATA-DIR/audit/audit.log)" },
   { name: "audit-log-maxage", value: "DAYS", help: "how long old files of it are kept (0: for ever)" },
@@ -179,10 +175,7 @@ const Settings = z.strictObject({
   "oidc-groups-claim": z.string().min(1).optional(),
   "oidc-groups-prefix": z.string().default(""),
   "oidc-ca-file": absolutePath.optional(),
-  "acme-directory-url": z
-    .url({ protocol: /^https?$/, error: "must be an https URL" })
-    .default("https://acme-v02.api.letsencrypt.org/directory"),
-  "acme-ca-file": absolutePath.optional(),
+  ...acmeFlagShapes,
   "audit-policy-file": absolutePath.optional(),
   "audit-log-path": absolutePath.optional(),
   "audit-log-maxage": z.coerce.number().int().min(0).default(0),
@@ -235,7 +228,7 @@ export interface Config extends NetworkSettings {
   readonly oidc: (Omit<OidcSettings, "caPem"> & { readonly caFile: string | undefined }) | undefined;
   readonly encryptResources: readonly { readonly group: string; readonly plural: string }[];
   /** Who certifies the hosts of Ingresses that ask for it. */
-  readonly acme: { readonly directoryUrl: string; readonly caFile: string | undefined };
+  readonly acme: AcmeSettings;
   /** Absent: there is no audit log. */
   readonly audit?:
     | {
@@ -313,6 +306,7 @@ export function readConfig(sources: ConfigSources): Config {
   }
   const networks = networkSettingsOf(values, sourceOf);
   const oidc = oidcOf(values, sourceOf);
+  const acme = acmeSettingsOf(values, sourceOf);
   const node = nodeSettingsOf(values);
   // Last: a mistake is told at once, not when the network has come.
   const nodeIp = given ?? sources.hostAddress();
@@ -343,7 +337,7 @@ export function readConfig(sources: ConfigSources): Config {
     }),
     tokenAuthFile: values["token-auth-file"],
     oidc,
-    acme: { directoryUrl: values["acme-directory-url"], caFile: values["acme-ca-file"] },
+    acme,
     audit:
       values["audit-policy-file"] === undefined
         ? undefined

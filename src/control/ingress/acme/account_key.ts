@@ -1,8 +1,8 @@
-import { createHash, createPrivateKey, createPublicKey, type KeyObject, sign } from "node:crypto";
+import { createHash, createHmac, createPrivateKey, createPublicKey, type KeyObject, sign } from "node:crypto";
 
 const base64url = (data: string | Buffer) => Buffer.from(data).toString("base64url");
 
-/** The key by which an authority knows its customer: ECDSA P-256, signing as RFC 7515 and RFC 8555 have it. */
+/** The key of an ACME account: ECDSA P-256. Signs requests as in RFC 7515 and RFC 8555. */
 export class AccountKey {
   readonly #key: KeyObject;
   readonly #jwk: Readonly<Record<"crv" | "kty" | "x" | "y", string>>;
@@ -15,9 +15,17 @@ export class AccountKey {
     this.#jwk = { crv, kty, x, y };
   }
 
-  /** What a host must answer to prove that the account has it (RFC 8555, 8.1). */
-  answerTo(token: string): string {
+  /** The response to a challenge (RFC 8555, 8.1). */
+  keyAuthorization(token: string): string {
     return `${token}.${createHash("sha256").update(JSON.stringify(this.#jwk)).digest("base64url")}`;
+  }
+
+  /** Binds this key to an account that the user already has at the CA (RFC 8555, 7.3.4). */
+  externalAccountBinding(url: string, keyId: string, hmacKey: string): object {
+    const head = base64url(JSON.stringify({ alg: "HS256", kid: keyId, url }));
+    const payload = base64url(JSON.stringify(this.#jwk));
+    const signature = createHmac("sha256", Buffer.from(hmacKey, "base64url")).update(`${head}.${payload}`);
+    return { protected: head, payload, signature: signature.digest("base64url") };
   }
 
   /** A request's body. `payload` undefined reads (POST-as-GET); without `account` the key itself stands for it. */

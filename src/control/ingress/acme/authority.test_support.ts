@@ -22,6 +22,12 @@ export interface TestAuthority extends AsyncDisposable {
   refuse: { readonly type: string; readonly detail: string; readonly retryAfter?: string } | undefined;
   /** Nonces that are refused once. */
   staleNonces: number;
+  /** Orders that include one of these hosts get no response. */
+  readonly stalledHosts: Set<string>;
+  /** The number of new orders that get a 503. */
+  busyOrders: number;
+  /** The response to renewalInfo: the start of the window, or an HTTP status. */
+  renewalInfo: (id: string) => Date | number;
 }
 
 /**
@@ -76,7 +82,13 @@ export async function startAuthority(
         newNonce: `${base}/newNonce`,
         newAccount: `${base}/newAccount`,
         newOrder: `${base}/newOrder`,
+        renewalInfo: `${base}/renewalInfo`,
       });
+    if (what === "renewalInfo") {
+      const start = made.renewalInfo(number);
+      if (typeof start === "number") return answer(start, "");
+      return answer(200, { suggestedWindow: { start, end: new Date(start.getTime() + 1000) } });
+    }
     if (what === "newNonce") return answer(200, "");
 
     let text = "";
@@ -105,7 +117,9 @@ export async function startAuthority(
     }
     if (what === "newOrder") {
       const hosts = payload.identifiers.map(({ value }: { value: string }) => value);
-      made.calls.push(`newOrder ${hosts.join()}`);
+      made.calls.push(`newOrder ${hosts.join()}${payload.replaces ? ` replaces ${payload.replaces}` : ""}`);
+      if (hosts.some((host: string) => made.stalledHosts.has(host))) return;
+      if (made.busyOrders-- > 0) return answer(503, "busy", { "retry-after": "0" });
       if (made.refuse) return problem(made.refuse.type, made.refuse.detail, made.refuse.retryAfter);
       orders.push({ hosts, state: Object.fromEntries(hosts.map((host: string) => [host, "pending"])) });
       return answer(201, orderText(orders.length - 1), { location: `${base}/order/${orders.length - 1}` });
@@ -150,6 +164,9 @@ export async function startAuthority(
     calls: [],
     refuse: undefined,
     staleNonces: 0,
+    stalledHosts: new Set(),
+    busyOrders: 0,
+    renewalInfo: () => new Date("2100-01-01"),
     async [Symbol.asyncDispose]() {
       server.closeAllConnections();
       await new Promise((resolve) => server.close(resolve));

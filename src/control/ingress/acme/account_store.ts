@@ -1,0 +1,105 @@
+/** The account key and the back-offs. They are stored in a Secret so that they survive restarts and changes of leader. */
+import { z } from "zod";
+import type { Client } from "../../../client/client.ts";
+import type { Clock } from "../../../env/clock.ts";
+import type { Pki } from "../../../env/pki.ts";
+import { keepInSecret, readSecret, textIn } from "../kept_secrets.ts";
+
+const Backoff = z.object({
+  /** "refused": the CA rejected the request, which counts against its rate limits. "failed": anything else. */
+  kind: z.enum(["refused", "failed"]),
+  message: z.string(),
+  count: z.number(),
+  notBeforeMs: z.number(),
+  /** The requests to retry early that have been served. */
+  retryTokens: z.array(z.string()),
+});
+export type Backoff = z.infer<typeof Backoff>;
+export type Backoffs = Readonly<Record<string, Backoff>>;
+
+export interface Failure extends Pick<Backoff, "kind" | "message"> {
+  readonly retryAfterMs?: number | undefined;
+}
+
+const minuteMs = 60_000;
+const dayMs = 86_400_000;
+/** Let's Encrypt allows five failed validations of a host per hour. */
+const delays = {
+  refused: { firstMs: 15 * minuteMs, longestMs: dayMs },
+  failed: { firstMs: 15_000, longestMs: 15 * minuteMs },
+};
+const longestRetryAfterMs = 7 * dayMs;
+
+export function nextBackoff(
+  before: Backoff | undefined,
+  failure: Failure,
+  retryTokens: readonly string[],
+  nowMs: number,
+): Backoff {
+  const { kind, message, retryAfterMs = 0 } = failure;
+  const count = before?.kind === kind ? before.count + 1 : 1;
+  const { firstMs, longestMs } = delays[kind];
+  const delayMs = Math.max(
+    Math.min(firstMs * 2 ** (count - 1), longestMs),
+    Math.min(retryAfterMs, longestRetryAfterMs),
+  );
+  // Other Ingresses may share the host, so their tokens are retained.
+  const others = (before?.retryTokens ?? []).filter((token) => !retryTokens.includes(token)).slice(-20);
+  return { kind, message, count, notBeforeMs: nowMs + delayMs, retryTokens: [...others, ...retryTokens] };
+}
+
+export function isWaiting(backoff: Backoff, retryTokens: readonly string[], nowMs: number): boolean {
+  return backoff.notBeforeMs > nowMs && retryTokens.every((token) => backoff.retryTokens.includes(token));
+}
+
+const accountSecret = { namespace: "kube-system", name: "wherry-acme-account" };
+
+export class AccountStore {
+  readonly #client: Client;
+  readonly #clock: Clock;
+  #lastWrite: Promise<unknown> = Promise.resolve();
+
+  constructor(client: Client, clock: Clock) {
+    this.#client = client;
+    this.#clock = clock;
+  }
+
+  /** Creates the key if there is none. */
+  keyPem(pki: Pick<Pki, "createPeerIdentity">): Promise<string> {
+    return this.#serialized(async () => {
+      const stored = textIn(await readSecret(this.#client, accountSecret), "key");
+      if (stored !== undefined) return stored;
+      const { privateKeyPem: key } = await pki.createPeerIdentity("ACME account");
+      await keepInSecret(this.#client, accountSecret, { key });
+      return key;
+    });
+  }
+
+  /** Unreadable data counts as empty. */
+  async backoffs(): Promise<Backoffs> {
+    const text = textIn(await readSecret(this.#client, accountSecret), "backoff");
+    try {
+      return z.record(z.string(), Backoff).parse(JSON.parse(text ?? "{}"));
+    } catch {
+      return {};
+    }
+  }
+
+  /** Replaces the entries that `change` returns; undefined removes one. Entries that expired two days ago are dropped. */
+  update(change: (before: Backoffs) => Readonly<Record<string, Backoff | undefined>>): Promise<void> {
+    return this.#serialized(async () => {
+      const before = await this.backoffs();
+      const entries = Object.entries({ ...before, ...change(before) }).filter(
+        ([, backoff]) => backoff !== undefined && backoff.notBeforeMs > this.#clock.now() - 2 * dayMs,
+      );
+      const backoff = JSON.stringify(Object.fromEntries(entries));
+      if (backoff !== JSON.stringify(before)) await keepInSecret(this.#client, accountSecret, { backoff });
+    });
+  }
+
+  #serialized<T>(write: () => Promise<T>): Promise<T> {
+    const result = this.#lastWrite.then(write);
+    this.#lastWrite = result.catch(() => undefined);
+    return result;
+  }
+}

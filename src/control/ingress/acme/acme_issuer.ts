@@ -1,0 +1,271 @@
+/** Reconciles one Secret with the ACME CA. See DESIGN.md. */
+import { createHash, X509Certificate } from "node:crypto";
+import { rfc3339 } from "../../../env/clock.ts";
+import type { HttpClient } from "../../../env/http.ts";
+import { describeError } from "../../../env/log.ts";
+import type { KeyPair, Pki } from "../../../env/pki.ts";
+import { fitsHost, type ServedCertificate } from "../../../ingress/certificates.ts";
+import { tlsRetryAnnotation } from "../../../ingress/own_tls.ts";
+import type { Secret } from "../../../kinds/core/secret.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import type { ControlContext } from "../../context.ts";
+import { type CertificateEvents, eventRepeatMs } from "../certificate_events.ts";
+import {
+  type CertificateSpec,
+  directoryAnnotation,
+  dnsProblem,
+  type HostProblem,
+  hostsToOrder,
+  managedLabel,
+  partialRenewalTimeMs,
+  renewalTimeMs,
+  retryTokens,
+  type SecretState,
+  uncoveredHosts,
+} from "../certificate_plan.ts";
+import { recordDirectory, storeCertificate } from "../certificate_secrets.ts";
+import { AccountStore, type Backoff, type Failure, isWaiting, nextBackoff } from "./account_store.ts";
+import { AcmeError } from "./acme_messages.ts";
+import { orderCertificate } from "./acme_order.ts";
+import { type AcmeServer, AcmeSession } from "./acme_session.ts";
+import { type ChallengeNode, type ChallengeOptions, ipv6Problems, whileServing } from "./http_challenges.ts";
+import { certificateId, RenewalAdvisor } from "./renewal_info.ts";
+
+export interface AcmeMeans extends AcmeServer {
+  readonly pki: Pki;
+  readonly http: HttpClient;
+  /** The host's A and AAAA records. Rejects if the lookup fails. */
+  addressesOf(host: string): Promise<readonly string[]>;
+}
+
+type WritableState = Exclude<SecretState, { owner: "other" }>;
+/** By back-off key. */
+type Failures = ReadonlyMap<string, Failure>;
+
+const dnsRecheckMs = 60_000;
+/** Nodes open port 80 a few seconds after the first Ingress is created. */
+const nodeGraceMs = 20_000;
+
+export class AcmeIssuer {
+  readonly #context: ControlContext;
+  readonly #means: AcmeMeans;
+  readonly #events: CertificateEvents;
+  readonly #challenges: ChallengeOptions;
+  readonly #store: AccountStore;
+  readonly #session: AcmeSession;
+  readonly #advisor: RenewalAdvisor;
+  /** A CA may merge concurrent orders for a host, so each host is in at most one order at a time. */
+  readonly #hostsInFlight = new Set<string>();
+  #withoutNodesSinceMs: number | undefined;
+
+  constructor(
+    context: ControlContext,
+    means: AcmeMeans,
+    events: CertificateEvents,
+    nodes: () => readonly ChallengeNode[],
+    signal: AbortSignal,
+  ) {
+    const { client, clock, log, random } = context;
+    this.#context = context;
+    this.#means = means;
+    this.#events = events;
+    this.#challenges = { client, clock, random, http: means.http, nodes, signal };
+    this.#store = new AccountStore(client, clock);
+    this.#session = new AcmeSession({
+      ...means,
+      clock,
+      log,
+      signal,
+      accountKeyPem: () => this.#store.keyPem(means.pki),
+    });
+    this.#advisor = new RenewalAdvisor(this.#session, clock);
+  }
+
+  /** Returns the time until the next reconcile. */
+  async sync(spec: CertificateSpec, secret: Observed<Secret> | undefined, state: WritableState): Promise<number> {
+    const { clock } = this.#context;
+    const { renewAtMs, nextCheckMs } = await this.#schedule(secret, state);
+    const isDue = renewAtMs <= clock.now();
+    if (!isDue && uncoveredHosts(state.current, spec.hosts).length === 0)
+      return Math.min(renewAtMs, nextCheckMs) - clock.now();
+    if (this.#challenges.nodes().length === 0) return this.#waitForNodes(spec);
+    this.#withoutNodesSinceMs = undefined;
+    if (spec.hosts.some((host) => this.#hostsInFlight.has(host))) return 1000;
+    for (const host of spec.hosts) this.#hostsInFlight.add(host);
+    try {
+      const isSameCa = secret?.metadata.annotations?.[directoryAnnotation] === this.#means.directoryUrl;
+      // A certificate of another CA is not worth retaining for a host that has a problem.
+      const waitMs = await this.#attempt(spec, renewAtMs === 0 ? undefined : state.current, isDue, isSameCa);
+      return isDue ? waitMs : Math.min(waitMs, renewAtMs - clock.now());
+    } finally {
+      for (const host of spec.hosts) this.#hostsInFlight.delete(host);
+    }
+  }
+
+  /** The CA can bring a renewal forward, but cannot postpone it. */
+  async #schedule(secret: Observed<Secret> | undefined, { current, renewAtMs }: WritableState) {
+    const { client, clock } = this.#context;
+    const { directoryUrl } = this.#means;
+    if (current === undefined || secret?.metadata.labels?.[managedLabel] !== "auto" || renewAtMs <= clock.now())
+      return { renewAtMs, nextCheckMs: renewAtMs };
+    const advice = await this.#advisor.advice(current.certificate);
+    if (secret.metadata.annotations?.[directoryAnnotation] === undefined) {
+      // An older version wrote the Secret without recording its CA.
+      const isStaging = /\(STAGING\)/.test(new X509Certificate(current.certificate).issuer);
+      if (advice.result === "unknown" || (isStaging && !directoryUrl.includes("staging")))
+        return { renewAtMs: 0, nextCheckMs: 0 };
+      if (advice.result !== "failed") await recordDirectory(client, secret, directoryUrl);
+    }
+    return { renewAtMs: Math.min(renewAtMs, advice.renewAtMs), nextCheckMs: advice.nextCheckMs };
+  }
+
+  #waitForNodes(spec: CertificateSpec): number {
+    const nowMs = this.#context.clock.monotonicMs();
+    this.#withoutNodesSinceMs ??= nowMs;
+    const graceLeftMs = this.#withoutNodesSinceMs + nodeGraceMs - nowMs;
+    if (graceLeftMs > 0) return graceLeftMs;
+    const message =
+      "no node serves Ingresses on port 80 yet: check the IngressReady condition with wherry describe nodes";
+    this.#events.state(spec, "Warning", "CertificateWaits", message);
+    return eventRepeatMs;
+  }
+
+  async #attempt(
+    spec: CertificateSpec,
+    current: ServedCertificate | undefined,
+    isDue: boolean,
+    isSameCa: boolean,
+  ): Promise<number> {
+    const { clock } = this.#context;
+    const { records, problems } = await this.#checkDns(spec);
+    const backoffs = await this.#store.backoffs();
+    let waitMs = problems.length > 0 ? dnsRecheckMs : eventRepeatMs;
+    const isBackingOff = (key: string): boolean => {
+      const backoff = backoffs[key];
+      if (backoff === undefined || !isWaiting(backoff, retryTokens(spec), clock.now())) return false;
+      this.#reportBackoff(spec, backoff);
+      waitMs = Math.min(waitMs, backoff.notBeforeMs - clock.now());
+      return true;
+    };
+    for (const host of records.keys())
+      if (isBackingOff(this.#hostKey(host))) problems.push({ host, isUnreachable: false });
+    const hosts = hostsToOrder(spec.hosts, problems, current, isDue, clock.now());
+    const untilPartialMs = current === undefined ? 0 : partialRenewalTimeMs(current) - clock.now();
+    if (hosts.length === 0) return untilPartialMs > 0 ? Math.min(waitMs, untilPartialMs) : waitMs;
+    if (isBackingOff(this.#orderKey(hosts))) return waitMs;
+
+    const replaces = isSameCa && current !== undefined ? certificateId(current.certificate) : undefined;
+    const failures = await this.#issue(spec, new Map([...records].filter(([host]) => hosts.includes(host))), replaces);
+    const keys =
+      failures.size > 0 ? [...failures.keys()] : [this.#orderKey(hosts), ...hosts.map((host) => this.#hostKey(host))];
+    await this.#store.update((before) => {
+      const entry = (key: string) => {
+        const failure = failures.get(key);
+        return failure && nextBackoff(before[key], failure, retryTokens(spec), clock.now());
+      };
+      return Object.fromEntries(keys.map((key) => [key, entry(key)]));
+    });
+    // The next reconcile reports any back-off, and orders the remaining hosts.
+    return 0;
+  }
+
+  /** `records` has the hosts without a problem. */
+  async #checkDns(spec: CertificateSpec) {
+    const ours = [...new Set(this.#challenges.nodes().flatMap(({ allAddresses }) => allAddresses))].sort();
+    const records = new Map<string, readonly string[]>();
+    const problems: HostProblem[] = [];
+    const check = async (host: string) => {
+      const found = host.startsWith("*.") ? [] : await this.#means.addressesOf(host).catch(describeError);
+      const message = typeof found === "string" ? found : dnsProblem(host, found, ours);
+      if (message !== undefined) {
+        // A host that resolves elsewhere may still reach the cluster through a proxy.
+        problems.push({ host, isUnreachable: typeof found !== "string" && found.length === 0 });
+        this.#events.state(spec, "Warning", "CertificateWaits", message);
+      } else if (typeof found !== "string") records.set(host, found);
+    };
+    await Promise.all(spec.hosts.map(check));
+    return { records, problems };
+  }
+
+  /** Orders and stores a certificate for the hosts in `records`. */
+  async #issue(
+    spec: CertificateSpec,
+    records: ReadonlyMap<string, readonly string[]>,
+    replaces: string | undefined,
+  ): Promise<Failures> {
+    const { client, clock } = this.#context;
+    const hosts = [...records.keys()].sort();
+    try {
+      const ipv6 = await ipv6Problems(this.#challenges, records);
+      const certain = ipv6.filter(({ isCertain }) => isCertain);
+      if (certain.length > 0)
+        return new Map(certain.map(({ host, message }) => [this.#hostKey(host), { kind: "failed", message }]));
+      for (const { message } of ipv6) this.#events.state(spec, "Warning", "CertificateCheckAAAA", message);
+      const { requestPem, privateKeyPem } = await this.#means.pki.createRequest(hosts);
+      const certificatePem = await orderCertificate({
+        session: this.#session,
+        clock,
+        signal: this.#challenges.signal,
+        hosts,
+        requestPem,
+        replaces,
+        serve: (challenges, use) => whileServing(this.#challenges, challenges, use),
+      });
+      const isAlreadyDue = await this.#verify({ certificatePem, privateKeyPem }, hosts);
+      if (replaces !== undefined) this.#advisor.postpone(certificatePem);
+      await storeCertificate(client, spec, { certificatePem, privateKeyPem }, this.#means.directoryUrl);
+      this.#events.issued(spec, `for ${hosts.join(", ")}`);
+      if (!isAlreadyDue) return new Map();
+      const message = "the new certificate is already due for renewal: check this server's clock";
+      return new Map([[this.#orderKey(hosts), { kind: "refused", message }]]);
+    } catch (error) {
+      if (this.#challenges.signal.aborted) throw error;
+      return this.#failuresOf(error, hosts);
+    }
+  }
+
+  /** Rejects if the certificate is not the requested one. Resolves to whether it is already due for renewal. */
+  async #verify(pair: KeyPair, hosts: readonly string[]): Promise<boolean> {
+    const { pki } = this.#means;
+    const info = (await pki.matches(pair)) ? await pki.inspect(pair.certificatePem) : undefined;
+    if (info === undefined || !hosts.every((host) => fitsHost(info.dnsNames, host)))
+      throw new AcmeError("the CA returned a certificate for another key or other hosts", "badCertificate");
+    return renewalTimeMs({ notBeforeMs: info.notBefore, notAfterMs: info.notAfter }) <= this.#context.clock.now();
+  }
+
+  #failuresOf(error: unknown, hosts: readonly string[]): Failures {
+    const acme = error instanceof AcmeError ? error : undefined;
+    const kind = acme === undefined || acme.isTransient ? "failed" : "refused";
+    const retryAfterMs = acme?.retryAfterMs;
+    if (acme !== undefined && kind === "refused" && acme.hostErrors.size > 0)
+      return new Map(
+        [...acme.hostErrors].map(([host, message]) => [this.#hostKey(host), { kind, message, retryAfterMs }]),
+      );
+    this.#session.reset();
+    const message = `no certificate for ${hosts.join(", ")}: ${describeError(error)}`;
+    return new Map([[this.#orderKey(hosts), { kind, message, retryAfterMs }]]);
+  }
+
+  #reportBackoff(spec: CertificateSpec, { kind, message, notBeforeMs }: Backoff): void {
+    const retry = `Next attempt at ${rfc3339(notBeforeMs)}; to retry now, set the annotation ${tlsRetryAnnotation} to a new value`;
+    this.#events.state(
+      spec,
+      "Warning",
+      kind === "refused" ? "CertificateRefused" : "CertificateFailed",
+      `${message}. ${retry}`,
+    );
+  }
+
+  #hostKey(host: string): string {
+    return `${this.#means.directoryUrl} host ${host}`;
+  }
+
+  /** Includes the account settings, so that correcting them ends the back-off. */
+  #orderKey(hosts: readonly string[]): string {
+    const { directoryUrl, email, externalAccount } = this.#means;
+    const digest = createHash("sha256")
+      .update(JSON.stringify([hosts, email, externalAccount]))
+      .digest("hex");
+    return `${directoryUrl} order ${hosts[0]} ${digest.slice(0, 12)}`;
+  }
+}

@@ -1,0 +1,110 @@
+import { expect, test } from "bun:test";
+import { createHmac } from "node:crypto";
+import type { HttpClient } from "../../../env/http.ts";
+import { realClock } from "../../../env/real/clock.ts";
+import { realHttpClient } from "../../../env/real/http_client.ts";
+import type { Challenge } from "../../../ingress/own_tls.ts";
+import { pki, silentLog } from "../certificates.test_support.ts";
+import { orderCertificate } from "./acme_order.ts";
+import { AcmeSession, type SessionOptions } from "./acme_session.ts";
+import { startAuthority } from "./authority.test_support.ts";
+
+const { signal } = new AbortController();
+
+async function setUp(settings: Partial<SessionOptions> = {}) {
+  let served: readonly Challenge[] = [];
+  const ca = await startAuthority(
+    async (host) => served.find((one) => one.host === host && !host.startsWith("bad"))?.answer,
+  );
+  const { privateKeyPem } = await pki.createPeerIdentity("account");
+  const session = new AcmeSession({
+    http: realHttpClient,
+    clock: realClock,
+    log: silentLog,
+    signal,
+    directoryUrl: ca.directoryUrl,
+    userAgent: "test",
+    caPem: async () => undefined,
+    accountKeyPem: async () => privateKeyPem,
+    ...settings,
+  });
+  const order = async (...hosts: string[]) => {
+    const { requestPem, privateKeyPem } = await pki.createRequest(hosts);
+    const serve = (challenges: readonly Challenge[], use: () => Promise<void>) => {
+      served = challenges;
+      return use();
+    };
+    return {
+      privateKeyPem,
+      certificatePem: await orderCertificate({ session, clock: realClock, signal, hosts, requestPem, serve }),
+    };
+  };
+  return { ca, order, [Symbol.asyncDispose]: () => ca[Symbol.asyncDispose]() };
+}
+
+test("an order survives stale nonces and a 503, and the account is created once", async () => {
+  await using world = await setUp();
+  const hosts = ["shop.example.com", "www.example.com"];
+  world.ca.staleNonces = 4;
+  world.ca.busyOrders = 1;
+  const pair = await world.order(...hosts);
+  expect(await pki.inspect(pair.certificatePem)).toMatchObject({ dnsNames: hosts });
+  expect(await pki.isIssuedBy(pair.certificatePem, world.ca.authorityPem)).toBe(true);
+  expect(await pki.matches(pair)).toBe(true);
+  await world.order(...hosts);
+  expect(world.ca.calls).toEqual(["newAccount 201", ...Array(3).fill(`newOrder ${hosts}`)]);
+});
+
+test("a name that is too long for a common name gets a readable certificate with an empty subject", async () => {
+  await using world = await setUp();
+  const host = `${"l".repeat(60)}.example.com`;
+  expect(await pki.inspect((await world.order(host)).certificatePem)).toMatchObject({
+    commonName: "",
+    dnsNames: [host],
+  });
+});
+
+test("an error has the CA's message, its type, its Retry-After and the hosts that caused it", async () => {
+  await using world = await setUp();
+  const failure = (...hosts: string[]) =>
+    world
+      .order(...hosts)
+      .catch(({ type, retryAfterMs, hostErrors }) => ({ type, retryAfterMs, hosts: [...hostErrors.keys()] }));
+  expect(await failure("bad1.test", "good.test", "bad2.test")).toMatchObject({
+    type: "unauthorized",
+    hosts: ["bad1.test", "bad2.test"],
+  });
+  world.ca.refuse = { type: "rejectedIdentifier", detail: 'Cannot issue for "b.test"' };
+  expect(await failure("a.b.test", "b.test")).toMatchObject({ type: "rejectedIdentifier", hosts: ["b.test"] });
+  world.ca.refuse = { type: "rateLimited", detail: 'too many certificates for "b.test"', retryAfter: "3600" };
+  expect(await failure("a.b.test", "b.test")).toMatchObject({
+    type: "rateLimited",
+    retryAfterMs: 3_600_000,
+    hosts: [],
+  });
+});
+
+test("a new account is created with the contact and the external account binding", async () => {
+  const decode = (text: string) => JSON.parse(Buffer.from(text, "base64url").toString());
+  const requests: Record<"protected" | "payload", string>[] = [];
+  const http: HttpClient = {
+    async fetch(url, init) {
+      if (!url.endsWith("/newAccount")) return realHttpClient.fetch(url, init);
+      const request = JSON.parse(String(init?.body));
+      if (decode(request.payload).onlyReturnExisting)
+        return Response.json({ type: "accountDoesNotExist" }, { status: 400 });
+      requests.push(request);
+      return realHttpClient.fetch(url, init);
+    },
+  };
+  const externalAccount = { keyId: "kid-1", hmacKey: Buffer.from("secret").toString("base64url") };
+  await using world = await setUp({ http, email: "ops@example.com", externalAccount });
+  await world.order("shop.example.com");
+  const { jwk, url } = decode(requests[0]?.protected ?? "");
+  const { contact, externalAccountBinding: binding } = decode(requests[0]?.payload ?? "");
+  expect(contact).toEqual(["mailto:ops@example.com"]);
+  expect([decode(binding.protected), decode(binding.payload)]).toEqual([{ alg: "HS256", kid: "kid-1", url }, jwk]);
+  expect(binding.signature).toBe(
+    createHmac("sha256", "secret").update(`${binding.protected}.${binding.payload}`).digest("base64url"),
+  );
+});

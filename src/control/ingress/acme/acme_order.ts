@@ -1,0 +1,111 @@
+/** One order, from its creation to the certificate (RFC 8555, 7.4). */
+import type { z } from "zod";
+import { type Clock, sleep } from "../../../env/clock.ts";
+import type { Challenge } from "../../../ingress/own_tls.ts";
+import { AcmeError, Authorization, hostErrorsOf, Order } from "./acme_messages.ts";
+import { type AcmeResponse, type AcmeSession, parseResponse } from "./acme_session.ts";
+
+export interface OrderOptions {
+  readonly session: AcmeSession;
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+  readonly hosts: readonly string[];
+  readonly requestPem: string;
+  /** The ARI identifier of the certificate that this order renews. */
+  readonly replaces?: string | undefined;
+  /** Calls `use` once the nodes serve the challenges, and removes them afterwards. */
+  serve(challenges: readonly Challenge[], use: () => Promise<void>): Promise<void>;
+}
+
+const pollTimeoutMs = 300_000;
+
+/** Resolves to the certificate chain in PEM. Rejects with AcmeError if the CA rejects the order. */
+export async function orderCertificate(options: OrderOptions): Promise<string> {
+  const { session, hosts, requestPem } = options;
+  const created = await createOrder(options);
+  const { authorizations, finalize } = parseResponse(Order, created);
+  await authorize(options, authorizations);
+  let order = await poll(options, created.location, Order, ({ status }) => status !== "pending");
+  if (order.status === "ready") {
+    const csr = Buffer.from(requestPem.replace(/-----[^-]+-----|\s/g, ""), "base64").toString("base64url");
+    await session.post(finalize, { csr }, hosts);
+  }
+  order = await poll(options, created.location, Order, ({ status }) => status === "valid" || status === "invalid");
+  if (order.certificate) return (await session.post(order.certificate)).body;
+  const problem = order.error ?? { type: "malformed" };
+  const hostErrors = hostErrorsOf(problem, hosts);
+  throw new AcmeError(`the CA rejected the order: ${problem.detail ?? "no reason given"}`, problem.type, {
+    hostErrors,
+  });
+}
+
+async function createOrder({ session, hosts, replaces }: OrderOptions): Promise<AcmeResponse> {
+  const { newOrder, renewalInfo } = await session.directory();
+  const identifiers = hosts.map((value) => ({ type: "dns", value }));
+  if (replaces !== undefined && renewalInfo !== undefined) {
+    try {
+      return await session.post(newOrder, { identifiers, replaces }, hosts);
+    } catch (error) {
+      // The certificate may be unknown to the CA, already replaced, or of another account. CAs report that differently.
+      if (!(error instanceof AcmeError) || error.type === "rateLimited" || error.retryAfterMs !== undefined)
+        throw error;
+    }
+  }
+  return session.post(newOrder, { identifiers }, hosts);
+}
+
+/** Tries every host, so that one order finds all hosts that fail. */
+async function authorize(options: OrderOptions, urls: readonly string[]): Promise<void> {
+  const { session } = options;
+  const key = await session.accountKey();
+  const hostErrors = new Map<string, string>();
+  const pending: (Challenge & { readonly url: string; readonly triggerUrl: string | undefined })[] = [];
+  for (const url of urls) {
+    const { status, identifier, challenges } = parseResponse(Authorization, await session.post(url));
+    if (status === "valid") continue;
+    const host = identifier.value;
+    const challenge = challenges.find(({ type }) => type === "http-01");
+    const token = challenge?.token ?? "";
+    if (challenge === undefined || !/^[\w-]+$/.test(token))
+      hostErrors.set(host, `the CA offers no HTTP-01 challenge for ${host}`);
+    else {
+      // After a change of leader, the CA may return an authorization that it is already validating.
+      const triggerUrl = challenge.status === "pending" ? challenge.url : undefined;
+      pending.push({ host, token, answer: key.keyAuthorization(token), url, triggerUrl });
+    }
+  }
+  let type = "unauthorized";
+  if (pending.length > 0)
+    await options.serve(pending, async () => {
+      for (const { triggerUrl } of pending) if (triggerUrl !== undefined) await session.post(triggerUrl, {});
+      for (const { host, url } of pending) {
+        const { status, challenges } = await poll(options, url, Authorization, (one) => one.status !== "pending");
+        if (status === "valid") continue;
+        const error = challenges.find((one) => one.error)?.error;
+        if (hostErrors.size === 0) type = error?.type || type;
+        hostErrors.set(host, `validation of ${host} failed: ${error?.detail?.slice(0, 600) ?? status}`);
+      }
+    });
+  if (hostErrors.size > 0) throw new AcmeError([...hostErrors.values()].join("; "), type, { hostErrors });
+}
+
+async function poll<T>(
+  { session, clock, signal }: OrderOptions,
+  url: string,
+  schema: z.ZodType<T>,
+  isDone: (value: T) => boolean,
+): Promise<T> {
+  const deadlineMs = clock.monotonicMs() + pollTimeoutMs;
+  for (let backoffMs = 500; ; backoffMs = Math.min(backoffMs * 2, 15_000)) {
+    const response = await session.post(url);
+    const value = parseResponse(schema, response);
+    if (isDone(value)) return value;
+    const leftMs = deadlineMs - clock.monotonicMs();
+    if (leftMs <= 0)
+      throw new AcmeError(`the CA did not decide within ${pollTimeoutMs / 60_000} minutes`, "", {
+        retryAfterMs: response.retryAfterMs,
+      });
+    await sleep(clock, Math.min(Math.max(response.retryAfterMs ?? backoffMs, 500), leftMs), signal);
+    signal.throwIfAborted();
+  }
+}

@@ -1,0 +1,143 @@
+/** Serves HTTP-01 challenges from the nodes, and checks them before the CA does. */
+import { abortAfter, sleep } from "../../../env/clock.ts";
+import { type HttpClient, textOf } from "../../../env/http.ts";
+import { nameSuffix } from "../../../env/random.ts";
+import { ingressReady } from "../../../ingress/node_condition.ts";
+import { type Challenge, challengePath, challengeSecret } from "../../../ingress/own_tls.ts";
+import type { Node } from "../../../kinds/core/node.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import type { ControlContext } from "../../context.ts";
+import { isIpv6 } from "../certificate_plan.ts";
+import { keepInSecret } from "../kept_secrets.ts";
+
+export interface ChallengeNode {
+  /** Where other nodes reach it. */
+  readonly address: string;
+  readonly allAddresses: readonly string[];
+}
+
+/** The nodes that serve Ingresses. */
+export function challengeNodes(nodes: readonly Observed<Node>[]): ChallengeNode[] {
+  return nodes.flatMap(({ status: { conditions = [], addresses = [] } }) => {
+    const isTrue = (type: string) => conditions.some((one) => one.type === type && one.status === "True");
+    const ofType = (type: string) => addresses.filter((one) => one.type === type).map(({ address }) => address);
+    const allAddresses = [...ofType("InternalIP"), ...ofType("ExternalIP")];
+    const [address] = allAddresses;
+    return isTrue("Ready") && isTrue(ingressReady) && address !== undefined ? [{ address, allAddresses }] : [];
+  });
+}
+
+export interface ChallengeOptions extends Pick<ControlContext, "client" | "clock" | "random"> {
+  readonly http: HttpClient;
+  readonly signal: AbortSignal;
+  nodes(): readonly ChallengeNode[];
+}
+
+/** "served", "unreachable", or the HTTP status of a wrong response. */
+type Probe = "served" | "unreachable" | number;
+
+const propagationTimeoutMs = 20_000;
+const probeTimeoutMs = 3000;
+
+/** Calls `use` once the nodes serve the challenges, and removes them afterwards. */
+export async function whileServing<T>(
+  options: ChallengeOptions,
+  challenges: readonly Challenge[],
+  use: () => Promise<T>,
+): Promise<T> {
+  const write = (value: (challenge: Challenge) => string | null) =>
+    keepInSecret(
+      options.client,
+      challengeSecret,
+      Object.fromEntries(challenges.map((one) => [`${one.host}_${one.token}`, value(one)])),
+    );
+  await write(({ answer }) => answer);
+  try {
+    // All challenges are in one write, so a node that serves one serves all.
+    const [first] = challenges;
+    if (first !== undefined) await untilServed(options, first);
+    return await use();
+  } finally {
+    await write(() => null).catch(() => undefined);
+  }
+}
+
+/** Rejects if nodes respond but none serves the challenge. A node that the leader cannot reach may be reachable for the CA. */
+async function untilServed(options: ChallengeOptions, challenge: Challenge): Promise<void> {
+  const { clock, signal } = options;
+  const deadlineMs = clock.monotonicMs() + propagationTimeoutMs;
+  const results = await Promise.all(
+    options.nodes().map(async ({ address }) => {
+      for (;;) {
+        const result = await probe(options, address, challenge);
+        if (result === "served" || signal.aborted || clock.monotonicMs() >= deadlineMs) return { address, result };
+        await sleep(clock, 200, signal);
+      }
+    }),
+  );
+  signal.throwIfAborted();
+  const wrong = results.find(({ result }) => typeof result === "number");
+  if (wrong !== undefined && !results.some(({ result }) => result === "served"))
+    throw new Error(
+      `port 80 of ${wrong.address} does not serve the ACME challenge (HTTP status ${wrong.result}): check whether another process or a LoadBalancer Service uses the port`,
+    );
+}
+
+export interface Ipv6Problem {
+  readonly host: string;
+  readonly message: string;
+  /** Another server responded. Otherwise the address did not respond, which may be because this server lacks IPv6. */
+  readonly isCertain: boolean;
+}
+
+/** Checks that the AAAA records among `records` point to this cluster, because CAs prefer IPv6. */
+export async function ipv6Problems(
+  options: ChallengeOptions,
+  records: ReadonlyMap<string, readonly string[]>,
+): Promise<Ipv6Problem[]> {
+  const token = nameSuffix(options.random, 32);
+  const targets = [...records].flatMap(([host, addresses]) =>
+    addresses.filter(isIpv6).map((address) => ({ host, token, answer: token, address })),
+  );
+  if (targets.length === 0) return [];
+  const check = async ({ address, ...challenge }: (typeof targets)[number]): Promise<Ipv6Problem[]> => {
+    const { host } = challenge;
+    const result = await probe(options, address, challenge);
+    const record = `the AAAA record of ${host} (${address})`;
+    if (result === "unreachable")
+      return [
+        {
+          host,
+          isCertain: false,
+          message: `${record} is not reachable from this cluster, and the CA prefers IPv6: check the record`,
+        },
+      ];
+    // Other statuses may come from a CDN in front of the cluster, which treats the CA differently.
+    if (result !== 200 && result !== 404) return [];
+    return [
+      {
+        host,
+        isCertain: true,
+        message: `${record} points to another server, and the CA prefers IPv6: change or remove the record`,
+      },
+    ];
+  };
+  return whileServing(options, targets, async () => (await Promise.all(targets.map(check))).flat());
+}
+
+async function probe(
+  { http, clock }: ChallengeOptions,
+  address: string,
+  { host, token, answer }: Challenge,
+): Promise<Probe> {
+  const timeout = abortAfter(clock, probeTimeoutMs);
+  const url = `http://${isIpv6(address) ? `[${address}]` : address}${challengePath}${token}`;
+  try {
+    const response = await http.fetch(url, { headers: { host }, redirect: "manual", signal: timeout.signal });
+    return (await textOf(response.body, 1024).catch(() => "")) === answer ? "served" : response.status;
+  } catch {
+    return "unreachable";
+  } finally {
+    timeout.cancel();
+  }
+}

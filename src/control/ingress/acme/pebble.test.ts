@@ -1,0 +1,138 @@
+/**
+ * The certificate controller against Pebble, the test CA of Let's Encrypt. Skipped unless PEBBLE_DIR names a directory
+ * with the binaries from `go install github.com/letsencrypt/pebble/v2/cmd/...@v2.10.3`.
+ */
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { spawn } from "node:child_process";
+import { X509Certificate } from "node:crypto";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { realHttpClient } from "../../../env/real/http_client.ts";
+import { CertificateCluster, pki } from "../certificates.test_support.ts";
+
+setDefaultTimeout(120_000);
+
+const binaries = process.env.PEBBLE_DIR ?? "";
+const pebbleTest = test.skipIf(binaries === "");
+
+async function listen(server = createServer()): Promise<number> {
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  return (server.address() as AddressInfo).port;
+}
+
+async function freeAddress(): Promise<string> {
+  const server = createServer();
+  const port = await listen(server);
+  server.close();
+  return `127.0.0.1:${port}`;
+}
+
+async function startPebble(cluster: CertificateCluster, config: object = {}) {
+  const directory = mkdtempSync(join(tmpdir(), "wherry-pebble-"));
+  const node = createServer(({ headers, url = "" }, response) =>
+    response.end(cluster.responseTo(headers.host?.split(":")[0] ?? "", url)),
+  );
+  const [listenAddress, managementListenAddress, dns] = [await freeAddress(), await freeAddress(), await freeAddress()];
+  const ca = await pki.createAuthority("Pebble HTTPS", 1);
+  const own = await pki.issue(ca, {
+    commonName: "pebble",
+    ipAddresses: ["127.0.0.1"],
+    usages: ["server"],
+    validDays: 1,
+  });
+  const file = (name: string, text: string) => {
+    writeFileSync(join(directory, name), text);
+    return join(directory, name);
+  };
+  const pebble = {
+    listenAddress,
+    managementListenAddress,
+    certificate: file("tls.crt", own.certificatePem),
+    privateKey: file("tls.key", own.privateKeyPem),
+    httpPort: await listen(node),
+    retryAfter: { authz: 1, order: 1 },
+    domainBlocklist: ["blocked.example.com"],
+    ...config,
+  };
+  const unused = ["-http01", "-https01", "-tlsalpn01", "-doh", "-defaultIPv6"].map((flag) => `${flag}=`);
+  const dnsServer = spawn(join(binaries, "pebble-challtestsrv"), [
+    ...unused,
+    "-dnsserver",
+    dns,
+    "-management",
+    await freeAddress(),
+  ]);
+  const flags = ["-strict", "-config", file("config.json", JSON.stringify({ pebble })), "-dnsserver", dns];
+  const server = spawn(join(binaries, "pebble"), flags, {
+    env: { PEBBLE_VA_NOSLEEP: "1", PEBBLE_WFE_NONCEREJECT: "20" },
+  });
+  let log = "";
+  server.stdout.on("data", (chunk) => {
+    log += chunk;
+  });
+  await cluster.until(() => log.includes("ACME directory available"));
+  return {
+    settings: { directoryUrl: `https://${listenAddress}/dir`, caPem: async () => ca.certificatePem },
+    log: () => log,
+    manage: (path: string, body: object) =>
+      realHttpClient.fetch(`https://${managementListenAddress}${path}`, {
+        method: "POST",
+        body: JSON.stringify(body),
+        tls: { caPem: ca.certificatePem },
+      }),
+    [Symbol.dispose]() {
+      for (const child of [server, dnsServer]) child.kill();
+      node.close();
+      rmSync(directory, { recursive: true });
+    },
+  };
+}
+
+pebbleTest("Pebble: a blocked host, a long name, renewal by ARI and a change of CA", async () => {
+  using cluster = new CertificateCluster();
+  using first = await startPebble(cluster);
+  await cluster.addNode();
+  cluster.lead(first.settings);
+  await cluster.addIngress("web", ["a.example.com", "b.example.com", "blocked.example.com"]);
+  await cluster.addIngress("long", [`${"l".repeat(60)}.example.com`]);
+  const issued = await cluster.issued("web");
+  expect([...issued.names].sort()).toEqual(["a.example.com", "b.example.com"]);
+  expect(await cluster.event("web CertificateRefused")).toContain("blocked.example.com");
+  const long = await cluster.issued("long");
+
+  const suggestedWindow = { start: "2020-01-01T00:00:00Z", end: "2020-01-02T00:00:00Z" };
+  const advice = { Certificate: issued.pem, ARIResponse: JSON.stringify({ suggestedWindow }) };
+  expect((await first.manage("/set-renewal-info/", advice)).status).toBe(200);
+  cluster.lead(first.settings);
+  const renewed = await cluster.issued("web", issued.pem);
+  expect(first.log()).toContain("is a replacement of");
+  expect((await cluster.issued("long")).pem).toBe(long.pem);
+
+  using second = await startPebble(cluster);
+  cluster.lead(second.settings);
+  const moved = await cluster.issued("web", renewed.pem);
+  expect(new X509Certificate(moved.pem).issuer).not.toBe(new X509Certificate(renewed.pem).issuer);
+});
+
+pebbleTest("Pebble: external account binding, and renewal of a short-lived certificate", async () => {
+  const hmacKey = Buffer.alloc(48, 0xfb).toString("base64url");
+  using cluster = new CertificateCluster();
+  using pebble = await startPebble(cluster, {
+    externalAccountBindingRequired: true,
+    externalAccountMACKeys: { "kid-1": hmacKey },
+    profiles: { default: { description: "short", validityPeriod: 20 } },
+  });
+  await cluster.addNode();
+  cluster.lead(pebble.settings);
+  await cluster.addIngress("web", ["shop.example.com"]);
+  expect(await cluster.event("web CertificateRefused")).toContain("--acme-eab-kid");
+  cluster.lead({ ...pebble.settings, email: "ops@example.com", externalAccount: { keyId: "kid-1", hmacKey } });
+  const issued = await cluster.issued("web");
+  cluster.lead({ ...pebble.settings, email: "new@example.com", externalAccount: { keyId: "kid-1", hmacKey } });
+  const renewed = await cluster.issued("web", issued.pem);
+  const [before, after] = [await pki.inspect(issued.pem), await pki.inspect(renewed.pem)];
+  expect(after.notBefore).toBeLessThan(before.notAfter);
+});

@@ -1,0 +1,101 @@
+/** ACME Renewal Information (ARI, RFC 9773): the CA tells when to renew, for example after it revoked a certificate. */
+import { createHash, X509Certificate } from "node:crypto";
+import type { Clock } from "../../../env/clock.ts";
+import { AcmeError, RenewalInfo } from "./acme_messages.ts";
+import { type AcmeSession, parseResponse } from "./acme_session.ts";
+
+export interface RenewalAdvice {
+  /** "unknown": the CA did not issue the certificate. "failed": the request failed. */
+  readonly result: "window" | "unsupported" | "unknown" | "failed";
+  /** A point in the CA's window; infinite without a window. */
+  readonly renewAtMs: number;
+  readonly nextCheckMs: number;
+}
+
+const hourMs = 3_600_000;
+const never = Number.POSITIVE_INFINITY;
+
+/** Caches the CA's advice for as long as the CA requests. */
+export class RenewalAdvisor {
+  readonly #session: AcmeSession;
+  readonly #clock: Clock;
+  readonly #cache = new Map<string, RenewalAdvice>();
+
+  constructor(session: AcmeSession, clock: Clock) {
+    this.#session = session;
+    this.#clock = clock;
+  }
+
+  /** Never rejects. */
+  async advice(certificatePem: string): Promise<RenewalAdvice> {
+    const nowMs = this.#clock.now();
+    const id = certificateId(certificatePem);
+    if (id === undefined) return { result: "unsupported", renewAtMs: never, nextCheckMs: never };
+    const cached = this.#cache.get(id);
+    if (cached !== undefined && cached.nextCheckMs > nowMs) return cached;
+    const advice = await this.#fetch(id, nowMs).catch(
+      (): RenewalAdvice => ({ result: "failed", renewAtMs: cached?.renewAtMs ?? never, nextCheckMs: nowMs + hourMs }),
+    );
+    for (const [other, { nextCheckMs }] of this.#cache)
+      if (nextCheckMs < nowMs - 24 * hourMs) this.#cache.delete(other);
+    this.#cache.set(id, advice);
+    return advice;
+  }
+
+  /** Skips the first hour of a certificate, so that a CA that always advises renewal does not cause a loop. */
+  postpone(certificatePem: string): void {
+    const id = certificateId(certificatePem);
+    if (id !== undefined)
+      this.#cache.set(id, { result: "window", renewAtMs: never, nextCheckMs: this.#clock.now() + hourMs });
+  }
+
+  async #fetch(id: string, nowMs: number): Promise<RenewalAdvice> {
+    const none = { renewAtMs: never, nextCheckMs: nowMs + 6 * hourMs };
+    const { renewalInfo } = await this.#session.directory();
+    if (renewalInfo === undefined) return { result: "unsupported", ...none };
+    try {
+      const response = await this.#session.get(`${renewalInfo.replace(/\/$/, "")}/${id}`);
+      const { start, end } = parseResponse(RenewalInfo, response).suggestedWindow;
+      // Spread evenly over the window, and the same on every server.
+      const fraction = createHash("sha256").update(id).digest().readUInt32BE() / 2 ** 32;
+      const intervalMs = Math.min(Math.max(response.retryAfterMs ?? 6 * hourMs, 60_000), 24 * hourMs);
+      return { result: "window", renewAtMs: start + (end - start) * fraction, nextCheckMs: nowMs + intervalMs };
+    } catch (error) {
+      if (error instanceof AcmeError && (error.status === 400 || error.status === 404))
+        return { result: "unknown", ...none };
+      throw error;
+    }
+  }
+}
+
+const authorityKeyIdentifierOid = Buffer.from([0x55, 0x1d, 0x23]);
+
+/** The authority key identifier and the serial number (RFC 9773, 4.1). node:crypto does not expose the former. */
+export function certificateId(certificatePem: string): string | undefined {
+  const [certificate] = derElements(new X509Certificate(certificatePem).raw);
+  const fields = childrenOf(childrenOf(certificate)[0]);
+  const serial = fields.find(({ tag }) => tag === 0x02);
+  const extensions = childrenOf(childrenOf(fields.find(({ tag }) => tag === 0xa3))[0]).map(childrenOf);
+  const value = extensions.find(([oid]) => oid?.content.equals(authorityKeyIdentifierOid))?.at(-1);
+  const keyId = childrenOf(childrenOf(value)[0]).find(({ tag }) => tag === 0x80);
+  return serial && keyId && `${keyId.content.toString("base64url")}.${serial.content.toString("base64url")}`;
+}
+
+interface DerElement {
+  readonly tag: number;
+  readonly content: Buffer;
+}
+
+const childrenOf = (element: DerElement | undefined) => (element === undefined ? [] : derElements(element.content));
+
+function derElements(der: Buffer): DerElement[] {
+  const elements: DerElement[] = [];
+  for (let at = 0; at + 2 <= der.length; ) {
+    const first = der.readUInt8(at + 1);
+    const start = at + 2 + (first < 0x80 ? 0 : first & 0x7f);
+    const length = first < 0x80 ? first : der.subarray(at + 2, start).reduce((sum, byte) => sum * 256 + byte, 0);
+    elements.push({ tag: der.readUInt8(at), content: der.subarray(start, start + length) });
+    at = start + length;
+  }
+  return elements;
+}

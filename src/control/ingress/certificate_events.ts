@@ -1,0 +1,38 @@
+import type { EventRecorder } from "../../client/events.ts";
+import type { ControlContext } from "../context.ts";
+import type { CertificateSpec } from "./certificate_plan.ts";
+
+/** Events expire after an hour, so a lasting state is reported again. */
+export const eventRepeatMs = 1_800_000;
+
+/** Reports on a certificate in the events of its Ingresses and in the log. */
+export class CertificateEvents {
+  readonly #recorder: EventRecorder;
+  readonly #context: Pick<ControlContext, "clock" | "log">;
+  readonly #reportedAtMs = new Map<string, number>();
+
+  constructor(recorder: EventRecorder, context: Pick<ControlContext, "clock" | "log">) {
+    this.#recorder = recorder;
+    this.#context = context;
+  }
+
+  /** May be called on every reconcile: an Ingress gets the same message at most once in `eventRepeatMs`. */
+  state(spec: CertificateSpec, type: "Normal" | "Warning", reason: string, message: string): void {
+    const nowMs = this.#context.clock.monotonicMs();
+    for (const [key, atMs] of this.#reportedAtMs) if (nowMs - atMs >= eventRepeatMs) this.#reportedAtMs.delete(key);
+    const ingresses = spec.ingresses.filter(({ metadata }) => !this.#reportedAtMs.has(`${metadata.uid} ${message}`));
+    for (const { metadata } of ingresses) this.#reportedAtMs.set(`${metadata.uid} ${message}`, nowMs);
+    if (ingresses.length > 0) this.#report({ ...spec, ingresses }, type, reason, message);
+  }
+
+  issued(spec: CertificateSpec, message: string): void {
+    this.#report(spec, "Normal", "CertificateMade", message);
+  }
+
+  #report(spec: CertificateSpec, type: "Normal" | "Warning", reason: string, message: string): void {
+    for (const ingress of spec.ingresses) this.#recorder.report(ingress, type, reason, message);
+    const fields = { secret: `${spec.namespace}/${spec.secretName}`, reason, message };
+    if (type === "Warning") this.#context.log.warn("certificate not issued", fields);
+    else this.#context.log.info("certificate", fields);
+  }
+}

@@ -1,0 +1,21 @@
+import { expect, test } from "bun:test";
+import { hostsToOrder, renewalTimeMs } from "./certificate_plan.ts";
+
+const dayMs = 86_400_000;
+
+test("renewal is due after two thirds of the lifetime, or half if it is under ten days", () => {
+  const days = [90, 45, 6].map((lifetime) => renewalTimeMs({ notBeforeMs: 0, notAfterMs: lifetime * dayMs }) / dayMs);
+  expect(days).toEqual([60, 30, 3]);
+});
+
+test("a failing host that still works keeps its certificate for a while", () => {
+  const current = { certificate: "", key: "", names: ["a", "b"], notBeforeMs: 0, notAfterMs: 90 * dayMs };
+  const order = (hosts: string[], host: string, isUnreachable: boolean, day: number) =>
+    hostsToOrder(hosts, [{ host, isUnreachable }], current, day >= 60, day * dayMs);
+  expect(order(["a", "b"], "b", false, 61)).toEqual([]);
+  expect(order(["a", "b"], "b", false, 68)).toEqual(["a"]);
+  expect(order(["a", "b"], "b", true, 61)).toEqual(["a"]);
+  expect(order(["a", "b"], "b", true, 10)).toEqual([]);
+  expect(order(["a", "b", "c"], "c", false, 10)).toEqual([]);
+  expect(order(["a", "b", "c", "d"], "c", false, 10)).toEqual(["a", "b", "d"]);
+});

@@ -1,0 +1,168 @@
+/** Which certificates Ingresses request, and when each must be issued. Pure. */
+import { certificateIn, fitsHost, type ServedCertificate } from "../../ingress/certificates.ts";
+import { tlsModeOf, tlsOf, tlsRetryAnnotation } from "../../ingress/own_tls.ts";
+import type { Secret } from "../../kinds/core/secret.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import type { Ingress } from "../../kinds/networking/ingress.ts";
+import { type TlsMode, tlsAnnotation } from "../../kinds/networking/tls_annotation.ts";
+
+/** A Secret that Ingresses request. */
+export interface CertificateSpec {
+  readonly namespace: string;
+  readonly secretName: string;
+  readonly mode: TlsMode;
+  /** The hosts of all Ingresses that name the Secret, sorted. */
+  readonly hosts: readonly string[];
+  readonly ingresses: readonly Observed<Ingress>[];
+}
+
+/** By "namespace/secret". */
+export function certificateSpecs(ingresses: readonly Observed<Ingress>[]): Map<string, CertificateSpec> {
+  const specs = new Map<string, CertificateSpec>();
+  for (const ingress of ingresses) {
+    const mode = tlsModeOf(ingress);
+    const { namespace = "" } = ingress.metadata;
+    if (mode === undefined) continue;
+    for (const { hosts = [], secretName = "" } of tlsOf(ingress)) {
+      const key = `${namespace}/${secretName}`;
+      const before = specs.get(key);
+      const all = new Set([...(before?.hosts ?? []), ...hosts.map((host) => host.toLowerCase())]);
+      specs.set(key, {
+        namespace,
+        secretName,
+        mode: before?.mode ?? mode,
+        hosts: [...all].sort(),
+        ingresses: [...new Set([...(before?.ingresses ?? []), ingress])],
+      });
+    }
+  }
+  return specs;
+}
+
+/** Identifies the current requests to retry early. */
+export function retryTokens({ ingresses }: CertificateSpec): string[] {
+  return ingresses.flatMap(({ metadata: { namespace, name, annotations } }) => {
+    const value = annotations?.[tlsRetryAnnotation];
+    return value === undefined ? [] : [`${namespace}/${name}=${value.slice(0, 100)}`];
+  });
+}
+
+/** On Secrets that Wherry manages. The value is the mode. */
+export const managedLabel = tlsAnnotation;
+/** On Secrets that were issued by ACME: the CA's directory URL. Older versions did not set it. */
+export const directoryAnnotation = "wherry.io/acme-directory";
+
+const dayMs = 86_400_000;
+/** One day before `wherry doctor` would warn about a long-lived certificate. */
+const takeOverBeforeMs = 22 * dayMs;
+
+export type SecretState =
+  /** Wherry must not write the Secret. `why` completes the sentence "Secret NAME ...". */
+  | { readonly owner: "other"; readonly why: string }
+  /** `user`: the Secret was not created by Wherry, which takes it over at `renewAtMs`. */
+  | {
+      readonly owner: "wherry" | "user";
+      /** Undefined if the Secret has no usable certificate. */
+      readonly current: ServedCertificate | undefined;
+      /** 0: now. Hosts that `current` does not cover are not considered. */
+      readonly renewAtMs: number;
+    };
+
+export function secretState(
+  secret: Observed<Secret> | undefined,
+  spec: CertificateSpec,
+  directoryUrl: string,
+): SecretState {
+  if (secret === undefined) return { owner: "wherry", current: undefined, renewAtMs: 0 };
+  if (secret.immutable === true) return { owner: "other", why: "is immutable" };
+  const { labels, annotations } = secret.metadata;
+  const found = certificateIn(secret);
+  const current = "problem" in found ? undefined : found;
+  const mode = labels?.[managedLabel];
+  if (mode === undefined) {
+    const why = takeOverObstacle(secret, current, spec.hosts);
+    if (why !== undefined) return { owner: "other", why };
+    return { owner: "user", current, renewAtMs: current === undefined ? 0 : current.notAfterMs - takeOverBeforeMs };
+  }
+  const isOtherCa = mode === "auto" && (annotations?.[directoryAnnotation] ?? directoryUrl) !== directoryUrl;
+  const isReplaced = current === undefined || mode !== spec.mode || isOtherCa;
+  return { owner: "wherry", current, renewAtMs: isReplaced ? 0 : renewalTimeMs(current) };
+}
+
+function takeOverObstacle(
+  { metadata, type, data }: Observed<Secret>,
+  current: ServedCertificate | undefined,
+  hosts: readonly string[],
+): string | undefined {
+  const [owner] = metadata.ownerReferences ?? [];
+  if (owner !== undefined) return `belongs to ${owner.kind} ${owner.name}`;
+  if (type !== "kubernetes.io/tls") return `has the type ${type ?? "Opaque"}`;
+  if (current === undefined) return data?.["tls.crt"] ? "holds an unusable certificate" : undefined;
+  if (current.names.length === 0) return "holds a certificate without hostnames";
+  const others = current.names.filter((name) => !hosts.includes(name));
+  return others.length > 0 ? `holds a certificate that is also valid for ${others.join(", ")}` : undefined;
+}
+
+type Validity = Pick<ServedCertificate, "notBeforeMs" | "notAfterMs">;
+
+/** As Let's Encrypt recommends: when a third of the lifetime remains, or half if the lifetime is under ten days. */
+export function renewalTimeMs({ notBeforeMs, notAfterMs }: Validity): number {
+  const lifetimeMs = notAfterMs - notBeforeMs;
+  return notAfterMs - lifetimeMs / (lifetimeMs < 10 * dayMs ? 2 : 3);
+}
+
+/** From then on, a renewal omits the hosts that still fail. */
+export function partialRenewalTimeMs({ notBeforeMs, notAfterMs }: Validity): number {
+  return notAfterMs - (notAfterMs - notBeforeMs) / 4;
+}
+
+export function uncoveredHosts(current: ServedCertificate | undefined, hosts: readonly string[]): string[] {
+  return hosts.filter((host) => !fitsHost(current?.names ?? [], host));
+}
+
+/** Why a host cannot be ordered now. */
+export interface HostProblem {
+  readonly host: string;
+  /** DNS does not send clients to this cluster, so nothing breaks if the certificate omits the host. */
+  readonly isUnreachable: boolean;
+}
+
+/**
+ * The hosts to order now; none if no order is useful. Hosts with a problem are omitted so that they do not block the
+ * others. A host that still works keeps its certificate until a quarter of the lifetime remains, because its problem
+ * may be temporary.
+ */
+export function hostsToOrder(
+  hosts: readonly string[],
+  problems: readonly HostProblem[],
+  current: ServedCertificate | undefined,
+  isDue: boolean,
+  nowMs: number,
+): string[] {
+  const good = hosts.filter((host) => !problems.some((problem) => problem.host === host));
+  if (!isDue && uncoveredHosts(current, good).length === 0) return [];
+  if (current === undefined) return good;
+  const dropsWorkingHost = problems.some(({ host, isUnreachable }) => !isUnreachable && fitsHost(current.names, host));
+  return dropsWorkingHost && nowMs < partialRenewalTimeMs(current) ? [] : good;
+}
+
+export const isIpv6 = (address: string): boolean => address.includes(":");
+
+const isPrivate = (address: string) =>
+  /^(10\.|127\.|169\.254\.|192\.168\.|172\.(1[6-9]|2\d|3[01])\.|100\.(6[4-9]|[7-9]\d|1[01]\d|12[0-7])\.)/.test(address);
+
+/**
+ * Why the host's DNS records `found` would not bring the CA to the nodes at `ours`. Nodes do not report their IPv6
+ * addresses, so AAAA records are checked by a request instead (acme/http_challenges.ts).
+ */
+export function dnsProblem(host: string, found: readonly string[], ours: readonly string[]): string | undefined {
+  const here = ours.join(", ");
+  if (host.startsWith("*."))
+    return `${host} is a wildcard, which cannot be validated over HTTP: list each host, or provide your own certificate`;
+  if (found.length === 0)
+    return `${host} has no address in DNS yet: create an A record that points to this cluster (${here})`;
+  const [foundV4, oursV4] = [found.filter((one) => !isIpv6(one)), ours.filter((one) => !isIpv6(one))];
+  // Behind NAT, the cluster does not know its public address.
+  if (foundV4.length === 0 || foundV4.some((one) => ours.includes(one)) || oursV4.every(isPrivate)) return undefined;
+  return `${host} resolves to ${foundV4.join(", ")}, but this cluster is at ${here}: change its A record`;
+}

@@ -1,0 +1,156 @@
+import { Client } from "../../client/client.ts";
+import { Informers } from "../../client/informers.ts";
+import type { HttpClient } from "../../env/http.ts";
+import type { Log } from "../../env/log.ts";
+import type { KeyPair } from "../../env/pki.ts";
+import { realClock } from "../../env/real/clock.ts";
+import { realHttpClient } from "../../env/real/http_client.ts";
+import { realPki } from "../../env/real/pki.ts";
+import { realRandom } from "../../env/real/random.ts";
+import { certificateIn } from "../../ingress/certificates.ts";
+import { routeFor } from "../../ingress/objects.test_support.ts";
+import { ObservedRoutes } from "../../ingress/observed_routes.ts";
+import { eventKind } from "../../kinds/core/event.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import { type Secret, secretKind } from "../../kinds/core/secret.ts";
+import { serviceKind } from "../../kinds/core/service.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { ingressKind } from "../../kinds/networking/ingress.ts";
+import { FakeApi } from "../../sim/api_fake.ts";
+import { type CertificateMeans, runCertificates } from "./certificates.ts";
+import { textIn } from "./kept_secrets.ts";
+
+export const silentLog: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silentLog };
+export const nodeAddress = "192.0.2.1";
+export const pki = realPki(realClock, realRandom);
+export const dayMs = 86_400_000;
+
+/** A certificate for `hosts` that was issued `ageDays` ago. */
+export async function certificateFor(hosts: readonly string[], ageDays: number, validDays = 90): Promise<KeyPair> {
+  const past = realPki({ ...realClock, now: () => realClock.now() - ageDays * dayMs }, realRandom);
+  const ca = await past.createAuthority("Earlier CA", 3650);
+  return past.issue(ca, { commonName: hosts[0] ?? "", dnsNames: hosts, usages: ["server"], validDays });
+}
+
+/** The certificate controller with one node, which serves the routes of its Ingresses without a socket. */
+export class CertificateCluster implements Disposable {
+  readonly client = new Client(new FakeApi(realClock, realRandom));
+  /** DNS records. Other hosts resolve to the node. */
+  readonly dns = new Map<string, readonly string[]>();
+  /** What other addresses than the node's respond with: an HTTP status, or as the node does. The rest is unreachable. */
+  readonly otherServers = new Map<string, number | "node">();
+  readonly #stop = new AbortController();
+  #stopLeader = new AbortController();
+  readonly #options = { client: this.client, clock: realClock, random: realRandom, log: silentLog };
+  readonly #informers = new Informers(this.#options);
+  readonly #routes = new ObservedRoutes(
+    { ...this.#options, informers: this.#informers, services: this.#informers.of(serviceKind) },
+    () => {},
+    this.#stop.signal,
+  );
+  readonly #http: HttpClient = {
+    fetch: async (url, init) => {
+      if (init?.isOutside) return realHttpClient.fetch(url, init);
+      const { hostname, pathname } = new URL(url);
+      const server = hostname === nodeAddress ? "node" : this.otherServers.get(hostname);
+      if (server === undefined) throw new Error("unreachable");
+      if (server !== "node") return new Response("another site", { status: server });
+      const body = this.responseTo(new Headers(init?.headers).get("host") ?? "", pathname);
+      return new Response(body ?? "", { status: body === undefined ? 404 : 200 });
+    },
+  };
+
+  constructor() {
+    this.#informers.of(secretKind);
+    this.#informers.of(eventKind);
+    this.#informers.start(this.#stop.signal);
+  }
+
+  responseTo(host: string, path: string): string | undefined {
+    const plain = this.#routes.current().listeners.find(({ port }) => port === 80);
+    const filter = routeFor(plain?.hosts ?? [], host, path)?.filters?.[0];
+    return filter?.type === "answer" ? filter.body : undefined;
+  }
+
+  get served(): string | undefined {
+    return this.#routes.current().certificates[0]?.certificate;
+  }
+
+  async addNode(): Promise<void> {
+    const conditions = ["Ready", "IngressReady"].map((type) => ({ type, status: "True" }));
+    const status = { addresses: [{ type: "InternalIP", address: nodeAddress }], conditions };
+    await this.client.create(nodeKind, { metadata: { name: "a" }, status });
+  }
+
+  /** Starts a leader in place of the previous one. */
+  lead(settings: Pick<CertificateMeans, "directoryUrl"> & Partial<CertificateMeans>): void {
+    this.#stopLeader.abort();
+    this.#stopLeader = new AbortController();
+    const certificates: CertificateMeans = {
+      pki,
+      http: this.#http,
+      addressesOf: async (host) => this.dns.get(host) ?? [nodeAddress],
+      caPem: async () => undefined,
+      userAgent: "test",
+      ...settings,
+    };
+    const informers = new Informers(this.#options);
+    void runCertificates({ ...this.#options, informers, certificates }, this.#stopLeader.signal);
+    informers.start(this.#stopLeader.signal);
+  }
+
+  async addIngress(name: string, hosts: readonly string[], mode = "auto"): Promise<void> {
+    const backend = { service: { name: "web", port: { number: 80 } } };
+    await this.client.create(ingressKind, {
+      metadata: { namespace: "default", name, annotations: { "wherry.io/tls": mode } },
+      spec: { rules: hosts.map((host) => ({ host, http: { paths: [{ path: "/", pathType: "Prefix", backend }] } })) },
+    });
+  }
+
+  /** The Secret of the Ingress `name`. */
+  async addSecret(name: string, pair: KeyPair, metadata: Secret["metadata"] = {}): Promise<void> {
+    await this.client.create(secretKind, {
+      metadata: { namespace: "default", name: `${name}-tls`, ...metadata },
+      type: "kubernetes.io/tls",
+      data: { "tls.crt": btoa(pair.certificatePem), "tls.key": btoa(pair.privateKeyPem) },
+    });
+  }
+
+  secret(name: string): Observed<Secret> | undefined {
+    return this.#informers.of(secretKind).get("default", `${name}-tls`);
+  }
+
+  /** Waits until the Ingress `name` has another certificate than `previous`. */
+  async issued(name: string, previous?: string): Promise<{ readonly pem: string; readonly names: readonly string[] }> {
+    return this.until(() => {
+      const secret = this.secret(name);
+      const [pem, found] = [textIn(secret, "tls.crt"), secret && certificateIn(secret)];
+      return pem && pem !== previous && found && "names" in found ? { pem, names: found.names } : undefined;
+    });
+  }
+
+  get events(): string[] {
+    const events = this.#informers.of(eventKind).list();
+    return events.map(({ involvedObject, reason, message }) => `${involvedObject.name} ${reason}: ${message}`);
+  }
+
+  /** Waits for an event that starts with `prefix`: "web CertificateMade". */
+  event(prefix: string): Promise<string> {
+    return this.until(() => this.events.find((event) => event.startsWith(prefix)));
+  }
+
+  async until<T>(find: () => T | undefined | false): Promise<T> {
+    const deadlineMs = realClock.monotonicMs() + 50_000;
+    for (;;) {
+      const found = find();
+      if (found) return found;
+      if (realClock.monotonicMs() > deadlineMs) throw new Error(`timed out; events: ${this.events.join("\n")}`);
+      await new Promise((resolve) => setTimeout(resolve, 20));
+    }
+  }
+
+  [Symbol.dispose](): void {
+    this.#stopLeader.abort();
+    this.#stop.abort();
+  }
+}

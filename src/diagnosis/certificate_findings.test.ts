@@ -1,0 +1,28 @@
+import { expect, test } from "bun:test";
+import { certificateFindings, isRenewedAutomatically } from "./certificate_findings.ts";
+
+const dayMs = 86_400_000;
+
+function ids(lifetimeDays: number, leftDays: number, isRenewedAutomatically: boolean): string[] {
+  const notAfterMs = lifetimeDays * dayMs;
+  const certificate = { name: "c", notBeforeMs: 0, notAfterMs, command: "", isRenewedAutomatically };
+  return certificateFindings(certificate, notAfterMs - leftDays * dayMs).map(({ id }) => id);
+}
+
+test.each([1, 6, 45, 64, 90])("a %d-day certificate is reported only once its renewal is overdue", (days) => {
+  expect(ids(days, days, true)).toEqual([]);
+  expect(ids(days, days * 0.3, true)).toEqual([]);
+  expect(ids(days, days * 0.2, true)).toEqual(["CertificateEnds"]);
+  expect(ids(days, 0, true)).toEqual(["CertificateInvalid"]);
+});
+
+test("a certificate that a person renews is reported between 2 and 21 days before it expires", () => {
+  expect([ids(365, 22, false), ids(6, 3, false)]).toEqual([[], []]);
+  expect([ids(365, 20, false), ids(1, 0.99, false)]).toEqual([["CertificateEnds"], ["CertificateEnds"]]);
+});
+
+test("Secrets of Wherry and cert-manager count as renewed automatically", () => {
+  expect(isRenewedAutomatically({ labels: { "wherry.io/tls": "auto" } })).toBe(true);
+  expect(isRenewedAutomatically({ annotations: { "cert-manager.io/certificate-name": "web" } })).toBe(true);
+  expect(isRenewedAutomatically({})).toBe(false);
+});

@@ -1,0 +1,48 @@
+/** Certificates that have expired or will soon. */
+import { tlsAnnotation } from "../kinds/networking/tls_annotation.ts";
+import type { Finding } from "./finding.ts";
+
+export interface CertificateView {
+  /** "the API's certificate", "the certificate in the Secret shop/tls". */
+  readonly name: string;
+  readonly notBeforeMs: number;
+  readonly notAfterMs: number;
+  readonly isRenewedAutomatically?: boolean;
+  /** The command that renews it. */
+  readonly command: string;
+}
+
+type Strings = Readonly<Record<string, string>> | undefined;
+
+/** Whether Wherry or cert-manager issued the Secret with this metadata. */
+export function isRenewedAutomatically(metadata: {
+  readonly labels?: Strings;
+  readonly annotations?: Strings;
+}): boolean {
+  return (metadata.labels?.[tlsAnnotation] ?? metadata.annotations?.["cert-manager.io/certificate-name"]) !== undefined;
+}
+
+const hourMs = 3_600_000;
+const dayMs = 24 * hourMs;
+
+/**
+ * ACME clients renew while at least a third of the lifetime remains, so less than a quarter means that renewal is
+ * failing. If a person has to renew the certificate, they get at least two days.
+ */
+function warningPeriodMs({ notBeforeMs, notAfterMs, isRenewedAutomatically }: CertificateView): number {
+  return Math.min(21 * dayMs, Math.max((notAfterMs - notBeforeMs) / 4, isRenewedAutomatically ? 0 : 2 * dayMs));
+}
+
+export function certificateFindings(certificate: CertificateView, nowMs: number): Finding[] {
+  const { name, notAfterMs, notBeforeMs, command } = certificate;
+  const common = { about: name, risk: "clients refuse the connection", command, mends: false };
+  const invalid = (finding: string): Finding[] => [{ id: "CertificateInvalid", gravity: "high", finding, ...common }];
+  const date = new Date(notAfterMs).toISOString().slice(0, 10);
+  const leftMs = notAfterMs - nowMs;
+  if (leftMs <= 0) return invalid(`${name} ended on ${date}`);
+  if (notBeforeMs > nowMs) return invalid(`${name} is not valid yet: this machine's clock may be wrong`);
+  if (leftMs >= warningPeriodMs(certificate)) return [];
+  const [count, unit] = leftMs < dayMs ? [Math.floor(leftMs / hourMs), "hour"] : [Math.floor(leftMs / dayMs), "day"];
+  const finding = `${name} ends on ${date}, in ${count} ${unit}${count === 1 ? "" : "s"}`;
+  return [{ id: "CertificateEnds", gravity: "medium", finding, ...common }];
+}
