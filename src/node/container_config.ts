@@ -5,15 +5,19 @@ import { dottedSysctl } from "../kinds/core/sysctl_names.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { integerValue, milliValue, parseQuantity } from "../kinds/quantity.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
+import { appliedLabel } from "./applied_settings.ts";
 import type {
   ContainerConfig,
   ContainerResources,
   ContainerSecurity,
+  ImageAccounts,
   Mount,
   SandboxConfig,
 } from "./container_runtime.ts";
+import { type ResolvedUser, resolveUser } from "./container_user.ts";
 import { type AnyContainer, ConfigError, expand } from "./pod_environment.ts";
 import { resourcesLabel } from "./pod_resize.ts";
+import { unsupportedField } from "./unsupported_fields.ts";
 
 export const graceLabel = "io.kubernetes.pod.terminationGracePeriod";
 
@@ -54,8 +58,8 @@ export function sandboxConfig(
   clusterDomain: string,
 ): SandboxConfig {
   const { spec } = pod;
-  if (spec.hostUsers === false)
-    throw new ConfigError("can't set `spec.hostUsers: false`, runtime does not support user namespaces");
+  const unsupported = unsupportedField(spec);
+  if (unsupported !== undefined) throw new ConfigError(unsupported);
   return {
     pod: identityOf(pod),
     attempt,
@@ -124,21 +128,17 @@ function appArmorOf(profile: DeepReadonly<AppArmorProfile> | undefined): Pick<Co
   return { appArmorProfile: profile.type === "Unconfined" ? "unconfined" : (profile.localhostProfile ?? "") };
 }
 
-function securityOf({ pod, container, profileRoot, seccompDefault }: ContainerConfigInput): ContainerSecurity {
+function securityOf(input: ContainerConfigInput, user: ResolvedUser["request"]): ContainerSecurity {
+  const { pod, container, profileRoot, seccompDefault } = input;
   const own = container.securityContext ?? {};
   const shared = pod.spec.securityContext ?? {};
   const profile = own.seccompProfile ??
     shared.seccompProfile ?? { type: seccompDefault ? "RuntimeDefault" : "Unconfined" };
   const label = { ...shared.seLinuxOptions, ...own.seLinuxOptions };
-  const user = own.runAsUser ?? shared.runAsUser;
-  const group = own.runAsGroup ?? shared.runAsGroup;
-  const groups = [...(shared.supplementalGroups ?? []), ...(shared.fsGroup === undefined ? [] : [shared.fsGroup])];
   const capability = (name: string) => name.replace(/^CAP_/, "");
   return {
     privileged: own.privileged ?? false,
-    ...(user === undefined ? {} : { runAsUser: Number(user) }),
-    ...(group === undefined ? {} : { runAsGroup: Number(group) }),
-    supplementalGroups: groups.map(Number),
+    ...user,
     readOnlyRootFilesystem: own.readOnlyRootFilesystem ?? false,
     addCapabilities: (own.capabilities?.add ?? []).map(capability),
     dropCapabilities: (own.capabilities?.drop ?? []).map(capability),
@@ -163,6 +163,10 @@ export interface ContainerConfigInput {
   readonly seccompDefault: boolean;
   /** The image's USER. */
   readonly imageUser: string;
+  /** Undefined if they could not be read. */
+  readonly accounts: ImageAccounts | undefined;
+  readonly runtimeHandler?: string | undefined;
+  readonly hasAppArmor: boolean;
   /** The container whose processes it sees, by its id. */
   readonly processesOf?: string | undefined;
 }
@@ -175,6 +179,9 @@ export function containerConfig(input: ContainerConfigInput): ContainerConfig {
   const command = words(container.command);
   const args = words(container.args);
   refuseRoot(pod, container, input.imageUser);
+  refuseUnenforced(input);
+  const { request, user } = resolveUser(input);
+  const recursiveReadOnly = input.mounts.filter((mount) => mount.recursiveReadOnly).map((mount) => mount.containerPath);
   return {
     pod: identityOf(pod),
     name: container.name,
@@ -183,6 +190,8 @@ export function containerConfig(input: ContainerConfigInput): ContainerConfig {
     ...(command && command.length > 0 ? { command } : {}),
     ...(args && args.length > 0 ? { args } : {}),
     ...(container.workingDir ? { workingDir: container.workingDir } : {}),
+    ...(container.lifecycle?.stopSignal ? { stopSignal: container.lifecycle.stopSignal } : {}),
+    ...(input.runtimeHandler === undefined ? {} : { runtimeHandler: input.runtimeHandler }),
     env: input.env,
     mounts: input.mounts,
     ...(input.devices.length > 0 ? { devices: input.devices } : {}),
@@ -190,10 +199,25 @@ export function containerConfig(input: ContainerConfigInput): ContainerConfig {
     stdinOnce: container.stdinOnce ?? false,
     tty: container.tty ?? false,
     resources: resourcesOf(container, pod, input.nodeMemoryBytes),
-    security: securityOf(input),
+    security: securityOf(input, request),
     ...(input.processesOf === undefined ? {} : { processesOf: input.processesOf }),
-    labels: { [graceLabel]: String(pod.spec.terminationGracePeriodSeconds ?? 30), ...resourcesLabel(container) },
+    labels: {
+      [graceLabel]: String(pod.spec.terminationGracePeriodSeconds ?? 30),
+      ...resourcesLabel(container),
+      ...appliedLabel({ user, recursiveReadOnly }),
+    },
   };
+}
+
+/** Settings that Docker would ignore. Checked for each container, because ephemeral ones are added after admission. */
+function refuseUnenforced({ container, hasAppArmor }: ContainerConfigInput): void {
+  const { appArmorProfile, procMount, windowsOptions } = container.securityContext ?? {};
+  if (!hasAppArmor && appArmorProfile !== undefined && appArmorProfile.type !== "Unconfined")
+    throw new ConfigError("Cannot enforce AppArmor: AppArmor is not enabled on the host");
+  if (procMount === "Unmasked")
+    throw new ConfigError("procMount: Unmasked is not supported, because it needs a user namespace. Remove it");
+  if (windowsOptions?.hostProcess)
+    throw new ConfigError("windowsOptions.hostProcess is not supported: it needs a Windows node");
 }
 
 function refuseRoot(pod: Observed<Pod>, container: AnyContainer, imageUser: string): void {

@@ -42,6 +42,8 @@ export interface ContainerRuntime {
   events(signal: AbortSignal): AsyncIterable<RuntimeEvent>;
 
   imageStatus(image: string): Promise<ObservedImage | undefined>;
+  /** Of an image that is present, by its ID. */
+  imageAccounts(imageId: string): Promise<ImageAccounts>;
   pullImage(image: string, signal?: AbortSignal, login?: RegistryLogin): Promise<void>;
   /** An archive of the image under that one of its tags, which `loadImage` of any engine of this kind reads. */
   saveImage(tag: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>>;
@@ -69,6 +71,20 @@ export interface RuntimeVersion {
   readonly cgroupDriver: "cgroupfs" | "systemd";
   /** Where it keeps images and containers; absent where it does not say so. */
   readonly dataDir?: string;
+  /** The default runtime has the name "". */
+  readonly handlers: readonly RuntimeHandler[];
+}
+
+/** An OCI runtime that a RuntimeClass can name. */
+export interface RuntimeHandler {
+  readonly name: string;
+  readonly recursiveReadOnly: boolean;
+}
+
+/** The text of an image's /etc/passwd and /etc/group; "" for a file that it does not have. */
+export interface ImageAccounts {
+  readonly passwd: string;
+  readonly group: string;
 }
 
 export interface SandboxConfig {
@@ -104,8 +120,14 @@ export interface ContainerConfig {
   readonly command?: readonly string[];
   readonly args?: readonly string[];
   readonly workingDir?: string;
+  /** Absent: the image's STOPSIGNAL. */
+  readonly stopSignal?: string;
+  /** The name of a RuntimeHandler; absent: the default one. Sandboxes always use the default one. */
+  readonly runtimeHandler?: string;
   readonly env: readonly { readonly name: string; readonly value: string }[];
   readonly mounts: readonly Mount[];
+  /** Docker volumes by name. Unlike an image's anonymous volumes, they are not removed with the container. */
+  readonly namedVolumes?: readonly { readonly name: string; readonly containerPath: string }[];
   /** Of the machine, for reading and writing. */
   readonly devices?: readonly Pick<Mount, "hostPath" | "containerPath">[];
   readonly stdin: boolean;
@@ -123,6 +145,8 @@ export interface Mount {
   readonly hostPath: string;
   readonly containerPath: string;
   readonly readOnly: boolean;
+  /** Mounts below a read-only mount are read-only too. Absent: they stay as they are on the host. */
+  readonly recursiveReadOnly?: true;
   /** Absent: what is mounted on either side later stays there. */
   readonly propagation?: "rslave" | "rshared";
 }
@@ -138,6 +162,7 @@ export interface ContainerResources {
 export interface ContainerSecurity {
   readonly privileged: boolean;
   readonly runAsUser?: number;
+  /** Only with `runAsUser`. If it is set, the user's groups in the image are not added. */
   readonly runAsGroup?: number;
   readonly supplementalGroups: readonly number[];
   readonly readOnlyRootFilesystem: boolean;

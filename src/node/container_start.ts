@@ -1,16 +1,19 @@
 /** Makes and starts the containers of one pod, and keeps why one waits. */
+
+import { describeError } from "../env/log.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { BackOff } from "./back_off.ts";
 import { containerConfig } from "./container_config.ts";
-import { RuntimeError } from "./container_runtime.ts";
+import { type ImageAccounts, RuntimeError } from "./container_runtime.ts";
 import { hookLimitMs, runHook } from "./lifecycle_hook.ts";
 import { type ContainerStart, instancesOf } from "./pod_actions.ts";
 import { ConfigError, environmentOf } from "./pod_environment.ts";
 import type { PodFolder } from "./pod_folder.ts";
 import { readLogins } from "./pod_sources.ts";
 import type { Waiting } from "./pod_status.ts";
-import { volumeDevices } from "./pod_volumes.ts";
+import { volumeDevices, wantsRecursiveReadOnly } from "./pod_volumes.ts";
+import { ensurePodAddress, runtimeHandlerOf } from "./runtime_class.ts";
 import { VolumeError } from "./volumes/volume_error.ts";
 import type { WorkedPod } from "./worked_pod.ts";
 
@@ -56,7 +59,7 @@ export class ContainerStarts {
   ): Promise<PreparedContainer | { readonly againMs: number } | undefined> {
     const { name } = start.container;
     try {
-      return await this.#create(pod, start, sandboxId, podIp);
+      return await this.#create(pod, start, sandboxId, podIp, sandbox);
     } catch (error) {
       await sandbox;
       if (error instanceof VolumeError) {
@@ -87,6 +90,7 @@ export class ContainerStarts {
     start: ContainerStart,
     sandboxId: string,
     podIp: string,
+    sandbox: Promise<void>,
   ): Promise<PreparedContainer | { readonly againMs: number } | undefined> {
     const { container, attempt } = start;
     const { context, identity, starting } = this.#worked;
@@ -102,11 +106,19 @@ export class ContainerStarts {
       volumes,
     ]);
     if (!("image" in outcome)) return this.#waitFor(name, outcome.waiting, outcome.againMs);
+    const accounts = await this.#accounts(outcome.image.id, name);
+    const runtimeHandler = await runtimeHandlerOf(this.#worked, pod);
+    if (runtimeHandler !== undefined) {
+      await sandbox;
+      await ensurePodAddress(this.#worked, pod);
+    }
+    const handlers = container.volumeMounts?.some(wantsRecursiveReadOnly) ? (await runtime.version()).handlers : [];
+    const canRecurse = handlers.find((one) => one.name === (runtimeHandler ?? ""))?.recursiveReadOnly ?? false;
     // Every container starts with the current ConfigMaps and Secrets: after a restart, an init container or a pull.
     const isCurrent = readAtMs >= beganMs && clock.monotonicMs() - readAtMs < sourcesMaxAgeMs;
     const sources = isCurrent ? prepared : await this.#folder.reload(pod, podIp);
     const env = environmentOf(container, sources);
-    const mounts = await this.#folder.mounts(pod, container, attempt, places, env);
+    const mounts = await this.#folder.mounts(pod, container, attempt, places, env, canRecurse);
     const config = containerConfig({
       pod,
       container,
@@ -118,6 +130,9 @@ export class ContainerStarts {
       profileRoot,
       seccompDefault: settings.seccompDefault,
       imageUser: outcome.image.user,
+      accounts,
+      runtimeHandler,
+      hasAppArmor: facts.hasAppArmor,
       processesOf: this.#target(start),
     });
     if (start.afterEndMs !== undefined) this.#backOff.repeated(name, start.afterEndMs, clock.now());
@@ -125,6 +140,17 @@ export class ContainerStarts {
     this.#waiting.delete(name);
     event("Normal", "Created", "Container created");
     return { start, id };
+  }
+
+  /** Undefined if they cannot be read: most containers can start without them. */
+  async #accounts(imageId: string, container: string): Promise<ImageAccounts | undefined> {
+    try {
+      return await this.#worked.context.runtime.imageAccounts(imageId);
+    } catch (error) {
+      if (!(error instanceof RuntimeError) || error.code === "Unavailable") throw error;
+      this.#worked.event("Warning", "FailedToReadImageUsers", describeError(error), container);
+      return undefined;
+    }
   }
 
   /** The id of the container whose processes an ephemeral one is to see. */
@@ -141,8 +167,11 @@ export class ContainerStarts {
     const event = (type: "Normal" | "Warning", reason: string, message: string) =>
       this.#worked.event(type, reason, message, container.name);
     try {
+      await ensurePodAddress(this.#worked, pod);
       await this.#worked.inTurn(() => runtime.startContainer(id));
     } catch (error) {
+      // The next sync discards this container, and reports the same error before it creates another.
+      if (error instanceof ConfigError) return this.#worked.log.debug("container not started", { why: error.message });
       // An end like any other: the engine keeps why, and the back-off comes next.
       if (error instanceof RuntimeError && error.code === "StartFailed") {
         const why = `failed to start container "${container.name}": Error response from daemon: ${engineWords(error)}`;

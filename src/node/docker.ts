@@ -10,6 +10,7 @@ import {
   type ContainerConfig,
   type ContainerResources,
   type ContainerRuntime,
+  type ImageAccounts,
   type LogChunk,
   type ObservedContainer,
   type ObservedImage,
@@ -23,6 +24,7 @@ import {
   type RuntimeVersion,
   type SandboxConfig,
 } from "./container_runtime.ts";
+import { DockerAccounts } from "./docker_accounts.ts";
 import {
   Created,
   EngineEvent,
@@ -52,6 +54,7 @@ import {
   type SandboxNamespaces,
   sandboxBody,
 } from "./docker_requests.ts";
+import { runtimeHandlers } from "./docker_runtimes.ts";
 import { jsonLines } from "./docker_streams.ts";
 import { pauseArchive, pauseImage } from "./pause_image.ts";
 import { confines, seLinuxRefusal } from "./se_linux.ts";
@@ -76,6 +79,7 @@ class DockerRuntime implements ContainerRuntime {
   readonly #options: DockerOptions;
   readonly #connection: DockerConnection;
   readonly #processes: DockerProcesses;
+  readonly #accounts: DockerAccounts;
   #limits: EngineLimits | undefined;
   #driver: RuntimeVersion["cgroupDriver"] | undefined;
   /** A container's states follow each other once, so what was inspected in one state stays true. */
@@ -90,6 +94,8 @@ class DockerRuntime implements ContainerRuntime {
     const { dockerHost, clock } = options;
     this.#options = options;
     this.#connection = new DockerConnection(dockerHost, clock);
+    const remove = (id: string) => this.removeContainer(id);
+    this.#accounts = new DockerAccounts({ ...options, connection: this.#connection, remove });
     this.#processes = new DockerProcesses({
       connection: this.#connection,
       clock,
@@ -108,6 +114,7 @@ class DockerRuntime implements ContainerRuntime {
       liveRestore: info.LiveRestoreEnabled,
       ...(info.DockerRootDir === "" ? {} : { dataDir: info.DockerRootDir }),
       cgroupDriver: info.CgroupDriver === "systemd" ? "systemd" : "cgroupfs",
+      handlers: runtimeHandlers(info),
     };
   }
 
@@ -407,7 +414,7 @@ class DockerRuntime implements ContainerRuntime {
   }
 
   async list(): Promise<{ sandboxes: readonly ObservedSandbox[]; containers: readonly ObservedContainer[] }> {
-    const summaries = await this.#summaries([]);
+    const summaries = await this.#accounts.withoutReaders(await this.#summaries([]));
     const inspected = await Promise.all(
       summaries.map(async (summary) => {
         const { Id: id, State: state } = summary;
@@ -489,6 +496,10 @@ class DockerRuntime implements ContainerRuntime {
       if (statusOf(error) === 404) return undefined;
       throw engineError(`inspect the image ${image}`, error);
     }
+  }
+
+  imageAccounts(imageId: string): Promise<ImageAccounts> {
+    return this.#accounts.of(imageId);
   }
 
   async pullImage(image: string, signal?: AbortSignal, login?: RegistryLogin): Promise<void> {

@@ -22,6 +22,8 @@ export const Info = z.object({
   DockerRootDir: z.string().default(""),
   /** "name=apparmor", "name=seccomp,profile=default", "name=selinux". */
   SecurityOptions: z.array(z.string()).nullish(),
+  DefaultRuntime: z.string().default("runc"),
+  Runtimes: z.record(z.string(), z.object({ status: z.record(z.string(), z.string()).nullish() })).nullish(),
 });
 export const Created = z.object({ Id: z.string() });
 const Summary = z.object({

@@ -19,6 +19,8 @@ export const labels = {
   podAddress: "io.wherry.pod-address",
   image: "io.wherry.image",
   shareProcesses: "io.wherry.share-processes",
+  /** On a short-lived container through which files of an image are read. */
+  imageReader: "io.wherry.image-reader",
 } as const;
 
 /** The sandbox's container name in names and labels. */

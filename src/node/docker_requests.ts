@@ -1,5 +1,11 @@
 /** Bodies of `POST /containers/create` and `update`, from what the kubelet wants. Pure, and the same for Engines 20.10 to 29. */
-import type { ContainerConfig, ContainerResources, ContainerSecurity, SandboxConfig } from "./container_runtime.ts";
+import type {
+  ContainerConfig,
+  ContainerResources,
+  ContainerSecurity,
+  Mount,
+  SandboxConfig,
+} from "./container_runtime.ts";
 import { labels, type PodIdentity, sandboxName } from "./docker_names.ts";
 import { pauseImage } from "./pause_image.ts";
 
@@ -85,6 +91,17 @@ function deviceBody({ hostPath, containerPath }: NonNullable<ContainerConfig["de
   return { PathOnHost: hostPath, PathInContainer: containerPath, CgroupPermissions: "rwm" };
 }
 
+function mountBody({ hostPath, containerPath, readOnly, recursiveReadOnly, propagation }: Mount) {
+  const options = {
+    // The default is rprivate, or what Docker needs for a directory that contains its own data.
+    ...(propagation === undefined ? {} : { Propagation: propagation }),
+    // Docker 25 and later make read-only mounts recursive where they can; Kubernetes does so only on request.
+    ...(readOnly ? { [recursiveReadOnly ? "ReadOnlyForceRecursive" : "ReadOnlyNonRecursive"]: true } : {}),
+  };
+  const mount = { Type: "bind", Source: hostPath, Target: containerPath, ReadOnly: readOnly };
+  return Object.keys(options).length === 0 ? mount : { ...mount, BindOptions: options };
+}
+
 /** The whole body of an update. */
 export function limitsBody(resources: ContainerResources): Record<string, number> {
   const { cpuShares, cpuQuotaMicros, memoryLimitBytes } = resources;
@@ -144,6 +161,7 @@ export function containerBody(
     ...(config.command ? { Entrypoint: config.command } : {}),
     ...(config.args ? { Cmd: config.args } : {}),
     ...(config.workingDir ? { WorkingDir: config.workingDir } : {}),
+    ...(config.stopSignal ? { StopSignal: config.stopSignal } : {}),
     ...(user === undefined ? {} : { User: user }),
     Env: config.env.map(({ name, value }) => `${name}=${value}`),
     OpenStdin: config.stdin,
@@ -160,19 +178,20 @@ export function containerBody(
       [labels.image]: config.image,
     },
     HostConfig: {
+      ...(config.runtimeHandler ? { Runtime: config.runtimeHandler } : {}),
       NetworkMode: joined,
       IpcMode: namespaces.hostIpc ? "host" : joined,
       PidMode: namespaces.hostPid ? "host" : namespaces.shareProcessNamespace ? joined : processes,
       LogConfig: { Type: "json-file", Config: { "max-size": "10m", "max-file": "5" } },
       RestartPolicy: { Name: "no" },
-      Mounts: config.mounts.map((mount) => ({
-        Type: "bind",
-        Source: mount.hostPath,
-        Target: mount.containerPath,
-        ReadOnly: mount.readOnly,
-        // Left out it is rprivate, and what Docker needs for a folder that holds its own.
-        ...(mount.propagation === undefined ? {} : { BindOptions: { Propagation: mount.propagation } }),
-      })),
+      Mounts: [
+        ...config.mounts.map(mountBody),
+        ...(config.namedVolumes ?? []).map(({ name, containerPath }) => ({
+          Type: "volume",
+          Source: name,
+          Target: containerPath,
+        })),
+      ],
       ...(config.devices ? { Devices: config.devices.map(deviceBody) } : {}),
       ...limitsBody(resources),
       ...(namespaces.cgroupParent === undefined ? {} : { CgroupParent: namespaces.cgroupParent }),
@@ -182,7 +201,8 @@ export function containerBody(
       CapDrop: security.dropCapabilities,
       GroupAdd: security.supplementalGroups.map(String),
       SecurityOpt: securityOptions(security, seccomp),
-      ...(security.privileged ? privileges(limits, config.devices) : {}),
+      // As with containerd: node agents need the host's cgroups. Docker's default on cgroup v2 is a private namespace.
+      ...(security.privileged ? { CgroupnsMode: "host", ...privileges(limits, config.devices) } : {}),
     },
   };
 }

@@ -143,6 +143,9 @@ export class NodeRegistration {
   async #reportOnce(force: boolean): Promise<Reported> {
     const { client, runtime, clock, facts, nodeIp, nodeName, kubeletPort, kubeletVersion, podCidr } = this.#options;
     const problems = [...this.#options.problems()];
+    // Reloading Docker's configuration can add runtimes.
+    if (force && problems.length === 0 && this.#version !== undefined)
+      this.#version = await runtime.version().catch(() => this.#version);
     if (problems.length === 0 && this.#version === undefined) {
       try {
         this.#version = await runtime.version();

@@ -119,6 +119,11 @@ export function nodeStatus(input: NodeStatusInput, old: DeepReadonly<NodeStatus>
   else before.delete(networkProblem);
   const allocatable = allocatableOf(facts, input.thresholds);
   const runtime = input.runtime;
+  const handlers =
+    runtime?.handlers.map(({ name, recursiveReadOnly }) => ({
+      name,
+      features: { recursiveReadOnlyMounts: recursiveReadOnly, userNamespaces: false },
+    })) ?? old.runtimeHandlers?.map((handler) => ({ ...handler }));
   const known = old.nodeInfo?.containerRuntimeVersion;
   return {
     capacity: {
@@ -139,6 +144,8 @@ export function nodeStatus(input: NodeStatusInput, old: DeepReadonly<NodeStatus>
       { type: "Hostname", address: input.nodeName },
     ],
     daemonEndpoints: { kubeletEndpoint: { Port: input.kubeletPort } },
+    features: { supplementalGroupsPolicy: true },
+    ...(handlers === undefined ? {} : { runtimeHandlers: handlers }),
     images: [...input.images]
       .filter(({ tags }) => tags.length > 0)
       .sort((a, b) => b.sizeBytes - a.sizeBytes)
@@ -169,6 +176,8 @@ export function differs(a: DeepReadonly<NodeStatus>, b: DeepReadonly<NodeStatus>
         status.addresses,
         status.nodeInfo,
         status.images,
+        status.features,
+        status.runtimeHandlers?.map(({ name = "", features }) => ({ name, features })),
         (status.conditions ?? []).map(({ lastHeartbeatTime: _, ...rest }) => sorted(rest)),
       ].map((part) => sorted(part)),
     );

@@ -87,6 +87,10 @@ function shortage({ pod, neighbours, allocatable }: AdmissionInput): Refusal | u
     ["cpu", cpu ? milliValue(cpu) : 0, sum(({ share }) => share.cpuMillis), allocatable.cpuMillis],
     ["memory", memory ? integerValue(memory) : 0, sum(({ share }) => share.memoryBytes), allocatable.memoryBytes],
     ["ephemeral-storage", storageOf(pod.spec), sum(({ spec }) => storageOf(spec)), allocatable.storageBytes],
+    // Nodes offer no huge pages, and Docker cannot limit them.
+    ...[...asked]
+      .filter(([name]) => name.startsWith("hugepages-"))
+      .map(([name, quantity]) => [name, integerValue(quantity), 0, 0] as const),
   ];
   const short = amounts.find(([, requested, used, capacity]) => requested > 0 && requested > capacity - used);
   if (short === undefined) return undefined;

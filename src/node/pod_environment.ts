@@ -127,6 +127,8 @@ function valueFrom(container: AnyContainer, from: ValueFrom, sources: Environmen
       throw new ConfigError(`couldn't find key ${key} in Secret ${pod.metadata.namespace}/${name}`);
     return value === undefined ? undefined : decodeBase64(value);
   }
+  if (from.fileKeyRef)
+    throw new ConfigError(`fileKeyRef (key ${from.fileKeyRef.key}) is not supported: use a ConfigMap or a Secret`);
   throw new ConfigError("an environment variable's source is of a kind that this kubelet does not know");
 }
 

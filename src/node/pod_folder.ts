@@ -157,23 +157,26 @@ export class PodFolder {
     attempt: number,
     places: ReadonlyMap<string, MountedStorage>,
     env: readonly { readonly name: string; readonly value: string }[],
+    supportsRecursiveReadOnly: boolean,
   ): Promise<Mount[]> {
     const { context, root } = this.#worked;
     const { files } = context;
     const mounts = await Promise.all(
-      volumeMounts(pod, container, places, env).map(async ({ subPath, ...wanted }, index): Promise<Mount> => {
-        const { propagation, ...rest } = wanted;
-        // An engine refuses to follow mounts where there are none to follow, as below the root of a machine without systemd.
-        const mount = propagation === "rslave" && !(await files.canFollowMounts(wanted.hostPath)) ? rest : wanted;
-        if (subPath === undefined) return mount;
-        const name = container.volumeMounts?.[index]?.name;
-        const target = `${root}/volume-subpaths/${name}/${container.name}/${index}`;
-        await files.mountInside(mount.hostPath, subPath, target).catch((cause: unknown) => {
-          const where = `volumeMount "${name}" of container "${container.name}"`;
-          throw new ConfigError(`failed to prepare subPath for ${where}: ${describeError(cause)}`, { cause });
-        });
-        return { ...mount, hostPath: target };
-      }),
+      volumeMounts(pod, container, places, env, supportsRecursiveReadOnly).map(
+        async ({ subPath, ...wanted }, index): Promise<Mount> => {
+          const { propagation, ...rest } = wanted;
+          // An engine refuses to follow mounts where there are none to follow, as below the root of a machine without systemd.
+          const mount = propagation === "rslave" && !(await files.canFollowMounts(wanted.hostPath)) ? rest : wanted;
+          if (subPath === undefined) return mount;
+          const name = container.volumeMounts?.[index]?.name;
+          const target = `${root}/volume-subpaths/${name}/${container.name}/${index}`;
+          await files.mountInside(mount.hostPath, subPath, target).catch((cause: unknown) => {
+            const where = `volumeMount "${name}" of container "${container.name}"`;
+            throw new ConfigError(`failed to prepare subPath for ${where}: ${describeError(cause)}`, { cause });
+          });
+          return { ...mount, hostPath: target };
+        },
+      ),
     );
     const taken = new Set(mounts.map(({ containerPath }) => containerPath));
     const own: readonly [string, string][] = [

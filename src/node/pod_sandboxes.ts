@@ -3,6 +3,8 @@ import { describeError } from "../env/log.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { sandboxConfig } from "./container_config.ts";
+import { ConfigError } from "./pod_environment.ts";
+import { addressState, handlerLabel, runtimeHandlerOf } from "./runtime_class.ts";
 import type { WorkedPod } from "./worked_pod.ts";
 
 export interface MadeSandbox {
@@ -32,13 +34,26 @@ export class PodSandboxes {
       const address = pod.spec.hostNetwork ? undefined : addresses.take(identity.uid);
       const podIp = address?.split("/")[0] ?? nodeIp;
       const config = sandboxConfig(pod, attempt, address, context.dns.clusterDomain);
-      const id = await this.#worked.inTurn(() => runtime.createPodSandbox(config));
+      const labels = { ...config.labels, ...(await this.#handlerLabel(pod)) };
+      const id = await this.#worked.inTurn(() => runtime.createPodSandbox({ ...config, labels }));
       return { id, podIp, ready: this.#startAndWire(id, address) };
     } catch (error) {
       addresses.free(identity.uid);
       this.#sayFailed(error);
       throw error;
     }
+  }
+
+  /** Rejects if Docker has no runtime for the pod's RuntimeClass. */
+  async #handlerLabel(pod: Observed<Pod>): Promise<Record<string, string>> {
+    const handler = await runtimeHandlerOf(this.#worked, pod);
+    if (handler === undefined) return {};
+    const names = (await this.#worked.context.runtime.version()).handlers.flatMap(({ name }) => name || []);
+    if (names.includes(handler)) return { [handlerLabel]: handler };
+    throw new ConfigError(
+      `no runtime for "${handler}" is configured: RuntimeClass "${pod.spec.runtimeClassName}" needs it, and this ` +
+        `node's Docker has only ${names.join(", ")}. Add it to "runtimes" in /etc/docker/daemon.json`,
+    );
   }
 
   async #startAndWire(id: string, address: string | undefined): Promise<void> {
@@ -61,7 +76,10 @@ export class PodSandboxes {
       const { pod } = this.#worked;
       if (pod !== undefined)
         await Promise.race([context.policies.guarded(pod, address.split("/")[0] ?? address), givenUp]);
-      await context.podNetwork.attach(identity.uid, pid, address);
+      // Attaching again would replace the link that a runtime with its own network stack is using.
+      const sandbox = this.#worked.observation().sandboxes.find(({ id }) => id === sandboxId);
+      if ((await addressState(this.#worked, sandbox)) !== "held")
+        await context.podNetwork.attach(identity.uid, pid, address);
     }
     this.#wired = sandboxId;
   }

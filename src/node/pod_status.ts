@@ -5,6 +5,7 @@ import type { ContainerState, ContainerStatus, PodCondition, PodStatus } from ".
 import { sameValue } from "../kinds/equality.ts";
 import { copyJson, equalJson, type Fields } from "../kinds/json_fields.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
+import { appliedSettings } from "./applied_settings.ts";
 import type { ObservedContainer } from "./container_runtime.ts";
 import {
   ephemeralContainers,
@@ -83,15 +84,25 @@ function amountsOf({ limits, requests }: Resources = {}): ResourceRequirements {
   return { ...(limits ? { limits: { ...limits } } : {}), ...(requests ? { requests: { ...requests } } : {}) };
 }
 
-/** A read-only mount is so at its top; what is mounted below it is as it was. */
-function mountStatuses({ volumeMounts = [] }: AnyContainer): Pick<ContainerStatus, "volumeMounts"> {
-  if (volumeMounts.length === 0) return {};
-  return {
-    volumeMounts: volumeMounts.map(({ name, mountPath, readOnly }) => ({
+/** Mounts, user and stop signal, as the latest instance of the container has them. */
+function settingsOf(container: AnyContainer, latest: ObservedContainer | undefined): Partial<ContainerStatus> {
+  const applied = appliedSettings(latest);
+  const volumeMounts = (container.volumeMounts ?? []).map(({ name, mountPath, readOnly, recursiveReadOnly }) => {
+    const isRecursive = latest
+      ? applied?.recursiveReadOnly.some((path) => path === mountPath || path === `/${mountPath}`)
+      : recursiveReadOnly === "Enabled";
+    return {
       name,
       mountPath,
-      ...(readOnly ? { readOnly, recursiveReadOnly: "Disabled" } : {}),
-    })),
+      ...(readOnly ? { readOnly, recursiveReadOnly: isRecursive ? "Enabled" : "Disabled" } : {}),
+    };
+  });
+  const { user } = applied ?? {};
+  const stopSignal = applied && container.lifecycle?.stopSignal;
+  return {
+    ...(volumeMounts.length === 0 ? {} : { volumeMounts }),
+    ...(user ? { user: { linux: { ...user, supplementalGroups: [...user.supplementalGroups] } } } : {}),
+    ...(stopSignal ? { stopSignal } : {}),
   };
 }
 
@@ -110,7 +121,7 @@ function containerStatus(input: StatusInput, container: AnyContainer, init: bool
     ...(requests ? { allocatedResources: { ...requests } } : {}),
     resources: amountsOf(latest?.state === "running" ? input.given(latest) : container.resources),
     ...(latest ? { containerID: containerId(latest) } : {}),
-    ...mountStatuses(container),
+    ...settingsOf(container, latest),
   };
   const waits = input.waiting(container.name);
   if (latest?.state === "running") {

@@ -242,6 +242,8 @@ export async function makeVolume(
     if (volume.emptyDir) {
       const path = `${root}/volumes/kubernetes.io~empty-dir/${volume.name}`;
       const { medium, sizeLimit } = volume.emptyDir;
+      if (medium && medium !== "Memory")
+        throw new VolumeError(volume.name, `emptyDir medium "${medium}" is not supported: use "Memory", or omit it`);
       await files.makeDirectory(path, group === undefined ? 0o777 : 0o2777, group);
       if (medium === "Memory") await files.mountMemory(path, memorySize(sources, sizeLimit));
       return path;
@@ -274,12 +276,33 @@ export interface VolumeMount extends Mount {
   readonly subPath?: string;
 }
 
+type WantedMount = NonNullable<AnyContainer["volumeMounts"]>[number];
+
+export function wantsRecursiveReadOnly({ recursiveReadOnly }: WantedMount): boolean {
+  return recursiveReadOnly === "Enabled" || recursiveReadOnly === "IfPossible";
+}
+
+/** Throws ConfigError if the mount must be recursively read-only and cannot be. */
+function isRecursivelyReadOnly(mount: WantedMount, isSupported: boolean): boolean {
+  if (!wantsRecursiveReadOnly(mount)) return false;
+  const request = `volume "${mount.name}" requested recursive read-only mode`;
+  if (!mount.readOnly) throw new ConfigError(`${request}, but it is not read-only`);
+  if ((mount.mountPropagation ?? "None") !== "None")
+    throw new ConfigError(`${request}, but its mountPropagation is not "None"`);
+  if (isSupported || mount.recursiveReadOnly === "IfPossible") return isSupported;
+  throw new ConfigError(
+    `${request}, but it is not supported by the runtime: it needs Docker 25, runc 1.1 and Linux 5.12 or later. ` +
+      "Upgrade the node, or use recursiveReadOnly: IfPossible",
+  );
+}
+
 /** A container's mounts of its pod's volumes. Throws ConfigError. */
 export function volumeMounts(
   pod: Observed<Pod>,
   container: AnyContainer,
   places: ReadonlyMap<string, MountedStorage>,
   env: readonly { readonly name: string; readonly value: string }[],
+  supportsRecursiveReadOnly = false,
 ): VolumeMount[] {
   const variables = new Map(env.map(({ name, value }) => [name, value]));
   return (container.volumeMounts ?? []).map((mount) => {
@@ -303,6 +326,7 @@ export function volumeMounts(
       containerPath: mount.mountPath.startsWith("/") ? mount.mountPath : `/${mount.mountPath}`,
       // What the API says is the API's to change.
       readOnly: (mount.readOnly ?? false) || place.readOnly || fromApi,
+      ...(isRecursivelyReadOnly(mount, supportsRecursiveReadOnly) ? { recursiveReadOnly: true } : {}),
       ...(propagation === undefined ? {} : { propagation }),
     };
   });

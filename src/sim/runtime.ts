@@ -13,6 +13,7 @@ import {
   type ContainerConfig,
   type ContainerResources,
   type ContainerRuntime,
+  type ImageAccounts,
   type LogChunk,
   type ObservedContainer,
   type ObservedImage,
@@ -21,6 +22,7 @@ import {
   type RuntimeErrorCode,
   type RuntimeEvent,
   type RuntimeExecOptions,
+  type RuntimeHandler,
   type RuntimeLogOptions,
   type RuntimeStream,
   type RuntimeVersion,
@@ -91,6 +93,9 @@ export class SimEngine {
   readonly sandboxes = new Map<string, SimSandbox>();
   readonly containers = new Map<string, SimContainer>();
   readonly #listeners = new Set<(event: RuntimeEvent | "cut") => void>();
+  handlers: readonly RuntimeHandler[] = ["", "runc"].map((name) => ({ name, recursiveReadOnly: true }));
+  /** Of every image. */
+  accounts: ImageAccounts = { passwd: "root:x:0:0::/root:/bin/sh\n", group: "root:x:0:\n" };
   #available = true;
   #registryAvailable = true;
   #slowness = 1;
@@ -324,6 +329,7 @@ class SimRuntime implements ContainerRuntime {
       kernelVersion: "0.0.0",
       liveRestore: false,
       cgroupDriver: "cgroupfs",
+      handlers: this.#engine.handlers,
     };
   }
 
@@ -525,6 +531,10 @@ class SimRuntime implements ContainerRuntime {
   async imageStatus(image: string): Promise<ObservedImage | undefined> {
     await this.#engine.begin("image", 1, 2);
     return this.#engine.image(image);
+  }
+
+  async imageAccounts(): Promise<ImageAccounts> {
+    return this.#engine.accounts;
   }
 
   async pullImage(image: string): Promise<void> {

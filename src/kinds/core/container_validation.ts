@@ -358,6 +358,14 @@ function validateMounts(container: Any, { volumes }: ContainerSurroundings, path
           "Bidirectional mount propagation is available only to privileged containers",
         ),
       );
+    const { readOnly, recursiveReadOnly } = mount;
+    const modePath = `${at}.recursiveReadOnly`;
+    errors.push(...checkOneOf(recursiveReadOnly, ["Disabled", "Enabled", "IfPossible"], modePath, "optional"));
+    if (recursiveReadOnly === "Enabled" || recursiveReadOnly === "IfPossible") {
+      if (!readOnly) errors.push(forbiddenValue(modePath, "may only be specified when readOnly is true"));
+      if ((mountPropagation ?? "None") !== "None")
+        errors.push(forbiddenValue(modePath, "may only be specified when mountPropagation is None or not specified"));
+    }
   }
   const devicePaths = new Set<string>();
   const deviceNames = new Set<string>();

@@ -1,0 +1,22 @@
+/** What a container was given at its creation and its status reports. Stored as a label, to outlive the kubelet. */
+import { z } from "zod";
+import type { ObservedContainer } from "./container_runtime.ts";
+
+const label = "io.wherry.applied";
+
+const AppliedSettings = z.object({
+  user: z.object({ uid: z.number(), gid: z.number(), supplementalGroups: z.array(z.number()).readonly() }).optional(),
+  /** Paths in the container. */
+  recursiveReadOnly: z.array(z.string()).default([]),
+});
+export type AppliedSettings = z.infer<typeof AppliedSettings>;
+
+export function appliedLabel(settings: AppliedSettings): Record<string, string> {
+  return { [label]: JSON.stringify(settings) };
+}
+
+/** Undefined for a container that an older version created, or that was removed. */
+export function appliedSettings(container: ObservedContainer | undefined): AppliedSettings | undefined {
+  const text = container?.labels[label];
+  return text === undefined ? undefined : AppliedSettings.safeParse(JSON.parse(text)).data;
+}
