@@ -9,17 +9,15 @@ import { unusedImages } from "../images/unused.ts";
 const bytes = (text: string) => new TextEncoder().encode(text);
 
 /** What `docker save` writes of an image of two layers. */
-function saved(): Uint8Array {
+function saved([low, top]: readonly [string, string] = ["low/layer.tar", "top/layer.tar"]): Uint8Array {
   const file = (path: string, content: string) => {
     const header = tarHeader({ path, type: "file", mode: 0o644, size: content.length });
     return [header, bytes(content), tarPadding(content.length)];
   };
-  const manifest = JSON.stringify([
-    { Config: "c.json", RepoTags: ["shop:2"], Layers: ["low/layer.tar", "top/layer.tar"] },
-  ]);
+  const manifest = JSON.stringify([{ Config: "c.json", RepoTags: ["shop:2"], Layers: [low, top] }]);
   const files = [
-    ["low/layer.tar", "low"],
-    ["top/layer.tar", "top"],
+    [low, "low"],
+    [top, "top"],
     ["c.json", "{}"],
     ["manifest.json", manifest],
   ] as const;
@@ -32,12 +30,14 @@ interface Started {
 }
 
 /** This machine's Docker with the image shop:2, and by ssh that of a node which has its lower layer. */
-function machines() {
+function machines(overrides: readonly (readonly [RegExp, string | Uint8Array])[] = []) {
   const started: Started[] = [];
   const image = (layers: readonly string[]) => [
     { Id: layers.join(), Architecture: "amd64", RootFS: { Layers: layers } },
   ];
   const answers: readonly (readonly [RegExp, string | Uint8Array])[] = [
+    ...overrides,
+    [/^ssh .*'info'/, '[["Backing Filesystem","extfs"]]'],
     [/^docker image inspect shop:2/, JSON.stringify(image(["low", "top"]))],
     [/^docker image save/, saved()],
     [/^ssh .*image' 'ls'/, "sha256:a\n"],
@@ -114,6 +114,20 @@ test("push sends a node only the layers that it lacks", async () => {
     code: 1,
     err: expect.stringContaining("there is no image gone:1"),
   });
+});
+
+test.each([
+  ["has the omitted layer", "blobs/low\nblobs/top\n", [false]],
+  ["has it only with another compression", "blobs/top\n", [false, true]],
+])("push leaves a complete image in a containerd store that %s", async (_, listing, sendsLowerLayer) => {
+  const { started, programs } = machines([
+    [/^docker image save/, saved(["blobs/low", "blobs/top"])],
+    [/^ssh .*'info'/, '[["driver-type","io.containerd.snapshotter.v1"]]'],
+    [/^ssh .*tar -tf/, listing],
+  ]);
+  expect(await wherry(["push", "shop:2", "--to", "root@boat"], { programs })).toMatchObject({ code: 0 });
+  const loads = started.filter(({ line }) => line.includes("'load'"));
+  expect(loads.map(({ files }) => files.includes("blobs/low"))).toEqual(sendsLowerLayer);
 });
 
 test("push goes to every node that is ready, by the user of wherry connect", async () => {

@@ -4,12 +4,15 @@ import type { Cli } from "../cli.ts";
 import { sshTarget } from "../connection.ts";
 import { UsageError } from "../failure.ts";
 import { readList } from "../object.ts";
-import { onServer, quoted } from "../server_shell.ts";
+import { onServer, quoted, textOf } from "../server_shell.ts";
+import { readArchive } from "./layers.ts";
 
 /** The Docker Engine of a node, wherever that is. */
 export interface NodeEngine {
   readonly name: string;
   docker(words: readonly string[], input?: AsyncIterable<Uint8Array>): RunningProgram;
+  /** The paths in the archive that `docker save` writes there. The archive itself stays on the node. */
+  savedPaths(image: string): Promise<readonly string[]>;
 }
 
 /** `named`: servers by hand. Else all nodes of the cluster, by the user of `wherry connect`; the one on this machine directly. */
@@ -17,6 +20,10 @@ export async function nodeEngines(cli: Cli, named: readonly string[] = []): Prom
   const byShell = (name: string, target: string): NodeEngine => ({
     name,
     docker: (words, input) => onServer(cli, target, `$S docker ${words.map(quoted).join(" ")}`, input),
+    async savedPaths(image) {
+      const listing = onServer(cli, target, `$S docker image save ${quoted(image)} | tar -tf -`);
+      return (await textOf(listing, `check ${image} on ${name}`)).split("\n");
+    },
   });
   if (named.length > 0) return named.map((target) => byShell(target, target));
   const isHere = (await cli.env.runningNode()) !== undefined;
@@ -47,5 +54,9 @@ export async function nodeEngines(cli: Cli, named: readonly string[] = []): Prom
 }
 
 export function localEngine({ env }: Cli, name: string): NodeEngine {
-  return { name, docker: (words, input) => env.programs.start("docker", words, input) };
+  const docker: NodeEngine["docker"] = (words, input) => env.programs.start("docker", words, input);
+  const savedPaths = async (image: string) => [
+    ...(await readArchive(docker(["image", "save", image]).output)).sizes.keys(),
+  ];
+  return { name, docker, savedPaths };
 }

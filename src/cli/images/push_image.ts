@@ -57,17 +57,49 @@ interface Sending {
   save(): AsyncIterable<Uint8Array>;
 }
 
-async function send(cli: Cli, { name, docker }: NodeEngine, { image, archive, common, save }: Sending): Promise<void> {
-  const { layers, sizes } = archive;
-  // The same layer may stand twice in an image: it is left out only where all of them are there.
-  const left = new Set(layers.slice(0, common).filter((layer) => !layers.slice(common).includes(layer)));
-  const total = [...sizes].reduce((sum, [path, size]) => (left.has(path) ? sum : sum + size), 0);
+async function usesContainerdStore({ name, docker }: NodeEngine): Promise<boolean> {
+  const status = await textOf(docker(["info", "--format", "{{json .DriverStatus}}"]), `ask ${name}`);
+  return status.includes("io.containerd.snapshotter");
+}
+
+/**
+ * The containerd image store keeps layers by their compressed digest. If it has the same content compressed
+ * differently, an image without those layers runs but cannot be saved for another node. Then every layer is sent.
+ */
+async function send(cli: Cli, engine: NodeEngine, sending: Sending): Promise<void> {
+  const { image, archive } = sending;
+  const { layers } = archive;
   const startMs = cli.env.clock.monotonicMs();
-  const load = docker(["image", "load", "--quiet"], shown(cli, name, total, withoutFiles(save(), left)));
-  await textOf({ output: load.output, ended: Promise.resolve({ code: 0, errors: "" }) }, "");
-  await succeeded(load, `bring ${image} to ${name}`);
+  let { common } = sending;
+  const mustVerify = common > 0 && (await usesContainerdStore(engine));
+  // Archives of Docker 24 and older do not name layers by digest, so that store cannot match them.
+  if (mustVerify && !layers.every((layer) => layer.startsWith("blobs/"))) common = 0;
+  let bytes = await load(cli, engine, { ...sending, common });
+  if (mustVerify && common > 0) {
+    const saved = await engine.savedPaths(image).catch((): readonly string[] => []);
+    if (!layers.every((layer) => saved.includes(layer))) {
+      common = 0;
+      bytes += await load(cli, engine, { ...sending, common });
+    }
+  }
   const seconds = ((cli.env.clock.monotonicMs() - startMs) / 1000).toFixed(1);
   await cli.print(
-    `${image} is on ${name}: ${layers.length - common} of ${layers.length} layers sent, ${megabytes(total)} MB in ${seconds} s`,
+    `${image} is on ${engine.name}: ${layers.length - common} of ${layers.length} layers sent, ${megabytes(bytes)} MB in ${seconds} s`,
   );
+}
+
+/** Resolves to the number of bytes sent. */
+async function load(
+  cli: Cli,
+  { name, docker }: NodeEngine,
+  { image, archive, common, save }: Sending,
+): Promise<number> {
+  const { layers, sizes } = archive;
+  // An image can contain a layer twice. It is omitted only if the node has every occurrence.
+  const omitted = new Set(layers.slice(0, common).filter((layer) => !layers.slice(common).includes(layer)));
+  const total = [...sizes].reduce((sum, [path, size]) => (omitted.has(path) ? sum : sum + size), 0);
+  const loading = docker(["image", "load", "--quiet"], shown(cli, name, total, withoutFiles(save(), omitted)));
+  await textOf({ output: loading.output, ended: Promise.resolve({ code: 0, errors: "" }) }, "");
+  await succeeded(loading, `bring ${image} to ${name}`);
+  return total;
 }
