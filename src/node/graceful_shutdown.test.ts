@@ -39,6 +39,21 @@ test("a machine that is shut down waits for its pods, the critical ones last, an
   expect(node.clock.monotonicMs() - beganMs).toBeLessThan(31_000);
 });
 
+test("critical pods still get their share if the host grants less time than was configured", async () => {
+  node = new NodeInTest();
+  node.settings = { ...node.settings, shutdown: { graceSeconds: 60, criticalSeconds: 20 } };
+  node.power.maxDelaySeconds = 30;
+  node.start();
+  const deaf = { name: "deaf", image: "busybox", command: ["sim", "deaf"] };
+  await node.createPod("deaf", { containers: [deaf], terminationGracePeriodSeconds: 3600 });
+  await node.createPod("vital", { containers: [{ name: "vital", image: "nginx" }], priority: 2_000_001_000 });
+  await node.until(() => node.isReady("deaf") && node.isReady("vital"), "ready pods");
+  const beganMs = node.clock.monotonicMs();
+  node.power.shutDown();
+  await node.until(() => node.pod("vital")?.status.phase === "Failed", "the end of the critical pod");
+  expect(node.clock.monotonicMs() - beganMs).toBeLessThan(25_000);
+});
+
 test("without time for it pods are left alone", async () => {
   node = new NodeInTest();
   node.start();

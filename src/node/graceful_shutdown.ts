@@ -56,10 +56,10 @@ export class GracefulShutdown {
     while (!signal.aborted) {
       const ending = await power.shutdown(settings.graceSeconds, signal);
       if (ending === undefined) return;
-      log.info("the machine shuts down: its pods end first", { seconds: settings.graceSeconds });
+      log.info("the machine shuts down: its pods end first", { seconds: ending.seconds });
       this.#set(true);
       try {
-        await this.#endPods(signal);
+        await this.#endPods(ending.seconds, signal);
       } finally {
         ending.release();
       }
@@ -75,13 +75,15 @@ export class GracefulShutdown {
     this.#options.changed();
   }
 
-  async #endPods(signal: AbortSignal): Promise<void> {
+  /** If the host grants less time than was configured, both groups of pods lose the same share. */
+  async #endPods(graceSeconds: number, signal: AbortSignal): Promise<void> {
     const { settings, clock } = this.#options;
+    const criticalSeconds = Math.ceil((settings.criticalSeconds * graceSeconds) / settings.graceSeconds);
     const startMs = clock.monotonicMs();
     const isCritical = ({ spec }: Observed<Pod>) => (spec.priority ?? 0) >= criticalPriority;
     const groups = [
-      { seconds: settings.graceSeconds - settings.criticalSeconds, has: (pod: Observed<Pod>) => !isCritical(pod) },
-      { seconds: settings.criticalSeconds, has: isCritical },
+      { seconds: graceSeconds - criticalSeconds, has: (pod: Observed<Pod>) => !isCritical(pod) },
+      { seconds: criticalSeconds, has: isCritical },
     ];
     for (const { seconds, has } of groups) {
       const living = () => this.#options.pods().filter((pod) => has(pod) && !isOver(pod));
@@ -96,7 +98,7 @@ export class GracefulShutdown {
     }
     // Who took all of its time may still have to be told of.
     const rest = () => this.#options.pods().filter((pod) => !isOver(pod));
-    await this.#untilOver(rest, startMs + settings.graceSeconds * 1000, signal);
+    await this.#untilOver(rest, startMs + graceSeconds * 1000, signal);
   }
 
   async #untilOver(living: () => readonly unknown[], untilMs: number, signal: AbortSignal): Promise<void> {

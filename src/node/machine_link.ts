@@ -97,9 +97,9 @@ export interface Dialer {
 export interface MachinePower {
   /**
    * Resolves when the machine begins to end; it waits for `release`, so many seconds at most. undefined: nobody tells of that here, or `signal`
-   * is aborted.
+   * is aborted. The result's `seconds` is the delay that was granted, which can be shorter.
    */
-  shutdown(seconds: number, signal: AbortSignal): Promise<{ release(): void } | undefined>;
+  shutdown(seconds: number, signal: AbortSignal): Promise<{ readonly seconds: number; release(): void } | undefined>;
 }
 
 /** As they were at the start, but for resolvConf. */

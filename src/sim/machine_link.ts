@@ -140,16 +140,17 @@ export class SimPower implements MachinePower {
   isFollowed = false;
   /** Whether nothing delays it any more. */
   isReleased = false;
+  maxDelaySeconds = Number.POSITIVE_INFINITY;
   shutDown: () => void = () => {};
 
-  shutdown(_seconds: number, signal: AbortSignal): Promise<{ release(): void } | undefined> {
+  shutdown(seconds: number, signal: AbortSignal): Promise<{ readonly seconds: number; release(): void } | undefined> {
     this.isFollowed = true;
     const release = () => {
       this.isReleased = true;
     };
     return new Promise((resolve) => {
       signal.addEventListener("abort", () => resolve(undefined), { once: true });
-      this.shutDown = () => resolve({ release });
+      this.shutDown = () => resolve({ seconds: Math.min(seconds, this.maxDelaySeconds), release });
     });
   }
 }

@@ -1,17 +1,24 @@
 /** The machine's end as systemd's logind tells it, and the delay that it grants. Has the shape that node/machine_link.ts asks for. */
 import { execFile, spawn } from "node:child_process";
 import { existsSync } from "node:fs";
-import { mkdir, writeFile } from "node:fs/promises";
-import { dirname } from "node:path";
+import { mkdir, rm, writeFile } from "node:fs/promises";
+import { basename, dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { type Clock, sleep } from "../clock.ts";
 import { describeError, type Log } from "../log.ts";
 
-const run = promisify(execFile);
+const run = (program: string, args: readonly string[]) => promisify(execFile)(program, args, { timeout: 10_000 });
 const manager = ["org.freedesktop.login1", "/org/freedesktop/login1", "org.freedesktop.login1.Manager"] as const;
 const signalRule = `type='signal',interface='${manager[2]}',member='PrepareForShutdown'`;
-/** Where logind learns how long a shutdown may be delayed; `wherry uninstall` removes it. */
-export const logindSettings = "/etc/systemd/logind.conf.d/99-wherry.conf";
+/**
+ * Sets how long logind lets a shutdown be delayed. The last file name in sort order wins, and unattended-upgrades
+ * installs "unattended-upgrades-logind-maxdelay.conf" with 30 seconds.
+ */
+export const logindSettings = "/etc/systemd/logind.conf.d/zz-wherry.conf";
+/** Written by older versions. */
+export const oldLogindSettings = "/etc/systemd/logind.conf.d/99-wherry.conf";
+const reloadChecks = 10;
+const reloadCheckMs = 200;
 const retryMs = 10_000;
 
 export interface PowerOptions {
@@ -28,13 +35,31 @@ export function createMachinePower({
   bootedPath = "/run/systemd/system",
   settingsPath = logindSettings,
 }: PowerOptions) {
-  /** logind grants five seconds unless it is told otherwise. */
-  async function allow(seconds: number): Promise<void> {
+  async function maxDelaySeconds(): Promise<number> {
     const { stdout } = await run("busctl", ["get-property", ...manager, "InhibitDelayMaxUSec"]);
-    if (Number(/^t (\d+)/.exec(stdout)?.[1]) >= seconds * 1e6) return;
+    const micros = /^t (\d+)/.exec(stdout)?.[1];
+    if (micros === undefined) throw new Error(`unexpected InhibitDelayMaxUSec from logind: ${stdout.trim()}`);
+    return Math.floor(Number(micros) / 1e6);
+  }
+
+  /** Raises logind's limit, which is five seconds by default. Resolves to the limit that is in effect afterwards. */
+  async function allow(seconds: number): Promise<number> {
+    let granted = await maxDelaySeconds();
+    if (granted >= seconds) return granted;
     await mkdir(dirname(settingsPath), { recursive: true });
     await writeFile(settingsPath, `[Login]\nInhibitDelayMaxSec=${seconds}\n`);
+    await rm(join(dirname(settingsPath), basename(oldLogindSettings)), { force: true });
     await run("systemctl", ["kill", "--signal=HUP", "systemd-logind"]);
+    for (let check = 0; check < reloadChecks; check++) {
+      granted = await maxDelaySeconds();
+      if (granted >= seconds) return granted;
+      await sleep(clock, reloadCheckMs);
+    }
+    log.warn(
+      `logind delays a shutdown by ${granted} s at most, not ${seconds} s, so pods get less time. Another file ` +
+        'overrides InhibitDelayMaxSec: find it with "systemd-analyze cat-config systemd/logind.conf"',
+    );
+    return granted;
   }
 
   /** Resolves when the machine begins to end; rejects when that cannot be heard. */
@@ -57,7 +82,10 @@ export function createMachinePower({
   }
 
   return {
-    async shutdown(seconds: number, signal: AbortSignal): Promise<{ release(): void } | undefined> {
+    async shutdown(
+      seconds: number,
+      signal: AbortSignal,
+    ): Promise<{ readonly seconds: number; release(): void } | undefined> {
       if (!existsSync(bootedPath)) {
         log.warn("nothing tells of the machine's end, for systemd does not run: pods will not end gracefully then");
         return undefined;
@@ -70,9 +98,11 @@ export function createMachinePower({
         lock.on("error", () => undefined);
         lock.stdin.on("error", () => undefined);
         try {
-          await allow(seconds);
+          const allowed = await allow(seconds);
           await heard(signal);
-          return { release: () => lock.stdin.end() };
+          // Other software may have changed the limit since.
+          const granted = await maxDelaySeconds().catch(() => allowed);
+          return { seconds: Math.min(seconds, granted), release: () => lock.stdin.end() };
         } catch (error) {
           lock.stdin.end();
           if (signal.aborted) break;

@@ -6,7 +6,7 @@ import type { NodeOnMachine } from "../../cli/cli.ts";
 import { realEnv } from "../../env/real/env.ts";
 import { HeldAddresses } from "../../env/real/held_addresses.ts";
 import { installedFiles, removeInstallation, stopService } from "../../env/real/installation.ts";
-import { logindSettings } from "../../env/real/machine_power.ts";
+import { logindSettings, oldLogindSettings } from "../../env/real/machine_power.ts";
 import { removeUnlessMounted } from "../../env/real/mount_safe_remove.ts";
 import { unmountAll } from "../../env/real/mounts.ts";
 import { realPodFiles } from "../../env/real/pod_files.ts";
@@ -118,7 +118,7 @@ async function removeFromMachine(
   await removePolicies();
   await say("Removed the pod network.");
   await unmountBelow(dataDir);
-  await rm(logindSettings, { force: true });
+  for (const path of [logindSettings, oldLogindSettings]) await rm(path, { force: true });
 }
 
 /** Resolves to whether the directory is gone: one on which a disk is mounted cannot be removed, and need not be. */
