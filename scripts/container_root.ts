@@ -11,7 +11,19 @@ import { installMissing, nodePrograms } from "./engine.ts";
 const root = join(import.meta.dirname, "..");
 const target = join(root, "dist", "root");
 /** The program, and where it goes: on Debian these are all in /usr/sbin or /usr/bin. */
-const programs = ["ip", "nft", "nsenter", "iptables-save", "iptables-restore", "conntrack", "umount"];
+const programs = [
+  "ip",
+  "nft",
+  "nsenter",
+  "iptables-save",
+  "iptables-restore",
+  "conntrack",
+  "mount",
+  "umount",
+  "du",
+  "nice",
+  "rm",
+];
 
 function pathOf(program: string): string {
   const found = ["/usr/sbin", "/usr/bin", "/sbin", "/bin"].map((folder) => `${folder}/${program}`).find(existsSync);

@@ -268,9 +268,13 @@ class DockerRuntime implements ContainerRuntime {
 
   async removePodSandbox(sandboxId: string): Promise<void> {
     const parent = (await this.#namespacesOf(sandboxId).catch(() => undefined))?.cgroupParent;
+    const podUid = parent && (await this.#inspect(sandboxId))?.Config.Labels[labels.podUid];
     this.#namespaces.delete(sandboxId);
     await this.removeContainer(sandboxId);
-    if (parent !== undefined) await removePodCgroup(parent);
+    if (!parent || !podUid) return;
+    // A newer sandbox of the same pod uses the same cgroup.
+    const others = await this.#summaries([`${labels.podUid}=${podUid}`]);
+    if (others.every(({ State: state }) => state === "exited" || state === "created")) await removePodCgroup(parent);
   }
 
   async #namespacesOf(sandboxId: string): Promise<SandboxNamespaces> {

@@ -3,6 +3,7 @@
  * have together.
  */
 import { execFile } from "node:child_process";
+import { existsSync } from "node:fs";
 import { readFile, rmdir, writeFile } from "node:fs/promises";
 import { basename, dirname } from "node:path";
 import { promisify } from "node:util";
@@ -16,10 +17,30 @@ export function podCgroup(driver: RuntimeVersion["cgroupDriver"], podUid: string
   return driver === "systemd" ? `wherry-pod${podUid.replaceAll("-", "_")}.slice` : `/wherry/pod${podUid}`;
 }
 
+/** From the text of /proc/PID/cgroup. */
+function ownCgroupDir(groups: string): string {
+  const memory = /^\d+:memory:(.*)$/m.exec(groups)?.[1];
+  return memory === undefined ? `${root}${/^0::(.*)$/m.exec(groups)?.[1] ?? ""}` : `${root}/memory${memory}`;
+}
+
+/** Wherry's container image has no systemctl, so there the host's is run in the host's mount namespace. */
+async function systemctl(...args: string[]): Promise<void> {
+  const run = (program: string, all: readonly string[]) => promisify(execFile)(program, all, { timeout: 10_000 });
+  await run("systemctl", args).catch((error: unknown) => {
+    if (!(error instanceof Error && "code" in error && error.code === "ENOENT")) throw error;
+    return run("nsenter", ["--target", "1", "--mount", "systemctl", ...args]);
+  });
+}
+
 /** `pid`: of the pod's sandbox, which runs below `parent`. */
 export async function limitPod(pid: number, parent: string, limits: PodLimits): Promise<void> {
   const { cpuQuotaMicros, memoryBytes } = limits;
   const groups = await readFile(`/proc/${pid}/cgroup`, "utf8");
+  if (/:\/\.\.(\/|$)/m.test(groups) || !existsSync(ownCgroupDir(groups)))
+    throw new Error(
+      "Cannot set the pod's resource limits, because Wherry cannot see the host's cgroups. If it runs in a container, " +
+        "start that with --cgroupns=host -v /sys/fs/cgroup:/sys/fs/cgroup",
+    );
   // "4:memory:/wherry/podUID/ID" of version 1, "0::/wherry/podUID/ID" of version 2.
   const parentOf = (controller: string) => {
     const own = new RegExp(`^\\d+:(?:[^:]*,)?${controller}(?:,[^:]*)?:(.*)$`, "m").exec(groups)?.[1];
@@ -44,13 +65,15 @@ async function tellSystemd(slice: string, { cpuQuotaMicros, memoryBytes }: PodLi
     ...(memoryBytes === undefined ? [] : [`MemoryMax=${memoryBytes}`]),
     ...(cpuQuotaMicros === undefined ? [] : [`CPUQuota=${(cpuQuotaMicros * 100) / periodMicros}%`]),
   ];
-  await promisify(execFile)("systemctl", ["set-property", "--runtime", slice, ...properties], { timeout: 10_000 });
+  await systemctl("set-property", "--runtime", slice, ...properties);
 }
 
-/** The Engine leaves it behind, empty. */
+/** Docker leaves it behind. Nothing of the pod may be running: stopping a slice kills what is in it. */
 export async function removePodCgroup(parent: string): Promise<void> {
   if (parent.endsWith(".slice")) {
-    await promisify(execFile)("systemctl", ["revert", basename(parent)], { timeout: 10_000 }).catch(() => undefined);
+    await systemctl("stop", basename(parent)).catch(() => undefined);
+    // Removes the drop-ins of set-property. By default this would also reload all of systemd.
+    await systemctl("revert", "--no-reload", basename(parent)).catch(() => undefined);
     return;
   }
   const mounted = await readFile("/proc/self/cgroup", "utf8");
