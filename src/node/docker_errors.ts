@@ -37,6 +37,8 @@ export function engineError(action: string, error: unknown, phase: "start" | "ot
   return new RuntimeError(code, `Cannot ${action}: ${why}`);
 }
 
+export const isRateLimited = (text: string) => /toomanyrequests|too many requests|rate limit/i.test(text);
+
 /** The text of a failed pull: does the registry not have the image, or does it not answer? */
 export function pullError(image: string, text: string, cause?: unknown): RuntimeError {
   const away =
@@ -46,10 +48,11 @@ export function pullError(image: string, text: string, cause?: unknown): Runtime
     /TLS handshake|Client\.Timeout|context deadline exceeded|server misbehaving|temporary failure|: EOF$|50\d /i.test(
       text,
     );
-  const code = away
-    ? "RegistryUnavailable"
-    : /invalid reference format/i.test(text)
-      ? "InvalidArgument"
-      : "ImageNotFound";
+  const code =
+    away || isRateLimited(text)
+      ? "RegistryUnavailable"
+      : /invalid reference format/i.test(text)
+        ? "InvalidArgument"
+        : "ImageNotFound";
   return new RuntimeError(code, `Cannot pull the image "${image}": ${text}`, cause);
 }

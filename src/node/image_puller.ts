@@ -3,6 +3,7 @@ import type { Clock } from "../env/clock.ts";
 import { describeError } from "../env/log.ts";
 import { BackOff } from "./back_off.ts";
 import { type ContainerRuntime, type ObservedImage, type RegistryLogin, RuntimeError } from "./container_runtime.ts";
+import { isRateLimited } from "./docker_errors.ts";
 import { imageNameProblem } from "./image_reference.ts";
 import type { ImageExchange } from "./images/image_exchange.ts";
 import type { AnyContainer } from "./pod_environment.ts";
@@ -142,7 +143,9 @@ export class ImagePuller {
         return await this.#runtime.pullImage(image, signal, login);
       } catch (error) {
         const code = error instanceof RuntimeError ? error.code : "Unknown";
-        if (at + 1 === tries.length || code === "Unavailable" || code === "RegistryUnavailable") throw error;
+        // Rate limits are per account, so another login may succeed.
+        const isDown = code === "RegistryUnavailable" && !isRateLimited(describeError(error));
+        if (at + 1 === tries.length || code === "Unavailable" || isDown) throw error;
       }
     }
   }
