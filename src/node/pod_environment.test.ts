@@ -195,6 +195,19 @@ describe("a pod's names", () => {
   const node = "nameserver 192.0.2.53\nsearch example.com.\noptions timeout:2\n";
   const resolver = (spec: Partial<PodSpec> = {}) => resolvConf(podOf(spec), settings, node);
 
+  test.each([
+    ["search .", ""],
+    ["domain .", ""],
+    ["search old.example\nsearch .\r", ""],
+    ["search a.example . b.example. # from DHCP", " a.example b.example"],
+  ])("leave out the root domain of the host's %j", (line, domains) => {
+    const searchLine = (spec: Partial<PodSpec>) =>
+      /^search(.*)$/m.exec(resolvConf(podOf(spec), settings, `nameserver 192.0.2.53\n${line}\n`).text)?.[1] ?? "";
+    expect(searchLine({})).toBe(` default.svc.cluster.local svc.cluster.local cluster.local${domains}`);
+    expect(searchLine({ dnsPolicy: "Default" })).toBe(domains);
+    expect(searchLine({ dnsPolicy: "None", dnsConfig: { searches: ["."] } })).toBe(" .");
+  });
+
   test("are asked of the cluster's DNS, unless the pod wants the node's, or its own alone", () => {
     const ofCluster =
       "search default.svc.cluster.local svc.cluster.local cluster.local example.com\nnameserver 10.43.0.10\n";

@@ -18,11 +18,14 @@ interface Resolver {
 function parseResolvConf(text: string): Resolver {
   const resolver: Resolver = { nameservers: [], searches: [], options: [] };
   for (const line of text.split("\n")) {
-    const [word, ...rest] = line.trim().split(/\s+/);
+    const [word, ...rest] = line
+      .replace(/[#;].*/, "")
+      .trim()
+      .split(/\s+/);
     if (word === "nameserver" && rest[0]) resolver.nameservers.push(rest[0]);
-    // With a last dot it is the same domain.
+    // systemd-resolved writes "search ." for an empty list. The kubelet drops it, and musl 1.2.3 fails on it.
     if (word === "search" || word === "domain")
-      resolver.searches = rest.map((domain) => (domain === "." ? domain : domain.replace(/\.$/, "")));
+      resolver.searches = rest.map((domain) => domain.replace(/\.$/, "")).filter((domain) => domain !== "");
     if (word === "options") resolver.options.push(...rest);
   }
   return resolver;
