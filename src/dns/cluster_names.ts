@@ -7,6 +7,7 @@ import type { Service } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import { ipFamily } from "../kinds/ip.ts";
 import type { Observed } from "../kinds/kind.ts";
+import type { Directive } from "./directives.ts";
 
 export interface ClusterNames {
   /** The cluster's domain: "cluster.local". */
@@ -17,7 +18,9 @@ export interface ClusterNames {
   readonly services: readonly NamedService[];
   /** Given by people, and the nodes' own. */
   readonly hosts?: readonly HostEntry[];
+  /** Rewrites of single names. They apply in every zone, if no rewrite in `rules` does. */
   readonly aliases?: readonly NameAlias[];
+  readonly rules?: readonly RuleBlock[];
   /** Names that other servers than the machine's know. */
   readonly forwards?: readonly ForwardedZone[];
 }
@@ -31,6 +34,15 @@ export interface NameAlias {
   readonly name: string;
   readonly target: string;
 }
+
+/** The `rewrite` and `template` directives of one server block, in their order. */
+export interface RuleBlock {
+  readonly zones: readonly string[];
+  readonly directives: readonly Directive[];
+}
+
+/** In a zone's `servers`, stands for the host's DNS servers. */
+export const hostServers = "/etc/resolv.conf";
 
 export interface ForwardedZone {
   /** "example.com"; "." is every name. */

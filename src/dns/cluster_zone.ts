@@ -1,6 +1,7 @@
 import { ipFamily, parseCidr, parseIp } from "../kinds/ip.ts";
 import type { ClusterNames, NamedPort, NamedService } from "./cluster_names.ts";
-import { type Reply, type ResourceRecord, recordType, responseCode } from "./message.ts";
+import { isInZone } from "./domain_name.ts";
+import { type Reply, type ResourceRecord, recordType, responseCode, typeCode } from "./message.ts";
 import { addressOfReverse } from "./reverse_name.ts";
 
 /** Short, because pods come and go: whoever keeps an answer for so long is not led astray for longer. */
@@ -40,8 +41,10 @@ export class ClusterZone {
   /** Undefined: the name is not the cluster's. */
   answer(name: string, type: number): ZoneAnswer | undefined {
     const { domain } = this.#names;
-    if (name.endsWith(".arpa")) return this.#reverseAnswer(name, type);
-    if (name !== domain && !name.endsWith(`.${domain}`)) return undefined;
+    // The cluster domain itself may be under .arpa, as home.arpa is (RFC 8375).
+    const address = name.endsWith(".arpa") ? addressOfReverse(name) : undefined;
+    if (address !== undefined) return this.#reverseAnswer(name, address, type);
+    if (!isInZone(name, domain)) return undefined;
     if (type === recordType.AXFR || type === recordType.IXFR) return { code: responseCode.REFUSED };
     const labels = name === domain ? [] : name.slice(0, -domain.length - 1).split(".");
     switch (labels.pop()) {
@@ -73,15 +76,15 @@ export class ClusterZone {
   }
 
   #none(): Reply {
-    return { code: responseCode.NXDOMAIN, authority: this.#soa() };
+    return { code: responseCode.NXDOMAIN, authority: [this.#soa()] };
   }
 
   /** The records of the type; none is no error, for the name is there. */
   #found(type: number, records: readonly ResourceRecord[], additional: readonly ResourceRecord[] = []): Reply {
-    const answers = records.filter((record) => recordType[record.type] === type);
+    const answers = records.filter((record) => typeCode(record) === type);
     return {
       code: responseCode.NOERROR,
-      ...(answers.length > 0 ? { answers, additional } : { authority: this.#soa() }),
+      ...(answers.length > 0 ? { answers, additional } : { authority: [this.#soa()] }),
     };
   }
 
@@ -169,14 +172,12 @@ export class ClusterZone {
     return [...found.values()];
   }
 
-  #reverseAnswer(name: string, type: number): Reply | undefined {
-    const address = addressOfReverse(name);
-    if (address === undefined) return undefined;
+  #reverseAnswer(name: string, address: string, type: number): Reply | undefined {
     this.#reverse ??= this.#reverseNames();
     const targets = this.#reverse.get(address);
     const isOurs = this.#options.networks.some((network) => contains(network, address));
     if (targets === undefined && !isOurs) return undefined;
-    const authority = this.#soa(name.endsWith(".in-addr.arpa") ? "in-addr.arpa" : "ip6.arpa");
+    const authority = [this.#soa(name.endsWith(".in-addr.arpa") ? "in-addr.arpa" : "ip6.arpa")];
     if (targets === undefined) return { code: responseCode.NXDOMAIN, authority };
     if (type !== recordType.PTR) return { code: responseCode.NOERROR, authority };
     return {

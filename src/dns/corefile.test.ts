@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
-import { hostsFileNames, overrideNames, serverNames } from "./corefile.ts";
+import { hostServers } from "./cluster_names.ts";
+import { hostsFileNames, noNames, overrideNames, serverNames } from "./corefile.ts";
 
 test("hosts, zones and single names that people write for CoreDNS are understood, and the rest is named", () => {
   const names = overrideNames(`
@@ -27,8 +28,13 @@ test("hosts, zones and single names that people write for CoreDNS are understood
       { name: "shop.example.com", target: "web.default.svc.cluster.local" },
       { name: "old.example", target: "new.example" },
     ],
-    ignored: ["hosts /etc/coredns/more", "rewrite name regex (.*)\\.x {1}.y", "template IN A lan"],
+    rules: [{ zones: ["."], directives: expect.any(Array) }],
+    ignored: [{ line: "hosts /etc/coredns/more", reason: expect.stringContaining("files cannot be read") }],
   });
+  expect(names.rules[0]?.directives.slice(2)).toEqual([
+    { words: ["rewrite", "name", "regex", "(.*)\\.x", "{1}.y"], block: [] },
+    { words: ["template", "IN", "A", "lan"], block: [{ words: ["answer", "x"], block: [] }] },
+  ]);
 });
 
 test("a server block holds for its zones, and one that asks nobody knows all of their names", () => {
@@ -76,7 +82,45 @@ test("the Corefile of kubeadm changes nothing", () => {
     reload
     loadbalance
 }`;
-  expect(serverNames(corefile)).toEqual({ hosts: [], aliases: [], forwards: [], ignored: [] });
+  expect(serverNames(corefile)).toEqual(noNames);
+});
+
+test("k3s's Corefile changes nothing", () => {
+  const corefile = `.:53 {
+    hosts /etc/coredns/NodeHosts {
+      ttl 60
+      reload 15s
+      fallthrough
+    }
+    import /etc/coredns/custom/*.override
+    forward . /etc/resolv.conf
+}
+import /etc/coredns/custom/*.server`;
+  expect(serverNames(corefile)).toEqual(noNames);
+});
+
+test("a BOM, CRLF, tabs, a brace on its own line and networks as zones are read", () => {
+  const { forwards, ignored } = serverNames(
+    "\uFEFFa.example 10.1.0.0/16\r\n{\r\n\tforward . /etc/resolv.conf\r\n}\r\n",
+  );
+  expect(ignored).toEqual([]);
+  expect(forwards).toEqual(["a.example", "1.10.in-addr.arpa"].map((zone) => ({ zone, servers: [hostServers] })));
+});
+
+test.each([
+  [". {\n forward . 192.0.2.1 tls://192.0.2.2\n}", "tls://192.0.2.2"],
+  [". {\n forward . 192.0.2.1 {\n except a.example\n}\n}", "except a.example"],
+  [". {\n forward . 192.0.2.1 {\n force_tcp\n}\n}", "force_tcp"],
+  [". {\n hosts {\n 192.0.2.300 a.example\n}\n}", "192.0.2.300"],
+  [". {\n import common\n}", "cannot be imported"],
+  ["(common) {\n log\n}", "not a domain name"],
+  ["10.0.0.0/12 {\n log\n}", "reverse zones"],
+  ["forward . 192.0.2.1", "expected a server block"],
+  ["a.example {\n log", "is not closed"],
+])("%j is reported", (text, part) => {
+  expect(serverNames(text).ignored.map(({ line, reason }) => `${line}: ${reason}`)).toEqual([
+    expect.stringContaining(part),
+  ]);
 });
 
 test("a hosts file's comments and nonsense are passed over", () => {

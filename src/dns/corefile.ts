@@ -1,51 +1,50 @@
-/**
- * What people write for CoreDNS to give a cluster names of their own, as far as it is about names: hosts, forward, and rewrite of one name. Pure.
- */
+/** Reads the parts of a CoreDNS configuration that define names: `hosts`, `forward`, `rewrite` and `template`. Pure. */
 import { ipFamily } from "../kinds/ip.ts";
-import type { ForwardedZone, HostEntry, NameAlias } from "./cluster_names.ts";
+import { type ForwardedZone, type HostEntry, hostServers, type NameAlias, type RuleBlock } from "./cluster_names.ts";
+import { type Directive, DirectiveError, parseDirectives, zoneOf } from "./directives.ts";
+import { isValidName, unqualified } from "./domain_name.ts";
 import { forwardedServer } from "./forwarded_server.ts";
+
+export interface IgnoredLine {
+  readonly line: string;
+  /** Absent for an unknown directive. */
+  readonly reason?: string;
+}
 
 export interface StaticNames {
   readonly hosts: readonly HostEntry[];
   readonly aliases: readonly NameAlias[];
   readonly forwards: readonly ForwardedZone[];
-  /** Lines that are not understood, as they stand there. */
-  readonly ignored: readonly string[];
+  /** Not checked yet: `CustomRules` reports the invalid ones. */
+  readonly rules: readonly RuleBlock[];
+  readonly ignored: readonly IgnoredLine[];
 }
 
-/** Without a meaning here: logs, checks, and what this server does by itself. */
-const silent = new Set(
-  (
-    "bind cache cancel debug errors health import kubernetes loadbalance log loop minimal nsid prometheus ready reload " +
-    "bufsize ttl header any"
-  ).split(" "),
+export const noNames: StaticNames = { hosts: [], aliases: [], forwards: [], rules: [], ignored: [] };
+
+const setOf = (words: string): ReadonlySet<string> => new Set(words.split(" "));
+/** Directives for logging, health checks and behaviour that is built into this server. */
+const builtIn = setOf(
+  "bind cache cancel debug errors health kubernetes loadbalance log loop minimal nsid prometheus ready reload " +
+    "bufsize ttl header any",
 );
-
-interface Directive {
-  readonly words: readonly string[];
-  readonly block: readonly Directive[];
-}
+/** Options that do not change which records a query gets. */
+const hostsTuning = setOf("fallthrough reload ttl");
+const forwardTuning = setOf("expire health_check max_concurrent max_fails policy prefer_udp");
 
 /** Lines of a hosts file: "192.0.2.7 nas.example nas". */
 export function hostsFileNames(text: string): HostEntry[] {
-  return directives(text).flatMap(({ words }) => hostEntry(words) ?? []);
+  return parseDirectives(text).directives.flatMap(({ words }) => hostEntry(words) ?? []);
 }
 
-/** A piece of a server block, as in the keys *.override of coredns-custom. */
+/** Directives for the root zone's server block, as in the keys *.override of coredns-custom. */
 export function overrideNames(text: string): StaticNames {
-  return blockNames(directives(text), ["."]);
+  return parsed(text, (directives) => blockNames(directives, ["."]));
 }
 
-/** Whole server blocks, as in the keys *.server of coredns-custom and in a Corefile: "example.com:53 { forward . 192.0.2.53 }". */
+/** Server blocks, as in a Corefile and the keys *.server of coredns-custom: "example.com { forward . 192.0.2.53 }". */
 export function serverNames(text: string): StaticNames {
-  const parts = directives(text).map(({ words, block }) => {
-    const zones = words.map((word) => zoneOf(word.replace(/,$/, "")));
-    const names = blockNames(block, zones);
-    // Who has a zone to himself and asks nobody knows all of its names.
-    const closed = zones.filter((zone) => zone !== "." && !names.forwards.some((forward) => forward.zone === zone));
-    return { ...names, forwards: [...names.forwards, ...closed.map((zone) => ({ zone, servers: [] }))] };
-  });
-  return joined(parts);
+  return parsed(text, (directives) => joined(directives.map((server) => reported(server, serverBlockNames))));
 }
 
 export function joined(parts: readonly StaticNames[]): StaticNames {
@@ -53,77 +52,107 @@ export function joined(parts: readonly StaticNames[]): StaticNames {
     hosts: parts.flatMap(({ hosts }) => hosts),
     aliases: parts.flatMap(({ aliases }) => aliases),
     forwards: parts.flatMap(({ forwards }) => forwards),
+    rules: parts.flatMap(({ rules }) => rules),
     ignored: parts.flatMap(({ ignored }) => ignored),
   };
 }
 
+/** The directive's first line, for messages. */
+export function lineOf({ words, block }: Directive): string {
+  return [...words, ...(words[0] === "rewrite" ? block.flatMap((line) => line.words) : [])].join(" ");
+}
+
+function parsed(text: string, read: (directives: readonly Directive[]) => StaticNames): StaticNames {
+  const { directives, problem } = parseDirectives(text);
+  const last = directives.at(-1);
+  const ignored = problem === undefined ? [] : [{ line: last === undefined ? "}" : lineOf(last), reason: problem }];
+  return joined([read(directives), { ...noNames, ignored }]);
+}
+
+function reported(directive: Directive, read: (directive: Directive) => Partial<StaticNames>): StaticNames {
+  try {
+    return { ...noNames, ...read(directive) };
+  } catch (error) {
+    if (!(error instanceof DirectiveError)) throw error;
+    return { ...noNames, ignored: [{ line: lineOf(directive), reason: error.message }] };
+  }
+}
+
+function serverBlockNames(server: Directive): Partial<StaticNames> {
+  if (server.words[0] === "import") return importNames(server);
+  if (server.block.length === 0) throw new DirectiveError('expected a server block, such as "example.com { ... }"');
+  const zones = server.words.flatMap((word) => word.split(",").filter((zone) => zone !== "")).map(zoneOf);
+  const names = blockNames(server.block, zones);
+  // A zone that is not forwarded contains only the names that its block defines.
+  const closed = zones.filter((zone) => zone !== "." && !names.forwards.some((forward) => forward.zone === zone));
+  return { ...names, forwards: [...names.forwards, ...closed.map((zone) => ({ zone, servers: [] }))] };
+}
+
 function blockNames(block: readonly Directive[], zones: readonly string[]): StaticNames {
+  const directives = block.filter(({ words }) => words[0] === "rewrite" || words[0] === "template");
+  const names = block.map((directive) => reported(directive, () => directiveNames(directive, zones)));
+  // A block without rules still shields its zones from the rules of enclosing zones.
+  const rules = directives.length > 0 || zones.some((zone) => zone !== ".") ? [{ zones, directives }] : [];
+  return { ...joined(names), rules };
+}
+
+function directiveNames(directive: Directive, zones: readonly string[]): Partial<StaticNames> {
+  const [plugin = ""] = directive.words;
+  if (plugin === "hosts") return hostsNames(directive);
+  if (plugin === "forward") return forwardNames(directive, zones);
+  if (plugin === "rewrite") return { aliases: aliasOf(directive) };
+  if (plugin === "import") return importNames(directive);
+  return plugin === "template" || builtIn.has(plugin) ? {} : { ignored: [{ line: lineOf(directive) }] };
+}
+
+/** k3s's Corefile imports the keys of coredns-custom, which are read anyway. */
+function importNames({ words }: Directive): Partial<StaticNames> {
+  if (/\*\.(override|server)$/.test(words[1] ?? "")) return {};
+  throw new DirectiveError("files and snippets cannot be imported; write their directives here");
+}
+
+function hostsNames(directive: Directive): Partial<StaticNames> {
+  const [, file = ""] = directive.words;
+  const ignored: IgnoredLine[] = [];
+  if (file.startsWith("/") && !file.endsWith("/NodeHosts"))
+    ignored.push({ line: lineOf(directive), reason: "files cannot be read; write the entries inside the block" });
   const hosts: HostEntry[] = [];
-  const aliases: NameAlias[] = [];
-  const forwards: ForwardedZone[] = [];
-  const ignored: string[] = [];
-  for (const directive of block) {
-    const [what = "", ...words] = directive.words;
-    const rest = what === "rewrite" && words[0] === "stop" ? words.slice(1) : words;
-    if (what === "hosts") {
-      // A file's name may stand there; it would be one of a container that is not there.
-      hosts.push(...directive.block.flatMap((line) => hostEntry(line.words) ?? []));
-      if (rest[0]?.startsWith("/")) ignored.push(directive.words.join(" "));
-    } else if (what === "forward") {
-      const [from = ".", ...to] = rest;
-      const servers = to.flatMap((server) => forwardedServer(server) ?? []);
-      const covered = from === "." ? zones : [zoneOf(from)];
-      if (servers.length > 0) forwards.push(...covered.map((zone) => ({ zone, servers })));
-      // The machine's own servers are asked anyway.
-      else if (to.some((server) => !server.startsWith("/"))) ignored.push(directive.words.join(" "));
-    } else if (what === "rewrite" && rest[0] === "name" && rest.length === (rest[1] === "exact" ? 4 : 3)) {
-      const [name = "", target = ""] = rest.slice(-2);
-      aliases.push({ name: zoneOf(name), target: zoneOf(target) });
-    } else if (!silent.has(what)) ignored.push(directive.words.join(" "));
+  for (const line of directive.block) {
+    const entry = hostEntry(line.words);
+    if (entry !== undefined) hosts.push(entry);
+    else if (!hostsTuning.has(line.words[0] ?? ""))
+      ignored.push({ line: lineOf(line), reason: 'a "hosts" entry is an IP address followed by names' });
   }
-  return { hosts, aliases, forwards, ignored };
+  return { hosts, ignored };
 }
 
-function hostEntry([address = "", ...names]: readonly string[]): HostEntry | undefined {
-  if (ipFamily(address) === undefined || names.length === 0) return undefined;
-  return { address, names: names.map(zoneOf) };
+function hostEntry([address = "", ...words]: readonly string[]): HostEntry | undefined {
+  const names = words.map(unqualified).filter((name) => name !== "" && isValidName(name));
+  return ipFamily(address) === undefined || names.length === 0 ? undefined : { address, names };
 }
 
-/** "Example.COM.:53" is "example.com"; "." stays. */
-function zoneOf(word: string): string {
-  const zone = word
-    .toLowerCase()
-    .replace(/^dns:\/\//, "")
-    .replace(/:\d+$/, "");
-  return zone === "." ? zone : zone.replace(/\.$/, "");
+function forwardNames(directive: Directive, zones: readonly string[]): Partial<StaticNames> {
+  const [, from = ".", ...to] = directive.words;
+  if (to.length === 0) throw new DirectiveError("a zone and at least one server are required");
+  const ignored: IgnoredLine[] = [];
+  const servers = to.flatMap((word) => {
+    const server = word.startsWith("/") ? hostServers : forwardedServer(word);
+    if (server === undefined)
+      ignored.push({ line: lineOf(directive), reason: `"${word}" is not an IP address of a plain DNS server` });
+    return server ?? [];
+  });
+  for (const option of directive.block)
+    if (!forwardTuning.has(option.words[0] ?? ""))
+      ignored.push({ line: lineOf(option), reason: 'this option of "forward" is not supported' });
+  const covered = from === "." ? zones : [zoneOf(from)];
+  // The host's servers are the default.
+  const isDefault = (zone: string) => zone === "." && servers.every((server) => server === hostServers);
+  const forwarded = servers.length === 0 ? [] : covered.filter((zone) => !isDefault(zone));
+  return { forwards: forwarded.map((zone) => ({ zone, servers })), ignored };
 }
 
-/** A line is a directive; what stands between braces after it belongs to it. */
-function directives(text: string): Directive[] {
-  const top: Directive[] = [];
-  const open = [top];
-  for (const line of text.split("\n")) {
-    const words = line
-      .replace(/(^|\s)#.*/, "")
-      .split(/\s+/)
-      .filter((word) => word !== "");
-    let current: string[] = [];
-    const end = () => {
-      if (current.length > 0) open.at(-1)?.push({ words: current, block: [] });
-      current = [];
-    };
-    for (const word of words) {
-      if (word === "{") {
-        const block: Directive[] = [];
-        open.at(-1)?.push({ words: current, block });
-        open.push(block);
-        current = [];
-      } else if (word === "}") {
-        end();
-        if (open.length > 1) open.pop();
-      } else current.push(word);
-    }
-    end();
-  }
-  return top;
+/** A plain rewrite of one name also applies outside its server block. */
+function aliasOf({ words }: Directive): NameAlias[] {
+  const [, name, target] = /^rewrite (?:stop )?name (?:exact )?(\S+) (\S+)$/.exec(words.join(" ")) ?? [];
+  return name === undefined || target === undefined ? [] : [{ name: unqualified(name), target: unqualified(target) }];
 }

@@ -1,7 +1,13 @@
 import type { Clock, Timer } from "../env/clock.ts";
 import type { Random } from "../env/random.ts";
 import { type Query, responseCode, uint16 } from "./message.ts";
-import { readUpstreamReply, type UpstreamReply, upstreamQuery } from "./upstream_reply.ts";
+import {
+  hasTruncatedBit,
+  mayLackEdns,
+  readUpstreamReply,
+  type UpstreamReply,
+  upstreamQuery,
+} from "./upstream_reply.ts";
 
 /** "192.0.2.53:53" */
 export type ServerAddress = string;
@@ -73,7 +79,7 @@ export class Forwarder {
     const startedMs = clock.monotonicMs();
     const order = [...answering, ...servers.filter((server) => this.#isSilent(server))];
     const [high = 0, low = 0] = random.bytes(2);
-    const message = upstreamQuery(query, (high << 8) | low);
+    const id = (high << 8) | low;
     const done = new AbortController();
     const { promise, resolve } = Promise.withResolvers<UpstreamReply | undefined>();
     const answered = new Set<ServerAddress>();
@@ -92,7 +98,7 @@ export class Forwarder {
       const server = order[asked++ % order.length];
       if (server === undefined) return finish(undefined);
       waiting++;
-      this.#askOne(server, message, done.signal).then((reply) => {
+      this.#askOne(server, query, id, done.signal).then((reply) => {
         waiting--;
         if (done.signal.aborted) return;
         if (reply !== undefined) {
@@ -126,12 +132,23 @@ export class Forwarder {
     return promise;
   }
 
-  async #askOne(server: ServerAddress, message: Uint8Array, signal: AbortSignal): Promise<UpstreamReply | undefined> {
+  async #askOne(
+    server: ServerAddress,
+    query: Query,
+    id: number,
+    signal: AbortSignal,
+  ): Promise<UpstreamReply | undefined> {
     const { exchange } = this.#options;
     try {
-      const reply = readUpstreamReply(await exchange(server, message, "udp", signal));
-      if (reply === undefined || !reply.isTruncated) return reply;
-      return readUpstreamReply(await exchange(server, message, "tcp", signal).catch(() => reply.bytes)) ?? reply;
+      let message = upstreamQuery(query, id);
+      let datagram = await exchange(server, message, "udp", signal);
+      if (mayLackEdns(datagram)) {
+        message = upstreamQuery(query, id, false);
+        datagram = await exchange(server, message, "udp", signal);
+      }
+      if (!hasTruncatedBit(datagram)) return readUpstreamReply(datagram);
+      const complete = await exchange(server, message, "tcp", signal).catch(() => datagram);
+      return readUpstreamReply(complete) ?? readUpstreamReply(datagram);
     } catch {
       // Refused, or not asked any more.
       return undefined;

@@ -3,6 +3,7 @@
  * IN class needs; the data plane does nothing else as often, so there is no object for what nobody looks at.
  */
 import { ipFamily, parseIp } from "../kinds/ip.ts";
+import { labelsOf, maxNameBytes } from "./domain_name.ts";
 
 export const recordType = {
   A: 1,
@@ -10,6 +11,7 @@ export const recordType = {
   CNAME: 5,
   SOA: 6,
   PTR: 12,
+  MX: 15,
   TXT: 16,
   AAAA: 28,
   SRV: 33,
@@ -36,7 +38,18 @@ export type ResourceRecord = { readonly name: string; readonly ttl: number } & (
   | { readonly type: "TXT"; readonly text: string }
   | { readonly type: "SRV"; readonly weight: number; readonly port: number; readonly target: string }
   | { readonly type: "SOA"; readonly server: string; readonly mailbox: string; readonly serial: number }
+  // Any type, by its code. Its data is the bytes `before`, the `names`, then the bytes `after`.
+  | {
+      readonly type: "other";
+      readonly code: number;
+      readonly before: ArrayLike<number>;
+      readonly names: readonly string[];
+      readonly after: ArrayLike<number>;
+    }
 );
+
+export const typeCode = (record: ResourceRecord): number =>
+  record.type === "other" ? record.code : recordType[record.type];
 
 export interface Query {
   /** The whole message, as it came. */
@@ -83,12 +96,22 @@ export function readQuery(bytes: Uint8Array): Query | { readonly code: ResponseC
   };
 }
 
-/** The query that a client would have sent for another name: the same type and wishes. */
-export function queryFor(name: string, { bytes, questionEnd, hasEdns, dnssecOk }: Query): Uint8Array {
-  const labels = name.split(".").map((label) => Uint8Array.from(label, (letter) => letter.charCodeAt(0)));
-  const question = labels.flatMap((label) => [label.length, ...label]);
-  const rest = [0, ...bytes.subarray(questionEnd - 4, questionEnd), ...(hasEdns ? optRecord(0, dnssecOk) : [])];
-  return Uint8Array.of(...bytes.subarray(0, 4), 0, 1, 0, 0, 0, 0, 0, hasEdns ? 1 : 0, ...question, ...rest);
+/** The same query for another name. Undefined if the name is invalid. */
+export function queryFor(name: string, { bytes, type, hasEdns, dnssecOk }: Query): Query | undefined {
+  return buildQuery(bytes.subarray(0, 4), name, type, hasEdns ? optRecord(0, dnssecOk) : []);
+}
+
+/** A recursive query for a name's A records. Undefined if the name is invalid. */
+export function addressQuery(name: string): Query | undefined {
+  return buildQuery([0, 0, 0x01, 0], name, recordType.A, []);
+}
+
+function buildQuery(head: Iterable<number>, name: string, type: number, opt: Uint8Array | []): Query | undefined {
+  const labels = labelsOf(name)?.flatMap(labelBytes);
+  if (labels === undefined) return undefined;
+  const counts = [0, 1, 0, 0, 0, 0, 0, opt.length > 0 ? 1 : 0];
+  const query = readQuery(Uint8Array.of(...head, ...counts, ...labels, 0, type >> 8, type & 255, 0, classIn, ...opt));
+  return query === undefined || "code" in query ? undefined : query;
 }
 
 function readEdns(bytes: Uint8Array, questionEnd: number) {
@@ -120,17 +143,20 @@ export function readName(
   let text = "";
   let ended: number | undefined;
   let before = start;
-  for (let position = start; position < bytes.length && text.length < 1024; ) {
+  let nameBytes = 1;
+  let pointers = 0;
+  for (let position = start; position < bytes.length; ) {
     const length = at(bytes, position++);
     if (length === 0) return { text, end: ended ?? position };
     if (length >= 0xc0 && mayPoint) {
       ended ??= position + 1;
       position = ((length & 0x3f) << 8) | at(bytes, position);
-      if (position >= before) return undefined;
+      if (position >= before || ended > bytes.length || ++pointers > maxNameBytes / 2) return undefined;
       before = position;
       continue;
     }
-    if (length > 63 || position + length > bytes.length) return undefined;
+    nameBytes += length + 1;
+    if (length > 63 || nameBytes > maxNameBytes || position + length > bytes.length) return undefined;
     if (text !== "") text += ".";
     for (const end = position + length; position < end; position++) {
       const code = at(bytes, position);
@@ -159,8 +185,8 @@ export const uint16 = (bytes: Uint8Array, index: number): number => (at(bytes, i
 export interface Reply {
   readonly code: ResponseCode;
   readonly answers?: readonly ResourceRecord[];
-  /** Says for how long there is no answer. */
-  readonly authority?: ResourceRecord;
+  /** Usually the SOA record that gives a negative answer its TTL. */
+  readonly authority?: readonly ResourceRecord[];
   /** Left out where there is no room. */
   readonly additional?: readonly ResourceRecord[];
   /** Absent: the answer is our own. */
@@ -172,28 +198,34 @@ export interface Reply {
  * that do not (musl before 1.2.4) go on with what is there.
  */
 export function writeReply(query: Query, reply: Reply, mostBytes: number): Uint8Array {
+  try {
+    return writeSections(query, reply, mostBytes);
+  } catch (error) {
+    if (error instanceof InvalidName) return writeSections(query, { code: responseCode.SERVFAIL }, mostBytes);
+    throw error;
+  }
+}
+
+/** A record has a name that cannot be encoded, such as an ExternalName with a label of 64 characters. */
+class InvalidName extends Error {}
+
+function writeSections(query: Query, reply: Reply, mostBytes: number): Uint8Array {
   const writer = new Writer(query.bytes.subarray(0, query.questionEnd), query.name);
   const room = mostBytes - (query.hasEdns ? optBytes : 0);
-  let count = 0;
-  let isTruncated = false;
-  for (const record of reply.answers ?? []) {
-    isTruncated = !writer.fits(record, room);
-    if (isTruncated) break;
-    count++;
-  }
-  const hasAuthority = reply.authority !== undefined && !isTruncated && writer.fits(reply.authority, room);
-  let additional = 0;
-  if (!isTruncated)
-    for (const record of reply.additional ?? []) {
-      if (!writer.fits(record, room)) break;
-      additional++;
-    }
-  if (query.hasEdns) writer.opt(reply.code);
+  const write = (records: readonly ResourceRecord[] = []) => {
+    const unwritten = records.findIndex((record) => !writer.fits(record, room));
+    return unwritten < 0 ? records.length : unwritten;
+  };
+  const count = write(reply.answers);
+  const isTruncated = count < (reply.answers?.length ?? 0);
+  const authority = isTruncated ? 0 : write(reply.authority);
+  const additional = isTruncated ? 0 : write(reply.additional);
+  if (query.hasEdns) writer.opt(reply.code, query.dnssecOk);
   const aa = reply.isForwarded ? 0 : 0x04;
-  const counts = [1, count, hasAuthority ? 1 : 0, additional + (query.hasEdns ? 1 : 0)];
+  const counts = [1, count, authority, additional + (query.hasEdns ? 1 : 0)];
   return writer.finish(
     0x80 | aa | (isTruncated ? 0x02 : 0) | (at(query.bytes, 2) & 0x01),
-    0x80 | (reply.code & 15),
+    0x80 | (at(query.bytes, 3) & 0x10) | (reply.code & 15),
     counts,
   );
 }
@@ -211,7 +243,7 @@ export function writeRefusal(bytes: Uint8Array, code: ResponseCode): Uint8Array 
   return reply;
 }
 
-/** The record by which EDNS is spoken; it stands last. `wantsSignatures` is for those who ask. */
+/** The record by which EDNS is spoken; it stands last. A response copies the query's DO bit, `wantsSignatures` (RFC 3225). */
 export function optRecord(code: number, wantsSignatures = false): Uint8Array {
   const size = [ednsUdpBytes >> 8, ednsUdpBytes & 255];
   return Uint8Array.of(0, 0, recordType.OPT, ...size, code >> 4, 0, wantsSignatures ? 0x80 : 0, 0, 0, 0);
@@ -245,8 +277,8 @@ class Writer {
     return false;
   }
 
-  opt(code: number): void {
-    this.#append(optRecord(code));
+  opt(code: number, dnssecOk: boolean): void {
+    this.#append(optRecord(code, dnssecOk));
   }
 
   finish(flags: number, moreFlags: number, counts: readonly number[]): Uint8Array {
@@ -262,7 +294,7 @@ class Writer {
 
   #record(record: ResourceRecord): void {
     this.#name(record.name);
-    this.#uint16(recordType[record.type]);
+    this.#uint16(typeCode(record));
     this.#uint16(classIn);
     this.#uint32(record.ttl);
     const lengthAt = this.#length;
@@ -296,6 +328,12 @@ class Writer {
         // Some clients read no compressed name here (RFC 2782).
         this.#name(record.target, false);
         break;
+      case "other":
+        this.#append(record.before);
+        // Only the types of RFC 1035 may have compressed names (RFC 3597, 4).
+        for (const name of record.names) this.#name(name, record.code <= recordType.MX);
+        this.#append(record.after);
+        break;
       case "SOA":
         this.#name(record.server);
         this.#name(record.mailbox);
@@ -305,15 +343,25 @@ class Writer {
   }
 
   #name(name: string, isCompressed = true): void {
-    for (let rest = name; rest !== ""; rest = rest.slice(labelEnd(rest) + 1)) {
-      const known = isCompressed ? this.#places.get(rest) : undefined;
+    const whole = isCompressed ? this.#places.get(name) : undefined;
+    if (whole !== undefined) {
+      this.#uint16(0xc000 | whole);
+      return;
+    }
+    const labels = labelsOf(name);
+    if (labels === undefined) throw new InvalidName();
+    // A name with escapes is rare, and is written in full.
+    const isPlain = !name.includes("\\");
+    let rest = name;
+    for (const label of labels) {
+      const known = isCompressed && isPlain ? this.#places.get(rest) : undefined;
       if (known !== undefined) {
         this.#uint16(0xc000 | known);
         return;
       }
-      if (this.#length < 0x4000 && !this.#places.has(rest)) this.#places.set(rest, this.#length);
-      const label = rest.slice(0, labelEnd(rest));
-      this.#append([label.length, ...Array.from(label, (letter) => letter.charCodeAt(0))]);
+      if (isPlain && this.#length < 0x4000 && !this.#places.has(rest)) this.#places.set(rest, this.#length);
+      this.#append(labelBytes(label));
+      rest = rest.slice(label.length + 1);
     }
     this.#append([0]);
   }
@@ -338,9 +386,8 @@ class Writer {
   }
 }
 
-function labelEnd(name: string): number {
-  const dot = name.indexOf(".");
-  return dot < 0 ? name.length : dot;
+function labelBytes(label: string): number[] {
+  return [label.length, ...Array.from(label, (letter) => letter.charCodeAt(0))];
 }
 
 function addressBytes(address: string): number[] {

@@ -2,6 +2,8 @@ import type { UpstreamReply } from "./upstream_reply.ts";
 
 /** Nobody wants an address of last week, whatever its owner says of it. */
 const longestSeconds = 86_400;
+/** A response over TCP can have 64 KiB, so the number of entries is not enough of a limit. */
+const maxBytes = 2 << 20;
 
 interface Kept {
   readonly reply: UpstreamReply;
@@ -13,6 +15,7 @@ interface Kept {
 export class ReplyCache {
   readonly #limit: number;
   readonly #kept = new Map<string, Kept>();
+  #bytes = 0;
 
   constructor(limit = 4096) {
     this.#limit = limit;
@@ -22,21 +25,29 @@ export class ReplyCache {
     const kept = this.#kept.get(key);
     if (kept === undefined) return undefined;
     if (kept.untilMs > nowMs) return { reply: kept.reply, ageSeconds: Math.floor((nowMs - kept.sinceMs) / 1000) };
-    this.#kept.delete(key);
+    this.#delete(key);
     return undefined;
   }
 
   put(key: string, reply: UpstreamReply, nowMs: number): void {
     if (reply.ttlSeconds <= 0 || reply.isTruncated) return;
-    this.#kept.delete(key);
+    this.#delete(key);
     const untilMs = nowMs + 1000 * Math.min(reply.ttlSeconds, longestSeconds);
     this.#kept.set(key, { reply, sinceMs: nowMs, untilMs });
-    if (this.#kept.size <= this.#limit) return;
-    const oldest = this.#kept.keys().next().value;
-    if (oldest !== undefined) this.#kept.delete(oldest);
+    this.#bytes += reply.bytes.length;
+    for (const oldest of this.#kept.keys()) {
+      if (this.#kept.size <= this.#limit && this.#bytes <= maxBytes) break;
+      this.#delete(oldest);
+    }
+  }
+
+  #delete(key: string): void {
+    this.#bytes -= this.#kept.get(key)?.reply.bytes.length ?? 0;
+    this.#kept.delete(key);
   }
 
   clear(): void {
     this.#kept.clear();
+    this.#bytes = 0;
   }
 }

@@ -184,8 +184,48 @@ describe("the resolver", () => {
     expect(await answer("nas", "AAAA")).toBe("NOERROR");
     expect(await answer("9.2.0.192.in-addr.arpa", "PTR")).toEndWith("PTR nas.closed.example");
     expect(await answer("other.closed.example")).toBe("NXDOMAIN");
-    expect(await answer("shop.example.com")).toEndWith("web A 10.43.0.5");
+    expect(await answer("shop.example.com")).toBe("NOERROR, shop.example.com A 10.43.0.5");
     expect(asked).toHaveLength(4);
+  });
+
+  test("serves a cluster domain under .arpa itself, beside reverse names", async () => {
+    resolver.use({ ...names, domain: "k8s.home.arpa" }, ["10.43.0.0/16"]);
+    expect(await answer("web.default.svc.k8s.home.arpa")).toEndWith("A 10.43.0.5");
+    expect(await answer("no.default.svc.k8s.home.arpa")).toBe("NXDOMAIN, SOA");
+    expect(await answer("5.0.43.10.in-addr.arpa", "PTR")).toEndWith("PTR web.default.svc.k8s.home.arpa");
+    await ask("nas.home.arpa");
+    expect(asked).toEqual(["192.0.2.53:53 nas.home.arpa"]);
+  });
+
+  test("follows an ExternalName for every record type, and fails for one that is not a valid name", async () => {
+    const services = [alias("text", "text.example.com"), alias("long", `${"x".repeat(64)}.example.com`)];
+    resolver.use({ ...names, services }, []);
+    expect(await answer("text.default.svc.cluster.local", "TXT", { over: "tcp" })).toMatch(/CNAME(.* TXT ){3}/);
+    for (const type of ["A", "CNAME"] as const)
+      expect(await answer("long.default.svc.cluster.local", type)).toBe("SERVFAIL");
+  });
+
+  test("copies the DO bit into its own, forwarded and cached responses", async () => {
+    for (const name of ["web.default.svc.cluster.local", "www.example.com", "www.example.com"])
+      for (const isSet of [true, false]) {
+        const query = queryOf(name, "A", { udpBytes: 1232 });
+        query[query.length - 4] = isSet ? 0x80 : 0;
+        const reply = decode(Buffer.from((await resolver.answer(query, "udp")) ?? []));
+        expect(reply.additionals).toMatchObject([{ type: "OPT", flag_do: isSet }]);
+      }
+  });
+
+  test("looks up addresses for the proxy, also without the cluster's names", async () => {
+    expect(await resolver.lookup("Inner.default.svc.cluster.local.")).toEqual({
+      addresses: ["10.43.0.5"],
+      ttlSeconds: 5,
+    });
+    const exchange = async (_: string, query: Uint8Array) => elsewhere(query);
+    const forwarder = new Forwarder({ exchange, clock, random: new SeededRandom(1) });
+    const bare = new Resolver({ clock, forwarder, servers: () => ["192.0.2.53:53"] });
+    expect(await bare.lookup("www.example.com")).toEqual({ addresses: ["192.0.2.80"], ttlSeconds: 100 });
+    for (const name of ["no.example.com", "a..b"])
+      expect(await bare.lookup(name)).toEqual({ addresses: [], ttlSeconds: 0 });
   });
 
   test("says what is wrong with a query, and nothing to what is none", async () => {

@@ -1,12 +1,14 @@
 import type { Clock } from "../env/clock.ts";
-import type { ClusterNames } from "./cluster_names.ts";
+import { type ClusterNames, hostServers } from "./cluster_names.ts";
 import { ClusterZone, type ZoneAnswer } from "./cluster_zone.ts";
+import { CustomRules, type RuleResult } from "./custom_rules.ts";
+import { unqualified } from "./domain_name.ts";
 import { type Forwarder, questionKey, type ServerAddress } from "./forwarder.ts";
 import {
+  addressQuery,
   type Query,
   queryFor,
   type Reply,
-  type ResourceRecord,
   readQuery,
   recordType,
   responseCode,
@@ -16,7 +18,7 @@ import {
 import { QuickAnswers } from "./quick_answers.ts";
 import { ReplyCache } from "./reply_cache.ts";
 import { StaticZone } from "./static_zone.ts";
-import { addressRecords, type UpstreamReply, writeForwarded } from "./upstream_reply.ts";
+import { decodeUpstreamReply, type UpstreamReply, writeForwarded } from "./upstream_reply.ts";
 
 export interface ResolverOptions {
   readonly clock: Clock;
@@ -27,7 +29,7 @@ export interface ResolverOptions {
 
 /** Of TCP, whose messages have their length before them in two bytes. */
 const mostTcpBytes = 65_535;
-/** ExternalNames that lead to each other. */
+/** The longest CNAME chain that is followed. */
 const mostAliases = 8;
 
 /** Answers queries: the cluster's names from what it was told last, all others by asking. */
@@ -39,6 +41,9 @@ export class Resolver {
   #zone: ClusterZone | undefined;
   #static: StaticZone | undefined;
   #forwards = "";
+  #rules = new CustomRules([]);
+  /** The source of `#rules`, which are compiled only when it changes. */
+  #rulesSource = "";
   #own: ReadonlySet<ServerAddress> = new Set();
 
   constructor(options: ResolverOptions) {
@@ -51,6 +56,9 @@ export class Resolver {
     // Other servers are asked now, and may know better.
     if (forwards !== this.#forwards) this.#cache.clear();
     this.#forwards = forwards;
+    const rulesSource = JSON.stringify([names.rules, names.aliases]);
+    if (rulesSource !== this.#rulesSource) this.#rules = new CustomRules(names.rules ?? [], names.aliases);
+    this.#rulesSource = rulesSource;
     this.#static = new StaticZone(names);
     this.#own = new Set(names.addresses.map((address) => `${address}:53`));
     this.#zone = new ClusterZone(names, { networks, serial: Math.floor(this.#options.clock.now() / 1000) });
@@ -64,70 +72,127 @@ export class Resolver {
     const nowMs = this.#options.clock.monotonicMs();
     const quick = over === "udp" ? this.#quick.get(message, nowMs) : undefined;
     if (quick !== undefined) return quick;
-    const query = readQuery(message.slice());
+    const query = readQuery(new Uint8Array(message));
     if (query === undefined) return undefined;
     if ("code" in query) return writeRefusal(message, query.code);
     const mostBytes = over === "udp" ? query.udpBytes : mostTcpBytes;
-    const own = this.#known(query.name, query.type);
-    if (own === undefined || !("alias" in own)) {
-      const reply = own === undefined ? this.#forward(query, mostBytes) : writeReply(query, own, mostBytes);
-      // What others said is a second older in a second.
-      if (over === "udp" && !(reply instanceof Promise))
-        this.#quick.put(query.bytes, query.questionEnd, reply, own === undefined ? nowMs + 1000 : undefined);
-      return reply;
-    }
-    return this.#follow(query, own.alias).then((reply) => writeReply(query, reply, mostBytes));
-  }
-
-  /** Undefined: only others know. */
-  #known(name: string, type: number): ZoneAnswer | undefined {
-    const own = this.#static?.answer(name, type) ?? this.#zone?.answer(name, type);
-    if (own !== undefined || this.#static?.serversOf(name)?.length !== 0) return own;
-    return { code: responseCode.NXDOMAIN };
-  }
-
-  #forward(query: Query, mostBytes: number): Uint8Array | Promise<Uint8Array> {
-    const kept = this.#cache.get(questionKey(query), this.#options.clock.monotonicMs());
-    if (kept !== undefined) return writeForwarded(query, kept.reply, kept.ageSeconds, mostBytes);
-    return this.#ask(query).then((reply) =>
-      reply === undefined
-        ? writeReply(query, { code: responseCode.SERVFAIL, isForwarded: true }, mostBytes)
-        : writeForwarded(query, reply, 0, mostBytes),
-    );
-  }
-
-  async #ask(query: Query): Promise<UpstreamReply | undefined> {
-    const { clock, forwarder, servers } = this.#options;
-    const key = questionKey(query);
-    const asked = this.#static?.serversOf(query.name) ?? servers();
-    // The machine may ask us for names: then it has no answer that we could ask it for.
-    const others = asked.filter((server) => !this.#own.has(server));
-    const reply = await forwarder.ask(key, query, others);
-    if (reply !== undefined) this.#cache.put(key, reply, clock.monotonicMs());
+    const ruled = this.#rules.apply(query.name, query.type);
+    const own = ruled === undefined ? this.#known(query.name, query.type) : undefined;
+    const isFinal = own !== undefined && !("alias" in own);
+    let reply: Eventually<Uint8Array>;
+    if (isFinal) reply = writeReply(query, own, mostBytes);
+    else if (own === undefined && ruled === undefined) reply = this.#forward(query, mostBytes);
+    else reply = after(this.#resolve(query, query.name, ruled, 0), (found) => writeReply(query, found, mostBytes));
+    // Any other reply may contain upstream records, whose TTL counts down.
+    if (over === "udp" && !(reply instanceof Promise))
+      this.#quick.put(query.bytes, query.questionEnd, reply, isFinal ? undefined : nowMs + 1000);
     return reply;
   }
 
-  /** An ExternalName, and what it stands for, so that clients need not ask twice. */
-  async #follow(query: Query, first: ResourceRecord & { readonly type: "CNAME" }): Promise<Reply> {
-    const answers: ResourceRecord[] = [first];
-    if (query.type === recordType.CNAME) return { code: responseCode.NOERROR, answers };
-    for (let target = first.target; answers.length <= mostAliases; ) {
-      const own = this.#known(target, query.type);
-      if (own === undefined) return this.#elsewhere(query, target, answers);
-      if (!("alias" in own)) return { ...own, answers: [...answers, ...(own.answers ?? [])] };
-      answers.push(own.alias);
-      target = own.alias.target;
-    }
-    return { code: responseCode.SERVFAIL };
+  /**
+   * The IPv4 addresses that a pod would get for the name, and the lowest TTL on the way to them. There are none, with a
+   * TTL of 0, if the name does not exist or cannot be resolved.
+   */
+  async lookup(name: string): Promise<{ addresses: string[]; ttlSeconds: number }> {
+    const query = addressQuery(unqualified(name));
+    const reply = query && (await this.#resolve(query, query.name, this.#rules.apply(query.name, query.type), 0));
+    const answers = reply?.code === responseCode.NOERROR ? (reply.answers ?? []) : [];
+    const addresses = answers.flatMap((record) => {
+      if (record.type === "A") return record.address;
+      const isAddress = record.type === "other" && record.code === recordType.A && record.before.length === 4;
+      return isAddress ? Array.from(record.before).join(".") : [];
+    });
+    return { addresses, ttlSeconds: addresses.length === 0 ? 0 : Math.min(...answers.map(({ ttl }) => ttl)) };
   }
 
-  async #elsewhere(query: Query, target: string, answers: readonly ResourceRecord[]): Promise<Reply> {
-    const onward = readQuery(queryFor(target, query));
-    if (onward === undefined || "code" in onward) return { code: responseCode.SERVFAIL };
-    const kept = this.#cache.get(questionKey(onward), this.#options.clock.monotonicMs());
-    const reply = kept?.reply ?? (await this.#ask(onward));
-    if (reply === undefined) return { code: responseCode.SERVFAIL };
-    const code = reply.code === responseCode.NXDOMAIN ? responseCode.NXDOMAIN : responseCode.NOERROR;
-    return { code, answers: [...answers, ...addressRecords(reply, kept?.ageSeconds ?? 0)] };
+  /** Undefined if the name has to be forwarded. */
+  #known(name: string, type: number): ZoneAnswer | undefined {
+    const own = this.#local(name, type);
+    if (own !== undefined || this.#static?.serversOf(name)?.length !== 0) return own;
+    return { code: this.#rules.defines(name) ? responseCode.NOERROR : responseCode.NXDOMAIN };
   }
+
+  #local(name: string, type: number): ZoneAnswer | undefined {
+    return this.#static?.answer(name, type) ?? this.#zone?.answer(name, type);
+  }
+
+  /** Passes the upstream response on as bytes. */
+  #forward(query: Query, mostBytes: number): Eventually<Uint8Array> {
+    return after(this.#lookUp(query), (found) =>
+      found === undefined
+        ? writeReply(query, { code: responseCode.SERVFAIL, isForwarded: true }, mostBytes)
+        : writeForwarded(query, found.reply, found.ageSeconds, mostBytes),
+    );
+  }
+
+  /** From the cache or upstream. `servers` replace those of the name's zone. */
+  #lookUp(query: Query, servers?: readonly ServerAddress[]): Eventually<Aged | undefined> {
+    const { clock, forwarder } = this.#options;
+    const key = servers === undefined ? questionKey(query) : `${servers.join()} ${questionKey(query)}`;
+    const cached = this.#cache.get(key, clock.monotonicMs());
+    if (cached !== undefined) return cached;
+    const asked = servers ?? this.#upstreams(this.#static?.serversOf(query.name) ?? [hostServers]);
+    return forwarder.ask(key, query, asked).then((reply) => {
+      if (reply !== undefined) this.#cache.put(key, reply, clock.monotonicMs());
+      return reply && { reply, ageSeconds: 0 };
+    });
+  }
+
+  /** Leaves out this server's own addresses, which the host's resolv.conf or a `forward` may list. */
+  #upstreams(servers: readonly ServerAddress[]): ServerAddress[] {
+    return servers
+      .flatMap((server) => (server === hostServers ? this.#options.servers() : server))
+      .filter((server) => !this.#own.has(server));
+  }
+
+  /** Resolves `name` with the query's type, through rules and CNAME records. `depth` counts the CNAMEs so far. */
+  #resolve(query: Query, name: string, ruled: RuleResult | undefined, depth: number): Eventually<Reply> {
+    if (ruled === undefined) return this.#records(query, name, undefined, depth);
+    if (ruled.reply !== undefined) return after(this.#follow(query, ruled.reply, depth), ruled.restore);
+    // As in CoreDNS, a rewritten query stays in its server block and goes to that block's upstream servers.
+    const servers = this.#static?.zoneOf(name) === "." ? [] : this.#upstreams(this.#static?.serversOf(name) ?? []);
+    return after(this.#records(query, ruled.name, servers.length > 0 ? servers : undefined, depth), ruled.restore);
+  }
+
+  #records(
+    query: Query,
+    name: string,
+    servers: readonly ServerAddress[] | undefined,
+    depth: number,
+  ): Eventually<Reply> {
+    const own = servers === undefined ? this.#known(name, query.type) : this.#local(name, query.type);
+    if (own !== undefined)
+      return "alias" in own ? this.#follow(query, { code: responseCode.NOERROR, answers: [own.alias] }, depth) : own;
+    const onward = queryFor(name, query);
+    if (onward === undefined) return { code: responseCode.SERVFAIL };
+    return after(this.#lookUp(onward, servers), (found) =>
+      found === undefined ? { code: responseCode.SERVFAIL } : decodeUpstreamReply(found.reply, found.ageSeconds),
+    );
+  }
+
+  /** If the reply ends with a CNAME record, adds the records of its target, so that clients need only one query. */
+  #follow(query: Query, reply: Reply, depth: number): Eventually<Reply> {
+    const { answers = [] } = reply;
+    const last = answers.at(-1);
+    if (last?.type !== "CNAME" || query.type === recordType.CNAME) return reply;
+    if (depth >= mostAliases) return { code: responseCode.SERVFAIL };
+    const rest = this.#resolve(query, last.target, this.#rules.apply(last.target, query.type), depth + 1);
+    return after(rest, (found) =>
+      found.code === responseCode.SERVFAIL
+        ? found
+        : { ...found, isForwarded: false, answers: [...answers, ...(found.answers ?? [])] },
+    );
+  }
+}
+
+interface Aged {
+  readonly reply: UpstreamReply;
+  readonly ageSeconds: number;
+}
+
+/** Most replies are known at once, and only those go into the quick answers. */
+type Eventually<T> = T | Promise<T>;
+
+function after<T, U>(value: Eventually<T>, next: (value: T) => U): Eventually<U> {
+  return value instanceof Promise ? value.then(next) : next(value);
 }

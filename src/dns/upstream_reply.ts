@@ -2,13 +2,12 @@
  * What another server answered, kept as its bytes: nothing of it is understood but where records end and how long they hold, so that types that came
  * into the world after us pass too.
  */
-import { formatIp } from "../kinds/ip.ts";
 import {
   at,
   headerBytes,
-  optBytes,
   optRecord,
   type Query,
+  type Reply,
   type ResourceRecord,
   readName,
   recordType,
@@ -33,47 +32,68 @@ export interface UpstreamReply {
 
 /** A name that is denied without saying for how long. */
 const plainDenialSeconds = 5;
+/** CoreDNS's default limit, so that a new record is found soon. RFC 2308, 5 advises at most three hours. */
+const maxDenialSeconds = 1800;
 
 /** Undefined: it makes no sense. */
 export function readUpstreamReply(bytes: Uint8Array): UpstreamReply | undefined {
   const nameEnd = skipName(bytes, headerBytes);
   if (nameEnd === undefined || uint16(bytes, 4) !== 1) return undefined;
   const questionEnd = nameEnd + 4;
+  if (questionEnd > bytes.length) return undefined;
+  const isTruncated = hasTruncatedBit(bytes);
   const code = at(bytes, 3) & 15;
   const answers = uint16(bytes, 6);
   const answerEnds: number[] = [];
   const ttlPlaces: number[] = [];
   let end = questionEnd;
   let ttlSeconds = Number.POSITIVE_INFINITY;
-  let denialSeconds = plainDenialSeconds;
+  let denialSeconds: number | undefined;
   for (let index = 0; index < answers + uint16(bytes, 8); index++) {
     const fixed = skipName(bytes, end);
-    if (fixed === undefined) return undefined;
+    if (fixed === undefined || fixed + 10 + uint16(bytes, fixed + 8) > bytes.length) {
+      // Some servers truncate at a byte count and leave the record counts as they were.
+      if (isTruncated) break;
+      return undefined;
+    }
     end = fixed + 10 + uint16(bytes, fixed + 8);
-    if (end > bytes.length) return undefined;
     ttlPlaces.push(fixed + 4);
-    const ttl = uint32(bytes, fixed + 4);
+    const ttl = ttlAt(bytes, fixed + 4);
     if (index < answers) {
       answerEnds.push(end);
       ttlSeconds = Math.min(ttlSeconds, ttl);
-    } else if (uint16(bytes, fixed) === recordType.SOA) denialSeconds = Math.min(ttl, uint32(bytes, end - 4));
+    } else if (uint16(bytes, fixed) === recordType.SOA)
+      denialSeconds = Math.min(ttl, ttlAt(bytes, end - 4), maxDenialSeconds);
   }
   const isAnswer = code === responseCode.NOERROR && answers > 0;
   const isDenial = !isAnswer && (code === responseCode.NOERROR || code === responseCode.NXDOMAIN);
+  // An SOA record beside answers means that a CNAME chain ends without the requested type.
+  const limitSeconds = denialSeconds ?? (isAnswer ? ttlSeconds : plainDenialSeconds);
+  const kept = new Uint8Array(bytes.subarray(0, end));
+  const authority = ttlPlaces.length - answerEnds.length;
+  kept.set([answerEnds.length >> 8, answerEnds.length & 255, authority >> 8, authority & 255, 0, 0], 6);
   return {
-    bytes: bytes.slice(0, end),
+    bytes: kept,
     code,
     questionEnd,
     answerEnds,
     ttlPlaces,
-    ttlSeconds: isAnswer ? ttlSeconds : isDenial ? Math.min(ttlSeconds, denialSeconds) : 0,
-    isTruncated: (at(bytes, 2) & 0x02) !== 0,
+    ttlSeconds: isAnswer || isDenial ? Math.min(ttlSeconds, limitSeconds) : 0,
+    isTruncated,
   };
+}
+
+export const hasTruncatedBit = (message: Uint8Array): boolean => (at(message, 2) & 0x02) !== 0;
+
+/** True for the errors by which a server without EDNS rejects a query that has it (RFC 6891, 7). */
+export function mayLackEdns(reply: Uint8Array): boolean {
+  const code = at(reply, 3) & 15;
+  return code === responseCode.FORMERR || code === responseCode.NOTIMP;
 }
 
 /** The same for whoever asks the same later, `ageSeconds` after it came. */
 export function writeForwarded(query: Query, reply: UpstreamReply, ageSeconds: number, mostBytes: number): Uint8Array {
-  const opt = query.hasEdns ? optRecord(0) : new Uint8Array();
+  const opt = query.hasEdns ? optRecord(0, query.dnssecOk) : new Uint8Array();
   const isTooLong = reply.bytes.length + opt.length > mostBytes;
   const fitting = isTooLong ? reply.answerEnds.filter((end) => end + opt.length <= mostBytes) : reply.answerEnds;
   const length = isTooLong ? (fitting.at(-1) ?? reply.questionEnd) : reply.bytes.length;
@@ -98,59 +118,78 @@ export function writeForwarded(query: Query, reply: UpstreamReply, ageSeconds: n
   return bytes;
 }
 
-/** The addresses that it gives and the names on the way to them; other records are left out. */
-export function addressRecords(
-  { bytes, questionEnd, answerEnds }: UpstreamReply,
-  ageSeconds: number,
-): ResourceRecord[] {
+/** For types whose data has names that may be compressed (RFC 3597, 4): the bytes before the names, and their number. */
+const nameLayouts: ReadonlyMap<number, readonly [offset: number, count: number]> = new Map([
+  // NS, MD, MF, CNAME, MB, MG, MR, PTR, DNAME
+  ...[2, 3, 4, 5, 7, 8, 9, 12, 39].map((type) => [type, [0, 1]] as const),
+  // SOA, MINFO, RP
+  ...[6, 14, 17].map((type) => [type, [0, 2]] as const),
+  // MX, AFSDB, RT, KX
+  ...[15, 18, 21, 36].map((type) => [type, [2, 1]] as const),
+  [recordType.SRV, [6, 1]],
+] as (readonly [number, readonly [number, number]])[]);
+
+/** The response as records, to be sent under another question. */
+export function decodeUpstreamReply(reply: UpstreamReply, ageSeconds: number): Reply {
+  const { bytes, code, answerEnds, ttlPlaces, isTruncated } = reply;
+  const failure = { code: responseCode.SERVFAIL, isForwarded: true };
+  if (isTruncated || (code !== responseCode.NOERROR && code !== responseCode.NXDOMAIN)) return failure;
   const records: ResourceRecord[] = [];
-  let start = questionEnd;
-  for (const end of answerEnds) {
+  let start = reply.questionEnd;
+  for (const ttlPlace of ttlPlaces) {
     const owner = readName(bytes, start, true);
-    start = end;
-    if (owner === undefined) continue;
-    const type = uint16(bytes, owner.end);
-    const name = owner.text;
-    const ttl = Math.max(0, uint32(bytes, owner.end + 4) - ageSeconds);
-    const data = owner.end + 10;
-    if (type === recordType.A && end - data === 4)
-      records.push({ name, ttl, type: "A", address: bytes.subarray(data, end).join(".") });
-    else if (type === recordType.AAAA && end - data === 16) {
-      const value = bytes.subarray(data, end).reduce((sum, octet) => (sum << 8n) | BigInt(octet), 0n);
-      records.push({ name, ttl, type: "AAAA", address: formatIp({ family: "IPv6", value }) });
-    } else if (type === recordType.CNAME) {
-      const target = readName(bytes, data, true);
-      if (target !== undefined) records.push({ name, ttl, type: "CNAME", target: target.text });
+    const type = uint16(bytes, ttlPlace - 4);
+    const data = ttlPlace + 6;
+    const end = data + uint16(bytes, ttlPlace + 4);
+    const [offset, count] = nameLayouts.get(type) ?? [end - data, 0];
+    const names: string[] = [];
+    let position = data + offset;
+    while (names.length < count) {
+      const name = readName(bytes, position, true);
+      if (name === undefined) return failure;
+      names.push(name.text);
+      position = name.end;
     }
+    if (owner === undefined || position > end) return failure;
+    const ttl = Math.max(0, ttlAt(bytes, ttlPlace) - ageSeconds);
+    const [before, after] = [bytes.subarray(data, data + offset), bytes.subarray(position, end)];
+    records.push({ name: owner.text, ttl, type: "other", code: type, before, names, after });
+    start = end;
   }
-  return records;
+  const answers = records.splice(0, answerEnds.length);
+  return { code, answers, authority: records, isForwarded: true };
 }
 
 /** What another server is asked for `query`: the question alone, with an identifier that nobody can guess. */
-export function upstreamQuery({ bytes, questionEnd, dnssecOk }: Query, id: number): Uint8Array {
-  const opt = optRecord(0, dnssecOk);
+export function upstreamQuery({ bytes, questionEnd, dnssecOk }: Query, id: number, withEdns = true): Uint8Array {
+  const opt = withEdns ? optRecord(0, dnssecOk) : new Uint8Array();
   const message = new Uint8Array(questionEnd + opt.length);
   message.set(bytes.subarray(0, questionEnd));
-  message.set([id >> 8, id & 255, 0x01, at(bytes, 3) & 0x10, 0, 1, 0, 0, 0, 0, 0, 1]);
+  message.set([id >> 8, id & 255, 0x01, at(bytes, 3) & 0x10, 0, 1, 0, 0, 0, 0, 0, withEdns ? 1 : 0]);
   message.set(opt, questionEnd);
   return message;
 }
 
 /** Whether a message answers this query, and not one that somebody made up. */
 export function isReplyTo(query: Uint8Array, reply: Uint8Array): boolean {
-  const questionEnd = query.length - optBytes;
+  const nameEnd = skipName(query, headerBytes) ?? query.length;
   if (reply.length < headerBytes || uint16(reply, 0) !== uint16(query, 0) || (at(reply, 2) & 0x80) === 0) return false;
-  // A server that cannot read the query says so without it.
-  if (uint16(reply, 4) === 0) return (at(reply, 3) & 15) !== 0;
-  for (let index = headerBytes; index < questionEnd; index++)
+  // An error or a truncated response may come without the question.
+  if (uint16(reply, 4) === 0) return (at(reply, 3) & 15) !== 0 || hasTruncatedBit(reply);
+  for (let index = headerBytes; index < nameEnd; index++)
     if (lower(at(reply, index)) !== lower(at(query, index))) return false;
-  return true;
+  return uint32(reply, nameEnd) === uint32(query, nameEnd);
 }
 
 const lower = (code: number) => (code >= 0x41 && code <= 0x5a ? code + 32 : code);
 
 function uint32(bytes: Uint8Array, index: number): number {
   return uint16(bytes, index) * 0x10000 + uint16(bytes, index + 2);
+}
+
+/** A TTL with the top bit set counts as zero (RFC 2181, 8). */
+function ttlAt(bytes: Uint8Array, index: number): number {
+  return at(bytes, index) >= 0x80 ? 0 : uint32(bytes, index);
 }
 
 function writeUint32(bytes: Uint8Array, index: number, value: number): void {

@@ -430,6 +430,7 @@ describe("the proxy's controller", () => {
       data: {
         "a.override": "hosts {\n192.0.2.9 nas.lan\nfallthrough\n}\nacl",
         "b.server": "b.example { forward . 192.0.2.54 }",
+        "c.override": "rewrite name regex (a) {2}",
       },
     });
     await world.until(() => names()?.hosts?.length === 2, "the names that people gave");
@@ -443,6 +444,10 @@ describe("the proxy's controller", () => {
     const { items } = await clock.complete(client.list(eventKind), 1000);
     expect(items.map(({ reason, message }) => [reason, message])).toEqual([
       ["DNSConfigIgnored", `The cluster's DNS server does not know "acl"`],
+      [
+        "DNSConfigIgnored",
+        `The cluster's DNS server ignores "rewrite name regex (a) {2}": the regular expression has no group {2}`,
+      ],
     ]);
     world.stop();
   });

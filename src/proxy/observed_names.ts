@@ -1,7 +1,16 @@
 import type { EventRecorder } from "../client/events.ts";
 import type { Informer } from "../client/informer.ts";
 import type { ClusterNames, ForwardedZone, HostEntry, NamedService } from "../dns/cluster_names.ts";
-import { hostsFileNames, joined, overrideNames, type StaticNames, serverNames } from "../dns/corefile.ts";
+import {
+  hostsFileNames,
+  joined,
+  lineOf,
+  noNames,
+  overrideNames,
+  type StaticNames,
+  serverNames,
+} from "../dns/corefile.ts";
+import { CustomRules } from "../dns/custom_rules.ts";
 import type { Log } from "../env/log.ts";
 import type { ConfigMap } from "../kinds/core/config_map.ts";
 import type { Namespace } from "../kinds/core/namespace.ts";
@@ -24,7 +33,6 @@ export interface DnsOptions {
 
 /** Where people give CoreDNS names of their own: k3s reads the first, kubeadm has the second. */
 const configMapNames: ReadonlySet<string> = new Set(["coredns-custom", "coredns"]);
-const noNames: StaticNames = { hosts: [], aliases: [], forwards: [], ignored: [] };
 
 /** All that has a name, besides Services and their endpoints, as it is now. */
 export class ObservedNames {
@@ -57,7 +65,7 @@ export class ObservedNames {
   /** `ofNode` are addresses of this node where it answers too. The same object as before when nothing has changed. */
   current(services: readonly NamedService[], ofNode: readonly string[]): ClusterNames {
     const { domain, address, namespaces, nodes, forwards } = this.#options;
-    const { hosts, aliases } = this.#given;
+    const { hosts, aliases, rules } = this.#given;
     const names: ClusterNames = {
       domain,
       addresses: [address, ...ofNode],
@@ -65,6 +73,7 @@ export class ObservedNames {
       services,
       hosts: [...hosts, ...nodes.list().flatMap((node) => nodeHost(node) ?? [])],
       aliases,
+      rules,
       forwards: [...forwards, ...this.#given.forwards],
     };
     const rest = JSON.stringify({ ...names, services: [] });
@@ -76,21 +85,33 @@ export class ObservedNames {
   #read(): void {
     const { configMaps, log, events } = this.#options;
     const read = [...configMapNames].flatMap((name) => configMaps.get("kube-system", name) ?? []);
-    this.#given = joined(read.map(namesIn));
-    for (const configMap of read)
-      for (const line of namesIn(configMap).ignored) {
-        const { name } = configMap.metadata;
-        log.warn("The DNS server does not know what a ConfigMap asks of it", { configMap: name, line });
-        events?.report(configMap, "Warning", "DNSConfigIgnored", `The cluster's DNS server does not know "${line}"`);
+    const parts = read.map((configMap) => ({ configMap, names: namesIn(configMap) }));
+    this.#given = joined(parts.map(({ names }) => names));
+    // Compiled together, as the proxy does, because all regular expressions share one size limit.
+    const { rejected } = new CustomRules(this.#given.rules);
+    for (const { configMap, names } of parts) {
+      const own = new Set(names.rules.flatMap(({ directives }) => directives));
+      const invalid = rejected
+        .filter(({ directive }) => own.has(directive))
+        .map(({ directive, reason }) => ({ line: lineOf(directive), reason }));
+      for (const { line, reason } of [...names.ignored, ...invalid]) {
+        log.warn("ignoring a line of the DNS configuration", { configMap: configMap.metadata.name, line, reason });
+        const message = reason === undefined ? `does not know "${line}"` : `ignores "${line}": ${reason}`;
+        events?.report(configMap, "Warning", "DNSConfigIgnored", `The cluster's DNS server ${message}`);
       }
+    }
   }
 }
 
 function namesIn({ data = {} }: Observed<ConfigMap>): StaticNames {
-  const parts = Object.entries(data).map(([key, text]) => {
+  // Rules are ordered, and CoreDNS imports files in the order of their names.
+  const entries = Object.entries(data).sort(([a], [b]) => (a < b ? -1 : 1));
+  const parts = entries.map(([key, text]) => {
     if (key === "NodeHosts") return { ...noNames, hosts: hostsFileNames(text) };
     if (key === "Corefile" || key.endsWith(".server")) return serverNames(text);
-    return key.endsWith(".override") ? overrideNames(text) : noNames;
+    if (key.endsWith(".override")) return overrideNames(text);
+    const reason = "only the keys *.override, *.server, Corefile and NodeHosts are read";
+    return { ...noNames, ignored: [{ line: key, reason }] };
   });
   return joined(parts);
 }

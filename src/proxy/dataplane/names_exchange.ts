@@ -1,4 +1,5 @@
 import type { Exchange } from "../../dns/forwarder.ts";
+import { framed, MessageReader } from "../../dns/tcp_framing.ts";
 import { isReplyTo } from "../../dns/upstream_reply.ts";
 import type { EndpointAddress } from "../state.ts";
 import type { Stream, TcpSockets } from "./stream.ts";
@@ -28,7 +29,7 @@ async function byDatagram(
   try {
     socket = await udp.connect(endpoint, {
       message: (datagram) => {
-        if (isReplyTo(query, datagram)) resolve(datagram.slice());
+        if (isReplyTo(query, datagram)) resolve(new Uint8Array(datagram));
       },
       error: reject,
     });
@@ -41,41 +42,38 @@ async function byDatagram(
   }
 }
 
-function byStream(tcp: TcpSockets, endpoint: EndpointAddress, query: Uint8Array, signal: AbortSignal) {
-  return new Promise<Uint8Array>((resolve, reject) => {
-    let stream: Stream | undefined;
-    let received = new Uint8Array();
-    const finish = () => {
-      signal.removeEventListener("abort", stop);
-      stream?.reset();
-    };
-    const stop = () => {
-      connecting.cancel();
-      finish();
-      reject(new Error("not asked any more"));
-    };
-    const connecting = tcp.connect(endpoint, {
-      opened(opened) {
-        stream = opened;
-        queueMicrotask(() => opened.write(Uint8Array.of(query.length >> 8, query.length & 255, ...query)));
-        return {
-          data(chunk) {
-            received = Uint8Array.of(...received, ...chunk);
-            const length = ((received[0] ?? 0) << 8) | (received[1] ?? 0);
-            if (received.length < 2 || received.length < length + 2) return;
-            const reply = received.slice(2, length + 2);
-            finish();
-            if (isReplyTo(query, reply)) resolve(reply);
-            else reject(new Error("The server answered something else"));
-          },
-          drained() {},
-          ended: () => reject(new Error("The server ended without an answer")),
-          closed: (error) => reject(error ?? new Error("The server closed without an answer")),
-        };
-      },
-      failed: reject,
-    });
-    if (signal.aborted) stop();
-    else signal.addEventListener("abort", stop, { once: true });
+async function byStream(tcp: TcpSockets, endpoint: EndpointAddress, query: Uint8Array, signal: AbortSignal) {
+  signal.throwIfAborted();
+  const { promise, resolve, reject } = Promise.withResolvers<Uint8Array>();
+  const reader = new MessageReader();
+  let stream: Stream | undefined;
+  const connecting = tcp.connect(endpoint, {
+    opened(opened) {
+      stream = opened;
+      queueMicrotask(() => opened.write(framed(query)));
+      return {
+        data(chunk) {
+          reader.push(chunk);
+          const reply = reader.next();
+          if (reply === undefined) return;
+          if (isReplyTo(query, reply)) resolve(reply);
+          else reject(new Error("the DNS server's response does not match the query"));
+        },
+        drained() {},
+        ended: () => reject(new Error("the DNS server closed the connection without a response")),
+        closed: (error) => reject(error ?? new Error("the connection to the DNS server closed without a response")),
+      };
+    },
+    failed: reject,
   });
+  const stop = () => reject(signal.reason);
+  signal.addEventListener("abort", stop, { once: true });
+  try {
+    return await promise;
+  } finally {
+    signal.removeEventListener("abort", stop);
+    // Only after the promise has settled: a reset can report `closed` synchronously.
+    if (stream === undefined) connecting.cancel();
+    else stream.reset();
+  }
 }

@@ -1,4 +1,5 @@
-import type { ClusterNames, EndpointGroup, NamedPort, NamedService } from "../../dns/cluster_names.ts";
+import type { ClusterNames, EndpointGroup, NamedPort, NamedService, RuleBlock } from "../../dns/cluster_names.ts";
+import type { Directive } from "../../dns/directives.ts";
 import { ipFamily } from "../../kinds/ip.ts";
 import { integer, ipv4, listOf, object, ProtocolError, text } from "./checks.ts";
 
@@ -21,11 +22,25 @@ export function checkNames(value: unknown, at: string): ClusterNames {
       const { name, target } = object(item, place);
       return { name: text(name, `${place}.name`), target: text(target, `${place}.target`) };
     }),
+    ...(names.rules === undefined ? {} : { rules: listOf(names.rules, `${at}.rules`, checkRuleBlock) }),
     forwards: listOf(names.forwards ?? [], `${at}.forwards`, (item, place) => {
       const { zone, servers } = object(item, place);
       return { zone: text(zone, `${place}.zone`), servers: listOf(servers, `${place}.servers`, text) };
     }),
   };
+}
+
+function checkRuleBlock(value: unknown, at: string): RuleBlock {
+  const { zones, directives } = object(value, at);
+  return {
+    zones: listOf(zones, `${at}.zones`, text),
+    directives: listOf(directives, `${at}.directives`, checkDirective),
+  };
+}
+
+function checkDirective(value: unknown, at: string): Directive {
+  const { words, block } = object(value, at);
+  return { words: listOf(words, `${at}.words`, text), block: listOf(block, `${at}.block`, checkDirective) };
 }
 
 export function checkNamedService(value: unknown, at: string): NamedService {

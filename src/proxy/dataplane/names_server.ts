@@ -1,4 +1,5 @@
 import type { Resolver } from "../../dns/resolver.ts";
+import { framed, MessageReader } from "../../dns/tcp_framing.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import type { Listening, Stream, StreamEvents, TcpSockets } from "./stream.ts";
 import type { UdpSocket, UdpSockets } from "./udp_sockets.ts";
@@ -22,6 +23,8 @@ export interface NamesServer {
 /** Clients over TCP at a time, and how long one may be silent: few ask so, and none for long. */
 const mostStreams = 256;
 const idleMs = 10_000;
+/** Pipelined queries in progress per connection. Each response can have 64 KiB. */
+const maxPipelined = 16;
 
 /** Answers DNS queries on a private address, over UDP and TCP. */
 export async function startNamesServer(options: NamesServerOptions): Promise<NamesServer> {
@@ -65,10 +68,12 @@ class QueryStream implements StreamEvents {
   readonly #options: NamesServerOptions;
   readonly #gone: () => void;
   readonly #closed = new AbortController();
-  #received = new Uint8Array();
+  readonly #reader = new MessageReader();
   #lastMs: number;
   #answering = 0;
   #isEnded = false;
+  #isFull = false;
+  #isPaused = false;
 
   constructor(stream: Stream, options: NamesServerOptions, gone: () => void) {
     this.stream = stream;
@@ -79,18 +84,26 @@ class QueryStream implements StreamEvents {
   }
 
   data(chunk: Uint8Array): void {
-    this.#lastMs = this.#options.clock.monotonicMs();
-    const received = new Uint8Array(this.#received.length + chunk.length);
-    received.set(this.#received);
-    received.set(chunk, this.#received.length);
-    let start = 0;
-    while (received.length >= start + 2) {
-      const end = start + 2 + (((received[start] ?? 0) << 8) | (received[start + 1] ?? 0));
-      if (end > received.length) break;
-      this.#answer(received.slice(start + 2, end));
-      start = end;
+    this.#reader.push(chunk);
+    this.#proceed();
+  }
+
+  /** Starts the queries that have arrived, and stops reading while the client does not take its responses. */
+  #proceed(): void {
+    if (this.#closed.signal.aborted) return;
+    const isBusy = () => this.#isFull || this.#answering >= maxPipelined;
+    while (!isBusy()) {
+      const message = this.#reader.next();
+      if (message === undefined) break;
+      this.#lastMs = this.#options.clock.monotonicMs();
+      this.#answer(message);
     }
-    this.#received = received.subarray(start);
+    if (isBusy() !== this.#isPaused) {
+      this.#isPaused = !this.#isPaused;
+      if (this.#isPaused) this.stream.pause();
+      else this.stream.resume();
+    }
+    if (this.#isEnded && this.#answering === 0 && !this.#isFull) this.stream.close();
   }
 
   async #answer(message: Uint8Array): Promise<void> {
@@ -99,30 +112,23 @@ class QueryStream implements StreamEvents {
     this.#answering--;
     if (this.#closed.signal.aborted) return;
     if (reply === undefined) return this.stream.reset();
-    const framed = new Uint8Array(2 + reply.length);
-    framed.set([reply.length >> 8, reply.length & 255]);
-    framed.set(reply, 2);
-    // Who asks on and on and reads nothing has as many answers waiting as questions fit into a second.
-    if (!this.stream.write(framed)) this.stream.pause();
-    this.#closeIfDone();
+    if (!this.stream.write(framed(reply))) this.#isFull = true;
+    this.#proceed();
   }
 
   drained(): void {
-    this.stream.resume();
+    this.#isFull = false;
+    this.#proceed();
   }
 
   ended(): void {
     this.#isEnded = true;
-    this.#closeIfDone();
+    this.#proceed();
   }
 
   closed(): void {
     this.#closed.abort();
     this.#gone();
-  }
-
-  #closeIfDone(): void {
-    if (this.#isEnded && this.#answering === 0) this.stream.close();
   }
 
   async #watch(): Promise<void> {

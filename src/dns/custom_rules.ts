@@ -1,0 +1,138 @@
+/** Applies the `rewrite` and `template` rules of a Corefile to queries, in CoreDNS's order. */
+import type { NameAlias, RuleBlock } from "./cluster_names.ts";
+import { type Directive, DirectiveError } from "./directives.ts";
+import { closestZone, isValidName, qualified, unqualified } from "./domain_name.ts";
+import { type Reply, type ResourceRecord, responseCode } from "./message.ts";
+import { PatternCompiler } from "./name_pattern.ts";
+import { parseRewrite, type ResponseRewrite, type RewriteRule } from "./rewrite_rule.ts";
+import { parseTemplate, type TemplateRule } from "./template_rule.ts";
+
+/** What the rules make of a query. */
+export interface RuleResult {
+  /** The name to resolve. */
+  readonly name: string;
+  /** Set if a rule gives the response. */
+  readonly reply: Reply | undefined;
+  /** Turns the response for `name` into the response for the original name. */
+  restore(reply: Reply): Reply;
+}
+
+interface ZoneRules {
+  readonly rewrites: RewriteRule[];
+  readonly templates: TemplateRule[];
+}
+
+export class CustomRules {
+  /** The rules that are invalid or not supported. The others apply without them. */
+  readonly rejected: { readonly directive: Directive; readonly reason: string }[] = [];
+  readonly #byZone = new Map<string, ZoneRules>();
+  readonly #zones: readonly string[];
+  readonly #aliases = new Map<string, RewriteRule>();
+
+  constructor(blocks: readonly RuleBlock[], aliases: readonly NameAlias[] = []) {
+    const patterns = new PatternCompiler();
+    for (const { zones, directives } of blocks) {
+      const targets = [...new Set(zones)].map((zone) => {
+        const rules = this.#byZone.get(zone) ?? { rewrites: [], templates: [] };
+        this.#byZone.set(zone, rules);
+        return rules;
+      });
+      for (const directive of directives)
+        this.#unlessRejected(directive, () => {
+          const rewrite = directive.words[0] === "rewrite" ? [parseRewrite(directive, patterns)] : [];
+          const template = rewrite.length === 0 ? [parseTemplate(directive, zones, patterns)] : [];
+          for (const { rewrites, templates } of targets) {
+            rewrites.push(...rewrite);
+            templates.push(...template);
+          }
+        });
+    }
+    for (const { name, target } of aliases) {
+      const directive = { words: ["rewrite", "name", name, target], block: [] };
+      this.#unlessRejected(directive, () => this.#aliases.set(name, parseRewrite(directive, patterns)));
+    }
+    this.#zones = [...this.#byZone.keys()];
+  }
+
+  #unlessRejected(directive: Directive, add: () => void): void {
+    try {
+      add();
+    } catch (error) {
+      if (!(error instanceof DirectiveError)) throw error;
+      this.rejected.push({ directive, reason: error.message });
+    }
+  }
+
+  /** As in CoreDNS, only the server block with the closest zone handles a query. */
+  #rulesFor(name: string): ZoneRules | undefined {
+    return this.#byZone.get(closestZone(name, this.#zones) ?? "");
+  }
+
+  /** Undefined if no rule applies. */
+  apply(name: string, type: number): RuleResult | undefined {
+    const rules = this.#rulesFor(name);
+    const alias = this.#aliases.get(name);
+    if (rules === undefined && alias === undefined) return undefined;
+    const rewritten = rewrite(rules?.rewrites ?? [], name) ?? (alias && rewrite([alias], name));
+    if (rewritten === "invalid") return { name, reply: { code: responseCode.SERVFAIL }, restore: unchanged };
+    let reply: Reply | undefined;
+    for (const template of rules?.templates ?? []) reply ??= template.respond(rewritten?.name ?? name, type);
+    if (rewritten === undefined) return reply && { name, reply, restore: unchanged };
+    return { name: rewritten.name, reply, restore: (found) => restored(found, rewritten, name) };
+  }
+
+  /** True if a template has records for the name, so that a query for another type must not get NXDOMAIN. */
+  defines(name: string): boolean {
+    return this.#rulesFor(name)?.templates.some((template) => template.defines(name)) ?? false;
+  }
+}
+
+const unchanged = (reply: Reply) => reply;
+
+interface Rewritten {
+  readonly name: string;
+  /** In the order in which they are applied. */
+  readonly responseRewrites: readonly ResponseRewrite[];
+}
+
+function rewrite(rules: readonly RewriteRule[], name: string): Rewritten | "invalid" | undefined {
+  let current = qualified(name);
+  let responseRewrites: ResponseRewrite[] | undefined;
+  for (const rule of rules) {
+    const next = rule.map(current);
+    if (next === undefined) continue;
+    if (!isValidName(unqualified(next))) return "invalid";
+    responseRewrites = [...rule.responseRewrites(current, next).toReversed(), ...(responseRewrites ?? [])];
+    current = next;
+    if (rule.stops) break;
+  }
+  return responseRewrites && { name: unqualified(current), responseRewrites };
+}
+
+function restored(reply: Reply, { name: rewritten, responseRewrites }: Rewritten, original: string): Reply {
+  const mapper = (part: ResponseRewrite["part"]) => {
+    const known = new Map<string, string>();
+    const maps = responseRewrites.filter((one) => one.part === part);
+    return (name: string) => {
+      const mapped = known.get(name) ?? unqualified(maps.reduce((text, { map }) => map(text) ?? text, qualified(name)));
+      known.set(name, mapped);
+      return mapped;
+    };
+  };
+  const [mapName, mapValue] = [mapper("name"), mapper("value")];
+  const restore = (record: ResourceRecord, isAnswer: boolean): ResourceRecord => {
+    const mapped = mapName(record.name);
+    // Without an answer rule CoreDNS leaves the rewritten name in place, and glibc then discards the answer.
+    const name = isAnswer && mapped === rewritten ? original : mapped;
+    if ("target" in record) return { ...record, name, target: mapValue(record.target) };
+    if (record.type === "SOA") return { ...record, name, server: mapValue(record.server) };
+    if (record.type !== "other") return { ...record, name };
+    return { ...record, name, names: record.names.map((value, at) => (at === 0 ? mapValue(value) : value)) };
+  };
+  return {
+    ...reply,
+    answers: (reply.answers ?? []).map((record) => restore(record, true)),
+    authority: (reply.authority ?? []).map((record) => restore(record, false)),
+    additional: (reply.additional ?? []).map((record) => restore(record, false)),
+  };
+}

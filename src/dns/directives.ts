@@ -1,0 +1,66 @@
+/** The syntax of a Corefile: lines of words, quoted strings, comments and nested blocks. */
+import { parseCidr } from "../kinds/ip.ts";
+import { isValidName, unqualified } from "./domain_name.ts";
+
+export interface Directive {
+  readonly words: readonly string[];
+  readonly block: readonly Directive[];
+}
+
+/** A directive that is invalid or not supported. The message is shown to the user. */
+export class DirectiveError extends Error {
+  override readonly name = "DirectiveError";
+}
+
+/** CoreDNS needs three levels: a server, a plugin and an option. Deeper braces are read as words. */
+const maxDepth = 8;
+const token = /"((?:[^"\\]|\\[\s\S])*)"|#[^\n]*|\n|[^\s#]+/g;
+
+/** `problem` is set if the braces or quotes are unbalanced; the directives are then a best guess. */
+export function parseDirectives(text: string): { directives: Directive[]; problem: string | undefined } {
+  const directives: Directive[] = [];
+  const open = [directives];
+  let words: string[] = [];
+  let problem: string | undefined;
+  const endLine = () => {
+    if (words.length > 0) open.at(-1)?.push({ words, block: [] });
+    words = [];
+  };
+  for (const [word, quoted] of text.matchAll(token)) {
+    if (quoted !== undefined) words.push(quoted.replaceAll('\\"', '"'));
+    else if (word === "\n") endLine();
+    else if (word === "{" && open.length < maxDepth) {
+      // A server block's brace may be on a line of its own.
+      const before = open.at(-1)?.at(-1);
+      if (words.length === 0 && before?.block.length === 0) words = [...(open.at(-1)?.pop()?.words ?? [])];
+      const block: Directive[] = [];
+      open.at(-1)?.push({ words, block });
+      open.push(block);
+      words = [];
+    } else if (word === "}") {
+      endLine();
+      if (open.length > 1) open.pop();
+      else problem ??= 'a "}" has no matching "{"';
+    } else if (!word.startsWith("#")) {
+      if (word.startsWith('"')) problem ??= "a quoted string is not closed";
+      words.push(word);
+    }
+  }
+  endLine();
+  if (open.length > 1) problem ??= 'a "{" is not closed';
+  return { directives, problem };
+}
+
+/** "Example.COM.:53" is "example.com", "10.1.0.0/16" is "1.10.in-addr.arpa", and "." stays. Throws DirectiveError. */
+export function zoneOf(word: string): string {
+  const plain = word.replace(/^dns:\/\//i, "").replace(/:\d+$/, "");
+  if (plain === "." || plain === "") return ".";
+  const network = parseCidr(plain);
+  if (network?.family === "IPv4" && network.length % 8 === 0)
+    return [...plain.split(/[./]/, network.length / 8).reverse(), "in-addr.arpa"].join(".");
+  if (network !== undefined)
+    throw new DirectiveError(`write the network ${word} as reverse zones, such as 2.0.192.in-addr.arpa`);
+  const zone = unqualified(plain);
+  if (!isValidName(zone) || /[:(){}$]/.test(zone)) throw new DirectiveError(`"${word}" is not a domain name`);
+  return zone;
+}

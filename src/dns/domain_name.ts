@@ -1,0 +1,50 @@
+/** Domain names as text: lower case, no trailing dot, "" for the root. "\." and "\\" stand for those bytes in a label. */
+
+/** On the wire, with length bytes (RFC 1035, 2.3.4). */
+export const maxNameBytes = 255;
+const maxLabelBytes = 63;
+
+/** Undefined if the name cannot be encoded: an empty or overlong label, an overlong name, or a character above U+00FF. */
+export function labelsOf(name: string): string[] | undefined {
+  if (name === "") return [];
+  const labels = name.includes("\\") ? unescapedLabels(name) : name.split(".");
+  let bytes = 1;
+  for (const label of labels) {
+    if (label === "" || label.length > maxLabelBytes) return undefined;
+    bytes += label.length + 1;
+  }
+  return bytes > maxNameBytes || /[\u0100-\uffff]/.test(name) ? undefined : labels;
+}
+
+function unescapedLabels(name: string): string[] {
+  const labels = [""];
+  for (let index = 0; index < name.length; index++) {
+    if (name[index] === ".") labels.push("");
+    else labels[labels.length - 1] += name.charAt(name[index] === "\\" ? ++index : index);
+  }
+  return labels;
+}
+
+export const isValidName = (name: string): boolean => labelsOf(name) !== undefined;
+
+/** `zone` is "." for every name. */
+export function isInZone(name: string, zone: string): boolean {
+  return zone === "." || name === zone || name.endsWith(`.${zone}`);
+}
+
+/** The longest of the zones that contain the name. */
+export function closestZone(name: string, zones: readonly string[]): string | undefined {
+  let closest: string | undefined;
+  for (const zone of zones)
+    if (isInZone(name, zone) && (closest === undefined || closest === "." || zone.length > closest.length))
+      closest = zone;
+  return closest;
+}
+
+/** The form that CoreDNS rules match and produce: lower case, with a trailing dot. */
+export function qualified(name: string): string {
+  const lower = name.replace(/[A-Z]+/g, (letters) => letters.toLowerCase());
+  return lower.endsWith(".") ? lower : `${lower}.`;
+}
+
+export const unqualified = (name: string): string => qualified(name).slice(0, -1);

@@ -1,0 +1,97 @@
+/** CoreDNS's `rewrite name`. Every name in this file has a trailing dot. */
+import { type Directive, DirectiveError } from "./directives.ts";
+import { isValidName, qualified, unqualified } from "./domain_name.ts";
+import type { PatternCompiler } from "./name_pattern.ts";
+
+/** Undefined if the name does not match. */
+type NameMap = (name: string) => string | undefined;
+
+/** Changes the records of a response: their owner names, or the names in their data. */
+export interface ResponseRewrite {
+  readonly part: "name" | "value";
+  readonly map: NameMap;
+}
+
+export interface RewriteRule {
+  /** False for `rewrite continue`: later rules see the rewritten name. */
+  readonly stops: boolean;
+  readonly map: NameMap;
+  responseRewrites(original: string, rewritten: string): readonly ResponseRewrite[];
+}
+
+/** Throws DirectiveError. */
+export function parseRewrite({ words, block }: Directive, patterns: PatternCompiler): RewriteRule {
+  const args = [...words.slice(1), ...block.flatMap((line) => line.words)];
+  const mode = /^(stop|continue)$/i.test(args[0] ?? "") ? args.shift()?.toLowerCase() : "stop";
+  if (args.shift()?.toLowerCase() !== "name") throw new DirectiveError('only "rewrite name" is supported');
+  const [kind = "", from, to, ...rest] = args.length === 2 ? ["exact", ...args] : args;
+  if (from === undefined || to === undefined) throw new DirectiveError("a name and its replacement are required");
+  const match = kind.toLowerCase();
+  const map = match === "regex" ? regexMap(from, to, patterns) : literalMap(match, qualified(from), qualified(to));
+  const { isAuto, explicit } = parseAnswerRules(rest, patterns);
+  return {
+    stops: mode === "stop",
+    map,
+    responseRewrites(original, rewritten) {
+      if (!isAuto && match !== "exact") return explicit;
+      const back =
+        match === "suffix" ? literalMap(match, qualified(to), qualified(from)) : subtreeMap(rewritten, original);
+      return [{ part: "name", map: back }, { part: "value", map: back }, ...explicit];
+    },
+  };
+}
+
+/** As in CoreDNS, a prefix or substring also has the trailing dot, so it matches up to the end of a label. */
+function literalMap(match: string, from: string, to: string): NameMap {
+  switch (match) {
+    case "exact":
+      for (const name of [from, to])
+        if (!isValidName(unqualified(name))) throw new DirectiveError(`"${name}" is not a domain name`);
+      return (name) => (name === from ? to : undefined);
+    case "prefix":
+      return (name) => (name.startsWith(from) ? to + name.slice(from.length) : undefined);
+    case "suffix":
+      return (name) => (name.endsWith(from) ? name.slice(0, -from.length) + to : undefined);
+    case "substring":
+      return (name) => (name.includes(from) ? name.split(from).join(to) : undefined);
+    default:
+      throw new DirectiveError(`"${match}" is not one of exact, prefix, suffix, substring and regex`);
+  }
+}
+
+function subtreeMap(from: string, to: string): NameMap {
+  return (name) => (name === from || name.endsWith(`.${from}`) ? name.slice(0, -from.length) + to : undefined);
+}
+
+const placeholder = /\{(\d+)\}/g;
+
+function regexMap(source: string, replacement: string, patterns: PatternCompiler): NameMap {
+  const pattern = patterns.compile(source);
+  for (const [text, group] of replacement.matchAll(placeholder))
+    if (Number(group) > pattern.groupCount) throw new DirectiveError(`the regular expression has no group ${text}`);
+  const target = qualified(replacement);
+  return (name) => {
+    const groups = pattern.match(name);
+    return groups && target.replace(placeholder, (_, group: string) => groups[Number(group)] ?? "");
+  };
+}
+
+function parseAnswerRules(words: readonly string[], patterns: PatternCompiler) {
+  const explicit: ResponseRewrite[] = [];
+  let isAuto = false;
+  const args = [...words];
+  if (args.length > 0 && args[0] !== "answer") throw new DirectiveError(`expected "answer", not "${args[0]}"`);
+  while (args.length > 0) {
+    if (args[0] === "answer") args.shift();
+    const part = args.shift();
+    if (part === "auto") {
+      isAuto = true;
+      continue;
+    }
+    const [from, to] = args.splice(0, 2);
+    if ((part !== "name" && part !== "value") || from === undefined || to === undefined)
+      throw new DirectiveError('"answer" takes "auto", "name FROM TO" or "value FROM TO"');
+    explicit.push({ part, map: regexMap(from, to, patterns) });
+  }
+  return { isAuto, explicit };
+}

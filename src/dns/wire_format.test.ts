@@ -1,0 +1,221 @@
+/** Properties of the DNS codec, with dns-packet as the independent implementation, and upstream edge cases. */
+import { describe, expect, test } from "bun:test";
+import { type Answer, decode, encode, TRUNCATED_RESPONSE } from "dns-packet";
+import fc from "fast-check";
+import { VirtualClock } from "../sim/clock.ts";
+import { SeededRandom } from "../sim/random.ts";
+import { overrideNames } from "./corefile.ts";
+import { queryOf } from "./dns.test_support.ts";
+import { type Exchange, Forwarder } from "./forwarder.ts";
+import { addressQuery, type Query, readName, readQuery, responseCode, writeReply } from "./message.ts";
+import { ReplyCache } from "./reply_cache.ts";
+import { Resolver } from "./resolver.ts";
+import { framed, MessageReader } from "./tcp_framing.ts";
+import {
+  decodeUpstreamReply,
+  isReplyTo,
+  readUpstreamReply,
+  type UpstreamReply,
+  upstreamQuery,
+  writeForwarded,
+} from "./upstream_reply.ts";
+
+const seed = 21;
+const label = fc.oneof(fc.constantFrom("a", "b", "example"), fc.stringMatching(/^[a-z0-9_-]{1,60}$/));
+const name = fc.array(label, { minLength: 1, maxLength: 4 }).map((labels) => labels.join("."));
+const [uint16, uint31] = [fc.nat(65_535), fc.nat(2 ** 31 - 1)];
+const bytes = (maxLength: number) => fc.uint8Array({ minLength: 1, maxLength }).map((array) => Buffer.from(array));
+const typed = (type: string, data: fc.Arbitrary<unknown>) =>
+  fc.record({ name, ttl: uint31, data }).map((record) => ({ ...record, type }) as Answer);
+const record = fc.oneof(
+  typed("A", fc.ipV4()),
+  ...["CNAME", "NS", "PTR", "DNAME"].map((type) => typed(type, name)),
+  typed("MX", fc.record({ preference: uint16, exchange: name })),
+  typed("SRV", fc.record({ priority: uint16, weight: uint16, port: uint16, target: name })),
+  typed("SOA", fc.record({ mname: name, rname: name, serial: uint31, minimum: uint31 })),
+  typed("TXT", fc.array(bytes(255), { minLength: 1, maxLength: 3 })),
+  typed("UNKNOWN_65280", bytes(40)),
+);
+const records = fc.array(record, { maxLength: 30 });
+
+function parsed(message: Uint8Array): Query {
+  const query = readQuery(message);
+  if (query === undefined || "code" in query) throw new Error("the query is invalid");
+  return query;
+}
+
+function received(message: Uint8Array): UpstreamReply {
+  const reply = readUpstreamReply(message);
+  if (reply === undefined) throw new Error("the response is invalid");
+  return reply;
+}
+
+function responseTo(query: Uint8Array, answers: Answer[], authorities: Answer[] = [], flags = 0): Buffer {
+  const { id = 0, questions = [] } = decode(Buffer.from(query));
+  return encode({ type: "response", id, flags, questions, answers, authorities });
+}
+
+function resolverWith(exchange: Exchange): Resolver {
+  const clock = new VirtualClock();
+  const forwarder = new Forwarder({ exchange, clock, random: new SeededRandom(1) });
+  const resolver = new Resolver({ clock, forwarder, servers: () => ["192.0.2.53:53"] });
+  const rules = overrideNames("rewrite name regex (.*)\\.b\\.$ {1}.a answer auto");
+  resolver.use({ domain: "example", addresses: ["10.43.0.10"], namespaces: [], services: [], ...rules }, []);
+  return resolver;
+}
+
+describe("properties", () => {
+  test("forwarded and re-encoded responses keep their records, or a prefix of them with the TC bit", () => {
+    const limit = fc.constantFrom(512, 1232, 65_535);
+    fc.assert(
+      fc.property(name, records, records, limit, fc.boolean(), (asked, answers, authorities, maxBytes, hasEdns) => {
+        const query = parsed(queryOf(asked, "A", hasEdns ? { udpBytes: 1232 } : {}));
+        const original = responseTo(query.bytes, answers, authorities);
+        const expected = decode(original);
+        const reencoded = writeReply(query, decodeUpstreamReply(received(original), 0), 65_535);
+        // Reading our own output covers compression pointers, which dns-packet does not write.
+        for (const output of [
+          writeForwarded(query, received(original), 0, maxBytes),
+          writeReply(query, decodeUpstreamReply(received(reencoded), 0), maxBytes),
+        ]) {
+          expect(output.length).toBeLessThanOrEqual(maxBytes);
+          const actual = decode(Buffer.from(output));
+          expect(decode.bytes).toBe(output.length);
+          expect(actual.questions).toEqual(expected.questions);
+          expect(actual.answers).toEqual(expected.answers?.slice(0, actual.flag_tc ? actual.answers?.length : 30));
+          if (maxBytes === 65_535) expect([actual.flag_tc, actual.authorities]).toEqual([false, expected.authorities]);
+        }
+      }),
+      { seed, numRuns: 150 },
+    );
+  });
+
+  test("a name of any bytes survives reading and writing, and one over 255 bytes is rejected", () => {
+    const byte = fc.oneof(fc.constantFrom(0x2e, 0x5c, 0, 0xc0), fc.nat(255)).filter((code) => code < 65 || code > 90);
+    const labels = fc.array(fc.array(byte, { minLength: 1, maxLength: 63, size: "max" }), { maxLength: 9 });
+    fc.assert(
+      fc.property(labels, (parts) => {
+        const wire = Uint8Array.of(...parts.flatMap((part) => [part.length, ...part]), 0);
+        const text = readName(wire, 0)?.text;
+        expect(text === undefined).toBe(wire.length > 255);
+        if (text === undefined) return;
+        expect(addressQuery(text)?.bytes.subarray(12, -4)).toEqual(wire);
+        const query = parsed(queryOf("a", "CNAME"));
+        const answers = [{ name: text, ttl: 1, type: "CNAME", target: text }] as const;
+        const reply = received(writeReply(query, { code: responseCode.NOERROR, answers }, 65_535));
+        expect(decodeUpstreamReply(reply, 0).answers).toMatchObject([{ name: text, names: [text] }]);
+      }),
+      { seed, numRuns: 300 },
+    );
+  });
+
+  test("damaged queries and upstream responses get a bounded, well-framed response or none", async () => {
+    const edit = fc.tuple(fc.nat(400), fc.oneof(fc.constantFrom(0, 1, 12, 0x3f, 0xc0, 0xff), fc.nat(255)));
+    const damage = fc.tuple(fc.array(edit, { maxLength: 4 }), fc.option(fc.nat(400), { freq: 2 }));
+    const damaged = (message: Uint8Array, [edits, length]: [[number, number][], number | null]) => {
+      const copy = new Uint8Array(message);
+      for (const [at, value] of edits) copy[at % copy.length] = value;
+      return copy.subarray(0, length ?? copy.length);
+    };
+    const transport = fc.constantFrom("udp", "tcp");
+    await fc.assert(
+      fc.asyncProperty(name, records, damage, damage, transport, async (asked, answers, ours, theirs, over) => {
+        const resolver = resolverWith(async (_, query) => {
+          const header = Buffer.from(query);
+          header.set([0x81, 0x80, 0, 1, 0, answers.length, 0, 0, 0, 0], 2);
+          const question = header.subarray(0, parsed(query).questionEnd);
+          const reply = damaged(Buffer.concat([question, encode({ answers }).subarray(12)]), theirs);
+          if (!isReplyTo(query, reply)) throw new Error("no response");
+          return reply;
+        });
+        const valid = queryOf(asked, "A", { udpBytes: 1232 });
+        // The second valid query is served from the cache.
+        for (const query of [damaged(valid, ours), valid, valid]) {
+          const reply = await resolver.answer(query, over);
+          if (reply === undefined) {
+            expect(query.length < 12 || (query[2] ?? 0) >= 0x80).toBe(true);
+            continue;
+          }
+          expect([...reply.subarray(0, 2)]).toEqual([...query.subarray(0, 2)]);
+          expect(reply.length).toBeLessThanOrEqual(over === "udp" ? 1232 : 65_535);
+          if (reply[5] === 1) expect(received(reply).bytes.length + 11 * (reply[11] ?? 0)).toBe(reply.length);
+        }
+      }),
+      { seed, numRuns: 400 },
+    );
+  });
+
+  test("TCP messages are the same for any split of the stream", () => {
+    const messages = fc.array(fc.uint8Array({ maxLength: 700, size: "max" }), { maxLength: 8 });
+    const sizes = fc.array(fc.oneof(fc.constant(1), fc.integer({ min: 1, max: 900 })), { minLength: 1 });
+    fc.assert(
+      fc.property(messages, sizes, (sent, cuts) => {
+        const stream = Buffer.concat(sent.map(framed));
+        const reader = new MessageReader();
+        const read: Uint8Array[] = [];
+        for (let at = 0, turn = 0; at < stream.length; turn++) {
+          const chunk = Buffer.from(stream.subarray(at, at + (cuts[turn % cuts.length] ?? 1)));
+          at += chunk.length;
+          reader.push(chunk);
+          chunk.fill(0);
+          for (let message = reader.next(); message !== undefined; message = reader.next()) read.push(message);
+        }
+        expect(read).toEqual(sent);
+      }),
+      { seed, numRuns: 200 },
+    );
+  });
+});
+
+describe("upstream servers", () => {
+  const addresses = Array.from(
+    { length: 100 },
+    (_, n): Answer => ({ name: "x.a", type: "A", ttl: 9, data: `10.0.0.${n}` }),
+  );
+  const headerOnly = (query: Uint8Array, flags: number) =>
+    encode({ type: "response", id: decode(Buffer.from(query)).id, flags });
+  const count = async (respond: (query: Uint8Array, over: string) => Uint8Array) => {
+    const resolver = resolverWith(async (_, query, over) => {
+      const reply = respond(query, over);
+      if (!isReplyTo(query, reply)) throw new Error("no response");
+      return reply;
+    });
+    return (await resolver.lookup("x.a")).addresses.length;
+  };
+
+  test.each<[string, (query: Uint8Array) => Uint8Array]>([
+    ["inside a record", (query) => responseTo(query, addresses, [], TRUNCATED_RESPONSE).subarray(0, 512)],
+    ["before the question", (query) => headerOnly(query, TRUNCATED_RESPONSE)],
+  ])("a response that is truncated %s is fetched over TCP", async (_, truncated) => {
+    expect(await count((query, over) => (over === "udp" ? truncated(query) : responseTo(query, addresses)))).toBe(100);
+  });
+
+  test.each(["FORMERR", "NOTIMP"] as const)("a server that responds %s to EDNS is queried without it", async (code) => {
+    const respond = (query: Uint8Array) =>
+      parsed(query).hasEdns ? headerOnly(query, responseCode[code]) : responseTo(query, addresses.slice(0, 2));
+    expect(await count(respond)).toBe(2);
+  });
+
+  test("a response for another type does not match the query", () => {
+    const query = upstreamQuery(parsed(queryOf("x.a", "UNKNOWN_65" as "A")), 4711, false);
+    expect(isReplyTo(query, responseTo(query, []))).toBe(true);
+    expect(isReplyTo(query, responseTo(queryOf("x.a", "UNKNOWN_97" as "A"), []))).toBe(false);
+  });
+
+  test("negative answers are cached for at most 30 minutes, also at the end of a CNAME chain", () => {
+    const soa: Answer = { name: "a", type: "SOA", ttl: 86_400, data: { mname: "a", rname: "a", minimum: 86_400 } };
+    const cname: Answer = { name: "x.a", type: "CNAME", ttl: 86_400, data: "y.a" };
+    const ttl = (answers: Answer[], authorities: Answer[], flags = 0) =>
+      received(responseTo(queryOf("x.a", "A"), answers, authorities, flags)).ttlSeconds;
+    expect([ttl([], [soa], responseCode.NXDOMAIN), ttl([], [soa]), ttl([cname], [soa])]).toEqual([1800, 1800, 1800]);
+    expect([ttl([cname], []), ttl([{ ...cname, ttl: 2 ** 31 }], [])]).toEqual([86_400, 0]);
+  });
+
+  test("the cache evicts large responses by their size", () => {
+    const cache = new ReplyCache();
+    const large = received(responseTo(queryOf("x.a", "A"), new Array(30).fill(addresses).flat()));
+    const keys = Array.from({ length: 200 }, (_, n) => String(n));
+    for (const key of keys) cache.put(key, large, 0);
+    expect(keys.filter((key) => cache.get(key, 0)).length).toBe(Math.floor((2 << 20) / large.bytes.length));
+  });
+});
