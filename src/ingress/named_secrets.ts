@@ -5,66 +5,77 @@ import type { Clock } from "../env/clock.ts";
 import type { Log } from "../env/log.ts";
 import type { Random } from "../env/random.ts";
 import { type Secret, secretKind } from "../kinds/core/secret.ts";
-import type { Observed } from "../kinds/kind.ts";
+import type { Kind, KubeObject, Observed } from "../kinds/kind.ts";
+import { dnsLabelProblems, dnsSubdomainProblems } from "../kinds/names.ts";
 
-export interface SecretOptions {
+export interface WatchOptions {
   readonly client: Client;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
 }
 
-interface Followed {
-  readonly secrets: Informer<Secret>;
-  readonly ending: AbortController;
+interface Watched<T extends KubeObject> {
+  readonly informer: Informer<T>;
+  readonly abort: AbortController;
   isWanted: boolean;
 }
 
-/** Only the Secrets that somebody asks for are kept: a cluster has many more, and they are nobody's business here. */
-export class NamedSecrets {
-  readonly #options: SecretOptions;
+/** Watches only the Secrets or ConfigMaps that are asked for, because a cluster has many more. */
+export class NamedObjects<T extends KubeObject> {
+  readonly #kind: Kind<T>;
+  readonly #options: WatchOptions;
   readonly #changed: () => void;
   readonly #signal: AbortSignal;
-  readonly #followed = new Map<string, Followed>();
+  readonly #watched = new Map<string, Watched<T>>();
 
-  constructor(options: SecretOptions, changed: () => void, signal: AbortSignal) {
+  constructor(kind: Kind<T>, options: WatchOptions, changed: () => void, signal: AbortSignal) {
+    this.#kind = kind;
     this.#options = options;
     this.#changed = changed;
     this.#signal = signal;
   }
 
-  /** Undefined when there is none, and until it is known: then `changed` is called. */
-  get(namespace: string, name: string): Observed<Secret> | undefined {
+  /** Undefined if the object does not exist or is not loaded yet. `changed` is called when it arrives. */
+  get(namespace: string, name: string): Observed<T> | undefined {
+    // An invalid name could be an invalid field selector, whose informer would never sync.
+    if (dnsLabelProblems(namespace).length > 0 || dnsSubdomainProblems(name).length > 0) return undefined;
     const key = `${namespace}/${name}`;
-    const followed = this.#followed.get(key) ?? this.#follow(key, namespace, name);
-    followed.isWanted = true;
-    return followed.secrets.get(namespace, name);
+    const watched = this.#watched.get(key) ?? this.#watch(key, namespace, name);
+    watched.isWanted = true;
+    return watched.informer.get(namespace, name);
   }
 
-  /** Those that nobody has asked for since the last call are followed no longer. */
+  /** Stops watching the objects that were not asked for since the last call. */
   forgetOthers(): void {
-    for (const [key, followed] of this.#followed) {
-      if (!followed.isWanted) {
-        followed.ending.abort();
-        this.#followed.delete(key);
+    for (const [key, watched] of this.#watched) {
+      if (!watched.isWanted) {
+        watched.abort.abort();
+        this.#watched.delete(key);
       }
-      followed.isWanted = false;
+      watched.isWanted = false;
     }
   }
 
-  /** Resolves when all that were asked for are known. */
+  /** Resolves when every object that was asked for is loaded. */
   async synced(): Promise<void> {
-    await Promise.all([...this.#followed.values()].map(({ secrets }) => secrets.synced));
+    await Promise.all([...this.#watched.values()].map(({ informer }) => informer.synced));
   }
 
-  #follow(key: string, namespace: string, name: string): Followed {
+  #watch(key: string, namespace: string, name: string): Watched<T> {
     const select = { namespace, fieldSelector: `metadata.name=${name}` };
-    const secrets = new Informer(secretKind, { ...this.#options, select });
+    const informer = new Informer(this.#kind, { ...this.#options, select });
     const changed = () => this.#changed();
-    secrets.on({ add: changed, update: changed, delete: changed });
-    const followed = { secrets, ending: abortedWith(this.#signal), isWanted: true };
-    this.#followed.set(key, followed);
-    secrets.run(followed.ending.signal).catch(() => undefined);
-    return followed;
+    informer.on({ add: changed, update: changed, delete: changed });
+    const watched = { informer, abort: abortedWith(this.#signal), isWanted: true };
+    this.#watched.set(key, watched);
+    informer.run(watched.abort.signal).catch(() => undefined);
+    return watched;
+  }
+}
+
+export class NamedSecrets extends NamedObjects<Secret> {
+  constructor(options: WatchOptions, changed: () => void, signal: AbortSignal) {
+    super(secretKind, options, changed, signal);
   }
 }

@@ -1,5 +1,6 @@
 import type { Informer } from "../client/informer.ts";
 import type { Informers } from "../client/informers.ts";
+import { type ConfigMap, configMapKind } from "../kinds/core/config_map.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import { type Ingress, ingressKind } from "../kinds/networking/ingress.ts";
@@ -9,7 +10,7 @@ import { ObservedGateways } from "./gateway/observed_gateways.ts";
 import type { HttpState } from "./http_state.ts";
 import { type IngressRoutes, ingressRoutes } from "./ingress_routes.ts";
 import { mergedState } from "./merged_state.ts";
-import { NamedSecrets, type SecretOptions } from "./named_secrets.ts";
+import { NamedObjects, NamedSecrets, type WatchOptions } from "./named_secrets.ts";
 import { onWishes } from "./wishes.ts";
 
 /** On a slice: the Service that it belongs to. */
@@ -17,7 +18,7 @@ const serviceNameLabel = "kubernetes.io/service-name";
 const byService = "service";
 
 /** Whoever gives informers starts them. */
-export interface RouteSources extends SecretOptions {
+export interface RouteSources extends WatchOptions {
   /** For Ingresses, Gateways and their like. */
   readonly informers: Informers;
   /** Default: "cluster.local". */
@@ -37,6 +38,7 @@ export class ObservedRoutes {
   readonly #classes: Informer<IngressClass>;
   readonly #gateways: ObservedGateways;
   readonly #secrets: NamedSecrets;
+  readonly #configMaps: NamedObjects<ConfigMap>;
   readonly synced: Promise<unknown>;
   /** Ports are taken from the machine only once there is something to serve, and kept from then on. */
   #hasServed = false;
@@ -48,6 +50,7 @@ export class ObservedRoutes {
     this.#classes = informers.of(ingressClassKind);
     this.#gateways = new ObservedGateways(informers, changed);
     this.#secrets = new NamedSecrets(options, changed, signal);
+    this.#configMaps = new NamedObjects(configMapKind, options, changed, signal);
     slices?.addIndex(byService, ({ metadata }) => [
       `${metadata.namespace}/${metadata.labels?.[serviceNameLabel] ?? ""}`,
     ]);
@@ -57,7 +60,7 @@ export class ObservedRoutes {
     // Half a view would take away certificates that serve well since before the restart.
     this.synced = Promise.all(caches.map((cache) => cache.synced)).then(() => {
       this.routes();
-      return this.#secrets.synced();
+      return Promise.all([this.#secrets.synced(), this.#configMaps.synced()]);
     });
   }
 
@@ -69,11 +72,13 @@ export class ObservedRoutes {
       service: (namespace: string, name: string) => services.get(namespace, name),
       slices: (namespace: string, name: string) => slices?.byIndex(byService, `${namespace}/${name}`) ?? [],
       secret: (namespace: string, name: string) => this.#secrets.get(namespace, name),
+      configMap: (namespace: string, name: string) => this.#configMaps.get(namespace, name),
     };
     const ofIngresses = { ingresses: this.#ingresses.list(), classes: this.#classes.list() };
     const ingresses = ingressRoutes({ ...named, ...ofIngresses }, clock.now());
     const gateways = gatewayRoutes({ ...named, ...this.#gateways.objects() });
     this.#secrets.forgetOthers();
+    this.#configMaps.forgetOthers();
     return { ingresses, gateways };
   }
 

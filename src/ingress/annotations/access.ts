@@ -1,43 +1,121 @@
+import { parseCidr } from "../cidr.ts";
+import type { AuthService, BasicAuth, HttpAccessFilter } from "../http_access.ts";
 import type { HttpFilter } from "../http_state.ts";
-import { closed } from "./closing.ts";
+import { basicAuthOf } from "./basic_auth.ts";
+import { clientCertificateFilter } from "./client_certificates.ts";
 import type { AnnotationContext } from "./context.ts";
+import { authServiceOf } from "./forward_auth.ts";
 import type { Annotations } from "./reader.ts";
-import { words } from "./values.ts";
+import { defined, wholeNumber, words } from "./values.ts";
 
-/** The filters that decide which clients an Ingress serves, in the order in which they run. */
+const defaultBurstMultiplier = 5;
+
+/** The filters that decide which clients an Ingress serves, in the order in which nginx runs them. */
 export function accessFilters(given: Annotations, context: AnnotationContext): HttpFilter[] {
-  const filters: HttpFilter[] = [];
-  const sources = given.take("whitelist-source-range") ?? given.take("allowlist-source-range");
-  if (sources !== undefined) filters.push({ type: "sources", allowed: words(sources) });
-  const basicAuth = basicAuthOf(given);
-  if (basicAuth !== undefined) filters.push(basicAuthFilter(basicAuth, context));
-  return filters;
+  const before = [clientCertificateFilter(given, context), rateLimitOf(given, context)];
+  const checks = combined(given, {
+    denied: deniedRanges(given),
+    allowed: allowedRanges(given),
+    basicAuth: basicAuthOf(given, context),
+    service: authServiceOf(given, context),
+  });
+  return [...before, ...checks].filter((filter) => filter !== undefined);
 }
 
-interface BasicAuthSettings {
-  readonly secret: string;
-  readonly realm: string;
+interface Checks {
+  readonly denied: readonly string[] | undefined;
+  readonly allowed: readonly string[] | undefined;
+  readonly basicAuth: BasicAuth | undefined;
+  readonly service: AuthService | undefined;
 }
 
-function basicAuthOf(given: Annotations): BasicAuthSettings | undefined {
-  const [type, secret, realm = ""] = [given.peek("auth-type"), given.take("auth-secret"), given.take("auth-realm")];
-  // Its other form, a Secret with a key a user, and digests are not known; nobody gets in by mistake.
-  if (type !== undefined && type !== "basic") given.guard("auth-type");
-  else given.take("auth-type");
-  if ((given.take("auth-secret-type") ?? "auth-file") !== "auth-file") given.guard("auth-secret-type");
-  return type === "basic" ? { secret: secret ?? "", realm } : undefined;
+function combined(given: Annotations, checks: Checks): (HttpAccessFilter | undefined)[] {
+  const { denied, allowed, basicAuth, service } = checks;
+  const satisfy = given.read("satisfy", (text) => (text === "any" || text === "all" ? text : undefined));
+  if (satisfy === "any" && (basicAuth !== undefined || service !== undefined))
+    return [
+      {
+        type: "satisfyAny",
+        ...defined("allowed", allowed),
+        ...defined("denied", denied),
+        ...defined("basicAuth", basicAuth),
+        ...service,
+      },
+    ];
+  return [
+    denied && { type: "deniedSources", denied },
+    allowed && { type: "sources", allowed },
+    basicAuth,
+    service && { type: "forwardAuth", ...service },
+  ];
 }
 
-function basicAuthFilter(
-  { secret: named, realm }: BasicAuthSettings,
-  { ingress, objects, report }: AnnotationContext,
-): HttpFilter {
-  const [namespace = "", name = ""] = named.includes("/") ? named.split("/") : [ingress.metadata.namespace, named];
-  const file = objects.secret(namespace, name)?.data?.auth;
-  if (file === undefined) {
-    report("NotServed", `nothing is served: Secret "${name}" with the key "auth", a file of htpasswd, is missing`);
-    return closed;
+function rangesOf(given: Annotations, name: string): { valid: string[]; problem?: string } {
+  const all = words(given.take(name) ?? "");
+  const valid = all.filter((range) => parseCidr(range) !== undefined);
+  const invalid = all.filter((range) => !valid.includes(range)).map((range) => JSON.stringify(range));
+  if (all.length === 0) return { valid, problem: "it is empty" };
+  return invalid.length === 0 ? { valid } : { valid, problem: `not an IP address or CIDR: ${invalid.join(", ")}` };
+}
+
+/** The spelling that applies. As in ingress-nginx, "allowlist" wins over "whitelist" unless it is empty. */
+function spellingOf(given: Annotations, allowlist: string, whitelist: string): string | undefined {
+  const present = [allowlist, whitelist].filter((name) => given.has(name));
+  const used = present.find((name) => given.peek(name) !== undefined) ?? present[0];
+  for (const name of present.filter((one) => one !== used)) {
+    const value = given.take(name);
+    if (value !== undefined && value !== given.peek(allowlist)) given.ignore(name, `${allowlist} applies instead`);
   }
-  const users = Buffer.from(file, "base64").toString().split(/\r?\n/);
-  return { type: "basicAuth", realm, users: users.filter((line) => line.includes(":")) };
+  return used;
+}
+
+/** Leaving out an invalid entry of an allowlist admits nobody else, so the valid entries still apply. */
+function allowedRanges(given: Annotations): string[] | undefined {
+  const name = spellingOf(given, "allowlist-source-range", "whitelist-source-range");
+  if (name === undefined) return undefined;
+  const { valid, problem } = rangesOf(given, name);
+  if (valid.length === 0) given.guard(name, problem);
+  else if (problem !== undefined) given.ignore(name, `${problem}; the other entries apply`);
+  return valid.length === 0 ? undefined : valid;
+}
+
+function deniedRanges(given: Annotations): string[] | undefined {
+  const name = "denylist-source-range";
+  if (!given.has(name)) return undefined;
+  const { valid, problem } = rangesOf(given, name);
+  if (problem !== undefined) given.guard(name, problem);
+  return valid.length === 0 ? undefined : valid;
+}
+
+function rateLimitOf(given: Annotations, { ingress }: AnnotationContext): HttpAccessFilter | undefined {
+  const multiplier = given.read("limit-burst-multiplier", count) ?? defaultBurstMultiplier;
+  const rate = (name: string, perMs: number) => {
+    const requests = limitOf(given, name);
+    return requests === undefined ? [] : [{ requests, perMs, burst: requests * multiplier }];
+  };
+  const rates = [...rate("limit-rps", 1000), ...rate("limit-rpm", 60_000)];
+  const connections = limitOf(given, "limit-connections");
+  const exempt = exemptRanges(given);
+  if (rates.length === 0 && connections === undefined) return undefined;
+  const zone = `${ingress.metadata.namespace}/${ingress.metadata.name}`;
+  return { type: "rateLimit", zone, rates, ...defined("connections", connections), exempt };
+}
+
+const count = (text: string): number | undefined => (text.length <= 9 ? wholeNumber(text) : undefined);
+
+/** Undefined if there is no limit, which 0 also means. */
+function limitOf(given: Annotations, name: string): number | undefined {
+  const text = given.take(name);
+  if (text === undefined) return undefined;
+  const limit = count(text);
+  if (limit === undefined) given.guard(name, `${JSON.stringify(text)} is not a whole number from 0 to 999999999`);
+  return limit || undefined;
+}
+
+function exemptRanges(given: Annotations): string[] {
+  const name = spellingOf(given, "limit-allowlist", "limit-whitelist");
+  if (name === undefined || given.take(name) === undefined) return [];
+  const { valid, problem } = rangesOf(given, name);
+  if (problem !== undefined) given.ignore(name, `${problem}; the other entries apply`);
+  return valid;
 }

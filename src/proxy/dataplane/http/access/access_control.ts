@@ -1,51 +1,85 @@
-import type { Clock } from "../../../../env/clock.ts";
-import type { Log } from "../../../../env/log.ts";
-import type { HttpAccessFilter } from "../../../../ingress/http_access.ts";
-import type { HttpHeaderChange } from "../../../../ingress/http_state.ts";
-import type { LiveRoute } from "../live_route.ts";
-import { errorPage, type OwnAnswer } from "../pages.ts";
-import type { Client, ClientRequest } from "../parties.ts";
-import { headerValue, type Match } from "../route_table.ts";
-import { Passwords, signInPage } from "./basic_auth.ts";
+import { describeError } from "../../../../env/log.ts";
+import type { HttpAccessFilter, SatisfyAny } from "../../../../ingress/http_access.ts";
+import { signInRedirect, withoutIdentity } from "./auth_headers.ts";
+import { Passwords } from "./basic_auth.ts";
+import { ForwardAuthenticator, type ForwardAuthOptions } from "./forward_auth.ts";
+import { RateLimits } from "./rate_limits.ts";
+import { RequestVariables } from "./request_variables.ts";
 import { isWithin } from "./sources.ts";
+import { type AccessRequest, type AccessVerdict, allowed, denied } from "./verdict.ts";
 
-export interface AccessRequest {
-  readonly client: Client;
-  readonly request: ClientRequest;
-  readonly match: Match<LiveRoute>;
-}
+export type { AccessRequest, AccessVerdict };
+export type AccessControlOptions = ForwardAuthOptions;
 
-export interface AccessVerdict {
-  /** If present, the request is denied and the client gets this response. */
-  readonly denial?: OwnAnswer;
-  readonly requestChange?: HttpHeaderChange;
-  readonly responseChange?: HttpHeaderChange;
-  /** Called once, when the request is over. */
-  readonly release?: () => void;
-}
-
-export interface AccessControlOptions {
-  readonly clock: Clock;
-  readonly log: Log;
-}
-
-const allowed: AccessVerdict = {};
-
-/** Runs the access filters of all routes. One instance lives as long as the engine. */
+/** Runs the access filters of all routes. One instance lives as long as the engine, so its state survives updates. */
 export class AccessControl {
-  readonly #passwords = new Passwords();
-  readonly options: AccessControlOptions;
+  readonly #options: AccessControlOptions;
+  readonly #passwords: Passwords;
+  readonly #forwardAuth: ForwardAuthenticator;
+  readonly #rateLimits: RateLimits;
 
   constructor(options: AccessControlOptions) {
-    this.options = options;
+    this.#options = options;
+    this.#passwords = new Passwords(options.clock);
+    this.#forwardAuth = new ForwardAuthenticator(options);
+    this.#rateLimits = new RateLimits(options.clock);
   }
 
-  /** Never rejects. */
-  check(filter: HttpAccessFilter, { client, request }: AccessRequest): AccessVerdict | Promise<AccessVerdict> {
-    if (filter.type === "sources")
-      return isWithin(client.address(), filter.allowed) ? allowed : { denial: errorPage(403) };
-    const admitted = this.#passwords.admits(filter, headerValue(request.headers, "authorization"));
-    const verdict = (isAdmitted: boolean) => (isAdmitted ? allowed : { denial: signInPage(filter.realm) });
-    return typeof admitted === "boolean" ? verdict(admitted) : admitted.then(verdict);
+  /** Never throws or rejects: an unexpected error denies the request. */
+  check(filter: HttpAccessFilter, access: AccessRequest): AccessVerdict | Promise<AccessVerdict> {
+    try {
+      const verdict = this.#run(filter, access);
+      return verdict instanceof Promise ? verdict.catch((error) => this.#failed(filter, error)) : verdict;
+    } catch (error) {
+      return this.#failed(filter, error);
+    }
+  }
+
+  #failed({ type }: HttpAccessFilter, error: unknown): AccessVerdict {
+    this.#options.log.error("an access filter failed, so the request gets 500", { type, error: describeError(error) });
+    return denied(500);
+  }
+
+  #run(filter: HttpAccessFilter, access: AccessRequest): AccessVerdict | Promise<AccessVerdict> {
+    const { client, request } = access;
+    switch (filter.type) {
+      case "sources":
+        return isWithin(client.address(), filter.allowed) ? allowed : denied(403);
+      case "deniedSources":
+        return isWithin(client.address(), filter.denied) ? denied(403) : allowed;
+      case "basicAuth":
+        return this.#passwords.check(filter, access);
+      case "forwardAuth":
+        return this.#forwardAuth.check(filter, access, undefined);
+      case "satisfyAny":
+        return this.#satisfyAny(filter, access);
+      case "rateLimit":
+        // A limit on the sign-in pages must not throttle every request of the applications behind them.
+        return this.#forwardAuth.isSubrequest(request) ? allowed : this.#rateLimits.check(filter, client.address());
+      case "clientCertificate":
+        return denied(403);
+    }
+  }
+
+  /** As in nginx: the source, then the password, then the service. If all deny the request, 401 wins over 403. */
+  async #satisfyAny(filter: SatisfyAny, access: AccessRequest): Promise<AccessVerdict> {
+    const { basicAuth, allowed: allowedSources = [], denied: deniedSources = [] } = filter;
+    const service = "subrequest" in filter ? filter : undefined;
+    // Whichever check admits the request, the backend gets no password and no forged identity.
+    const remove = [
+      ...(basicAuth === undefined ? [] : ["authorization"]),
+      ...((service && withoutIdentity(service.subrequest, access.request).remove) ?? []),
+    ];
+    const admitted = { requestChange: { remove } };
+    const address = access.client.address();
+    if (isWithin(address, allowedSources) && !isWithin(address, deniedSources)) return admitted;
+    const byPassword = basicAuth === undefined ? denied(403) : await this.#passwords.check(basicAuth, access);
+    if (byPassword.denial === undefined) return admitted;
+    if (service === undefined) return byPassword;
+    const byService = await this.#forwardAuth.check(service, access, undefined);
+    if (byService.denial === undefined) return { ...byService, requestChange: { ...byService.requestChange, remove } };
+    if (basicAuth === undefined || ![401, 403].includes(byService.denial.status)) return byService;
+    const { signInUrl } = service.subrequest;
+    return signInUrl === undefined ? byPassword : signInRedirect(signInUrl, new RequestVariables(access));
   }
 }

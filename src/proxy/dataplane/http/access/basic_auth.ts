@@ -1,49 +1,82 @@
 import { Buffer } from "node:buffer";
-import { createHash } from "node:crypto";
-import type { HttpFilter } from "../../../../ingress/http_state.ts";
-import { errorPage, type OwnAnswer } from "../pages.ts";
-import { fitsHash } from "./htpasswd.ts";
+import { createHmac, randomBytes } from "node:crypto";
+import type { Clock } from "../../../../env/clock.ts";
+import { realClock } from "../../../../env/real/clock.ts";
+import { clientKey } from "../../../../ingress/cidr.ts";
+import { hashesByUser } from "../../../../ingress/htpasswd_file.ts";
+import type { BasicAuth } from "../../../../ingress/http_access.ts";
+import { FairQueue } from "./fair_queue.ts";
+import { matchesHash } from "./htpasswd.ts";
+import { type AccessRequest, type AccessVerdict, denied, headerValues } from "./verdict.ts";
 
-export type BasicAuth = Extract<HttpFilter, { type: "basicAuth" }>;
+const maxCached = 1000;
+const queueLimits = { total: 256, perClient: 16, waitMs: 10_000 };
+const admitted: AccessVerdict = { requestChange: { remove: ["authorization"] } };
 
-const maxRemembered = 1000;
+export function basicCredentials(header = ""): { user: string; password: Buffer } | undefined {
+  const [, encoded] = /^basic +([\w+/=-]+) *$/i.exec(header) ?? [];
+  const decoded = Buffer.from(encoded ?? "", "base64");
+  const colon = decoded.indexOf(":");
+  return colon < 0 ? undefined : { user: decoded.toString("utf8", 0, colon), password: decoded.subarray(colon + 1) };
+}
 
-/** Who may come in by name and password. Hashes are slow on purpose: each good pair is worked out once. */
+/** Checks user names and passwords. Password hashes are slow by design, so correct passwords are cached. */
 export class Passwords {
-  /** Of line, name and password, hashed: no password stays in memory. */
-  readonly #good = new Set<string>();
-  /** One at a time: who guesses shall not take the whole machine. */
-  #turn: Promise<unknown> = Promise.resolve();
+  readonly #hashes = new WeakMap<BasicAuth, ReadonlyMap<string, string>>();
+  /** Passwords are identified by an HMAC with this key, so that none stays in memory. */
+  readonly #key = randomBytes(32);
+  readonly #correct = new Set<string>();
+  /** A browser sends many requests with the same password at once. They share one check. */
+  readonly #checking = new Map<string, Promise<boolean | "busy">>();
+  readonly #queue: FairQueue;
 
-  /** `header`: of Authorization. */
-  admits(filter: BasicAuth, header: string | undefined): boolean | Promise<boolean> {
-    const [, encoded] = /^basic +([\w+/=-]+) *$/i.exec(header ?? "") ?? [];
-    if (encoded === undefined) return false;
-    const given = Buffer.from(encoded, "base64");
-    const colon = given.indexOf(58);
-    if (colon < 0) return false;
-    const user = given.toString("utf8", 0, colon);
-    const line = filter.users.find((known) => known.startsWith(`${user}:`));
-    if (line === undefined || user === "") return false;
-    const seen = createHash("sha256").update(`${line}\n`).update(given).digest("base64");
-    if (this.#good.has(seen)) return true;
-    const [, hash = ""] = line.split(":");
-    const fits = this.#turn.then(() => fitsHash(given.subarray(colon + 1), hash)).catch(() => false);
-    this.#turn = fits;
-    return fits.then((isGood) => {
-      if (isGood) this.#remember(seen);
-      return isGood;
-    });
+  constructor(clock: Clock = realClock) {
+    this.#queue = new FairQueue(clock, queueLimits);
   }
 
-  #remember(seen: string): void {
-    if (this.#good.size >= maxRemembered) this.#good.clear();
-    this.#good.add(seen);
+  check(filter: BasicAuth, { client, request }: AccessRequest): AccessVerdict | Promise<AccessVerdict> {
+    const verdict = (result: boolean | "busy") => {
+      if (result === "busy") return denied(503, ["retry-after", "1"]);
+      return result ? admitted : challenge(filter.realm);
+    };
+    const result = this.admits(filter, headerValues(request.headers, "authorization").join(), client.address());
+    return typeof result === "boolean" ? verdict(result) : result.then(verdict);
+  }
+
+  admits(filter: BasicAuth, header: string | undefined, address = ""): boolean | Promise<boolean | "busy"> {
+    const credentials = basicCredentials(header);
+    const hash = credentials && this.#hashesOf(filter).get(credentials.user);
+    if (credentials === undefined || hash === undefined) return false;
+    const id = createHmac("sha256", this.#key).update(`${hash}\n`).update(credentials.password).digest("base64");
+    return this.#correct.has(id) || (this.#checking.get(id) ?? this.#verify(id, address, credentials.password, hash));
+  }
+
+  #verify(id: string, address: string, password: Buffer, hash: string): Promise<boolean | "busy"> {
+    const checking = this.#queue
+      .run(clientKey(address), () => matchesHash(password, hash).catch(() => false))
+      .then((result) => {
+        this.#checking.delete(id);
+        if (result === true) this.#remember(id);
+        return result;
+      });
+    this.#checking.set(id, checking);
+    return checking;
+  }
+
+  #remember(id: string): void {
+    const [oldest = ""] = this.#correct;
+    if (this.#correct.size >= maxCached) this.#correct.delete(oldest);
+    this.#correct.add(id);
+  }
+
+  #hashesOf(filter: BasicAuth): ReadonlyMap<string, string> {
+    const hashes = this.#hashes.get(filter) ?? hashesByUser(filter.users);
+    this.#hashes.set(filter, hashes);
+    return hashes;
   }
 }
 
-export function signInPage(realm: string): OwnAnswer {
-  const page = errorPage(401);
+function challenge(realm: string): AccessVerdict {
   const quoted = realm.replace(/["\\]/g, "\\$&").replace(/[^\x20-\x7e]/g, "?");
-  return { ...page, headers: [...page.headers, "www-authenticate", `Basic realm="${quoted}", charset="UTF-8"`] };
+  return denied(401, ["www-authenticate", `Basic realm="${quoted}", charset="UTF-8"`]);
 }

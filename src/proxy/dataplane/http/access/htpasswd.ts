@@ -1,70 +1,55 @@
-import { Buffer } from "node:buffer";
-import { createHash, timingSafeEqual } from "node:crypto";
+import { Buffer, isUtf8 } from "node:buffer";
+import { timingSafeEqual } from "node:crypto";
+import { hashScheme } from "../../../../ingress/htpasswd_file.ts";
+import { desCrypt } from "./des_crypt.ts";
+import { digest, md5Crypt, shaCrypt } from "./digest_crypt.ts";
 
-/** Passwords as files of htpasswd have them. */
+/** The cost of the MD5 and SHA schemes grows with the password's length. htpasswd accepts 255 bytes. */
+const maxPasswordBytes = 1024;
+/** bcrypt ignores the rest of a password, but Bun would hash a longer one first. */
+const bcryptBytes = 72;
 
-/** Whether the password is that of the hash: bcrypt, apr1, MD5's crypt, {SHA} or {SSHA}. Others are nobody's. */
-export function fitsHash(password: Buffer, hash: string): boolean | Promise<boolean> {
-  const [, magic = "", salt = ""] = /^(\$apr1\$|\$1\$)([^$]{0,8})\$/.exec(hash) ?? [];
-  if (magic !== "") return isSame(md5Crypt(password, salt, magic), hash);
-  if (/^\$2[aby]\$/.test(hash)) return fitsBcrypt(password, hash);
-  if (hash.startsWith("{SHA}")) return isSame(sha1(password).toString("base64"), hash.slice(5));
-  if (hash.startsWith("{SSHA}")) {
-    const stored = Buffer.from(hash.slice(6), "base64");
-    return isSame(sha1(password, stored.subarray(20)).toString("hex"), stored.toString("hex", 0, 20));
+/** Whether a password matches an htpasswd hash. The slow schemes do not block the event loop. */
+export async function matchesHash(password: Buffer, hash: string): Promise<boolean> {
+  if (password.length > maxPasswordBytes || password.includes(0)) return false;
+  const scheme = hashScheme(hash);
+  switch (scheme) {
+    case "bcrypt":
+      return matchesBcrypt(password, hash);
+    case "md5":
+      return isEqual(await md5Crypt(password, hash), hash);
+    case "sha256":
+    case "sha512":
+      return isEqual(await shaCrypt(scheme, password, hash), hash);
+    case "des":
+      return isEqual(desCrypt(password, hash.slice(0, 2)), hash);
+    case "sha1":
+    case "saltedSha1": {
+      const stored = Buffer.from(hash.slice(hash.indexOf("}") + 1), "base64");
+      return isEqual(digest("sha1", [password, stored.subarray(20)]), stored.subarray(0, 20));
+    }
+    case "plain":
+      return isEqual(password, hash.slice("{PLAIN}".length));
+    default:
+      return false;
   }
-  return false;
 }
 
-/** In a thread of the runtime's: it takes its time on purpose. Only Bun has it. */
-async function fitsBcrypt(password: Buffer, hash: string): Promise<boolean> {
-  if (typeof Bun === "undefined" || password.length === 0) return false;
-  try {
-    return await Bun.password.verify(new Uint8Array(password), hash, "bcrypt");
-  } catch {
-    return false;
-  }
+async function matchesBcrypt(password: Buffer, hash: string): Promise<boolean> {
+  // Bun's runs on another thread, but rejects an empty password.
+  if (typeof Bun !== "undefined" && password.length > 0)
+    return Bun.password.verify(new Uint8Array(password.subarray(0, bcryptBytes)), hash, "bcrypt");
+  return matchesPortableBcrypt(password, hash);
 }
 
-const sha1 = (...parts: readonly Uint8Array[]) => digest("sha1", parts);
-const md5 = (...parts: readonly Uint8Array[]) => digest("md5", parts);
-
-function digest(name: string, parts: readonly Uint8Array[]): Buffer {
-  const hash = createHash(name);
-  for (const part of parts) hash.update(part);
-  return hash.digest();
+/** For Deno. It takes text, so a password that is not UTF-8 never matches. */
+export async function matchesPortableBcrypt(password: Buffer, hash: string): Promise<boolean> {
+  const { compare } = await import("bcryptjs");
+  return isUtf8(password) && compare(password.toString(), hash);
 }
 
-function isSame(a: string, b: string): boolean {
-  const [left, right] = [Buffer.from(a), Buffer.from(b)];
-  return left.length === right.length && timingSafeEqual(left, right);
-}
-
-const alphabet = "./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
-const rounds = 1000;
-
-/** Poul-Henning Kamp's crypt(3), and Apache's variant of it, which differs in `magic` alone. */
-function md5Crypt(password: Buffer, saltText: string, magic: string): string {
-  const salt = Buffer.from(saltText);
-  const inner = md5(password, salt, password);
-  const parts: Uint8Array[] = [password, Buffer.from(magic), salt];
-  for (let left = password.length; left > 0; left -= 16) parts.push(inner.subarray(0, Math.min(16, left)));
-  for (let bits = password.length; bits > 0; bits >>= 1)
-    parts.push((bits & 1) === 1 ? Buffer.from([0]) : password.subarray(0, 1));
-  let hash = md5(...parts);
-  for (let round = 0; round < rounds; round++) {
-    const isOdd = (round & 1) === 1;
-    const middle: Uint8Array[] = [];
-    if (round % 3 !== 0) middle.push(salt);
-    if (round % 7 !== 0) middle.push(password);
-    hash = isOdd ? md5(password, ...middle, hash) : md5(hash, ...middle, password);
-  }
-  let text = "";
-  const put = (value: number, digits: number) => {
-    for (let at = 0; at < digits; at++) text += alphabet[(value >> (at * 6)) & 63];
-  };
-  const byte = (at: number) => hash[at] ?? 0;
-  for (let at = 0; at < 5; at++) put((byte(at) << 16) | (byte(at + 6) << 8) | byte(at === 4 ? 5 : at + 12), 4);
-  put(byte(11), 2);
-  return `${magic}${saltText}$${text}`;
+/** Compares digests, so that the time reveals neither content nor length. */
+function isEqual(a: string | Buffer, b: string | Buffer): boolean {
+  const of = (value: string | Buffer) => digest("sha256", [typeof value === "string" ? Buffer.from(value) : value]);
+  return timingSafeEqual(of(a), of(b));
 }

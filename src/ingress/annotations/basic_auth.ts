@@ -1,0 +1,67 @@
+import { hashesByUser, hashScheme, htpasswdLines } from "../htpasswd_file.ts";
+import type { BasicAuth } from "../http_access.ts";
+import type { AnnotationContext } from "./context.ts";
+import type { Annotations } from "./reader.ts";
+import { decoded, foreignProblem, parseReference, type Reference } from "./references.ts";
+
+const maxReportedUsers = 10;
+
+/** Undefined if the Ingress has no basic authentication, or is closed because it cannot be enforced. */
+export function basicAuthOf(given: Annotations, context: AnnotationContext): BasicAuth | undefined {
+  const type = given.take("auth-type");
+  const secret = given.take("auth-secret");
+  const secretType = given.take("auth-secret-type") ?? "auth-file";
+  const realm = given.take("auth-realm") ?? "";
+  const close = (name: string, reason: string) => void given.guard(name, reason);
+  if (type === undefined) {
+    if (secret !== undefined) given.ignore("auth-secret", 'no password is required unless auth-type is "basic"');
+    return undefined;
+  }
+  if (type !== "basic") return close("auth-type", `${JSON.stringify(type)} is not supported; use "basic"`);
+  if (secretType !== "auth-file" && secretType !== "auth-map")
+    return close("auth-secret-type", `${JSON.stringify(secretType)} is neither "auth-file" nor "auth-map"`);
+  if (secret === undefined) return close("auth-type", "auth-secret is missing");
+  const reference = parseReference(secret, context);
+  if ("problem" in reference) return close("auth-secret", reference.problem);
+  // A map would turn any key of any Secret into a password. Files in other namespaces stay valid for compatibility.
+  if (reference.isForeign && secretType === "auth-map")
+    return close("auth-secret", foreignProblem("Secret", reference));
+  const found = context.objects.secret(reference.namespace, reference.name);
+  if (found === undefined) return close("auth-secret", `Secret "${secret}" does not exist`);
+  const { data = {} } = found;
+  const file = secretType === "auth-map" ? mapAsFile(data) : data.auth === undefined ? undefined : decoded(data.auth);
+  if (file === undefined) return close("auth-secret", `Secret "${secret}" has no key "auth" with an htpasswd file`);
+  const users = htpasswdLines(file);
+  reportUsers(users, reference, context);
+  return { type: "basicAuth", realm, users };
+}
+
+/** Each key is a user and each value a hash. */
+function mapAsFile(data: Readonly<Record<string, string>>): string {
+  const hashOf = (value: string) => /^\uFEFF?([^\r\n]*)/.exec(decoded(value))?.[1];
+  return Object.entries(data)
+    .map(([user, value]) => `${user}:${hashOf(value)}`)
+    .sort()
+    .join("\n");
+}
+
+function reportUsers(lines: readonly string[], reference: Reference, { report }: AnnotationContext): void {
+  const { namespace, name, isForeign } = reference;
+  const hashes = hashesByUser(lines);
+  const unusable = [...hashes].flatMap(([user, hash]) => {
+    const scheme = hashScheme(hash);
+    // The user names of another namespace are not for the readers of this one's events.
+    return typeof scheme === "string" ? [] : [`${isForeign ? "a user" : JSON.stringify(user)} has ${scheme.problem}`];
+  });
+  if (isForeign)
+    report(
+      "SecretInOtherNamespace",
+      `auth-secret ${namespace}/${name} is in another namespace. Wherry uses it, but ingress-nginx rejects this by default; copy the Secret into the namespace of the Ingress`,
+    );
+  if (hashes.size === 0)
+    report("PasswordUnusable", `Secret "${name}" lists no user, so nobody can sign in. Add users with "htpasswd -B"`);
+  if (unusable.length === 0) return;
+  const more = unusable.length > maxReportedUsers ? ` (and ${unusable.length - maxReportedUsers} more)` : "";
+  const listed = `${unusable.slice(0, maxReportedUsers).join(", ")}${more}`;
+  report("PasswordUnusable", `some users of Secret "${name}" cannot sign in: ${listed}. Hash with "htpasswd -B"`);
+}

@@ -1,0 +1,115 @@
+import { X509Certificate } from "node:crypto";
+import { RE2JS } from "re2js";
+import { type ClientCertificate, clientCertificateHeaders } from "../http_access.ts";
+import type { HttpFilter } from "../http_state.ts";
+import { pemBlocks } from "../pem.ts";
+import type { AnnotationContext } from "./context.ts";
+import type { Annotations } from "./reader.ts";
+import { decoded, foreignProblem, parseReference } from "./references.ts";
+import { defined, wholeNumber } from "./values.ts";
+
+const modes = ["on", "optional", "optional_no_ca", "off"] as const;
+const options = [
+  "auth-tls-verify-depth",
+  "auth-tls-match-cn",
+  "auth-tls-error-page",
+  "auth-tls-pass-certificate-to-upstream",
+];
+
+/** A header name with every combination of "-" and "_". */
+const spellings = (name: string): string[] =>
+  name.includes("-")
+    ? spellings(name.replace("-", ":")).flatMap((one) => ["-", "_"].map((c) => one.replace(":", c)))
+    : [name];
+
+/** A backend that trusts the ssl-client-* headers must not get a client's own, even if verification is off. */
+const withoutCertificate: HttpFilter = {
+  type: "requestHeaders",
+  change: { remove: clientCertificateHeaders.flatMap(spellings), set: [{ name: "ssl-client-verify", value: "NONE" }] },
+};
+
+/** Undefined if the Ingress has no client certificates, or is closed because they cannot be enforced. */
+export function clientCertificateFilter(given: Annotations, context: AnnotationContext): HttpFilter | undefined {
+  const mode = given.take("auth-tls-verify-client");
+  const secret = given.take("auth-tls-secret");
+  if (mode === "off" || mode === "false" || !given.has("auth-tls-secret")) {
+    const isOff = mode === "off" || mode === "false";
+    if (mode !== undefined && !isOff) given.guard("auth-tls-verify-client", "auth-tls-secret is missing");
+    if (given.take("auth-tls-match-cn") !== undefined)
+      given.guard("auth-tls-match-cn", "client certificates are not verified");
+    for (const name of options) given.take(name);
+    return isOff && secret !== undefined ? withoutCertificate : undefined;
+  }
+  const verify = modes.find((known) => known === (mode ?? "on"));
+  if (verify === undefined)
+    given.ignore("auth-tls-verify-client", `${JSON.stringify(mode)} is not one of ${modes.join(", ")}; "on" applies`);
+  const settings = {
+    verify: verify === undefined || verify === "off" ? "on" : verify,
+    depth: depthOf(given),
+    ...defined("subjectPattern", subjectPatternOf(given)),
+    ...defined("errorPage", errorPageOf(given)),
+    passCertificate: given.flag("auth-tls-pass-certificate-to-upstream") === true,
+  } satisfies Partial<ClientCertificate>;
+  const trust = trustOf(secret ?? "", context);
+  if (!("problem" in trust)) return { type: "clientCertificate", ...trust, ...settings };
+  given.guard("auth-tls-secret", trust.problem);
+  return undefined;
+}
+
+function trustOf(
+  text: string,
+  context: AnnotationContext,
+): Pick<ClientCertificate, "ca" | "crl"> | { problem: string } {
+  const reference = parseReference(text, context);
+  if ("problem" in reference) return reference;
+  if (reference.isForeign) return { problem: foreignProblem("Secret", reference) };
+  const secret = context.objects.secret(reference.namespace, reference.name);
+  if (secret === undefined) return { problem: `Secret "${text}" does not exist` };
+  const { "ca.crt": ca = "", "ca.crl": crl } = secret.data ?? {};
+  const certificates = pemBlocks(decoded(ca), "CERTIFICATE");
+  if (certificates.length === 0 || !certificates.every(isCertificate))
+    return { problem: `Secret "${text}" has no key "ca.crt" with valid PEM certificates` };
+  if (crl === undefined || crl === "") return { ca: certificates.join("") };
+  const lists = pemBlocks(decoded(crl), "X509 CRL");
+  if (lists.length === 0) return { problem: `the key "ca.crl" of Secret "${text}" is not a PEM revocation list` };
+  return { ca: certificates.join(""), crl: lists.join("") };
+}
+
+function isCertificate(pem: string): boolean {
+  try {
+    return new X509Certificate(pem).raw.length > 0;
+  } catch {
+    return false;
+  }
+}
+
+function depthOf(given: Annotations): number {
+  const depth = given.read("auth-tls-verify-depth", wholeNumber);
+  if (depth !== undefined)
+    given.ignore("auth-tls-verify-depth", `${depth} is enforced only for the intermediate CAs that ca.crt contains`);
+  return depth || 1;
+}
+
+function subjectPatternOf(given: Annotations): string | undefined {
+  const pattern = given.take("auth-tls-match-cn");
+  if (pattern === undefined) return undefined;
+  if (pattern.startsWith("CN=") && isRegex(pattern)) return pattern;
+  given.guard("auth-tls-match-cn", `${JSON.stringify(pattern)} is not "CN=" followed by an RE2 regular expression`);
+  return undefined;
+}
+
+function isRegex(pattern: string): boolean {
+  try {
+    RE2JS.compile(pattern);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+function errorPageOf(given: Annotations): string | undefined {
+  const url = given.take("auth-tls-error-page");
+  if (url === undefined || /^https?:\/\/[!-#%-~]+$/.test(url)) return url;
+  given.ignore("auth-tls-error-page", `${JSON.stringify(url)} is not an http or https URL without variables`);
+  return undefined;
+}

@@ -1,0 +1,229 @@
+import { unsupportedVariable } from "../auth_variables.ts";
+import type { AuthCacheSettings, AuthService, AuthSubrequest } from "../http_access.ts";
+import { findBackendForHost } from "../service_backends.ts";
+import type { AnnotationContext } from "./context.ts";
+import type { Annotations } from "./reader.ts";
+import { foreignProblem, parseReference } from "./references.ts";
+import { parseSnippet } from "./snippets.ts";
+import { defined, words } from "./values.ts";
+
+type Header = AuthSubrequest["headers"][number];
+
+const timeoutMs = 30_000;
+const methods = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "TRACE"];
+const headerName = /^[\w-]+$/;
+/** The proxy writes these itself, from the framing of a message. */
+const framingHeader = /^(connection|content-length|expect|keep-alive|te|trailer|transfer-encoding|upgrade)$/;
+const dependents = [
+  "auth-method",
+  "auth-signin-redirect-param",
+  "auth-request-redirect",
+  "auth-proxy-set-headers",
+  "auth-always-set-cookie",
+  "auth-cache-key",
+  "auth-cache-duration",
+  "auth-response-headers",
+  "auth-snippet",
+];
+
+/** Undefined if the Ingress has no forward authentication, or is closed because it cannot be enforced. */
+export function authServiceOf(given: Annotations, context: AnnotationContext): AuthService | undefined {
+  const global = given.take("enable-global-auth");
+  if (!given.has("auth-url")) {
+    // These rely on the global-auth-url of ingress-nginx's ConfigMap.
+    const reason = "there is no global authentication service; set auth-url";
+    if (global !== undefined && !/^(false|f|0|off)$/i.test(global)) given.guard("enable-global-auth", reason);
+    if (given.take("auth-signin") !== undefined) given.guard("auth-signin", reason);
+    for (const name of dependents) if (given.take(name) !== undefined) given.ignore(name, "auth-url is not set");
+    return undefined;
+  }
+  const text = withConstants(given.take("auth-url") ?? "", context);
+  const url = parseAuthUrl(text);
+  const subrequest = subrequestOf(given, "problem" in url ? "/" : url.target, context);
+  const service = "problem" in url ? url : locate(url, subrequest, context);
+  if (!("problem" in service)) return service;
+  given.guard("auth-url", service.problem);
+  return undefined;
+}
+
+/** Replaces the variables that are the same for every request. */
+function withConstants(template: string, { ingress: { metadata } }: AnnotationContext): string {
+  return template
+    .replace(/\$(namespace\b|\{namespace\})/g, metadata.namespace ?? "")
+    .replace(/\$(ingress_name\b|\{ingress_name\})/g, metadata.name);
+}
+
+function templateProblem(template: string): string | undefined {
+  const variable = unsupportedVariable(template);
+  if (variable !== undefined) return `the variable ${variable} is not supported`;
+  return /(?!\t)\p{Cc}/u.test(template) ? `${JSON.stringify(template)} contains a control character` : undefined;
+}
+
+interface AuthUrl {
+  readonly isSecure: boolean;
+  /** Undefined for the host of the request. */
+  readonly host: string | undefined;
+  readonly port: number;
+  readonly target: string;
+}
+
+function parseAuthUrl(text: string): AuthUrl | { problem: string } {
+  if (text === "") return { problem: "it is empty" };
+  const [, scheme, authority = "", rest = ""] =
+    /^(https?):\/\/(\S+?)((?:[/?]|\$(?:request_)?uri\b)\S*)?$/i.exec(text) ?? [];
+  const [, host, portText] = /^(\[[\da-f:.]+\]|[^:@#]+)(?::(\d{1,5}))?$/i.exec(authority) ?? [];
+  const isSecure = scheme?.toLowerCase() === "https";
+  const port = Number(portText ?? (isSecure ? 443 : 80));
+  if (host === undefined || port < 1 || port > 65535)
+    return { problem: `${JSON.stringify(text)} is not of the form http[s]://HOST[:PORT]/PATH` };
+  const problem = templateProblem(rest);
+  if (problem !== undefined) return { problem };
+  const target = rest.replace(/#.*/, "").replace(/^(?=\?|$)/, "/");
+  if (!host.includes("$")) return { isSecure, host: host.toLowerCase(), port, target };
+  if (/^\$\{?(best_http_|http_)?host\}?$/.test(host) && port === (isSecure ? 443 : 80))
+    return { isSecure, host: undefined, port, target };
+  return { problem: `a client could choose the server ${JSON.stringify(authority)}; use a fixed name or only $host` };
+}
+
+function locate(
+  { isSecure, host, port }: AuthUrl,
+  subrequest: AuthSubrequest,
+  { ingress, objects }: AnnotationContext,
+): AuthService | { problem: string } {
+  const ownHosts = [...new Set((ingress.spec.rules ?? []).map((rule) => rule.host?.toLowerCase() ?? ""))];
+  if (host === undefined) return { subrequest, ownHosts, isSecure };
+  const isDefaultPort = port === (isSecure ? 443 : 80);
+  // Only its own hosts: any namespace could claim another name with an Ingress, and then approve these requests.
+  if (isDefaultPort && ownHosts.includes(host)) return { subrequest, ownHosts, fixedHost: host, isSecure };
+  const found = findBackendForHost(objects, host, port);
+  if ("problem" in found) return found;
+  const isName = /[a-z]/.test(host) && !host.startsWith("[");
+  const backend = {
+    key: `auth/${host}:${port}`,
+    weight: 1,
+    ...found.target,
+    protocol: isSecure ? "https" : "http",
+    ...(isSecure && isName ? { tls: { serverName: host.replace(/\.$/, "") } } : {}),
+  } as const;
+  // As in ingress-nginx, the Host header has no port.
+  return { subrequest, backend, authority: host };
+}
+
+function subrequestOf(given: Annotations, target: string, context: AnnotationContext): AuthSubrequest {
+  const method = given.take("auth-method") ?? "GET";
+  if (!methods.includes(method))
+    given.guard("auth-method", `${JSON.stringify(method)} is not one of ${methods.join(", ")}`);
+  const redirect = harmlessTemplate(given, "auth-request-redirect", context);
+  return {
+    method: methods.includes(method) ? method : "GET",
+    target,
+    headers: [
+      ...(redirect === undefined ? [] : [{ name: "x-auth-request-redirect", value: redirect }]),
+      ...checkedHeaders(given, "auth-proxy-set-headers", context, (text) => configMapHeaders(text, context)),
+      ...checkedHeaders(given, "auth-snippet", context, snippetHeaders),
+    ],
+    responseHeaders: responseHeadersOf(given),
+    ...defined("signInUrl", signInUrlOf(given, context)),
+    alwaysSetCookie: given.flag("auth-always-set-cookie") === true,
+    timeoutMs,
+    ...defined("cache", cacheOf(given, context)),
+  };
+}
+
+/** An annotation whose absence admits nobody. */
+function harmlessTemplate(given: Annotations, name: string, context: AnnotationContext): string | undefined {
+  const template = withConstants(given.take(name) ?? "", context);
+  const problem = templateProblem(template);
+  if (problem !== undefined) given.ignore(name, problem);
+  return problem === undefined && template !== "" ? template : undefined;
+}
+
+function responseHeadersOf(given: Annotations): string[] {
+  const names = [...new Set(words(given.take("auth-response-headers")?.toLowerCase() ?? ""))];
+  const isValid = (name: string) => headerName.test(name) && !framingHeader.test(name) && name !== "host";
+  const invalid = names.find((name) => !isValid(name));
+  if (invalid !== undefined)
+    given.guard("auth-response-headers", `${JSON.stringify(invalid)} is not a header that can be copied`);
+  return names.filter(isValid);
+}
+
+/** The service may base its decision on these headers, so a problem with one of them closes the Ingress. */
+function checkedHeaders(
+  given: Annotations,
+  annotation: string,
+  context: AnnotationContext,
+  read: (text: string) => readonly Header[] | { problem: string },
+): Header[] {
+  const text = given.take(annotation);
+  const found = text === undefined ? [] : read(text);
+  if ("problem" in found) {
+    given.guard(annotation, found.problem);
+    return [];
+  }
+  const headers = found.map(({ name, value }) => ({
+    name: name.toLowerCase(),
+    value: withConstants(value.trim(), context),
+  }));
+  for (const { name, value } of headers) {
+    const isSettable = headerName.test(name) && (value === "" || !framingHeader.test(name));
+    // The value may be a credential, so the event does not show it.
+    const problem = isSettable ? templateProblem(value)?.replace(/^".*"/s, "its value") : "it cannot be set";
+    if (problem === undefined) continue;
+    given.guard(annotation, `header ${JSON.stringify(name)}: ${problem}`);
+    return [];
+  }
+  return headers;
+}
+
+function configMapHeaders(text: string, context: AnnotationContext): Header[] | { problem: string } {
+  const reference = parseReference(text, context);
+  if ("problem" in reference) return reference;
+  if (reference.isForeign) return { problem: foreignProblem("ConfigMap", reference) };
+  const configMap = context.objects.configMap?.(reference.namespace, reference.name);
+  if (configMap === undefined) return { problem: `ConfigMap "${text}" does not exist` };
+  return Object.entries(configMap.data ?? {}).map(([name, value]) => ({ name, value }));
+}
+
+function snippetHeaders(text: string): Header[] | { problem: string } {
+  const directives = parseSnippet(text);
+  if (directives === undefined) return { problem: "it is not valid nginx configuration" };
+  const other = directives.find(({ name, args }) => name !== "proxy_set_header" || args.length !== 2);
+  if (other !== undefined)
+    return { problem: `it contains ${JSON.stringify(other.name)}; only "proxy_set_header NAME VALUE" is supported` };
+  return directives.map(({ args: [name = "", value = ""] }) => ({ name, value }));
+}
+
+/** Adds the URL of the request as a query parameter, unless the sign-in URL already has that parameter. */
+function signInUrlOf(given: Annotations, context: AnnotationContext): string | undefined {
+  const parameter = given.read("auth-signin-redirect-param", (text) => /^[\w.~-]+$/.exec(text)?.[0]) ?? "rd";
+  const template = harmlessTemplate(given, "auth-signin", context);
+  if (template === undefined) return undefined;
+  const [, url = "", query = "", fragment = ""] = /^([^?#]*)\??([^#]*)(.*)$/.exec(template) ?? [];
+  if (new URLSearchParams(query).get(parameter)) return template;
+  const added = `${parameter}=$pass_access_scheme://$http_host$escaped_request_uri`;
+  return `${url}?${query === "" ? "" : `${query}&`}${added}${fragment}`;
+}
+
+function cacheOf(given: Annotations, context: AnnotationContext): AuthCacheSettings | undefined {
+  const key = harmlessTemplate(given, "auth-cache-key", context);
+  const text = given.take("auth-cache-duration");
+  const durations = words(text ?? "200 202 401 5m").map(cacheDuration);
+  if (durations.includes(undefined))
+    given.ignore("auth-cache-duration", `${JSON.stringify(text)} is not like "200 202 5m, 401 30s"; nothing is cached`);
+  else if (key !== undefined) return { key, durations: durations.filter((duration) => duration !== undefined) };
+  else if (text !== undefined) given.ignore("auth-cache-duration", "nothing is cached without auth-cache-key");
+  return undefined;
+}
+
+const dayMs = 86_400_000;
+const unitMs = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: dayMs, w: 7 * dayMs, M: 30 * dayMs, y: 365 * dayMs };
+
+/** The arguments of nginx's `proxy_cache_valid`. */
+function cacheDuration(text: string): AuthCacheSettings["durations"][number] | undefined {
+  const [, codes = "", digits, unit] = /^((?:(?:\d{3}|any) +)*)(\d{1,9})(\w+)$/.exec(text) ?? [];
+  const factor = Object.entries(unitMs).find(([name]) => name === unit)?.[1];
+  if (factor === undefined) return undefined;
+  const ms = Number(digits) * factor;
+  if (codes.includes("any")) return { ms };
+  return { statuses: codes === "" ? [200, 301, 302] : codes.trim().split(/ +/).map(Number), ms };
+}

@@ -1,0 +1,24 @@
+import { dnsLabelProblems, dnsSubdomainProblems } from "../../kinds/names.ts";
+import type { AnnotationContext } from "./context.ts";
+
+export interface Reference {
+  readonly namespace: string;
+  readonly name: string;
+  /** Whether the object is in another namespace than the Ingress. */
+  readonly isForeign: boolean;
+}
+
+/** Parses an annotation that refers to a Secret or a ConfigMap as "name" or "namespace/name". */
+export function parseReference(text: string, { ingress }: AnnotationContext): Reference | { problem: string } {
+  const { namespace: own = "" } = ingress.metadata;
+  const [, prefix, name = ""] = /^(?:([^/]*)\/)?(.*)$/s.exec(text) ?? [];
+  const namespace = prefix || own;
+  if (dnsLabelProblems(namespace).length > 0 || dnsSubdomainProblems(name).length > 0)
+    return { problem: text === "" ? "it is empty" : `${JSON.stringify(text)} is not NAME or NAMESPACE/NAME` };
+  return { namespace, name, isForeign: namespace !== own };
+}
+
+export const foreignProblem = (kind: string, { namespace, name }: Reference): string =>
+  `${kind} ${namespace}/${name} is in another namespace; copy it into the namespace of the Ingress`;
+
+export const decoded = (base64: string): string => Buffer.from(base64, "base64").toString();

@@ -1,0 +1,43 @@
+/** The nginx variables that the forward authentication annotations may contain: "$name" or "${name}". */
+
+const names = [
+  "args",
+  "best_http_host",
+  "escaped_request_uri",
+  "host",
+  "is_args",
+  "pass_access_scheme",
+  "pass_port",
+  "pass_server_port",
+  "proxy_add_x_forwarded_for",
+  "query_string",
+  "remote_addr",
+  "remote_user",
+  "req_id",
+  "request_id",
+  "request_method",
+  "request_uri",
+  "scheme",
+  "server_port",
+  "uri",
+] as const;
+
+export type AuthVariable = (typeof names)[number] | `${"http" | "cookie" | "arg"}_${string}`;
+
+const reference = /\$(?:\{(\w+)\}|(\w*))/g;
+
+const isAuthVariable = (name: string): name is AuthVariable =>
+  names.some((known) => known === name) || /^(http|cookie|arg)_\w/.test(name);
+
+/** The first variable of a template that is not supported, as it is written. */
+export function unsupportedVariable(template: string): string | undefined {
+  return [...template.matchAll(reference)].find(([, a, b]) => !isAuthVariable((a ?? b ?? "").toLowerCase()))?.[0];
+}
+
+/** Replaces each variable once: a value that contains "$" stays as it is. */
+export function expandVariables(template: string, valueOfVariable: (name: AuthVariable) => string): string {
+  return template.replace(reference, (_, a: string | undefined, b: string | undefined) => {
+    const name = (a ?? b ?? "").toLowerCase();
+    return isAuthVariable(name) ? valueOfVariable(name) : "";
+  });
+}

@@ -1,0 +1,74 @@
+/** Ingresses with annotations, served by a real engine in front of local backends. */
+import { ingressRoutes } from "../../../../ingress/ingress_routes.ts";
+import { clusterOf, ingressOf, type PathSpec, stored } from "../../../../ingress/objects.test_support.ts";
+import type { ConfigMap } from "../../../../kinds/core/config_map.ts";
+import type { Secret } from "../../../../kinds/core/secret.ts";
+import type { EndpointSlice } from "../../../../kinds/discovery/endpoint_slice.ts";
+import { address, type Endpoint, HttpBench } from "../engine.test_support.ts";
+
+export type Texts = Readonly<Record<string, string>>;
+
+export const basic = (credentials: string) => ({
+  authorization: `Basic ${Buffer.from(credentials).toString("base64")}`,
+});
+
+/** An Ingress with the given annotations of ingress-nginx. By default it sends "app.test" to the Service "app". */
+export function annotated(name: string, annotations: Texts, path: Partial<PathSpec> = {}) {
+  const all = Object.entries(annotations).map(([key, value]) => [`nginx.ingress.kubernetes.io/${key}`, value]);
+  return ingressOf(name, { annotations: Object.fromEntries(all), paths: [{ host: "app.test", to: "app", ...path }] });
+}
+
+export class AccessBench extends HttpBench {
+  /** By Service name. "app" responds with the request's headers as JSON. */
+  readonly services = new Map<string, Endpoint[]>();
+  readonly secrets = new Map<string, Texts>();
+  readonly configMaps = new Map<string, Texts>();
+
+  constructor() {
+    super();
+    const echo = (request: Request) =>
+      Response.json(Object.fromEntries(request.headers), { status: Number(request.headers.get("x-status") ?? 200) });
+    this.services.set("app", [this.backend(echo)]);
+  }
+
+  /** Returns the events that the Ingresses get. */
+  async serve(...ingresses: ReturnType<typeof annotated>[]): Promise<string[]> {
+    const secrets = [...this.secrets].map(([name, texts]) => {
+      const data = Object.entries(texts).map(([key, text]) => [key, Buffer.from(text).toString("base64")]);
+      return stored<Secret>({ metadata: { name }, data: Object.fromEntries(data) });
+    });
+    const objects = {
+      ...clusterOf(ingresses, { secrets }),
+      configMap: (_namespace: string, name: string) =>
+        stored<ConfigMap>({ metadata: { name }, data: { ...this.configMaps.get(name) } }),
+      slices: (_namespace: string, name: string) =>
+        (this.services.get(name) ?? []).map(({ port }) =>
+          stored<EndpointSlice>({
+            metadata: { name },
+            addressType: "IPv4",
+            ports: [{ name: "http", port, protocol: "TCP" }],
+            endpoints: [{ addresses: [address] }],
+          }),
+        ),
+    };
+    const { plain, secure, findings } = ingressRoutes(objects, Date.now());
+    const listeners = [plain, secure].map((hosts, at) => ({ port: 0, address, tls: at === 1, hosts }));
+    // As over the control socket, no object keeps its identity.
+    await this.engine.apply(JSON.parse(JSON.stringify({ listeners, certificates: [] }))).opened;
+    [this.port = 0, this.securePort = 0] = this.engine.boundPorts;
+    return findings.map(({ reason, message }) => `${reason}: ${message}`);
+  }
+
+  async status(headers: Texts = {}, path = "/", host = "app.test"): Promise<number> {
+    const response = await this.get(host, path, { headers });
+    await response.arrayBuffer();
+    return response.status;
+  }
+
+  /** The headers that the backend receives. */
+  async received(headers: Texts = {}, path = "/"): Promise<Texts> {
+    const response = await this.get("app.test", path, { headers });
+    if (response.status !== 200) throw new Error(`status ${response.status}`);
+    return (await response.json()) as Texts;
+  }
+}

@@ -1,0 +1,97 @@
+import { Buffer, isUtf8 } from "node:buffer";
+import { type AuthSubrequest, clientCertificateHeaders } from "../../../../ingress/http_access.ts";
+import type { HttpHeaderChange } from "../../../../ingress/http_state.ts";
+import { type Headers, isSafeHeader } from "../message_head.ts";
+import type { ClientRequest } from "../parties.ts";
+import type { RequestVariables } from "./request_variables.ts";
+import type { SubrequestResponse } from "./subrequest.ts";
+import { type AccessVerdict, canonicalName, denied, headerValues, spellingsOf } from "./verdict.ts";
+
+/** The headers of an authentication subrequest, and what its response means for the original request. */
+
+const defaultHeaders: AuthSubrequest["headers"] = [
+  { name: "x-request-id", value: "$req_id" },
+  { name: "x-original-url", value: "$scheme://$http_host$request_uri" },
+  { name: "x-original-uri", value: "$request_uri" },
+  { name: "x-original-method", value: "$request_method" },
+  { name: "x-scheme", value: "$pass_access_scheme" },
+  { name: "x-sent-from", value: "nginx-ingress-controller" },
+  { name: "x-real-ip", value: "$remote_addr" },
+  { name: "x-forwarded-for", value: "$remote_addr" },
+  { name: "x-auth-request-redirect", value: "$request_uri" },
+];
+
+/** Authentication services take these for the proxy's description of the request, so a client must not supply them. */
+const describesRequest = /^(x-forwarded-|x-original-|forwarded$)/;
+
+/** nginx's `add_header` applies to these unless it is marked `always`. */
+const cookieStatuses = [200, 201, 204, 206, 301, 302, 303, 304, 307, 308];
+
+/** `certificate`: the ssl-client-* headers, if the route verifies client certificates. */
+export function subrequestHeaders(
+  { headers: configured }: AuthSubrequest,
+  variables: RequestVariables,
+  certificate: HttpHeaderChange["set"] = [],
+): string[] {
+  const own = new Map(certificate.map(({ name, value }) => [name, value]));
+  for (const { name, value } of [...defaultHeaders, ...configured]) own.set(name, variables.expand(value));
+  const reserved = new Set([...own.keys(), ...clientCertificateHeaders].map(canonicalName));
+  const headers: string[] = [];
+  for (let at = 0; at < variables.forwarded.length; at += 2) {
+    const [name = "", value = ""] = variables.forwarded.slice(at, at + 2);
+    const canonical = canonicalName(name);
+    if (!reserved.has(canonical) && !describesRequest.test(canonical)) headers.push(name, value);
+  }
+  for (const [name, value] of own)
+    if (name !== "host" && value !== "" && isSafeHeader(name, value)) headers.push(name, value);
+  return headers;
+}
+
+/** Removes the client's own versions of the headers that the authentication service supplies. */
+export function withoutIdentity({ responseHeaders }: AuthSubrequest, request: ClientRequest): HttpHeaderChange {
+  return { remove: spellingsOf(responseHeaders, request) };
+}
+
+/** `response` has the status 2xx, 401 or 403. */
+export function verdictOf(
+  subrequest: AuthSubrequest,
+  { status, headers }: SubrequestResponse,
+  request: ClientRequest,
+  variables: RequestVariables,
+): AccessVerdict {
+  const cookies = headerValues(headers, "set-cookie");
+  if (status === 401 || status === 403) {
+    const redirects = status === 401 && subrequest.signInUrl !== undefined;
+    const setCookies = redirects || subrequest.alwaysSetCookie ? named("set-cookie", cookies) : [];
+    if (redirects) return signInRedirect(subrequest.signInUrl, variables, setCookies);
+    const challenges = status === 401 ? named("www-authenticate", headerValues(headers, "www-authenticate")) : [];
+    return denied(status, [...challenges, ...setCookies]);
+  }
+  const identity = subrequest.responseHeaders
+    .map((name) => ({ name, value: asText(headerValues(headers, name).join(", ")) }))
+    .filter(({ value }) => value !== "");
+  // The backend and the service log the same request ID.
+  const id = subrequest.responseHeaders.includes("x-request-id")
+    ? []
+    : [{ name: "x-request-id", value: variables.get("req_id") }];
+  const requestChange = { ...withoutIdentity(subrequest, request), set: [...identity, ...id] };
+  if (cookies.length === 0) return { requestChange };
+  const add = cookies.map((cookie) => ({ name: "set-cookie", value: asText(cookie) }));
+  return {
+    requestChange,
+    responseChange: { add, ...(subrequest.alwaysSetCookie ? {} : { statuses: cookieStatuses }) },
+  };
+}
+
+export function signInRedirect(url: string, variables: RequestVariables, cookies: Headers = []): AccessVerdict {
+  const headers = ["location", variables.expandUrl(url), "cache-control", "no-store", ...cookies];
+  return { denial: { status: 302, headers, body: "" } };
+}
+
+const named = (name: string, values: readonly string[]): Headers => values.flatMap((value) => [name, value]);
+
+/** A header change holds text, which is sent as UTF-8. */
+function asText(value: string): string {
+  const bytes = Buffer.from(value, "latin1");
+  return isUtf8(bytes) ? bytes.toString() : value;
+}

@@ -1,0 +1,52 @@
+import type { Clock } from "../../../../env/clock.ts";
+
+export interface FairQueueLimits {
+  readonly total: number;
+  readonly perClient: number;
+  /** A job that has waited longer is not started. */
+  readonly waitMs: number;
+}
+
+/** Runs one job at a time and serves clients round robin, so that one client's jobs do not starve another's. */
+export class FairQueue {
+  readonly #clock: Clock;
+  readonly #limits: FairQueueLimits;
+  /** The first client is served next. */
+  readonly #waiting = new Map<string, (() => void)[]>();
+  #size = 0;
+  #isRunning = false;
+
+  constructor(clock: Clock, limits: FairQueueLimits) {
+    this.#clock = clock;
+    this.#limits = limits;
+  }
+
+  /** Resolves to "busy", without running the job, if the queue is full or the wait was too long. */
+  async run<T>(client: string, job: () => Promise<T>): Promise<T | "busy"> {
+    const queuedMs = this.#clock.monotonicMs();
+    if (this.#isRunning) {
+      const jobs = this.#waiting.get(client) ?? [];
+      if (this.#size >= this.#limits.total || jobs.length >= this.#limits.perClient) return "busy";
+      this.#waiting.set(client, jobs);
+      this.#size++;
+      await new Promise<void>((start) => jobs.push(start));
+    }
+    this.#isRunning = true;
+    try {
+      return this.#clock.monotonicMs() - queuedMs > this.#limits.waitMs ? "busy" : await job();
+    } finally {
+      this.#startNext();
+    }
+  }
+
+  #startNext(): void {
+    const [next] = this.#waiting;
+    this.#isRunning = next !== undefined;
+    if (next === undefined) return;
+    const [client, jobs] = next;
+    this.#waiting.delete(client);
+    this.#size--;
+    jobs.shift()?.();
+    if (jobs.length > 0) this.#waiting.set(client, jobs);
+  }
+}

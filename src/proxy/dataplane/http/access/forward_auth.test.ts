@@ -1,0 +1,237 @@
+import { afterEach, beforeEach, describe, expect, test } from "bun:test";
+import { realClock } from "../../../../env/real/clock.ts";
+import type { ForwardAuth } from "../../../../ingress/http_access.ts";
+import { address } from "../engine.test_support.ts";
+import { AccessBench, annotated, basic, type Texts } from "./access.test_support.ts";
+import { AuthCache } from "./auth_cache.ts";
+
+const url = { "auth-url": "http://auth.shop.svc.cluster.local/check" };
+
+let bench: AccessBench;
+let calls: { method: string; url: string; headers: Texts; body: string }[];
+let respond: (request: Request) => Response | Promise<Response>;
+const respondWith = (status: number, headers: [string, string][] = []) => {
+  respond = () => new Response(status === 204 ? null : "from the service", { status, headers });
+};
+
+beforeEach(() => {
+  bench = new AccessBench();
+  calls = [];
+  respondWith(200);
+  const service = bench.backend(async (request) => {
+    const { method, url } = request;
+    calls.push({ method, url, headers: Object.fromEntries(request.headers), body: await request.text() });
+    return respond(request);
+  });
+  bench.services.set("auth", [service]);
+});
+afterEach(() => bench.close());
+
+test("2xx admits, 401 and 403 deny, and every other response is an error", async () => {
+  expect(await bench.serve(annotated("web", url))).toEqual([]);
+  const expected = { 200: 200, 202: 200, 204: 200, 401: 401, 403: 403, 302: 500, 404: 500, 429: 500, 503: 500 };
+  for (const [given, status] of Object.entries(expected)) {
+    respondWith(Number(given), [["www-authenticate", "Bearer"]]);
+    const response = await bench.get("app.test", "/");
+    expect([given, response.status]).toEqual([given, status]);
+    expect(response.headers.get("www-authenticate")).toBe(status === 401 ? "Bearer" : null);
+    expect(await response.text()).not.toContain("from the service");
+  }
+});
+
+test("the subrequest describes the request, has no body, and has no forged description", async () => {
+  bench.services.set("app", [
+    bench.backend(async (request) => new Response(`${request.headers.get("x-request-id")} ${await request.text()}`)),
+  ]);
+  await bench.serve(annotated("web", url));
+  const forged = ["x-original-url", "x_original_method", "x-forwarded-uri", "x-forwarded-host", "ssl-client-verify"];
+  const headers = { cookie: "session=1", ...Object.fromEntries(forged.map((name) => [name, "forged"])) };
+  const text = await bench.text("app.test:8080", "/a%20b?c=d", { method: "POST", body: "order", headers });
+  expect(calls).toMatchObject([{ method: "GET", url: url["auth-url"], body: "" }]);
+  expect(calls[0]?.headers).toMatchObject({
+    cookie: "session=1",
+    "x-original-url": "http://app.test:8080/a%20b?c=d",
+    "x-original-method": "POST",
+    "x-auth-request-redirect": "/a%20b?c=d",
+    "x-real-ip": address,
+    "x-forwarded-for": address,
+  });
+  expect(JSON.stringify(calls)).not.toContain("forged");
+  expect(text).toBe(`${calls[0]?.headers["x-request-id"]} order`);
+});
+
+test("the method, the URL and the headers of the subrequest can be configured", async () => {
+  bench.configMaps.set("extra", { "X-Tenant": "$namespace/$cookie_tenant\n", "X-Real-IP": "" });
+  const settings = {
+    "auth-url": `${url["auth-url"]}?host=$host&uri=$escaped_request_uri&token=$http_x_token`,
+    "auth-method": "POST",
+    "auth-request-redirect": "https://$host/back",
+    "auth-proxy-set-headers": "shop/extra",
+    "auth-snippet": "proxy_set_header X-Forwarded-Host $http_host; # comment\nproxy_set_header Host 'sso.test';",
+  };
+  expect(await bench.serve(annotated("web", settings))).toEqual([]);
+  await bench.status({ cookie: "a=b; tenant=$host", "x-token": "a b&admin=1#", x_tenant: "forged" }, "/a?b=c");
+  expect(calls).toMatchObject([
+    { method: "POST", url: "http://sso.test/check?host=app.test&uri=%2Fa%3Fb%3Dc&token=a%20b%26admin=1%23" },
+  ]);
+  const { headers = {} } = calls[0] ?? {};
+  expect(headers).toMatchObject({
+    "x-tenant": "shop/$host",
+    "x-forwarded-host": "app.test",
+    "x-auth-request-redirect": "https://app.test/back",
+  });
+  expect([headers["x-real-ip"], headers.x_tenant]).toEqual([undefined, undefined]);
+});
+
+test("a variable cannot lead the subrequest out of its path", async () => {
+  await bench.serve(annotated("web", { "auth-url": `${url["auth-url"]}/$http_x_token` }));
+  for (const token of ["../health", "%2e%2E%2fhealth", ".."])
+    expect(await bench.status({ "x-token": token })).toBe(403);
+  expect(calls).toEqual([]);
+});
+
+describe("auth-response-headers", () => {
+  const settings = { ...url, "auth-response-headers": "X-User, X-Groups,Authorization" };
+  const forged = { "x-user": "forged", x_user: "forged", "x.groups": "forged", "X-Groups": "forged" };
+
+  test("reach the backend, and the client's own never do", async () => {
+    const name = Buffer.from("Jürgen").toString("latin1");
+    const response = `HTTP/1.1 200 OK\r\nX-User: ${name}\r\nX-Other: no\r\nContent-Length: 0\r\n\r\n`;
+    const data = (socket: Bun.Socket) => void socket.write(Buffer.from(response, "latin1"));
+    const server = Bun.listen({ hostname: address, port: 0, socket: { data } });
+    bench.cleanUp(() => server.stop(true));
+    bench.services.set("auth", [{ address, port: server.port }]);
+    await bench.serve(annotated("web", settings));
+    const received = await bench.received({ ...forged, authorization: "forged" });
+    expect([name, "Jürgen"]).toContain(received["x-user"] ?? "");
+    expect(JSON.stringify(received)).not.toMatch(/forged|x-other|x-groups/);
+  });
+
+  test("cannot be forged by a client that another check admits", async () => {
+    bench.secrets.set("users", { auth: "ann:{PLAIN}right" });
+    await bench.serve(annotated("web", { ...settings, satisfy: "any", "allowlist-source-range": address }));
+    expect(JSON.stringify(await bench.received(forged))).not.toContain("forged");
+    await bench.serve(annotated("web", { ...settings, satisfy: "any", "auth-type": "basic", "auth-secret": "users" }));
+    expect(JSON.stringify(await bench.received({ ...forged, ...basic("ann:right") }))).not.toMatch(/forged|Basic/);
+    expect(calls).toEqual([]);
+    respondWith(200, [["authorization", "Bearer t"]]);
+    expect((await bench.received(basic("ann:wrong"))).authorization).toBe("Bearer t");
+    respondWith(403);
+    expect(await bench.status()).toBe(401);
+  });
+});
+
+test.each([
+  [{ "auth-signin": "https://$host/start?rd=$escaped_request_uri" }, "https://app.test/start?rd=%2Fa%3Fb%3D%2520"],
+  [{ "auth-signin": "https://sso.test/" }, "https://sso.test/?rd=http://app.test%2Fa%3Fb%3D%2520"],
+  [{ "auth-signin": "/in?x=1", "auth-signin-redirect-param": "next" }, "/in?x=1&next=http://app.test%2Fa%3Fb%3D%2520"],
+])("401 redirects with %j", async (settings, location) => {
+  await bench.serve(annotated("web", { ...url, ...settings }));
+  respondWith(401, [["set-cookie", "state=1"]]);
+  const { status, headers } = await bench.get("app.test", "/a?b=%20");
+  expect([status, headers.get("location"), headers.get("set-cookie")]).toEqual([302, location, "state=1"]);
+  respondWith(403);
+  expect(await bench.status()).toBe(403);
+});
+
+test.each([
+  ["false", 200, 200, true],
+  ["false", 403, 200, false],
+  ["true", 200, 404, true],
+  ["true", 403, 200, true],
+])("cookies with auth-always-set-cookie %s, service %d, backend %d", async (always, service, backend, isSet) => {
+  await bench.serve(annotated("web", { ...url, "auth-always-set-cookie": always }));
+  respondWith(service, [
+    ["set-cookie", "a=1"],
+    ["set-cookie", "b=2"],
+  ]);
+  const { headers } = await bench.get("app.test", "/", { headers: { "x-status": String(backend) } });
+  expect(headers.getSetCookie()).toEqual(isSet ? ["a=1", "b=2"] : []);
+});
+
+describe("a service that fails", () => {
+  const closedPort = () => {
+    const server = Bun.listen({ hostname: address, port: 0, socket: { data() {} } });
+    const { port } = server;
+    server.stop(true);
+    return { address, port };
+  };
+
+  test("denies with 500 unless another endpoint responds", async () => {
+    const working = bench.services.get("auth") ?? [];
+    for (const [endpoints, status] of [
+      [[], 500],
+      [[closedPort()], 500],
+      [[closedPort(), ...working], 200],
+    ] as const) {
+      bench.services.set("auth", [...endpoints]);
+      await bench.serve(annotated("web", url));
+      expect([await bench.status(), await bench.status()]).toEqual([status, status]);
+    }
+  });
+
+  const filterFor = (timeoutMs: number, more = {}): ForwardAuth => ({
+    type: "forwardAuth",
+    authority: "auth",
+    backend: { key: "auth", weight: 1, protocol: "http", endpoints: bench.services.get("auth") ?? [], ...more },
+    subrequest: { method: "GET", target: "/", headers: [], responseHeaders: [], alwaysSetCookie: false, timeoutMs },
+  });
+
+  test("is given up after the timeout", async () => {
+    respond = () => new Promise(() => {});
+    await bench.apply({ "app.test": [{ to: bench.services.get("app") ?? [], filters: [filterFor(50)] }] });
+    expect(await bench.status()).toBe(500);
+  });
+
+  test("is not called for a client that its NetworkPolicy does not admit", async () => {
+    const filter = filterFor(30_000, { filters: [{ type: "sources", allowed: ["10.0.0.0/8"] }] });
+    await bench.apply({ "app.test": [{ to: bench.services.get("app") ?? [], filters: [filter] }] });
+    expect([await bench.status(), calls]).toEqual([500, []]);
+  });
+});
+
+describe("auth-cache-key", () => {
+  const settings = { ...url, "auth-cache-key": "$http_a$http_b", "auth-response-headers": "x-user" };
+
+  test("caches by key, with the headers, across states", async () => {
+    respond = ({ headers }) => new Response(null, { headers: { "x-user": `${headers.get("a")}` } });
+    for (let time = 0; time < 2; time++) {
+      await bench.serve(annotated("web", settings));
+      expect((await bench.received({ a: "x", b: "yz" }))["x-user"]).toBe("x");
+      expect((await bench.received({ a: "xy", b: "z" }))["x-user"]).toBe("xy");
+    }
+    expect(calls).toHaveLength(2);
+  });
+
+  test("does not share a result between Ingresses, changed annotations or clients without a key", async () => {
+    await bench.serve(annotated("web", settings), annotated("admin", settings, { path: "/admin" }));
+    expect([await bench.status({ a: "1" }), await bench.status()]).toEqual([200, 200]);
+    respondWith(403);
+    expect([await bench.status({ a: "1" }, "/admin"), await bench.status()]).toEqual([403, 403]);
+    await bench.serve(annotated("web", { ...settings, "auth-url": `${url["auth-url"]}?group=admins` }));
+    expect(await bench.status({ a: "1" })).toBe(403);
+  });
+
+  test.each<[number, [string, string][], number]>([
+    [200, [], 5000],
+    [403, [], 0],
+    [200, [["cache-control", "max-age=2"]], 2000],
+    [200, [["cache-control", "no-store"]], 0],
+    [200, [["expires", "0"]], 0],
+    [200, [["set-cookie", "a=1"]], 0],
+    [200, [["vary", "Cookie"]], 0],
+  ])("keeps %d with %j for %d ms", (status, headers, lifetimeMs) => {
+    let nowMs = 0;
+    const cache = new AuthCache({ ...realClock, monotonicMs: () => nowMs });
+    cache.set("k", { status, headers: headers.flat() }, { key: "", durations: [{ statuses: [200], ms: 5000 }] });
+    while (cache.get("k") !== undefined) nowMs += 1000;
+    expect(nowMs).toBe(lifetimeMs);
+  });
+
+  test("evicts the oldest entries when it is full", () => {
+    const cache = new AuthCache(realClock, 3000);
+    const response = { status: 200, headers: ["x-token", "t".repeat(1000)] };
+    for (const key of "abc") cache.set(key, response, { key: "", durations: [{ ms: 600_000 }] });
+    expect([..."abc"].map((key) => cache.get(key)?.status)).toEqual([undefined, 200, 200]);
+  });
+});

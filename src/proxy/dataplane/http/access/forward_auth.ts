@@ -1,0 +1,187 @@
+import { createHash } from "node:crypto";
+import type { Clock } from "../../../../env/clock.ts";
+import type { Log } from "../../../../env/log.ts";
+import { expandVariables } from "../../../../ingress/auth_variables.ts";
+import { clientKey } from "../../../../ingress/cidr.ts";
+import type { AuthService } from "../../../../ingress/http_access.ts";
+import type { HttpHeaderChange } from "../../../../ingress/http_state.ts";
+import type { LiveBackend } from "../live_route.ts";
+import type { OwnAnswer } from "../pages.ts";
+import type { CallHead, Client, ClientRequest } from "../parties.ts";
+import { AuthCache } from "./auth_cache.ts";
+import { subrequestHeaders, verdictOf } from "./auth_headers.ts";
+import { InFlight } from "./in_flight.ts";
+import { RequestVariables } from "./request_variables.ts";
+import { isWithin } from "./sources.ts";
+import { type SubrequestResult, sendSubrequest } from "./subrequest.ts";
+import { type AccessRequest, type AccessVerdict, denied } from "./verdict.ts";
+
+/** The part of a routing decision that a subrequest needs. */
+interface Routed {
+  readonly answer?: OwnAnswer;
+  readonly call?: { readonly backend: LiveBackend; readonly head: CallHead };
+}
+
+/** Routes a request as the Ingress listener for HTTPS or for HTTP would. Undefined if there is no such listener. */
+export type LocalRouter = (
+  client: Client,
+  request: ClientRequest,
+  isSecure: boolean,
+) => Routed | Promise<Routed> | undefined;
+
+export interface ForwardAuthOptions {
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly route?: LocalRouter;
+}
+
+/** Subrequests in flight for one Ingress route. They bound the connections to a service that hangs. */
+const maxInFlight = 1024;
+const maxInFlightPerClient = 512;
+const logIntervalMs = 60_000;
+const dotSegment = /(\/|\\|%2f|%5c)(\.|%2e){2}($|[/\\;]|%2f|%5c)/i;
+
+/** Asks authentication services whether requests may be served. */
+export class ForwardAuthenticator {
+  readonly #options: ForwardAuthOptions;
+  readonly #cache: AuthCache;
+  readonly #inFlight = new InFlight();
+  readonly #subrequests = new WeakSet<ClientRequest>();
+  readonly #fingerprints = new WeakMap<AuthService, string>();
+  /** The routes whose failure was logged since `#loggedSinceMs`. */
+  readonly #logged = new Set<string>();
+  #loggedSinceMs = Number.NEGATIVE_INFINITY;
+
+  constructor(options: ForwardAuthOptions) {
+    this.#options = options;
+    this.#cache = new AuthCache(options.clock);
+  }
+
+  /** Whether the request is a subrequest that the proxy routes itself. */
+  isSubrequest(request: ClientRequest): boolean {
+    return this.#subrequests.has(request);
+  }
+
+  async check(
+    service: AuthService,
+    access: AccessRequest,
+    certificate: HttpHeaderChange["set"],
+  ): Promise<AccessVerdict> {
+    const { client, request, match } = access;
+    // The authentication URL is itself protected, so following it would never end.
+    if (this.isSubrequest(request)) return denied(508);
+    // "OPTIONS *" has no path to describe.
+    if (!request.target.startsWith("/")) return denied(400);
+    const { subrequest } = service;
+    const variables = new RequestVariables(access);
+    const cacheKey = this.#cacheKey(service, access, variables);
+    const cached = cacheKey === undefined ? undefined : this.#cache.get(cacheKey);
+    if (cached !== undefined) return this.#verdict(service, cached, access, variables);
+
+    const ofClient = this.#inFlight.acquire(`${match.route.key} ${clientKey(client.address())}`, maxInFlightPerClient);
+    const ofRoute = ofClient && this.#inFlight.acquire(match.route.key, maxInFlight);
+    try {
+      if (ofRoute === undefined) return denied(503, ["retry-after", "1"]);
+      const result = await this.#send(service, access, variables, certificate);
+      if (cacheKey !== undefined && subrequest.cache !== undefined && "status" in result)
+        this.#cache.set(cacheKey, result, subrequest.cache);
+      return this.#verdict(service, result, access, variables);
+    } finally {
+      ofClient?.();
+      ofRoute?.();
+    }
+  }
+
+  async #send(
+    service: AuthService,
+    { client, request, match }: AccessRequest,
+    variables: RequestVariables,
+    certificate: HttpHeaderChange["set"],
+  ): Promise<SubrequestResult> {
+    const { clock, route } = this.#options;
+    const { subrequest } = service;
+    const head = {
+      method: subrequest.method,
+      target: variables.expandUrl(subrequest.target),
+      headers: subrequestHeaders(subrequest, variables, certificate),
+      length: 0,
+      upgrade: undefined,
+    };
+    // A variable must not lead the subrequest out of the configured path.
+    if (dotSegment.test(head.target.replace(/\?.*/, ""))) return { status: 403, headers: [] };
+    if ("backend" in service) {
+      const backend = match.kept.filterBackends.get(service.backend);
+      if (backend === undefined) return { failure: "it has no backend" };
+      // NetworkPolicies of the service's pods.
+      const { filters = [] } = backend.state;
+      if (filters.some((filter) => filter.type === "sources" && !isWithin(client.address(), filter.allowed)))
+        return { failure: "a NetworkPolicy of its pods does not admit the client" };
+      const host = subrequest.headers.findLast(({ name }) => name === "host");
+      const authority = (host && variables.expandUrl(host.value)) || service.authority;
+      return sendSubrequest(backend, { ...head, authority }, clock, subrequest.timeoutMs);
+    }
+    const host = service.fixedHost ?? ownHostFor(request.host, service.ownHosts);
+    const local = { ...request, ...head, host, authority: service.fixedHost ?? request.host, expectsContinue: false };
+    this.#subrequests.add(local);
+    const { answer, call } = (await route?.(client, local, service.isSecure)) ?? {};
+    if (call !== undefined) return sendSubrequest(call.backend, call.head, clock, subrequest.timeoutMs);
+    if (answer?.status === 403) return { status: 403, headers: [] };
+    const cause = answer?.status === 508 ? "requires authentication itself" : `gets ${answer?.status ?? 404}`;
+    return { failure: `${subrequest.target} ${cause}; it needs an Ingress without auth-url on the same host` };
+  }
+
+  #verdict(
+    { subrequest }: AuthService,
+    result: SubrequestResult,
+    { request, match }: AccessRequest,
+    variables: RequestVariables,
+  ): AccessVerdict {
+    if ("status" in result && (Math.floor(result.status / 100) === 2 || [401, 403].includes(result.status)))
+      return verdictOf(subrequest, result, request, variables);
+    const reason = "status" in result ? `it responded with ${result.status}, not 2xx, 401 or 403` : result.failure;
+    this.#logFailure(match.route.key, reason);
+    return denied(500);
+  }
+
+  #logFailure(route: string, reason: string): void {
+    const { clock, log } = this.#options;
+    if (clock.monotonicMs() - this.#loggedSinceMs > logIntervalMs) {
+      this.#logged.clear();
+      this.#loggedSinceMs = clock.monotonicMs();
+    }
+    if (this.#logged.has(route)) return;
+    this.#logged.add(route);
+    log.warn("the authentication service of auth-url failed, so requests get 500", { route, reason });
+  }
+
+  /** Undefined if the response must not be cached. */
+  #cacheKey(service: AuthService, { request, match }: AccessRequest, variables: RequestVariables): string | undefined {
+    const { cache } = service.subrequest;
+    if (cache === undefined) return undefined;
+    const values: string[] = [];
+    expandVariables(cache.key, (name) => {
+      values.push(variables.get(name));
+      return "";
+    });
+    // The key does not cover whatever identifies this client, so all such clients would share one result.
+    if (values.length > 0 && values.every((value) => value === "")) return undefined;
+    const parts = [this.#fingerprint(service), match.route.key, request.host, values];
+    return createHash("sha256").update(JSON.stringify(parts)).digest("base64");
+  }
+
+  /** Cached responses survive a new state, but not a change of the annotations. */
+  #fingerprint(service: AuthService): string {
+    const target = "backend" in service ? service.backend.key : service.fixedHost;
+    const fingerprint = this.#fingerprints.get(service) ?? JSON.stringify([service.subrequest, target]);
+    this.#fingerprints.set(service, fingerprint);
+    return fingerprint;
+  }
+}
+
+/**
+ * The host of the protected Ingress that a request's host matches. A route of "*.example.com" or without a host also
+ * serves hosts that other Ingresses define, and their routes must not get to approve its requests.
+ */
+function ownHostFor(host: string, ownHosts: readonly string[]): string {
+  return [host, `*${host.replace(/^[^.]+/, "")}`].find((name) => ownHosts.includes(name)) ?? "";
+}

@@ -1,0 +1,19 @@
+/** Counts requests in flight by key. A key takes memory only while it has some. */
+export class InFlight {
+  readonly #counts = new Map<string, number>();
+
+  /** Returns the function that ends the request, or undefined if `limit` requests are already in flight. */
+  acquire(key: string, limit: number): (() => void) | undefined {
+    const count = this.#counts.get(key) ?? 0;
+    if (count >= limit) return undefined;
+    this.#counts.set(key, count + 1);
+    let isReleased = false;
+    return () => {
+      if (isReleased) return;
+      isReleased = true;
+      const left = (this.#counts.get(key) ?? 1) - 1;
+      if (left > 0) this.#counts.set(key, left);
+      else this.#counts.delete(key);
+    };
+  }
+}

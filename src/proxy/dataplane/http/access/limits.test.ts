@@ -1,0 +1,132 @@
+import { afterEach, beforeEach, describe, expect, test } from "bun:test";
+import { realClock } from "../../../../env/real/clock.ts";
+import type { RateLimit } from "../../../../ingress/http_access.ts";
+import { AccessBench, annotated, basic } from "./access.test_support.ts";
+import { RateLimits } from "./rate_limits.ts";
+import { isWithin } from "./sources.ts";
+
+let bench: AccessBench;
+beforeEach(() => {
+  bench = new AccessBench();
+});
+afterEach(() => bench.close());
+
+describe("source ranges", () => {
+  test.each([
+    [{ "allowlist-source-range": "10.0.0.0/8, 127.0.0.1" }, 200],
+    [{ "whitelist-source-range": "127.0.0.0/8" }, 200],
+    [{ "whitelist-source-range": "127.0.0.4/30,::/0" }, 403],
+    [{ "allowlist-source-range": "10.0.0.0/8", "whitelist-source-range": "0.0.0.0/0" }, 403],
+    [{ "allowlist-source-range": "", "whitelist-source-range": "10.0.0.0/8" }, 403],
+    [{ "denylist-source-range": "0.0.0.0/0" }, 403],
+    [{ "denylist-source-range": "10.0.0.0/8" }, 200],
+    [{ "denylist-source-range": "127.0.0.1", "allowlist-source-range": "127.0.0.0/8" }, 403],
+    [{ "denylist-source-range": "127.0.0.1", "allowlist-source-range": "127.0.0.0/8", satisfy: "any" }, 403],
+  ])("%j responds %d to 127.0.0.1", async (annotations, status) => {
+    await bench.serve(annotated("web", annotations));
+    expect(await bench.status({ "x-forwarded-for": "10.0.0.1", "x-real-ip": "10.0.0.1" })).toBe(status);
+  });
+
+  test("an empty list and invalid ranges contain no address", () => {
+    expect(isWithin("192.0.2.7", [])).toBe(false);
+    expect(isWithin("192.0.2.7", ["nonsense", "192.0.2.7/40", ""])).toBe(false);
+  });
+});
+
+describe("satisfy", () => {
+  test.each([
+    ["any", { "allowlist-source-range": "127.0.0.1" }, [200, 200, 200]],
+    ["any", { "allowlist-source-range": "10.0.0.1" }, [401, 401, 200]],
+    ["any", { "allowlist-source-range": "0.0.0.0/0", "denylist-source-range": "127.0.0.1" }, [401, 401, 200]],
+    ["any", { "denylist-source-range": "10.0.0.1" }, [401, 401, 200]],
+    ["all", { "allowlist-source-range": "127.0.0.1" }, [401, 401, 200]],
+    ["all", { "allowlist-source-range": "10.0.0.1" }, [403, 403, 403]],
+    ["either", { "allowlist-source-range": "127.0.0.1" }, [401, 401, 200]],
+  ])("%s with a password and %j", async (satisfy, ranges, statuses) => {
+    bench.secrets.set("users", { auth: "ann:{PLAIN}right" });
+    await bench.serve(annotated("web", { satisfy, ...ranges, "auth-type": "basic", "auth-secret": "users" }));
+    const attempts = [{}, basic("ann:wrong"), basic("ann:right")];
+    expect(await Promise.all(attempts.map((headers) => bench.status(headers)))).toEqual(statuses);
+    if (statuses[2] === 200) expect(await bench.received(basic("ann:right"))).not.toHaveProperty("authorization");
+  });
+});
+
+describe("rate limits", () => {
+  test("an Ingress has one budget, which survives a new state and also counts failed sign-ins", async () => {
+    bench.secrets.set("users", { auth: "ann:{PLAIN}right" });
+    const limits = { "limit-rpm": "1", "limit-burst-multiplier": "2", "auth-type": "basic", "auth-secret": "users" };
+    const statuses: number[] = [];
+    for (let time = 0; time < 4; time++) {
+      await bench.serve(annotated("web", limits), annotated("other", limits, { path: "/other" }));
+      statuses.push(await bench.status());
+    }
+    expect(statuses).toEqual([401, 401, 401, 503]);
+    expect(await bench.status({}, "/other")).toBe(401);
+  });
+
+  test.each(["limit-allowlist", "limit-whitelist"])("%s exempts clients", async (name) => {
+    await bench.serve(annotated("web", { "limit-rpm": "1", "limit-burst-multiplier": "1", [name]: "127.0.0.0/8" }));
+    for (let time = 0; time < 4; time++) expect(await bench.status()).toBe(200);
+  });
+
+  test("limit-connections counts requests until they are over", async () => {
+    const [arrived, finish] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const slow = async () => {
+      arrived.resolve();
+      await finish.promise;
+      return new Response();
+    };
+    bench.services.set("app", [bench.backend(slow)]);
+    await bench.serve(annotated("web", { "limit-connections": "1" }));
+    const first = bench.status();
+    await arrived.promise;
+    expect(await bench.status()).toBe(503);
+    finish.resolve();
+    expect([await first, await bench.status()]).toEqual([200, 200]);
+  });
+
+  function limiter(rates: RateLimit["rates"], generationSize?: number) {
+    const time = { nowMs: 1e9 };
+    const limits = new RateLimits({ ...realClock, monotonicMs: () => time.nowMs }, generationSize);
+    const filter: RateLimit = { type: "rateLimit", zone: "z", rates, exempt: [] };
+    const admitted = (address: string, attempts = 100) =>
+      Array.from({ length: attempts }, () => limits.check(filter, address)).filter(({ denial }) => !denial).length;
+    return { time, admitted };
+  }
+
+  test("admits the burst plus one at once, and then the rate", () => {
+    const { time, admitted } = limiter([{ requests: 3, perMs: 1000, burst: 15 }]);
+    expect(admitted("192.0.2.1")).toBe(16);
+    time.nowMs += 1000;
+    expect(admitted("192.0.2.1")).toBe(3);
+    time.nowMs += 3_600_000;
+    expect(admitted("192.0.2.1")).toBe(16);
+  });
+
+  test("a request that one limit rejects does not count against the other", () => {
+    const { time, admitted } = limiter([
+      { requests: 1, perMs: 1000, burst: 0 },
+      { requests: 1, perMs: 60_000, burst: 2 },
+    ]);
+    const perSecond = Array.from({ length: 4 }, () => {
+      time.nowMs += 1000;
+      return admitted("192.0.2.1");
+    });
+    expect(perSecond).toEqual([1, 1, 1, 0]);
+  });
+
+  test("an IPv6 /64 is one client", () => {
+    const { admitted } = limiter([{ requests: 1, perMs: 1000, burst: 0 }]);
+    expect(["2001:db8::1", "2001:db8::2", "2001:db8:0:1::1"].map((address) => admitted(address))).toEqual([1, 0, 1]);
+  });
+
+  test("forgets idle clients to bound memory, but not one that keeps trying", () => {
+    const { admitted } = limiter([{ requests: 1, perMs: 1000, burst: 0 }], 10);
+    expect([admitted("192.0.2.1"), admitted("192.0.2.2")]).toEqual([1, 1]);
+    for (let other = 0; other < 50; other++) {
+      admitted(`10.0.0.${other}`, 1);
+      expect(admitted("192.0.2.1", 1)).toBe(0);
+    }
+    expect(admitted("192.0.2.2")).toBe(1);
+  });
+});

@@ -1,0 +1,51 @@
+import type { Clock } from "../../../../env/clock.ts";
+import { clientKey } from "../../../../ingress/cidr.ts";
+import type { RateLimit } from "../../../../ingress/http_access.ts";
+import { InFlight } from "./in_flight.ts";
+import { isWithin } from "./sources.ts";
+import { type AccessVerdict, allowed, denied } from "./verdict.ts";
+
+/** Leaky buckets, as in nginx's `limit_req ... nodelay`, and counts of requests in flight, as in its `limit_conn`. */
+export class RateLimits {
+  readonly #clock: Clock;
+  readonly #generationSize: number;
+  /**
+   * When each bucket will be empty. A bucket that is used moves to the current generation. When that is full, the
+   * previous generation is dropped, so memory is bounded and only the least recently seen clients are forgotten.
+   */
+  #current = new Map<string, number>();
+  #previous = new Map<string, number>();
+  readonly #inFlight = new InFlight();
+
+  constructor(clock: Clock, generationSize = 16_384) {
+    this.#clock = clock;
+    this.#generationSize = generationSize;
+  }
+
+  check({ zone, rates, connections, exempt }: RateLimit, address: string): AccessVerdict {
+    if (isWithin(address, exempt)) return allowed;
+    const client = `${zone} ${clientKey(address)}`;
+    const nowMs = this.#clock.monotonicMs();
+    const buckets = rates.map(({ requests, perMs, burst }) => {
+      const key = `${client} ${requests}/${perMs}`;
+      const emptyMs = Math.max(nowMs, this.#current.get(key) ?? this.#previous.get(key) ?? nowMs);
+      const intervalMs = perMs / requests;
+      // The margin absorbs rounding errors of the sum.
+      return { key, emptyMs, intervalMs, waitMs: emptyMs - nowMs - (burst + 0.001) * intervalMs };
+    });
+    const waitMs = Math.max(0, ...buckets.map((bucket) => bucket.waitMs));
+    // A rejected request fills no bucket.
+    for (const { key, emptyMs, intervalMs } of buckets) this.#store(key, waitMs > 0 ? emptyMs : emptyMs + intervalMs);
+    if (waitMs > 0) return denied(503, ["retry-after", String(Math.ceil(waitMs / 1000))]);
+    if (connections === undefined) return allowed;
+    const release = this.#inFlight.acquire(client, connections);
+    return release === undefined ? denied(503, ["retry-after", "1"]) : { release };
+  }
+
+  #store(key: string, emptyMs: number): void {
+    this.#current.set(key, emptyMs);
+    if (this.#current.size < this.#generationSize) return;
+    this.#previous = this.#current;
+    this.#current = new Map();
+  }
+}

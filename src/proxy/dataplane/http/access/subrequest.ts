@@ -1,0 +1,146 @@
+import type { Clock, Timer } from "../../../../env/clock.ts";
+import type { Endpoint, EndpointConnection, EndpointOutcome } from "../endpoints.ts";
+import type { LiveBackend } from "../live_route.ts";
+import type { Headers } from "../message_head.ts";
+import type { Call, CallEvents, CallHead } from "../parties.ts";
+import type { Wire } from "../wire.ts";
+
+export interface SubrequestResponse {
+  readonly status: number;
+  readonly headers: Headers;
+}
+
+export type SubrequestResult = SubrequestResponse | { readonly failure: string };
+
+const connectTimeoutMs = 5000;
+const maxAttempts = 3;
+/** A body is read and discarded so that the connection can be reused. A longer or slower one is not worth that. */
+const maxDiscardedBytes = 64 << 10;
+const discardTimeoutMs = 1000;
+const idempotent: ReadonlySet<string> = new Set(["GET", "HEAD", "PUT", "DELETE", "OPTIONS", "TRACE"]);
+
+/** Sends a request without a body and resolves with the response's headers. Never rejects. */
+export function sendSubrequest(
+  backend: LiveBackend,
+  head: CallHead,
+  clock: Clock,
+  timeoutMs: number,
+): Promise<SubrequestResult> {
+  return new Promise((resolve) => new Subrequest(backend, head, clock, resolve).start(timeoutMs));
+}
+
+class Subrequest implements CallEvents, EndpointOutcome {
+  readonly #backend: LiveBackend;
+  readonly #head: CallHead;
+  readonly #clock: Clock;
+  readonly #resolve: (result: SubrequestResult) => void;
+  readonly #failed = new Set<Endpoint>();
+  #attempts = 0;
+  #endpoint: Endpoint | undefined;
+  #isReused = false;
+  #connecting: { cancel(): void } | undefined;
+  #connectTimer: Timer | undefined;
+  #call: Call | undefined;
+  #timer: Timer | undefined;
+  #hasResponse = false;
+  #discardedBytes = 0;
+
+  constructor(backend: LiveBackend, head: CallHead, clock: Clock, resolve: (result: SubrequestResult) => void) {
+    this.#backend = backend;
+    this.#head = head;
+    this.#clock = clock;
+    this.#resolve = resolve;
+  }
+
+  start(timeoutMs: number): void {
+    this.#timer = this.#clock.schedule(timeoutMs, () => this.#stop(`no response within ${timeoutMs} ms`));
+    this.#attempt("it has no ready endpoint, or its name does not resolve");
+  }
+
+  #attempt(lastFailure: string): void {
+    const endpoint = this.#attempts++ < maxAttempts ? this.#backend.balancer.pick("", this.#failed) : undefined;
+    if (endpoint === undefined) {
+      this.#stop(lastFailure);
+      return;
+    }
+    this.#endpoint = endpoint;
+    const open = this.#isReused ? undefined : endpoint.take(idempotent.has(this.#head.method));
+    this.#isReused = open !== undefined;
+    if (open !== undefined) {
+      this.connected(open);
+      return;
+    }
+    this.#connectTimer = this.#clock.schedule(connectTimeoutMs, () => {
+      this.#connecting?.cancel();
+      this.refused(`no connection within ${connectTimeoutMs} ms`);
+    });
+    this.#connecting = endpoint.connect(this);
+  }
+
+  connected(connection: EndpointConnection): void {
+    this.#connectTimer?.cancel();
+    this.#connecting = undefined;
+    this.#call = connection.ask(this.#head, this);
+    this.#call.finish(undefined);
+  }
+
+  refused(reason: string): void {
+    this.#connectTimer?.cancel();
+    this.#connecting = undefined;
+    this.#markFailed();
+    this.#attempt(reason);
+  }
+
+  callFailed(reason: string): void {
+    this.#call = undefined;
+    if (this.#hasResponse || !idempotent.has(this.#head.method)) {
+      this.#stop(reason);
+      return;
+    }
+    // The service may just have closed an idle connection.
+    if (!this.#isReused) this.#markFailed();
+    this.#attempt(reason);
+  }
+
+  #markFailed(): void {
+    if (this.#endpoint === undefined) return;
+    this.#backend.balancer.failed(this.#endpoint);
+    this.#failed.add(this.#endpoint);
+  }
+
+  answered(status: number, headers: Headers): void {
+    this.#hasResponse = true;
+    this.#resolve({ status, headers });
+    this.#timer?.cancel();
+    this.#timer = this.#clock.schedule(discardTimeoutMs, () => this.#stop("the body is too slow"));
+  }
+
+  answerData(_bytes: Uint8Array, from: number, to: number): void {
+    this.#discardedBytes += to - from;
+    if (this.#discardedBytes > maxDiscardedBytes) this.#stop("the body is too long");
+  }
+
+  answerEnded(): void {
+    this.#call = undefined;
+    this.#timer?.cancel();
+  }
+
+  leftHttp(_headers: Headers, _upgrade: string, wire: Wire): void {
+    wire.reset();
+    this.#call = undefined;
+    this.#stop("it responded with 101");
+  }
+
+  informed(): void {}
+  callWritable(): void {}
+
+  /** Releases everything. `failure` is the result unless there already is a response. */
+  #stop(failure: string): void {
+    this.#timer?.cancel();
+    this.#connectTimer?.cancel();
+    this.#connecting?.cancel();
+    this.#call?.cancel();
+    this.#call = undefined;
+    this.#resolve({ failure });
+  }
+}

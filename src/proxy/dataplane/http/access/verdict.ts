@@ -1,0 +1,42 @@
+import type { HttpHeaderChange } from "../../../../ingress/http_state.ts";
+import type { LiveRoute } from "../live_route.ts";
+import type { Headers } from "../message_head.ts";
+import { errorPage, type OwnAnswer } from "../pages.ts";
+import type { Client, ClientRequest } from "../parties.ts";
+import type { Match } from "../route_table.ts";
+
+export interface AccessRequest {
+  readonly client: Client;
+  readonly request: ClientRequest;
+  readonly match: Match<LiveRoute>;
+}
+
+export interface AccessVerdict {
+  /** If present, the request is denied and the client gets this response. */
+  readonly denial?: OwnAnswer;
+  readonly requestChange?: HttpHeaderChange;
+  readonly responseChange?: HttpHeaderChange;
+  /** Called once, when the request is over. */
+  readonly release?: () => void;
+}
+
+export const allowed: AccessVerdict = {};
+
+export function denied(status: number, headers: Headers = []): AccessVerdict {
+  const page = errorPage(status);
+  return { denial: headers.length === 0 ? page : { ...page, headers: [...page.headers, ...headers] } };
+}
+
+/** Many backends, such as CGI and WSGI applications, do not tell "x_user" or "x.user" from "x-user". */
+export const canonicalName = (name: string): string => name.toLowerCase().replace(/[^a-z\d]/g, "-");
+
+/** The headers of a request that a backend could take for one of `names`. */
+export function spellingsOf(names: readonly string[], { headers }: ClientRequest): string[] {
+  const wanted = new Set(names.map(canonicalName));
+  return headers.filter((name, at) => at % 2 === 0 && wanted.has(canonicalName(name)));
+}
+
+/** Every value of one header. `name` is in lower case. */
+export function headerValues(headers: Headers, name: string): string[] {
+  return headers.filter((_, at) => at % 2 === 1 && headers[at - 1]?.toLowerCase() === name);
+}
