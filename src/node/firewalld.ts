@@ -41,6 +41,31 @@ export async function admitUdp(from: readonly { readonly address: string; readon
   return done.length > 0 && done.every(Boolean);
 }
 
+const ipv6Rule = 'rule priority="-10044"';
+
+/** Opens exactly these TCP ports for IPv6. Resolves with whether one had to be added. */
+export async function admitIpv6(ports: readonly number[]): Promise<boolean> {
+  const wanted = ports.map((port) => `${ipv6Rule} family="ipv6" port port="${port}" protocol="tcp" accept`);
+  let added = false;
+  for (const zone of await zones()) {
+    const rules = ((await ask(`--zone=${zone}`, "--list-rich-rules")) ?? "").split("\n");
+    const remove = rules.filter((rule) => rule.startsWith(ipv6Rule) && !wanted.includes(rule));
+    const add = wanted.filter((rule) => !rules.includes(rule));
+    if (remove.length > 0) await ask(`--zone=${zone}`, ...remove.map((rule) => `--remove-rich-rule=${rule}`));
+    if (add.length > 0 && (await ask(`--zone=${zone}`, ...add.map((rule) => `--add-rich-rule=${rule}`))) !== undefined)
+      added = true;
+  }
+  return added;
+}
+
+/** The ports that `admitIpv6` has opened, from `nft list table inet firewalld`: cheaper than asking firewalld. */
+export function admittedIpv6(shown: string): number[] {
+  // Rich rules with a negative priority are in these chains.
+  const early = shown.match(/chain filter_IN_\S+_pre \{[^}]*\}/g) ?? [];
+  const rules = early.join("\n").matchAll(/^\s*meta nfproto ipv6 tcp dport (\d+) .*accept$/gm);
+  return [...new Set([...rules].map(([, port]) => Number(port)))];
+}
+
 export async function forgetAdmitted(): Promise<void> {
   for (const zone of await zones()) {
     const rules = ((await ask(`--zone=${zone}`, "--list-rich-rules")) ?? "").split("\n");

@@ -1,7 +1,8 @@
 import { expect, test } from "bun:test";
-import { cureOf, firewallChains, knowsPods, missingAccepts } from "./native_firewall.ts";
+import { chainChange, cureOf, type FirewallChain, firewallChains, knowsPods } from "./native_firewall.ts";
 
-const names = { bridge: "wherry0", proxyAddress: "169.254.43.1", clusterCidr: "10.42.0.0/16" };
+const names = { bridge: "wherry0", proxyAddress: "169.254.43.1", clusterCidr: "10.42.0.0/16", ipv6Ports: [] };
+const missingAccepts = (chain: FirewallChain, shown: string, known = names) => chainChange(chain, shown, known).missing;
 const input = { family: "inet", table: "site", name: "in1", hook: "input" } as const;
 const forward = { ...input, name: "through", hook: "forward" } as const;
 
@@ -15,9 +16,10 @@ test("only others' filter chains at the hooks that pods' packets pass are looked
     `table inet firewalld_policy_drop {\n${chain("filter_input", "type filter hook input priority filter + 9; policy drop;")}}\n`,
     `table ip6 site {\n${chain("in1", "type filter hook input priority filter; policy drop;")}}\n`,
     `table ip wherry-proxy-10.43.0.0-16 {\n${chain("x", "type filter hook input priority filter; policy accept;")}}\n`,
+    `table ip6 filter {\n${chain("INPUT", "type filter hook input priority filter; policy drop;")}}\n`,
     `table ip nat {\n${chain("pre", "type nat hook prerouting priority dstnat; policy accept;")}}\n`,
   ];
-  expect(firewallChains(listed.join(""))).toEqual([input, forward]);
+  expect(firewallChains(listed.join(""))).toEqual([input, forward, { ...input, family: "ip6" }]);
 });
 
 test("a chain gets what lets pods through where it could drop them, once", () => {
@@ -26,8 +28,8 @@ test("a chain gets what lets pods through where it could drop them, once", () =>
   expect(missingAccepts(input, open, names)).toEqual([]);
   const rules = missingAccepts(input, shut, names);
   expect(rules).toEqual([
-    'ip daddr 169.254.43.1 ct status dnat accept comment "wherry pods"',
-    'ct mark & 0x8000 == 0x8000 accept comment "wherry pods"',
+    'ip daddr 169.254.43.1 ct status dnat ct mark & 0x1000 == 0x0 accept comment "wherry pods"',
+    'ct mark & 0x9000 == 0x8000 accept comment "wherry pods"',
   ]);
   expect(missingAccepts(input, `${open}jump zones\n`, names)).toEqual(rules);
   expect(missingAccepts(input, `${shut}${rules.join("\n")}`, names)).toEqual([]);
@@ -37,6 +39,22 @@ test("a chain gets what lets pods through where it could drop them, once", () =>
   expect(missingAccepts(input, `${shut}${rules[0]}`, names)).toEqual(rules.slice(1));
   expect(missingAccepts(input, `${shut}\t\tct status dnat accept\n`, names)).toEqual([]);
   expect(missingAccepts(forward, shut, names)).toHaveLength(3);
+});
+
+test("rules of earlier versions and duplicates are deleted, and the owner's rules are not", () => {
+  const shown = [
+    "type filter hook forward priority filter; policy drop;",
+    'iifname "wherry0" accept comment "wherry pods" # handle 4',
+    'oifname "wherry0" accept comment "wherry pods" # handle 5',
+    'ct mark & 0x00008000 == 0x00008000 accept comment "wherry pods" # handle 6',
+    'iifname "wherry0" accept comment "wherry pods" # handle 7',
+    'oifname "wherry0" ct mark & 0x00001000 == 0x00000000 accept comment "wherry pods" # handle 8',
+    'oifname "wherry0" accept # handle 9',
+  ];
+  expect(chainChange(forward, shown.join("\n"), names)).toEqual({
+    missing: ['ct mark & 0x9000 == 0x8000 accept comment "wherry pods"'],
+    outdated: ["5", "6", "7"],
+  });
 });
 
 test("where it cannot be changed, the cure is the firewall's own, and one that was taken is seen", () => {

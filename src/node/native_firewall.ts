@@ -2,6 +2,7 @@
  * Firewalls that are written in nft itself. A packet passes every chain at its hook, and a drop in one of them is final whatever the others say: what
  * lets pods through has to stand in the chain that drops. Pure; pod_firewall.ts carries it out.
  */
+import { outsiderMark } from "./source_rules.ts";
 
 export interface FirewallChain {
   readonly family: string;
@@ -15,6 +16,8 @@ export interface FirewallNames {
   /** Where the proxy answers for Services. */
   readonly proxyAddress: string;
   readonly clusterCidr: string;
+  /** The proxy's HTTP ports that are published over IPv6. */
+  readonly ipv6Ports: readonly number[];
 }
 
 export const firewallComment = "wherry pods";
@@ -23,8 +26,8 @@ export const firewallComment = "wherry pods";
 const iptablesTables = new Set(["filter", "mangle", "security", "raw", "nat"]);
 
 /**
- * Of `nft list chains`, those through which pods' packets go: neither our own nor iptables', which has its own tool, nor the one that firewalld has for the
- * moment of a reload.
+ * From `nft list chains`, the chains that pods' packets and IPv6 clients pass. Excluded: our own, iptables' (which has its
+ * own tool), and the one that firewalld creates during a reload.
  */
 export function firewallChains(listed: string): FirewallChain[] {
   const found: FirewallChain[] = [];
@@ -33,32 +36,64 @@ export function firewallChains(listed: string): FirewallChain[] {
     [, family = family, table = table] = /^table (\S+) (\S+) \{/.exec(line) ?? [];
     [, name = name] = /^\s+chain (\S+) \{/.exec(line) ?? [];
     const [, hook] = /^\s+type filter hook (input|forward) /.exec(line) ?? [];
-    const isIptables = family === "ip" && iptablesTables.has(table) && /^[A-Z]+$/.test(name);
+    const isIptables = family !== "inet" && iptablesTables.has(table) && /^[A-Z]+$/.test(name);
     const isOther =
-      (family === "inet" || family === "ip") && !isIptables && !/^wherry|^firewalld_policy_drop$/.test(table);
+      (family === "inet" || family === "ip" || (family === "ip6" && hook === "input")) &&
+      !isIptables &&
+      !/^wherry|^firewalld_policy_drop$/.test(table);
     if ((hook === "input" || hook === "forward") && isOther) found.push({ family, table, name, hook });
   }
   return found;
 }
 
-/** Of a connection that the proxy's table has led to its endpoint: proxy/dataplane/kernel_chains.ts. Some versions of nft show it with zeroes before. */
-const carried = "ct mark & 0x8000 == 0x8000";
+/** Forwarded to an endpoint by the proxy's table (0x8000, proxy/dataplane/kernel_chains.ts), and not from an outsider. */
+const carried = `ct mark & 0x${(0x8000 | Number(outsiderMark)).toString(16)} == 0x8000`;
+const notOutsider = `ct mark & ${outsiderMark} == 0x0`;
 
-/** The rules that the chain lacks, from what `nft list chain` shows of it. None where nothing in it could drop. */
-export function missingAccepts({ hook }: FirewallChain, shown: string, names: FirewallNames): string[] {
-  const lines = shown.split("\n");
-  const ours = lines.filter((line) => line.includes(`"${firewallComment}"`)).map((line) => line.replace(/0x0+/g, "0x"));
-  const others = lines.filter((line) => !line.includes(`"${firewallComment}"`)).join("\n");
+function wantedMatches({ family, hook }: FirewallChain, others: string, names: FirewallNames): string[] {
   if (!/policy drop|\b(drop|reject|jump|goto|queue)\b/.test(others)) return [];
-  // firewalld lets in what was translated.
-  if (hook === "input" && /^\s*ct status dnat accept/m.test(shown)) return [];
-  const matches =
-    hook === "input"
-      ? [`ip daddr ${names.proxyAddress} ct status dnat`, carried]
-      : [`iifname "${names.bridge}"`, `oifname "${names.bridge}"`, carried];
-  return matches
-    .filter((match) => !ours.some((line) => line.includes(match)))
-    .map((match) => `${match} accept comment "${firewallComment}"`);
+  if (hook === "forward") return [`iifname "${names.bridge}"`, `oifname "${names.bridge}" ${notOutsider}`, carried];
+  // firewalld accepts what was translated, but IPv6 connections are only marked.
+  if (family === "ip6" || /^\s*ct status dnat accept/m.test(others))
+    return family !== "ip" && names.ipv6Ports.length > 0 ? [carried] : [];
+  return [`ip daddr ${names.proxyAddress} ct status dnat ${notOutsider}`, carried];
+}
+
+export interface ChainChange {
+  /** Rules to insert. None if nothing in the chain could drop. */
+  readonly missing: readonly string[];
+  /** Handles of our rules that are not wanted, such as those of earlier versions, which accepted any source. */
+  readonly outdated: readonly string[];
+}
+
+/** `shown`: the output of `nft -a list chain`. */
+export function chainChange(chain: FirewallChain, shown: string, names: FirewallNames): ChainChange {
+  const isOurs = (line: string) => line.includes(`"${firewallComment}"`);
+  const lines = shown.split("\n");
+  const matches = wantedMatches(chain, lines.filter((line) => !isOurs(line)).join("\n"), names);
+  const missing = new Set(matches.map((match) => `${match} accept comment "${firewallComment}"`));
+  const outdated: string[] = [];
+  for (const line of lines.filter(isOurs)) {
+    // Some versions of nft pad marks with zeroes.
+    const [rule = "", handle] = line
+      .trim()
+      .replace(/0x0+(?=[0-9a-f])/g, "0x")
+      .split(" # handle ");
+    if (!missing.delete(rule) && handle !== undefined) outdated.push(handle);
+  }
+  return { missing: [...missing], outdated };
+}
+
+/** One transaction, so that traffic is never without its accept rule. */
+export function changeScript(chain: FirewallChain, { missing, outdated }: ChainChange): string {
+  const { family, table, name } = chain;
+  const deletions = outdated.map((handle) => `delete rule ${family} ${table} ${name} handle ${handle}\n`);
+  return insertRules(chain, missing) + deletions.join("");
+}
+
+/** From `nft list set`: the ports in the proxy's set (proxy/dataplane/ipv6_ports.ts). */
+export function publishedPorts(listed: string): number[] {
+  return /elements = \{([^}]*)\}/.exec(listed)?.[1]?.split(",").map(Number) ?? [];
 }
 
 export function insertRules({ family, table, name }: FirewallChain, rules: readonly string[]): string {
@@ -72,6 +107,8 @@ export function knowsPods(shown: string, { bridge, proxyAddress, clusterCidr }: 
 
 /** What to do about a chain that cannot be changed from here: tables can belong to the program that made them. */
 export function cureOf(chain: FirewallChain, rules: readonly string[], { clusterCidr }: FirewallNames): string {
+  if (chain.family === "ip6")
+    return `the firewall (nft ip6 ${chain.table} ${chain.name}) may block Ingress over IPv6, and cannot be changed by Wherry. Add to that chain: ${rules.join("; ")}`;
   const cut = chain.hook === "input" ? "Services and the API" : "other machines";
   const cure =
     chain.table === "firewalld"

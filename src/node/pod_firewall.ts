@@ -1,4 +1,9 @@
-/** Lets pods' packets through the firewalls of others: iptables' of both kinds, those written in nft, and firewalld. Real I/O. */
+/**
+ * Lets the cluster's traffic through the host's firewalls (both kinds of iptables, nft and firewalld), and loads the table
+ * that tells it from outsiders' (source_rules.ts). Real I/O.
+ */
+
+import { readFileSync } from "node:fs";
 import {
   changeRules,
   closedForward,
@@ -7,54 +12,103 @@ import {
   iptablesTools,
   savedRules,
 } from "../env/real/iptables_tables.ts";
-import { run } from "../env/real/run_tool.ts";
+import { must, run } from "../env/real/run_tool.ts";
 import { listedChains, removeRules } from "./firewall_rules.ts";
-import { distrust, firewalldTable, trust } from "./firewalld.ts";
+import { admitIpv6, admittedIpv6, distrust, firewalldTable, trust } from "./firewalld.ts";
 import {
+  chainChange,
+  changeScript,
   cureOf,
   type FirewallNames,
   firewallComment,
-  insertRules,
   knowsPods,
-  missingAccepts,
+  publishedPorts,
   unreadableTables,
 } from "./native_firewall.ts";
 import { bridgeName } from "./pod_rules.ts";
+import {
+  acceptsAllDnat,
+  dockerBridgesIn,
+  outsiderMark,
+  type Sources,
+  sourceRules,
+  sourceTable,
+} from "./source_rules.ts";
 
-/** Resolves with what was opened, and with what cannot be. */
-export async function openForPods(names: FirewallNames): Promise<{ opened: string[]; problems: string[] }> {
-  const opened = (await openForward()) ? ["rules in iptables' FORWARD"] : [];
-  const problems = (await areLegacyTablesUnreadable()) ? [unreadableTables] : [];
-  for (const chain of await listedChains()) {
+export interface Openings {
+  readonly opened: string[];
+  /** What could not be opened. */
+  readonly problems: string[];
+  /** Some firewall accepts every DNATed connection. */
+  acceptsAllDnat: boolean;
+}
+
+export async function openForPods(network: Omit<FirewallNames, "ipv6Ports">): Promise<Openings> {
+  const result = await openForward();
+  const { opened, problems } = result;
+  if (await areLegacyTablesUnreadable()) problems.push(unreadableTables);
+  const chains = await listedChains();
+  if (chains.length === 0) return result;
+  const names = { ...network, ipv6Ports: await ipv6Ports() };
+  let isFirewalldLocked = false;
+  for (const chain of chains) {
     const { family, table, name } = chain;
-    const shown = await run("nft", ["list", "chain", family, table, name]);
-    const rules = missingAccepts(chain, shown.stdout, names);
-    if (rules.length === 0) continue;
-    const inserted = await run("nft", ["-f", "-"], insertRules(chain, rules));
-    if (inserted.code === 0) opened.push(`way through the firewall's chain ${family} ${table} ${name}`);
-    else if (knowsPods((await run("nft", ["list", "table", family, table])).stdout, names)) continue;
-    else if (table === firewalldTable && (await trust(names.clusterCidr)))
-      opened.push("pods in firewalld's zone trusted");
-    else problems.push(cureOf(chain, rules, names));
+    const { stdout: shown } = await run("nft", ["-a", "list", "chain", family, table, name]);
+    if (family !== "ip6" && acceptsAllDnat(shown)) result.acceptsAllDnat = true;
+    const change = chainChange(chain, shown, names);
+    if (change.missing.length + change.outdated.length === 0) continue;
+    const { code } = await run("nft", ["-f", "-"], changeScript(chain, change));
+    if (change.missing.length === 0) continue;
+    if (code === 0) {
+      opened.push(`way through the firewall's chain ${family} ${table} ${name}`);
+      continue;
+    }
+    isFirewalldLocked ||= table === firewalldTable;
+    if (knowsPods((await run("nft", ["list", "table", family, table])).stdout, names)) continue;
+    if (table === firewalldTable && (await trust(names.clusterCidr))) opened.push("pods in firewalld's zone trusted");
+    else problems.push(cureOf(chain, change.missing, names));
   }
-  return { opened, problems };
+  if (isFirewalldLocked && (await openFirewalldIpv6(names.ipv6Ports))) opened.push("IPv6 ports in firewalld");
+  return result;
 }
 
-/** Docker's policy on FORWARD is DROP where it switched forwarding on: its user chain is where others accept. Resolves with whether something was missing. */
-export async function openForward(): Promise<boolean> {
-  let opened = false;
-  for (const tool of await iptablesTools()) if (await openForwardBy(tool)) opened = true;
-  return opened;
+/** The proxy publishes them in its IPv6 table. */
+async function ipv6Ports(): Promise<number[]> {
+  const { stdout: tables } = await run("nft", ["list", "tables", "ip6"]);
+  const ports: number[] = [];
+  for (const [table] of tables.matchAll(/wherry-proxy-\S+/g))
+    ports.push(...publishedPorts((await run("nft", ["list", "set", "ip6", table, "published"])).stdout));
+  return ports;
 }
 
-async function openForwardBy(tool: IptablesTool): Promise<boolean> {
-  const saved = (await savedRules(tool)) ?? "";
+async function openFirewalldIpv6(ports: readonly number[]): Promise<boolean> {
+  const admitted = admittedIpv6((await run("nft", ["list", "table", "inet", firewalldTable])).stdout);
+  const isCurrent = admitted.length === ports.length && ports.every((port) => admitted.includes(port));
+  return !isCurrent && admitIpv6(ports);
+}
+
+/** If Docker turned forwarding on, it set the FORWARD policy to DROP. Its user chain is where others add accepts. */
+export async function openForward(): Promise<Openings> {
+  const result = { wasMissing: false, acceptsAllDnat: false };
+  for (const tool of await iptablesTools()) {
+    const saved = (await savedRules(tool)) ?? "";
+    result.acceptsAllDnat ||= acceptsAllDnat(saved);
+    if (await openForwardBy(tool, saved)) result.wasMissing = true;
+  }
+  const opened = result.wasMissing ? ["rules in iptables' FORWARD"] : [];
+  return { opened, problems: [], acceptsAllDnat: result.acceptsAllDnat };
+}
+
+async function openForwardBy(tool: IptablesTool, saved: string): Promise<boolean> {
+  const end = `-m comment --comment "${firewallComment}" -j ACCEPT`;
   const chain = closedForward(saved);
-  if (chain === undefined) return false;
-  const missing = [`-i ${bridgeName}`, `-o ${bridgeName}`]
-    .map((match) => `${chain} ${match} -m comment --comment "${firewallComment}" -j ACCEPT`)
-    .filter((rule) => !saved.includes(`-A ${rule}`));
+  const matches = [`-i ${bridgeName}`, `-o ${bridgeName} -m connmark --mark 0x0/${outsiderMark}`];
+  const wanted = chain === undefined ? [] : matches.map((match) => `${chain} ${match} ${end}`);
+  const missing = wanted.filter((rule) => !saved.includes(`-A ${rule}`));
   if (missing.length > 0) await changeRules(tool, "-I", missing);
+  // Earlier versions accepted any source.
+  const outdated = saved.match(new RegExp(`(?<=^-A )\\S+ -o ${bridgeName} ${end}$`, "gm"));
+  if (outdated) await changeRules(tool, "-D", outdated);
   return missing.length > 0;
 }
 
@@ -65,9 +119,35 @@ async function areLegacyTablesUnreadable(): Promise<boolean> {
   return version === undefined || version.stdout.includes("nf_tables");
 }
 
+const listSourceFilter = async () => (await run("nft", ["list", "chain", "ip", sourceTable, "prerouting"])).stdout;
+const exists = (listing: string) => listing.includes("ct mark set");
+
+function rulesFor(sources: Omit<Sources, "dockerBridges">) {
+  return sourceRules({ ...sources, dockerBridges: dockerBridgesIn(readFileSync("/proc/net/dev", "utf8")) });
+}
+
+/** Leaves an existing table alone: after a restart it knows the other nodes before this process does. */
+export async function ensureSourceFilter(
+  sources: Pick<Sources, "clusterCidr" | "serviceCidr" | "nodes">,
+): Promise<void> {
+  if (!exists(await listSourceFilter()))
+    await must("nft", ["-f", "-"], rulesFor({ ...sources, acceptsAllDnat: false }).script);
+}
+
+/** Resolves with true if the table was missing. */
+export async function updateSourceFilter(sources: Omit<Sources, "dockerBridges">): Promise<boolean> {
+  const { script, digest } = rulesFor(sources);
+  const listing = await listSourceFilter();
+  if (!listing.includes(digest)) await must("nft", ["-f", "-"], script);
+  return !exists(listing);
+}
+
 /** Takes away all that the functions above have made. `networks`: the pods' is among them. */
 export async function closeForPods(networks: readonly string[]): Promise<void> {
   const chains = await listedChains();
   await removeRules(firewallComment, chains);
-  if (chains.some(({ table }) => table === firewalldTable)) await distrust(networks);
+  await run("nft", ["delete", "table", "ip", sourceTable]);
+  if (!chains.some(({ table }) => table === firewalldTable)) return;
+  await distrust(networks);
+  await admitIpv6([]);
 }

@@ -3,6 +3,7 @@
  * unreachable routes. All of it is found again by name or comment, and every call is idempotent. Commands are run in
  * batches: a pod costs two processes.
  */
+
 import { readFileSync } from "node:fs";
 import { readlink, writeFile } from "node:fs/promises";
 import { describeError, type Log } from "../env/log.ts";
@@ -12,10 +13,11 @@ import { readKernelRoutes } from "../env/real/kernel_routes.ts";
 import { RulesWatch } from "../env/real/rules_watch.ts";
 import { batch, must, run } from "../env/real/run_tool.ts";
 import { gatewayOf, macOf } from "./address_pool.ts";
-import { closeForPods, openForPods, openForward } from "./pod_firewall.ts";
+import { closeForPods, ensureSourceFilter, openForPods, openForward, updateSourceFilter } from "./pod_firewall.ts";
 import type { NetworkFindings, NodeNetworkConfig, NodeRoute, OwnEnd, PodNetwork } from "./pod_network_link.ts";
 import { PodRoutes } from "./pod_routes.ts";
 import { addressRules, bridgeName, bridgeRules, podTable } from "./pod_rules.ts";
+import { sourceTable } from "./source_rules.ts";
 import { vethOf } from "./veth_name.ts";
 import { ownPrivateKey, publicKeyOf } from "./wireguard_key.ts";
 
@@ -47,6 +49,7 @@ class LinuxPodNetwork implements PodNetwork {
   #mtu: number | undefined;
   /** What was made, for restore. */
   #node: NodeNetworkConfig | undefined;
+  #nodeIp: string | undefined;
   readonly #routes: PodRoutes;
   readonly #keyFile: string;
   readonly #pods = new Map<string, WiredPod>();
@@ -54,6 +57,7 @@ class LinuxPodNetwork implements PodNetwork {
   readonly #refused = new Set<string>();
   readonly #rules = new RulesWatch();
   #round = 0;
+  #opening: Promise<string[]> = Promise.resolve([]);
   #firewallProblems: readonly string[] = [];
   #bridgeProblems: readonly string[] = [];
   readonly #proxyAddress: string;
@@ -68,8 +72,11 @@ class LinuxPodNetwork implements PodNetwork {
   async prepareNode(config: NodeNetworkConfig): Promise<void> {
     try {
       this.#mtu = config.mtu ?? (await this.#defaultMtu());
-      const rules = must("nft", ["-f", "-"], addressRules(config, this.#routes.neighbours));
-      await Promise.all([this.#prepareBridge(config), rules, this.#routeAll(config), openForward()]);
+      const { neighbours: nodes } = this.#routes;
+      const rules = must("nft", ["-f", "-"], addressRules(config, nodes, this.#nodeIp));
+      const { clusterCidr, serviceCidr } = config;
+      const firewall = ensureSourceFilter({ clusterCidr, serviceCidr, nodes }).then(openForward);
+      await Promise.all([this.#prepareBridge(config), rules, this.#routeAll(config), firewall]);
       await this.#forward();
       this.#node = config;
     } catch (error) {
@@ -140,13 +147,23 @@ class LinuxPodNetwork implements PodNetwork {
     if (missingRoutes.length > 0) await this.#routes.restore();
     if (askFirewalls || missingParts.length > 0) {
       restored.push(...(await this.#routes.openFirewalls()));
-      const names = { bridge: bridgeName, proxyAddress: this.#proxyAddress, clusterCidr: config.clusterCidr };
-      const { opened, problems } = await openForPods(names);
-      restored.push(...opened);
-      this.#firewallProblems = problems;
+      restored.push(...(await this.#openForPods(config)));
     }
     const problems = [...this.#bridgeProblems, ...this.#firewallProblems, ...this.#routes.problems];
     return { restored, problems, rulesMayDiffer: askRules };
+  }
+
+  /** Resolves with what was missing. One call at a time, or both would insert and delete the same rules. */
+  #openForPods({ clusterCidr, serviceCidr }: NodeNetworkConfig): Promise<string[]> {
+    const open = async () => {
+      const names = { bridge: bridgeName, proxyAddress: this.#proxyAddress, clusterCidr };
+      const { opened, problems, acceptsAllDnat } = await openForPods(names);
+      this.#firewallProblems = problems;
+      const sources = { clusterCidr, serviceCidr, nodes: this.#routes.neighbours, acceptsAllDnat };
+      return (await updateSourceFilter(sources)) ? [...opened, `nft table ${sourceTable}`] : opened;
+    };
+    this.#opening = this.#opening.then(open, open);
+    return this.#opening;
   }
 
   async #wireAgain(): Promise<void> {
@@ -187,13 +204,17 @@ class LinuxPodNetwork implements PodNetwork {
   }
 
   async setRoutes(routes: readonly NodeRoute[], own: OwnEnd): Promise<void> {
-    const before = this.#routes.neighbours.join();
+    const before = [this.#nodeIp, ...this.#routes.neighbours].join();
+    this.#nodeIp = own.nodeIp;
     try {
       await this.#routes.set(routes, own);
     } finally {
       const { neighbours } = this.#routes;
-      if (this.#node !== undefined && neighbours.join() !== before)
-        await must("nft", ["-f", "-"], addressRules(this.#node, neighbours));
+      const config = this.#node;
+      if (config !== undefined && [own.nodeIp, ...neighbours].join() !== before) {
+        await must("nft", ["-f", "-"], addressRules(config, neighbours, own.nodeIp));
+        await this.#openForPods(config);
+      }
     }
   }
 

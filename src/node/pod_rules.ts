@@ -12,8 +12,26 @@ const nodePorts = "30000-32767";
 /**
  * What leaves the cluster does so as the node's own. But at node ports of `neighbours`, nodes that send pods' packets straight to each other, pods keep their
  * address: with externalTrafficPolicy Local the pod behind is to see it. Other ports of theirs are the machine's, whose firewall may know nodes only.
+ *
+ * Neighbours recognise this node by `nodeIp`, but the kernel would choose the link's primary address. So what the node
+ * sends or masquerades (mark 0x4000) to their pods is translated to `nodeIp`, just before the proxy's table would do it.
  */
-export function addressRules({ podCidr, clusterCidr }: NodeNetworkConfig, neighbours: readonly string[] = []): string {
+export function addressRules(
+  { podCidr, clusterCidr }: NodeNetworkConfig,
+  neighbours: readonly string[] = [],
+  nodeIp?: string,
+): string {
+  const asNode =
+    nodeIp === undefined || neighbours.length === 0
+      ? ""
+      : `  chain to_neighbours {
+    type nat hook postrouting priority srcnat - 7; policy accept;
+    ip daddr != ${clusterCidr} return
+    rt ip nexthop != @neighbours return
+    ct mark & 0x4000 == 0x4000 snat to ${nodeIp} fully-random
+    ip saddr != ${clusterCidr} ip saddr != ${nodeIp} fib saddr type local snat to ${nodeIp}
+  }
+`;
   const known = neighbours.length === 0 ? "" : `    elements = { ${[...new Set(neighbours)].join(", ")} }\n`;
   return `table ip ${podTable}
 delete table ip ${podTable}
@@ -21,7 +39,7 @@ table ip ${podTable} {
   set neighbours {
     type ipv4_addr
 ${known}  }
-  chain postrouting {
+${asNode}  chain postrouting {
     type nat hook postrouting priority srcnat; policy accept;
     ip saddr ${podCidr} ip daddr @neighbours meta l4proto { tcp, udp } th dport ${nodePorts} return
     ip saddr ${podCidr} ip daddr != ${clusterCidr} oifname != "${bridgeName}" masquerade

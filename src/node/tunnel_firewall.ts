@@ -60,7 +60,7 @@ export async function openForTunnels(ways: readonly Way[]): Promise<{ opened: st
   const [opened, problems]: [string[], string[]] = [(await guard(ways)) ? [`nft table ${tableName}`] : [], []];
   if (entries.length === 0) return { opened, problems };
   for (const chain of await listedChains()) {
-    if (chain.hook !== "input") continue;
+    if (chain.hook !== "input" || chain.family === "ip6") continue;
     const { family, table, name } = chain;
     const shown = (await run("nft", ["list", "chain", family, table, name])).stdout;
     if (!/policy drop|\b(drop|reject|jump|goto|queue)\b/.test(shown)) continue;

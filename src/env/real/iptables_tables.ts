@@ -2,16 +2,20 @@ import { readFile } from "node:fs/promises";
 import { batch, must, run } from "./run_tool.ts";
 
 /** iptables speaks to nftables today; rules that were made by its older form, or by a program that brings it, lie in tables of their own. */
-export type IptablesTool = "iptables" | "iptables-legacy";
+export type IptablesTool = "iptables" | "iptables-legacy" | "ip6tables" | "ip6tables-legacy";
 
 /** Whether the kernel filters by those older tables too. */
-export async function hasLegacyTables(): Promise<boolean> {
-  return /^filter$/m.test(await readFile("/proc/net/ip_tables_names", "utf8").catch(() => ""));
+export async function hasLegacyTables(family: "ip" | "ip6" = "ip"): Promise<boolean> {
+  return /^filter$/m.test(await readFile(`/proc/net/${family}_tables_names`, "utf8").catch(() => ""));
 }
 
 /** The kernel may have iptables' older tables besides, which have a tool of their own. */
 export async function iptablesTools(): Promise<IptablesTool[]> {
   return (await hasLegacyTables()) ? ["iptables", "iptables-legacy"] : ["iptables"];
+}
+
+export async function ip6tablesTools(): Promise<IptablesTool[]> {
+  return (await hasLegacyTables("ip6")) ? ["ip6tables", "ip6tables-legacy"] : ["ip6tables"];
 }
 
 /** Undefined: there is no such tool. */

@@ -324,8 +324,9 @@ export class Dataplane {
       parts.set(`node:${nodePort}/TCP`, [
         { place: "node_relays", key: `tcp . ${nodePort}`, value: String(privatePort) },
       ]);
-    for (const [frontend, element] of this.#httpElements(http))
-      if (!parts.has(frontend)) parts.set(frontend, [element]);
+    const published = [...this.#httpElements(http)].filter(([frontend]) => !parts.has(frontend));
+    for (const [frontend, element] of published) parts.set(frontend, [element]);
+    const ipv6Ports = published.map(([, { value }]) => Number(value));
     const kept = keptPorts.map(({ protocol, address, port }) => `${address} . ${protocol.toLowerCase()} . ${port}`);
     parts.set(
       "kept ports",
@@ -337,7 +338,7 @@ export class Dataplane {
       "own endpoints",
       loops.map((key) => ({ place: "loops", key, value: "" })),
     );
-    return { carries, serviceCidr, clusterCidr, privateAddress: this.#address, parts };
+    return { carries, serviceCidr, clusterCidr, privateAddress: this.#address, parts, ipv6Ports };
   }
 
   async #serveNames({ names, serviceCidr, clusterCidr }: ProxyState): Promise<void> {

@@ -6,6 +6,7 @@ import { must } from "../../env/real/run_tool.ts";
 import { elementBatch, mostElements } from "./element_messages.ts";
 import { acceptCarried, forgetAccepts } from "./firewall.ts";
 import { forgetFlows, forgetPredecessors, UnansweredCalls } from "./flow_memory.ts";
+import { hasIpv6Ports, publishIpv6Ports } from "./ipv6_ports.ts";
 import { canComeLater, chainsWithRoom } from "./kernel_chains.ts";
 import { leftTcpEndpoints, type StaleMemory, staleChoices, staleFlows } from "./kernel_memory.ts";
 import {
@@ -78,7 +79,7 @@ export class LinuxNetwork implements HostNetwork {
         "",
       ].join("\n"),
     );
-    await acceptCarried(privateAddress);
+    await acceptCarried(privateAddress, hasIpv6(this.#current));
   }
 
   apply(view: KernelView): Promise<void> {
@@ -96,12 +97,19 @@ export class LinuxNetwork implements HostNetwork {
     const change = changedElements(isSameTable ? current : { ...view, parts: new Map() }, view);
     if (!isSameTable) {
       await this.#replace(view, current);
-      if (current !== undefined && current.serviceCidr !== view.serviceCidr) await removeRoute(current.serviceCidr);
+      if (current !== undefined && current.serviceCidr !== view.serviceCidr) {
+        await removeRoute(current.serviceCidr);
+        await publishIpv6Ports(current.serviceCidr, []);
+      }
     } else if (change.added.length > 0 || change.removed.length > 0) {
       // The table may be gone, or not be what it was: then all of it.
       await this.#change(change, view).catch(() => this.#replace(view));
     }
     this.#current = view;
+    if (!isSameTable || String(current.ipv6Ports ?? []) !== String(view.ipv6Ports ?? [])) {
+      await publishIpv6Ports(view.serviceCidr, view.ipv6Ports ?? []);
+      if (hasIpv6(view)) await acceptCarried(view.privateAddress, true);
+    }
     if (current === undefined) await forgetPredecessors(view, this.#netlink);
     else await forgetFlows(staleFlows(change, view.privateAddress), this.#netlink);
     this.#unanswered?.forgetSoon(leftTcpEndpoints(change));
@@ -139,7 +147,8 @@ export class LinuxNetwork implements HostNetwork {
     const table = tableName(view.serviceCidr);
     const round = this.#round++;
     const askRules = this.#rules?.haveChanged() !== false || round % everyRuleRounds === 0;
-    const askFirewalls = askRules || (round % legacyRounds === 0 && (await hasLegacyTables()));
+    const hasLegacy = async () => (await hasLegacyTables()) || (hasIpv6(view) && (await hasLegacyTables("ip6")));
+    const askFirewalls = askRules || (round % legacyRounds === 0 && (await hasLegacy()));
     const isPresent = () =>
       must("nft", ["list", "chain", "ip", table, "refuse_output"]).then(
         (text) => text.includes("jump refuse"),
@@ -149,10 +158,13 @@ export class LinuxNetwork implements HostNetwork {
       missing.push(`nft table ${table}`);
       await this.#replace(view);
     }
+    const lacksIpv6 = askRules && hasIpv6(view) && !(await hasIpv6Ports(view.serviceCidr));
+    if (lacksIpv6 && (await publishIpv6Ports(view.serviceCidr, view.ipv6Ports ?? [])))
+      missing.push(`nft table ip6 ${table}`);
     if (!readKernelRoutes().has(`${view.serviceCidr} dev lo`)) {
       missing.push(`route ${view.serviceCidr}`);
       await this.prepare(view.serviceCidr, view.privateAddress);
-    } else if (askFirewalls) missing.push(...(await acceptCarried(view.privateAddress)));
+    } else if (askFirewalls) missing.push(...(await acceptCarried(view.privateAddress, hasIpv6(view))));
     return missing;
   }
 
@@ -166,6 +178,7 @@ export class LinuxNetwork implements HostNetwork {
 /** Removes what a proxy for this CIDR has left on the host. No error when nothing is there. */
 export async function removeFromHost(serviceCidr: string, privateAddress = defaultPrivateAddress): Promise<void> {
   await nft(removeTable(serviceCidr));
+  await publishIpv6Ports(serviceCidr, []);
   await removeRoute(serviceCidr);
   // Another proxy in this network namespace uses the address too.
   const others = await must("ip", ["-4", "route", "show", "proto", String(routeProtocol)]);
@@ -173,6 +186,8 @@ export async function removeFromHost(serviceCidr: string, privateAddress = defau
   await must("ip", ["address", "del", `${privateAddress}/32`, "dev", "lo"]).catch(() => {});
   await forgetAccepts();
 }
+
+const hasIpv6 = (view: KernelView | undefined) => (view?.ipv6Ports?.length ?? 0) > 0;
 
 const nft = (text: string) => must("nft", ["-f", "-"], text);
 

@@ -11,12 +11,15 @@ import {
   chainsWithRoom,
   exposureChains,
   maskedMark,
+  outsiderMark,
 } from "./kernel_chains.ts";
 
 export interface KernelView extends ChainFacts {
   /** Whether callers are led to endpoints. Without that the table has only what every nft knows. */
   readonly carries: boolean;
   readonly serviceCidr: string;
+  /** The proxy's own HTTP ports that are opened in the host's firewall. `parts` does it for IPv4. */
+  readonly ipv6Ports?: readonly number[];
   /** Elements by what they are for: one frontend, or something else. Nobody's are another's too. A list that has not changed is the same object. */
   readonly parts: ReadonlyMap<string, readonly Element[]>;
 }
@@ -114,6 +117,11 @@ export function wholeTable(view: KernelView): string {
   // No chain of type nat is asked after one that has translated, as that of policies does at srcnat - 10: so `leaving` remembers before it.
   const afterwards = `  chain remember {
 ${remember.join("\n")}
+  }
+  chain outsiders {
+    type filter hook prerouting priority mangle; policy accept;
+    iifname { "lo", "docker0", "wherry0" } return
+    ct state new ip daddr ${cidr} ip saddr != ${view.clusterCidr} iifname != "br-*" ct mark set ct mark | ${outsiderMark}
   }
   chain input {
     type nat hook input priority 95; policy accept;

@@ -1,0 +1,21 @@
+/** The kubelet's and the proxy's rules together in a closed firewall, in network namespaces: the host is not touched. */
+import { expect, test } from "bun:test";
+import { spawnSync } from "node:child_process";
+import { join } from "node:path";
+
+const hasNamespaces = spawnSync("unshare", ["-n", "true"]).status === 0;
+const walk = join(import.meta.dirname, "testdata", "firewall_walk.ts");
+
+// "nft-dnat" accepts every DNATed connection, as firewalld does.
+for (const backend of ["nft", "nft-dnat", "iptables", "iptables-legacy"]) {
+  const hasTool = spawnSync(backend.replace("-dnat", ""), ["--version"]).status === 0;
+  test.skipIf(!hasNamespaces || !hasTool)(
+    `${backend}: a neighbour reaches only published ports, while pods and nodes reach the cluster`,
+    () => {
+      const ran = spawnSync("unshare", ["-n", process.execPath, walk, backend], { encoding: "utf8" });
+      expect(ran.stderr).toBe("");
+      expect(ran.stdout).toBe("done\n");
+    },
+    180_000,
+  );
+}
