@@ -32,7 +32,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   history: ["kinds", "env"],
   alerts: ["diagnosis", "kinds", "env"],
   compose: ["kinds"],
-  cli: ["client", "kinds", "env", "backup", "diagnosis", "compose", "alerts"],
+  cli: ["client", "kinds", "env", "backup", "diagnosis", "compose", "alerts", "ingress"],
   console: ["client", "kinds", "env", "diagnosis", "backup"],
 };
 const everyRoom = [

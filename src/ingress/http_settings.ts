@@ -1,5 +1,39 @@
-/** Timeouts and limits of every HTTP listener of a node, and the proxies in front of it. */
+/** Timeouts and limits of every HTTP listener of a node, and the proxies in front of it. See docs/ingress-proxy.md. */
 export interface HttpSettings {
-  /** CIDRs, IPv4 or IPv6. `X-Forwarded-*` headers and PROXY protocol headers are accepted only from these peers. */
+  /** CIDRs of the peers whose `X-Forwarded-*` headers are trusted. */
   readonly trustedProxies: readonly string[];
+  /** CIDRs of the peers that start every connection with a PROXY protocol header. */
+  readonly proxyProtocolFrom: readonly string[];
+  /** Pod and Service CIDRs. A DNS name of a backend must not resolve into them, which would bypass NetworkPolicies. */
+  readonly clusterNetworks: readonly string[];
+  /** For a connection without a request. */
+  readonly idleTimeoutMs: number;
+  /** For the PROXY header and TLS handshake together, and for the headers of a request. */
+  readonly headerTimeoutMs: number;
+  /** For a client that stops sending its request body, or stops reading the response. */
+  readonly bodyTimeoutMs: number;
+  /** For a backend that stops reading the request body, or does not start its response. */
+  readonly backendTimeoutMs: number;
+  /** For a WebSocket, a gRPC call or a started response with no traffic in either direction. */
+  readonly streamTimeoutMs: number;
+  /** Each concurrent HTTP/2 request after the first of its connection counts as one connection. */
+  readonly maxConnections: number;
+  readonly maxConnectionsPerClient: number;
+  readonly maxBufferedBytes: number;
+  readonly maxBufferedBytesPerClient: number;
 }
+
+export const defaultHttpSettings: HttpSettings = {
+  trustedProxies: [],
+  proxyProtocolFrom: [],
+  clusterNetworks: [],
+  idleTimeoutMs: 75_000,
+  headerTimeoutMs: 60_000,
+  bodyTimeoutMs: 60_000,
+  backendTimeoutMs: 3_600_000,
+  streamTimeoutMs: 24 * 3_600_000,
+  maxConnections: 10_000,
+  maxConnectionsPerClient: 2000,
+  maxBufferedBytes: 256 << 20,
+  maxBufferedBytesPerClient: 96 << 20,
+};

@@ -3,6 +3,7 @@ import type { Informer } from "../client/informer.ts";
 import type { Informers } from "../client/informers.ts";
 import { type Clock, sleep, type Timer } from "../env/clock.ts";
 import { describeError, type Log } from "../env/log.ts";
+import type { HttpSettings } from "../ingress/http_settings.ts";
 import { ObservedRoutes, type RouteSources } from "../ingress/observed_routes.ts";
 import type { Node } from "../kinds/core/node.ts";
 import type { Pod } from "../kinds/core/pod.ts";
@@ -24,6 +25,8 @@ export interface ProxyControllerOptions extends RuleOptions {
   readonly dns?: DnsOptions | undefined;
   /** By which it sees Ingresses and what they name. Absent: it serves no HTTP. */
   readonly http?: RouteSources | undefined;
+  /** If absent, the defaults apply. */
+  readonly httpSettings?: HttpSettings;
   /** Somebody will call `restrict`. No state is made before: it would open what policies have closed. */
   readonly isPoliced?: boolean;
   /** TCP, where this server listens: no pod's host port takes their place. */
@@ -278,7 +281,7 @@ class Controller implements ProxyController {
         keptPorts,
         healthChecks,
         ...(names === undefined ? {} : { names }),
-        ...(http === undefined ? {} : { http }),
+        ...(http === undefined ? {} : { http: { ...http, settings: this.#options.httpSettings ?? {} } }),
       };
       this.#sent = state;
       await link.apply(state);

@@ -124,7 +124,15 @@ describe.each(["alone", "with its thread"])("the data plane, %s", (how) => {
         note("HTTP loaded");
         const accessLogPath = "/nowhere";
         const clock = options.clock ?? realClock;
-        return new HttpEngine({ wires: bunWires, clock, random: realRandom, log, budget, accessLogPath });
+        return new HttpEngine({
+          lookup: async () => ({ addresses: [] }),
+          wires: bunWires,
+          clock,
+          random: realRandom,
+          log,
+          budget,
+          accessLogPath,
+        });
       },
       clock: options.clock ?? realClock,
       log,

@@ -69,10 +69,11 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
     thread = await (await import("./thread/thread_relays.ts")).ThreadRelays.start({ entry: at, clock, budget, failed });
     return thread;
   };
+  const resolver = new Resolver({ clock, forwarder, servers: options.dnsServers });
   const dataplane = new Dataplane({
     tcp,
     udp,
-    resolver: new Resolver({ clock, forwarder, servers: options.dnsServers }),
+    resolver,
     network: options.network ?? new LinuxNetwork(),
     ports,
     // Its code takes memory that nodes without Ingresses have no use for.
@@ -82,7 +83,8 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
         ? (await import("./http/wire_bun.ts")).bunWires
         : (await import("./http/wire_node.ts")).nodeWires;
       const accessLogPath = join(options.directory, "access.log");
-      return new HttpEngine({ wires, clock, random: options.random, log, budget, accessLogPath });
+      const lookup = (name: string) => resolver.lookup(name);
+      return new HttpEngine({ wires, clock, random: options.random, log, budget, accessLogPath, lookup });
     },
     startThread: isBun && entry !== undefined ? (budget) => startThread(budget, entry) : undefined,
     clock,

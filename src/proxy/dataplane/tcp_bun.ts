@@ -118,6 +118,8 @@ export const bunTcp: TcpSockets = {
       socket: {
         ...handlers,
         open(socket) {
+          // Bun starts an accepted socket with a timeout of 120 s.
+          socket.timeout(0);
           const stream = new BunStream();
           stream.socket = socket;
           socket.data = stream;

@@ -42,7 +42,10 @@ export function startProxy(
       pods,
       isPoliced: pods !== undefined,
       dns: config.disable.includes("dns") ? undefined : followNames(api, events, config, env, parts),
-      http: config.disable.includes("ingress") ? undefined : followRoutes(api, env, parts),
+      http: config.disable.includes("ingress")
+        ? undefined
+        : { ...followRoutes(api, env, parts), clusterDomain: config.clusterDomain },
+      httpSettings: config.ingress,
       link: tellingHttpPorts(
         link,
         { client: api.admin, events, clock, log: log.with({ area: "ingress" }), nodeName: config.nodeName },
@@ -81,7 +84,11 @@ export function announceAddresses(
       random: env.random,
       log: env.log.with({ area: "load-balancer" }),
       nodeName: config.nodeName,
-      askCluster: () => store.range({ key: new Uint8Array([0]), countOnly: true }),
+      // A server whose disk is full reaches the cluster through another one, and keeps its addresses.
+      askCluster: () =>
+        servers.failoverUrl() === undefined
+          ? store.range({ key: new Uint8Array([0]), countOnly: true })
+          : api.admin.get(namespaceKind, { name: "default" }),
       neighbours: () => servers.others().map((url) => new URL(url).hostname),
     },
     parts.ending,

@@ -3,8 +3,10 @@ import { z } from "zod";
 import { AddressPool } from "../../control/services/load_balancer_pool.ts";
 import type { ForwardedZone } from "../../dns/cluster_names.ts";
 import { forwardedServer } from "../../dns/forwarded_server.ts";
+import type { HttpSettings } from "../../ingress/http_settings.ts";
 import { dnsSubdomainProblems } from "../../kinds/names.ts";
 import { type PodNetworkMode, podNetworkModes } from "../../node/pod_network_mode.ts";
+import { ingressFlagShapes, ingressFlags, ingressSettingsOf } from "./ingress_flags.ts";
 import { ConfigError, dnsLabel, ipv4, listed, type Setting } from "./settings.ts";
 
 export const networkFlags: readonly Setting[] = [
@@ -32,6 +34,7 @@ export const networkFlags: readonly Setting[] = [
     help: "addresses for Services of type LoadBalancer, as in 192.0.2.100-192.0.2.120,192.0.2.128/28 (the nodes' own); the same on every server",
   },
   { name: "cluster-domain", value: "NAME", help: "the cluster's DNS domain (cluster.local)" },
+  ...ingressFlags,
 ];
 
 /** An IPv4 network whose host bits are zero. `bits` bounds the prefix length. */
@@ -87,6 +90,7 @@ export const networkFlagShapes = {
   "pod-network": z.enum(podNetworkModes, { error: `must be ${podNetworkModes.join(", ")}` }).default("auto"),
   "load-balancer-pool": addressPool.optional(),
   "cluster-domain": dnsLabel.default("cluster.local"),
+  ...ingressFlagShapes,
 };
 
 const Values = z.object(networkFlagShapes);
@@ -103,6 +107,7 @@ export interface NetworkSettings {
   /** Where Services of type LoadBalancer have their addresses from; undefined: from the nodes. */
   readonly loadBalancerPool: AddressPool | undefined;
   readonly clusterDomain: string;
+  readonly ingress: HttpSettings;
 }
 
 /** Throws ConfigError. */
@@ -121,6 +126,7 @@ export function networkSettingsOf(values: z.infer<typeof Values>, sourceOf: (nam
     podNetwork: values["pod-network"],
     loadBalancerPool: loadBalancerPoolOf(values, sourceOf),
     clusterDomain: values["cluster-domain"],
+    ingress: ingressSettingsOf(values, [clusterCidr, serviceCidr]),
   };
 }
 

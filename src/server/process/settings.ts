@@ -110,7 +110,13 @@ function unknownSetting({ command, settings }: SettingsOf, given: string, shown:
   return new ConfigError(`unknown setting ${shown}${didYouMean(given, names)} (all of them: wherry ${command} --help)`);
 }
 
-const repeatable: ReadonlySet<string> = new Set(["disable", "dns-forward", "load-balancer-pool"]);
+const repeatable: ReadonlySet<string> = new Set([
+  "disable",
+  "dns-forward",
+  "load-balancer-pool",
+  "ingress-trusted-proxies",
+  "ingress-proxy-protocol-from",
+]);
 
 function fromFlags(of: SettingsOf, argv: readonly string[]): Record<string, unknown> {
   const values: Record<string, unknown> = {};

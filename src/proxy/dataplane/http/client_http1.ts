@@ -1,47 +1,42 @@
 import { Buffer } from "node:buffer";
 import type { StreamEvents } from "../stream.ts";
-import type { Expiring } from "./deadlines.ts";
+import type { ClientLink, ClientOwner } from "./edge/client_link.ts";
+import type { Origin } from "./edge/trusted_proxy.ts";
+import type { Headers, Spellings } from "./fields.ts";
 import { HeadReader } from "./head_reader.ts";
 import { BodyReader, type BodySink } from "./message_body.ts";
-import {
-  BadMessage,
-  chunkedBody,
-  type Headers,
-  noBody,
-  parseRequestHead,
-  type RequestHead,
-  untilClose,
-} from "./message_head.ts";
+import { BadMessage, chunkedBody, noBody, parseRequestHead, type RequestHead, untilClose } from "./message_head.ts";
 import { headerLines, lengthLine, writeChunk, writeLastChunk } from "./message_text.ts";
 import { errorPage } from "./pages.ts";
-import type { Client, ClientConnection, ClientEvents, ClientOwner, Entrance } from "./parties.ts";
+import type { Client, ClientConnection, ClientEvents, Entrance, Upgraded } from "./parties.ts";
 import { statusText } from "./status_text.ts";
-import type { Wire } from "./wire.ts";
+import type { ClientTrust, PeerCertificate, Wire } from "./wire.ts";
 
 /** The first half of what a client of HTTP/2 begins with (RFC 9113, 3.4). */
 const http2Preface = "PRI * HTTP/2.0\r\n\r\n";
 const never = Number.POSITIVE_INFINITY;
-/** Between requests. */
-const idleMs = 75_000;
-/** The same where another process takes over. */
+/** The idle timeout while another process takes over. */
 const leavingMs = 5000;
-/** For a whole head, and between two pieces of a body. */
-const slowMs = 60_000;
-/** For what a client still sends after it was answered: it would lose the answer if its connection were closed at once. */
+/** After the last response, what the client still sends is read and dropped: closing at once could lose the response. */
 const lingerMs = 5000;
 const lingerBytes = 4 << 20;
-/** A client that has ended its side waits for an answer, or is gone. */
+/** A client that has closed its side is either waiting for the response or gone. */
 const halfClosedMs = 10_000;
+/** The next pipelined request is not read while this much of the earlier responses is unwritten. */
+const maxBacklogBytes = 128 << 10;
+const nothing = new Uint8Array();
 
-/** A client's connection that speaks HTTP/1.1: one request after the other. */
-export class Http1Client implements StreamEvents, Client, ClientConnection, BodySink, Expiring {
+/** A client connection that speaks HTTP/1.1: one request after the other. */
+export class Http1Client implements StreamEvents, Client, ClientConnection, BodySink {
   readonly version = "1.1";
-  deadlineMs: number;
+  readonly #link: ClientLink;
   readonly #wire: Wire;
   readonly #owner: ClientOwner;
+  /** Between requests. During a request, the exchange has the timeouts. */
+  #deadlineMs = never;
   readonly #head = new HeadReader();
   readonly #body = new BodyReader();
-  #address: string | undefined;
+  #origin: Origin;
   /** What came and cannot be read yet, such as the next request. */
   #input: Uint8Array | undefined;
   #isReading = false;
@@ -63,31 +58,39 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
   #lastText = "";
   #lastRequest: RequestHead | undefined;
 
-  constructor(wire: Wire, owner: ClientOwner) {
-    this.#wire = wire;
+  constructor(link: ClientLink, owner: ClientOwner) {
+    this.#link = link;
+    this.#wire = link.wire;
     this.#owner = owner;
-    this.deadlineMs = owner.monotonicMs() + idleMs;
-    owner.deadlines.watch(this);
-    wire.events = this;
+    this.#origin = link.peer;
+    this.#limit(link.edge.settings.headerTimeoutMs);
+    link.wire.events = this;
   }
 
   get entrance(): Entrance {
-    return this.#owner.entrance;
+    return this.#origin.entrance;
+  }
+
+  get bufferedBytes(): number {
+    const held = this.#head.bufferedBytes + this.#lastText.length + (this.#input?.length ?? 0);
+    return held + (this.#exchange?.bufferedBytes ?? 0);
   }
 
   address(): string {
-    this.#address ??= this.#wire.address();
-    return this.#address;
+    return this.#origin.address;
   }
 
-  /** One more answer at most. A request may be on its way at this very moment, so that a free connection is not closed at once. */
+  peerCertificate(trust: ClientTrust): PeerCertificate {
+    return this.#link.wire.peerCertificate(trust);
+  }
+
+  buffered(): void {
+    this.#link.remeasure();
+  }
+
+  /** One more response at most. An idle connection is not closed at once, because a request may be in transit. */
   leave(): void {
-    if (this.#request === undefined) this.deadlineMs = Math.min(this.deadlineMs, this.#owner.monotonicMs() + leavingMs);
-  }
-
-  /** Cuts it. */
-  abort(): void {
-    this.#wire.reset();
+    if (this.#request === undefined) this.#deadlineMs = Math.min(this.#deadlineMs, this.#nowMs() + leavingMs);
   }
 
   // What the connection tells.
@@ -102,51 +105,61 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
   }
 
   drained(): void {
-    this.#exchange?.clientWritable();
+    if (this.#request !== undefined) this.#exchange?.clientWritable();
+    else this.#readNext();
   }
 
   ended(): void {
     this.#hasEnded = true;
-    if (this.#isClosing || this.#request === undefined) {
-      this.#wire.close();
+    if (this.#isClosing || (this.#request === undefined && this.#input === undefined)) this.#wire.close();
+    else if (this.#request !== undefined) this.#afterHalfClose();
+  }
+
+  #afterHalfClose(): void {
+    if (this.#isWhole) {
+      this.#wire.keepAlive();
+      if (!this.#hasBegunAnswer) this.#limit(halfClosedMs);
       return;
     }
-    if (!this.#isWhole) {
-      // The rest of the request will not come.
-      this.#exchange?.clientGone();
-      this.#wire.close();
-      return;
-    }
-    this.#wire.keepAlive();
-    if (!this.#hasBegunAnswer) this.#limit(halfClosedMs);
+    // The rest of the request will not come.
+    this.#abandon();
+    this.#close();
   }
 
   closed(): void {
-    if (this.#isOver) return;
     this.#isOver = true;
     this.#isClosing = true;
-    this.#owner.deadlines.forget(this);
+    this.#input = undefined;
+    this.#abandon();
+  }
+
+  #abandon(): void {
     const exchange = this.#exchange;
     this.#exchange = undefined;
     exchange?.clientGone();
-    this.#owner.over(this);
   }
 
-  expired(): void {
-    // A body that waits for the back end is not slow.
-    if (this.#request !== undefined && this.#isPaused) {
-      this.#limit(slowMs);
-      return;
-    }
-    const isLate = this.#request !== undefined || this.#head.isWithin;
-    if (this.#isClosing || this.#hasEnded || this.#hasBegunAnswer) this.#wire.reset();
-    else if (isLate) this.#refuse(408);
+  check(nowMs: number): void {
+    if (nowMs < this.#deadlineMs || this.#isOver) return;
+    // A client that is still reading the last response is not idle. The link notices if it stops.
+    if (this.#request === undefined || this.#isClosing)
+      if (this.#wire.unwrittenBytes > 0) {
+        this.#limit(lingerMs);
+        return;
+      }
+    this.#deadlineMs = never;
+    if (this.#isClosing) this.#wire.close();
+    else if (this.#hasEnded) this.#wire.reset();
+    else if (this.#head.isWithin) this.#refuse(408);
     else this.#close();
   }
 
+  #nowMs(): number {
+    return this.#link.edge.clock.monotonicMs();
+  }
+
   #limit(ms: number): void {
-    this.deadlineMs = this.#owner.monotonicMs() + ms;
-    this.#owner.deadlines.watch(this);
+    this.#deadlineMs = this.#nowMs() + ms;
   }
 
   // The request.
@@ -154,37 +167,48 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
   #read(): void {
     if (this.#isReading) return;
     this.#isReading = true;
-    while (this.#input !== undefined && !this.#isClosing && !(this.#request !== undefined && this.#isWhole)) {
+    while (this.#input !== undefined && !this.#isClosing && this.#wantsInput) {
       const chunk = this.#input;
       this.#input = undefined;
       const at = this.#readPart(chunk);
-      if (at < chunk.length) this.#input = at === 0 ? chunk : chunk.subarray(at);
+      if (at < chunk.length && !this.#isClosing) this.#input = at === 0 ? chunk : chunk.subarray(at);
     }
     this.#isReading = false;
-    if (this.#input !== undefined && !this.#isClosing) this.#pause(true);
+    if (this.#input === undefined || this.#isClosing) return;
+    this.#pause(true);
+    this.buffered();
+  }
+
+  get #wantsInput(): boolean {
+    return this.#request === undefined ? this.#wire.unwrittenBytes < maxBacklogBytes : !this.#isWhole;
+  }
+
+  #readNext(): void {
+    if (this.#isClosing) return;
+    this.#pause(false);
+    this.#read();
+    if (!this.#hasEnded || this.#isReading || this.#isClosing) return;
+    if (this.#request !== undefined) this.#afterHalfClose();
+    else if (this.#input === undefined) this.#close();
   }
 
   #readPart(chunk: Uint8Array): number {
     try {
-      if (this.#request !== undefined) {
-        const at = this.#body.read(chunk, 0, this);
-        if (!this.#isWhole) this.deadlineMs = this.#owner.monotonicMs() + slowMs;
-        return at;
-      }
+      if (this.#request !== undefined) return this.#body.read(chunk, 0, this);
       let at = 0;
-      // An empty line before a request is forgiven (RFC 9112, 2.2).
-      if (!this.#head.isWithin && chunk[0] === 13 && chunk[1] === 10) at = 2;
-      if (at === chunk.length) return at;
       const wasWithin = this.#head.isWithin;
+      // Empty lines before a request are ignored (RFC 9112, 2.2).
+      if (!wasWithin) while (chunk[at] === 13 || chunk[at] === 10) at++;
+      if (at === chunk.length) return at;
       at = this.#head.read(chunk, at);
       const text = this.#head.take();
       if (text === http2Preface) {
         this.#leave();
-        this.#owner.turnToHttp2(this, this.#wire, Buffer.concat([Buffer.from(text), chunk.subarray(at)]));
+        this.#owner.turnToHttp2(this.#link, Buffer.concat([Buffer.from(text), chunk.subarray(at)]));
         return chunk.length;
       }
       if (text !== undefined) this.#begin(this.#parse(text));
-      else if (!wasWithin) this.deadlineMs = this.#owner.monotonicMs() + slowMs;
+      else if (!wasWithin) this.#limit(this.#link.edge.settings.headerTimeoutMs);
       return at;
     } catch (error) {
       if (!(error instanceof BadMessage)) throw error;
@@ -205,12 +229,12 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     this.#isKept = request.isKept;
     this.#isWhole = request.length === 0;
     this.#owesContinue = request.expectsContinue && !this.#isWhole;
-    this.#hasBegunAnswer = false;
-    this.deadlineMs = this.#isWhole ? never : this.#owner.monotonicMs() + slowMs;
+    this.#deadlineMs = never;
+    this.#origin = this.#link.originOf(request);
     this.#body.begin(request.length);
     const exchange = this.#owner.exchange(this, request);
     this.#exchange = exchange;
-    if (this.#isWhole) exchange.requestEnded(undefined);
+    if (this.#isWhole) exchange.requestEnded();
     exchange.begin();
   }
 
@@ -218,10 +242,9 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     this.#exchange?.requestData(bytes, from, to);
   }
 
-  bodyEnded(trailers: Headers | undefined): void {
+  bodyEnded(): void {
     this.#isWhole = true;
-    this.deadlineMs = never;
-    this.#exchange?.requestEnded(trailers);
+    this.#exchange?.requestEnded();
   }
 
   readBody(isWanted: boolean): void {
@@ -246,19 +269,20 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     this.#wire.writeText(`HTTP/1.1 ${status} ${statusText(status)}\r\n${headerLines(headers)}\r\n`);
   }
 
-  answer(status: number, headers: Headers, given: number): void {
+  answer(status: number, headers: Headers, given: number, spellings?: Spellings): void {
     const length = given === noBody ? 0 : given;
     const isHttp10 = this.#request?.isHttp10 ?? false;
     const hasBody = this.#request?.method !== "HEAD" && status !== 204 && status !== 304;
     this.#hasBegunAnswer = true;
     // A client that has half closed was waited for, and gets all of it.
-    if (this.#isWhole) this.deadlineMs = never;
+    this.#deadlineMs = never;
     this.#isChunked = hasBody && length < 0 && !isHttp10;
-    if (!this.#isWhole || this.#owner.isLeaving || this.#hasEnded || (hasBody && length < 0 && isHttp10))
-      this.#isKept = false;
-    const told = hasBody ? lengthLine(this.#isChunked ? chunkedBody : length < 0 ? untilClose : length) : "";
+    if (!this.#isWhole || this.#owner.isLeaving || (hasBody && length < 0 && isHttp10)) this.#isKept = false;
+    const told = hasBody ? lengthLine(this.#isChunked ? chunkedBody : length < 0 ? untilClose : length, spellings) : "";
     const connection = this.#isKept ? (isHttp10 ? "connection: keep-alive\r\n" : "") : "connection: close\r\n";
-    this.#wire.writeText(`HTTP/1.1 ${status} ${statusText(status)}\r\n${headerLines(headers)}${told}${connection}\r\n`);
+    this.#wire.writeText(
+      `HTTP/1.1 ${status} ${statusText(status)}\r\n${headerLines(headers, spellings)}${told}${connection}\r\n`,
+    );
   }
 
   send(bytes: Uint8Array, from: number, to: number): boolean {
@@ -273,42 +297,40 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
       return;
     }
     this.#request = undefined;
-    this.deadlineMs = this.#owner.monotonicMs() + (this.#owner.isLeaving ? leavingMs : idleMs);
-    this.#pause(false);
-    this.#read();
+    this.#hasBegunAnswer = false;
+    this.#limit(this.#owner.isLeaving ? leavingMs : this.#link.edge.settings.idleTimeoutMs);
+    this.#readNext();
   }
 
   cut(): void {
     this.#exchange = undefined;
+    this.#isClosing = true;
     this.#wire.reset();
   }
 
-  leaveHttp(headers: Headers, upgrade: string): Wire | undefined {
-    if (this.#isOver || this.#isClosing) return undefined;
-    this.#wire.writeText(
-      `HTTP/1.1 101 Switching Protocols\r\n${headerLines(headers)}connection: upgrade\r\nupgrade: ${upgrade}\r\n\r\n`,
-    );
-    this.#exchange = undefined;
-    this.#leave();
-    return this.#wire;
+  decline(): boolean {
+    return false;
   }
 
-  /** The wire is another's. */
+  leaveHttp(headers: Headers, upgrade: string, spellings: Spellings): Upgraded | undefined {
+    if (this.#isClosing) return undefined;
+    const lines = headerLines([...headers, "connection", "upgrade", "upgrade", upgrade], spellings);
+    this.#wire.writeText(`HTTP/1.1 101 Switching Protocols\r\n${lines}\r\n`);
+    const rest = this.#input ?? nothing;
+    this.#leave();
+    return { wire: this.#wire, rest };
+  }
+
+  /** Another protocol has the wire from now on. */
   #leave(): void {
     this.#isOver = true;
     this.#isClosing = true;
-    this.#owner.deadlines.forget(this);
+    this.#input = undefined;
   }
 
-  wireEnded(): void {
-    this.#owner.over(this);
-  }
-
-  /** A request that cannot be read: nothing after it can. */
+  /** After a request that cannot be read, nothing else on the connection can. */
   #refuse(status: number): void {
-    const exchange = this.#exchange;
-    this.#exchange = undefined;
-    exchange?.clientGone();
+    this.#abandon();
     if (!this.#hasBegunAnswer) {
       this.#isKept = false;
       const { headers, body } = errorPage(status);

@@ -1,4 +1,3 @@
-import { Buffer } from "node:buffer";
 import { encodeHeaderList } from "../../../env/http2/hpack.ts";
 import {
   type HeaderList,
@@ -6,95 +5,103 @@ import {
   type Http2ConnectionOwner,
   type Http2Stream,
   nobody,
-  oversizedHeaders,
   type StreamOwner,
 } from "../../../env/http2/http2_connection.ts";
 import { errorCode } from "../../../env/http2/http2_frames.ts";
-import type { Expiring } from "./deadlines.ts";
+import { UnderWay } from "../../../env/under_way.ts";
+import type { ClientLink, ClientOwner } from "./edge/client_link.ts";
+import type { Origin } from "./edge/trusted_proxy.ts";
+import { areValidHttp2Fields, type Headers } from "./fields.ts";
 import { maxHeadBytes } from "./head_reader.ts";
-import { type Headers, noBody } from "./message_head.ts";
-import { errorPage } from "./pages.ts";
-import type { Client, ClientConnection, ClientEvents, ClientOwner, ClientRequest, Entrance } from "./parties.ts";
-import { readHttp2Request } from "./request_http2.ts";
-import type { Wire } from "./wire.ts";
+import { noBody } from "./message_head.ts";
+import type { Client, ClientConnection, ClientEvents, ClientRequest, Entrance } from "./parties.ts";
+import { type Http2RequestResult, readHttp2Request } from "./request_http2.ts";
+import type { ClientTrust, PeerCertificate } from "./wire.ts";
 import { WireBytes } from "./wire_bytes.ts";
 
-const idleMs = 75_000;
-/** By then a client has heard that it shall go elsewhere. */
+/** By then a client has heard that it must reconnect. */
 const leaveMs = 1000;
 const limits = { maxStreams: 128, streamWindowBytes: 256 << 10, connectionWindowBytes: 1 << 20 };
 const nothing = new Uint8Array();
 
-/** A client's connection that speaks HTTP/2. */
-export class Http2Client implements ClientConnection, Http2ConnectionOwner, Expiring {
-  deadlineMs: number;
+/** A client connection that speaks HTTP/2. */
+export class Http2Client implements ClientConnection, Http2ConnectionOwner {
+  readonly link: ClientLink;
   readonly owner: ClientOwner;
   readonly http2: Http2Connection;
-  readonly #wire: Wire;
-  #address: string | undefined;
+  /** By stream ID, until the response has left the stream's queue. */
+  readonly #requests = new UnderWay<Http2Request>();
+  /** When it was last seen with a request. PINGs do not count. */
+  #activeMs: number;
+  #hasOpened = false;
   /** Of the last request: the next one is often the same. */
   #lastHeaders: HeaderList | undefined;
   #lastIsEnd = false;
-  #lastRequest: ClientRequest | undefined;
+  #lastRequest: Http2RequestResult = "malformed";
 
-  constructor(wire: Wire, owner: ClientOwner) {
-    this.#wire = wire;
+  constructor(link: ClientLink, owner: ClientOwner) {
+    this.link = link;
     this.owner = owner;
-    this.deadlineMs = owner.monotonicMs() + idleMs;
-    owner.deadlines.watch(this);
-    const bytes = new WireBytes(wire);
-    const options = { ...limits, isPaced: true, maxHeaderListBytes: maxHeadBytes, defer: owner.afterEvents };
+    const { clock } = link.edge;
+    this.#activeMs = clock.monotonicMs();
+    const bytes = new WireBytes(link.wire);
+    const options = { ...limits, isPaced: true, maxHeaderListBytes: maxHeadBytes, defer: owner.afterEvents, clock };
     this.http2 = new Http2Connection(
       bytes,
-      { ...options, role: "server", monotonicMs: () => owner.monotonicMs() },
+      { ...options, role: "server", monotonicMs: () => clock.monotonicMs() },
       this,
     );
-    bytes.feed(this.http2, () => {
-      owner.deadlines.forget(this);
-      owner.over(this);
-    });
-    wire.keepAlive();
+    bytes.feed(this.http2, () => {});
+    link.wire.keepAlive();
   }
 
-  address(): string {
-    this.#address ??= this.#wire.address();
-    return this.#address;
+  get bufferedBytes(): number {
+    return this.#requests.list().reduce((sum, request) => sum + request.bufferedBytes, 0);
   }
 
-  /** What it has sent before it hears of this is still served. */
+  /** Requests that the client sent before it heard of this are still served. */
   leave(): void {
     this.http2.announceLeave("another server takes over");
-    this.owner.clock.schedule(leaveMs, () => this.http2.leave("another server takes over"));
+    this.link.edge.clock.schedule(leaveMs, () => this.http2.leave("another server takes over"));
   }
 
-  abort(): void {
-    this.#wire.reset();
-  }
-
-  expired(): void {
-    // Requests have limits of their own.
-    if (this.http2.isOver) {
-      this.#wire.reset();
-      return;
-    }
-    if (this.http2.size === 0 && !this.http2.takeSignOfLife()) this.http2.leave("idle");
-    this.deadlineMs = this.owner.monotonicMs() + idleMs;
-    this.owner.deadlines.watch(this);
+  check(nowMs: number): void {
+    const requests = this.#requests.list();
+    const isAnyMoving = requests.filter((request) => request.takeProgress()).length > 0;
+    for (const request of requests) request.check(nowMs, isAnyMoving);
+    if (this.#hasOpened || requests.length > 0 || this.link.wire.unwrittenBytes > 0) this.#activeMs = nowMs;
+    this.#hasOpened = false;
+    if (nowMs - this.#activeMs >= this.link.edge.settings.idleTimeoutMs) this.http2.end(errorCode.noError, "idle");
   }
 
   opened(stream: Http2Stream, headers: HeaderList, isEnd: boolean): StreamOwner {
+    this.#hasOpened = true;
     if (headers !== this.#lastHeaders || isEnd !== this.#lastIsEnd) {
       this.#lastRequest = readHttp2Request(headers, isEnd);
       this.#lastHeaders = headers;
       this.#lastIsEnd = isEnd;
     }
     const request = this.#lastRequest;
-    if (request !== undefined) return new Http2Request(this, stream, request, isEnd);
-    const page = errorPage(headers === oversizedHeaders ? 431 : 400);
-    const length = Buffer.byteLength(page.body);
-    const block = encodeHeaderList([":status", String(page.status), ...page.headers, "content-length", String(length)]);
-    this.http2.answerWhole(stream, block, Buffer.from(page.body));
+    if (request === "malformed") this.http2.reset(stream, errorCode.protocolError);
+    else if (typeof request === "number") this.#reject(stream, request);
+    else if (!this.link.countRequests(this.#requests.size + 1)) this.http2.reset(stream, errorCode.refusedStream);
+    else {
+      const served = new Http2Request(this, stream, request);
+      this.#requests.add(stream.id, served);
+      served.begin(isEnd);
+      return served;
+    }
     return nobody;
+  }
+
+  /** Without a body, so that nothing waits for the client's window. */
+  #reject(stream: Http2Stream, status: number): void {
+    this.http2.answerWhole(stream, encodeHeaderList([":status", String(status), "content-length", "0"]), nothing);
+  }
+
+  forget(stream: Http2Stream): void {
+    this.#requests.delete(stream.id);
+    this.link.countRequests(this.#requests.size);
   }
 
   changed(): void {}
@@ -125,64 +132,94 @@ class Http2Request implements StreamOwner, Client {
   readonly #connection: Http2Client;
   readonly #stream: Http2Stream;
   readonly #request: ClientRequest;
+  readonly #origin: Origin;
   readonly #exchange: ClientEvents;
   #owesContinue: boolean;
   #isPaused = false;
-  #receivedBytes = 0;
   #unreadBytes = 0;
-  /** Of an answer whose body has not come: both go out together. */
+  /** Of a response whose body has not come: both go out together. */
   #head: Uint8Array | undefined;
   #length = 0;
+  #headBytes: number | undefined;
+  /** Of the response: given to the stream, and of those, taken from its queue at the last check. */
+  #queuedBytes = 0;
+  #takenBytes = 0;
+  #hasMoved = false;
+  #stalledSinceMs: number | undefined;
 
-  constructor(connection: Http2Client, stream: Http2Stream, request: ClientRequest, isEnd: boolean) {
+  constructor(connection: Http2Client, stream: Http2Stream, request: ClientRequest) {
     this.#connection = connection;
     this.#stream = stream;
     this.#request = request;
+    this.#origin = connection.link.originOf(request);
     this.#owesContinue = request.expectsContinue;
     this.#exchange = connection.owner.exchange(this, request);
-    stream.owner = this;
-    if (isEnd) this.#exchange.requestEnded(undefined);
+  }
+
+  begin(isEnd: boolean): void {
+    this.#stream.owner = this;
+    // The layer below calls this once the response is sent, or the stream is reset.
+    this.#stream.whenSent = () => this.#connection.forget(this.#stream);
+    if (isEnd) this.#exchange.requestEnded();
     this.#exchange.begin();
   }
 
   get entrance(): Entrance {
-    return this.#connection.owner.entrance;
+    return this.#origin.entrance;
   }
 
   address(): string {
-    return this.#connection.address();
+    return this.#origin.address;
   }
 
-  // The request.
+  peerCertificate(trust: ClientTrust): PeerCertificate {
+    return this.#connection.link.wire.peerCertificate(trust);
+  }
 
-  headers(headers: HeaderList, isEnd: boolean): void {
-    // Trailers end a request.
-    if (!isEnd) {
-      this.#break("trailers that are not the end");
+  get bufferedBytes(): number {
+    this.#headBytes ??= this.#request.headers.reduce((sum, text) => sum + text.length, this.#request.target.length);
+    return this.#headBytes + this.#stream.waitingBytes + this.#exchange.bufferedBytes;
+  }
+
+  buffered(): void {
+    this.#connection.link.remeasure();
+  }
+
+  /** Whether the client has taken part of the response since the last call. */
+  takeProgress(): boolean {
+    const takenBytes = this.#queuedBytes - this.#stream.waitingBytes;
+    this.#hasMoved = takenBytes !== this.#takenBytes;
+    this.#takenBytes = takenBytes;
+    return this.#hasMoved;
+  }
+
+  /** Resets the stream if the client has stopped reading it. One that only waits for its turn has not stopped. */
+  check(nowMs: number, isAnyMoving: boolean): void {
+    const { waitingBytes, sendWindow } = this.#stream;
+    if (waitingBytes === 0 || this.#hasMoved || (sendWindow > 0 && isAnyMoving)) {
+      this.#stalledSinceMs = undefined;
       return;
     }
-    this.#end(headers);
+    this.#stalledSinceMs ??= nowMs;
+    const { bodyTimeoutMs, streamTimeoutMs } = this.#connection.link.edge.settings;
+    if (nowMs - this.#stalledSinceMs >= (this.#exchange.isGrpc ? streamTimeoutMs : bodyTimeoutMs))
+      this.#reset(errorCode.cancel);
+  }
+
+  // The request. The layer below checks that trailers end it, and that its body matches Content-Length.
+
+  headers(trailers: HeaderList): void {
+    if (areValidHttp2Fields(trailers, 0)) this.#exchange.requestEnded();
+    else this.#reset(errorCode.protocolError);
   }
 
   data(bytes: Uint8Array, from: number, to: number, isEnd: boolean): void {
-    this.#receivedBytes += to - from;
-    const { length } = this.#request;
-    if (length >= 0 && this.#receivedBytes > length) {
-      this.#break("more than Content-Length says");
-      return;
-    }
     if (to > from) {
       this.#unreadBytes += to - from;
       this.#exchange.requestData(bytes, from, to);
       if (!this.#isPaused) this.#read();
     }
-    if (isEnd) this.#end(undefined);
-  }
-
-  #end(trailers: Headers | undefined): void {
-    const { length } = this.#request;
-    if (length >= 0 && this.#receivedBytes !== length) this.#break("less than Content-Length says");
-    else this.#exchange.requestEnded(trailers);
+    if (isEnd) this.#exchange.requestEnded();
   }
 
   #read(): void {
@@ -191,8 +228,8 @@ class Http2Request implements StreamOwner, Client {
     if (bytes > 0) this.#connection.http2.hasRead(this.#stream, bytes);
   }
 
-  #break(_reason: string): void {
-    this.#connection.http2.reset(this.#stream, errorCode.protocolError);
+  #reset(code: number): void {
+    this.#connection.http2.reset(this.#stream, code);
     this.#exchange.clientGone();
   }
 
@@ -232,10 +269,12 @@ class Http2Request implements StreamOwner, Client {
     const { http2 } = this.#connection;
     const view = from === 0 && to === bytes.length ? bytes : bytes.subarray(from, to);
     const head = this.#head;
+    this.#queuedBytes += view.length;
     if (head !== undefined) {
       this.#head = undefined;
       if (view.length === this.#length) {
         http2.answerWhole(this.#stream, head, view);
+        if (this.#stream.waitingBytes > 0) this.buffered();
         return true;
       }
       http2.sendHeaders(this.#stream, head);
@@ -259,7 +298,10 @@ class Http2Request implements StreamOwner, Client {
     this.#connection.http2.reset(this.#stream, errorCode.internalError);
   }
 
-  leaveHttp(): undefined {}
+  decline(): boolean {
+    this.#connection.http2.reset(this.#stream, errorCode.refusedStream);
+    return true;
+  }
 
-  wireEnded(): void {}
+  leaveHttp(): undefined {}
 }

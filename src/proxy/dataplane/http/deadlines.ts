@@ -3,40 +3,70 @@ import type { Clock, Timer } from "../../../env/clock.ts";
 export interface Expiring {
   /** Monotonic. */
   deadlineMs: number;
+  /** Belongs to Deadlines: the item's index while it is watched, else -1. */
+  slot: number;
   /** Called once after the deadline; it is not watched any more. */
   expired(): void;
 }
 
-/** Many deadlines by one timer, which runs only while there are any. Exact to `everyMs`. */
+/**
+ * Many deadlines with one timer, which runs only while there are any. Every request passes through here, so the items are
+ * in an array: JavaScriptCore's Set retains deleted entries until the next full garbage collection.
+ */
 export class Deadlines {
   readonly #clock: Clock;
-  readonly #everyMs: number;
-  readonly #watched = new Set<Expiring>();
+  readonly #watched: Expiring[] = [];
   #timer: Timer | undefined;
+  #sweepMs = Number.POSITIVE_INFINITY;
 
-  constructor(clock: Clock, everyMs: number) {
+  constructor(clock: Clock) {
     this.#clock = clock;
-    this.#everyMs = everyMs;
   }
 
-  /** Also to say a new deadline: `deadlineMs` may be changed at any time. */
+  /** Call it again after moving `deadlineMs` forward in time; a later deadline needs no call. */
   watch(item: Expiring): void {
-    this.#watched.add(item);
-    this.#timer ??= this.#clock.schedule(this.#everyMs, this.#sweep);
+    if (item.slot < 0) item.slot = this.#watched.push(item) - 1;
+    if (item.deadlineMs + precisionMs < this.#sweepMs) this.#schedule(item.deadlineMs);
   }
 
   forget(item: Expiring): void {
-    this.#watched.delete(item);
+    if (item.slot < 0) return;
+    const last = this.#watched.pop();
+    if (last !== undefined && last !== item) {
+      last.slot = item.slot;
+      this.#watched[item.slot] = last;
+    }
+    item.slot = -1;
+  }
+
+  #schedule(deadlineMs: number): void {
+    const nowMs = this.#clock.monotonicMs();
+    const waitMs = Math.min(longestWaitMs, Math.max(precisionMs, deadlineMs - nowMs));
+    this.#timer?.cancel();
+    this.#sweepMs = nowMs + waitMs;
+    this.#timer = this.#clock.schedule(waitMs, this.#sweep);
   }
 
   readonly #sweep = (): void => {
     this.#timer = undefined;
+    // No `watch` from the callbacks below sets a timer.
+    this.#sweepMs = Number.NEGATIVE_INFINITY;
     const nowMs = this.#clock.monotonicMs();
-    for (const item of this.#watched) {
-      if (item.deadlineMs > nowMs) continue;
-      this.#watched.delete(item);
-      item.expired();
+    try {
+      for (const item of this.#watched.filter(({ deadlineMs }) => deadlineMs <= nowMs)) {
+        // An earlier callback may have ended it.
+        if (item.slot < 0 || item.deadlineMs > nowMs) continue;
+        this.forget(item);
+        item.expired();
+      }
+    } finally {
+      this.#sweepMs = Number.POSITIVE_INFINITY;
+      if (this.#watched.length > 0)
+        this.#schedule(this.#watched.reduce((first, { deadlineMs }) => Math.min(first, deadlineMs), Infinity));
     }
-    if (this.#watched.size > 0) this.#timer ??= this.#clock.schedule(this.#everyMs, this.#sweep);
   };
 }
+
+const precisionMs = 50;
+/** So that the timer does not outlive the last item for long. */
+const longestWaitMs = 5000;

@@ -3,7 +3,7 @@ import type { StreamEvents } from "../stream.ts";
 import { HeadReader } from "./head_reader.ts";
 import { BodyReader, type BodySink } from "./message_body.ts";
 import { type AnswerHead, chunkedBody, type Headers, parseAnswerHead } from "./message_head.ts";
-import { headerLines, lengthLine, writeChunk, writeLastChunk } from "./message_text.ts";
+import { headerLines, lengthLine, noSpellings, writeChunk, writeLastChunk } from "./message_text.ts";
 import type { Call, CallEvents, CallHead } from "./parties.ts";
 import type { Wire } from "./wire.ts";
 
@@ -16,6 +16,24 @@ export interface Http1EndpointOwner {
 
 /** Requests of these methods have a body as a rule: its length is told even when it is 0. */
 const bodyMethods: ReadonlySet<string> = new Set(["POST", "PUT", "PATCH"]);
+/** For the names that the proxy adds, or that came by HTTP/2: as nginx writes them. */
+const usualSpellings = new Map(
+  [
+    "Connection",
+    "Content-Length",
+    "Transfer-Encoding",
+    "Upgrade",
+    "X-Forwarded-For",
+    "X-Forwarded-Host",
+    "X-Forwarded-Port",
+    "X-Forwarded-Proto",
+    "X-Forwarded-Scheme",
+    "X-Original-Forwarded-For",
+    "X-Real-IP",
+    "X-Request-ID",
+    "X-Scheme",
+  ].map((name) => [name.toLowerCase(), name]),
+);
 const nothing = new Uint8Array();
 
 /** A connection to an endpoint that speaks HTTP/1.1: one request at a time. */
@@ -33,7 +51,10 @@ export class Http1Endpoint implements StreamEvents, Call, BodySink {
   #isAsked = false;
   #isKept = false;
   #isPaused = false;
-  #hasHeard = false;
+  #mayUpgrade = false;
+  /** The response has ended, and its events have not been told yet. */
+  #isComplete = false;
+  #trailers: Headers | undefined;
   #isOver = false;
   /** Of the last answer: the next one is often the same. */
   #lastText = "";
@@ -50,16 +71,23 @@ export class Http1Endpoint implements StreamEvents, Call, BodySink {
     return this.#isOver;
   }
 
-  ask(head: CallHead, events: CallEvents): Call {
+  get bufferedBytes(): number {
+    return this.wire.unwrittenBytes;
+  }
+
+  ask(head: CallHead, events: CallEvents, spellings = noSpellings): Call {
     this.#events = events;
     this.#method = head.method;
     this.#isChunked = head.length === chunkedBody;
     this.#isAsked = false;
-    this.#hasHeard = false;
-    const upgrade = head.upgrade === undefined ? "" : `connection: upgrade\r\nupgrade: ${head.upgrade}\r\n`;
-    const length = head.length !== 0 || bodyMethods.has(head.method) ? lengthLine(head.length) : "";
+    this.#mayUpgrade = head.upgrade !== undefined;
+    const lines = (headers: Headers) => headerLines(headers, spellings, usualSpellings);
+    const host = `${spellings.get("host") ?? "Host"}: ${head.authority}\r\n`;
+    const upgrade = head.upgrade === undefined ? "" : lines(["connection", "upgrade", "upgrade", head.upgrade]);
+    const length =
+      head.length !== 0 || bodyMethods.has(head.method) ? lengthLine(head.length, spellings, usualSpellings) : "";
     this.wire.writeText(
-      `${head.method} ${head.target} HTTP/1.1\r\nhost: ${head.authority}\r\n${headerLines(head.headers)}${upgrade}${length}\r\n`,
+      `${head.method} ${head.target} HTTP/1.1\r\n${host}${lines(head.headers)}${upgrade}${length}\r\n`,
     );
     return this;
   }
@@ -105,13 +133,14 @@ export class Http1Endpoint implements StreamEvents, Call, BodySink {
   }
 
   drained(): void {
-    if (!this.#isAsked) this.#events?.callWritable();
+    this.#events?.callWritable();
   }
 
   ended(): void {
     if (this.#body.endsByClose()) {
       this.#isKept = false;
       this.bodyEnded(undefined);
+      this.#complete();
     } else this.#fail("the connection was closed before the answer was whole");
   }
 
@@ -119,15 +148,11 @@ export class Http1Endpoint implements StreamEvents, Call, BodySink {
     this.#fail(error === undefined ? "the connection was closed" : describeError(error));
   }
 
+  /** Reads one response at most: the connection may be given to another request as soon as that ends. */
   #read(chunk: Uint8Array): void {
+    const events = this.#events;
     let at = 0;
-    while (at < chunk.length) {
-      const events = this.#events;
-      // Nobody has asked for what comes.
-      if (events === undefined) {
-        this.#fail("more came than was asked for");
-        return;
-      }
+    while (at < chunk.length && events !== undefined && this.#events === events && !this.#isComplete) {
       if (this.#body.isReading) {
         at = this.#body.read(chunk, at, this);
         continue;
@@ -135,7 +160,6 @@ export class Http1Endpoint implements StreamEvents, Call, BodySink {
       at = this.#head.read(chunk, at);
       const text = this.#head.take();
       if (text === undefined) return;
-      this.#hasHeard = true;
       const head = this.#parse(text);
       if (head.status === 101) {
         this.#leave(events, head, chunk, at);
@@ -147,9 +171,13 @@ export class Http1Endpoint implements StreamEvents, Call, BodySink {
       }
       this.#isKept = head.isKept;
       this.#body.begin(head.length);
-      events.answered(head.status, head.headers, head.length);
-      if (head.length === 0 && this.#events !== undefined) this.bodyEnded(undefined);
+      events.answered(head.status, head.headers, head.length, head.spellings);
+      if (head.length === 0) this.bodyEnded(undefined);
     }
+    // Bytes beyond the response would be taken for the response to the next client's request.
+    if (at < chunk.length) this.#isKept = false;
+    if (this.#isComplete) this.#complete();
+    else if (at < chunk.length) this.#end();
   }
 
   #parse(text: string): AnswerHead {
@@ -162,15 +190,16 @@ export class Http1Endpoint implements StreamEvents, Call, BodySink {
   }
 
   #leave(events: CallEvents, head: AnswerHead, chunk: Uint8Array, at: number): void {
-    if (head.upgrade === undefined) {
-      this.#fail("it changes the protocol without saying to which");
+    // A tunnel carries whatever the client sends past the routes, so only a complete upgrade request opens one.
+    if (head.upgrade === undefined || !this.#mayUpgrade || !this.#isAsked) {
+      this.#fail("it switched protocols without a matching request");
       return;
     }
     this.#events = undefined;
     this.#isOver = true;
     this.#owner.lost(this);
     const rest = at < chunk.length ? chunk.subarray(at) : nothing;
-    events.leftHttp(head.headers, head.upgrade, this.wire, rest);
+    events.leftHttp(head.headers, head.upgrade, this.wire, rest, head.spellings);
   }
 
   bodyData(bytes: Uint8Array, from: number, to: number): void {
@@ -178,12 +207,18 @@ export class Http1Endpoint implements StreamEvents, Call, BodySink {
   }
 
   bodyEnded(trailers: Headers | undefined): void {
-    const events = this.#events;
+    this.#isComplete = true;
+    this.#trailers = trailers;
+  }
+
+  #complete(): void {
+    const [events, trailers] = [this.#events, this.#trailers];
+    this.#isComplete = false;
     this.#events = undefined;
     // Its end may have come while the client was still busy with the rest.
     this.readAnswer(true);
     // First, so that the client's next request can take it. One that was answered before it was whole leaves it in no state to be used.
-    if (this.#isKept && this.#isAsked && !this.#isOver) this.#owner.free(this);
+    if (this.#isKept && this.#isAsked && !this.#isOver && this.wire.unwrittenBytes === 0) this.#owner.free(this);
     else this.#end();
     events?.answerEnded(trailers);
   }
@@ -192,13 +227,14 @@ export class Http1Endpoint implements StreamEvents, Call, BodySink {
     if (this.#isOver) return;
     this.#isOver = true;
     this.#owner.lost(this);
-    this.wire.close();
+    if (this.wire.unwrittenBytes > 0) this.wire.reset();
+    else this.wire.close();
   }
 
   #fail(reason: string): void {
     const events = this.#events;
     this.#events = undefined;
     this.#end();
-    events?.callFailed(reason, this.#hasHeard);
+    events?.callFailed(reason, true);
   }
 }

@@ -8,13 +8,15 @@ import {
   type StreamOwner,
 } from "../../../env/http2/http2_connection.ts";
 import { errorCode } from "../../../env/http2/http2_frames.ts";
+import { areValidHttp2Fields, type Headers, lengthOf, trimmedValue, withoutFraming } from "./fields.ts";
 import { maxHeadBytes } from "./head_reader.ts";
-import { chunkedBody, type Headers, isSafeHeader, noBody } from "./message_head.ts";
+import { chunkedBody, noBody } from "./message_head.ts";
 import type { Call, CallEvents, CallHead } from "./parties.ts";
 import type { Wire, Wires } from "./wire.ts";
 import { WireBytes } from "./wire_bytes.ts";
 
-const limits = { streamWindowBytes: 256 << 10, connectionWindowBytes: 1 << 20 };
+/** Only streams are limited: a full connection window would let a few slow clients stall all others. */
+const limits = { streamWindowBytes: 256 << 10, connectionWindowBytes: 1 << 30 };
 
 /** A connection to an endpoint that speaks HTTP/2: many requests at once. */
 export class Http2Endpoint implements Http2ConnectionOwner {
@@ -23,13 +25,17 @@ export class Http2Endpoint implements Http2ConnectionOwner {
   readonly http2: Http2Connection;
   readonly #lost: (connection: Http2Endpoint) => void;
 
+  readonly #scheme: string;
+
   constructor(
     wire: Wire,
+    scheme: "http" | "https",
     { afterEvents }: Wires,
     monotonicMs: () => number,
     lost: (connection: Http2Endpoint) => void,
   ) {
     this.#lost = lost;
+    this.#scheme = scheme;
     const bytes = new WireBytes(wire);
     const options = { ...limits, isPaced: true, maxHeaderListBytes: maxHeadBytes, defer: afterEvents, monotonicMs };
     this.http2 = new Http2Connection(bytes, { ...options, role: "client" }, this);
@@ -42,7 +48,7 @@ export class Http2Endpoint implements Http2ConnectionOwner {
   }
 
   ask(head: CallHead, events: CallEvents): Call {
-    return new Http2Call(this.http2, head, events);
+    return new Http2Call(this.http2, this.#scheme, head, events);
   }
 
   /** Running requests go on. */
@@ -69,19 +75,25 @@ class Http2Call implements StreamOwner, Call {
   readonly #events: CallEvents;
   readonly #method: string;
   #isAnswered = false;
+  /** What the response still owes according to its Content-Length; undefined without one. */
+  #owedBytes: number | undefined;
   #isPaused = false;
   #unreadBytes = 0;
   #isOver = false;
 
-  constructor(http2: Http2Connection, head: CallHead, events: CallEvents) {
+  constructor(http2: Http2Connection, scheme: string, head: CallHead, events: CallEvents) {
     this.#http2 = http2;
     this.#events = events;
     this.#method = head.method;
-    const list = [":method", head.method, ":scheme", "http", ":path", head.target, ":authority", head.authority];
+    const list = [":method", head.method, ":scheme", scheme, ":path", head.target, ":authority", head.authority];
     for (const text of head.headers) list.push(text);
     if (head.length > 0) list.push("content-length", String(head.length));
     list.push("te", "trailers");
     this.#stream = http2.open(this, encodeHeaderList(list));
+  }
+
+  get bufferedBytes(): number {
+    return this.#stream.waitingBytes;
   }
 
   send(bytes: Uint8Array, from: number, to: number): boolean {
@@ -106,12 +118,13 @@ class Http2Call implements StreamOwner, Call {
   headers(list: HeaderList, isEnd: boolean): void {
     if (this.#isOver) return;
     if (this.#isAnswered) {
-      if (isEnd) this.#end(list.filter((_, at) => !list[at - (at % 2)]?.startsWith(":")));
+      if (!isEnd || list === oversizedHeaders || !areValidHttp2Fields(list, 0)) this.#break("invalid trailers");
+      else this.#end(withoutFraming(list));
       return;
     }
     const answer = readHttp2Answer(list, this.#method, isEnd);
     if (answer === undefined) {
-      this.#break("an answer that is malformed");
+      this.#break("a malformed response");
       return;
     }
     const { status, headers, length } = answer;
@@ -120,8 +133,9 @@ class Http2Call implements StreamOwner, Call {
       return;
     }
     this.#isAnswered = true;
+    this.#owedBytes = length >= 0 ? length : undefined;
     this.#events.answered(status, headers, length);
-    if (isEnd) this.#end(undefined);
+    if (isEnd && !this.#isOver) this.#end(undefined);
   }
 
   data(bytes: Uint8Array, from: number, to: number, isEnd: boolean): void {
@@ -130,12 +144,20 @@ class Http2Call implements StreamOwner, Call {
       this.#break("a body before its headers");
       return;
     }
+    if (this.#owedBytes !== undefined) {
+      this.#owedBytes -= to - from;
+      // An HTTP/1.1 client would read the excess as the next response.
+      if (this.#owedBytes < 0) {
+        this.#break("a body that is longer than its Content-Length");
+        return;
+      }
+    }
     if (to > from) {
       this.#unreadBytes += to - from;
       this.#events.answerData(bytes, from, to);
       if (!this.#isPaused) this.#read();
     }
-    if (isEnd) this.#end(undefined);
+    if (isEnd && !this.#isOver) this.#end(undefined);
   }
 
   #read(): void {
@@ -145,6 +167,10 @@ class Http2Call implements StreamOwner, Call {
   }
 
   #end(trailers: Headers | undefined): void {
+    if (this.#owedBytes) {
+      this.#break("a body that is shorter than its Content-Length");
+      return;
+    }
     this.#isOver = true;
     // It may answer before it has read all; what is left of the request is of no use.
     if (!this.#stream.localEnded) this.#http2.reset(this.#stream, errorCode.cancel);
@@ -178,14 +204,22 @@ interface Http2Answer {
 function readHttp2Answer(list: HeaderList, method: string, isEnd: boolean): Http2Answer | undefined {
   if (list === oversizedHeaders || list[0] !== ":status" || !/^[1-9]\d\d$/.test(list[1] ?? "")) return undefined;
   const status = Number(list[1]);
-  const hasBody = method !== "HEAD" && status !== 204 && status !== 304;
-  const headers: string[] = [];
-  let length = isEnd ? noBody : chunkedBody;
+  if (status === 101 || (status < 200 && isEnd) || !areValidHttp2Fields(list, 2)) return undefined;
+  let declared: number | undefined;
   for (let at = 2; at < list.length; at += 2) {
-    const [name, value] = [list[at] ?? "", list[at + 1] ?? ""];
-    if (!isSafeHeader(name, value)) return undefined;
-    if (name === "content-length" && hasBody) length = /^\d{1,15}$/.test(value) ? Number(value) : length;
-    else headers.push(name, value);
+    if (list[at] !== "content-length") continue;
+    if (declared !== undefined) return undefined;
+    declared = lengthOf(list[at + 1] ?? "");
+    if (declared === undefined) return undefined;
   }
-  return { status, headers, length };
+  const headers = withoutFraming(list.slice(2).map((text) => trimmedValue(text)));
+  if (method === "HEAD" || status === 304)
+    return {
+      status,
+      headers: declared === undefined ? headers : [...headers, "content-length", String(declared)],
+      length: 0,
+    };
+  if (status === 204) return { status, headers, length: 0 };
+  if (isEnd && declared) return undefined;
+  return { status, headers, length: declared ?? (isEnd ? noBody : chunkedBody) };
 }

@@ -4,6 +4,7 @@ import type { HttpBackend } from "../../../ingress/http_state.ts";
 import type { EndpointAddress } from "../../state.ts";
 import { Http1Endpoint, type Http1EndpointOwner } from "./endpoint_http1.ts";
 import { Http2Endpoint } from "./endpoint_http2.ts";
+import type { Spellings } from "./fields.ts";
 import type { Call, CallEvents, CallHead } from "./parties.ts";
 import type { WireOutcome, Wires } from "./wire.ts";
 
@@ -11,7 +12,7 @@ export type EndpointProtocol = HttpBackend["protocol"];
 
 /** What can be asked now. */
 export interface EndpointConnection {
-  ask(head: CallHead, events: CallEvents): Call;
+  ask(head: CallHead, events: CallEvents, spellings?: Spellings): Call;
 }
 
 export interface EndpointOutcome {
@@ -22,17 +23,25 @@ export interface EndpointOutcome {
 export interface EndpointOptions {
   readonly wires: Wires;
   readonly clock: Clock;
+  /** For an endpoint that has a DNS name in place of an address. */
+  readonly addressesOf: (name: string) => Promise<readonly string[]>;
 }
 
 /** Free connections of one endpoint, and for how long. Servers close theirs after 5 s and more. */
 const maxFree = 256;
 const freeMs = 60_000;
 /**
- * The endpoint may close a free connection while a request goes out on it. One that may be repeated is; another one takes no connection that was
- * free for longer than servers wait.
+ * The endpoint may close an idle connection just as a request goes out on it. An idempotent request is then resent. Any
+ * other takes no connection that has been idle for longer than this; Gunicorn closes its own after 2 s.
  */
-const surelyOpenMs = 2000;
+const surelyOpenMs = 1000;
 const sweepMs = 10_000;
+
+/** How to reach an endpoint. */
+interface EndpointTarget extends EndpointAddress, Pick<HttpBackend, "protocol" | "tls"> {
+  /** `address` is a DNS name. */
+  readonly isNamed: boolean;
+}
 
 /** One endpoint that speaks one protocol, and its connections. */
 export class Endpoint implements EndpointAddress, Http1EndpointOwner {
@@ -41,6 +50,7 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
   readonly protocol: EndpointProtocol;
   /** False: it gets no new request, and keeps no connection. */
   isPresent = true;
+  readonly #target: EndpointTarget;
   readonly #options: EndpointOptions;
   readonly #freed: () => void;
   /** The one that was free last is at the end, and taken first. */
@@ -49,17 +59,16 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
   readonly #shared: Http2Endpoint[] = [];
   /** They wait for the next one of these. */
   #waiting: EndpointOutcome[] | undefined;
+  #sharedAttempt: { cancel(): void } | undefined;
   #token: string | undefined;
+  /** Among the addresses of a name. It moves on unless a connection succeeds. */
+  #nextAddress = 0;
 
-  constructor(
-    { address, port }: EndpointAddress,
-    protocol: EndpointProtocol,
-    options: EndpointOptions,
-    freed: () => void,
-  ) {
-    this.address = address;
-    this.port = port;
-    this.protocol = protocol;
+  constructor(target: EndpointTarget, options: EndpointOptions, freed: () => void) {
+    this.address = target.address;
+    this.port = target.port;
+    this.protocol = target.protocol;
+    this.#target = target;
     this.#options = options;
     this.#freed = freed;
   }
@@ -100,13 +109,38 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
   }
 
   #open(outcome: WireOutcome): { cancel(): void } {
-    const { address, port, protocol } = this;
+    if (!this.#target.isNamed) return this.#dial(this.address, outcome);
+    let attempt: { cancel(): void } | undefined;
+    let isCancelled = false;
+    const tryNext = (addresses: readonly string[], left: number, error: Error) => {
+      if (isCancelled) return;
+      if (left === 0) return outcome.failed(error);
+      const index = this.#nextAddress++;
+      attempt = this.#dial(addresses[index % addresses.length] ?? "", {
+        opened: (wire) => {
+          this.#nextAddress = index;
+          outcome.opened(wire);
+        },
+        failed: (error) => tryNext(addresses, left - 1, error),
+      });
+    };
+    void this.#options
+      .addressesOf(this.address)
+      .catch(() => [])
+      .then((addresses) => tryNext(addresses, addresses.length, new Error(`${this.address} has no usable address`)));
+    return {
+      cancel() {
+        isCancelled = true;
+        attempt?.cancel();
+      },
+    };
+  }
+
+  #dial(address: string, outcome: WireOutcome): { cancel(): void } {
+    const { port, protocol, isNamed, tls: { serverName = isNamed ? this.address : "", verify } = {} } = this.#target;
+    const tls = { serverName, protocols: protocol === "h2" ? ["h2"] : [], verify };
     const isSecure = protocol === "https" || protocol === "h2";
-    const protocols = protocol === "h2" ? ["h2"] : [];
-    return this.#options.wires.connect(
-      { address, port, ...(isSecure ? { tls: { serverName: "", protocols } } : {}) },
-      outcome,
-    );
+    return this.#options.wires.connect({ address, port, ...(isSecure ? { tls } : {}) }, outcome);
   }
 
   /** One connection for all who ask until it is there. */
@@ -116,6 +150,10 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
     const cancel = () => {
       const at = waiting.indexOf(outcome);
       if (at >= 0) waiting.splice(at, 1);
+      // Otherwise a handshake that hangs would hold up every later request.
+      if (waiting.length > 0 || this.#waiting !== waiting) return;
+      this.#waiting = undefined;
+      this.#sharedAttempt?.cancel();
     };
     if (this.#waiting !== undefined) return { cancel };
     this.#waiting = waiting;
@@ -124,13 +162,19 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
       this.#waiting = undefined;
       for (const waiter of waiting.splice(0)) tell(waiter);
     };
-    this.#open({
+    this.#sharedAttempt = this.#open({
       opened: (wire) => {
         const lost = (connection: Http2Endpoint) => {
           const at = this.#shared.indexOf(connection);
           if (at >= 0) this.#shared.splice(at, 1);
         };
-        const connection = new Http2Endpoint(wire, wires, () => clock.monotonicMs(), lost);
+        const connection = new Http2Endpoint(
+          wire,
+          this.protocol === "h2" ? "https" : "http",
+          wires,
+          () => clock.monotonicMs(),
+          lost,
+        );
         connection.usedMs = clock.monotonicMs();
         if (this.isPresent) this.#shared.push(connection);
         settle((waiter) => waiter.connected(connection));
@@ -184,11 +228,17 @@ export class Endpoints {
     this.#options = options;
   }
 
-  /** For a state that is being made ready. */
-  want(address: EndpointAddress, protocol: EndpointProtocol): Endpoint {
-    const key = `${protocol} ${address.address}:${address.port}`;
+  /** The endpoints of a backend, for a state that is being prepared. */
+  wantAll({ endpoints, dnsName, protocol, tls }: HttpBackend): Endpoint[] {
+    const addresses = dnsName === undefined ? endpoints : [{ address: dnsName.name, port: dnsName.port }];
+    const shared = { protocol, isNamed: dnsName !== undefined, ...(tls === undefined ? {} : { tls }) };
+    return addresses.map(({ address, port }) => this.#want({ address, port, ...shared }));
+  }
+
+  #want(target: EndpointTarget): Endpoint {
+    const key = `${target.protocol} ${target.address}:${target.port} ${JSON.stringify(target.tls)}`;
     const endpoint =
-      this.#next.get(key) ?? this.#known.get(key) ?? new Endpoint(address, protocol, this.#options, this.#sweepLater);
+      this.#next.get(key) ?? this.#known.get(key) ?? new Endpoint(target, this.#options, this.#sweepLater);
     this.#next.set(key, endpoint);
     return endpoint;
   }

@@ -6,6 +6,7 @@ import { join } from "node:path";
 import type { Log } from "../../../env/log.ts";
 import { realClock } from "../../../env/real/clock.ts";
 import { realRandom } from "../../../env/real/random.ts";
+import type { HttpSettings } from "../../../ingress/http_settings.ts";
 import type { HttpBackend, HttpCertificate, HttpRoute, HttpState } from "../../../ingress/http_state.ts";
 import { HttpEngine } from "./engine.ts";
 import type { Wires } from "./wire.ts";
@@ -32,6 +33,11 @@ let count = 0;
 export class HttpBench {
   readonly engine: HttpEngine;
   readonly budget = { limit: 1000, open: 0, refused: 0 };
+  /** For the next `apply`. */
+  settings: Partial<HttpSettings> = {};
+  /** What DNS resolves. */
+  readonly names = new Map<string, readonly string[]>();
+  readonly warnings: string[] = [];
   /** Without TLS, and with it. */
   port = 0;
   securePort = 0;
@@ -45,9 +51,10 @@ export class HttpBench {
       wires,
       clock: realClock,
       random: realRandom,
-      log: silent,
+      log: { ...silent, warn: (message) => void this.warnings.push(message) },
       budget: this.budget,
       accessLogPath: this.accessLogPath,
+      lookup: async (name) => ({ addresses: this.names.get(name) ?? [] }),
     });
     this.#cleanUps.push(() => {
       this.engine.stop();
@@ -82,6 +89,7 @@ export class HttpBench {
         hosts: Object.entries(hosts).map(([name, routes]) => ({ name, routes: routes.map(routeOf(name)) })),
       })),
       certificates,
+      settings: this.settings,
     };
     await this.engine.apply(state).opened;
     [this.port = 0, this.securePort = 0] = this.engine.boundPorts;

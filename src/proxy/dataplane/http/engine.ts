@@ -6,14 +6,17 @@ import type { HttpServer, HttpStatus } from "../dataplane.ts";
 import type { ConnectionBudget } from "../tcp.ts";
 import { AccessControl } from "./access/access_control.ts";
 import { AccessLog } from "./access_log.ts";
+import { BackendNames, type Lookup } from "./backend_names.ts";
 import { Certificates, KeyPairs } from "./certificates.ts";
+import { ClientTrusts } from "./client_trust.ts";
 import { Deadlines } from "./deadlines.ts";
+import { Edge } from "./edge/edge.ts";
 import { Endpoints } from "./endpoints.ts";
 import type { ExchangeTools } from "./exchange.ts";
 import { RouteFigures } from "./figures.ts";
 import { requestIds } from "./forwarded.ts";
 import { Listener, type ListenerOptions } from "./listener.ts";
-import { Backends, filterBackends } from "./live_route.ts";
+import { Backends, filterBackends, type LiveRoute } from "./live_route.ts";
 import { RouteTable } from "./route_table.ts";
 import { selfSigned } from "./self_signed.ts";
 import type { KeyPair, Wires } from "./wire.ts";
@@ -27,6 +30,8 @@ export interface HttpEngineOptions {
   readonly accessLogPath: string;
   /** Of clients' connections, shared with others. */
   readonly budget: ConnectionBudget;
+  /** For backends outside the cluster. */
+  readonly lookup: Lookup;
 }
 
 /** How often a port is tried that another program had. */
@@ -44,38 +49,48 @@ export class HttpEngine implements HttpServer {
   /** They take no more clients, and have some. */
   readonly #draining = new Set<Listener>();
   readonly #pairs: KeyPairs;
+  readonly #edge: Edge;
   #certificates: Certificates;
+  #clientTrusts = new ClientTrusts([]);
   #ownPair: KeyPair | undefined;
   #retrying: Timer | undefined;
 
   constructor(options: HttpEngineOptions) {
-    const { wires, clock, random, log, budget } = options;
+    const { wires, clock, random, log, budget, lookup } = options;
     this.#options = options;
+    const edge = new Edge(clock, log, budget);
+    this.#edge = edge;
     wires.faultsTo((error) =>
-      log.error("A connection was cut by a fault of the engine", {
+      log.error("reset a connection after an internal error in the ingress proxy", {
         error: error instanceof Error ? (error.stack ?? error.message) : String(error),
       }),
     );
     const monotonicMs = () => clock.monotonicMs();
     const tools: ExchangeTools = {
       monotonicMs,
+      nowMs: () => clock.now(),
+      edge,
       fraction: () => random.fraction(),
       requestId: requestIds((length) => random.bytes(length)),
-      deadlines: new Deadlines(clock, 100),
+      deadlines: new Deadlines(clock),
       access: new AccessControl({ clock, log }),
       accessLog: new AccessLog(options.accessLogPath, clock),
     };
-    this.#endpoints = new Endpoints({ wires, clock });
+    const names = new BackendNames({
+      lookup,
+      clusterNetworks: () => edge.settings.clusterNetworks,
+      warn: (message, fields) => edge.warn(message, fields),
+    });
+    this.#endpoints = new Endpoints({ wires, clock, addressesOf: (name) => names.addressesOf(name) });
     this.#backends = new Backends(this.#endpoints, monotonicMs);
     this.#pairs = new KeyPairs((hosts, reason) => log.warn("A certificate cannot be used", { hosts, reason }));
     this.#certificates = this.#certificatesOf([]);
     this.#listenerOptions = {
       wires,
-      clock,
+      edge,
       tools,
-      deadlines: new Deadlines(clock, 2000),
-      budget,
-      keyPairFor: (serverName) => this.#certificates.for(serverName),
+      tlsHost: (name) => ({ pair: this.#certificates.for(name), clientTrust: this.#clientTrusts.for(name) }),
+      ingressTable: (isSecure) => this.#ingressTable(isSecure),
     };
   }
 
@@ -105,6 +120,9 @@ export class HttpEngine implements HttpServer {
    */
   apply(state: HttpState): { readonly lastChoiceMs: number; readonly opened: Promise<void> } {
     this.#certificates = this.#certificatesOf(state.certificates);
+    this.#clientTrusts = new ClientTrusts(state.listeners, this.#clientTrusts);
+    this.#edge.configure(state.settings);
+    const hasPreamble = this.#edge.settings.proxyProtocolFrom.length > 0;
     const wanted = new Map<string, Listener>();
     const backends: HttpBackend[] = [];
     for (const listener of state.listeners) {
@@ -112,7 +130,7 @@ export class HttpEngine implements HttpServer {
         backends.push(...route.backends, ...filterBackends(route));
         return this.#backends.routeOf(route, this.#figuresOf(route.key));
       });
-      const key = keyOf(listener);
+      const key = `${keyOf(listener)}${hasPreamble ? "/proxy" : ""}`;
       const live = this.#listeners.get(key) ?? new Listener(listener, table, this.#listenerOptions);
       live.table = table;
       wanted.set(key, live);
@@ -140,6 +158,13 @@ export class HttpEngine implements HttpServer {
   /** Cuts every connection. */
   abort(): void {
     for (const listener of [...this.#listeners.values(), ...this.#draining]) listener.abort();
+  }
+
+  /** The routes of port 443 or 80. Tests listen on port 0 instead. */
+  #ingressTable(isSecure: boolean): RouteTable<LiveRoute> | undefined {
+    for (const { entrance, port, table } of this.#listeners.values())
+      if (entrance.isSecure === isSecure && (port === (isSecure ? 443 : 80) || port === 0)) return table;
+    return undefined;
   }
 
   #retire(key: string, listener: Listener): void {

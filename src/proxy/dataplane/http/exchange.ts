@@ -1,68 +1,82 @@
 import { Buffer } from "node:buffer";
-import type { HttpHeaderChange } from "../../../ingress/http_state.ts";
+import type { HttpHeaderChange, HttpRoute } from "../../../ingress/http_state.ts";
 import type { AccessLog } from "./access_log.ts";
 import { cookieValue, withCookie } from "./affinity.ts";
 import type { Deadlines, Expiring } from "./deadlines.ts";
 import { type Decision, type DecisionTools, decide } from "./decision.ts";
+import type { Edge } from "./edge/edge.ts";
 import type { Endpoint, EndpointConnection, EndpointOutcome } from "./endpoints.ts";
+import { timeoutOf, type Wait } from "./exchange_timeouts.ts";
+import { areValidFields, type Headers, type Spellings, withoutFraming } from "./fields.ts";
+import { checkedHead } from "./filtered_head.ts";
 import { changeHeaders } from "./header_change.ts";
 import type { LiveBackend, LiveRoute } from "./live_route.ts";
-import type { Headers } from "./message_head.ts";
+import { chunkedBody } from "./message_head.ts";
 import { Mirror } from "./mirror.ts";
 import { errorPage, type OwnAnswer } from "./pages.ts";
 import type { Call, CallEvents, CallHead, Client, ClientEvents, ClientRequest } from "./parties.ts";
-import type { RouteTable } from "./route_table.ts";
-import { joinWires } from "./tunnel.ts";
+import { headerValue, type RouteTable } from "./route_table.ts";
+import { joinWires, type TunnelOwner } from "./tunnel.ts";
 import type { Wire } from "./wire.ts";
 
 /** What all exchanges share. */
 export interface ExchangeTools extends DecisionTools {
   readonly monotonicMs: () => number;
+  /** The wall clock. */
+  readonly nowMs: () => number;
+  readonly edge: Pick<Edge, "settings" | "warn">;
   readonly deadlines: Deadlines;
   readonly accessLog: AccessLog;
 }
 
-/** Methods that may be carried out twice (RFC 9110, 9.2.2). */
+/** Methods that may be executed twice (RFC 9110, 9.2.2). */
 const idempotent: ReadonlySet<string> = new Set(["GET", "HEAD", "PUT", "DELETE", "OPTIONS", "TRACE"]);
-/** Of a request's body, kept so that another endpoint can be asked. */
-const keptBytes = 64 << 10;
-const maxAttempts = 8;
-const defaultConnectMs = 2000;
+/** Of a request's body, kept so that the request can be resent. */
+const maxKeptBytes = 64 << 10;
+const defaultMaxAttempts = 8;
+/** A request that crashes its backend takes down this many at most. */
+const maxFailedSends = 3;
+const mirrorTimeoutMs = 60_000;
 const never = Number.POSITIVE_INFINITY;
 
-/** A request and its answer: who is asked, who else when one fails, and what goes to and fro. */
-export class Exchange implements ClientEvents, CallEvents, EndpointOutcome, Expiring {
+/** A request and its response: the choice of endpoint, retries, timeouts, and back-pressure in both directions. */
+export class Exchange implements ClientEvents, CallEvents, EndpointOutcome, Expiring, TunnelOwner {
   deadlineMs = never;
+  slot = -1;
+  isGrpc = false;
   readonly #tools: ExchangeTools;
   readonly #client: Client;
   readonly #request: ClientRequest;
   readonly #table: RouteTable<LiveRoute>;
   readonly #startedMs: number;
   #live: LiveRoute | undefined;
+  #route: HttpRoute | undefined;
   #backend: LiveBackend | undefined;
   #head: CallHead | undefined;
   #endpoint: Endpoint | undefined;
   #tried: Set<Endpoint> | undefined;
-  #attempts = 0;
+  #failedSends = 0;
   /** The connection was open before. */
   #isReused = false;
   #connecting: { cancel(): void } | undefined;
   #call: Call | undefined;
+  /** The backend's side of a WebSocket. */
+  #tunnel: Wire | undefined;
   #mirrors: readonly Mirror[] = [];
-  /** The request's body from its beginning, for as long as it may be sent anew. */
+  /** The request's body from its beginning, for as long as it may have to be sent. */
   #kept: Uint8Array[] | undefined = [];
   #keptBytes = 0;
-  #maxBodyBytes = never;
   #receivedBytes = 0;
   #sentBytes = 0;
-  #isAsked = false;
-  #trailers: Headers | undefined;
+  #isRequestComplete = false;
+  #isBackendFull = false;
+  #isClientFull = false;
   #answerChanges: readonly HttpHeaderChange[] = [];
-  /** Of the answer, once it has begun. */
+  /** Of the response, once it has started. */
   #status = 0;
-  #isTimedOut = false;
-  #connectMs = defaultConnectMs;
-  #responseMs = never;
+  #hasConnectTimedOut = false;
+  /** The Gateway API's timeouts, as monotonic times: for the response headers of this attempt, and for everything. */
+  #responseDeadlineMs = never;
   #endMs = never;
   #isOver = false;
   #releases: Decision["releases"];
@@ -75,68 +89,108 @@ export class Exchange implements ClientEvents, CallEvents, EndpointOutcome, Expi
     this.#startedMs = tools.monotonicMs();
   }
 
-  begin(): void {
-    const decision = decide(this.#client, this.#request, this.#table, this.#tools);
-    if (decision instanceof Promise) decision.then((decided) => this.#carryOut(decided));
-    else this.#carryOut(decision);
+  get bufferedBytes(): number {
+    const unwritten = this.#call?.bufferedBytes ?? this.#tunnel?.unwrittenBytes ?? 0;
+    return Math.max(unwritten, this.#kept === undefined ? 0 : this.#keptBytes);
   }
 
-  #carryOut({ live, route, answer, answerChanges, call, releases }: Decision): void {
+  begin(): void {
+    const decision = decide(this.#client, this.#request, this.#table, this.#tools);
+    if (!(decision instanceof Promise)) {
+      this.#execute(decision);
+      return;
+    }
+    this.#restartTimeout();
+    decision.then((decided) => this.#execute(decided)).catch((error: unknown) => this.#internalError(error));
+  }
+
+  #execute({ live, route, answer, answerChanges, call, releases }: Decision): void {
     if (this.#isOver) {
       for (const release of releases ?? []) release();
       return;
     }
     this.#releases = releases;
     this.#live = live;
+    this.#route = route;
     this.#answerChanges = answerChanges;
     if (answer !== undefined || call === undefined) {
       this.#answerOwn(answer ?? errorPage(500));
       return;
     }
-    this.#maxBodyBytes = route?.maxBodyBytes ?? never;
-    this.#connectMs = route?.connectTimeoutMs ?? defaultConnectMs;
-    this.#responseMs = route?.responseTimeoutMs ?? route?.readTimeoutMs ?? never;
-    if (route?.requestTimeoutMs !== undefined) this.#endMs = this.#startedMs + route.requestTimeoutMs;
-    if (this.#receivedBytes > this.#maxBodyBytes) {
+    const { backend } = call;
+    const isFiltered = route?.filters !== undefined || backend.state.filters !== undefined;
+    const head = isFiltered || call.head.target !== this.#request.target ? checkedHead(call.head) : call.head;
+    if (head === undefined) {
+      this.#answerOwn(this.#invalid("request"));
+      return;
+    }
+    if (this.#receivedBytes > (route?.maxBodyBytes ?? never)) {
       this.#answerOwn(errorPage(413));
       return;
     }
-    this.#backend = call.backend;
-    this.#head = call.head;
-    if (call.mirrors.length > 0) this.#mirrors = call.mirrors.map((backend) => this.#mirror(backend, call.head));
+    if (route?.requestTimeoutMs !== undefined) this.#endMs = this.#startedMs + route.requestTimeoutMs;
+    this.#backend = backend;
+    this.#head = head;
+    this.isGrpc =
+      backend.state.protocol.startsWith("h2") &&
+      headerValue(head.headers, "content-type")?.startsWith("application/grpc") === true;
+    if (call.mirrors.length > 0) this.#mirrors = call.mirrors.map((mirrored) => this.#mirror(mirrored, head));
     this.#attempt();
   }
 
+  #invalid(message: "request" | "response"): OwnAnswer {
+    this.#tools.edge.warn(
+      `responded 500 because a route's settings produced an invalid ${message}; check its rewrites, redirects and headers`,
+      {
+        route: this.#live?.key ?? "-",
+      },
+    );
+    return errorPage(500);
+  }
+
+  #internalError(error: unknown): void {
+    this.#tools.edge.warn("a request failed with an internal error in the ingress proxy", { error: String(error) });
+    if (!this.#isOver) this.#fail(500);
+  }
+
   #mirror(backend: LiveBackend, head: CallHead): Mirror {
-    const mirror = new Mirror(backend, { ...head, upgrade: undefined });
+    const { deadlines, monotonicMs } = this.#tools;
+    const mirror = new Mirror(backend, { ...head, upgrade: undefined }, deadlines, monotonicMs() + mirrorTimeoutMs);
     for (const part of this.#kept ?? []) mirror.data(part, 0, part.length);
-    if (this.#isAsked) mirror.finish(this.#trailers);
+    if (this.#isRequestComplete) mirror.finish();
     return mirror;
   }
 
-  // Who is asked.
+  // The choice of endpoint.
 
   #attempt(): void {
-    const endpoint = this.#attempts++ < maxAttempts ? this.#pick() : undefined;
+    const endpoint = this.#mayRetry() ? this.#pick() : undefined;
     if (endpoint === undefined) {
-      this.#answerOwn(errorPage(this.#tried === undefined ? 503 : this.#isTimedOut ? 504 : 502));
+      this.#answerOwn(errorPage(this.#endpoint === undefined ? 503 : this.#hasConnectTimedOut ? 504 : 502));
       return;
     }
     this.#endpoint = endpoint;
-    // A second attempt at the same endpoint takes a connection of its own.
+    // After a stale connection, the next attempt opens a new one.
     const open = this.#isReused ? undefined : endpoint.take(idempotent.has(this.#request.method));
     this.#isReused = open !== undefined;
     if (open !== undefined) {
       this.connected(open);
       return;
     }
-    this.#limit(this.#connectMs);
     this.#connecting = endpoint.connect(this);
+    this.#restartTimeout();
+  }
+
+  #mayRetry(): boolean {
+    if (this.#tried === undefined) return true;
+    const { maxAttempts = defaultMaxAttempts, timeoutMs = never } = this.#route?.retries ?? {};
+    const isInTime = this.#tools.monotonicMs() - this.#startedMs < timeoutMs;
+    return isInTime && this.#tried.size < maxAttempts && this.#failedSends < maxFailedSends;
   }
 
   #pick(): Endpoint | undefined {
     const { balancer, state } = this.#backend ?? {};
-    if (state?.affinityCookie !== undefined && this.#attempts === 1) {
+    if (state?.affinityCookie !== undefined && this.#endpoint === undefined) {
       const shown = cookieValue(this.#request, state.affinityCookie.name);
       const same = balancer?.endpoints.find(({ token }) => token === shown);
       if (same !== undefined) return same;
@@ -148,13 +202,17 @@ export class Exchange implements ClientEvents, CallEvents, EndpointOutcome, Expi
     this.#connecting = undefined;
     if (this.#head === undefined || this.#isOver) return;
     if (!this.#isReused && this.#endpoint !== undefined) this.#backend?.balancer.succeeded(this.#endpoint);
-    this.#limit(this.#responseMs);
-    const call = connection.ask(this.#head, this);
+    const responseMs = this.#route?.responseTimeoutMs;
+    if (responseMs !== undefined) this.#responseDeadlineMs = this.#tools.monotonicMs() + responseMs;
+    const call = connection.ask(this.#head, this, this.#request.spellings);
     this.#call = call;
-    let takesMore = true;
-    for (const part of this.#kept ?? []) takesMore = call.send(part, 0, part.length);
-    if (this.#isAsked) call.finish(this.#trailers);
-    else if (takesMore) this.#client.readBody(true);
+    this.#isBackendFull = false;
+    for (const part of this.#kept ?? []) this.#isBackendFull = !call.send(part, 0, part.length);
+    // The backend may act on it from now on, whether or not it responds.
+    if (!idempotent.has(this.#request.method)) this.#kept = undefined;
+    this.#restartTimeout();
+    if (this.#isRequestComplete) call.finish(undefined);
+    else if (!this.#isBackendFull) this.#client.readBody(true);
   }
 
   refused(_reason: string): void {
@@ -178,37 +236,48 @@ export class Exchange implements ClientEvents, CallEvents, EndpointOutcome, Expi
       this.#cut();
       return;
     }
-    const mayRepeat = this.#kept !== undefined && (!wasSeen || idempotent.has(this.#request.method));
-    // One that was open before may just have been closed for its age: its endpoint is asked again.
-    if (!this.#isReused) this.#passOver();
-    if (mayRepeat) this.#attempt();
+    // A connection that was open before may only have been stale, so its endpoint is tried again.
+    if (!this.#isReused) {
+      this.#passOver();
+      this.#failedSends++;
+    }
+    this.#responseDeadlineMs = never;
+    if (this.#kept !== undefined) this.#attempt();
+    else if (!wasSeen && this.#client.decline()) this.#finish();
     else this.#answerOwn(errorPage(502));
   }
 
-  // Time.
+  // Timeouts.
 
-  #limit(stepMs: number): void {
-    if (stepMs === never && this.#endMs === never) {
-      if (this.deadlineMs !== never) this.#tools.deadlines.forget(this);
-      this.deadlineMs = never;
-      return;
-    }
-    this.deadlineMs = Math.min(this.#endMs, this.#tools.monotonicMs() + stepMs);
-    this.#tools.deadlines.watch(this);
+  get #wait(): Wait {
+    if (this.#connecting !== undefined) return "connection";
+    if (this.#head === undefined) return "decision";
+    if (this.#isClientFull) return "clientRead";
+    if (this.#status !== 0 || this.isGrpc) return "stream";
+    if (this.#isBackendFull) return "backendRead";
+    return this.#isRequestComplete ? "responseHead" : "requestBody";
+  }
+
+  /** After progress, or when the exchange starts to wait for something else. */
+  #restartTimeout(): void {
+    if (this.#isOver) return;
+    const { edge, deadlines, monotonicMs } = this.#tools;
+    const timeoutMs = timeoutOf(this.#wait, this.#route, edge.settings, this.#backend?.state.dnsName !== undefined);
+    this.deadlineMs = Math.min(this.#endMs, this.#responseDeadlineMs, monotonicMs() + timeoutMs);
+    deadlines.watch(this);
   }
 
   expired(): void {
     if (this.#isOver) return;
-    this.deadlineMs = never;
-    if (this.#connecting !== undefined && this.#tools.monotonicMs() < this.#endMs) {
-      this.#connecting.cancel();
-      this.#isTimedOut = true;
-      this.refused("no answer in time");
+    const isRouteTimeout = this.deadlineMs === this.#endMs || this.deadlineMs === this.#responseDeadlineMs;
+    const wait = this.#wait;
+    if (wait !== "connection" || isRouteTimeout) {
+      this.#fail(wait === "requestBody" && !isRouteTimeout ? 408 : 504);
       return;
     }
-    this.#letGo();
-    if (this.#status === 0) this.#answerOwn(errorPage(504));
-    else this.#cut();
+    this.#connecting?.cancel();
+    this.#hasConnectTimedOut = true;
+    this.refused("connect timeout");
   }
 
   // What the client sends.
@@ -216,42 +285,52 @@ export class Exchange implements ClientEvents, CallEvents, EndpointOutcome, Expi
   requestData(bytes: Uint8Array, from: number, to: number): void {
     if (this.#isOver) return;
     this.#receivedBytes += to - from;
-    if (this.#receivedBytes > this.#maxBodyBytes) {
-      this.#tooLarge();
+    if (this.#receivedBytes > (this.#route?.maxBodyBytes ?? never)) {
+      this.#fail(413);
       return;
     }
     for (const mirror of this.#mirrors) mirror.data(bytes, from, to);
     const call = this.#call;
     if (this.#kept !== undefined) {
       this.#keptBytes += to - from;
-      if (this.#keptBytes <= keptBytes || call === undefined) this.#kept.push(bytes.subarray(from, to));
+      if (this.#keptBytes <= maxKeptBytes || call === undefined) this.#kept.push(bytes.subarray(from, to));
       else this.#kept = undefined;
     }
-    if (call === undefined ? this.#keptBytes > keptBytes : !call.send(bytes, from, to)) this.#client.readBody(false);
+    if (call !== undefined) {
+      this.#isBackendFull = !call.send(bytes, from, to);
+      this.#restartTimeout();
+    }
+    if (call === undefined ? this.#keptBytes <= maxKeptBytes : !this.#isBackendFull) return;
+    this.#client.readBody(false);
+    this.#client.buffered();
   }
 
-  #tooLarge(): void {
-    this.#letGo();
-    if (this.#status === 0) this.#answerOwn(errorPage(413));
-    else this.#cut();
-  }
-
-  requestEnded(trailers: Headers | undefined): void {
-    this.#isAsked = true;
-    this.#trailers = trailers;
+  requestEnded(): void {
+    this.#isRequestComplete = true;
     if (this.#isOver) return;
-    for (const mirror of this.#mirrors) mirror.finish(trailers);
-    this.#call?.finish(trailers);
+    for (const mirror of this.#mirrors) mirror.finish();
+    if (this.#call === undefined) return;
+    this.#restartTimeout();
+    this.#call.finish(undefined);
   }
 
   callWritable(): void {
-    if (!this.#isAsked) this.#client.readBody(true);
+    this.#isBackendFull = false;
+    this.#restartTimeout();
+    if (!this.#isRequestComplete) this.#client.readBody(true);
   }
 
   clientGone(): void {
     if (this.#isOver) return;
     this.#letGo();
     this.#finish();
+  }
+
+  /** Responds with `status`, or cuts off a response that has started. */
+  #fail(status: number): void {
+    this.#letGo();
+    if (this.#status === 0) this.#answerOwn(errorPage(status));
+    else this.#cut();
   }
 
   #letGo(): void {
@@ -264,20 +343,28 @@ export class Exchange implements ClientEvents, CallEvents, EndpointOutcome, Expi
   // What comes back.
 
   informed(status: number, headers: Headers): void {
-    // The client was told to go on by ourselves.
+    this.#restartTimeout();
+    // The proxy has sent 100 Continue itself.
     if (status !== 100) this.#client.inform(status, headers);
   }
 
-  answered(status: number, headers: Headers, length: number): void {
+  answered(status: number, given: Headers, length: number, spellings?: Spellings): void {
+    const cookie = this.#backend?.state.affinityCookie;
+    const changed = cookie === undefined ? this.#changed(given) : this.#withCookie(given, cookie);
+    if (changed !== given && !areValidFields(changed)) {
+      this.#letGo();
+      this.#answerOwn(this.#invalid("response"));
+      return;
+    }
     this.#status = status;
     this.#kept = undefined;
-    if (this.deadlineMs !== never) this.#limit(never);
-    const cookie = this.#backend?.state.affinityCookie;
-    this.#client.answer(
-      status,
-      cookie === undefined ? this.#changed(headers) : this.#withCookie(headers, cookie),
-      length,
-    );
+    this.#responseDeadlineMs = never;
+    this.#restartTimeout();
+    // Only a response without a body has its Content-Length among the headers.
+    const headers =
+      changed === given || this.#request.method === "HEAD" || status === 304 ? changed : withoutFraming(changed);
+    // With a length, the stream would end before the trailers that carry gRPC's status.
+    this.#client.answer(status, headers, this.isGrpc && length > 0 ? chunkedBody : length, spellings);
   }
 
   #changed(headers: Headers): Headers {
@@ -293,10 +380,17 @@ export class Exchange implements ClientEvents, CallEvents, EndpointOutcome, Expi
 
   answerData(bytes: Uint8Array, from: number, to: number): void {
     this.#sentBytes += to - from;
-    if (!this.#client.send(bytes, from, to)) this.#call?.readAnswer(false);
+    this.#isClientFull = !this.#client.send(bytes, from, to);
+    this.#restartTimeout();
+    if (!this.#isClientFull) return;
+    this.#call?.readAnswer(false);
+    this.#client.buffered();
   }
 
   clientWritable(): void {
+    if (!this.#isClientFull) return;
+    this.#isClientFull = false;
+    this.#restartTimeout();
     this.#call?.readAnswer(true);
   }
 
@@ -307,34 +401,47 @@ export class Exchange implements ClientEvents, CallEvents, EndpointOutcome, Expi
     this.#client.finish(trailers);
   }
 
-  leftHttp(headers: Headers, upgrade: string, wire: Wire, rest: Uint8Array): void {
+  leftHttp(headers: Headers, upgrade: string, wire: Wire, rest: Uint8Array, spellings: Spellings): void {
     this.#call = undefined;
     this.#status = 101;
+    this.#kept = undefined;
     this.#endMs = never;
-    this.#limit(never);
-    const clientWire = this.#client.leaveHttp(this.#changed(headers), upgrade);
-    if (clientWire === undefined) {
+    this.#responseDeadlineMs = never;
+    const client = this.#client.leaveHttp(withoutFraming(this.#changed(headers)), upgrade, spellings);
+    if (client === undefined) {
       wire.reset();
       this.#finish();
       return;
     }
-    joinWires(clientWire, wire, rest, () => {
-      this.#finish();
-      this.#client.wireEnded();
-    });
+    this.#tunnel = wire;
+    this.#restartTimeout();
+    joinWires(client, { wire, rest }, this);
   }
 
-  #answerOwn({ status, headers, body }: OwnAnswer): void {
+  tunnelActive(isBuffered: boolean): void {
+    this.#restartTimeout();
+    if (isBuffered) this.#client.buffered();
+  }
+
+  tunnelClosed(): void {
+    this.#finish();
+  }
+
+  #answerOwn(answer: OwnAnswer): void {
+    const changed = withoutFraming(this.#changed(answer.headers));
+    const { status, headers, body } = areValidFields(changed)
+      ? { ...answer, headers: changed }
+      : this.#invalid("response");
     this.#status = status;
     const bytes = Buffer.from(body);
     this.#sentBytes = bytes.length;
     this.#finish();
-    this.#client.answer(status, this.#changed(headers), bytes.length);
+    this.#client.answer(status, headers, bytes.length);
     if (this.#request.method !== "HEAD" && bytes.length > 0) this.#client.send(bytes, 0, bytes.length);
     this.#client.finish(undefined);
   }
 
-  /** The answer has begun, and cannot be finished. */
+  /** The response has started, and cannot be finished. */
   #cut(): void {
     this.#finish();
     this.#client.cut();
@@ -343,9 +450,10 @@ export class Exchange implements ClientEvents, CallEvents, EndpointOutcome, Expi
   #finish(): void {
     if (this.#isOver) return;
     this.#isOver = true;
-    if (this.deadlineMs !== never) this.#tools.deadlines.forget(this);
+    this.#kept = undefined;
+    this.#tools.deadlines.forget(this);
     if (this.#releases !== undefined) for (const release of this.#releases) release();
-    if (!this.#isAsked) for (const mirror of this.#mirrors) mirror.stop();
+    if (!this.#isRequestComplete) for (const mirror of this.#mirrors) mirror.stop();
     const { accessLog } = this.#tools;
     const nowMs = this.#tools.monotonicMs();
     const durationMs = nowMs - this.#startedMs;

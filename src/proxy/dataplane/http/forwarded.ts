@@ -41,7 +41,7 @@ export function forwardedHeaders(client: Client, request: ClientRequest, newId: 
     "x-forwarded-for",
     address,
     "x-forwarded-host",
-    request.authority,
+    client.entrance.forwardedHost ?? request.authority,
     "x-forwarded-port",
     client.entrance.portText,
     "x-forwarded-proto",

@@ -1,4 +1,5 @@
 import { Buffer } from "node:buffer";
+import { tokenChars } from "./fields.ts";
 import { BadMessage } from "./message_head.ts";
 
 /** Of one head: more than users bring with their cookies, and little enough for many connections. */
@@ -6,54 +7,67 @@ export const maxHeadBytes = 64 << 10;
 
 const end = Buffer.from("\r\n\r\n", "latin1");
 const nothing = Buffer.alloc(0);
+const [cr, lf] = [13, 10];
 
 /** Finds heads in a connection's bytes. Holds the beginning of one at most. */
 export class HeadReader {
   #held: Buffer = nothing;
+  #heldBytes = 0;
   #text: string | undefined;
 
-  /** Something has come of a head, and not all. */
+  /** Part of a head has arrived. */
   get isWithin(): boolean {
-    return this.#held.length > 0;
+    return this.#heldBytes > 0;
   }
 
-  /** Returns where the head ends in the chunk, or its length. Throws BadMessage when the head is too large. */
+  get bufferedBytes(): number {
+    return this.#held.length;
+  }
+
+  /** Returns where the head ends in the chunk, or its length. Throws BadMessage if it is too large or is not HTTP. */
   read(chunk: Uint8Array, from: number): number {
-    if (this.#held.length > 0) return this.#readOn(chunk, from);
-    const found = Buffer.prototype.indexOf.call(chunk, end, from);
-    if (found < 0) {
-      // A copy, so that little does not hold much.
-      this.#held = Buffer.from(chunk.subarray(from));
-      if (this.#held.length > maxHeadBytes) throw tooLarge();
-      return chunk.length;
-    }
+    const found = this.#heldBytes > 0 ? -1 : Buffer.prototype.indexOf.call(chunk, end, from);
     const to = found + end.length;
-    if (to - from > maxHeadBytes) throw tooLarge();
+    if (found < 0 || to - from > maxHeadBytes) return this.#readPart(chunk, from);
     this.#text = Buffer.prototype.latin1Slice.call(chunk, from, to);
     return to;
   }
 
-  /** The head that was found, once; undefined until it is whole. */
+  /** The head that was found, once; undefined until it is complete. */
   take(): string | undefined {
     const text = this.#text;
     this.#text = undefined;
     return text;
   }
 
-  #readOn(chunk: Uint8Array, from: number): number {
-    const before = this.#held.length;
-    const joined = Buffer.concat([this.#held, chunk.subarray(from, from + maxHeadBytes)]);
-    const found = joined.indexOf(end, Math.max(0, before - 3));
-    if (found < 0) {
-      if (joined.length > maxHeadBytes) throw tooLarge();
-      this.#held = joined;
-      return chunk.length;
+  #readPart(chunk: Uint8Array, from: number): number {
+    const before = this.#heldBytes;
+    const held = this.#append(chunk.subarray(from, from + maxHeadBytes - before));
+    const found = held.indexOf(end, Math.max(0, before - 3));
+    if (found >= 0) {
+      this.#held = nothing;
+      this.#heldBytes = 0;
+      this.#text = held.toString("latin1", 0, found + end.length);
+      return from + found + end.length - before;
     }
-    this.#held = nothing;
-    if (found + 4 > maxHeadBytes) throw tooLarge();
-    this.#text = joined.toString("latin1", 0, found + 4);
-    return from + found + 4 - before;
+    // These heads would never end, so their sender would wait for the timeout.
+    if (tokenChars[held[0] ?? 0] !== 1) throw new BadMessage(400, "the message is not HTTP");
+    for (let at = held.indexOf(lf, before); at >= 0; at = held.indexOf(lf, at + 1))
+      if (held[at - 1] !== cr) throw new BadMessage(400, "a line ends with LF instead of CRLF");
+    if (held.length >= maxHeadBytes) throw new BadMessage(431, `more than ${maxHeadBytes} bytes of headers`);
+    return chunk.length;
+  }
+
+  /** The buffer doubles, so that a head that arrives byte by byte is not copied for each byte. */
+  #append(bytes: Uint8Array): Buffer {
+    const needed = this.#heldBytes + bytes.length;
+    if (needed > this.#held.length) {
+      const larger = Buffer.allocUnsafeSlow(Math.min(maxHeadBytes, Math.max(256, needed * 2)));
+      this.#held.copy(larger, 0, 0, this.#heldBytes);
+      this.#held = larger;
+    }
+    this.#held.set(bytes, this.#heldBytes);
+    this.#heldBytes = needed;
+    return this.#held.subarray(0, needed);
   }
 }
-
-const tooLarge = () => new BadMessage(431, `more than ${maxHeadBytes} bytes of headers`);

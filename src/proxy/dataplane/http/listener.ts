@@ -1,50 +1,51 @@
-import type { Clock } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import type { HttpListener } from "../../../ingress/http_state.ts";
-import type { ConnectionBudget } from "../tcp.ts";
 import { Http1Client } from "./client_http1.ts";
 import { Http2Client } from "./client_http2.ts";
-import type { Deadlines } from "./deadlines.ts";
+import { ClientLink, type ClientOwner, type LinkOwner } from "./edge/client_link.ts";
+import type { Edge } from "./edge/edge.ts";
 import { Exchange, type ExchangeTools } from "./exchange.ts";
 import type { LiveRoute } from "./live_route.ts";
-import type { Client, ClientConnection, ClientEvents, ClientOwner, ClientRequest, Entrance } from "./parties.ts";
+import type { Client, ClientConnection, ClientEvents, ClientRequest, Entrance } from "./parties.ts";
 import { countSockets, everyAddress, handOnWaiting, holdersOf, type PortHolder } from "./port_holder.ts";
 import type { RouteTable } from "./route_table.ts";
-import type { KeyPair, Wire, WireListening, Wires } from "./wire.ts";
+import type { AcceptedWire, TlsHost, WireListening, Wires } from "./wire.ts";
 
 export interface ListenerOptions {
   readonly wires: Wires;
-  readonly clock: Clock;
+  readonly edge: Edge;
   readonly tools: ExchangeTools;
-  /** For clients: they are silent for minutes. */
-  readonly deadlines: Deadlines;
-  readonly budget: ConnectionBudget;
-  readonly keyPairFor: (serverName: string) => KeyPair;
+  readonly tlsHost: (serverName: string) => TlsHost;
+  /** The routes of port 443 or of port 80. */
+  readonly ingressTable: (isSecure: boolean) => RouteTable<LiveRoute> | undefined;
 }
 
 const successorPollMs = 50;
+/** Errors of a host that has IPv6 turned off. */
+const noIpv6 = /EAFNOSUPPORT|EADDRNOTAVAIL|EPROTONOSUPPORT/;
 
-/** A port of the node, and the clients that came in by it. */
-export class Listener implements ClientOwner {
+/** A port of the node, and the clients that are connected to it. */
+export class Listener implements ClientOwner, LinkOwner {
   readonly entrance: Entrance;
-  readonly deadlines: Deadlines;
   isLeaving = false;
   table: RouteTable<LiveRoute>;
-  /** Why nobody comes in here, in words for people. */
+  /** Why the port is not open, as a message for the operator. */
   problem: string | undefined;
   readonly #options: ListenerOptions;
   readonly #state: HttpListener;
-  readonly #clients = new Set<ClientConnection>();
+  readonly #hasPreamble: boolean;
+  readonly #links = new Set<ClientLink>();
   /** Those that were asked to leave. */
   readonly #asked = new WeakSet<ClientConnection>();
-  #listening: WireListening | undefined;
+  /** IPv4 first, then IPv6 if the host has it. */
+  #sockets: readonly WireListening[] = [];
   #opening: Promise<void> | undefined;
 
   constructor(state: HttpListener, table: RouteTable<LiveRoute>, options: ListenerOptions) {
     this.#state = state;
     this.table = table;
     this.#options = options;
-    this.deadlines = options.deadlines;
+    this.#hasPreamble = options.edge.settings.proxyProtocolFrom.length > 0;
     const { publicPort = state.port } = state;
     this.entrance = { port: publicPort, portText: String(publicPort), isSecure: state.tls };
   }
@@ -59,15 +60,15 @@ export class Listener implements ClientOwner {
 
   /** Where it really listens; for tests, which ask for port 0. */
   get boundPort(): number {
-    return this.#listening?.port ?? 0;
+    return this.#sockets[0]?.port ?? 0;
   }
 
   get connections(): number {
-    return this.#clients.size;
+    return this.#links.size;
   }
 
   get isOpen(): boolean {
-    return this.#listening !== undefined;
+    return this.#sockets.length > 0;
   }
 
   /** Tries to listen. Never rejects: `problem` says why not. */
@@ -79,18 +80,16 @@ export class Listener implements ClientOwner {
   }
 
   async #open(): Promise<void> {
-    const { port, address = everyAddress, tls } = this.#state;
-    // Some programs would share the port with us, and each of both would get half of the clients.
+    const { port, address = everyAddress } = this.#state;
+    // Some programs would share the port with us, and each would get half of the clients.
     const others = port === 0 ? [] : holdersOf(address, port).filter((holder) => !isProxy(holder));
     if (others.length > 0) {
       this.problem = `port ${port} is in use by ${others.map(nameOf).join(" and ")}`;
       return;
     }
-    const { wires, keyPairFor } = this.#options;
     try {
-      this.#listening = await wires.listen({ address, port, ...(tls ? { keyPairFor } : {}) }, (wire) =>
-        this.#accept(wire),
-      );
+      const ipv4 = await this.#listen(address, port);
+      this.#sockets = [ipv4, ...(address === everyAddress ? await this.#listenIpv6(ipv4.port) : [])];
       this.problem = undefined;
       // It was taken out of the state meanwhile.
       if (this.isLeaving) this.stop();
@@ -99,55 +98,79 @@ export class Listener implements ClientOwner {
     }
   }
 
-  #accept(wire: Wire): void {
-    const { budget } = this.#options;
-    if (budget.open >= budget.limit) {
-      budget.refused++;
-      wire.reset();
-      return;
+  /** A separate socket, so that IPv4 works without it and shares its port with a predecessor that has only IPv4. */
+  async #listenIpv6(port: number): Promise<WireListening[]> {
+    try {
+      return [await this.#listen("::", port)];
+    } catch (error) {
+      const code = error instanceof Error && "code" in error ? String(error.code) : "";
+      if (!noIpv6.test(code))
+        this.#options.edge.warn(`cannot listen on [::]:${port}; serving IPv4 only`, { error: describeError(error) });
+      return [];
     }
-    budget.open++;
-    this.#clients.add(wire.protocol === "h2" ? new Http2Client(wire, this) : new Http1Client(wire, this));
+  }
+
+  #listen(address: string, port: number): Promise<WireListening> {
+    const { wires, tlsHost } = this.#options;
+    const options = { address, port, hasPreamble: this.#hasPreamble, ...(this.#state.tls ? { tlsHost } : {}) };
+    return wires.listen(options, (wire) => this.#accept(wire));
+  }
+
+  #accept(wire: AcceptedWire): void {
+    const link = new ClientLink(wire, this.#options.edge, this);
+    this.#links.add(link);
+    link.start(this.#hasPreamble);
+  }
+
+  serve(link: ClientLink): void {
+    link.connection = link.wire.protocol === "h2" ? new Http2Client(link, this) : new Http1Client(link, this);
     this.#dismissLate();
   }
 
-  turnToHttp2(connection: ClientConnection, wire: Wire, first: Uint8Array): void {
-    this.#clients.delete(connection);
-    this.#clients.add(new Http2Client(wire, this));
-    wire.events.data(first);
+  turnToHttp2(link: ClientLink, first: Uint8Array): void {
+    link.connection = new Http2Client(link, this);
+    link.wire.events.data(first);
     this.#dismissLate();
   }
 
-  /** A handshake may end after the port was given up. Who comes before that is asked then: it would only come back here. */
+  /** A handshake may finish after the port was closed. A client that connects earlier is asked to leave only then. */
   #dismissLate(): void {
     if (this.isLeaving && !this.isOpen) this.#takeLeave();
-  }
-
-  get clock(): Clock {
-    return this.#options.clock;
   }
 
   get afterEvents(): (callback: () => void) => void {
     return this.#options.wires.afterEvents;
   }
 
-  monotonicMs(): number {
-    return this.#options.clock.monotonicMs();
-  }
-
   exchange(client: Client, request: ClientRequest): ClientEvents {
-    return new Exchange(client, request, this.table, this.#options.tools);
+    const { isSecure } = client.entrance;
+    const table = isSecure === this.entrance.isSecure ? this.table : this.#tableForScheme(isSecure, request);
+    return new Exchange(client, request, table, this.#options.tools);
   }
 
-  over(connection: ClientConnection): void {
-    if (this.#clients.delete(connection)) this.#options.budget.open--;
+  /**
+   * A trusted proxy reports another scheme than that of this port. An Ingress is then served as on the port of that
+   * scheme. A Gateway's routes stay with the listener that they are attached to.
+   */
+  #tableForScheme(isSecure: boolean, request: ClientRequest): RouteTable<LiveRoute> {
+    const other = this.#options.ingressTable(isSecure);
+    if (other === undefined || this.#options.ingressTable(!isSecure) !== this.table) return this.table;
+    const isIngress = (table: RouteTable<LiveRoute>) => {
+      const match = table.find(request);
+      return typeof match === "string" ? undefined : match.route.key.startsWith("ingress/");
+    };
+    return isIngress(this.table) !== false && isIngress(other) === true ? other : this.table;
   }
 
-  /** Takes no more clients; those that are there end with their requests. */
+  over(link: ClientLink): void {
+    this.#links.delete(link);
+  }
+
+  /** Accepts no more clients; connections close after their requests. */
   stop(): void {
     handOnWaiting();
-    this.#listening?.stop();
-    this.#listening = undefined;
+    for (const socket of this.#sockets) socket.stop();
+    this.#sockets = [];
     this.#takeLeave();
   }
 
@@ -160,24 +183,24 @@ export class Listener implements ClientOwner {
   #awaitSuccessor(): void {
     if (!this.isOpen) return;
     if (countSockets(this.#state.address ?? everyAddress, this.boundPort) > 1) this.stop();
-    else this.clock.schedule(successorPollMs, () => this.#awaitSuccessor());
+    else this.#options.edge.clock.schedule(successorPollMs, () => this.#awaitSuccessor());
   }
 
   #takeLeave(): void {
     this.isLeaving = true;
-    for (const client of this.#clients) {
-      if (this.#asked.has(client)) continue;
-      this.#asked.add(client);
-      client.leave();
+    for (const { connection } of this.#links) {
+      if (connection === undefined || this.#asked.has(connection)) continue;
+      this.#asked.add(connection);
+      connection.leave();
     }
   }
 
   abort(): void {
-    for (const client of this.#clients) client.abort();
+    for (const { wire } of this.#links) wire.reset();
   }
 }
 
-/** The process that this one follows, or that follows it. */
+/** This process's predecessor or successor. */
 function isProxy({ command }: PortHolder): boolean {
   return command.includes("data-plane") && command.includes("--directory");
 }

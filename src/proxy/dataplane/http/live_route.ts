@@ -58,7 +58,7 @@ export class Backends {
   settle(wanted: Iterable<HttpBackend>): number {
     let lastChoiceMs = Number.NEGATIVE_INFINITY;
     for (const state of wanted) {
-      const endpoints = state.endpoints.map((endpoint) => this.#endpoints.want(endpoint, state.protocol));
+      const endpoints = this.#endpoints.wantAll(state);
       const chosenMs = this.#next.get(`${state.protocol} ${state.key}`)?.replace(endpoints);
       lastChoiceMs = Math.max(lastChoiceMs, chosenMs ?? lastChoiceMs);
     }

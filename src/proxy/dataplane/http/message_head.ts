@@ -1,9 +1,20 @@
 import { Buffer } from "node:buffer";
+import {
+  type Headers,
+  hostOf,
+  isValidMethod,
+  isValidTarget,
+  lengthOf,
+  maxFieldCount,
+  type Spellings,
+  tokenChars,
+  trimmedValue,
+  valueChars,
+} from "./fields.ts";
 
-/** Heads of HTTP/1.1's messages (RFC 9112). Strict: what two servers could read in two ways is refused. */
+/** Parses the heads of HTTP/1.1 messages (RFC 9112). Anything that two servers could read differently is rejected. */
 
-/** Name, value, name, value; names in lower case. */
-export type Headers = readonly string[];
+export { type Headers, isValidField as isSafeHeader } from "./fields.ts";
 
 /** How long a body is: that many bytes, or as follows. */
 export const chunkedBody = -1;
@@ -14,6 +25,7 @@ export const noBody = -3;
 export interface MessageHead {
   /** Without those that belong to the connection, and without the body's length. */
   readonly headers: Headers;
+  readonly spellings: Spellings;
   /** Of the body: bytes, `chunkedBody` or `untilClose` (answers only). */
   readonly length: number;
   /** The connection may serve another message afterwards. */
@@ -51,19 +63,6 @@ export class BadMessage extends Error {
 
 const bad = (message: string, status = 400) => new BadMessage(status, message);
 
-const isToken = new Uint8Array(256);
-for (const char of "!#$%&'*+-.^_`|~0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz")
-  isToken[char.charCodeAt(0)] = 1;
-/** Of a header's value: all but control characters; a tab is allowed. */
-const isText = new Uint8Array(256).map((_, code) => ((code >= 32 && code !== 127) || code === 9 ? 1 : 0));
-
-/** Whether headers that came by HTTP/2 can be written as HTTP/1.1 without becoming something else. */
-export function isSafeHeader(name: string, value: string): boolean {
-  for (let at = 0; at < name.length; at++) if (isToken[name.charCodeAt(at)] !== 1) return false;
-  for (let at = 0; at < value.length; at++) if (isText[value.charCodeAt(at)] !== 1) return false;
-  return name !== "";
-}
-
 /** Names as they come, to lower case: there are few. */
 const lowerNames = new Map<string, string>();
 const maxLowerNames = 1024;
@@ -87,10 +86,8 @@ interface Framing {
   upgrade: string | undefined;
   expectsContinue: boolean;
   host: string | undefined;
+  readonly spellings: Map<string, string>;
 }
-
-const countLimit = 256;
-const digits = /^\d{1,15}$/;
 
 /** Reads header lines from `from` to the empty line at the end of `text`. */
 function readHeaders(text: string, from: number, framing: Framing): string[] {
@@ -99,22 +96,19 @@ function readHeaders(text: string, from: number, framing: Framing): string[] {
   let at = from;
   while (at < end) {
     const nameFrom = at;
-    while (isToken[text.charCodeAt(at)] === 1) at++;
-    if (at === nameFrom || text.charCodeAt(at) !== 58) throw bad("a header's name is broken");
-    const name = lowerName(text.substring(nameFrom, at));
-    at++;
-    while (text.charCodeAt(at) === 32 || text.charCodeAt(at) === 9) at++;
-    const valueFrom = at;
-    while (isText[text.charCodeAt(at)] === 1) at++;
+    while (tokenChars[text.charCodeAt(at)] === 1) at++;
+    if (at === nameFrom || text.charCodeAt(at) !== 58) throw bad("invalid header name");
+    const written = text.substring(nameFrom, at);
+    const name = lowerName(written);
+    const valueFrom = ++at;
+    while (valueChars[text.charCodeAt(at)] === 1) at++;
     if (text.charCodeAt(at) !== 13 || text.charCodeAt(at + 1) !== 10)
-      throw bad(`the header ${name} holds a control character`);
-    let valueTo = at;
-    while (valueTo > valueFrom && (text.charCodeAt(valueTo - 1) === 32 || text.charCodeAt(valueTo - 1) === 9))
-      valueTo--;
+      throw bad(`the header ${name} contains a control character`);
+    const value = trimmedValue(text, valueFrom, at);
     at += 2;
-    if (!takeFraming(name, text.substring(valueFrom, valueTo), framing))
-      headers.push(name, text.substring(valueFrom, valueTo));
-    if (headers.length > countLimit * 2) throw bad(`more than ${countLimit} headers`, 431);
+    framing.spellings.set(name, written);
+    if (!takeFraming(name, value, framing)) headers.push(name, value);
+    if (headers.length > maxFieldCount * 2) throw bad(`more than ${maxFieldCount} headers`, 431);
   }
   return headers;
 }
@@ -123,7 +117,7 @@ function readHeaders(text: string, from: number, framing: Framing): string[] {
 function takeFraming(name: string, value: string, framing: Framing): boolean {
   switch (name) {
     case "content-length":
-      if (framing.length !== undefined || !digits.test(value)) throw bad(`Content-Length "${value}" is no length`);
+      if (framing.length !== undefined || lengthOf(value) === undefined) throw bad(`invalid Content-Length "${value}"`);
       framing.length = value;
       return true;
     case "transfer-encoding":
@@ -163,6 +157,7 @@ const newFraming = (): Framing => ({
   upgrade: undefined,
   expectsContinue: false,
   host: undefined,
+  spellings: new Map(),
 });
 
 /** What Connection says: whether it is kept, and which headers go no further. */
@@ -180,17 +175,18 @@ function obeyConnection(framing: Framing, headers: string[], keepsByDefault: boo
   return { headers: kept, isKept, upgrade };
 }
 
-const requestLine = /^([!#$%&'*+\-.^_`|~0-9A-Za-z]{1,64}) ([!-~\x80-\xff]+) HTTP\/1\.([01])\r\n/;
+const requestLine = /^([^ ]+) ([!-~\x80-\xff]+) HTTP\/1\.([01])\r\n/;
 const absoluteForm = /^https?:\/\/([^/?]+)(.*)$/i;
-const hostForm = /^(\[[0-9a-f:.]+\]|[^\s:/?#@[\]]*)(?::\d*)?$/i;
+/** After these upgrades, the connection would carry further HTTP requests past the routes. */
+const httpUpgrade = /(^|[\s,])(h2c?|http|tls)(?![\w-])/i;
 
 /** `text`: from the request line to the empty line, one character a byte. Throws BadMessage. */
 export function parseRequestHead(text: string): RequestHead {
-  const [line, method, given, minor] = requestLine.exec(text) ?? [];
-  if (line === undefined || method === undefined || given === undefined) throw bad("the first line is no request");
+  const [line, method = "", given] = requestLine.exec(text) ?? [];
+  if (line === undefined || given === undefined || !isValidMethod(method)) throw bad("invalid request line");
   const framing = newFraming();
   const all = readHeaders(text, line.length, framing);
-  const isHttp10 = minor === "0";
+  const isHttp10 = line.endsWith("0\r\n");
   let target = given;
   let authority = framing.host;
   if (!given.startsWith("/")) {
@@ -198,34 +194,29 @@ export function parseRequestHead(text: string): RequestHead {
     if (named !== undefined) {
       authority = named;
       target = rest.startsWith("/") ? rest : `/${rest}`;
-    } else if (given !== "*" || method !== "OPTIONS") throw bad(`"${given.slice(0, 100)}" is no path`);
+    }
   }
-  if (framing.host === undefined && !isHttp10) throw bad("no Host");
+  if (method === "CONNECT" || !isValidTarget(method, target)) throw bad(`invalid target "${given.slice(0, 100)}"`);
+  if (!framing.host && !isHttp10) throw bad("no Host");
   authority ??= "";
+  const host = hostOf(authority);
+  if (host === undefined) throw bad(`invalid Host "${authority.slice(0, 100)}"`);
   if (framing.isChunked && (framing.length !== undefined || isHttp10))
     throw bad("Transfer-Encoding where the length is told in another way");
   const { headers, isKept, upgrade } = obeyConnection(framing, all, !isHttp10);
   return {
     method,
     target,
-    host: hostName(authority),
+    host,
     authority,
     isHttp10,
     headers,
+    spellings: framing.spellings,
     length: framing.isChunked ? chunkedBody : Number(framing.length ?? 0),
     isKept,
-    // HTTP/2 that a back end agreed on would carry requests past the routes.
-    upgrade: isHttp10 || /h2c/i.test(upgrade ?? "") ? undefined : upgrade,
+    upgrade: isHttp10 || httpUpgrade.test(upgrade ?? "") ? undefined : upgrade,
     expectsContinue: framing.expectsContinue && !isHttp10,
   };
-}
-
-/** Throws BadMessage when it is none. */
-export function hostName(authority: string): string {
-  const name = hostForm.exec(authority)?.[1];
-  if (name === undefined) throw bad(`Host "${authority.slice(0, 100)}" is none`);
-  const lower = name.toLowerCase();
-  return lower.endsWith(".") ? lower.slice(0, -1) : lower;
 }
 
 const statusLine = /^HTTP\/1\.([01]) ([1-9]\d\d)(?: [^\r\n\0]*)?\r\n/;
@@ -238,17 +229,18 @@ export function parseAnswerHead(text: string, method: string): AnswerHead {
   const framing = newFraming();
   const all = readHeaders(text, line.length, framing);
   const { headers, isKept, upgrade } = obeyConnection(framing, all, minor !== "0");
+  const { spellings } = framing;
   if (method === "HEAD" || status === 304) {
     // The length that the body of a GET would have is news for the client.
     if (framing.length !== undefined) headers.push("content-length", framing.length);
-    return { status, headers, length: 0, isKept, upgrade };
+    return { status, headers, spellings, length: 0, isKept, upgrade };
   }
-  if (status < 200 || status === 204) return { status, headers, length: 0, isKept, upgrade };
+  if (status < 200 || status === 204) return { status, headers, spellings, length: 0, isKept, upgrade };
   // Both is an error that others forgive; the connection is not used again.
   if (framing.isChunked)
-    return { status, headers, length: chunkedBody, isKept: isKept && framing.length === undefined, upgrade };
-  if (framing.length === undefined) return { status, headers, length: untilClose, isKept: false, upgrade };
-  return { status, headers, length: Number(framing.length), isKept, upgrade };
+    return { status, headers, spellings, length: chunkedBody, isKept: isKept && framing.length === undefined, upgrade };
+  if (framing.length === undefined) return { status, headers, spellings, length: untilClose, isKept: false, upgrade };
+  return { status, headers, spellings, length: Number(framing.length), isKept, upgrade };
 }
 
 /** Header lines after the last chunk. Throws BadMessage. */

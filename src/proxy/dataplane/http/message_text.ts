@@ -1,18 +1,25 @@
-import { chunkedBody, type Headers } from "./message_head.ts";
+import type { Headers, Spellings } from "./fields.ts";
+import { chunkedBody } from "./message_head.ts";
 import type { Wire } from "./wire.ts";
 
-/** Messages of HTTP/1.1 as they are written. */
+/** Writes the parts of HTTP/1.1 messages. */
 
-export function headerLines(headers: Headers): string {
+export const noSpellings: Spellings = new Map();
+
+/** Names are written as their sender wrote them, else as in `defaults`, else in lower case. */
+export function headerLines(headers: Headers, spellings = noSpellings, defaults = noSpellings): string {
   let text = "";
-  for (let at = 0; at < headers.length; at += 2) text += `${headers[at]}: ${headers[at + 1]}\r\n`;
+  for (let at = 0; at < headers.length; at += 2) {
+    const name = headers[at] ?? "";
+    text += `${spellings.get(name) ?? defaults.get(name) ?? name}: ${headers[at + 1]}\r\n`;
+  }
   return text;
 }
 
-/** "" where the end of the connection is the end of the body. */
-export function lengthLine(length: number): string {
-  if (length === chunkedBody) return "transfer-encoding: chunked\r\n";
-  return length >= 0 ? `content-length: ${length}\r\n` : "";
+/** "" if the end of the connection is the end of the body. */
+export function lengthLine(length: number, spellings = noSpellings, defaults = noSpellings): string {
+  if (length === chunkedBody) return headerLines(["transfer-encoding", "chunked"], spellings, defaults);
+  return length >= 0 ? headerLines(["content-length", String(length)], spellings, defaults) : "";
 }
 
 /** False: the wire is full. */

@@ -1,3 +1,4 @@
+import type { Deadlines, Expiring } from "./deadlines.ts";
 import type { Endpoint, EndpointConnection, EndpointOutcome } from "./endpoints.ts";
 import type { LiveBackend } from "./live_route.ts";
 import type { Headers } from "./message_head.ts";
@@ -8,25 +9,34 @@ import type { Wire } from "./wire.ts";
 const maxWaitingBytes = 256 << 10;
 
 /** A copy of a request, whose answer nobody reads. It never holds the request up. */
-export class Mirror implements CallEvents, EndpointOutcome {
+export class Mirror implements CallEvents, EndpointOutcome, Expiring {
+  deadlineMs: number;
+  slot = -1;
+  readonly #deadlines: Deadlines;
   readonly #head: CallHead;
+  #connecting: { cancel(): void } | undefined;
   #call: Call | undefined;
   #waiting: Uint8Array[] = [];
   #waitingBytes = 0;
   #isPaused = false;
-  #end: { readonly trailers: Headers | undefined } | undefined;
+  #owesEnd = false;
   #isOver = false;
 
-  constructor({ balancer }: LiveBackend, head: CallHead) {
+  /** The copy is abandoned at `deadlineMs`. */
+  constructor({ balancer }: LiveBackend, head: CallHead, deadlines: Deadlines, deadlineMs: number) {
+    this.deadlineMs = deadlineMs;
+    this.#deadlines = deadlines;
+    deadlines.watch(this);
     this.#head = head;
     const endpoint: Endpoint | undefined = balancer.pick("");
     const open = endpoint?.take(true);
     if (open !== undefined) this.connected(open);
-    else if (endpoint !== undefined) endpoint.connect(this);
-    else this.#isOver = true;
+    else if (endpoint !== undefined) this.#connecting = endpoint.connect(this);
+    else this.refused();
   }
 
   connected(connection: EndpointConnection): void {
+    this.#connecting = undefined;
     this.#call = connection.ask(this.#head, this);
     if (this.#isOver) this.#call.cancel();
     else this.callWritable();
@@ -40,17 +50,21 @@ export class Mirror implements CallEvents, EndpointOutcome {
     else if (!this.#isPaused) this.callWritable();
   }
 
-  finish(trailers: Headers | undefined): void {
-    this.#end = { trailers };
+  finish(): void {
+    this.#owesEnd = true;
     if (!this.#isPaused) this.callWritable();
   }
 
   /** The request was not whole: neither is the copy. */
   stop(): void {
-    this.#isOver = true;
-    this.#waiting = [];
+    this.refused();
+    this.#connecting?.cancel();
     this.#call?.cancel();
     this.#call = undefined;
+  }
+
+  expired(): void {
+    this.stop();
   }
 
   callWritable(): void {
@@ -63,12 +77,13 @@ export class Mirror implements CallEvents, EndpointOutcome {
       this.#waitingBytes -= part.length;
       this.#isPaused = !call.send(part, 0, part.length);
     }
-    if (this.#waiting.length > 0 || this.#end === undefined) return;
-    call.finish(this.#end.trailers);
-    this.#end = undefined;
+    if (this.#waiting.length > 0 || !this.#owesEnd) return;
+    this.#owesEnd = false;
+    call.finish(undefined);
   }
 
   refused(): void {
+    this.#deadlines.forget(this);
     this.#isOver = true;
     this.#waiting = [];
   }

@@ -8,32 +8,32 @@ export interface OwnAnswer {
   readonly body: string;
 }
 
-/** What people read when something is wrong, in their browser: what happened, and what they can do. */
+/** What visitors read in their browser: what happened, and what they can do. */
 const explanations: Readonly<Record<number, readonly [title: string, text: string]>> = {
-  400: [
-    "Bad request",
-    "The server does not understand what the browser sent. Deleting the cookies of this page may help.",
-  ],
-  401: ["Please sign in", "This page wants a name and a password."],
-  403: ["No access", "This page is not open to you from where you are."],
-  404: ["Nothing here", "There is no page at this address. Check that it is spelled right."],
-  408: ["Too slow", "The request took too long to arrive. Please try again."],
-  413: ["Too large", "What you sent is larger than this page accepts."],
-  431: ["Too many headers", "The browser sent more than the server takes. Deleting the cookies of this page may help."],
-  500: ["Something is wrong here", "The server cannot answer this. Whoever looks after it will have to put it right."],
-  501: ["Not supported", "The server does not know how to do this."],
-  502: ["No good answer", "The program behind this page did not answer properly. Please try again in a moment."],
-  503: ["Back soon", "The program behind this page is not running at the moment. Please try again in a minute."],
-  504: ["No answer in time", "The program behind this page takes too long to answer. Please try again in a moment."],
+  400: ["Bad request", "The server cannot read this request. Deleting this site's cookies may help."],
+  401: ["Sign-in required", "You must sign in to see this page."],
+  403: ["Access denied", "You are not allowed to see this page."],
+  404: ["Page not found", "There is no page at this address. Check the spelling."],
+  408: ["Request timeout", "The request took too long to arrive. Please try again."],
+  413: ["Upload too large", "What you sent is larger than this site accepts."],
+  414: ["Address too long", "The address is longer than this site accepts."],
+  421: ["Misdirected request", "This connection cannot be used for this site. Please reload the page."],
+  429: ["Too many requests", "You have sent too many requests. Please try again in a moment."],
+  431: ["Headers too large", "The browser sent more than the server accepts. Deleting this site's cookies may help."],
+  500: ["Server error", "This site is not set up correctly. Please contact its administrator."],
+  501: ["Not supported", "The server does not support this request."],
+  502: ["Bad gateway", "The application behind this site did not respond correctly. Please try again in a moment."],
+  503: ["Service unavailable", "The application behind this site is not available. Please try again in a minute."],
+  504: ["Gateway timeout", "The application behind this site took too long to respond. Please try again in a moment."],
 };
 
 const pages = new Map<number, OwnAnswer>();
 
-/** A short page for people. `detail` says more, and is not kept. */
+/** A short HTML page for visitors. */
 export function errorPage(status: number): OwnAnswer {
   const known = pages.get(status);
   if (known !== undefined) return known;
-  const [title, text] = explanations[status] ?? ["This did not work", "The server cannot answer this."];
+  const [title, text] = explanations[status] ?? ["Error", "The server cannot complete this request."];
   const body = `<!doctype html><html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width"><title>${title}</title>
 <style>body{font:18px/1.5 system-ui,sans-serif;max-width:32em;margin:15vh auto;padding:0 1em;color:#234}small{color:#678}</style>
 <h1>${title}</h1><p>${text}</p><small>${status}</small></html>

@@ -1,9 +1,7 @@
-import type { Clock } from "../../../env/clock.ts";
-import type { Deadlines } from "./deadlines.ts";
-import type { Headers } from "./message_head.ts";
-import type { Wire } from "./wire.ts";
+import type { Headers, Spellings } from "./fields.ts";
+import type { ClientTrust, PeerCertificate, Wire } from "./wire.ts";
 
-/** Who takes part in an exchange: the client that asks, and the connection to an endpoint that answers, each of HTTP/1.1 or HTTP/2. */
+/** The two sides of an exchange: the client, and the connection to an endpoint. Each speaks HTTP/1.1 or HTTP/2. */
 
 export interface ClientRequest {
   readonly method: string;
@@ -14,76 +12,82 @@ export interface ClientRequest {
   /** As the client wrote it. */
   readonly authority: string;
   readonly headers: Headers;
+  /** Absent with HTTP/2. */
+  readonly spellings?: Spellings;
   /** Of the body: bytes, or `chunkedBody`. */
   readonly length: number;
   readonly upgrade: string | undefined;
   readonly expectsContinue: boolean;
 }
 
-/** Where a client came in. */
+/** The port and scheme that the client called: the listener's, or those that a trusted proxy reports. */
 export interface Entrance {
   readonly port: number;
   /** The same, for headers. */
   readonly portText: string;
   readonly isSecure: boolean;
+  /** The X-Forwarded-Host of a trusted proxy. It is passed on, and has no effect on routing. */
+  readonly forwardedHost?: string;
 }
 
 export interface Client {
   /** Of HTTP. */
   readonly version: "1.1" | "2";
   readonly entrance: Entrance;
+  /** Behind a trusted proxy, the address that it reports. */
   address(): string;
-  /** An answer of 1xx before the answer, but no 101. */
+  peerCertificate(trust: ClientTrust): PeerCertificate;
+  /** Sends a 1xx response other than 101. */
   inform(status: number, headers: Headers): void;
   /**
-   * `length` of the body: bytes, `chunkedBody`, `untilClose` or `noBody`. None of these headers belongs to a connection; none tells the length, but where there
-   * is no body, as after HEAD.
+   * Starts the response. `length` of the body: bytes, `chunkedBody`, `untilClose` or `noBody`. The headers contain no
+   * framing, except for the Content-Length of a response without a body, as after HEAD.
    */
-  answer(status: number, headers: Headers, length: number): void;
-  /** Of the answer. False: wait for `clientWritable`. */
+  answer(status: number, headers: Headers, length: number, spellings?: Spellings): void;
+  /** Sends part of the response body. False: wait for `clientWritable`. */
   send(bytes: Uint8Array, from: number, to: number): boolean;
   finish(trailers: Headers | undefined): void;
-  /** The answer has begun and cannot be finished: the client must notice. */
+  /** The response has started and cannot be finished: the client must notice. */
   cut(): void;
-  /** Whether it wants the request's body now. A client that waits for 100 Continue is told so. */
+  /** Tells the client that the request was not processed, so that it can resend it. False if its protocol cannot. */
+  decline(): boolean;
+  /** Pauses or resumes the request body. A client that waits for 100 Continue gets it. */
   readBody(isWanted: boolean): void;
-  /** Leaves HTTP, after an answer of 101. */
-  leaveHttp(headers: Headers, upgrade: string): Wire | undefined;
-  /** What followed on that wire is over. */
-  wireEnded(): void;
+  /** Sends 101 and hands over the connection, with the bytes that followed the request. */
+  leaveHttp(headers: Headers, upgrade: string, spellings: Spellings): Upgraded | undefined;
+  /** The exchange's `bufferedBytes` have grown. The connection is reset if that exceeds a limit. */
+  buffered(): void;
 }
 
-/** What an exchange hears of its client. */
+export interface Upgraded {
+  readonly wire: Wire;
+  /** Already read from the wire. */
+  readonly rest: Uint8Array;
+}
+
+/** What a client tells its exchange. */
 export interface ClientEvents {
-  /** First, but for what has come with the request. */
+  /** Bytes of the request that the exchange holds for the backend. */
+  readonly bufferedBytes: number;
+  /** It is a gRPC call, whose client may stop reading for long. */
+  readonly isGrpc: boolean;
+  /** Called first, except that `requestEnded` precedes it for a request without a body. */
   begin(): void;
   requestData(bytes: Uint8Array, from: number, to: number): void;
-  requestEnded(trailers: Headers | undefined): void;
+  /** Request trailers are dropped, as by nginx: some backends merge them into the headers, past every filter. */
+  requestEnded(): void;
   clientWritable(): void;
   clientGone(): void;
 }
 
-/** What clients' connections need of the engine. */
-export interface ClientOwner {
-  readonly entrance: Entrance;
-  readonly deadlines: Deadlines;
-  readonly clock: Clock;
-  monotonicMs(): number;
-  /** As Wires.afterEvents. */
-  readonly afterEvents: (callback: () => void) => void;
-  /** New connections go to another process: each of this one's ends with its request. */
-  readonly isLeaving: boolean;
-  exchange(client: Client, request: ClientRequest): ClientEvents;
-  /** It turned out to speak HTTP/2: `first` has come of it. */
-  turnToHttp2(connection: ClientConnection, wire: Wire, first: Uint8Array): void;
-  over(connection: ClientConnection): void;
-}
-
+/** The HTTP protocol on a ClientLink. */
 export interface ClientConnection {
-  /** No further request: it ends with those that are under way. */
+  /** Held for this connection, apart from what its wire has not written. */
+  readonly bufferedBytes: number;
+  /** Enforces the timeouts between requests. */
+  check(nowMs: number): void;
+  /** Accepts no further request, and closes after those in flight. */
   leave(): void;
-  /** Cuts it. */
-  abort(): void;
 }
 
 export interface CallHead {
@@ -98,24 +102,26 @@ export interface CallHead {
 
 /** One request on a connection to an endpoint. */
 export interface Call {
+  /** Of the request, not written yet. */
+  readonly bufferedBytes: number;
   /** False: wait for `callWritable`. */
   send(bytes: Uint8Array, from: number, to: number): boolean;
   finish(trailers: Headers | undefined): void;
-  /** Whether it wants the answer's body now. */
+  /** Pauses or resumes the response body. */
   readAnswer(isWanted: boolean): void;
-  /** Nobody wants the answer any more. Nothing is told after it. */
+  /** The response is not needed any more. No event follows. */
   cancel(): void;
 }
 
 export interface CallEvents {
   informed(status: number, headers: Headers): void;
-  /** `length`: as for Client.answer. */
-  answered(status: number, headers: Headers, length: number): void;
+  /** As Client.answer. */
+  answered(status: number, headers: Headers, length: number, spellings?: Spellings): void;
   answerData(bytes: Uint8Array, from: number, to: number): void;
   answerEnded(trailers: Headers | undefined): void;
-  /** After 101. `rest` came with it. */
-  leftHttp(headers: Headers, upgrade: string, wire: Wire, rest: Uint8Array): void;
+  /** After a 101 that the request asked for. `rest` came with it. */
+  leftHttp(headers: Headers, upgrade: string, wire: Wire, rest: Uint8Array, spellings: Spellings): void;
   callWritable(): void;
-  /** Nothing follows. `wasSeen` false: the endpoint has surely not acted on the request. */
+  /** No event follows. `wasSeen` is false only if an HTTP/2 backend has declared that it did not process the request. */
   callFailed(reason: string, wasSeen: boolean): void;
 }

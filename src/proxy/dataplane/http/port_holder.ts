@@ -20,9 +20,9 @@ interface ListeningSocket {
 
 export const everyAddress = "0.0.0.0";
 
-function listeningOn(port: number): readonly ListeningSocket[] {
+function listeningOn(port: number, tables = ["tcp", "tcp6"]): readonly ListeningSocket[] {
   const wanted = port.toString(16).toUpperCase().padStart(4, "0");
-  return ["tcp", "tcp6"].flatMap((table) =>
+  return tables.flatMap((table) =>
     read(`/proc/self/net/${table}`)
       .split("\n")
       .flatMap((line) => {
@@ -42,9 +42,9 @@ function addressOf(hex: string): string | undefined {
   return last === undefined ? undefined : [...Buffer.from(last, "hex").reverse()].join(".");
 }
 
-/** How many sockets listen on this very address and port. */
+/** How many IPv4 sockets listen on exactly this address and port. */
 export function countSockets(address: string, port: number): number {
-  return listeningOn(port).filter((socket) => socket.address === address).length;
+  return listeningOn(port, ["tcp"]).filter((socket) => socket.address === address).length;
 }
 
 /** Who is in the way of listening there, besides this process. Empty also where the machine does not tell. */

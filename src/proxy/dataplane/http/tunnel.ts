@@ -1,63 +1,67 @@
 import type { StreamEvents } from "../stream.ts";
+import type { Upgraded } from "./parties.ts";
 import type { Wire } from "./wire.ts";
 
-/** Joins two connections that have left HTTP, such as a WebSocket's. `rest` came from the second and goes to the first. `over`: once. */
-export function joinWires(first: Wire, second: Wire, rest: Uint8Array, over: () => void): void {
-  const tunnel = { open: 2, over };
-  const toSecond = new Side(second, tunnel);
-  const toFirst = new Side(first, tunnel);
-  toSecond.back = toFirst;
-  toFirst.back = toSecond;
-  first.events = toSecond;
-  second.events = toFirst;
-  first.keepAlive();
-  second.keepAlive();
-  if (rest.length > 0) toFirst.data(rest);
-  first.resume();
-  second.resume();
+export interface TunnelOwner {
+  /** Bytes have passed, in either direction. `isBuffered`: the receiver has not taken them all. */
+  tunnelActive(isBuffered: boolean): void;
+  /** Called once. */
+  tunnelClosed(): void;
 }
 
-/** What one wire tells, on its way to the other. */
-class Side implements StreamEvents {
-  back: Side | undefined;
-  readonly #to: Wire;
-  readonly #tunnel: { open: number; over: () => void };
-  hasEnded = false;
+/** Joins two connections that have left HTTP, such as a WebSocket's. */
+export function joinWires(first: Upgraded, second: Upgraded, owner: TunnelOwner): void {
+  const tunnel: Tunnel = { owner, endedSides: 0, isClosed: false };
+  first.wire.events = new Side(first.wire, second.wire, tunnel);
+  second.wire.events = new Side(second.wire, first.wire, tunnel);
+  for (const { wire } of [first, second]) {
+    wire.keepAlive();
+    wire.resume();
+  }
+  for (const { wire, rest } of [first, second]) if (rest.length > 0) wire.events.data(rest);
+}
 
-  constructor(to: Wire, tunnel: { open: number; over: () => void }) {
+interface Tunnel {
+  readonly owner: TunnelOwner;
+  endedSides: number;
+  isClosed: boolean;
+}
+
+/** The events of one wire, applied to the other. */
+class Side implements StreamEvents {
+  readonly #from: Wire;
+  readonly #to: Wire;
+  readonly #tunnel: Tunnel;
+
+  constructor(from: Wire, to: Wire, tunnel: Tunnel) {
+    this.#from = from;
     this.#to = to;
     this.#tunnel = tunnel;
   }
 
   data(chunk: Uint8Array): void {
-    if (!this.#to.write(chunk, 0, chunk.length)) this.back?.pause();
+    const takesMore = this.#to.write(chunk, 0, chunk.length);
+    if (!takesMore) this.#from.pause();
+    this.#tunnel.owner.tunnelActive(!takesMore);
   }
 
-  /** The wire that tells us things can take more: go on reading the other one. */
+  /** This wire can take more, so the other one is read again. */
   drained(): void {
     this.#to.resume();
   }
 
-  /** Stops the wire that feeds this side. */
-  pause(): void {
-    this.#to.pause();
-  }
-
   ended(): void {
-    this.hasEnded = true;
     this.#to.finish();
-    if (this.back?.hasEnded) this.#close();
+    if (++this.#tunnel.endedSides < 2) return;
+    this.#from.close();
+    this.#to.close();
   }
 
   closed(error: Error | undefined): void {
     if (error !== undefined) this.#to.reset();
     else this.#to.close();
-    this.#close();
-  }
-
-  #close(): void {
-    if (this.#tunnel.open === 0) return;
-    this.#tunnel.open = 0;
-    this.#tunnel.over();
+    if (this.#tunnel.isClosed) return;
+    this.#tunnel.isClosed = true;
+    this.#tunnel.owner.tunnelClosed();
   }
 }

@@ -1,9 +1,10 @@
+import type { X509Certificate } from "node:crypto";
 import type { EndpointAddress } from "../../state.ts";
 import type { StreamEvents } from "../stream.ts";
 
-/** A connection of TCP or TLS as HTTP needs it. What is written within one event of any wire goes out together. */
+/** A TCP or TLS connection as HTTP needs it. What is written within one event of any wire goes out together. */
 export interface Wire {
-  /** Whom it tells. May be replaced at any time, for example when a connection leaves HTTP. */
+  /** May be replaced at any time, for example when a connection leaves HTTP. */
   events: StreamEvents;
   /** One character is one byte. */
   writeText(text: string): void;
@@ -11,19 +12,36 @@ export interface Wire {
   write(bytes: Uint8Array, from: number, to: number): boolean;
   /** Taken, and not given to the kernel yet. */
   readonly unwrittenBytes: number;
+  /** Given to the kernel so far. It stands still while the peer does not read. */
+  readonly writtenBytes: number;
   pause(): void;
   resume(): void;
   /** Sends FIN after what was written. The other direction goes on. */
   finish(): void;
-  /** Lets go of it after what was written. */
+  /** Closes it after what was written, or after `closeTimeoutMs` in which the peer has read nothing. */
   close(): void;
   keepAlive(): void;
   /** Drops what is unwritten and sends RST. */
   reset(): void;
   /** By ALPN; "" without TLS or without an agreement. */
   readonly protocol: string;
+}
+
+export const closeTimeoutMs = 60_000;
+
+/** A connection that a listener accepted. On a TLS listener it carries no HTTP before `startTls` has called back. */
+export interface AcceptedWire extends Wire {
   /** The peer's. Costs a system call. */
   address(): string;
+  /** Called after `events.closed`, whoever has the events by then. */
+  whenClosed: (() => void) | undefined;
+  /**
+   * `first`: what was already read of the handshake, which only a listener with `hasPreamble` can have. `secured` is not
+   * called if the handshake fails; the wire closes instead.
+   */
+  startTls(first: Uint8Array, secured: () => void): void;
+  /** The client's certificate, if the handshake requested one for this CA. */
+  peerCertificate(trust: ClientTrust): PeerCertificate;
 }
 
 /** PEM. */
@@ -32,12 +50,34 @@ export interface KeyPair {
   readonly key: string;
 }
 
+/** What client certificates are verified against. PEM. */
+export interface ClientTrust {
+  readonly ca: string;
+  readonly crl?: string | undefined;
+}
+
+export type PeerCertificate =
+  /** Plain HTTP, a handshake for another host or an earlier CA, or a runtime that cannot request certificates. */
+  | { readonly status: "notRequested" }
+  | { readonly status: "none" }
+  | { readonly status: "verified"; readonly certificate: X509Certificate }
+  | { readonly status: "failed"; readonly certificate: X509Certificate; readonly reason: string };
+
+/** What a handshake for one host uses. Wires cache their contexts by the identity of both objects. */
+export interface TlsHost {
+  readonly pair: KeyPair;
+  readonly clientTrust: ClientTrust | undefined;
+}
+
 export interface WireListenOptions {
+  /** "::" is every IPv6 address, and no IPv4 address. */
   readonly address: string;
   /** 0: the kernel's choice. */
   readonly port: number;
-  /** Asked at every handshake with the name that the client wants in lower case, "" without one. Absent: no TLS. */
-  readonly keyPairFor?: (serverName: string) => KeyPair;
+  /** Called at every handshake with the SNI name in lower case, "" without one. Absent: no TLS. */
+  readonly tlsHost?: (serverName: string) => TlsHost;
+  /** Bytes may precede the handshake: they arrive as `data` until `startTls`. Such a listener is slower. */
+  readonly hasPreamble?: boolean;
 }
 
 export interface WireListening {
@@ -47,8 +87,12 @@ export interface WireListening {
 }
 
 export interface WireConnectOptions extends EndpointAddress {
-  /** To a back end: its certificate is not checked, for pods sign their own. */
-  readonly tls?: { readonly serverName: string; readonly protocols: readonly string[] };
+  readonly tls?: {
+    readonly serverName: string;
+    readonly protocols: readonly string[];
+    /** If absent, any certificate is accepted, because pods sign their own. Without `ca`, public CAs are trusted. */
+    readonly verify?: { readonly name: string; readonly ca?: string } | undefined;
+  };
 }
 
 export interface WireOutcome {
@@ -56,14 +100,17 @@ export interface WireOutcome {
   failed(error: Error): void;
 }
 
-/** wire_bun.ts is the fast one, wire_node.ts runs everywhere. engine.test.ts tries both. */
+/** wire_bun.ts is the fast one, wire_node.ts runs everywhere. engine.test.ts tests both. No wire times out by itself. */
 export interface Wires {
-  /** `accept` is called once the connection can be used, after the handshake of TLS, and sets `events`. */
-  listen(options: WireListenOptions, accept: (wire: Wire) => void): Promise<WireListening>;
+  /** `accept` is called as soon as TCP is connected, and sets `events`. */
+  listen(options: WireListenOptions, accept: (wire: AcceptedWire) => void): Promise<WireListening>;
   /** Exactly one of `opened` and `failed` is called, never before connect returns; none after `cancel`. */
   connect(options: WireConnectOptions, outcome: WireOutcome): { cancel(): void };
-  /** Whom it tells what was thrown while an event was told: a fault of ours, which ends that connection and no other. */
+  /** Sets the handler for errors thrown during an event: bugs of ours, which reset that connection and no other. */
   faultsTo(tell: (error: unknown) => void): void;
-  /** Calls back once the events that wait have been told: what is written until then goes out together. */
+  /** Calls back after the pending events: what is written until then goes out together. */
   afterEvents(callback: () => void): void;
 }
+
+export const noEvents: StreamEvents = { data() {}, drained() {}, ended() {}, closed() {} };
+export const notRequested: PeerCertificate = { status: "notRequested" };

@@ -1,17 +1,31 @@
 import { Buffer } from "node:buffer";
-import { createSecureContext } from "node:tls";
-import type { Socket, TLSOptions } from "bun";
+import { X509Certificate } from "node:crypto";
+import { checkServerIdentity } from "node:tls";
+import type { Socket, TLSOptions, TLSUpgradeOptions } from "bun";
 import type { StreamEvents } from "../stream.ts";
-import type { KeyPair, Wire, WireConnectOptions, Wires } from "./wire.ts";
+import { SecureContexts } from "./secure_contexts.ts";
+import {
+  type AcceptedWire,
+  type ClientTrust,
+  closeTimeoutMs,
+  noEvents,
+  notRequested,
+  type PeerCertificate,
+  type TlsHost,
+  type WireConnectOptions,
+  type Wires,
+} from "./wire.ts";
 
 /**
- * Bun.listen and Bun.connect under HTTP. Beyond what tcp_bun.ts says of them (Bun 1.4.5): a listener asks its handler `serverName` for the
- * context of a handshake, as node:tls has it do; `handshake` also tells of one that failed; half-closed connections work with TLS too.
+ * Bun.listen and Bun.connect under HTTP. Beyond what tcp_bun.ts says of them (Bun 1.4.5):
+ * - An accepted socket starts with a timeout of 120 s that traffic does not renew.
+ * - A listener asks its `serverName` handler for the context of a handshake, as node:tls has it do.
+ * - `handshake` also reports a failed one. A TLS session is not resumed under a context with another client CA.
+ * - With TLS, `end()` waits for the peer's close_notify, and `close()` does not.
+ * - After `upgradeTLS`, the plain socket's handlers still see the encrypted bytes.
  */
 
 const keepAliveMs = 60_000;
-/** For a handshake of TLS. */
-const handshakeSeconds = 16;
 
 /**
  * What one wire writes while events are told is gathered here, and written when the event is over or another wire writes: one system call
@@ -32,20 +46,24 @@ function flushBatch(): void {
   if (owner !== undefined && length > 0) owner.pass(batch, 0, length, true);
 }
 
-class BunWire implements Wire {
-  events: StreamEvents = nobody;
+class BunWire implements AcceptedWire {
+  events: StreamEvents = noEvents;
   protocol = "";
+  writtenBytes = 0;
+  whenClosed: (() => void) | undefined;
   socket: Socket<BunWire>;
-  readonly accept: ((wire: Wire) => void) | undefined;
+  /** Of an accepted TLS connection. */
+  tls: ServerTls | undefined;
   #queue: Uint8Array[] = [];
   #queuedBytes = 0;
   #finishing = false;
   #closing = false;
   #gone = false;
 
-  constructor(socket: Socket<BunWire>, accept?: (wire: Wire) => void) {
+  constructor(socket: Socket<BunWire>) {
     this.socket = socket;
-    this.accept = accept;
+    socket.data = this;
+    socket.timeout(0);
   }
 
   get unwrittenBytes(): number {
@@ -54,6 +72,17 @@ class BunWire implements Wire {
 
   address(): string {
     return this.#gone ? "" : this.socket.remoteAddress;
+  }
+
+  startTls(first: Uint8Array, secured: () => void): void {
+    if (this.tls === undefined || this.#gone) return;
+    this.tls.secured = secured;
+    this.tls.upgrade?.(this, first);
+  }
+
+  peerCertificate({ ca, crl }: ClientTrust): PeerCertificate {
+    const { trust, peer = notRequested } = this.tls ?? {};
+    return trust?.ca === ca && trust.crl === crl ? peer : notRequested;
   }
 
   writeText(text: string): void {
@@ -98,6 +127,7 @@ class BunWire implements Wire {
     if (this.#gone) return;
     let at = from;
     if (this.#queuedBytes === 0) at += Math.max(0, this.socket.write(bytes, from, to - from));
+    this.writtenBytes += at - from;
     if (at >= to) return;
     // A small rest is copied, so that it does not hold the whole chunk for a slow reader.
     const rest =
@@ -122,8 +152,16 @@ class BunWire implements Wire {
 
   close(): void {
     if (batchOwner === this) flushBatch();
+    if (this.#closing || this.#gone) return;
     this.#closing = true;
-    if (this.#queuedBytes === 0 && !this.#gone) this.socket.end();
+    this.socket.timeout(closeTimeoutMs / 1000);
+    if (this.#queuedBytes === 0) this.#end();
+  }
+
+  /** The kernel delivers what it has, without waiting for the peer here. */
+  #end(): void {
+    this.socket.end();
+    if (!this.#gone) this.socket.close();
   }
 
   keepAlive(): void {
@@ -148,13 +186,15 @@ class BunWire implements Wire {
       if (chunk === undefined || this.#gone) return;
       const written = Math.max(0, this.socket.write(chunk));
       this.#queuedBytes -= written;
+      this.writtenBytes += written;
+      if (this.#closing && written > 0) this.socket.timeout(closeTimeoutMs / 1000);
       if (written < chunk.length) {
         this.#queue[0] = chunk.subarray(written);
         return;
       }
       this.#queue.shift();
     }
-    if (this.#closing) this.socket.end();
+    if (this.#closing) this.#end();
     else if (this.#finishing) this.socket.shutdown();
     this.events.drained();
   }
@@ -169,11 +209,22 @@ class BunWire implements Wire {
     const lost = this.#queuedBytes > 0 ? new Error("closed with bytes unwritten") : undefined;
     this.#queue = [];
     this.#queuedBytes = 0;
-    this.events.closed(error ?? lost);
+    try {
+      this.events.closed(error ?? lost);
+    } finally {
+      this.whenClosed?.();
+    }
   }
 }
 
-const nobody: StreamEvents = { data() {}, drained() {}, ended() {}, closed() {} };
+interface ServerTls {
+  /** Starts the handshake on a socket that was accepted without TLS. */
+  readonly upgrade: ((wire: BunWire, first: Uint8Array) => void) | undefined;
+  secured?: () => void;
+  /** Set if the handshake requested a client certificate. */
+  trust?: ClientTrust;
+  peer?: PeerCertificate;
+}
 
 let tellFault: (error: unknown) => void = () => {};
 
@@ -203,7 +254,7 @@ const handlers = {
   data(socket: Socket<BunWire>, chunk: Uint8Array) {
     eventDepth++;
     try {
-      socket.data.events.data(chunk);
+      socket.data?.events.data(chunk);
     } catch (error) {
       fault(socket.data, error);
     } finally {
@@ -228,59 +279,78 @@ const handlers = {
   },
 };
 
-/** Bun's own form of a certificate and its key: 20 kB each, so that only those are made that somebody asked for. */
-interface NativeContext {
-  readonly context: unknown;
+function peerCertificateOf(socket: Socket<BunWire>, error: Error | null): PeerCertificate {
+  const { raw } = socket.getPeerCertificate() ?? {};
+  if (raw === undefined) return { status: "none" };
+  const certificate = new X509Certificate(raw);
+  if (!error) return { status: "verified", certificate };
+  return { status: "failed", certificate, reason: "code" in error ? String(error.code) : error.message };
 }
 
-function contextsOf(keyPairFor: (serverName: string) => KeyPair): (serverName: string) => unknown {
-  const made = new WeakMap<KeyPair, NativeContext>();
-  return (serverName) => {
-    const pair = keyPairFor(serverName);
-    let context = made.get(pair);
-    if (context === undefined) {
-      context = createSecureContext({ cert: pair.certificate, key: pair.key, minVersion: "TLSv1.2" }) as NativeContext;
-      made.set(pair, context);
-    }
-    return context.context;
+/** The options and handlers of a server's TLS sockets. */
+function serverTls(tlsHost: (serverName: string) => TlsHost) {
+  const contexts = new SecureContexts();
+  const socket = {
+    ...handlers,
+    serverName(_server: unknown, name: unknown, socket: Socket<BunWire> | undefined) {
+      const host = tlsHost(typeof name === "string" ? name.toLowerCase() : "");
+      const tls = socket?.data?.tls;
+      if (host.clientTrust !== undefined && tls !== undefined) {
+        tls.trust = host.clientTrust;
+        // A missing or invalid certificate is the route's to reject, with a response that says so.
+        socket?.setVerifyMode(true, false);
+      }
+      return contexts.of(host).context;
+    },
+    handshake(socket: Socket<BunWire>, isDone: boolean, error: Error | null) {
+      const { data: wire } = socket;
+      const { tls } = wire;
+      const secured = tls?.secured;
+      if (!isDone || tls === undefined) return void socket.terminate();
+      if (secured === undefined) return;
+      delete tls.secured;
+      wire.protocol = socket.alpnProtocol || "";
+      told(wire, () => {
+        if (tls.trust !== undefined) tls.peer = peerCertificateOf(socket, error);
+        secured();
+      });
+    },
   };
+  const secureContext = contexts.of({ pair: tlsHost("").pair, clientTrust: undefined }).context;
+  // Sound: Bun takes the native context of node:tls, but its types do not say so.
+  const tls = { secureContext, ALPNProtocols: protocolList(["h2", "http/1.1"]) } as TLSOptions;
+  return { tls, socket };
 }
 
 export const bunWires: Wires = {
-  async listen({ address, port, keyPairFor }, accept) {
-    const socket = {
-      ...handlers,
-      open(socket: Socket<BunWire>) {
-        const wire = new BunWire(socket, accept);
-        socket.data = wire;
-        if (keyPairFor === undefined) told(wire, accept);
-        else socket.timeout(handshakeSeconds);
-      },
+  async listen({ address, port, tlsHost, hasPreamble = false }, accept) {
+    const secure = tlsHost && serverTls(tlsHost);
+    const upgrade = (wire: BunWire, initialData: Uint8Array) => {
+      const plain: Socket<BunWire | undefined> = wire.socket;
+      plain.data = undefined;
+      const options = { ...secure, data: wire, isServer: true, ...(initialData.length > 0 ? { initialData } : {}) };
+      // Sound: `isServer` and `initialData` are what node:tls passes.
+      const [raw, encrypted] = plain.upgradeTLS(options as TLSUpgradeOptions<BunWire>);
+      (raw as Socket<BunWire | undefined>).data = undefined;
+      wire.socket = encrypted;
+      encrypted.timeout(0);
     };
-    const common = { hostname: address, port, allowHalfOpen: true, reusePort: true };
-    if (keyPairFor === undefined) {
-      const server = Bun.listen<BunWire>({ ...common, socket });
-      return { port: server.port, stop: () => server.stop(false) };
-    }
-    const contextFor = contextsOf(keyPairFor);
-    const secure = {
-      ...socket,
-      serverName: (_server: unknown, name: unknown) => contextFor(typeof name === "string" ? name.toLowerCase() : ""),
-      handshake(socket: Socket<BunWire>, isDone: boolean) {
-        if (!isDone) return void socket.terminate();
-        socket.timeout(0);
-        const { data: wire } = socket;
-        wire.protocol = socket.alpnProtocol || "";
-        told(wire, accept);
-      },
+    const open = (socket: Socket<BunWire>) => {
+      const wire = new BunWire(socket);
+      if (secure !== undefined) wire.tls = { upgrade: hasPreamble ? upgrade : undefined };
+      told(wire, accept);
     };
-    const tls = { secureContext: contextFor(""), ALPNProtocols: protocolList(["h2", "http/1.1"]) };
-    const server = Bun.listen<BunWire>({ ...common, tls: tls as TLSOptions, socket: secure });
+    const common = { hostname: address, port, allowHalfOpen: true, reusePort: true, ipv6Only: address === "::" };
+    const server =
+      secure === undefined || hasPreamble
+        ? Bun.listen<BunWire>({ ...common, socket: { ...handlers, open } })
+        : Bun.listen<BunWire>({ ...common, tls: secure.tls, socket: { ...secure.socket, open } });
     return { port: server.port, stop: () => server.stop(false) };
   },
 
   connect({ address, port, tls }: WireConnectOptions, outcome) {
     let isSettled = false;
+    let handshaking: Socket<BunWire> | undefined;
     const failed = (error: Error) => {
       if (isSettled) return;
       isSettled = true;
@@ -295,9 +365,9 @@ export const bunWires: Wires = {
       // Cancelled meanwhile: Bun has no way to give up an attempt, so it ends here.
       if (isSettled) return void socket.terminate();
       isSettled = true;
+      handshaking = undefined;
       const wire = new BunWire(socket);
       wire.protocol = tls === undefined ? "" : socket.alpnProtocol || "";
-      socket.data = wire;
       told(wire, (opened) => outcome.opened(opened));
     };
     const common = { hostname: address, port, allowHalfOpen: true };
@@ -310,17 +380,20 @@ export const bunWires: Wires = {
             tls: {
               rejectUnauthorized: false,
               serverName: tls.serverName,
+              ...(tls.verify?.ca === undefined ? {} : { ca: tls.verify.ca }),
               ...(tls.protocols.length > 0 ? { ALPNProtocols: protocolList(tls.protocols) } : {}),
             },
             socket: {
               ...socket,
-              handshake(socket) {
-                // It also says no where the certificate is nobody's we know.
-                if (socket.getCipher()?.name) opened(socket);
-                else {
-                  failed(new Error("the handshake of TLS failed"));
-                  socket.terminate();
-                }
+              open(socket) {
+                if (isSettled) socket.terminate();
+                else handshaking = socket;
+              },
+              handshake(socket, _isDone, error) {
+                const problem = handshakeProblem(socket, error, tls.verify?.name);
+                if (problem === undefined) return opened(socket);
+                failed(problem);
+                socket.terminate();
               },
               close(socket, error) {
                 failed(error ?? new Error("closed before the handshake of TLS"));
@@ -332,6 +405,7 @@ export const bunWires: Wires = {
     return {
       cancel() {
         isSettled = true;
+        handshaking?.terminate();
       },
     };
   },
@@ -342,6 +416,13 @@ export const bunWires: Wires = {
 
   afterEvents: (callback) => void setImmediate(callback),
 };
+
+/** `name`: what the backend's certificate must be valid for; undefined if any will do. */
+function handshakeProblem(socket: Socket<BunWire>, error: Error | null, name: string | undefined): Error | undefined {
+  // Bun also reports a failure for a certificate that it does not trust, so the cipher decides.
+  if (!socket.getCipher()?.name) return new Error("the TLS handshake failed");
+  return name === undefined ? undefined : (error ?? checkServerIdentity(name, socket.getPeerCertificate()));
+}
 
 /** As ALPN has it on the wire: each with its length before it. */
 function protocolList(names: readonly string[]): string {

@@ -2,32 +2,75 @@ import net from "node:net";
 import tls from "node:tls";
 import { listening, opening } from "../node_sockets.ts";
 import type { StreamEvents } from "../stream.ts";
-import type { KeyPair, Wire, Wires } from "./wire.ts";
+import { SecureContexts } from "./secure_contexts.ts";
+import {
+  type AcceptedWire,
+  closeTimeoutMs,
+  noEvents,
+  notRequested,
+  type PeerCertificate,
+  type TlsHost,
+  type Wires,
+} from "./wire.ts";
 
 /** node:net and node:tls, for Deno and Node. They buffer what they cannot write, and gather what is written in one turn. */
 
 const keepAliveMs = 60_000;
-const handshakeMs = 15_000;
 
 let tellFault: (error: unknown) => void = () => {};
 
-class NodeWire implements Wire {
-  events: StreamEvents = nobody;
-  readonly protocol: string;
-  readonly #socket: net.Socket;
-  #isCorked = false;
+type Handshake = (plain: net.Socket, secured: (socket: tls.TLSSocket) => void) => void;
 
-  constructor(socket: net.Socket, protocol: string) {
+class NodeWire implements AcceptedWire {
+  events: StreamEvents = noEvents;
+  protocol = "";
+  writtenBytes = 0;
+  whenClosed: (() => void) | undefined;
+  #socket: net.Socket;
+  readonly #handshake: Handshake | undefined;
+  #isCorked = false;
+  #isClosed = false;
+  #failure: Error | undefined;
+
+  constructor(socket: net.Socket, handshake?: Handshake) {
     this.#socket = socket;
-    this.protocol = protocol;
-    let failure: Error | undefined;
-    socket.on("data", (chunk) => this.#told(() => this.events.data(chunk)));
-    socket.on("drain", () => this.#told(() => this.events.drained()));
-    socket.on("end", () => this.#told(() => this.events.ended()));
+    this.#handshake = handshake;
+    this.#attach(socket);
+  }
+
+  #attach(socket: net.Socket): void {
+    this.#socket = socket;
+    if (socket instanceof tls.TLSSocket) this.protocol = socket.alpnProtocol || "";
+    socket.on("data", this.#data).on("drain", this.#drained).on("end", this.#ended).on("close", this.#closed);
     socket.on("error", (error) => {
-      failure = error;
+      this.#failure = error;
     });
-    socket.on("close", () => this.#told(() => this.events.closed(failure)));
+  }
+
+  readonly #data = (chunk: Uint8Array) => this.#told(() => this.events.data(chunk));
+  readonly #drained = () => this.#told(() => this.events.drained());
+  readonly #ended = () => this.#told(() => this.events.ended());
+
+  readonly #closed = (): void => {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#told(() => this.events.closed(this.#failure));
+    this.whenClosed?.();
+  };
+
+  startTls(first: Uint8Array, secured: () => void): void {
+    const plain = this.#socket;
+    plain.pause().off("data", this.#data).off("drain", this.#drained).off("end", this.#ended);
+    if (first.length > 0) plain.unshift(first);
+    this.#handshake?.(plain, (socket) => {
+      this.#attach(socket);
+      this.#told(secured);
+    });
+  }
+
+  /** node:tls requests client certificates for a whole listener or not at all, and Deno's reports any client as authorized. */
+  peerCertificate(): PeerCertificate {
+    return notRequested;
   }
 
   #told(tell: () => void): void {
@@ -50,13 +93,19 @@ class NodeWire implements Wire {
   writeText(text: string): void {
     if (this.#socket.destroyed) return;
     this.#cork();
-    this.#socket.write(text, "latin1");
+    this.#socket.write(text, "latin1", () => this.#wrote(text.length));
   }
 
   write(bytes: Uint8Array, from: number, to: number): boolean {
     if (this.#socket.destroyed) return true;
     this.#cork();
-    return this.#socket.write(from === 0 && to === bytes.length ? bytes : bytes.subarray(from, to));
+    return this.#socket.write(from === 0 && to === bytes.length ? bytes : bytes.subarray(from, to), () =>
+      this.#wrote(to - from),
+    );
+  }
+
+  #wrote(bytes: number): void {
+    this.writtenBytes += bytes;
   }
 
   #cork(): void {
@@ -81,10 +130,12 @@ class NodeWire implements Wire {
     this.#socket.end();
   }
 
-  /** node destroys a socket by itself once both directions have ended. */
   close(): void {
-    this.#socket.end();
-    this.#socket.resume();
+    const socket = this.#socket;
+    socket.setTimeout(closeTimeoutMs, () => socket.destroy());
+    socket.resume();
+    if (socket.writableFinished) socket.destroy();
+    else socket.once("finish", () => socket.destroy()).end();
   }
 
   keepAlive(): void {
@@ -97,41 +148,45 @@ class NodeWire implements Wire {
   }
 }
 
-const nobody: StreamEvents = { data() {}, drained() {}, ended() {}, closed() {} };
-
-function contextsOf(keyPairFor: (serverName: string) => KeyPair): (serverName: string) => tls.SecureContext {
-  const made = new WeakMap<KeyPair, tls.SecureContext>();
-  return (serverName) => {
-    const pair = keyPairFor(serverName);
-    const context = made.get(pair) ?? tls.createSecureContext({ cert: pair.certificate, key: pair.key });
-    made.set(pair, context);
-    return context;
+/** Runs server handshakes on sockets that are already accepted. */
+function handshakes(tlsHost: (serverName: string) => TlsHost): Handshake {
+  const contexts = new SecureContexts();
+  const { certificate, key } = tlsHost("").pair;
+  const pending = new Map<string, (socket: tls.TLSSocket) => void>();
+  const keyOf = (socket: net.Socket) => `${socket.remoteAddress} ${socket.remotePort} ${socket.localAddress}`;
+  const server = tls.createServer(
+    {
+      allowHalfOpen: true,
+      cert: certificate,
+      key,
+      minVersion: "TLSv1.2",
+      ALPNProtocols: ["h2", "http/1.1"],
+      SNICallback: (name, done) => done(null, contexts.of({ ...tlsHost(name.toLowerCase()), clientTrust: undefined })),
+    },
+    (socket) => {
+      const secured = pending.get(keyOf(socket));
+      if (secured === undefined) socket.destroy();
+      else secured(socket);
+    },
+  );
+  server.on("tlsClientError", (_error, socket) => socket.destroy());
+  return (plain, secured) => {
+    const key = keyOf(plain);
+    pending.set(key, secured);
+    plain.once("close", () => {
+      if (pending.get(key) === secured) pending.delete(key);
+    });
+    server.emit("connection", plain);
   };
 }
 
 export const nodeWires: Wires = {
-  listen({ address, port, keyPairFor }, accept) {
-    const options = { allowHalfOpen: true, noDelay: true };
-    let server: net.Server;
-    if (keyPairFor === undefined) server = net.createServer(options, (socket) => accept(new NodeWire(socket, "")));
-    else {
-      const contextFor = contextsOf(keyPairFor);
-      const { certificate, key } = keyPairFor("");
-      server = tls.createServer(
-        {
-          ...options,
-          cert: certificate,
-          key,
-          minVersion: "TLSv1.2",
-          handshakeTimeout: handshakeMs,
-          ALPNProtocols: ["h2", "http/1.1"],
-          SNICallback: (name, done) => done(null, contextFor(name.toLowerCase())),
-        },
-        (socket) => accept(new NodeWire(socket, socket.alpnProtocol || "")),
-      );
-      server.on("tlsClientError", () => {});
-    }
-    return listening(server, { host: address, port, reusePort: true });
+  listen({ address, port, tlsHost }, accept) {
+    const handshake = tlsHost && handshakes(tlsHost);
+    const server = net.createServer({ allowHalfOpen: true, noDelay: true }, (socket) =>
+      accept(new NodeWire(socket, handshake)),
+    );
+    return listening(server, { host: address, port, reusePort: true, ipv6Only: address === "::" });
   },
 
   connect({ address, port, tls: secure }, outcome) {
@@ -141,13 +196,15 @@ export const nodeWires: Wires = {
         ? net.connect(options)
         : tls.connect({
             ...options,
-            rejectUnauthorized: false,
+            rejectUnauthorized: secure.verify !== undefined,
+            checkServerIdentity: (_host: string, certificate: tls.PeerCertificate) =>
+              secure.verify && tls.checkServerIdentity(secure.verify.name, certificate),
+            ...(secure.verify?.ca === undefined ? {} : { ca: secure.verify.ca }),
             ALPNProtocols: [...secure.protocols],
             ...(secure.serverName === "" ? {} : { servername: secure.serverName }),
           });
     return opening(socket, secure === undefined ? "connect" : "secureConnect", {
-      opened: () =>
-        outcome.opened(new NodeWire(socket, (socket instanceof tls.TLSSocket && socket.alpnProtocol) || "")),
+      opened: () => outcome.opened(new NodeWire(socket)),
       failed: (error) => outcome.failed(error),
     });
   },

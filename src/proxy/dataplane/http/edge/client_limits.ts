@@ -1,0 +1,101 @@
+import type { HttpSettings } from "../../../../ingress/http_settings.ts";
+
+/** What one client address, or all of them together, currently uses. */
+export class Usage {
+  readonly key: string;
+  connections = 0;
+  bufferedBytes = 0;
+  readonly holders = new Set<BufferHolder>();
+
+  constructor(key: string) {
+    this.key = key;
+  }
+}
+
+export interface BufferHolder {
+  /** As last reported. */
+  readonly bufferedBytes: number;
+  /** Reports the current figure with `ClientLimits.charge`. */
+  remeasure(): void;
+  /** Resets the connection and reports 0. */
+  evict(): void;
+}
+
+export type LimitName = "maxConnections" | "maxConnectionsPerClient" | "maxBufferedBytes" | "maxBufferedBytesPerClient";
+type Limits = Pick<HttpSettings, LimitName>;
+
+/** Counts connections and buffered bytes, in total and for each client, across all listeners. */
+export class ClientLimits {
+  limits: Limits;
+  readonly #total = new Usage("");
+  readonly #clients = new Map<string, Usage>();
+  readonly #exceeded: (limit: LimitName, client: string) => void;
+  #isEvicting = false;
+
+  constructor(limits: Limits, exceeded: (limit: LimitName, client: string) => void) {
+    this.limits = limits;
+    this.#exceeded = exceeded;
+  }
+
+  /**
+   * Counts one more connection, unless that exceeds a limit. `key` is undefined for a proxy: it stands for many clients,
+   * so only the totals apply.
+   */
+  admit(key: string | undefined): Usage | undefined {
+    const usage = this.#clients.get(key ?? "") ?? new Usage(key ?? "");
+    const isClientFull = key !== undefined && usage.connections >= this.limits.maxConnectionsPerClient;
+    if (isClientFull || this.#total.connections >= this.limits.maxConnections) {
+      this.#exceeded(isClientFull ? "maxConnectionsPerClient" : "maxConnections", usage.key);
+      return undefined;
+    }
+    this.#total.connections++;
+    if (usage.connections++ === 0) this.#clients.set(usage.key, usage);
+    return usage;
+  }
+
+  release(usage: Usage): void {
+    this.#total.connections--;
+    if (--usage.connections === 0) this.#clients.delete(usage.key);
+  }
+
+  /** `holder.bufferedBytes` has changed by `bytes`. */
+  charge(usage: Usage, holder: BufferHolder, bytes: number): void {
+    usage.bufferedBytes += bytes;
+    this.#total.bufferedBytes += bytes;
+    if (holder.bufferedBytes > 0) usage.holders.add(holder);
+    else usage.holders.delete(holder);
+    if (bytes <= 0 || this.#isEvicting || this.#excess(usage) === undefined) return;
+    this.#isEvicting = true;
+    try {
+      this.#evict(usage);
+    } finally {
+      this.#isEvicting = false;
+    }
+  }
+
+  #excess(usage: Usage): LimitName | undefined {
+    const { maxBufferedBytes, maxBufferedBytesPerClient } = this.limits;
+    if (usage.key !== "" && usage.bufferedBytes > maxBufferedBytesPerClient) return "maxBufferedBytesPerClient";
+    return this.#total.bufferedBytes > maxBufferedBytes ? "maxBufferedBytes" : undefined;
+  }
+
+  /** Resets the fullest connections of the client that holds the most, until the limits are met. */
+  #evict(usage: Usage): void {
+    // Buffers drain without a report, so the figures may be too high.
+    const suspects = this.#total.bufferedBytes > this.limits.maxBufferedBytes ? this.#clients.values() : [usage];
+    for (const { holders } of suspects) for (const holder of holders) holder.remeasure();
+    for (let limit = this.#excess(usage); limit !== undefined; limit = this.#excess(usage)) {
+      const client = limit === "maxBufferedBytes" ? fullest(this.#clients.values()) : usage;
+      const holder = client && fullest(client.holders);
+      if (client === undefined || holder === undefined) return;
+      this.#exceeded(limit, client.key);
+      holder.evict();
+    }
+  }
+}
+
+function fullest<T extends { readonly bufferedBytes: number }>(items: Iterable<T>): T | undefined {
+  let found: T | undefined;
+  for (const item of items) if (item.bufferedBytes > (found?.bufferedBytes ?? 0)) found = item;
+  return found;
+}

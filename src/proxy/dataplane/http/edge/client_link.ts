@@ -1,0 +1,193 @@
+import { Buffer } from "node:buffer";
+import { clientKey } from "../../../../ingress/cidr.ts";
+import type { StreamEvents } from "../../stream.ts";
+import type { Client, ClientConnection, ClientEvents, ClientRequest, Entrance } from "../parties.ts";
+import type { AcceptedWire } from "../wire.ts";
+import type { BufferHolder, Usage } from "./client_limits.ts";
+import type { Checked, Edge } from "./edge.ts";
+import { parseProxyHeader } from "./proxy_header.ts";
+import { canonicalAddress, type Origin, originOf } from "./trusted_proxy.ts";
+
+/** What client connections need of their listener. */
+export interface ClientOwner {
+  /** As Wires.afterEvents. */
+  readonly afterEvents: (callback: () => void) => void;
+  /** New connections go to another process: each of this one's closes after its request. */
+  readonly isLeaving: boolean;
+  exchange(client: Client, request: ClientRequest): ClientEvents;
+  /** The client speaks HTTP/2 without ALPN; `first` has already been read. */
+  turnToHttp2(link: ClientLink, first: Uint8Array): void;
+}
+
+export interface LinkOwner {
+  readonly entrance: Entrance;
+  /** The PROXY header and the TLS handshake are done. */
+  serve(link: ClientLink): void;
+  over(link: ClientLink): void;
+}
+
+const nothing = Buffer.alloc(0);
+
+/**
+ * A client's TCP connection from accept to close, whatever protocol it carries. It counts towards the limits, reads the
+ * PROXY header, waits for the TLS handshake, and resets a client that stops reading.
+ */
+export class ClientLink implements StreamEvents, Checked, BufferHolder {
+  readonly wire: AcceptedWire;
+  readonly edge: Edge;
+  /** Undefined until HTTP starts. */
+  connection: ClientConnection | undefined;
+  bufferedBytes = 0;
+  readonly #owner: LinkOwner;
+  readonly #acceptedMs: number;
+  #peer: Origin;
+  #isTrusted = false;
+  #usage: Usage | undefined;
+  /** Concurrent HTTP/2 requests that count as connections. */
+  #extraCount = 0;
+  /** What has arrived of the PROXY header; undefined if none is expected. */
+  #preamble: Buffer | undefined;
+  #lastWrittenBytes = 0;
+  #progressMs: number;
+
+  constructor(wire: AcceptedWire, edge: Edge, owner: LinkOwner) {
+    this.wire = wire;
+    this.edge = edge;
+    this.#owner = owner;
+    this.#acceptedMs = edge.clock.monotonicMs();
+    this.#progressMs = this.#acceptedMs;
+    this.#peer = { address: wire.address(), entrance: owner.entrance };
+  }
+
+  /** `mayHavePreamble`: the listener can read a PROXY header. */
+  start(mayHavePreamble: boolean): void {
+    const { edge, wire } = this;
+    const { address } = this.#peer;
+    const sendsHeader = mayHavePreamble && edge.proxyProtocolFrom.has(address);
+    if (edge.budget.open < edge.budget.limit) this.#admit(sendsHeader ? undefined : address);
+    if (this.#usage === undefined) {
+      edge.budget.refused++;
+      this.#owner.over(this);
+      wire.reset();
+      return;
+    }
+    edge.budget.open++;
+    edge.watch(this);
+    wire.events = this;
+    wire.whenClosed = () => this.#release();
+    if (sendsHeader) this.#preamble = nothing;
+    else this.#open(nothing);
+  }
+
+  /** `address` is undefined while the client is not known. */
+  #admit(address: string | undefined): void {
+    this.#isTrusted = address !== undefined && this.edge.trustedProxies.has(address);
+    this.#usage = this.edge.limits.admit(address === undefined || this.#isTrusted ? undefined : clientKey(address));
+  }
+
+  #open(first: Uint8Array): void {
+    if (this.#owner.entrance.isSecure) {
+      this.wire.startTls(first, () => this.#owner.serve(this));
+      return;
+    }
+    this.#owner.serve(this);
+    if (first.length > 0) this.wire.events.data(first);
+  }
+
+  #release(): void {
+    this.edge.budget.open--;
+    this.edge.forget(this);
+    this.#uncount();
+    this.#owner.over(this);
+  }
+
+  #uncount(): void {
+    const usage = this.#usage;
+    if (usage === undefined) return;
+    this.#report(0);
+    this.countRequests(0);
+    this.#usage = undefined;
+    this.edge.limits.release(usage);
+  }
+
+  /** The client and the port that it called, as far as trusted proxies report them. */
+  originOf(request: ClientRequest): Origin {
+    return this.#isTrusted ? originOf(request.headers, this.#peer, this.edge.trustedProxies) : this.#peer;
+  }
+
+  get peer(): Origin {
+    return this.#peer;
+  }
+
+  /** Sets the number of concurrent HTTP/2 requests. False if that exceeds a limit. */
+  countRequests(count: number): boolean {
+    const usage = this.#usage;
+    if (usage === undefined) return false;
+    for (; this.#extraCount > Math.max(0, count - 1); this.#extraCount--) this.edge.limits.release(usage);
+    for (; this.#extraCount < count - 1; this.#extraCount++)
+      if (this.edge.limits.admit(usage.key || undefined) === undefined) return false;
+    return true;
+  }
+
+  /** Call it when a buffer has grown because one side is slower than the other. The connection may be reset. */
+  remeasure(): void {
+    this.#report(this.wire.unwrittenBytes + (this.connection?.bufferedBytes ?? 0));
+  }
+
+  #report(bytes: number): void {
+    const change = bytes - this.bufferedBytes;
+    if (change === 0 || this.#usage === undefined) return;
+    this.bufferedBytes = bytes;
+    this.edge.limits.charge(this.#usage, this, change);
+  }
+
+  evict(): void {
+    this.#uncount();
+    this.wire.reset();
+  }
+
+  check(nowMs: number): void {
+    const { wire, connection } = this;
+    const { headerTimeoutMs, bodyTimeoutMs } = this.edge.settings;
+    if (connection === undefined) {
+      if (nowMs - this.#acceptedMs >= headerTimeoutMs) wire.reset();
+      return;
+    }
+    if (wire.unwrittenBytes === 0 || wire.writtenBytes !== this.#lastWrittenBytes) this.#progressMs = nowMs;
+    this.#lastWrittenBytes = wire.writtenBytes;
+    if (nowMs - this.#progressMs >= bodyTimeoutMs) wire.reset();
+    else connection.check(nowMs);
+    this.remeasure();
+  }
+
+  // The wire's events until HTTP starts.
+
+  data(chunk: Uint8Array): void {
+    if (this.#preamble === undefined) return;
+    const bytes = Buffer.concat([this.#preamble, chunk]);
+    const header = parseProxyHeader(bytes);
+    this.#preamble = header === "incomplete" ? bytes : undefined;
+    if (header === "incomplete") return;
+    if (header === "invalid") {
+      this.edge.warn(
+        "reset a connection without a valid PROXY protocol header; enable the protocol on the load balancer, or remove its address from --ingress-proxy-protocol-from",
+        { peer: this.#peer.address },
+      );
+      this.wire.reset();
+      return;
+    }
+    this.#peer = { ...this.#peer, address: canonicalAddress(header.address ?? "") ?? this.#peer.address };
+    this.#uncount();
+    this.#admit(this.#peer.address);
+    if (this.#usage === undefined) this.wire.reset();
+    else this.#open(bytes.subarray(header.length));
+  }
+
+  drained(): void {}
+
+  ended(): void {
+    this.wire.close();
+  }
+
+  closed(): void {}
+}

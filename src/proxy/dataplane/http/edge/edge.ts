@@ -1,0 +1,84 @@
+import type { Clock, Timer } from "../../../../env/clock.ts";
+import type { Log } from "../../../../env/log.ts";
+import { CidrSet } from "../../../../ingress/cidr.ts";
+import { defaultHttpSettings, type HttpSettings } from "../../../../ingress/http_settings.ts";
+import type { ConnectionBudget } from "../../tcp.ts";
+import { ClientLimits, type LimitName } from "./client_limits.ts";
+
+const flags: Readonly<Record<LimitName, string>> = {
+  maxConnections: "--ingress-max-connections",
+  maxConnectionsPerClient: "--ingress-max-connections-per-client",
+  maxBufferedBytes: "--ingress-max-buffer",
+  maxBufferedBytesPerClient: "--ingress-max-buffer-per-client",
+};
+/** Each warning is logged at most this often, so that a client cannot fill the disk. */
+const warnEveryMs = 60_000;
+
+export interface Checked {
+  /** Called about once a second: enforces the connection's timeouts. */
+  check(nowMs: number): void;
+}
+
+/** What all listeners share towards clients: the settings, the limits, and the timer that checks every connection. */
+export class Edge {
+  settings = defaultHttpSettings;
+  trustedProxies = new CidrSet([]);
+  proxyProtocolFrom = new CidrSet([]);
+  readonly limits = new ClientLimits(defaultHttpSettings, (limit, client) => this.#exceeded(limit, client));
+  /** File descriptors, shared with the Service proxy. */
+  readonly budget: ConnectionBudget;
+  readonly clock: Clock;
+  readonly #log: Log;
+  readonly #connections = new Set<Checked>();
+  readonly #warnedMs = new Map<string, number>();
+  #timer: Timer | undefined;
+
+  constructor(clock: Clock, log: Log, budget: ConnectionBudget) {
+    this.clock = clock;
+    this.#log = log;
+    this.budget = budget;
+  }
+
+  configure(given: Partial<HttpSettings> | undefined): void {
+    this.settings = { ...defaultHttpSettings, ...given };
+    this.limits.limits = this.settings;
+    this.trustedProxies = new CidrSet(this.settings.trustedProxies);
+    this.proxyProtocolFrom = new CidrSet(this.settings.proxyProtocolFrom);
+  }
+
+  watch(connection: Checked): void {
+    this.#connections.add(connection);
+    this.#schedule();
+  }
+
+  forget(connection: Checked): void {
+    this.#connections.delete(connection);
+  }
+
+  warn(message: string, fields: Readonly<Record<string, string | number>>): void {
+    const nowMs = this.clock.monotonicMs();
+    if (nowMs - (this.#warnedMs.get(message) ?? Number.NEGATIVE_INFINITY) < warnEveryMs) return;
+    this.#warnedMs.set(message, nowMs);
+    this.#log.warn(message, fields);
+  }
+
+  #exceeded(limit: LimitName, client: string): void {
+    const action = limit.startsWith("maxConnections") ? "rejected a connection" : "reset a slow connection";
+    const hint = limit.endsWith("PerClient") ? ", or add the client to --ingress-trusted-proxies if it is a proxy" : "";
+    this.warn(`${action} because ${flags[limit]} was reached; raise the limit${hint}`, {
+      client,
+      limit: this.settings[limit],
+    });
+  }
+
+  #schedule(): void {
+    if (this.#timer !== undefined) return;
+    const { idleTimeoutMs, headerTimeoutMs, bodyTimeoutMs } = this.settings;
+    this.#timer = this.clock.schedule(Math.min(4000, idleTimeoutMs, headerTimeoutMs, bodyTimeoutMs) / 4, () => {
+      this.#timer = undefined;
+      if (this.#connections.size > 0) this.#schedule();
+      const nowMs = this.clock.monotonicMs();
+      for (const connection of this.#connections) connection.check(nowMs);
+    });
+  }
+}

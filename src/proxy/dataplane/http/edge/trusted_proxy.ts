@@ -1,0 +1,53 @@
+/** What a trusted proxy reports about its client in `X-Forwarded-*` headers. Pure. */
+import { type CidrSet, parseCidr } from "../../../../ingress/cidr.ts";
+import { formatIp } from "../../../../kinds/ip.ts";
+import { type Headers, hostOf } from "../fields.ts";
+import type { Entrance } from "../parties.ts";
+
+export interface Origin {
+  readonly address: string;
+  readonly entrance: Entrance;
+}
+
+/** `peer` is the proxy's own connection. Whatever it leaves out, or reports in an invalid form, stays as in `peer`. */
+export function originOf(headers: Headers, peer: Origin, trusted: CidrSet): Origin {
+  const list = (name: string) => listOf(headers, name);
+  const scheme = list("x-forwarded-proto").at(-1)?.toLowerCase();
+  const hasScheme = scheme !== undefined && /^(http|ws)s?$/.test(scheme);
+  const isSecure = hasScheme ? scheme.endsWith("s") : peer.entrance.isSecure;
+  const reportedPort = list("x-forwarded-port").at(-1) ?? "";
+  const hasPort = /^[1-9]\d{0,4}$/.test(reportedPort) && Number(reportedPort) <= 65_535;
+  const defaultPort = hasScheme ? (isSecure ? 443 : 80) : peer.entrance.port;
+  const port = hasPort ? Number(reportedPort) : defaultPort;
+  const host = list("x-forwarded-host").at(-1);
+  return {
+    address: clientOf(list("x-forwarded-for"), peer.address, trusted),
+    entrance: { port, portText: String(port), isSecure, ...(host && hostOf(host) ? { forwardedHost: host } : {}) },
+  };
+}
+
+/** Each proxy appends its peer, so the client is the last address that is not a trusted proxy. It wrote all before it. */
+function clientOf(chain: readonly string[], peer: string, trusted: CidrSet): string {
+  let client = peer;
+  for (const entry of chain.toReversed()) {
+    // Some proxies add the port.
+    const address = canonicalAddress(entry.replace(/^\[(.*)\](:\d+)?$/, "$1").replace(/^([\d.]+):\d+$/, "$1"));
+    if (address === undefined) break;
+    client = address;
+    if (!trusted.has(address)) break;
+  }
+  return client;
+}
+
+/** An IPv4-mapped address becomes IPv4. Undefined if the text is not an address. */
+export function canonicalAddress(text: string): string | undefined {
+  const ip = text.includes("/") ? undefined : parseCidr(text);
+  return ip && formatIp(ip);
+}
+
+function listOf(headers: Headers, name: string): string[] {
+  const items: string[] = [];
+  for (let at = 0; at < headers.length; at += 2)
+    if (headers[at] === name) items.push(...(headers[at + 1] ?? "").split(",").map((item) => item.trim()));
+  return items;
+}

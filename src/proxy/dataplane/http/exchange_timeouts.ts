@@ -1,0 +1,46 @@
+/** Which timeout applies to an exchange at each moment. Pure. */
+import type { HttpSettings } from "../../../ingress/http_settings.ts";
+import type { HttpRoute } from "../../../ingress/http_state.ts";
+
+/** What an exchange is waiting for. */
+export type Wait =
+  /** The access filters, which have shorter timeouts of their own. */
+  | "decision"
+  | "connection"
+  /** More of the request body from the client. */
+  | "requestBody"
+  /** The backend to read the request body. */
+  | "backendRead"
+  | "responseHead"
+  /** Traffic in either direction: a started response, a gRPC call or a WebSocket. */
+  | "stream"
+  /** The client to read the response. Its connection has the timeout for that. */
+  | "clientRead";
+
+const podConnectMs = 2000;
+/** Includes DNS, and the round trips of the internet. */
+const externalConnectMs = 10_000;
+
+export function timeoutOf(
+  wait: Wait,
+  route: HttpRoute | undefined,
+  settings: HttpSettings,
+  isExternal: boolean,
+): number {
+  switch (wait) {
+    case "decision":
+      return settings.backendTimeoutMs;
+    case "connection":
+      return route?.connectTimeoutMs ?? (isExternal ? externalConnectMs : podConnectMs);
+    case "requestBody":
+      return settings.bodyTimeoutMs;
+    case "backendRead":
+      return route?.sendTimeoutMs ?? settings.backendTimeoutMs;
+    case "responseHead":
+      return route?.readTimeoutMs ?? settings.backendTimeoutMs;
+    case "stream":
+      return route?.readTimeoutMs ?? settings.streamTimeoutMs;
+    case "clientRead":
+      return Number.POSITIVE_INFINITY;
+  }
+}

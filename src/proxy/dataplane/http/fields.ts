@@ -1,0 +1,101 @@
+/**
+ * The syntax of everything in a message head. Every field that crosses the proxy is checked here: in requests and
+ * responses, in headers and trailers, whether it arrived by HTTP/1.1 or HTTP/2 or was produced by a filter. Strings hold
+ * one byte in each character.
+ */
+
+/** Name, value, name, value; names in lower case. */
+export type Headers = readonly string[];
+
+/** How the sender of an HTTP/1.1 message wrote its header names, by lower-case name. */
+export type Spellings = ReadonlyMap<string, string>;
+
+export const maxFieldCount = 256;
+
+/** By character code: 1 for the characters of a field name or a method (RFC 9110, 5.6.2). */
+export const tokenChars = new Uint8Array(256);
+for (const char of "!#$%&'*+-.^_`|~0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz")
+  tokenChars[char.charCodeAt(0)] = 1;
+
+/** By character code: 1 for the characters of a field value, which excludes all control characters but the tab. */
+export const valueChars = new Uint8Array(256).map((_, code) => ((code >= 32 && code !== 127) || code === 9 ? 1 : 0));
+
+function consistsOf(text: string, chars: Uint8Array): boolean {
+  for (let at = 0; at < text.length; at++) if (chars[text.charCodeAt(at)] !== 1) return false;
+  return true;
+}
+
+export function isValidField(name: string, value: string): boolean {
+  return name !== "" && consistsOf(name, tokenChars) && consistsOf(value, valueChars);
+}
+
+export function areValidFields(headers: Headers): boolean {
+  for (let at = 0; at < headers.length; at += 2)
+    if (!isValidField(headers[at] ?? "", headers[at + 1] ?? "")) return false;
+  return true;
+}
+
+export function isValidMethod(method: string): boolean {
+  return method !== "" && method.length <= 64 && consistsOf(method, tokenChars);
+}
+
+/** No "#": a target has no fragment (RFC 9112, 3.2), and servers disagree on whether one is part of the path. */
+const originForm = /^\/[!"$-~\x80-\xff]*$/;
+
+export function isValidTarget(method: string, target: string): boolean {
+  return originForm.test(target) || (target === "*" && method === "OPTIONS");
+}
+
+const authorityForm = /^(\[[0-9a-f:.]+\]|[\w\-.~!$&'()*+,;=%]*)(?::\d*)?$/i;
+
+/** The host that routes are matched against: in lower case, without port or trailing dot. Undefined if it is invalid. */
+export function hostOf(authority: string): string | undefined {
+  const name = authorityForm.exec(authority)?.[1]?.toLowerCase();
+  if (name === undefined || name.includes("..")) return undefined;
+  return name.endsWith(".") ? name.slice(0, -1) : name;
+}
+
+const digits = /^\d{1,15}$/;
+
+/** The value of Content-Length. Undefined if it is invalid. */
+export function lengthOf(value: string): number | undefined {
+  return digits.test(value) ? Number(value) : undefined;
+}
+
+/** Fields that frame a message or describe one connection. The proxy writes its own, and never forwards them. */
+const framingFields: ReadonlySet<string> = new Set([
+  "connection",
+  "content-length",
+  "host",
+  "keep-alive",
+  "proxy-connection",
+  "te",
+  "transfer-encoding",
+  "upgrade",
+]);
+
+export function withoutFraming(headers: Headers): Headers {
+  let at = 0;
+  while (at < headers.length && !framingFields.has(headers[at] ?? "")) at += 2;
+  return at >= headers.length ? headers : headers.filter((_, at) => !framingFields.has(headers[at - (at % 2)] ?? ""));
+}
+
+/** Whether HTTP/2 fields are valid from index `from` on, where no pseudo-header may follow (RFC 9113, 8.2). */
+export function areValidHttp2Fields(list: Headers, from: number): boolean {
+  for (let at = from; at < list.length; at += 2) {
+    const name = list[at] ?? "";
+    if (!isValidField(name, list[at + 1] ?? "") || name !== name.toLowerCase()) return false;
+    if (framingFields.has(name) && name !== "content-length" && name !== "host" && name !== "te") return false;
+  }
+  return true;
+}
+
+const isSpace = (code: number) => code === 32 || code === 9;
+
+/** Part of a text without the spaces and tabs around it, which are not part of a field's value. */
+export function trimmedValue(text: string, start = 0, end = text.length): string {
+  let [from, to] = [start, end];
+  while (from < to && isSpace(text.charCodeAt(from))) from++;
+  while (to > from && isSpace(text.charCodeAt(to - 1))) to--;
+  return text.substring(from, to);
+}

@@ -1,0 +1,111 @@
+/** The flags of `wherry up` for the ingress proxy: timeouts, limits, and the proxies in front of it. */
+import { z } from "zod";
+import { parseCidr } from "../../ingress/cidr.ts";
+import { defaultHttpSettings as defaults, type HttpSettings } from "../../ingress/http_settings.ts";
+import { integerValue, tryParseQuantity } from "../../kinds/quantity.ts";
+import { durationMs } from "../../kinds/timestamp.ts";
+import { listed, type Setting } from "./settings.ts";
+
+export const ingressFlags: readonly Setting[] = [
+  {
+    name: "ingress-trusted-proxies",
+    value: "CIDRS",
+    help: "trust X-Forwarded-For, -Proto, -Port and -Host from these proxies or tunnels (default: none)",
+  },
+  {
+    name: "ingress-proxy-protocol-from",
+    value: "CIDRS",
+    help: "require a PROXY protocol header from these load balancers (default: none)",
+  },
+  { name: "ingress-idle-timeout", value: "TIME", help: "close a connection without a request (default: 75s)" },
+  {
+    name: "ingress-header-timeout",
+    value: "TIME",
+    help: "time allowed for the TLS handshake, and for request headers (default: 60s)",
+  },
+  {
+    name: "ingress-body-timeout",
+    value: "TIME",
+    help: "close a connection whose client stops sending its request or reading the response (default: 60s)",
+  },
+  {
+    name: "ingress-backend-timeout",
+    value: "TIME",
+    help: "respond 504 if a backend stops reading the request or does not respond (default: 1h)",
+  },
+  {
+    name: "ingress-stream-timeout",
+    value: "TIME",
+    help: "close a WebSocket, gRPC call or streamed response that has no traffic (default: 24h)",
+  },
+  { name: "ingress-max-connections", value: "N", help: "client connections on this node (default: 10000)" },
+  { name: "ingress-max-connections-per-client", value: "N", help: "the same for one client address (default: 2000)" },
+  { name: "ingress-max-buffer", value: "SIZE", help: "memory for data in transit on this node (default: 256Mi)" },
+  { name: "ingress-max-buffer-per-client", value: "SIZE", help: "the same for one client address (default: 96Mi)" },
+];
+
+const cidrs = listed
+  .transform((parts) => parts.map((part) => part.trim()))
+  .refine(
+    (parts) => parts.every((part) => parseCidr(part) !== undefined),
+    "must be IP addresses or CIDRs separated by commas, as in 192.0.2.0/24,2001:db8::/32",
+  )
+  .default([]);
+
+/** A number that `parse` reads from the text, and that is at least `minimum`. */
+function parsed(parse: (text: string) => number | undefined, minimum: number, error: string) {
+  return z.union([z.string(), z.number()], error).transform((given, context) => {
+    const value = parse(String(given));
+    if (value !== undefined && value >= minimum) return value;
+    context.addIssue(error);
+    return z.NEVER;
+  });
+}
+
+const timeout = parsed(durationMs, 1000, "must be a duration of at least 1s, as in 90s, 5m or 1h");
+const count = parsed(
+  (text) => (/^\d+$/.test(text) ? Number(text) : undefined),
+  1,
+  "must be a whole number of at least 1",
+);
+const size = parsed(
+  (text) => {
+    const quantity = tryParseQuantity(text);
+    return quantity && integerValue(quantity);
+  },
+  4 << 20,
+  "must be a size of at least 4Mi, as in 256Mi or 1Gi",
+);
+
+export const ingressFlagShapes = {
+  "ingress-trusted-proxies": cidrs,
+  "ingress-proxy-protocol-from": cidrs,
+  "ingress-idle-timeout": timeout.default(defaults.idleTimeoutMs),
+  "ingress-header-timeout": timeout.default(defaults.headerTimeoutMs),
+  "ingress-body-timeout": timeout.default(defaults.bodyTimeoutMs),
+  "ingress-backend-timeout": timeout.default(defaults.backendTimeoutMs),
+  "ingress-stream-timeout": timeout.default(defaults.streamTimeoutMs),
+  "ingress-max-connections": count.default(defaults.maxConnections),
+  "ingress-max-connections-per-client": count.default(defaults.maxConnectionsPerClient),
+  "ingress-max-buffer": size.default(defaults.maxBufferedBytes),
+  "ingress-max-buffer-per-client": size.default(defaults.maxBufferedBytesPerClient),
+};
+
+const Values = z.object(ingressFlagShapes);
+
+export function ingressSettingsOf(values: z.infer<typeof Values>, clusterNetworks: readonly string[]): HttpSettings {
+  return {
+    trustedProxies: values["ingress-trusted-proxies"],
+    proxyProtocolFrom: values["ingress-proxy-protocol-from"],
+    clusterNetworks,
+    idleTimeoutMs: values["ingress-idle-timeout"],
+    headerTimeoutMs: values["ingress-header-timeout"],
+    bodyTimeoutMs: values["ingress-body-timeout"],
+    backendTimeoutMs: values["ingress-backend-timeout"],
+    streamTimeoutMs: values["ingress-stream-timeout"],
+    maxConnections: values["ingress-max-connections"],
+    maxConnectionsPerClient: values["ingress-max-connections-per-client"],
+    maxBufferedBytes: values["ingress-max-buffer"],
+    maxBufferedBytesPerClient: values["ingress-max-buffer-per-client"],
+  };
+}
