@@ -4,8 +4,7 @@
  */
 import { createHash } from "node:crypto";
 import { z } from "zod";
-import { abortAfter } from "../env/clock.ts";
-import { type ClientInit, type HttpClient, textOf } from "../env/http.ts";
+import type { ClientInit, HttpClient } from "../env/http.ts";
 import { describeError, type Log } from "../env/log.ts";
 import { SealedCookie, type SealOptions } from "./sealed_cookie.ts";
 import { fitsBrowsers, type SessionCookie } from "./session_cookie.ts";
@@ -43,8 +42,8 @@ const Tokens = z.object({ id_token: z.string() });
 const Claims = z.object({ nonce: z.string() });
 const Attempt = z.object({ state: z.string(), nonce: z.string(), verifier: z.string(), redirectUri: z.string() });
 
-const answerMs = 10_000;
-const longestAnswer = 1 << 20;
+/** A browser is waiting. The POST that redeems a code is never resent. */
+const limits = { totalMs: 10_000, attempts: 2, maxBytes: 1 << 20 };
 /** Strangers may begin to sign in: they do not make us ask the issuer each time. */
 const discoveryLastsMs = 10_000;
 
@@ -123,18 +122,15 @@ export class OidcSignIn {
   /** undefined: the log says why not. */
   async #ask<T>(url: string, form: z.ZodType<T>, init: ClientInit = {}): Promise<T | undefined> {
     const { httpClient, caPem, log } = this.#options.issuer;
-    const limit = abortAfter(this.#options.clock, answerMs);
     try {
       const tls = caPem === undefined ? {} : { caPem };
-      const answer = await httpClient.fetch(url, { ...init, tls, signal: limit.signal, isOutside: true });
-      const text = await textOf(answer.body, longestAnswer);
+      const answer = await httpClient.fetch(url, { ...init, tls, isOutside: true, limits });
+      const text = await answer.text();
       if (!answer.ok) throw new Error(`HTTP status ${answer.status}: ${text.slice(0, 300)}`);
       return form.parse(JSON.parse(text));
     } catch (error) {
       log.warn("Somebody cannot sign in to the console by the OIDC issuer", { url, error: describeError(error) });
       return undefined;
-    } finally {
-      limit.cancel();
     }
   }
 }

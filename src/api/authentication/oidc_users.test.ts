@@ -72,3 +72,10 @@ test("tokens for others, of others, without an end, ended or signed by others do
   await who({}, "made-up").catch(() => undefined);
   expect(asked).toHaveLength(before + 2);
 });
+
+test("tokens that arrive while the keys are being fetched wait for them", async () => {
+  const { who, asked } = users();
+  const identities = await Promise.all([who({}), who({}), who({})]);
+  expect(identities.map((identity) => identity?.name)).toEqual(Array(3).fill(`${issuerUrl}#42`));
+  expect(asked).toHaveLength(2);
+});

@@ -1,7 +1,7 @@
 import { createPublicKey, type KeyObject } from "node:crypto";
 import { z } from "zod";
-import { abortAfter, type Clock } from "../../env/clock.ts";
-import { type HttpClient, textOf } from "../../env/http.ts";
+import type { Clock } from "../../env/clock.ts";
+import type { HttpClient } from "../../env/http.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { InvalidToken, type TokenVerifier, type VerifiedToken } from "./bearer_tokens.ts";
 import { audiencesOf, isSignedBy, type Jwt, readJwt, timeProblem } from "./jwt.ts";
@@ -30,8 +30,8 @@ export interface OidcOptions {
 const Discovery = z.object({ issuer: z.string(), jwks_uri: z.url({ protocol: /^https$/ }) });
 const Keys = z.object({ keys: z.array(z.record(z.string(), z.unknown())).max(100) });
 const leewayMs = 10_000;
-const longestAnswer = 1 << 20;
-const answerMs = 10_000;
+/** An API request may be waiting. */
+const limits = { totalMs: 10_000, attempts: 2, maxBytes: 1 << 20 };
 /** Whoever sends tokens with made-up keys does not make us ask the issuer each time. */
 const askAgainMs = 10_000;
 const keysLastMs = 3_600_000;
@@ -91,7 +91,7 @@ export class OidcUsers implements TokenVerifier {
       return this.#keys.size === 1 ? [...this.#keys.values()][0] : undefined;
     };
     const ageMs = () => this.#options.clock.monotonicMs() - this.#readMs;
-    if (ageMs() > keysLastMs || (find() === undefined && ageMs() > askAgainMs)) {
+    if (ageMs() > keysLastMs || (find() === undefined && (ageMs() > askAgainMs || this.#reading !== undefined))) {
       this.#reading ??= this.#read().finally(() => {
         this.#reading = undefined;
       });
@@ -125,16 +125,11 @@ export class OidcUsers implements TokenVerifier {
   }
 
   async #fetch(url: string): Promise<unknown> {
-    const { httpClient, settings, clock } = this.#options;
-    const limit = abortAfter(clock, answerMs);
-    try {
-      const tls = settings.caPem === undefined ? {} : { caPem: settings.caPem };
-      const response = await httpClient.fetch(url, { tls, signal: limit.signal, isOutside: true });
-      if (!response.ok) throw new Error(`${url} is answered with HTTP status ${response.status}`);
-      return JSON.parse(await textOf(response.body, longestAnswer));
-    } finally {
-      limit.cancel();
-    }
+    const { httpClient, settings } = this.#options;
+    const tls = settings.caPem === undefined ? {} : { caPem: settings.caPem };
+    const response = await httpClient.fetch(url, { tls, isOutside: true, limits });
+    if (!response.ok) throw new Error(`${url} responded with HTTP status ${response.status}`);
+    return response.json();
   }
 }
 

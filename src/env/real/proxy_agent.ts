@@ -1,8 +1,8 @@
 import type { Agent } from "node:http";
 
 /**
- * What takes a request of node:http to `url` through that proxy: by a tunnel where it is encrypted or changes its protocol. The libraries are loaded
- * by the first request that needs them.
+ * A node:http agent that reaches `url` through the proxy, with a tunnel for TLS and for upgrades. The relay cannot use
+ * undici, which discards the response to a rejected upgrade. The libraries are loaded on first use.
  */
 export async function proxyAgent(proxy: string, url: string, isUpgrade = false): Promise<Agent> {
   return url.startsWith("https:") || isUpgrade

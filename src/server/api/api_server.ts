@@ -125,6 +125,7 @@ export async function openApiServer(
         credentials,
         seal,
         httpClient: env.httpClient,
+        clock,
         others: () => servers.others(),
         caPem: authority.certificatePem,
         adminToken,

@@ -5,9 +5,12 @@
 import { EncryptionKeys } from "../../api/cluster_desk.ts";
 import type { CredentialOptions } from "../../api/credentials.ts";
 import { derivedKey, type ValueSeal } from "../../api/registry/sealed_values.ts";
+import { abortAfter, type Clock } from "../../env/clock.ts";
 import type { HttpClient } from "../../env/http.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { StatusError } from "../../kinds/status_error.ts";
+
+const requestTimeoutMs = 20_000;
 
 const pathOf = (dataDir: string) => `${dataDir}/pki/encryption.keys`;
 
@@ -44,6 +47,7 @@ export interface KeyRingOptions {
   readonly credentials: CredentialOptions;
   readonly seal: ValueSeal;
   readonly httpClient: HttpClient;
+  readonly clock: Clock;
   /** The APIs of all other servers of the cluster, also of those that are away. */
   readonly others: () => readonly string[];
   readonly caPem: string;
@@ -97,18 +101,21 @@ export class KeyRing {
   }
 
   async #everywhere(keys: readonly string[]): Promise<void> {
-    const { httpClient, others, caPem, adminToken } = this.#options;
+    const { httpClient, others, caPem, adminToken, clock } = this.#options;
     await Promise.all(
       others().map(async (server) => {
+        const timeout = abortAfter(clock, requestTimeoutMs);
         const answer = await httpClient
           .fetch(`${server}/wherry/v1/encryption-keys`, {
             method: "PUT",
             headers: { authorization: `Bearer ${adminToken}`, "content-type": "application/json" },
             body: JSON.stringify(keys),
             tls: { caPem },
+            signal: timeout.signal,
           })
+          .finally(() => timeout.cancel())
           .catch((cause: unknown) => {
-            throw notEverywhere(server, describeError(cause), cause);
+            throw notEverywhere(server, timeout.signal.aborted ? "the request timed out" : describeError(cause), cause);
           });
         if (!answer.ok) throw notEverywhere(server, `it answers with HTTP status ${answer.status}`);
       }),

@@ -15,13 +15,17 @@ const token = formatJoinToken({
 const place = { clusterId: "1", memberId: "2", members: [] };
 
 /** What joining comes to, and how often a place was asked for, when the server answers so, one after the other; the last one again and again. */
-async function join(answers: { readonly cacerts?: (() => Response)[]; readonly join?: (() => Response)[] }) {
+async function join(
+  answers: { readonly cacerts?: (() => Response)[]; readonly join?: (() => Response)[] },
+  stalls = 0,
+) {
   const { cacerts = [() => new Response(authority)], join = [() => Response.json(place)] } = answers;
   const clock = new VirtualClock();
   let asked = 0;
   const next = (of: (() => Response)[]) => (of.length > 1 ? of.shift() : of[0])?.() ?? Response.error();
   const httpClient = {
-    async fetch(url: string) {
+    async fetch(url: string, init?: RequestInit) {
+      if (stalls-- > 0) await new Promise((_, reject) => init?.signal?.addEventListener("abort", reject));
       if (url.endsWith("/cacerts")) return next(cacerts);
       asked++;
       return next(join);
@@ -91,4 +95,8 @@ test("who answers without an end when it is asked for its authority takes no mem
   const endless = () => new Response(new ReadableStream({ pull }));
   expect(await join({ cacerts: [endless, () => new Response(authority)] })).toEqual(joined);
   expect(sent).toBeLessThan(20);
+});
+
+test("a request that gets no response is cancelled and sent again", async () => {
+  expect(await join({}, 1)).toEqual(joined);
 });

@@ -1,6 +1,7 @@
 /** How a server, or a witness, joins a cluster: it proves itself by a token, the cluster by the hash of its authority in that token. */
 import type { z } from "zod";
 import { type Applicant, type ClusterSettings, JoinGrant, type PlaceGrant } from "../../api/cluster_desk.ts";
+import { abortedWith } from "../../env/abort.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { textOf } from "../../env/http.ts";
@@ -11,6 +12,7 @@ import { readIdText, readMemberText } from "../../store/members_file.ts";
 import type { Config } from "../process/config.ts";
 
 const longestAuthority = 64 * 1024;
+const attemptTimeoutMs = 45_000;
 
 /** What a server says of itself to the others. */
 export function selfOf(config: Config): MemberDetails {
@@ -67,8 +69,15 @@ export async function askToJoin<T>(
   while (true) {
     let status: number;
     let body: string;
+    const attempt = abortedWith(signal);
+    const timeout = env.clock.schedule(attemptTimeoutMs, () =>
+      attempt.abort(new Error(`no response within ${attemptTimeoutMs / 1000} s`)),
+    );
     try {
-      const authority = await env.httpClient.fetch(`${server}/cacerts`, { tls: { insecureSkipVerify: true } });
+      const authority = await env.httpClient.fetch(`${server}/cacerts`, {
+        tls: { insecureSkipVerify: true },
+        signal: attempt.signal,
+      });
       // Anybody may answer here.
       const caPem = await textOf(authority.body, longestAuthority);
       if (authority.status >= 500) throw new Error(`/cacerts is answered with HTTP status ${authority.status}`);
@@ -87,6 +96,7 @@ export async function askToJoin<T>(
         headers: { authorization: `Bearer ${text}`, "content-type": "application/json" },
         body: JSON.stringify(applicant),
         tls: { caPem },
+        signal: attempt.signal,
       });
       status = response.status;
       body = await response.text();
@@ -94,6 +104,9 @@ export async function askToJoin<T>(
       if (error instanceof JoinError) throw error;
       await again("the cluster to join cannot be reached: it is tried again", describeError(error), 2000);
       continue;
+    } finally {
+      timeout.cancel();
+      attempt.abort();
     }
     if (status === 200) return readGrant(body, answer, server);
     // The cluster is busy electing, or another server joins just now.
