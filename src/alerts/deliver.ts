@@ -1,7 +1,8 @@
-/** How a message reaches people. */
-import { abortAfter, type Clock } from "../env/clock.ts";
-import type { HttpClient } from "../env/http.ts";
+/** Sends one message to one target. */
+import type { Clock } from "../env/clock.ts";
+import { AnswerTooLong, type HttpClient } from "../env/http.ts";
 import type { Mailer } from "../env/mailer.ts";
+import { OutboundError, retryAfterMs } from "../env/outbound.ts";
 import type { MessageText } from "./message_text.ts";
 import type { NtfyTarget, Target, WebhookTarget } from "./settings.ts";
 import type { Alert } from "./state.ts";
@@ -24,12 +25,24 @@ export interface Sent extends MessageText {
   })[];
 }
 
+/** The target responded, but did not accept the message. */
+export class DeliveryRejected extends Error {
+  override readonly name = "DeliveryRejected";
+  readonly retryAfterMs: number | undefined;
+
+  constructor(message: string, retryAfterMs?: number) {
+    super(message);
+    this.retryAfterMs = retryAfterMs;
+  }
+}
+
+/** For a whole delivery, including retries. */
 const limitMs = 20_000;
-const [ntfyMost, discordMost] = [3500, 1900];
+const [ntfyMost, discordMost, teamsMost] = [3500, 1900, 10_000];
 
 const cut = (text: string, most: number) => (text.length > most ? `${text.slice(0, most)}...` : text);
 
-/** Rejects with what the other side says, or that it says nothing; never with what is secret in its address. */
+/** Errors name the target's host, but never the rest of its URL, which may be secret. */
 export async function deliver(target: Target, message: Sent, means: Means): Promise<void> {
   if ("mail" in target) {
     const { mail, from, server, user, password, ca, plain } = target;
@@ -68,18 +81,26 @@ async function call(
   init: RequestInit,
 ): Promise<void> {
   const { host } = new URL(url);
-  const limit = abortAfter(clock, limitMs);
-  let answer: Response;
-  try {
-    answer = await httpClient.fetch(url, { ...init, isOutside: true, signal: limit.signal });
-  } catch {
-    // Its own message may have the whole address.
-    throw new Error(`${host} does not answer`);
-  } finally {
-    limit.cancel();
-  }
-  const text = await answer.text().catch(() => "");
-  if (!answer.ok) throw new Error(`${host} refuses it with HTTP status ${answer.status}: ${cut(text.trim(), 200)}`);
+  // A 2xx status is the acknowledgement, so its body is not awaited. A POST is resent only if it was not processed.
+  const retry = init.method === "GET" ? "always" : "unprocessed";
+  const limits = { totalMs: limitMs, attempts: 3, maxBytes: 1 << 20, stream: true, retry } as const;
+  const response = await httpClient.fetch(url, { ...init, isOutside: true, limits }).catch((error: unknown) => {
+    // The messages of other errors may contain the whole URL.
+    if (error instanceof OutboundError || error instanceof AnswerTooLong) throw error;
+    throw new Error(`${host} does not respond`);
+  });
+  const { ok, status, headers } = response;
+  if (ok) return void response.body?.cancel().catch(() => undefined);
+  const location = headers.get("location");
+  if (status < 400 && location !== null && URL.canParse(location, url))
+    throw new DeliveryRejected(
+      `${host} redirects to a URL at ${new URL(location, url).origin} (HTTP status ${status}): put the final URL in alerts.yaml`,
+    );
+  const text = cut((await response.text()).trim(), 200);
+  throw new DeliveryRejected(
+    `${host} responded with HTTP status ${status}: ${text}`,
+    retryAfterMs(headers, clock.now()),
+  );
 }
 
 type Request = readonly [url: string, headers: Readonly<Record<string, string>>, body: unknown];
@@ -101,6 +122,25 @@ function webhookRequest({ webhook, form, headers }: WebhookTarget, message: Sent
   const text = `${message.title}\n\n${message.body}`;
   if (form === "slack") return [webhook, headers, { text }];
   if (form === "discord") return [webhook, headers, { content: cut(text, discordMost) }];
+  if (form === "teams") return [webhook, headers, teamsCard(message)];
   const { isGrave: _, ...all } = message;
   return [webhook, headers, { version: 1, ...all, text }];
+}
+
+/** Teams Workflows accept only Adaptive Cards. A TextRun, unlike a TextBlock, is not interpreted as Markdown. */
+function teamsCard({ title, body }: Sent): unknown {
+  const lines = cut(body, teamsMost)
+    .split("\n")
+    .filter((line) => line !== "");
+  const paragraph = (text: string, weight: string) => ({
+    type: "RichTextBlock",
+    inlines: [{ type: "TextRun", text, weight }],
+  });
+  const content = {
+    type: "AdaptiveCard",
+    $schema: "http://adaptivecards.io/schemas/adaptive-card.json",
+    version: "1.4",
+    body: [paragraph(title, "Bolder"), ...lines.map((line) => paragraph(line, "Default"))],
+  };
+  return { type: "message", attachments: [{ contentType: "application/vnd.microsoft.card.adaptive", content }] };
 }

@@ -86,11 +86,15 @@ export function messageFor(
 const graveFirst = (alerts: readonly Alert[]) =>
   gravities.flatMap((gravity) => alerts.filter((alert) => alert.gravity === gravity));
 
-/** It has arrived. */
+/** Records that the target received the message. */
 export function delivered(state: AlertState, target: string, message: Message, nowMs: number): AlertState {
   const said = new Set([...message.begun, ...message.lasting].map(({ key }) => key));
   const ended = new Set(message.over.map(({ key }) => key));
-  const alerts = state.alerts.flatMap((alert): Alert[] => {
+  // An alert that cleared while the message was in flight is restored, so that the target learns of its end.
+  const cleared: Alert[] = message.begun
+    .filter(({ key }) => !state.alerts.some((alert) => alert.key === key))
+    .map((alert) => ({ ...alert, told: {}, goneMs: nowMs }));
+  const alerts = [...state.alerts, ...cleared].flatMap((alert): Alert[] => {
     if (said.has(alert.key))
       return [{ ...alert, told: { ...alert.told, [target]: { atMs: nowMs, gravity: alert.gravity } } }];
     if (!ended.has(alert.key)) return [alert];

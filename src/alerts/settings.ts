@@ -27,7 +27,9 @@ const Ntfy = z.strictObject({
 const Webhook = z.strictObject({
   webhook: url,
   /** What the other side understands. */
-  form: z.enum(["json", "slack", "discord"], { error: "must be json, slack or discord" }).default("json"),
+  form: z
+    .enum(["json", "slack", "discord", "teams"], { error: "must be json, slack, discord or teams" })
+    .default("json"),
   headers: z.record(z.string().regex(/^[\w-]+$/), z.string().regex(/^[\x20-\x7e]*$/)).default({}),
 });
 const Mail = z.strictObject({

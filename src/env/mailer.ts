@@ -11,6 +11,7 @@ export interface Mail {
   readonly password?: string;
   /** The authority of the server's certificate; absent: the system's. */
   readonly caPem?: string;
+  /** For the whole delivery. */
   readonly limitMs: number;
 }
 

@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { type AddressInfo, createServer } from "node:net";
 import { realClock } from "./clock.ts";
 import { startMailServer } from "./mail_server.test_support.ts";
 import { realMailer } from "./mailer.ts";
@@ -49,3 +50,28 @@ for (const [scheme, startsEncrypted] of [
       server.close();
     }
   });
+
+test("a server that sends slowly is disconnected at the deadline", async () => {
+  const closed = Promise.withResolvers<void>();
+  const server = createServer((socket) => {
+    const timer = setInterval(() => socket.write("250-wait\r\n"), 20);
+    socket
+      .on("error", () => undefined)
+      .resume()
+      .write("220 ready\r\n");
+    socket.once("close", () => {
+      clearInterval(timer);
+      closed.resolve();
+    });
+  });
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  try {
+    const url = `smtp://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    await expect(realMailer.send({ ...mail, server: url, limitMs: 300 })).rejects.toThrow(
+      "127.0.0.1: timed out after 0.3 s",
+    );
+    await closed.promise;
+  } finally {
+    server.close();
+  }
+});

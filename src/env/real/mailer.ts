@@ -1,4 +1,5 @@
 /** Mail by SMTP. Its library is loaded when there is something to send. */
+import { connect } from "node:net";
 import type { Mailer } from "../mailer.ts";
 import { trustIn } from "./trust.ts";
 
@@ -8,25 +9,32 @@ export const realMailer: Mailer = {
     const { protocol, hostname, port } = new URL(server);
     const secure = protocol === "smtps:";
     const host = hostname.replace(/^\[|\]$/g, "");
+    const address = { host, port: Number(port) || (secure ? 465 : 587) };
+    // nodemailer has only idle timeouts, which a server that sends slowly never reaches, and cannot cancel a delivery.
+    const socket = connect(address);
+    const failed = Promise.withResolvers<never>();
+    const connected = new Promise((resolve) => socket.once("connect", resolve));
+    socket.on("error", failed.reject);
+    const deadline = setTimeout(() => failed.reject(new Error(`timed out after ${limitMs / 1000} s`)), limitMs);
     const transport = createTransport({
-      host,
-      port: Number(port) || (secure ? 465 : 587),
+      ...address,
+      connection: socket,
       secure,
       requireTLS: !secure && mustEncrypt,
       tls: trustIn(caPem),
       ...(user === undefined ? {} : { auth: { user, pass: password } }),
-      connectionTimeout: limitMs,
-      greetingTimeout: limitMs,
-      socketTimeout: limitMs,
     });
     try {
-      const { rejected } = await transport.sendMail({ from, to: [...to], subject, text });
+      const sent = connected.then(() => transport.sendMail({ from, to: [...to], subject, text }));
+      const { rejected } = await Promise.race([sent, failed.promise]);
       if (rejected.length > 0) throw new Error(`${host} takes no mail for ${rejected.join(", ")}`);
     } catch (cause) {
       const why = cause instanceof Error ? cause.message : String(cause);
       throw new Error(why.includes(host) ? why : `${host}: ${why}`, { cause });
     } finally {
+      clearTimeout(deadline);
       transport.close();
+      socket.destroy();
     }
   },
 };

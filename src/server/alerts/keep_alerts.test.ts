@@ -1,7 +1,9 @@
 import { expect, test } from "bun:test";
+import { readReport, trialAnnotation } from "../../alerts/report.ts";
 import { alertsObject, settingsKey } from "../../alerts/settings.ts";
 import { type TestCluster, testCluster } from "../../control/cluster.test_support.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
+import { sleep } from "../../env/clock.ts";
 import type { Mail } from "../../env/mailer.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { eventKind } from "../../kinds/core/event.ts";
@@ -34,6 +36,8 @@ class World {
   findings: readonly Finding[] = [];
   /** Hosts that do not answer. */
   readonly away = new Set<string>();
+  /** Hosts that respond as the function says. */
+  readonly responses = new Map<string, () => Promise<Response>>();
   readonly called: string[] = [];
   readonly mails: Mail[] = [];
 
@@ -51,7 +55,7 @@ class World {
         if (this.away.has(host)) throw new Error(`cannot reach ${url}`);
         const { title = "" } = JSON.parse(String(init?.body ?? "{}"));
         this.called.push(`${host} ${title}`.trim());
-        return new Response("ok");
+        return this.responses.get(host)?.() ?? new Response("ok");
       },
     };
     const mailer = { send: async (mail: Mail) => void this.mails.push(mail) };
@@ -112,7 +116,7 @@ test("who does not answer is named, keeps nobody waiting, and hears of it later;
     world.findings = [lost];
     await world.advance(60);
     expect(world.mails).toHaveLength(1);
-    expect(await world.problem()).toBe("webhook at hooks.example.com: hooks.example.com does not answer");
+    expect(await world.problem()).toBe("webhook at hooks.example.com: hooks.example.com does not respond");
     const events = world.cluster.api.stored(eventKind).map(({ reason, count }) => [reason, count]);
     expect(events).toEqual([["AlertNotSent", 1]]);
     // Three minutes until it is said, ten until somebody outside shall notice.
@@ -155,4 +159,65 @@ test("settings that are wrong are named in an event and in the report, until the
     await world.cluster.client.delete(secretKind, alertsObject);
     await world.advance(1);
     expect(world.cluster.api.stored(configMapKind)).toEqual([]);
+  }));
+
+test.each(["hooks", "alive"])(
+  "a call to %s that never returns delays neither other targets nor the heartbeat",
+  (stuck) =>
+    inWorld(async (world) => {
+      world.responses.set(`${stuck}.example.com`, () => new Promise(() => undefined));
+      await world.set(settings);
+      world.lead();
+      world.findings = [lost];
+      await world.advance(10);
+      world.findings = [];
+      await world.advance(11);
+      expect(world.mails).toHaveLength(2);
+      expect([world.told("hooks").length, world.told("alive").length]).toEqual(stuck === "hooks" ? [1, 5] : [2, 1]);
+    }),
+);
+
+test("a slow delivery is recorded once, even if the fault has cleared meanwhile", () =>
+  inWorld(async (world) => {
+    world.responses.set("hooks.example.com", () => sleep(world.cluster.clock, 18_000).then(() => new Response("ok")));
+    await world.set("{name: harbour, wait: 5s, pause: 5s, to: [{webhook: 'https://hooks.example.com/'}]}");
+    world.lead();
+    world.findings = [lost];
+    while (world.called.length === 0) await world.advance(1 / 60);
+    world.findings = [];
+    await world.advance(5);
+    expect(world.called).toEqual([
+      "hooks.example.com harbour: the node n2 is not ready",
+      "hooks.example.com harbour: over: the node n2 is not ready",
+    ]);
+  }));
+
+test("a test message is sent once and reported, even if its target is slow", () =>
+  inWorld(async (world) => {
+    const { client, clock } = world.cluster;
+    world.responses.set("hooks.example.com", () => sleep(clock, 18_000).then(() => new Response("ok")));
+    await world.set(settings);
+    world.lead();
+    await client.patch(secretKind, alertsObject, "application/merge-patch+json", {
+      metadata: { annotations: { [trialAnnotation]: "1" } },
+    });
+    await world.advance(0.5);
+    const { trial } = readReport((await client.get(configMapKind, alertsObject)).data);
+    expect(trial?.results).toEqual([{ to: "webhook at hooks.example.com" }, { to: "mail to ops@example.com" }]);
+    expect(world.told("hooks")).toHaveLength(1);
+  }));
+
+test("a target's Retry-After is honoured", () =>
+  inWorld(async (world) => {
+    world.responses.set(
+      "hooks.example.com",
+      async () => new Response("", { status: 429, headers: { "retry-after": "1200" } }),
+    );
+    await world.set(settings);
+    world.lead();
+    world.findings = [lost];
+    await world.advance(20);
+    expect(world.told("hooks")).toHaveLength(1);
+    await world.advance(5);
+    expect(world.told("hooks")).toHaveLength(2);
   }));

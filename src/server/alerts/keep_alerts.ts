@@ -7,7 +7,7 @@ import { noAlerts } from "../../alerts/state.ts";
 import type { Client } from "../../client/client.ts";
 import { EventRecorder } from "../../client/events.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
-import { nextBeat } from "../../env/clock.ts";
+import { nextBeat, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { type Secret, secretKind } from "../../kinds/core/secret.ts";
@@ -25,6 +25,8 @@ export interface AlertOptions extends Means {
 
 const lookEveryMs = 5000;
 const judgeEveryMs = 30_000;
+/** Deliveries that finish within this time are recorded at once; slower ones by a later pass. */
+const deliveryGraceMs = 1000;
 
 /** As the leader, until `signal` is aborted. */
 export async function keepAlerts(options: AlertOptions, signal: AbortSignal): Promise<void> {
@@ -54,6 +56,9 @@ class AlertDesk {
   #wrongVersion = "";
   #judgedMs = Number.NEGATIVE_INFINITY;
   #aliveMs = Number.NEGATIVE_INFINITY;
+  #isSendingHeartbeat = false;
+  /** The last `wherry alerts test` that this leader started. */
+  #startedTrial: string | undefined;
 
   constructor(options: AlertOptions) {
     const { client, clock, log, nodeName: host } = options;
@@ -69,20 +74,35 @@ class AlertDesk {
     if (secret === undefined) return this.#forget();
     const settings = this.#settingsOf(secret);
     if (settings === undefined) return this.#write();
-    await this.#try(secret, settings);
+    await this.#startTrial(secret, settings);
+    await this.#record(secret, settings);
     if (clock.monotonicMs() - this.#judgedMs < Math.min(judgeEveryMs, settings.wait)) return;
     const findings = await this.#options.findings();
-    // Another one leads by now, and tells.
+    // Another server may be the leader by now.
     if (signal.aborted) return;
     this.#judgedMs = clock.monotonicMs();
     const targets = settings.to.map((target) => this.#messenger.idOf(target));
-    const before = withTargets(this.#report.state ?? noAlerts, targets);
-    const seen = observed(before, findings, settings, clock.now());
-    const { state, problem } = await this.#messenger.tell(seen, settings);
+    const state = observed(withTargets(this.#report.state ?? noAlerts, targets), findings, settings, clock.now());
+    this.#report = { ...this.#report, state };
+    await this.#briefly(this.#messenger.start(state, settings));
+    await this.#record(secret, settings);
+    if (!this.#messenger.isStuck()) void this.#sendHeartbeat(settings, secret);
+  }
+
+  /** Waits for `work` for at most `deliveryGraceMs`. */
+  async #briefly(work: Promise<void>): Promise<void> {
+    const finished = new AbortController();
+    await Promise.race([work, sleep(this.#options.clock, deliveryGraceMs, finished.signal)]).finally(() =>
+      finished.abort(),
+    );
+  }
+
+  /** Stores the results of finished deliveries. */
+  async #record(secret: Observed<Secret>, settings: AlertSettings): Promise<void> {
+    const { state, problem } = this.#messenger.collect(this.#report.state ?? noAlerts, settings);
     if (problem !== undefined && problem !== this.#report.problem) this.#warn(secret, "AlertNotSent", problem);
     this.#report = { ...this.#report, state, problem };
     await this.#write();
-    if (!this.#messenger.isStuck()) await this.#sayAlive(settings, secret);
   }
 
   /** Undefined: they are wrong, and somebody was told. */
@@ -104,24 +124,29 @@ class AlertDesk {
   }
 
   /** `wherry alerts test` */
-  async #try(secret: Observed<Secret>, settings: AlertSettings): Promise<void> {
+  async #startTrial(secret: Observed<Secret>, settings: AlertSettings): Promise<void> {
     const asked = secret.metadata.annotations?.[trialAnnotation];
-    if (asked === undefined || asked === this.#report.trial?.asked) return;
-    const results = await this.#messenger.tryAll(settings);
-    this.#report = { ...this.#report, trial: { asked, results } };
-    await this.#write();
+    if (asked === undefined || asked === this.#report.trial?.asked || asked === this.#startedTrial) return;
+    this.#startedTrial = asked;
+    const trial = this.#messenger.tryAll(settings).then((results) => {
+      if (this.#startedTrial === asked) this.#report = { ...this.#report, trial: { asked, results } };
+    });
+    await this.#briefly(trial);
   }
 
-  async #sayAlive({ alive }: AlertSettings, secret: Observed<Secret>): Promise<void> {
-    const { clock, log } = this.#options;
-    if (alive === undefined || clock.monotonicMs() - this.#aliveMs < alive.every - judgeEveryMs / 2) return;
+  /** Never rejects. */
+  async #sendHeartbeat({ alive }: AlertSettings, secret: Observed<Secret>): Promise<void> {
+    const startedMs = this.#options.clock.monotonicMs();
+    if (alive === undefined || this.#isSendingHeartbeat || startedMs - this.#aliveMs < alive.every - judgeEveryMs / 2)
+      return;
+    this.#isSendingHeartbeat = true;
     try {
       await sayAlive(alive.url, this.#options);
-      this.#aliveMs = clock.monotonicMs();
+      this.#aliveMs = startedMs;
     } catch (error) {
-      const why = `the sign of life is not taken: ${describeError(error)}`;
-      log.warn(why);
-      this.#warn(secret, "AlertNotSent", why);
+      this.#warn(secret, "AlertNotSent", `the heartbeat failed: ${describeError(error)}`);
+    } finally {
+      this.#isSendingHeartbeat = false;
     }
   }
 
@@ -160,6 +185,7 @@ class AlertDesk {
   async #forget(): Promise<void> {
     if (this.#written !== "") await this.#options.client.delete(configMapKind, alertsObject).catch(absent);
     this.#written = "";
+    this.#startedTrial = undefined;
     this.#report = { state: undefined, problem: undefined, trial: undefined };
     this.#judgedMs = Number.NEGATIVE_INFINITY;
   }

@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { deliver, type Means, type Sent } from "../../alerts/deliver.ts";
+import { DeliveryRejected, deliver, type Means, type Sent } from "../../alerts/deliver.ts";
 import { messageText } from "../../alerts/message_text.ts";
 import { delivered, isWithin, type Message, messageFor } from "../../alerts/plan.ts";
 import { type AlertSettings, addressOf, nameOf, type Target } from "../../alerts/settings.ts";
@@ -14,14 +14,24 @@ interface Failure {
   readonly why: string;
 }
 
+interface Delivery {
+  readonly message: Message;
+  readonly startedMs: number;
+  status: "pending" | "delivered" | "failed";
+}
+
 const [firstPauseMs, longestPauseMs] = [30_000, 600_000];
 /** So long nothing gets out before the sign of life ends: then somebody outside has to notice. */
 const stuckMs = 600_000;
 
-/** Writes to all targets at once; one that fails keeps no other waiting, and hears later what is so then. */
+const longestRetryAfterMs = 3_600_000;
+
+/** Sends to each target in the background, so that a stuck target delays nothing else. */
 export class Messenger {
   readonly #means: Means;
   readonly #failures = new Map<string, Failure>();
+  /** By target. An entry stays until `collect` has taken its result. */
+  readonly #deliveries = new Map<string, Delivery>();
 
   constructor(means: Means) {
     this.#means = means;
@@ -37,11 +47,8 @@ export class Messenger {
     return [...this.#failures.values()].some(({ sinceMs }) => nowMs - sinceMs >= stuckMs);
   }
 
-  /** Says what there is to say. Resolves to what was heard, and to what keeps the rest from it. */
-  async tell(
-    before: AlertState,
-    settings: AlertSettings,
-  ): Promise<{ readonly state: AlertState; readonly problem: string | undefined }> {
+  /** Starts the deliveries that are due. Resolves when they have finished, and never rejects. */
+  async start(state: AlertState, settings: AlertSettings): Promise<void> {
     const { clock } = this.#means;
     const timeZone = clock.timeZone ?? "UTC";
     const ms = clock.now();
@@ -49,17 +56,30 @@ export class Messenger {
     const now = { ms, isQuiet: isWithin(settings.quiet, time.format(ms)) };
     const ids = new Set(settings.to.map((target) => this.idOf(target)));
     for (const id of this.#failures.keys()) if (!ids.has(id)) this.#failures.delete(id);
-    const heard = await Promise.all(
+    const busy = new Set(this.#deliveries.keys());
+    await Promise.all(
       settings.to.map(async (target) => {
         const id = this.idOf(target);
-        const message = messageFor(id, before, settings, now);
-        if (message === undefined) return undefined;
-        const sent = sentOf(message, settings.name, ms, timeZone);
-        return (await this.#send(id, target, sent)) ? { id, message } : undefined;
+        const isBackingOff = clock.monotonicMs() < (this.#failures.get(id)?.untilMs ?? 0);
+        const message = busy.has(id) || isBackingOff ? undefined : messageFor(id, state, settings, now);
+        if (message === undefined) return;
+        const delivery: Delivery = { message, startedMs: ms, status: "pending" };
+        this.#deliveries.set(id, delivery);
+        delivery.status = await this.#send(id, target, sentOf(message, settings.name, ms, timeZone));
       }),
     );
+  }
+
+  /** Applies the finished deliveries to `before`. `problem` names the targets that fail. */
+  collect(
+    before: AlertState,
+    settings: AlertSettings,
+  ): { readonly state: AlertState; readonly problem: string | undefined } {
     let state = before;
-    for (const one of heard) if (one !== undefined) state = delivered(state, one.id, one.message, ms);
+    for (const [id, { message, startedMs, status }] of this.#deliveries) {
+      if (status === "delivered") state = delivered(state, id, message, startedMs);
+      if (status !== "pending") this.#deliveries.delete(id);
+    }
     const problems = settings.to.flatMap((target) => {
       const failure = this.#failures.get(this.idOf(target));
       return failure === undefined ? [] : [`${nameOf(target)}: ${failure.why}`];
@@ -67,20 +87,19 @@ export class Messenger {
     return { state, problem: problems.length === 0 ? undefined : problems.join("; ") };
   }
 
-  async #send(id: string, target: Target, sent: Sent): Promise<boolean> {
-    const { clock } = this.#means;
-    const failure = this.#failures.get(id);
-    if (failure !== undefined && clock.monotonicMs() < failure.untilMs) return false;
+  async #send(id: string, target: Target, sent: Sent): Promise<"delivered" | "failed"> {
     try {
       await deliver(target, sent, this.#means);
       this.#failures.delete(id);
-      return true;
+      return "delivered";
     } catch (error) {
-      const nowMs = clock.monotonicMs();
+      const nowMs = this.#means.clock.monotonicMs();
+      const failure = this.#failures.get(id);
       const pauseMs = Math.min(longestPauseMs, failure === undefined ? firstPauseMs : failure.pauseMs * 2);
-      const sinceMs = failure?.sinceMs ?? nowMs;
-      this.#failures.set(id, { sinceMs, pauseMs, untilMs: nowMs + pauseMs, why: describeError(error) });
-      return false;
+      const requestedMs = error instanceof DeliveryRejected ? (error.retryAfterMs ?? 0) : 0;
+      const untilMs = nowMs + Math.max(pauseMs, Math.min(requestedMs, longestRetryAfterMs));
+      this.#failures.set(id, { sinceMs: failure?.sinceMs ?? nowMs, pauseMs, untilMs, why: describeError(error) });
+      return "failed";
     }
   }
 
