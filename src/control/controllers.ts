@@ -61,6 +61,8 @@ export interface ControllersOptions {
   readonly clusterCidr: string;
   /** "10.43.0.10": the Service kube-dns has this address. Absent: there is none. */
   readonly clusterDns?: string | undefined;
+  /** Default: "cluster.local". */
+  readonly clusterDomain?: string | undefined;
   /** PEM; given, every namespace gets the ConfigMap kube-root-ca.crt. */
   readonly clusterCaPem?: string | undefined;
   /** See certificate_signing.ts. */

@@ -119,6 +119,7 @@ export function lead(
         meters,
         kinds: api.kinds,
         clusterCidr: config.clusterCidr,
+        clusterDomain: config.clusterDomain,
         clusterDns: config.disable.includes("dns") ? undefined : config.clusterDns,
         clusterCaPem: api.authority.certificatePem,
         isServerReachable: (nodeName) => servers.reachability(nodeName),
