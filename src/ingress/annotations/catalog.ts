@@ -353,7 +353,7 @@ const appProtect: readonly CatalogRow[] = [
 ];
 
 /** Traefik 1 and early versions of ingress-nginx both read this prefix. */
-const legacyPrefix = "ingress.kubernetes.io/";
+export const legacyPrefix = "ingress.kubernetes.io/";
 
 export const catalog: readonly CatalogSection[] = [
   { title: "ingress-nginx", prefixes: [nginxPrefix], rows: ingressNginx },

@@ -1,5 +1,5 @@
 import { nginxPrefix } from "../ingress_classes.ts";
-import { canonicalName, classify } from "./catalog.ts";
+import { canonicalName, classify, legacyPrefix } from "./catalog.ts";
 
 /** Lists annotations that restrict access and cannot be enforced, and without which the Ingress is served anyway. */
 export const waiverAnnotation = "wherry.io/serve-without";
@@ -45,7 +45,9 @@ export class Annotations {
     const nginxFirst = (a: string, b: string) => Number(b.startsWith(nginxPrefix)) - Number(a.startsWith(nginxPrefix));
     for (const key of Object.keys(annotations).sort().sort(nginxFirst)) {
       const classification = classify(key);
-      if (classification === undefined) continue;
+      // Many charts repeat an annotation of ingress-nginx under the old prefix.
+      const isRepeated = key.startsWith(legacyPrefix) && annotations[`nginx.${key}`] === annotations[key];
+      if (classification === undefined || isRepeated) continue;
       const name = classification.sameAs ?? canonicalName(key).replace(nginxPrefix, "");
       this.#keys.set(name, [...(this.#keys.get(name) ?? []), key]);
       this.#left.add(key);
