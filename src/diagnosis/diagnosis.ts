@@ -21,6 +21,8 @@ export type CauseId =
   | "DiskFull"
   | "WrongImage"
   | "RegistryAway"
+  | "RegistryRateLimit"
+  | "CannotStart"
   | "MissingObject"
   | "OutOfMemory"
   | "FailingProbe"
