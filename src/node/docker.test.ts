@@ -155,6 +155,20 @@ if (!answers) {
     };
   });
 
+  test("an image's users and groups are read through a container that is removed, also after a crash", async () => {
+    const cluster = uid();
+    clusters.push(cluster);
+    const runtime = runtimeOf(cluster);
+    const ours = () => engine.listContainers({ all: true, filters: { label: [`${labels.cluster}=${cluster}`] } });
+    const id = (await runtime.imageStatus("busybox:latest"))?.id ?? "";
+    const { passwd, group } = await runtime.imageAccounts(id);
+    expect([passwd, group]).toEqual([expect.stringContaining("nobody:x:65534"), expect.stringContaining("root:x:0:")]);
+    expect(await ours()).toEqual([]);
+    await engine.createContainer({ Image: id, Labels: { [labels.cluster]: cluster, [labels.imageReader]: "old" } });
+    expect(await runtime.list()).toEqual({ sandboxes: [], containers: [] });
+    expect(await ours()).toEqual([]);
+  });
+
   describe("Docker", () => {
     /** On a cluster of its own. */
     async function startSandbox(name: string, more: Partial<SandboxConfig> = {}) {

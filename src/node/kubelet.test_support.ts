@@ -69,15 +69,15 @@ export class NodeInTest {
     return log;
   }
 
+  /** The kubelet's HTTP client, for probes and hooks. */
+  async fetch(...[url]: Parameters<HttpClient["fetch"]>): Promise<Response> {
+    const status = this.http.get(url);
+    if (status === undefined) throw new Error("ConnectionRefused");
+    return new Response("", { status });
+  }
+
   start(): void {
     this.#stop = new AbortController();
-    const httpClient: HttpClient = {
-      fetch: async (url) => {
-        const status = this.http.get(url);
-        if (status === undefined) throw new Error("ConnectionRefused");
-        return new Response("", { status });
-      },
-    };
     const log = this.#log();
     const select = { fieldSelector: "spec.nodeName=boat" };
     const pods = new Informer(podKind, { client: this.client, clock: this.clock, random: this.random, log, select });
@@ -90,7 +90,7 @@ export class NodeInTest {
       clock: this.clock,
       random: this.random,
       log,
-      http: httpClient,
+      http: { fetch: (url, options) => this.fetch(url, options) },
       dialer: this.dialer,
       files: this.files,
       plugins: this.plugins,

@@ -115,7 +115,7 @@ export function restarts(
     const matches = rule.exitCodes?.operator === "NotIn" ? !values.includes(code) : values.includes(code);
     if (rule.action === "Restart" && matches) return true;
   }
-  const policy = (init ? undefined : container.restartPolicy) ?? pod.spec.restartPolicy ?? "Always";
+  const policy = container.restartPolicy ?? pod.spec.restartPolicy ?? "Always";
   if (policy === "Never") return false;
   if (policy === "OnFailure" || init) return code !== 0;
   return true;

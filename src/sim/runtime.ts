@@ -115,10 +115,10 @@ export class SimEngine {
     for (const name of options.images ?? []) this.addImage(name);
   }
 
-  addImage(name: string, hasRegistryDigest = false): void {
+  addImage(name: string, hasRegistryDigest = false, user = ""): void {
     const tag = name.includes(":") ? name : `${name}:latest`;
     const id = `sha256:${Buffer.from(tag).toString("hex").padEnd(64, "0").slice(0, 64)}`;
-    this.#images.set(tag, { id, tags: [tag], sizeBytes: 1_000_000, hasRegistryDigest, user: "" });
+    this.#images.set(tag, { id, tags: [tag], sizeBytes: 1_000_000, hasRegistryDigest, user });
   }
 
   /** From now on a pull finds it. */

@@ -101,6 +101,7 @@ const ephemeralMayNot = [
   "startupProbe",
   "resizePolicy",
   "restartPolicy",
+  "restartPolicyRules",
 ] as const;
 
 export function validateEphemeralContainers(

@@ -454,3 +454,19 @@ test("a pod that is unwise is warned about", () => {
   const inTemplate = podTemplateWarnings(pod, "spec.template.").join("\n");
   expect(inTemplate).toBe(expected.join("\n").replace(/(^|with )(spec|metadata)/gm, "$1spec.template.$2"));
 });
+
+test("recursiveReadOnly needs a known mode, a read-only mount and no mount propagation", () => {
+  const problems = (mount: Fields) =>
+    of({
+      volumes: [{ name: "v", emptyDir: {} }],
+      containers: [container({ volumeMounts: [{ name: "v", mountPath: "/v", ...mount }] })],
+    });
+  expect(problems({ recursiveReadOnly: "Disabled" })).toEqual([]);
+  expect(problems({ readOnly: true, recursiveReadOnly: "Enabled" })).toEqual([]);
+  for (const mount of [
+    { readOnly: true, recursiveReadOnly: "Yes" },
+    { recursiveReadOnly: "Enabled" },
+    { readOnly: true, recursiveReadOnly: "IfPossible", mountPropagation: "HostToContainer" },
+  ])
+    expect(problems(mount)).toEqual([expect.stringContaining(`${at}.volumeMounts[0].recursiveReadOnly`)]);
+});

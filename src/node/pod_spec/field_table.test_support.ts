@@ -1,0 +1,352 @@
+/**
+ * What happens to each field of a PodSpec. Paths omit list indexes, and a value is set in the first item of each list.
+ */
+import type { Json } from "../../kinds/schema.ts";
+
+/** Values by path. */
+export type Settings = Readonly<Record<string, Json>>;
+
+export type Handling =
+  /** For one leaf: with `base` set, adding `value` changes what the kubelet does, and the container starts. */
+  | { readonly kind: "implemented"; readonly path: string; readonly value: Json; readonly base: Settings }
+  /** For a subtree: the container does not start, and an event gives the reason. */
+  | {
+      readonly kind: "stops";
+      readonly path: string;
+      readonly value: Json;
+      readonly reason: RegExp;
+      readonly base: Settings;
+    }
+  /** For a subtree: these files or directories in src/ use each leaf, or with `whole` only the subtree as a value. */
+  | { readonly kind: "elsewhere"; readonly path: string; readonly sources: readonly string[]; readonly whole: boolean }
+  /** Kubernetes defines the field to have no effect on Linux. */
+  | { readonly kind: "windows"; readonly path: string };
+
+const implemented = (path: string, value: Json, base: Settings = {}): Handling => ({
+  kind: "implemented",
+  path,
+  value,
+  base,
+});
+const stops = (path: string, value: Json, reason: RegExp, base: Settings = {}): Handling => ({
+  kind: "stops",
+  path,
+  value,
+  reason,
+  base,
+});
+const elsewhere = (path: string, ...sources: string[]): Handling => ({
+  kind: "elsewhere",
+  path,
+  sources,
+  whole: false,
+});
+const wholly = (path: string, ...sources: string[]): Handling => ({ kind: "elsewhere", path, sources, whole: true });
+
+/** Leaves below `path`, each with a value that differs from the one in `initial`. */
+function each(path: string, initial: Json, values: Settings, base: Settings = {}): Handling[] {
+  return Object.entries(values).map(([leaf, value]) =>
+    implemented(`${path}.${leaf}`, value, { ...base, [path]: initial }),
+  );
+}
+
+/** A reference to a ConfigMap or Secret: "a" and "b" exist. */
+function reference(path: string, rest: Settings, base: Settings, name = "name"): Handling[] {
+  return [
+    implemented(`${path}.${name}`, "b", { ...base, [path]: { ...rest, [name]: "a" } }),
+    implemented(`${path}.optional`, true, { ...base, [path]: { ...rest, [name]: "missing" } }),
+  ];
+}
+
+function fieldSelectors(path: string, base: Settings): Handling[] {
+  const selector = { containerName: "limited", resource: "limits.cpu" };
+  return [
+    ...each(`${path}.fieldRef`, { fieldPath: "metadata.name" }, { fieldPath: "metadata.namespace" }, base),
+    elsewhere(`${path}.fieldRef.apiVersion`, "kinds/core/pod_defaults.ts"),
+    ...each(
+      `${path}.resourceFieldRef`,
+      selector,
+      { containerName: "other", resource: "limits.memory", divisor: "1m" },
+      base,
+    ),
+  ];
+}
+
+function actions(path: string, base: Settings): Handling[] {
+  const request = { port: 80, httpHeaders: [{ name: "A", value: "1" }] };
+  const changes = {
+    host: "h",
+    path: "/p",
+    port: 81,
+    scheme: "HTTPS",
+    "httpHeaders.name": "B",
+    "httpHeaders.value": "2",
+  };
+  return [
+    ...each(`${path}.exec`, { command: ["sim", "exit", "0"] }, { command: ["sim", "exit", "1"] }, base),
+    ...each(`${path}.httpGet`, request, changes, base),
+    ...each(`${path}.tcpSocket`, { port: 80 }, { host: "h", port: 81 }, base),
+  ];
+}
+
+function probe(path: string, name: string): Handling[] {
+  const failing = { exec: { command: ["sim", "exit", "1"] }, periodSeconds: 1 };
+  const passing = { exec: { command: ["sim", "exit", "0"] }, periodSeconds: 1 };
+  const at = `${path}.${name}`;
+  const isReadiness = name === "readinessProbe";
+  return [
+    ...actions(at, {}),
+    ...each(`${at}.grpc`, { port: 80 }, { port: 81, service: "s" }),
+    ...each(at, passing, { initialDelaySeconds: 3, timeoutSeconds: 5 }),
+    ...each(at, failing, { periodSeconds: 2 }),
+    // Validation allows a successThreshold only for readiness, and a grace period only for the others.
+    ...(isReadiness
+      ? [...each(at, passing, { successThreshold: 3 }), elsewhere(`${at}.failureThreshold`, "node/prober.ts")]
+      : each(at, failing, { failureThreshold: 1, terminationGracePeriodSeconds: 1 })),
+    elsewhere(`${at}.${isReadiness ? "terminationGracePeriodSeconds" : "successThreshold"}`, "kinds/core"),
+  ];
+}
+
+/** The fields that the pod's and a container's securityContext share. */
+function security(path: string): Handling[] {
+  return [
+    ...each(path, {}, { runAsUser: 1000, runAsGroup: 3000 }),
+    stops(`${path}.runAsNonRoot`, true, /runAsNonRoot and image will run as root/),
+    ...each(`${path}.seLinuxOptions`, {}, { level: "s0:c1", role: "r", type: "t", user: "u" }),
+    ...each(
+      `${path}.seccompProfile`,
+      { type: "Localhost", localhostProfile: "a" },
+      { type: "RuntimeDefault", localhostProfile: "b" },
+    ),
+    // The simulated host has no AppArmor.
+    implemented(`${path}.appArmorProfile.type`, "Unconfined"),
+    stops(`${path}.appArmorProfile.localhostProfile`, "a", /Cannot enforce AppArmor/, {
+      [`${path}.appArmorProfile.type`]: "Localhost",
+    }),
+    stops(`${path}.windowsOptions.hostProcess`, true, /hostProcess is not supported/),
+    ...["gmsaCredentialSpec", "gmsaCredentialSpecName", "runAsUserName"].map(
+      (name): Handling => ({ kind: "windows", path: `${path}.windowsOptions.${name}` }),
+    ),
+  ];
+}
+
+/** The fields that every kind of container may have. */
+function container(path: string): Handling[] {
+  const variable = { [`${path}.env.name`]: "V" };
+  const from = `${path}.env.valueFrom`;
+  const volumes = ["v", "w"].map((name) => ({ name, emptyDir: {} }));
+  const mount = { name: "v", mountPath: "/v" };
+  return [
+    ...Object.entries({
+      args: ["a"],
+      command: ["c"],
+      image: "nginx",
+      imagePullPolicy: "Always",
+      stdin: true,
+      stdinOnce: true,
+      tty: true,
+      workingDir: "/w",
+      terminationMessagePath: "/m",
+      terminationMessagePolicy: "FallbackToLogsOnError",
+    }).map(([leaf, value]) =>
+      implemented(`${path}.${leaf}`, value, leaf === "imagePullPolicy" ? { [`${path}.image`]: "pulled" } : {}),
+    ),
+    elsewhere(`${path}.name`, "node/container_config.ts"),
+    ...each(`${path}.env`, [{ name: "V", value: "1" }], { name: "W", value: "2" }),
+    ...fieldSelectors(from, variable),
+    ...["configMapKeyRef", "secretKeyRef"].flatMap((source) => [
+      ...reference(`${from}.${source}`, { key: "one" }, variable),
+      ...each(`${from}.${source}`, { name: "a", key: "one" }, { key: "two" }, variable),
+    ]),
+    stops(`${from}.fileKeyRef`, { key: "k", path: "p", volumeName: "v" }, /fileKeyRef .* is not supported/, variable),
+    ...["configMapRef", "secretRef"].flatMap((source) => reference(`${path}.envFrom.${source}`, {}, {})),
+    ...each(`${path}.envFrom`, [{ configMapRef: { name: "a" } }], { prefix: "P_" }),
+    ...security(`${path}.securityContext`),
+    ...each(
+      `${path}.securityContext`,
+      {},
+      {
+        allowPrivilegeEscalation: false,
+        privileged: true,
+        readOnlyRootFilesystem: true,
+        "capabilities.add": ["NET_ADMIN"],
+        "capabilities.drop": ["ALL"],
+      },
+    ),
+    stops(`${path}.securityContext.procMount`, "Unmasked", /procMount: Unmasked is not supported/),
+    ...each(`${path}.volumeDevices`, [{ name: "v", devicePath: "/d" }], { name: "w", devicePath: "/e" }, { volumes }),
+    ...each(
+      `${path}.volumeMounts`,
+      [mount],
+      {
+        name: "w",
+        mountPath: "/w",
+        mountPropagation: "HostToContainer",
+        readOnly: true,
+        subPath: "s",
+        subPathExpr: "s",
+      },
+      { volumes },
+    ),
+    ...each(`${path}.volumeMounts`, [{ ...mount, readOnly: true }], { recursiveReadOnly: "Enabled" }, { volumes }),
+  ];
+}
+
+/** The fields that ephemeral containers may not have. */
+function longLivedContainer(path: string): Handling[] {
+  const rule = { action: "Restart", exitCodes: { operator: "In", values: [1] } };
+  const never = { [`${path}.restartPolicy`]: "Never" };
+  return [
+    ...["livenessProbe", "readinessProbe", "startupProbe"].flatMap((name) => probe(path, name)),
+    ...["postStart", "preStop"].flatMap((hook) => [
+      ...actions(`${path}.lifecycle.${hook}`, {}),
+      ...each(`${path}.lifecycle.${hook}.sleep`, { seconds: 0 }, { seconds: 3 }),
+    ]),
+    implemented(`${path}.lifecycle.stopSignal`, "SIGUSR1"),
+    elsewhere(`${path}.ports`, "proxy/host_ports.ts", "node/probe_actions.ts"),
+    elsewhere(`${path}.resizePolicy`, "node/pod_resize.ts"),
+    ...each(`${path}.resources`, {}, { limits: { memory: "64Mi" }, requests: { cpu: "500m" } }),
+    stops(`${path}.resources.claims`, [{ name: "gpu" }], /resourceClaims \(gpu\)/, {
+      resourceClaims: [{ name: "gpu" }],
+    }),
+    implemented(`${path}.restartPolicy`, "OnFailure", never),
+    ...each(`${path}.restartPolicyRules`, [rule], { "exitCodes.operator": "NotIn", "exitCodes.values": [3] }, never),
+    implemented(`${path}.restartPolicyRules.action`, "Restart", {
+      ...never,
+      [`${path}.restartPolicyRules.exitCodes`]: { operator: "In", values: [3] },
+    }),
+  ];
+}
+
+const mounted: Settings = { "volumes.name": "v", "containers.volumeMounts": [{ name: "v", mountPath: "/v" }] };
+
+function keysAsFiles(path: string, name = "name"): Handling[] {
+  const source = { [name]: "a", items: [{ key: "one", path: "f" }] };
+  return [
+    ...reference(path, {}, mounted, name),
+    ...each(path, source, { "items.key": "two", "items.path": "g", "items.mode": 0o400 }, mounted),
+  ];
+}
+
+function downwardFiles(path: string): Handling[] {
+  return [
+    ...each(
+      `${path}.items`,
+      [{ path: "f", fieldRef: { fieldPath: "metadata.name" } }],
+      { path: "g", mode: 0o400 },
+      mounted,
+    ),
+    ...fieldSelectors(`${path}.items`, { ...mounted, [`${path}.items.path`]: "f" }),
+  ];
+}
+
+const unsupportedVolumes = `awsElasticBlockStore azureDisk azureFile cephfs cinder fc flexVolume flocker
+  gcePersistentDisk gitRepo glusterfs image iscsi photonPersistentDisk portworxVolume quobyte rbd scaleIO storageos
+  vsphereVolume`.split(/\s+/);
+
+const projected = "volumes.projected.sources";
+const volumes: Handling[] = [
+  elsewhere("volumes.name", "node/pod_volumes.ts"),
+  ...keysAsFiles("volumes.configMap"),
+  ...keysAsFiles("volumes.secret", "secretName"),
+  ...keysAsFiles(`${projected}.configMap`),
+  ...keysAsFiles(`${projected}.secret`),
+  ...downwardFiles("volumes.downwardAPI"),
+  ...downwardFiles(`${projected}.downwardAPI`),
+  ...Object.entries({
+    configMap: { name: "a" },
+    secret: { secretName: "a" },
+    downwardAPI: { items: [{ path: "f", fieldRef: { fieldPath: "metadata.name" } }] },
+    projected: { sources: [{ secret: { name: "a" } }] },
+  }).flatMap(([source, initial]) => each(`volumes.${source}`, initial, { defaultMode: 0o400 }, mounted)),
+  ...each(
+    `${projected}.serviceAccountToken`,
+    { path: "t" },
+    { path: "u", audience: "a", expirationSeconds: 600 },
+    mounted,
+  ),
+  ...["clusterTrustBundle", "podCertificate"].map((name) =>
+    stops(`${projected}.${name}`, {}, /is not supported/, mounted),
+  ),
+  ...each("volumes.emptyDir", {}, { medium: "Memory" }, mounted),
+  ...each("volumes.emptyDir", { medium: "Memory" }, { sizeLimit: "1Mi" }, mounted),
+  ...each("volumes.hostPath", { path: "/srv/new" }, { path: "/srv/a", type: "FileOrCreate" }, mounted),
+  ...each("volumes.nfs", { server: "s", path: "/" }, { server: "t", path: "/p", readOnly: true }, mounted),
+  elsewhere("volumes.csi", "node/csi"),
+  elsewhere("volumes.persistentVolumeClaim", "node/volumes/pod_storage.ts"),
+  wholly("volumes.ephemeral.volumeClaimTemplate", "control/storage"),
+  ...unsupportedVolumes.map((name) =>
+    stops(`volumes.${name}`, {}, new RegExp(`type ${name} are not supported`), mounted),
+  ),
+];
+
+const scheduling = [
+  "control/scheduler",
+  "kinds/core/node_fit.ts",
+  "kinds/label_selector.ts",
+  "kinds/core/label_keys.ts",
+  "control/nodes/taint_eviction.ts",
+];
+const pod: Handling[] = [
+  ...Object.entries({
+    activeDeadlineSeconds: 3,
+    enableServiceLinks: false,
+    hostIPC: true,
+    hostNetwork: true,
+    hostPID: true,
+    hostname: "h",
+    hostnameOverride: "h",
+    "readinessGates.conditionType": "example.com/gate",
+    "resources.limits": { memory: "64Mi" },
+    restartPolicy: "Never",
+    runtimeClassName: "sandboxed",
+    shareProcessNamespace: true,
+    subdomain: "s",
+    terminationGracePeriodSeconds: 1,
+  }).map(([path, value]) => implemented(path, value)),
+  implemented("setHostnameAsFQDN", true, { subdomain: "s" }),
+  implemented("dnsPolicy", "None", { "dnsConfig.nameservers": ["192.0.2.1"] }),
+  ...each(
+    "dnsConfig",
+    { options: [{ name: "a" }] },
+    { nameservers: ["192.0.2.1"], searches: ["s"], "options.name": "b", "options.value": "1" },
+  ),
+  ...each("hostAliases", [{ ip: "192.0.2.1", hostnames: ["a"] }], { ip: "192.0.2.2", hostnames: ["b"] }),
+  implemented("serviceAccountName", "other", { ...mounted, [`${projected}.serviceAccountToken.path`]: "t" }),
+  ...security("securityContext"),
+  ...each("securityContext", {}, { fsGroup: 7, supplementalGroups: [7], supplementalGroupsPolicy: "Strict" }),
+  ...each("securityContext.sysctls", [{ name: "net.ipv4.tcp_syncookies", value: "1" }], {
+    name: "kernel.shm_rmid_forced",
+    value: "0",
+  }),
+  elsewhere("securityContext.fsGroupChangePolicy", "node/volumes/local_storage.ts"),
+  stops("securityContext.seLinuxChangePolicy", "Recursive", /does not relabel/, {
+    "securityContext.seLinuxOptions.level": "s0:c1",
+  }),
+  stops("hostUsers", false, /user namespaces/),
+  stops("os", { name: "windows" }, /OS field doesn't match/),
+  stops("resourceClaims", [{ name: "gpu" }], /resourceClaims \(gpu\) is not supported/),
+  stops("resources.claims", [{ name: "gpu" }], /resourceClaims \(gpu\)/, { resourceClaims: [{ name: "gpu" }] }),
+  stops("workloadRef", { name: "w", podGroup: "g" }, /workloadRef \(w\) is not supported/),
+  elsewhere("imagePullSecrets", "node/pod_sources.ts"),
+  elsewhere("automountServiceAccountToken", "api/admission"),
+  elsewhere("priorityClassName", "api/admission"),
+  elsewhere("serviceAccount", "kinds/core/pod_defaults.ts"),
+  ...["overhead", "resources.requests"].map((path) => elsewhere(path, "kinds/core/pod_amounts.ts")),
+  ...`affinity nodeName nodeSelector preemptionPolicy priority schedulerName tolerations topologySpreadConstraints`
+    .split(" ")
+    .map((path) => elsewhere(path, ...scheduling, "api/admission")),
+  wholly("schedulingGates", "control/scheduler"),
+];
+
+const notForEphemeral = `lifecycle livenessProbe readinessProbe startupProbe ports resizePolicy resources restartPolicy
+  restartPolicyRules`.split(/\s+/);
+
+export const fieldTable: readonly Handling[] = [
+  ...pod,
+  ...volumes,
+  ...["containers", "initContainers"].flatMap((path) => [...container(path), ...longLivedContainer(path)]),
+  ...container("ephemeralContainers"),
+  implemented("ephemeralContainers.targetContainerName", "other"),
+  ...notForEphemeral.map((name) => wholly(`ephemeralContainers.${name}`, "kinds/core/container_validation.ts")),
+];

@@ -1,0 +1,130 @@
+/** No field of a PodSpec is accepted and ignored. A field that is added to the schema fails here until it is handled. */
+import { expect, test } from "bun:test";
+import { readdirSync, readFileSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { PodSpec } from "../../kinds/core/pod_spec.ts";
+import { fieldType, type Json, type Type } from "../../kinds/schema.ts";
+import { fieldTable, type Settings } from "./field_table.test_support.ts";
+import { type PodRun, runPod } from "./pod_run.test_support.ts";
+
+function leavesOf(type: Type, path: readonly string[] = []): string[] {
+  if (type.type === "list") return leavesOf(type.item, path);
+  if (type.type !== "message") return [path.join(".")];
+  return Object.entries(type.fields).flatMap(([name, field]) => leavesOf(fieldType(field), [...path, name]));
+}
+
+const leaves = leavesOf(PodSpec);
+const isWithin = (leaf: string, path: string) => leaf === path || leaf.startsWith(`${path}.`);
+
+/** A copy of `current` with `value` at the path, in the first item of each list on the way. */
+function withValue(type: Type, current: Json | undefined, path: readonly string[], value: Json): Json {
+  const [name, ...rest] = path;
+  if (name === undefined) return value;
+  if (type.type === "list") {
+    const [first, ...others] = Array.isArray(current) ? current : [];
+    return [withValue(type.item, first, path, value), ...others];
+  }
+  const field = type.type === "message" ? type.fields[name] : undefined;
+  if (field === undefined) throw new Error(`the schema has no field ${name}`);
+  const object = typeof current === "object" && !Array.isArray(current) ? current : {};
+  return { ...object, [name]: withValue(fieldType(field), object?.[name], rest, value) };
+}
+
+const runs = new Map<string, Promise<PodRun>>();
+
+/** Runs a pod whose container "x" is the first in the list that `path` is about. */
+function run(path: string, ...settings: Settings[]): Promise<PodRun> {
+  const x = { name: "x", image: "busybox" };
+  const others = [
+    { name: "other", image: "nginx" },
+    { name: "limited", image: "nginx", resources: { limits: { cpu: "1", memory: "1Gi" } } },
+  ];
+  const containers = path.includes("resourceFieldRef") ? others : others.slice(0, 1);
+  let spec: Json = { containers: [x, ...(containers === others ? others : [])] };
+  if (isWithin(path, "initContainers")) spec = { containers, initContainers: [{ ...x, restartPolicy: "Always" }] };
+  if (isWithin(path, "ephemeralContainers")) spec = { containers, ephemeralContainers: [x] };
+  for (const [at, value] of settings.flatMap((one) => Object.entries(one)))
+    spec = withValue(PodSpec, spec, at.split("."), value);
+  const key = JSON.stringify(spec);
+  const result = runs.get(key) ?? runPod(JSON.parse(key));
+  runs.set(key, result);
+  return result;
+}
+
+function sourceText(source: string): string {
+  const path = join(import.meta.dir, "..", "..", source);
+  if (!statSync(path).isDirectory()) return readFileSync(path, "utf8");
+  const files = readdirSync(path).filter((name) => name.endsWith(".ts") && !name.includes(".test"));
+  return files.map((name) => readFileSync(join(path, name), "utf8")).join("\n");
+}
+
+/**
+ * Init and ephemeral containers share their code with the others, so to save time only the first leaf of each of their
+ * fields is run. `ALL_POD_FIELDS=1` runs all.
+ */
+function isRepetition(path: string, seen: Set<string>): boolean {
+  const field = /^(init|ephemeral)Containers\.\w+/.exec(path)?.[0];
+  if (field === undefined || process.env.ALL_POD_FIELDS) return false;
+  return seen.size === seen.add(field).size;
+}
+
+test("every field of the schema is in the table, and the table has no other", () => {
+  const covers = (leaf: string) => (entry: (typeof fieldTable)[number]) =>
+    entry.kind === "implemented" ? leaf === entry.path : isWithin(leaf, entry.path);
+  expect(leaves.filter((leaf) => !fieldTable.some(covers(leaf)))).toEqual([]);
+  expect(fieldTable.filter((entry) => !leaves.some((leaf) => covers(leaf)(entry)))).toEqual([]);
+});
+
+test("a field that the kubelet does not read leaves the trace unchanged", async () => {
+  for (const setting of [{ schedulerName: "other" }, { "containers.ports.containerPort": 80 }])
+    expect((await run("", setting)).trace).toBe((await run("")).trace);
+});
+
+test("each implemented field changes what the kubelet does", async () => {
+  const seen = new Set<string>();
+  const problems: string[] = [];
+  for (const entry of fieldTable) {
+    if (entry.kind !== "implemented") continue;
+    const { path, base, value } = entry;
+    if (isRepetition(path, seen)) continue;
+    const [without, withField] = [await run(path, base), await run(path, base, { [path]: value })];
+    if (!withField.started) problems.push(`${path}: the container did not start: ${withField.warnings}`);
+    else if (withField.trace === without.trace) problems.push(`${path} is ignored`);
+  }
+  expect(problems).toEqual([]);
+}, 120_000);
+
+test("each unsupported field stops the pod with a reason", async () => {
+  const problems: string[] = [];
+  for (const entry of fieldTable) {
+    if (entry.kind !== "stops") continue;
+    const { started, warnings } = await run(entry.path, entry.base, { [entry.path]: entry.value });
+    if (started || !entry.reason.test(warnings)) problems.push(`${entry.path}: started ${started}: ${warnings}`);
+  }
+  expect(problems).toEqual([]);
+}, 120_000);
+
+test("each field that is left to another component is used in that component", () => {
+  const unused = fieldTable.flatMap((entry) => {
+    if (entry.kind !== "elsewhere") return [];
+    const text = entry.sources.map(sourceText).join("\n");
+    const paths = entry.whole ? [entry.path] : leaves.filter((leaf) => isWithin(leaf, entry.path));
+    return paths.filter((path) => !new RegExp(`\\b${path.split(".").at(-1)}\\b`).test(text));
+  });
+  expect(unused).toEqual([]);
+});
+
+test.each([
+  ["huge pages", { "containers.resources.requests": { "hugepages-2Mi": "2Mi" } }, /OutOfhugepages-2Mi/],
+  [
+    "an emptyDir in huge pages",
+    {
+      volumes: [{ name: "v", emptyDir: { medium: "HugePages" } }],
+      "containers.volumeMounts": [{ name: "v", mountPath: "/v" }],
+    },
+    /medium "HugePages" is not supported/,
+  ],
+  ["a RuntimeClass that does not exist", { runtimeClassName: "gone" }, /RuntimeClass "gone" not found/],
+] satisfies [string, Settings, RegExp][])("a pod that asks for %s does not start", async (_, settings, reason) => {
+  expect(await run("", settings)).toMatchObject({ started: false, warnings: expect.stringMatching(reason) });
+});

@@ -1,0 +1,95 @@
+/** Runs one pod from creation to deletion on the simulated node, and records what the kubelet asks of the host. */
+import { configMapKind } from "../../kinds/core/config_map.ts";
+import type { PodSpec } from "../../kinds/core/pod_spec.ts";
+import { secretKind } from "../../kinds/core/secret.ts";
+import { serviceKind } from "../../kinds/core/service.ts";
+import { runtimeClassKind } from "../../kinds/node/runtime_class.ts";
+import type { ContainerConfig, SandboxConfig } from "../container_runtime.ts";
+import { containerBody, sandboxBody } from "../docker_requests.ts";
+import { NodeInTest } from "../kubelet.test_support.ts";
+
+export interface PodRun {
+  /** Requests to Docker, file writes, probes and the pod's states, with their times. It never contains the spec. */
+  readonly trace: string;
+  /** Whether the container named "x" was started. */
+  readonly started: boolean;
+  readonly warnings: string;
+}
+
+const limits = { lowestOomScore: -1000, missingCapabilities: [], hasIpv6: true };
+
+async function createFixtures({ client, clock, files, engine }: NodeInTest): Promise<void> {
+  const creations = ["a", "b"].flatMap((name) => {
+    const metadata = { namespace: "default", name };
+    return [
+      client.create(configMapKind, { metadata, data: { one: `${name}1`, two: `${name}2` } }),
+      client.create(secretKind, { metadata, data: { one: btoa(`${name}1`), two: btoa(`${name}2`) } }),
+    ];
+  });
+  const service = {
+    metadata: { namespace: "default", name: "db" },
+    spec: { clusterIP: "10.43.0.5", ports: [{ port: 1 }] },
+  };
+  const runtimeClass = client.create(runtimeClassKind, { metadata: { name: "sandboxed" }, handler: "runsc" });
+  await clock.complete(Promise.all([...creations, runtimeClass, client.create(serviceKind, service)]), 1000);
+  await files.makeDirectory("/srv/a", 0o755);
+  engine.addImage("pulled", true);
+  engine.addRegistryImage("pulled");
+  engine.handlers = [...engine.handlers, { name: "runsc", recursiveReadOnly: false }];
+  engine.accounts = { passwd: "root:x:0:0::/:/bin/sh\n", group: "root:x:0:\nwheel:x:10:root\n" };
+}
+
+/** Docker's view of the configs. Labels are left out, because they have no effect. */
+function dockerRequests(sandbox: SandboxConfig | undefined, containers: readonly ContainerConfig[]): unknown[] {
+  if (sandbox === undefined) return [];
+  const bodies = containers.map((config) =>
+    containerBody("sandbox", sandbox, config, "cluster", limits, JSON.stringify(config.security.seccompProfile)),
+  );
+  return [sandbox.limits, ...[sandboxBody(sandbox, "cluster", limits), ...bodies].map(({ Labels, ...body }) => body)];
+}
+
+/** The container "x" exits with code 3 after 4 seconds, and the pod is deleted after 6. */
+export async function runPod(spec: PodSpec): Promise<PodRun> {
+  const node = new NodeInTest();
+  const { clock, engine } = node;
+  const trace: unknown[] = [];
+  const record = <T extends object>(target: T, ...methods: (keyof T & string)[]) => {
+    for (const method of methods) {
+      const original = target[method];
+      if (typeof original !== "function") throw new Error(`${method} is not a method`);
+      Reflect.set(target, method, (...args: unknown[]) => {
+        trace.push([clock.monotonicMs(), method, args]);
+        return original.apply(target, args);
+      });
+    }
+  };
+  const runtime = engine.forCluster("cluster");
+  engine.forCluster = () => runtime;
+  record(runtime, "startContainer", "stopContainer", "exec", "pullImage", "logs");
+  record(node.files, "writeFile", "writeFolder", "makeDirectory", "mountMemory", "mountNetwork", "mountInside");
+  record(node.dialer, "connect", "callGrpc");
+  record(node.client, "requestToken");
+  record(node, "fetch");
+  await createFixtures(node);
+  node.start();
+  await node.createPod("p", spec);
+  const containers = new Map<string, ContainerConfig>();
+  let started = false;
+  for (let second = 1; second <= 6; second++) {
+    await clock.advance(1000);
+    for (const { id, config, startedAtMs } of engine.containers.values()) {
+      containers.set(id, config);
+      started ||= config.name === "x" && startedAtMs !== undefined;
+      if (second === 4 && config.name === "x") engine.kill(id, 3);
+    }
+    trace.push([node.pod("p")?.status.phase, node.isReady("p")]);
+  }
+  const [sandbox] = engine.sandboxes.values();
+  trace.push(dockerRequests(sandbox?.config, [...containers.values()]));
+  const warnings = node.events("p").filter((event) => event.startsWith("Warning"));
+  await node.deletePod("p");
+  await node.stop();
+  const readable = (_: string, value: unknown) =>
+    value instanceof Headers ? [...value] : value instanceof Uint8Array ? Buffer.from(value).toString() : value;
+  return { trace: JSON.stringify(trace, readable), started, warnings: warnings.join("\n") };
+}
