@@ -1,5 +1,6 @@
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
+import { closedRouteCauses } from "./closed_routes.ts";
 import { command } from "./command_text.ts";
 import { containerCauses } from "./container_causes.ts";
 import { containerLines, podLine } from "./containers.ts";
@@ -30,6 +31,7 @@ export function diagnose(observation: Observation): Diagnosis {
           ...placementCauses(observation),
           ...containerCauses(observation),
           ...serviceCauses(observation),
+          ...closedRouteCauses(observation.closedRoutes ?? []),
         ];
   const words = lastWords.filter(({ pod }) => pod === worst?.metadata.name);
   const wanted = workload?.replicas ?? waited.length;

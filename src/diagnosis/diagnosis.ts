@@ -33,6 +33,7 @@ export type CauseId =
   | "Unschedulable"
   | "NoEndpoints"
   | "WrongPort"
+  | "RouteClosed"
   | "FailingPods"
   | "Gone"
   | "Unknown";

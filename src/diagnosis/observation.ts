@@ -22,6 +22,8 @@ export interface Observation {
   readonly nodes: readonly Observed<Node>[];
   /** Those that lead to the pods, and those that are named as the subject is. */
   readonly services: readonly Observed<Service>[];
+  /** In front of those Services. */
+  readonly closedRoutes?: readonly ClosedRoute[];
   readonly claims: readonly Observed<PersistentVolumeClaim>[];
   readonly storageClasses: readonly Observed<StorageClass>[];
   /** ConfigMaps and Secrets that the pods name and that are there. */
@@ -88,4 +90,15 @@ export interface ContainerUsage {
   readonly container: string;
   readonly memoryBytes: number;
   readonly cpuMilli: number;
+}
+
+/** An Ingress that returns 503 because its access control cannot be enforced. */
+export interface ClosedRoute {
+  /** Of the Ingress. */
+  readonly namespace: string;
+  readonly name: string;
+  /** The names of the Services that the Ingress routes to. */
+  readonly services: readonly string[];
+  /** The text of its event, which gives the cause and the way out. */
+  readonly message: string;
 }

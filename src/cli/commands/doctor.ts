@@ -1,9 +1,11 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { closedRouteFindings } from "../../diagnosis/closed_routes.ts";
 import { type ClusterFacts, clusterFindings, sharedPorts } from "../../diagnosis/cluster_findings.ts";
 import { type Finding, gravities } from "../../diagnosis/finding.ts";
 import { beforeInstallFindings, machineFindings } from "../../diagnosis/machine_findings.ts";
 import type { MachineFacts } from "../../env/machine_facts.ts";
 import type { Cli } from "../cli.ts";
+import { readClosedRoutes } from "../doctor/closed_routes.ts";
 import { nodeCertificates, readClusterFacts } from "../doctor/cluster_facts.ts";
 import { findingText } from "../doctor/findings_text.ts";
 import { mendAll } from "../doctor/mend.ts";
@@ -32,7 +34,11 @@ export function define(cli: Cli) {
       if (beforeInstall === true) return checkBeforeInstall(cli, dataDir, flags.dockerHost);
       const machine = await machineFacts(cli, dataDir, flags.dockerHost);
       const cluster = await readClusterFacts(cli).catch((error: unknown) => failureText(error));
-      const findings = allFindings(machine, cluster, await nodeCertificates(cli, dataDir));
+      const canList = typeof cluster !== "string" && cluster.servers?.hasQuorum !== false;
+      const findings = byGravity([
+        ...allFindings(machine, cluster, await nodeCertificates(cli, dataDir)),
+        ...closedRouteFindings(canList ? await readClosedRoutes(cli) : []),
+      ]);
       if (output === "json") await cli.print(JSON.stringify(findings, null, 4));
       else {
         const width = textWidth(cli.env.terminal);
@@ -79,13 +85,12 @@ function allFindings(
   cluster: ClusterFacts | string,
   own: ClusterFacts["certificates"],
 ): Finding[] {
-  const found = [
+  return [
     ...(typeof cluster === "string"
       ? [unreachable(cluster, machine)]
       : clusterFindings({ ...cluster, certificates: [...own, ...cluster.certificates] })),
     ...(machine === undefined ? [] : machineFindings(machine, typeof cluster === "string" ? [] : sharedPorts(cluster))),
   ];
-  return byGravity(found);
 }
 
 function byGravity(found: readonly Finding[]): Finding[] {

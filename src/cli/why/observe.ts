@@ -20,6 +20,7 @@ import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { timeMs } from "../../kinds/timestamp.ts";
 import { query, resourcePath } from "../api_connection.ts";
 import type { Cli, Session } from "../cli.ts";
+import { readClosedRoutes } from "../doctor/closed_routes.ts";
 import { readHistory } from "../history.ts";
 import { type AnyObject, findObject, readAnyList, readList } from "../object.ts";
 import { selectorOf } from "../pod_owner.ts";
@@ -64,11 +65,12 @@ export async function observe(cli: Cli, { kind, object }: Found): Promise<Observ
         : services.filter(
             ({ metadata, spec }) => metadata.name === name || pods.some((pod) => leadsTo(spec.selector ?? {}, pod)),
           );
-  const [settings, lastWords, deafPorts, metrics] = await Promise.all([
+  const [settings, lastWords, deafPorts, metrics, closedRoutes] = await Promise.all([
     isNode ? [] : settingsOf(session, pods),
     wordsOf(session, pods.filter((pod) => inTrouble(pod, cli.env.clock.now())).slice(0, 3)),
     deafOnes(cli, session, pods, concerned),
     readMetrics(cli, { plural: "pods", namespace }).catch(() => []),
+    concerned.length === 0 ? [] : readClosedRoutes(cli, namespace),
   ]);
   return {
     nowMs: cli.env.clock.now(),
@@ -79,6 +81,9 @@ export async function observe(cli: Cli, { kind, object }: Found): Promise<Observ
     past,
     nodes,
     services: concerned,
+    closedRoutes: closedRoutes.filter((route) =>
+      concerned.some(({ metadata }) => route.services.includes(metadata.name)),
+    ),
     claims: claims.filter(({ metadata }) =>
       pods.some(({ spec }) => spec.volumes?.some((one) => one.persistentVolumeClaim?.claimName === metadata.name)),
     ),

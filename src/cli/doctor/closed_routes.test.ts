@@ -1,0 +1,73 @@
+import { expect, test } from "bun:test";
+import type { Diagnosis } from "../../diagnosis/diagnosis.ts";
+import type { Finding } from "../../diagnosis/finding.ts";
+import { type Answer, wherry } from "../cluster.test_support.ts";
+
+const metadata = (name: string, annotations = {}) => ({
+  name,
+  namespace: "default",
+  uid: name,
+  creationTimestamp: "2026-11-23T11:00:00Z",
+  annotations,
+});
+const service = (name: string) => ({ metadata: metadata(name), spec: { ports: [{ port: 80 }] }, status: {} });
+
+function ingress(name: string, annotations: object) {
+  const backend = { service: { name, port: { number: 80 } } };
+  const rules = [{ host: `${name}.test`, http: { paths: [{ path: "/", pathType: "Prefix", backend }] } }];
+  return { metadata: metadata(name, annotations), spec: { rules } };
+}
+
+const basicAuth = (secret: string) => ({
+  "nginx.ingress.kubernetes.io/auth-type": "basic",
+  "nginx.ingress.kubernetes.io/auth-secret": secret,
+});
+const ingresses = [
+  ingress("jwt", { "nginx.com/jwt-key": "keys" }),
+  ingress("waived", { "nginx.com/jwt-key": "keys", "wherry.io/serve-without": "jwt-key" }),
+  ingress("password", basicAuth("users")),
+  ingress("no-secret", basicAuth("missing")),
+];
+
+function cluster(conditions = [{ type: "IngressReady", status: "True" }]): Answer {
+  const lists: Readonly<Record<string, readonly object[]>> = {
+    ingresses,
+    services: ingresses.map(({ metadata }) => service(metadata.name)),
+    nodes: [{ metadata: metadata("a"), spec: {}, status: { conditions } }],
+  };
+  return ({ path }) => {
+    if (path === "/version") return { gitVersion: "v1.35.0" };
+    if (path.endsWith("/secrets/users"))
+      return { metadata: metadata("users"), data: { auth: btoa("ann:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=") } };
+    const [, name] = /\/services\/([a-z]+)$/.exec(path) ?? [];
+    if (name !== undefined) return service(name);
+    const [, plural] = /\/([a-z]+)\?/.exec(path) ?? [];
+    return plural === undefined ? undefined : { items: lists[plural] ?? [] };
+  };
+}
+
+async function closedFindings(answer: Answer): Promise<Finding[]> {
+  const findings: Finding[] = JSON.parse((await wherry(["doctor", "-o", "json"], { answer })).out);
+  return findings.filter(({ id }) => id === "RouteClosed");
+}
+
+test("doctor lists closed routes with their cause and the way out", async () => {
+  expect(await closedFindings(cluster())).toMatchObject([
+    { about: "default/jwt", finding: expect.stringContaining("wherry.io/serve-without=nginx.com/jwt-key") },
+    { about: "default/no-secret", finding: expect.stringContaining("missing") },
+  ]);
+});
+
+test("doctor lists none if the ingress proxy is disabled", async () => {
+  expect(await closedFindings(cluster([]))).toEqual([]);
+});
+
+test("why names the closed Ingress in front of a Service", async () => {
+  const causes = async (name: string) => {
+    const { out } = await wherry(["why", `service/${name}`, "-o", "json"], { answer: cluster() });
+    const diagnosis: Diagnosis = JSON.parse(out);
+    return diagnosis.causes.map(({ id }) => id);
+  };
+  expect(await causes("jwt")).toEqual(["RouteClosed"]);
+  expect(await causes("password")).toEqual([]);
+});

@@ -1,0 +1,33 @@
+/** Ingresses that return 503 because their access control cannot be enforced, for `doctor` and `why`. */
+import { command } from "./command_text.ts";
+import type { Cause } from "./diagnosis.ts";
+import type { Finding } from "./finding.ts";
+import type { ClosedRoute } from "./observation.ts";
+
+const editCommand = ({ namespace, name }: ClosedRoute) => command(["edit", "ingress", name], namespace);
+
+export function closedRouteFindings(routes: readonly ClosedRoute[]): Finding[] {
+  return [...Map.groupBy(routes, ({ namespace, name }) => `${namespace}/${name}`)].flatMap(
+    ([about, [first, ...more]]) =>
+      first === undefined
+        ? []
+        : {
+            id: "RouteClosed",
+            about,
+            gravity: "high",
+            finding: `Ingress ${about} is closed: ${[first, ...more].map(({ message }) => message).join("; ")}`,
+            risk: "clients cannot reach the application through this Ingress",
+            command: editCommand(first),
+            mends: false,
+          },
+  );
+}
+
+export function closedRouteCauses(routes: readonly ClosedRoute[]): Cause[] {
+  return routes.map((route) => ({
+    id: "RouteClosed",
+    summary: `its Ingress ${route.name} is closed`,
+    evidence: route.message,
+    remedy: { text: "Change the annotations", command: editCommand(route) },
+  }));
+}
