@@ -33,3 +33,17 @@ test("copies of requests go to no pod whose callers a policy chooses", () => {
   const route = policed({ filters, backends: [{ ...backend("open"), filters }] });
   expect([route?.filters, route?.backends[0]?.filters]).toEqual([mirror("open"), mirror("open")]);
 });
+
+test("an authentication service is subject to its own pods' policies", () => {
+  const subrequest = {
+    method: "GET",
+    target: "/",
+    headers: [],
+    responseHeaders: [],
+    alwaysSetCookie: false,
+    timeoutMs: 1,
+  };
+  const filter = { type: "forwardAuth", subrequest, authority: "sso", backend: backend("office") } as const;
+  const route = policed({ filters: [filter], backends: [backend("open")] });
+  expect(route?.filters).toMatchObject([{ backend: { filters: [only("192.0.2.0/24")] } }]);
+});

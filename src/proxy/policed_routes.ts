@@ -1,17 +1,19 @@
-/** Routes of HTTP that serve only the clients whom NetworkPolicies let in to their pods. Others get 403. Pure. */
+/** Restricts each route to the clients that the NetworkPolicies of its pods admit. Others get 403. Pure. */
 import type { HttpBackend, HttpFilter, HttpRoute, HttpState } from "../ingress/http_state.ts";
 
-/** Networks of the clients that may call a pod's port; undefined: all. */
+/** The IPv4 and IPv6 CIDRs of the clients that may reach a pod's port, or undefined if all may. */
 export type AdmittedClients = (address: string, port: number) => readonly string[] | undefined;
 
 export function policedRoutes(state: HttpState, admitted: AdmittedClients): HttpState {
-  /** A copy has no client to be held against a policy. */
   const policedFilter = (filter: HttpFilter): HttpFilter => {
-    if (filter.type !== "mirror") return filter;
+    if (!("backend" in filter)) return filter;
+    // An authentication subrequest is made for the client, so auth-url cannot reach a pod past its policy.
+    if (filter.type !== "mirror") return { ...filter, backend: policedBackend(filter.backend) };
+    // A mirrored request has no client to check.
     const endpoints = filter.backend.endpoints.filter(({ address, port }) => admitted(address, port) === undefined);
     return { ...filter, backend: { ...filter.backend, endpoints } };
   };
-  /** Any of its pods may be asked, so a client needs the leave of each; but for those that admit nobody while others do, which are left out. */
+  /** A request can go to any pod, so every pod must admit the client. Pods that admit no client are left out. */
   const policedBackend = (backend: HttpBackend): HttpBackend => {
     const all = backend.endpoints.map((endpoint) => ({ endpoint, allowed: admitted(endpoint.address, endpoint.port) }));
     const open = all.filter(({ allowed }) => allowed?.length !== 0);
