@@ -1,0 +1,146 @@
+import { describe, expect, test } from "bun:test";
+import { ingressRoutes } from "../ingress_routes.ts";
+import { answerFor, clusterOf, ingressOf, routeFor, stored } from "../objects.test_support.ts";
+import { closedHosts } from "./closed_hosts.ts";
+
+type Values = Readonly<Record<string, string>>;
+
+const nginx = "nginx.ingress.kubernetes.io/";
+const traefik = "traefik.ingress.kubernetes.io/";
+const users = stored({ metadata: { name: "users" }, data: { auth: btoa("ann:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=\n") } });
+
+function served(annotations: Values) {
+  const ingress = ingressOf("web", { annotations, paths: [{ host: "shop.test", to: "web" }] });
+  const { secure, findings } = ingressRoutes(clusterOf([ingress], { secrets: [users] }), 0);
+  return {
+    response: answerFor(secure, "shop.test", "/"),
+    route: routeFor(secure, "shop.test", "/"),
+    events: findings.map(({ reason, message }) => `${reason}: ${message}`),
+  };
+}
+
+describe("an annotation that is not implemented", () => {
+  test.each([
+    [`${nginx}enable-modsecurity`, "true"],
+    [`${nginx}modsecurity-snippet`, "SecRuleEngine On"],
+    [`${nginx}configuration-snippet`, "internal;"],
+    [`${nginx}whitelist-source-ranges`, "10.0.0.0/8"],
+    [`${traefik}router.tls.options`, "default-mtls@kubernetescrd"],
+    [`${traefik}router.Middlewares`, "default-auth@kubernetescrd"],
+    [`${traefik}router.pathmatcher`, "Path"],
+    [`${traefik}rate-limit`, "extractorfunc: client.ip"],
+    ["ingress.kubernetes.io/auth-url", "http://sso.test"],
+    ["ingress.kubernetes.io/configuration-snippet", "deny all;"],
+    ["ingress.kubernetes.io/denylist-source-range", "10.0.0.0/8"],
+    ["ingress.kubernetes.io/custom-request-headers", "X-Script-Name:shop||X-User:"],
+    ["ingress.kubernetes.io/oauth", "oauth2_proxy"],
+    ["nginx.org/basic-auth-secret", "users"],
+    ["nginx.org/location-snippets", "deny all;"],
+    ["nginx.org/listen-ports-ssl", "8443"],
+    ["nginx.org/rewrites", "serviceName=a rewrite=/;serviceName=web rewrite=/public/"],
+    ["nginx.com/jwt-key", "keys"],
+    ["appprotect.f5.com/app-protect-enable", "True"],
+  ])("%s: %j closes the route until it is waived", (key, value) => {
+    const { response, events } = served({ [key]: value });
+    expect(response).toBe("503");
+    expect(events).toEqual([expect.stringMatching(/^NotServed: /)]);
+    expect(events[0]).toEndWith(`wherry.io/serve-without=${key}`);
+    expect(served({ [key]: value, "wherry.io/serve-without": key })).toMatchObject({
+      response: "web",
+      events: [expect.stringMatching(/^AccessControlWaived: /)],
+    });
+  });
+
+  test.each([
+    [`${nginx}configuration-snippet`, 'more_set_headers "X-Frame-Options: DENY";'],
+    [`${nginx}proxy-buffering`, "on"],
+    [`${nginx}proxy-http-version`, "1.0"],
+    [`${nginx}enable-access-log`, "false"],
+    [`${nginx}service-upstream`, "true"],
+    [`${nginx}from-tomorrow`, "1"],
+    [`${traefik}router.priority`, "10"],
+    [`${traefik}service.serversscheme`, "https"],
+    ["ingress.kubernetes.io/rewrite-target", "/"],
+    ["nginx.org/hsts", "true"],
+  ])("%s: %j is served, and named in an event", (key, value) => {
+    const { response, events } = served({ [key]: value });
+    expect(response).toBe("web");
+    expect(events).toEqual([expect.stringMatching(new RegExp(`^AnnotationIgnored: .*${key}`))]);
+  });
+
+  test.each([
+    [`${nginx}enable-modsecurity`, "false"],
+    [`${nginx}proxy-buffering`, "off"],
+    [`${traefik}router.middlewares`, ""],
+    ["nginx.org/websocket-services", "web"],
+    ["cert-manager.io/cluster-issuer", "letsencrypt"],
+    ["traefik.io/auth", "x"],
+  ])("%s: %j changes nothing, and raises no event", (key, value) => {
+    expect(served({ [key]: value })).toMatchObject({ response: "web", events: [] });
+  });
+});
+
+test("a waiver opens nothing but what it names", () => {
+  const guards = {
+    "nginx.com/jwt-key": "keys",
+    "nginx.org/policies": "acl",
+    [`${nginx}allowlist-source-range`]: "10.0.0.0/8",
+  };
+  for (const waiver of ["jwt-key", "true", "*", ""])
+    expect(served({ ...guards, "wherry.io/serve-without": waiver }).response).toBe("503");
+  const { route } = served({ ...guards, "wherry.io/serve-without": "jwt-key, policies, allowlist-source-range" });
+  expect(route?.filters).toMatchObject([{ type: "sources", allowed: ["10.0.0.0/8"] }]);
+});
+
+test("an equivalent annotation of another controller is enforced, unless it conflicts", () => {
+  const basic = { "ingress.kubernetes.io/auth-type": "basic", [`${traefik}auth-secret`]: "users" };
+  expect(served(basic).route?.filters).toMatchObject([{ type: "basicAuth" }]);
+  expect(served({ "nginx.org/client-max-body-size": "1k" }).route?.maxBodyBytes).toBe(1024);
+  expect(served({ "ingress.kubernetes.io/protocol": "h2c" }).route?.backends[0]?.protocol).toBe("h2c");
+  const ranges = (old: string) => ({
+    [`${nginx}whitelist-source-range`]: "10.0.0.0/8",
+    "ingress.kubernetes.io/whitelist-source-range": old,
+  });
+  expect(served(ranges("10.0.0.0/8"))).toMatchObject({ response: "web", events: [] });
+  expect(served(ranges("10.1.0.0/16"))).toMatchObject({
+    response: "503",
+    events: [expect.stringContaining("conflicts")],
+  });
+});
+
+describe("an annotation for the whole host", () => {
+  function responses(annotations: Values, host = "shop.test") {
+    const ingresses = [
+      ingressOf("guarded", { annotations, paths: [{ host, path: "/a", to: "a" }] }),
+      ingressOf("neighbour", { paths: [{ host, path: "/admin", to: "b" }] }),
+      ingressOf("other", { paths: [{ host: "other.test", path: "/c", to: "c" }] }),
+    ];
+    const routes = ingressRoutes(clusterOf(ingresses), 0);
+    const warned = new Set<string>();
+    const secure = closedHosts(routes.served, (ingress) => () => warned.add(ingress.metadata.name))(routes.secure);
+    const at = (name: string, path: string) => answerFor(secure, name, path);
+    return [at("shop.test", "/admin"), at("other.test", "/admin"), at("other.test", "/c"), ...warned];
+  }
+  const snippet = { [`${nginx}server-snippet`]: "location /admin { deny all; }" };
+
+  test.each<Values>([
+    snippet,
+    { "nginx.org/server-snippets": "deny all;" },
+    { "nginx.org/mergeable-ingress-type": "master", "nginx.org/basic-auth-secret": "users" },
+    { [`${traefik}router.pathmatcher`]: "PathRegexp", [`${traefik}router.middlewares`]: "auth" },
+  ])("%j closes the other Ingresses of that host", (annotations) => {
+    expect(responses(annotations)).toEqual(["503", "404", "c", "neighbour"]);
+  });
+
+  test("closes rules without a host under every host", () => {
+    expect(responses(snippet, "")).toEqual(["503", "503", "c", "neighbour"]);
+  });
+
+  test.each<Values>([
+    { ...snippet, "wherry.io/serve-without": "server-snippet" },
+    { [`${nginx}server-snippet`]: "gzip on;" },
+    { [`${nginx}configuration-snippet`]: "deny all;" },
+  ])("%j leaves them open", (annotations) => {
+    expect(responses(annotations)).toEqual(["b", "404", "c"]);
+  });
+});

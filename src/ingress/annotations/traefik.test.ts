@@ -1,0 +1,86 @@
+import { expect, test } from "bun:test";
+import type { Service } from "../../kinds/core/service.ts";
+import { clusterOf, ingressOf, stored } from "../objects.test_support.ts";
+import { Annotations } from "./reader.ts";
+import { servedSchemes } from "./traefik.ts";
+import { traefikBackend } from "./traefik_services.ts";
+
+type Values = Readonly<Record<string, string>>;
+
+const prefixed = (values: Values) =>
+  Object.fromEntries(Object.entries(values).map(([name, value]) => [`traefik.ingress.kubernetes.io/${name}`, value]));
+
+test.each<[Values, string]>([
+  [{}, "http https"],
+  [{ "router.entrypoints": "web, websecure" }, "http https"],
+  [{ "router.tls": "false" }, "http https"],
+  [{ "router.entrypoints": "web" }, "http"],
+  [{ "router.entrypoints": "websecure" }, "https"],
+  [{ "router.entryPoints": "websecure" }, "https"],
+  [{ "router.entrypoints": "websecure,vpn" }, "https"],
+  [{ "router.entrypoints": "web,websecure", "router.tls": "true" }, "https"],
+  [{ "router.tls": "yes" }, "https"],
+  [{ "router.tls.certresolver": "le" }, "https"],
+  [{ "router.tls.domains.0.main": "example.com" }, "https"],
+  [{ "frontend-entry-points": "http,https", "redirect-entry-point": "https" }, "https"],
+  [{ "router.entrypoints": "vpn" }, "closed"],
+  [{ "router.entrypoints": "web", "router.tls": "true" }, "closed"],
+  [{ "frontend-entry-points": "internal" }, "closed"],
+])("%j is served on: %s", (values, expected) => {
+  const given = new Annotations(prefixed(values));
+  const { http, https } = servedSchemes(given);
+  const schemes = [http && "http", https && "https"].filter(Boolean).join(" ");
+  expect(given.rest().missingGuards.length > 0 ? "closed" : schemes).toBe(expected);
+});
+
+function backendOf(onService: Values, port = { name: "http", port: 80 }, className = "traefik", annotations = {}) {
+  const service = stored<Service>({ metadata: { name: "web", annotations: prefixed(onService) }, spec: {} });
+  const events: string[] = [];
+  const backend = traefikBackend(
+    { service, port, target: { endpoints: [] } },
+    {
+      ingress: ingressOf("web", { className, annotations }),
+      objects: clusterOf([]),
+      report: (reason, message) => events.push(`${reason}: ${message}`),
+    },
+  );
+  return { ...backend, events };
+}
+
+test("the backend's protocol follows the Service's annotation, or else its port", () => {
+  const secure = { name: "web", port: 443 };
+  expect(backendOf({}).protocol).toBeUndefined();
+  expect(backendOf({ "service.serversscheme": "h2c" }).protocol).toBe("h2c");
+  expect(backendOf({ "service.serversscheme": "https" }, undefined, "wherry").protocol).toBe("https");
+  expect(backendOf({ "service.serversscheme": "http" }, secure).protocol).toBe("http");
+  expect(backendOf({}, secure).protocol).toBe("https");
+  expect(backendOf({}, { name: "https-ui", port: 8443 }).protocol).toBe("https");
+  expect(backendOf({ "service.serversscheme": "ftp" }).events).toEqual([expect.stringContaining('"ftp"')]);
+});
+
+test("port 443 means HTTPS only for an Ingress of Traefik that names no protocol", () => {
+  const secure = { name: "https", port: 443 };
+  expect(backendOf({}, secure, "wherry").protocol).toBeUndefined();
+  expect(backendOf({}, secure, "nginx").protocol).toBeUndefined();
+  expect(backendOf({}, secure, "traefik", { "ingress.kubernetes.io/protocol": "http" }).protocol).toBeUndefined();
+});
+
+test("a sticky cookie is read from the Service", () => {
+  expect(backendOf({ "service.sticky.cookie": "true" }).affinityCookie?.name).toMatch(/^_[0-9a-f]{5}$/);
+  expect(backendOf({ "service.sticky.cookie": "false" }).affinityCookie).toBeUndefined();
+  expect(backendOf({ "service.sticky.cookie.name": "pod", "service.sticky.cookie.maxage": "60" })).toMatchObject({
+    affinityCookie: { name: "pod", path: "/", maxAgeSeconds: 60 },
+    events: [],
+  });
+  expect(backendOf({ "service.sticky.cookie.name": "a; b" }).events).toEqual([expect.stringContaining('"a; b"')]);
+});
+
+test("a middleware on the Service closes its backend unless the Ingress waives it", () => {
+  const middleware = { "service.middlewares": "default-auth@kubernetescrd" };
+  expect(backendOf(middleware)).toMatchObject({
+    filters: [{ type: "answer", status: 503 }],
+    events: [expect.stringMatching(/^NotServed: .*Service "web"/)],
+  });
+  const waiver = { "wherry.io/serve-without": "service.middlewares" };
+  expect(backendOf(middleware, undefined, "traefik", waiver).filters).toBeUndefined();
+});

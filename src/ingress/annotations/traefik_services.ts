@@ -1,0 +1,49 @@
+/** Traefik's annotations on the Service behind an Ingress, and its default for the backend's protocol. */
+import { createHash } from "node:crypto";
+import type { HttpBackend } from "../http_state.ts";
+import { classNameOf, isForTraefik, traefikPrefix } from "../ingress_classes.ts";
+import type { FoundPort } from "../service_backends.ts";
+import { closed, mustClose } from "./closing.ts";
+import type { AnnotationContext } from "./context.ts";
+import { Annotations } from "./reader.ts";
+import { defined } from "./values.ts";
+
+type Found = Exclude<FoundPort, { readonly problem: string }>;
+type Overrides = Partial<Pick<HttpBackend, "protocol" | "affinityCookie" | "filters">>;
+
+const schemes = ["http", "https", "h2c"] as const;
+const sticky = `${traefikPrefix}service.sticky.cookie`;
+
+/** The fields of the backend that Traefik would derive from the Service. An Ingress's `backend-protocol` takes precedence. */
+export function traefikBackend({ service, port }: Found, context: AnnotationContext): Overrides {
+  const { ingress } = context;
+  if (classNameOf(ingress) === "nginx") return {};
+  const { namespace, name, annotations = {} } = service.metadata;
+  const given = new Annotations(Object.fromEntries(Object.entries(annotations).filter(([key]) => isTraefiks(key))));
+  const scheme = given.read(`${traefikPrefix}service.serversscheme`, (text) => schemes.find((one) => one === text));
+  const looksLikeHttps = isForTraefik(ingress) && (port.port === 443 || port.name?.startsWith("https") === true);
+  const hasOwnProtocol = new Annotations(ingress.metadata.annotations ?? {}).peek("backend-protocol") !== undefined;
+  const protocol = hasOwnProtocol ? undefined : (scheme ?? (looksLikeHttps ? "https" : undefined));
+  const affinityCookie = stickyCookie(given, `${namespace}/${name}`);
+  return {
+    ...defined("protocol", protocol),
+    ...defined("affinityCookie", affinityCookie),
+    ...(mustClose(given, context, name) ? { filters: [closed] } : {}),
+  };
+}
+
+const isTraefiks = (key: string) => key.startsWith("traefik.");
+
+/** Any option of the cookie enables it. */
+function stickyCookie(given: Annotations, serviceKey: string): HttpBackend["affinityCookie"] {
+  const hasOption = given.names().some((name) => name.startsWith(`${sticky}.`));
+  if (!(given.flag(sticky) ?? hasOption)) return undefined;
+  const matching = (option: string, pattern: RegExp) =>
+    given.read(`${sticky}.${option}`, (text) => (pattern.test(text) ? text : undefined));
+  const defaultName = `_${createHash("sha256").update(serviceKey).digest("hex").slice(0, 5)}`;
+  return {
+    name: matching("name", /^[\w!#$%&'*+.^`|~-]+$/) ?? defaultName,
+    path: matching("path", /^\/[!-:<-~]*$/) ?? "/",
+    ...defined("maxAgeSeconds", Number(matching("maxage", /^\d{1,10}$/) ?? 0) || undefined),
+  };
+}
