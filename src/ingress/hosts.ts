@@ -6,7 +6,7 @@ export interface PlacedRoute {
   readonly route: HttpRoute;
 }
 
-const typeOrder: Readonly<Record<HttpPathMatch["type"], number>> = { exact: 0, prefix: 1, regex: 1 };
+const typeOrder: Readonly<Record<HttpPathMatch["type"], number>> = { exact: 0, prefix: 1, textPrefix: 1, regex: 1 };
 
 /** Exact paths first, then the longest; then who asks for more of the request. Equals stay in their order: the older one first. */
 export function compareRoutes(a: HttpRoute, b: HttpRoute): number {
@@ -18,6 +18,12 @@ export function compareRoutes(a: HttpRoute, b: HttpRoute): number {
     (b.headers?.length ?? 0) - (a.headers?.length ?? 0) ||
     (b.query?.length ?? 0) - (a.query?.length ?? 0)
   );
+}
+
+/** ingress-nginx tries regular expressions of equal length in reverse alphabetical order. */
+function compareRegexes({ path: a }: HttpRoute, { path: b }: HttpRoute): number {
+  if (a.type !== "regex" || b.type !== "regex") return Number(a.type === "regex") - Number(b.type === "regex");
+  return a.value === b.value ? 0 : a.value > b.value ? -1 : 1;
 }
 
 /** Whether what holds for `pattern` holds for `host` too: "*.example.com" for "a.example.com" by one label. */
@@ -38,7 +44,7 @@ export function ingressHosts(rules: readonly PlacedRoute[], lastResorts: readonl
     else byHost.set(host, [route]);
   }
   for (const { host } of lastResorts) if (!byHost.has(host)) byHost.set(host, []);
-  for (const routes of byHost.values()) routes.sort(compareRoutes);
+  for (const routes of byHost.values()) routes.sort((a, b) => compareRoutes(a, b) || compareRegexes(a, b));
   return [...byHost.keys()].sort().map((name) => {
     const lessExact =
       name === "" ? [name] : name.startsWith("*.") ? [name, ""] : [name, `*${name.replace(/^[^.]+/, "")}`, ""];

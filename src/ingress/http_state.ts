@@ -1,4 +1,5 @@
 import type { HttpAccessFilter } from "./http_access.ts";
+import type { AffinityCookie, HttpCanary, HttpTemplate, NginxFilter } from "./http_nginx.ts";
 import type { HttpSettings } from "./http_settings.ts";
 
 /**
@@ -73,7 +74,9 @@ export type HttpPathMatch =
   | { readonly type: "exact"; readonly value: string }
   /** Element by element: "/foo" fits "/foo", "/foo/" and "/foo/bar", not "/foobar". */
   | { readonly type: "prefix"; readonly value: string }
-  /** Anchored at the start. */
+  /** Character by character: "/foo" also matches "/foobar". */
+  | { readonly type: "textPrefix"; readonly value: string }
+  /** PCRE syntax, anchored at the start. */
   | { readonly type: "regex"; readonly value: string; readonly ignoreCase?: boolean };
 
 export interface HttpValueMatch {
@@ -100,18 +103,24 @@ export interface HttpBackend {
   /** What its pods speak; "h2c" for gRPC. */
   readonly protocol: "http" | "https" | "h2c" | "h2";
   readonly filters?: readonly HttpFilter[];
-  /** A client that shows the cookie comes to the same endpoint again. */
-  readonly affinityCookie?: { readonly name: string; readonly maxAgeSeconds?: number; readonly path?: string };
+  readonly affinityCookie?: AffinityCookie;
+  /** Requests with the same key reach the same endpoint. */
+  readonly hashBy?: HttpTemplate;
+  /** It takes these requests from the route's first backend. Its weight is 0. */
+  readonly canary?: HttpCanary;
 }
 
 export interface HttpHeaderChange {
   readonly set?: readonly { readonly name: string; readonly value: string }[];
   readonly add?: readonly { readonly name: string; readonly value: string }[];
   readonly remove?: readonly string[];
+  /** For a response: applies only to these status codes. */
+  readonly statuses?: readonly number[];
 }
 
 export type HttpFilter =
   | HttpAccessFilter
+  | NginxFilter
   | { readonly type: "requestHeaders"; readonly change: HttpHeaderChange }
   | { readonly type: "responseHeaders"; readonly change: HttpHeaderChange }
   /** Absent parts stay the request's. Answers by itself. */
@@ -138,9 +147,10 @@ export type HttpFilter =
   /** Answers by itself: an authority's challenge, or a fault that people shall see. */
   | { readonly type: "answer"; readonly status: number; readonly body?: string; readonly contentType?: string };
 
+/** The value is percent-encoded. */
 export type HttpPathChange =
   | { readonly type: "full"; readonly value: string }
   /** What the route's prefix matched is replaced. */
   | { readonly type: "prefix"; readonly value: string }
-  /** With $1 … of the route's regular expression. */
+  /** With $1 … of the route's regular expression. Only in state files of earlier releases. */
   | { readonly type: "regex"; readonly value: string };

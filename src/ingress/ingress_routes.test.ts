@@ -183,6 +183,6 @@ test("A rewrite takes groups of a regular expression, or replaces the whole path
   expect(answerFor(plain, host, "/API/x")).toBe("api");
   expect(answerFor(plain, host, "/apis")).toBe("404");
   expect(routeFor(plain, host, "/api/x")?.filters).toEqual([
-    { type: "rewrite", path: { type: "regex", value: "/$2" } },
+    { type: "nginxRewrite", path: ["/", { variable: "capture", group: 2 }], keepsQuery: true },
   ]);
 });

@@ -1,27 +1,29 @@
+import type { ConfigMap } from "../kinds/core/config_map.ts";
 import type { Secret } from "../kinds/core/secret.ts";
 import type { Observed } from "../kinds/kind.ts";
-import type { HTTPIngressPath, Ingress, IngressBackend } from "../kinds/networking/ingress.ts";
+import type { Ingress } from "../kinds/networking/ingress.ts";
 import type { IngressClass } from "../kinds/networking/ingress_class.ts";
-import type { DeepReadonly } from "../kinds/schema.ts";
-import { accessFilters } from "./annotations/access.ts";
-import { closed, mustClose } from "./annotations/closing.ts";
-import { Annotations } from "./annotations/reader.ts";
-import { ingressHosts, type PlacedRoute } from "./hosts.ts";
-import type { HttpBackend, HttpCertificate, HttpFilter, HttpHost, HttpPathMatch, HttpRoute } from "./http_state.ts";
+import { certificateHosts } from "./annotations/certificate_hosts.ts";
+import { closedHosts } from "./annotations/closed_hosts.ts";
+import type { PlacedRoute } from "./hosts.ts";
+import type { HttpCertificate, HttpFilter, HttpHost } from "./http_state.ts";
 import { HostCertificates } from "./ingress_certificates.ts";
 import { classNameOf, servedIngresses } from "./ingress_classes.ts";
-import { type IngressSettings, ingressSettings } from "./nginx_annotations.ts";
 import { challengePath, challengeSecret, challengesIn, tlsModeOf } from "./own_tls.ts";
 import type { Report } from "./report.ts";
-import { findServicePort, type ServiceObjects } from "./service_backends.ts";
+import { Canaries } from "./rules/canaries.ts";
+import { listenerHosts } from "./rules/listener_table.ts";
+import { parseIngress } from "./rules/parsed_ingress.ts";
+import type { ServiceObjects } from "./service_backends.ts";
 
 export interface IngressObjects extends ServiceObjects {
   readonly ingresses: readonly Observed<Ingress>[];
   readonly classes: readonly Observed<IngressClass>[];
   secret(namespace: string, name: string): Observed<Secret> | undefined;
+  configMap?(namespace: string, name: string): Observed<ConfigMap> | undefined;
 }
 
-/** What people shall know of an Ingress, as an event of it. */
+/** An event to raise on an Ingress. */
 export interface IngressFinding {
   readonly ingress: Observed<Ingress>;
   readonly type: "Normal" | "Warning";
@@ -30,7 +32,7 @@ export interface IngressFinding {
 }
 
 export interface IngressRoutes {
-  /** Those that are Wherry's, the oldest first. */
+  /** The Ingresses that Wherry serves, the oldest first. */
   readonly served: readonly Observed<Ingress>[];
   /** For plain HTTP, and for HTTPS. */
   readonly plain: readonly HttpHost[];
@@ -39,15 +41,16 @@ export interface IngressRoutes {
   readonly findings: readonly IngressFinding[];
 }
 
-const plainRedirect: HttpFilter = { type: "redirect", scheme: "https", status: 308 };
-
-/** Ingresses to routes: a function of its input, whatever its order. `nowMs` only says which certificates have ended. */
+/** Translates Ingresses to routes. The order of the input does not matter. `nowMs` decides which certificates have expired. */
 export function ingressRoutes(objects: IngressObjects, nowMs: number): IngressRoutes {
   const servingOf = servedIngresses(objects.classes);
   const served = objects.ingresses.filter((ingress) => servingOf(ingress) !== undefined).sort(olderFirst);
-  const findings: IngressFinding[] = [];
+  // A rule is read once for each listener, but its problems are reported once.
+  const findings = new Map<string, IngressFinding>();
   const reporter = (ingress: Observed<Ingress>, type: IngressFinding["type"] = "Warning"): Report => {
-    return (reason, message) => findings.push({ ingress, type, reason, message });
+    const { namespace, name } = ingress.metadata;
+    return (reason, message) =>
+      findings.set(`${namespace}/${name} ${reason} ${message}`, { ingress, type, reason, message });
   };
   const certificates = new HostCertificates(nowMs);
   for (const ingress of served) {
@@ -60,23 +63,21 @@ export function ingressRoutes(objects: IngressObjects, nowMs: number): IngressRo
       );
   }
 
-  const table = new IngressTable();
-  if (served.some((ingress) => tlsModeOf(ingress) === "auto")) table.answerChallenges(objects);
-  for (const ingress of served) new IngressReader(ingress, objects, table, reporter(ingress)).read();
-  const sentToHttps = ({ host, route }: PlacedRoute): PlacedRoute => {
-    const how = table.httpsRedirectOf(route);
-    const isSent = how === "always" || (how === "withTls" && certificates.has(host));
-    if (!isSent || route.path.value.startsWith(challengePath)) return { host, route };
-    const { key, path } = route;
-    return { host, route: { key, path, filters: [plainRedirect], backends: [] } };
-  };
-  return {
-    served,
-    plain: ingressHosts(table.rules.map(sentToHttps), table.lastResorts.map(sentToHttps)),
-    secure: ingressHosts(table.rules, table.lastResorts),
-    certificates: certificates.list(),
-    findings,
-  };
+  const parsed = served.map((ingress) => parseIngress({ ingress, objects, report: reporter(ingress) }));
+  const mains = parsed.filter(({ settings }) => settings.canary === undefined);
+  const canaries = new Canaries(parsed);
+  const challenges = served.some((ingress) => tlsModeOf(ingress) === "auto") ? challengeRoutes(objects) : [];
+  const closeHosts = closedHosts(served, reporter);
+  const withClientCertificates = certificateHosts(served, objects, reporter);
+  const hasCertificate = (host: string) => certificates.has(host);
+  const hostsOf = (isSecure: boolean) =>
+    withClientCertificates(
+      closeHosts(listenerHosts(mains, challenges, { isSecure, hasCertificate, canaries })),
+      isSecure,
+    );
+  const [plain, secure] = [hostsOf(false), hostsOf(true)];
+  canaries.reportUnused();
+  return { served, plain, secure, certificates: certificates.list(), findings: [...findings.values()] };
 }
 
 function olderFirst({ metadata: a }: Observed<Ingress>, { metadata: b }: Observed<Ingress>): number {
@@ -84,170 +85,12 @@ function olderFirst({ metadata: a }: Observed<Ingress>, { metadata: b }: Observe
   return `${a.namespace}/${a.name}` < `${b.namespace}/${b.name}` ? -1 : 1;
 }
 
-/** Who has which host and path. */
-class IngressTable {
-  readonly rules: PlacedRoute[] = [];
-  readonly lastResorts: PlacedRoute[] = [];
-  readonly #owners = new Map<string, Observed<Ingress>>();
-  readonly #redirects = new Map<HttpRoute, IngressSettings["httpsRedirect"]>();
-
-  /** The Ingress that has the place already, if there is one. */
-  claim(ingress: Observed<Ingress>, place: string): Observed<Ingress> | undefined {
-    const owner = this.#owners.get(place);
-    if (owner === undefined) this.#owners.set(place, ingress);
-    return owner;
-  }
-
-  put(to: PlacedRoute[], placed: PlacedRoute, httpsRedirect: IngressSettings["httpsRedirect"]): void {
-    to.push(placed);
-    this.#redirects.set(placed.route, httpsRedirect);
-  }
-
-  /** Before any Ingress: what an authority wants to hear is nobody's path. */
-  answerChallenges(objects: IngressObjects): void {
-    const { namespace, name } = challengeSecret;
-    for (const { host, token, answer } of challengesIn(objects.secret(namespace, name)?.data)) {
-      const path = { type: "exact", value: `${challengePath}${token}` } as const;
-      const filters: HttpFilter[] = [{ type: "answer", status: 200, body: answer, contentType: "text/plain" }];
-      this.rules.push({ host, route: { key: `acme/${host}`, path, filters, backends: [] } });
-    }
-  }
-
-  httpsRedirectOf(route: HttpRoute): IngressSettings["httpsRedirect"] {
-    return this.#redirects.get(route) ?? "never";
-  }
-}
-
-/** One Ingress, into the table. */
-class IngressReader {
-  readonly #ingress: Observed<Ingress>;
-  readonly #objects: IngressObjects;
-  readonly #table: IngressTable;
-  readonly #report: Report;
-  readonly #settings: IngressSettings;
-  readonly #guards: readonly HttpFilter[];
-  readonly #key: string;
-  #count = 0;
-
-  constructor(ingress: Observed<Ingress>, objects: IngressObjects, table: IngressTable, report: Report) {
-    this.#ingress = ingress;
-    this.#objects = objects;
-    this.#table = table;
-    this.#report = report;
-    const given = new Annotations(ingress.metadata.annotations ?? {});
-    const context = { ingress, objects, report };
-    this.#settings = ingressSettings(given, context);
-    this.#key = `ingress/${ingress.metadata.namespace}/${ingress.metadata.name}`;
-    // A CORS preflight carries no credentials, so it comes before authentication.
-    const { cors } = this.#settings;
-    const guards = [...(cors === undefined ? [] : [cors]), ...accessFilters(given, context)];
-    this.#guards = mustClose(given, context) ? [closed] : guards;
-  }
-
-  read(): void {
-    const { rules = [], defaultBackend } = this.#ingress.spec;
-    if (this.#settings.isCanary) {
-      this.#report(
-        "CanaryIgnored",
-        "canary releases are not served: an HTTPRoute shares calls by the weights of its back ends",
-      );
-      return;
-    }
-    const hosts = new Set<string>();
-    for (const { host = "", http } of rules) {
-      const name = host.toLowerCase();
-      hosts.add(name);
-      for (const path of http?.paths ?? []) this.#rule(name, path);
-    }
-    for (const host of hosts) this.#appRoot(host);
-    if (defaultBackend === undefined) return;
-    const route = this.#routeTo(defaultBackend, { type: "prefix", value: "/" });
-    // Its own hosts ask it before anybody else's.
-    for (const host of new Set([...hosts, ""])) {
-      const owner = this.#table.claim(this.#ingress, `default ${host}`);
-      if (owner === undefined) this.#put(this.#table.lastResorts, host, route);
-      else if (host === "" && hosts.size === 0)
-        this.#report("DefaultBackendTaken", `the default back end is that of the older Ingress ${nameOf(owner)}`);
-    }
-  }
-
-  #rule(host: string, path: DeepReadonly<HTTPIngressPath>): void {
-    const match = pathMatch(path, this.#settings);
-    const owner = this.#table.claim(this.#ingress, `${host} ${match.type} ${match.value}`);
-    if (owner !== undefined) {
-      const place = `${host || "every host"}, path ${path.path || "/"}`;
-      if (owner !== this.#ingress)
-        this.#report(
-          "PathTaken",
-          `${place}: the older Ingress ${nameOf(owner)} has it, and this one is not asked: take it out of one of them`,
-        );
-      return;
-    }
-    this.#put(this.#table.rules, host, this.#routeTo(path.backend, match));
-  }
-
-  #appRoot(host: string): void {
-    const { appRoot } = this.#settings;
-    const path = { type: "exact", value: "/" } as const;
-    if (appRoot === undefined || this.#table.claim(this.#ingress, `${host} exact /`) !== undefined) return;
-    const filters: HttpFilter[] = [{ type: "redirect", path: { type: "full", value: appRoot }, status: 302 }];
-    this.#put(this.#table.rules, host, { key: this.#nextKey(), path, filters, backends: [] });
-  }
-
-  #put(to: PlacedRoute[], host: string, route: HttpRoute): void {
-    this.#table.put(to, { host, route }, this.#settings.httpsRedirect);
-  }
-
-  #nextKey(): string {
-    return `${this.#key}/${this.#count++}`;
-  }
-
-  #routeTo(backend: DeepReadonly<IngressBackend>, path: HttpPathMatch): HttpRoute {
-    const { redirect, limits, rewriteTarget } = this.#settings;
-    const key = this.#nextKey();
-    if (redirect !== undefined) return { key, path, filters: [redirect], backends: [] };
-    const filters = [...this.#guards];
-    if (rewriteTarget !== undefined) {
-      const type = path.type === "regex" ? "regex" : "full";
-      filters.push({ type: "rewrite", path: { type, value: rewriteTarget } });
-    }
-    return {
-      key,
-      path,
-      ...(filters.length === 0 ? {} : { filters }),
-      backends: [this.#backend(backend)],
-      ...limits,
-    };
-  }
-
-  #backend({ service, resource }: DeepReadonly<IngressBackend>): HttpBackend {
-    const { namespace = "" } = this.#ingress.metadata;
-    const shared = { weight: 1, ...this.#settings.backend };
-    if (service === undefined) {
-      this.#report("BackendUnknown", `a back end of kind ${resource?.kind} is not served: only Services are`);
-      return { ...shared, key: `${namespace}/${resource?.name}`, endpoints: [] };
-    }
-    const port = service.port?.name || service.port?.number || 0;
-    const found = findServicePort(this.#objects, namespace, service.name, port);
-    if ("problem" in found) this.#report("BackendMissing", found.problem);
-    return {
-      ...shared,
-      key: `${namespace}/${service.name}:${port}`,
-      ...("problem" in found ? { endpoints: [] } : found.target),
-    };
-  }
-}
-
-const nameOf = ({ metadata }: Observed<Ingress>) => `${metadata.namespace}/${metadata.name}`;
-
-/** "/foo/" and "/foo" are one prefix. What has the signs of a regular expression is one where the annotations say that there are any. */
-function pathMatch(
-  { path = "", pathType }: DeepReadonly<HTTPIngressPath>,
-  { hasRegexPaths, rewriteTarget }: IngressSettings,
-): HttpPathMatch {
-  const value = path || "/";
-  if (pathType === "Exact") return { type: "exact", value };
-  if ((hasRegexPaths || rewriteTarget !== undefined) && /[\\^$*+?()[\]{}|]/.test(value))
-    return { type: "regex", value, ignoreCase: true };
-  return { type: "prefix", value: value.replace(/(?<=.)\/+$/, "") };
+/** The responses to pending ACME challenges. They take precedence over every Ingress. */
+function challengeRoutes(objects: IngressObjects): PlacedRoute[] {
+  const { namespace, name } = challengeSecret;
+  return challengesIn(objects.secret(namespace, name)?.data).map(({ host, token, answer }) => {
+    const path = { type: "exact", value: `${challengePath}${token}` } as const;
+    const filters: HttpFilter[] = [{ type: "answer", status: 200, body: answer, contentType: "text/plain" }];
+    return { host, route: { key: `acme/${host}`, path, filters, backends: [] } };
+  });
 }

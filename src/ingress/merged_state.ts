@@ -1,6 +1,6 @@
 import type { GatewayRoutes } from "./gateway/gateway_routes.ts";
 import { compareRoutes } from "./hosts.ts";
-import type { HttpHost, HttpListener, HttpState } from "./http_state.ts";
+import type { HttpHost, HttpListener, HttpRoute, HttpState } from "./http_state.ts";
 import type { IngressRoutes } from "./ingress_routes.ts";
 
 /** Ingresses and Gateways share the node's ports and hosts. `hasIngresses`: ports 80 and 443 are open though no Gateway asks for them. */
@@ -29,7 +29,21 @@ function merged(ofIngresses: readonly HttpHost[], ofGateways: readonly HttpHost[
   for (const host of ofGateways) {
     const before = hosts.get(host.name);
     if (before === undefined) hosts.set(host.name, host);
-    else hosts.set(host.name, { ...host, routes: [...before.routes, ...host.routes].sort(compareRoutes) });
+    else hosts.set(host.name, { ...host, routes: interleaved(before.routes, host.routes) });
   }
   return [...hosts.values()];
+}
+
+/**
+ * Each list keeps its order. Sorting them together would move a rule without a host ahead of the host's own rules, and
+ * so past their access control.
+ */
+function interleaved(ofIngresses: readonly HttpRoute[], ofGateways: readonly HttpRoute[]): HttpRoute[] {
+  const routes: HttpRoute[] = [];
+  const waiting = [...ofGateways];
+  for (const route of ofIngresses) {
+    const stop = waiting.findIndex((other) => compareRoutes(other, route) >= 0);
+    routes.push(...waiting.splice(0, stop < 0 ? waiting.length : stop), route);
+  }
+  return [...routes, ...waiting];
 }

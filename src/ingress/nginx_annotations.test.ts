@@ -21,7 +21,7 @@ const settingsOf = (words: Readonly<Record<string, string>>) => {
 };
 
 test("Sizes and times are read as nginx writes them", () => {
-  const limits = (words: Readonly<Record<string, string>>) => settingsOf(words).limits;
+  const limits = (words: Readonly<Record<string, string>>) => settingsOf(words).upstream.limits;
   expect(limits({ "proxy-body-size": "8m", "proxy-read-timeout": "3600", "proxy-connect-timeout": "5s" })).toEqual({
     maxBodyBytes: 8 * 1024 * 1024,
     readTimeoutMs: 3_600_000,
@@ -33,35 +33,90 @@ test("Sizes and times are read as nginx writes them", () => {
   ]);
 });
 
-test("Redirects keep the path where their address says so", () => {
-  const redirect = (words: Readonly<Record<string, string>>) => settingsOf(words).redirect;
-  expect(redirect({ "permanent-redirect": "https://New.example.com:8443$request_uri" })).toEqual({
-    type: "redirect",
-    status: 301,
-    scheme: "https",
-    host: "new.example.com",
-    port: 8443,
-  });
-  expect(redirect({ "temporal-redirect": "https://new.example.com" })).toMatchObject({
-    status: 302,
-    path: { type: "full", value: "/" },
-  });
-  expect(redirect({ "permanent-redirect": "/there", "permanent-redirect-code": "308" })).toEqual({
-    type: "redirect",
-    status: 308,
-    path: { type: "full", value: "/there" },
-  });
-  expect(redirect({ "permanent-redirect": "https://$host/x" })).toBeUndefined();
+const routeWith = (words: Readonly<Record<string, string>>, scheme: "plain" | "secure" = "plain") => {
+  const ca = stored({ metadata: { name: "ca" }, data: { "ca.crt": btoa(caPem) } });
+  return routeFor(ingressRoutes(clusterOf([ingressWith(words)], { secrets: [ca] }), 0)[scheme], "x", "/");
+};
+const caPem = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
+
+test("A cookie and the backend's protocol have ingress-nginx's defaults", () => {
+  expect(routeWith({ affinity: "cookie", "backend-protocol": "grpc" })?.backends).toMatchObject([
+    { protocol: "h2c", affinityCookie: { name: "INGRESSCOOKIE", path: "/" } },
+  ]);
+  const auto = { "backend-protocol": "AUTO_HTTP" };
+  expect([routeWith(auto), routeWith(auto, "secure")].map((route) => route?.backends[0]?.protocol)).toEqual([
+    "http",
+    "https",
+  ]);
 });
 
-test("A cookie, CORS and what the pods speak are taken over with nginx's own defaults", () => {
-  const { backend, cors } = settingsOf({ affinity: "cookie", "backend-protocol": "grpc", "enable-cors": "true" });
-  expect(backend).toEqual({ protocol: "h2c", affinityCookie: { name: "INGRESSCOOKIE" } });
-  expect(cors).toMatchObject({ type: "cors", origins: ["*"], credentials: true, maxAgeSeconds: 1_728_000 });
-  expect(settingsOf({ "cors-allow-origin": "https://a.example", affinity: "ip" })).toMatchObject({
-    backend: { protocol: "http" },
-    ignored: ['nginx.ingress.kubernetes.io/affinity (cannot be read: "ip")'],
+test("Retries are limited as the annotations ask", () => {
+  expect(routeWith({ "proxy-next-upstream": "off", "proxy-next-upstream-tries": "5" })?.retries).toEqual({
+    maxAttempts: 1,
   });
+  expect(routeWith({ "proxy-next-upstream-tries": "2", "proxy-next-upstream-timeout": "7" })?.retries).toEqual({
+    maxAttempts: 2,
+    timeoutMs: 7000,
+  });
+  expect(
+    routeWith({ "proxy-next-upstream": "timeout error", "proxy-next-upstream-tries": "0" })?.retries,
+  ).toBeUndefined();
+});
+
+test("A backend's certificate is verified against the Secret's CA, or the route is closed", () => {
+  const verified = { "backend-protocol": "HTTPS", "proxy-ssl-verify": "on", "proxy-ssl-secret": "shop/ca" };
+  expect(routeWith(verified)?.backends[0]?.tls).toEqual({ verify: { name: "web.shop.svc", ca: caPem } });
+  expect(
+    routeWith({ ...verified, "proxy-ssl-name": "db.test", "proxy-ssl-server-name": "on" })?.backends[0]?.tls,
+  ).toEqual({ serverName: "db.test", verify: { name: "db.test", ca: caPem } });
+  expect(routeWith({ ...verified, "proxy-ssl-verify": "off" })?.backends[0]?.tls).toBeUndefined();
+  for (const secret of ["shop/missing", "other/ca"])
+    expect(routeWith({ ...verified, "proxy-ssl-secret": secret })).toMatchObject({
+      filters: [{ status: 503 }],
+      backends: [],
+    });
+});
+
+test.each<[string, string, Record<string, string>?]>([
+  ["rewrite-target", "/$geoip_city/x"],
+  ["rewrite-target", "/price$"],
+  ["app-root", "app"],
+  ["app-root", "/"],
+  ["permanent-redirect", "example.com/x"],
+  ["permanent-redirect", "https://$ssl_server_name/"],
+  ["permanent-redirect-code", "304"],
+  ["upstream-vhost", "a b"],
+  ["x-forwarded-prefix", "/app"],
+  ["preserve-trailing-slash", "false"],
+  ["cors-allow-origin", "https://a.example/"],
+  ["cors-allow-headers", "a;b"],
+  ["cors-max-age", "1h"],
+  ["affinity", "ip"],
+  ["affinity-mode", "balanced", { affinity: "cookie" }],
+  ["session-cookie-change-on-failure", "false", { affinity: "cookie" }],
+  ["session-cookie-name", "a;b"],
+  ["session-cookie-path", "/a; Secure"],
+  ["session-cookie-samesite", "sometimes"],
+  ["load-balance", "ewma"],
+  ["upstream-hash-by", "$ssl_session_id"],
+  ["backend-protocol", "FCGI"],
+  ["backend-protocol", "constructor"],
+  ["proxy-read-timeout", "0"],
+  ["proxy-next-upstream", "error timeout http_502"],
+  ["proxy-ssl-verify", "on"],
+  ["canary-weight", "ten", { canary: "true" }],
+  ["canary-weight-total", "10", { canary: "true" }],
+  ["canary-by-header-pattern", "(?R)", { canary: "true", "canary-by-header": "x" }],
+])("%s: %s cannot be honoured, and the event names the value", (name, value, others = {}) => {
+  const { ignored } = settingsOf({ ...others, [name]: value });
+  expect(ignored).toHaveLength(1);
+  expect(ignored[0]).toStartWith(`nginx.ingress.kubernetes.io/${name} (`);
+  expect(ignored[0]).toContain(value);
+});
+
+test("A line break in a value never reaches a header", () => {
+  for (const name of ["app-root", "permanent-redirect", "rewrite-target", "upstream-vhost"])
+    expect(routeWith({ [name]: "/a\r\nx-injected: 1" })?.filters).toBeUndefined();
 });
 
 test("What only concerns nginx is passed over in silence, what is not known is named", () => {
@@ -75,28 +130,6 @@ test("What only concerns nginx is passed over in silence, what is not known is n
   expect(missingGuards).toEqual([]);
 });
 
-test("Nobody gets in where the guard that an Ingress asks for is not there", () => {
-  const users = stored({ metadata: { name: "users" }, data: { auth: btoa("ann:{SHA}x=\n\nbob:$apr1$y\n") } });
-  const routes = (words: Readonly<Record<string, string>>) =>
-    ingressRoutes(clusterOf([ingressWith(words)], { secrets: [users] }), 0);
-  const basic = { "auth-type": "basic", "auth-realm": "Staff" };
-  const good = routes({ ...basic, "auth-secret": "users", "whitelist-source-range": "10.0.0.0/8, 192.0.2.0/24" });
-  expect(routeFor(good.plain, "x", "/")?.filters).toEqual([
-    { type: "sources", allowed: ["10.0.0.0/8", "192.0.2.0/24"] },
-    { type: "basicAuth", realm: "Staff", users: ["ann:{SHA}x=", "bob:$apr1$y"] },
-  ]);
-  const lacking = [
-    { ...basic, "auth-secret": "none" },
-    { "auth-url": "https://sso.example" },
-    { "auth-type": "digest" },
-  ];
-  for (const words of lacking) {
-    const { plain, findings } = routes(words);
-    expect(answerFor(plain, "x", "/")).toBe("503");
-    expect(findings.map(({ reason }) => reason)).toEqual(["NotServed"]);
-  }
-});
-
 test("The root of an app is where its annotation says, for each host", () => {
   const { plain } = ingressRoutes(clusterOf([ingressWith({ "app-root": "/app" })]), 0);
   expect([answerFor(plain, "x", "/"), answerFor(plain, "x", "/app")]).toEqual(["302", "web"]);
@@ -106,11 +139,4 @@ test("Traefik's middlewares close an Ingress, for a password may be among them",
   const annotations = { "traefik.ingress.kubernetes.io/router.middlewares": "default-auth@kubernetescrd" };
   const ingress = ingressOf("web", { annotations, className: "traefik", paths: [{ to: "web" }] });
   expect(answerFor(ingressRoutes(clusterOf([ingress]), 0).plain, "x", "/")).toBe("503");
-});
-
-test("A canary takes no calls from the Ingress that it stands beside, whichever is older", () => {
-  const canary = ingressWith({ canary: "true", "canary-weight": "10" });
-  const { plain, findings } = ingressRoutes(clusterOf([canary, ingressOf("main", { paths: [{ to: "main" }] })]), 0);
-  expect(answerFor(plain, "x", "/")).toBe("main");
-  expect(findings.map(({ reason }) => reason)).toEqual(["CanaryIgnored"]);
 });

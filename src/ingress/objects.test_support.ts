@@ -98,6 +98,7 @@ export function routeFor(hosts: readonly HttpHost[], host: string, path: string)
     hosts.find(({ name }) => name === "");
   return table?.routes.find(({ path: { type, value, ...more } }) => {
     if (type === "exact") return path === value;
+    if (type === "textPrefix") return path.startsWith(value);
     if (type === "prefix") return value === "/" || path === value || path.startsWith(`${value}/`);
     return new RegExp(`^(?:${value})`, "ignoreCase" in more ? "i" : "").test(path);
   });
@@ -108,7 +109,8 @@ export function answerFor(hosts: readonly HttpHost[], host: string, path: string
   const route = routeFor(hosts, host, path);
   if (route === undefined) return "404";
   for (const filter of route.filters ?? [])
-    if (filter.type === "redirect" || filter.type === "answer") return `${filter.status}`;
+    if (filter.type === "redirect" || filter.type === "nginxRedirect" || filter.type === "answer")
+      return `${filter.status}`;
   const address = route.backends[0]?.endpoints[0]?.address;
   return address === undefined ? "503" : address.replace("pod-of-", "");
 }

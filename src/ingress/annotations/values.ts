@@ -6,7 +6,7 @@ export const words = (text: string): string[] =>
     .map((word) => word.trim())
     .filter((word) => word !== "");
 
-export const wholeNumber = (text: string): number | undefined => (/^\d+$/.test(text) ? Number(text) : undefined);
+export const wholeNumber = (text: string): number | undefined => (/^\d{1,15}$/.test(text) ? Number(text) : undefined);
 
 /** nginx' sizes: "8m", "512k", "1g", "0" for no limit. */
 export function bytes(text: string): number | undefined {
@@ -26,3 +26,12 @@ export function defined<K extends string, T>(name: K, value: T | undefined): { r
   // Sound: the one key is K.
   return (value === undefined ? {} : { [name]: value }) as { readonly [P in K]?: T };
 }
+
+/** Returns a parser that accepts only text that matches `pattern`. */
+export const matching =
+  (pattern: RegExp) =>
+  (text: string): string | undefined =>
+    pattern.test(text) ? text : undefined;
+
+/** The name of a header or a cookie (RFC 9110, 5.6.2). */
+export const token = matching(/^[\w!#$%&'*+.^`|~-]+$/);

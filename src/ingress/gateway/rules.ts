@@ -3,10 +3,11 @@ import type { HTTPRoute, HttpRouteMatch, HttpRouteRule } from "../../kinds/gatew
 import type { ValueMatch } from "../../kinds/gateway/route.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import type { HttpPathMatch, HttpRoute, HttpValueMatch } from "../http_state.ts";
+import type { HttpFilter, HttpPathMatch, HttpRoute, HttpValueMatch } from "../http_state.ts";
+import { planRegex } from "../regex/regex_plan.ts";
 import { backendsOf, type Referring } from "./backends.ts";
 import { filtersOf } from "./filters.ts";
-import type { Finding, GatewayObjects } from "./gateway_objects.ts";
+import { type Finding, fails, type GatewayObjects } from "./gateway_objects.ts";
 
 /** What a route asks for, whatever it is attached to. */
 export interface ReadRules {
@@ -17,6 +18,9 @@ export interface ReadRules {
 
 type Matched = Pick<HttpRoute, "path" | "method" | "headers" | "query">;
 type Rule = DeepReadonly<Pick<HttpRouteRule, "filters" | "backendRefs" | "timeouts">>;
+
+/** A backend is not served without one of its filters. */
+const unsupported: HttpFilter = { type: "answer", status: 500, body: "Internal Server Error\n" };
 
 export function httpRules(route: Observed<HTTPRoute>, objects: GatewayObjects): ReadRules {
   const rules = (route.spec.rules ?? []).map((rule) => ({ rule, matches: (rule.matches ?? [{}]).map(httpMatch) }));
@@ -42,7 +46,8 @@ function readRules(
   const by: Referring = { kind, namespace, protocol, report: (problem) => problems.push(problem) };
   const routes = rules.flatMap(({ rule, matches }, index) => {
     const filters = filtersOf(rule.filters ?? [], by, objects);
-    const ofBackend = (ref: { readonly filters?: Rule["filters"] }) => filtersOf(ref.filters ?? [], by, objects) ?? [];
+    const ofBackend = (ref: { readonly filters?: Rule["filters"] }) =>
+      filtersOf(ref.filters ?? [], by, objects) ?? [unsupported];
     const backends = backendsOf(rule.backendRefs ?? [], ofBackend, by, objects);
     const { request, backendRequest } = rule.timeouts ?? {};
     const [requestTimeoutMs, responseTimeoutMs] = [durationMs(request), durationMs(backendRequest)];
@@ -54,9 +59,20 @@ function readRules(
       ...(requestTimeoutMs === undefined ? {} : { requestTimeoutMs }),
       ...(responseTimeoutMs === undefined ? {} : { responseTimeoutMs }),
     };
+    problems.push(...matches.flatMap(regexProblems));
     return matches.map((match): HttpRoute => ({ ...shared, ...match }));
   });
   return { routes, problems };
+}
+
+/** A regular expression that cannot be used matches no request. */
+function regexProblems({ path, headers = [], query = [] }: Matched): Finding[] {
+  return [path, ...headers, ...query].flatMap((match) => {
+    if (match.type !== "regex") return [];
+    const plan = planRegex(match.value, match === path ? "start" : "whole");
+    if (!("problem" in plan)) return [];
+    return [fails("Accepted", "UnsupportedValue", `cannot use the regular expression ${match.value}: ${plan.problem}`)];
+  });
 }
 
 function httpMatch({ path = {}, method, headers, queryParams }: DeepReadonly<HttpRouteMatch>): Matched {

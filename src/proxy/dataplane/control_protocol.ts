@@ -12,8 +12,8 @@ import { checkListener, protocolOf } from "./listener_protocol.ts";
 import { checkNamedService, checkNames } from "./names_protocol.ts";
 import type { ListChange, StateChange } from "./state_change.ts";
 
-/** 2 knows names, 3 HTTP, 4 exposures and changes: a proxy that does not is replaced. */
-export const protocolVersion = 4;
+/** 2 knows names, 3 HTTP, 4 exposures and changes, 5 ingress-nginx's filters. A proxy of another version is replaced. */
+export const protocolVersion = 5;
 export const maxLineBytes = 16 * 1024 * 1024;
 
 /** What the proxy says first. */

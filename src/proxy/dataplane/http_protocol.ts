@@ -1,3 +1,4 @@
+import { isAddress } from "../../ingress/cidr.ts";
 import { accessFilterTypes } from "../../ingress/http_access.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
 import { array, integer, ipv4, object, ProtocolError, port, text } from "./checks.ts";
@@ -41,7 +42,7 @@ function checkRoute(value: unknown, at: string): void {
   const route = object(value, at);
   text(route.key, `${at}.key`);
   const path = object(route.path, `${at}.path`);
-  oneOf(path.type, ["exact", "prefix", "regex"], `${at}.path.type`);
+  oneOf(path.type, ["exact", "prefix", "textPrefix", "regex"], `${at}.path.type`);
   text(path.value, `${at}.path.value`);
   each(route.backends, `${at}.backends`, checkBackend);
   checkFilters(route.filters, `${at}.filters`);
@@ -54,7 +55,8 @@ function checkBackend(value: unknown, at: string): void {
   oneOf(backend.protocol, ["http", "https", "h2c", "h2"], `${at}.protocol`);
   each(backend.endpoints, `${at}.endpoints`, (item, place) => {
     const endpoint = object(item, place);
-    ipv4(endpoint.address, `${place}.address`);
+    if (!isAddress(text(endpoint.address, `${place}.address`)))
+      throw new ProtocolError(`${place}.address is ${JSON.stringify(endpoint.address)}, want an IP address`);
     port(endpoint.port, `${place}.port`);
   });
   checkFilters(backend.filters, `${at}.filters`);
@@ -69,6 +71,10 @@ const filterTypes = [
   ...accessFilterTypes,
   "cors",
   "answer",
+  "nginxRewrite",
+  "nginxRedirect",
+  "nginxRequestHeader",
+  "nginxCors",
 ];
 
 function checkFilters(value: unknown, at: string): void {

@@ -1,17 +1,22 @@
-import type { HttpFilter, HttpHeaderChange, HttpRoute } from "../../../ingress/http_state.ts";
+import type { HttpHeaderChange, HttpRoute } from "../../../ingress/http_state.ts";
 import type { AccessControl, AccessVerdict } from "./access/access_control.ts";
+import { type Affinity, affinityOf } from "./affinity.ts";
 import { forwardedHeaders } from "./forwarded.ts";
 import { changeHeaders } from "./header_change.ts";
 import { chooseBackend, type LiveBackend, type LiveRoute } from "./live_route.ts";
 import { errorPage, type OwnAnswer } from "./pages.ts";
 import type { CallHead, Client, ClientRequest } from "./parties.ts";
 import { Plan } from "./plan.ts";
-import type { Match, RouteTable } from "./route_table.ts";
+import type { Match, NoMatch, RouteTable } from "./route_table.ts";
+import { inheritedGuards } from "./routing/inherited_guards.ts";
+import { patternsLoading } from "./routing/pattern.ts";
 
 export interface DecisionTools {
   /** In [0, 1). */
   readonly fraction: () => number;
   readonly requestId: () => string;
+  /** Wall-clock time. */
+  readonly nowMs: () => number;
   readonly access: AccessControl;
 }
 
@@ -29,6 +34,7 @@ export interface Decision {
     readonly backend: LiveBackend;
     readonly head: CallHead;
     readonly mirrors: readonly LiveBackend[];
+    readonly affinity: Affinity | undefined;
   };
 }
 
@@ -39,29 +45,34 @@ const answered = (status: number, match?: Match<LiveRoute>): Decision => ({
   answerChanges: none,
 });
 
-/** Asynchronous only where an access filter is. */
+const statusWithoutRoute: Readonly<Record<NoMatch, number>> = { badPath: 400, none: 404, tooLong: 414 };
+
+/** Asynchronous only if an access filter is, or while a regular expression engine is being loaded. */
 export function decide(
   client: Client,
   request: ClientRequest,
   table: RouteTable<LiveRoute>,
   tools: DecisionTools,
 ): Decision | Promise<Decision> {
+  const loading = patternsLoading();
+  if (loading !== undefined) return loading.then(() => decide(client, request, table, tools));
   const match = table.find(request);
-  if (match === "badPath") return answered(400);
-  if (match === "none") return answered(404);
+  if (typeof match === "string") return answered(statusWithoutRoute[match]);
   const { route, kept: live } = match;
   if (route.maxBodyBytes !== undefined && request.length > route.maxBodyBytes) return answered(413, match);
-  const backend = chooseBackend(live, tools.fraction);
-  const filters =
-    backend?.state.filters === undefined ? route.filters : [...(route.filters ?? []), ...backend.state.filters];
+  const backend = chooseBackend(live, request.headers, tools.fraction);
+  const affinity = backend && affinityOf(backend, { client, request, match }, tools.nowMs);
   const headers = () => forwardedHeaders(client, request, tools.requestId);
-  if (filters === undefined || filters.length === 0) {
+  if (route.filters === undefined && backend?.state.filters === undefined && match.alsoGuardedBy === undefined) {
     if (backend === undefined) return answered(500, match);
     const { method, target, authority, length, upgrade } = request;
     const head = { method, target, authority, headers: headers(), length, upgrade };
-    return { live, route, answerChanges: none, call: { backend, head, mirrors: none } };
+    return { live, route, answerChanges: none, call: { backend, head, mirrors: none, affinity } };
   }
 
+  const own = [...(route.filters ?? none), ...(backend?.state.filters ?? none)];
+  const inherited = inheritedGuards(match);
+  const filters = [...own, ...inherited.map(({ filter }) => filter)];
   const plan = new Plan(client, request, match, tools.fraction);
   const releases: (() => void)[] = [];
   const finish = (): Decision => {
@@ -72,20 +83,22 @@ export function decide(
     const { method, length, upgrade } = request;
     const head = { method, target, authority, headers: changed, length, upgrade };
     const mirrors = plan.mirrors.flatMap((mirror) => live.filterBackends.get(mirror) ?? []);
-    return { live, route, answerChanges, releases, call: { backend, head, mirrors } };
+    return { live, route, answerChanges, releases, call: { backend, head, mirrors, affinity } };
   };
-  const follow = (all: readonly HttpFilter[], from: number): Decision | Promise<Decision> => {
-    const stop = plan.follow(all, from);
+  const follow = (from: number): Decision | Promise<Decision> => {
+    const stop = plan.follow(filters, from);
     if (stop === undefined) return finish();
+    const otherMatch = stop.next > own.length ? inherited[stop.next - own.length - 1]?.match : undefined;
     const proceed = ({ denial, requestChange, responseChange, release }: AccessVerdict) => {
-      if (requestChange !== undefined) plan.requestChanges.push(requestChange);
+      // The identity headers of the route's own authentication take precedence over those of another route's.
+      if (requestChange !== undefined) plan.requestChanges[otherMatch ? "unshift" : "push"](requestChange);
       if (responseChange !== undefined) plan.answerChanges.push(responseChange);
       if (release !== undefined) releases.push(release);
       plan.answer = denial;
-      return follow(all, stop.next);
+      return follow(stop.next);
     };
-    const verdict = tools.access.check(stop.access, { client, request, match });
+    const verdict = tools.access.check(stop.access, { client, request, match: otherMatch ?? match });
     return verdict instanceof Promise ? verdict.then(proceed) : proceed(verdict);
   };
-  return follow(filters, 0);
+  return follow(0);
 }

@@ -1,7 +1,7 @@
 import { Buffer } from "node:buffer";
 import type { HttpHeaderChange, HttpRoute } from "../../../ingress/http_state.ts";
 import type { AccessLog } from "./access_log.ts";
-import { cookieValue, withCookie } from "./affinity.ts";
+import type { Affinity } from "./affinity.ts";
 import type { Deadlines, Expiring } from "./deadlines.ts";
 import { type Decision, type DecisionTools, decide } from "./decision.ts";
 import type { Edge } from "./edge/edge.ts";
@@ -52,6 +52,7 @@ export class Exchange implements ClientEvents, CallEvents, EndpointOutcome, Expi
   #live: LiveRoute | undefined;
   #route: HttpRoute | undefined;
   #backend: LiveBackend | undefined;
+  #affinity: Affinity | undefined;
   #head: CallHead | undefined;
   #endpoint: Endpoint | undefined;
   #tried: Set<Endpoint> | undefined;
@@ -130,6 +131,7 @@ export class Exchange implements ClientEvents, CallEvents, EndpointOutcome, Expi
     }
     if (route?.requestTimeoutMs !== undefined) this.#endMs = this.#startedMs + route.requestTimeoutMs;
     this.#backend = backend;
+    this.#affinity = call.affinity;
     this.#head = head;
     this.isGrpc =
       backend.state.protocol.startsWith("h2") &&
@@ -189,13 +191,7 @@ export class Exchange implements ClientEvents, CallEvents, EndpointOutcome, Expi
   }
 
   #pick(): Endpoint | undefined {
-    const { balancer, state } = this.#backend ?? {};
-    if (state?.affinityCookie !== undefined && this.#endpoint === undefined) {
-      const shown = cookieValue(this.#request, state.affinityCookie.name);
-      const same = balancer?.endpoints.find(({ token }) => token === shown);
-      if (same !== undefined) return same;
-    }
-    return balancer?.pick("", this.#tried);
+    return this.#affinity?.pick(this.#tried) ?? this.#backend?.balancer.pick("", this.#tried);
   }
 
   connected(connection: EndpointConnection): void {
@@ -349,8 +345,8 @@ export class Exchange implements ClientEvents, CallEvents, EndpointOutcome, Expi
   }
 
   answered(status: number, given: Headers, length: number, spellings?: Spellings): void {
-    const cookie = this.#backend?.state.affinityCookie;
-    const changed = cookie === undefined ? this.#changed(given) : this.#withCookie(given, cookie);
+    const filtered = this.#changed(given, status);
+    const changed = this.#affinity?.withCookie(filtered, this.#endpoint) ?? filtered;
     if (changed !== given && !areValidFields(changed)) {
       this.#letGo();
       this.#answerOwn(this.#invalid("response"));
@@ -367,15 +363,11 @@ export class Exchange implements ClientEvents, CallEvents, EndpointOutcome, Expi
     this.#client.answer(status, headers, this.isGrpc && length > 0 ? chunkedBody : length, spellings);
   }
 
-  #changed(headers: Headers): Headers {
-    return this.#answerChanges.length === 0 ? headers : this.#answerChanges.reduce(changeHeaders, headers);
-  }
-
-  #withCookie(headers: Headers, cookie: Parameters<typeof withCookie>[1]): Headers {
-    const changed = this.#changed(headers);
-    const endpoint = this.#endpoint;
-    if (endpoint === undefined || cookieValue(this.#request, cookie.name) === endpoint.token) return changed;
-    return withCookie(changed, cookie, endpoint, this.#client.entrance.isSecure);
+  #changed(headers: Headers, status: number): Headers {
+    if (this.#answerChanges.length === 0) return headers;
+    return this.#answerChanges
+      .filter(({ statuses }) => statuses?.includes(status) ?? true)
+      .reduce(changeHeaders, headers);
   }
 
   answerData(bytes: Uint8Array, from: number, to: number): void {
@@ -407,7 +399,7 @@ export class Exchange implements ClientEvents, CallEvents, EndpointOutcome, Expi
     this.#kept = undefined;
     this.#endMs = never;
     this.#responseDeadlineMs = never;
-    const client = this.#client.leaveHttp(withoutFraming(this.#changed(headers)), upgrade, spellings);
+    const client = this.#client.leaveHttp(withoutFraming(this.#changed(headers, 101)), upgrade, spellings);
     if (client === undefined) {
       wire.reset();
       this.#finish();
@@ -428,7 +420,7 @@ export class Exchange implements ClientEvents, CallEvents, EndpointOutcome, Expi
   }
 
   #answerOwn(answer: OwnAnswer): void {
-    const changed = withoutFraming(this.#changed(answer.headers));
+    const changed = withoutFraming(this.#changed(answer.headers, answer.status));
     const { status, headers, body } = areValidFields(changed)
       ? { ...answer, headers: changed }
       : this.#invalid("response");

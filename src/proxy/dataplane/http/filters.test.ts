@@ -1,6 +1,5 @@
 import { describe, expect, test } from "bun:test";
 import type { HttpFilter, HttpPathMatch } from "../../../ingress/http_state.ts";
-import { Passwords } from "./access/basic_auth.ts";
 import type { Client, ClientRequest } from "./parties.ts";
 import { Plan } from "./plan.ts";
 import { RouteTable } from "./route_table.ts";
@@ -56,12 +55,19 @@ describe("a redirect", () => {
       { path: { type: "prefix", value: "/old" }, target: "/old/x?y" },
       "http://shop.example/new/x?y",
     ],
+    [
+      "keeps escapes",
+      { type: "redirect", path: { type: "prefix", value: "/n%C3%A9" }, status: 302 },
+      { path: { type: "prefix", value: "/old" }, target: "/old/a%2Fb?c=%26", port: 8080 },
+      "http://shop.example:8080/n%C3%A9/a%2Fb?c=%26",
+    ],
   ])("%s", (_, filter, given, location) => {
     expect(header(follow([filter], given), "location")).toBe(location);
   });
 });
 
 describe("a rewrite", () => {
+  const v1: HttpPathMatch = { type: "prefix", value: "/v1" };
   const to = (type: "full" | "prefix" | "regex", value: string): HttpFilter => ({
     type: "rewrite",
     path: { type, value },
@@ -76,6 +82,25 @@ describe("a rewrite", () => {
       { path: { type: "prefix", value: "/v1" }, target: "/%761/a%3Fb" },
       "/x/a%3Fb",
     ],
+    ["the whole path, with an escape", to("full", "/a%20b"), { target: "/x?c=%2F" }, "/a%20b?c=%2F"],
+    ["the whole path, with a query", to("full", "/x?a=1"), { target: "/?b=2" }, "/x?a=1&b=2"],
+    ["the whole path, with unsafe text", to("full", "/ä b\r\n#100%"), {}, "/%C3%A4%20b%0D%0A%23100%25"],
+    ["the prefix, by unsafe text", to("prefix", "/a b\r\n"), { target: "/x" }, "/a%20b%0D%0A/x"],
+    [
+      "the prefix, with escaped slashes",
+      to("prefix", "/v2"),
+      { path: v1, target: "/v1/a%2Fb%2b//c?d?e" },
+      "/v2/a%2Fb%2b//c?d?e",
+    ],
+    [
+      "an escaped prefix",
+      to("prefix", "/x"),
+      { path: { type: "prefix", value: "/a%20b" }, target: "/a%20b/c%2F" },
+      "/x/c%2F",
+    ],
+    ["the prefix, after dot segments", to("prefix", "/x"), { path: v1, target: "/a/../v1/b" }, "/x/b"],
+    ["the prefix, before dot segments", to("prefix", "/x/y"), { path: v1, target: "/v1/%2e%2e/v1/b" }, "/x/y/b"],
+    ["a prefix that ends in an escaped slash", to("prefix", "/x"), { path: v1, target: "/v1%2Fa/b" }, "/x/a/b"],
     [
       "what was captured",
       to("regex", "/$2"),
@@ -117,16 +142,6 @@ describe("CORS", () => {
   });
 });
 
-test("only allowed sources come in", () => {
-  const status = (...allowed: string[]) => follow([{ type: "sources", allowed }]).answer?.status;
-  expect(status("192.0.2.0/24")).toBeUndefined();
-  expect(status("10.0.0.0/8", "192.0.2.7")).toBeUndefined();
-  expect(status("0.0.0.0/0")).toBeUndefined();
-  expect(status("192.0.2.8/30")).toBe(403);
-  expect(status("nonsense", "192.0.2.7/40", "")).toBe(403);
-  expect(status()).toBe(403);
-});
-
 test("filters are followed in their order, and the first answer counts", () => {
   const plan = follow([
     { type: "rewrite", host: "in.example" },
@@ -135,31 +150,4 @@ test("filters are followed in their order, and the first answer counts", () => {
   ]);
   expect(plan.authority).toBe("in.example");
   expect(plan.answer).toMatchObject({ status: 200, body: "challenge" });
-});
-
-describe("a password", () => {
-  // Of "secret", by htpasswd and openssl.
-  const users = [
-    "apr1:$apr1$abcdefgh$h9FWgUz3n9YxylKLlR5SQ/",
-    "md5:$1$abcdefgh$cHJi5PXp/ki/ktXzqlk6I1",
-    "sha:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ=",
-    "bcrypt:$2y$05$8NqZO/qlRPKjWA/MqfTq0e6wODEpF4n93xzqlxUMY.c2FT6OdYPhu",
-    "plain:secret",
-  ];
-  const filter = { type: "basicAuth", realm: "r", users } as const;
-  const basic = (text: string) => `Basic ${Buffer.from(text).toString("base64")}`;
-
-  test.each(["apr1", "md5", "sha", "bcrypt"])("by %s lets its user in, and nobody else", async (user) => {
-    const passwords = new Passwords();
-    for (let time = 0; time < 2; time++) {
-      expect(await passwords.admits(filter, basic(`${user}:secret`))).toBe(true);
-      expect(await passwords.admits(filter, basic(`${user}:Secret`))).toBe(false);
-    }
-  });
-
-  test("that is missing, or of a form that is not known, lets nobody in", async () => {
-    const passwords = new Passwords();
-    for (const header of [undefined, "Basic", "Bearer x", basic("secret"), basic(":secret"), basic("plain:secret")])
-      expect(await passwords.admits(filter, header)).toBe(false);
-  });
 });

@@ -2,12 +2,11 @@ import type { HttpBackend, HttpRoute } from "../../../ingress/http_state.ts";
 import { Balancer } from "../../balancer.ts";
 import type { Endpoint, Endpoints } from "./endpoints.ts";
 import type { RouteFigures } from "./figures.ts";
+import type { Headers } from "./message_head.ts";
+import { Canary } from "./routing/canary.ts";
+import type { LiveBackend } from "./routing/live_backend.ts";
 
-/** Back ends and their endpoints as they are now. */
-export interface LiveBackend {
-  readonly state: HttpBackend;
-  readonly balancer: Balancer<Endpoint>;
-}
+export type { LiveBackend };
 
 /** What the engine keeps with a route of the state. */
 export interface LiveRoute {
@@ -15,6 +14,7 @@ export interface LiveRoute {
   readonly backends: readonly LiveBackend[];
   /** Of their weights. */
   readonly weight: number;
+  readonly canary: Canary | undefined;
   readonly figures: RouteFigures;
   /** The backends that its filters call. */
   readonly filterBackends: ReadonlyMap<HttpBackend, LiveBackend>;
@@ -33,7 +33,7 @@ export class Backends {
   }
 
   want(state: HttpBackend): LiveBackend {
-    const key = `${state.protocol} ${state.key}`;
+    const key = balancerKey(state);
     let balancer = this.#next.get(key);
     if (balancer === undefined) {
       balancer = this.#known.get(key) ?? new Balancer<Endpoint>({ nowMs: this.#nowMs });
@@ -44,11 +44,13 @@ export class Backends {
 
   routeOf(route: HttpRoute, figures: RouteFigures): LiveRoute {
     const backends = route.backends.filter(({ weight }) => weight > 0).map((backend) => this.want(backend));
+    const canary = route.backends.find((backend) => backend.canary !== undefined);
     const called = filterBackends(route);
     return {
       key: route.key,
       backends,
       weight: backends.reduce((sum, { state }) => sum + state.weight, 0),
+      canary: canary?.canary && new Canary(this.want(canary), canary.canary),
       figures,
       filterBackends: new Map(called.map((backend) => [backend, this.want(backend)])),
     };
@@ -59,7 +61,7 @@ export class Backends {
     let lastChoiceMs = Number.NEGATIVE_INFINITY;
     for (const state of wanted) {
       const endpoints = this.#endpoints.wantAll(state);
-      const chosenMs = this.#next.get(`${state.protocol} ${state.key}`)?.replace(endpoints);
+      const chosenMs = this.#next.get(balancerKey(state))?.replace(endpoints);
       lastChoiceMs = Math.max(lastChoiceMs, chosenMs ?? lastChoiceMs);
     }
     for (const [key, balancer] of this.#known)
@@ -71,15 +73,24 @@ export class Backends {
   }
 }
 
+/** Routes to one Service share a balancer only if they connect to it in the same way. */
+const balancerKey = ({ protocol, key, tls }: HttpBackend) => `${protocol} ${key} ${JSON.stringify(tls)}`;
+
 /** The backends that filters call: mirrors and authentication services. */
 export function filterBackends({ filters = [], backends }: HttpRoute): HttpBackend[] {
   const all = [...filters, ...backends.flatMap((backend) => backend.filters ?? [])];
   return all.flatMap((filter) => ("backend" in filter ? [filter.backend] : []));
 }
 
-/** By weight. `fraction`: in [0, 1). undefined: there is none. */
-export function chooseBackend({ backends, weight }: LiveRoute, fraction: () => number): LiveBackend | undefined {
-  if (backends.length < 2) return backends[0];
+/** Chooses the canary, or a backend by weight. `fraction` returns a random number in [0, 1). */
+export function chooseBackend(
+  { backends, weight, canary }: LiveRoute,
+  headers: Headers,
+  fraction: () => number,
+): LiveBackend | undefined {
+  const first = backends[0];
+  if (first !== undefined && canary?.takes(headers, first, fraction)) return canary.backend;
+  if (backends.length < 2) return first;
   let at = fraction() * weight;
   for (const backend of backends) {
     at -= backend.state.weight;

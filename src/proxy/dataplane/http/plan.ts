@@ -1,11 +1,15 @@
 import { accessFilterTypes, type HttpAccessFilter } from "../../../ingress/http_access.ts";
 import type { HttpBackend, HttpFilter, HttpHeaderChange } from "../../../ingress/http_state.ts";
 import { corsOutcome } from "./cors.ts";
-import type { OwnAnswer } from "./pages.ts";
+import { errorPage, type OwnAnswer } from "./pages.ts";
 import type { Client, ClientRequest } from "./parties.ts";
 import { changedTarget } from "./path_change.ts";
 import { redirectAnswer } from "./redirect.ts";
+import { encodeUnprintable } from "./request_path.ts";
 import type { Match } from "./route_table.ts";
+import { nginxCorsOutcome } from "./routing/nginx_cors.ts";
+import { nginxRedirectAnswer, rewrittenTarget } from "./routing/nginx_rewrite.ts";
+import { expand } from "./routing/nginx_variables.ts";
 
 const isAccessFilter = (filter: HttpFilter): filter is HttpAccessFilter => accessFilterTypes.includes(filter.type);
 
@@ -68,8 +72,22 @@ export class Plan {
       case "mirror":
         if (filter.percent === undefined || this.#fraction() * 100 < filter.percent) this.mirrors.push(filter.backend);
         break;
-      case "cors": {
-        const { answer, change } = corsOutcome(filter, request);
+      case "nginxRewrite": {
+        const target = rewrittenTarget(filter, { client, request, match });
+        if (target === undefined) this.answer = errorPage(400);
+        else this.target = target;
+        break;
+      }
+      case "nginxRedirect":
+        this.answer = nginxRedirectAnswer(filter, { client, request, match });
+        break;
+      case "nginxRequestHeader":
+        this.#setHeader(filter.name, expand(filter.value, { client, request, match }, encodeUnprintable));
+        break;
+      case "cors":
+      case "nginxCors": {
+        const { answer, change } =
+          filter.type === "cors" ? corsOutcome(filter, request) : nginxCorsOutcome(filter, request);
         this.answer = answer;
         if (change !== undefined) this.answerChanges.push(change);
         break;
@@ -81,5 +99,10 @@ export class Plan {
           body: filter.body ?? "",
         };
     }
+  }
+
+  #setHeader(name: string, value: string): void {
+    if (name === "host") this.authority = value || this.authority;
+    else this.requestChanges.push(value === "" ? { remove: [name] } : { set: [{ name, value }] });
   }
 }

@@ -1,49 +1,69 @@
 import { Buffer } from "node:buffer";
 
-/** Paths of requests, as routes are matched against them. Texts have one character a byte. */
+/** Request paths and queries. Strings have one character per byte. */
 
 const needsWork = /%|\/\/|\/\.|^[^/]/;
 
 /**
- * What routes see: escapes decoded, empty and dot elements gone, so that no spelling leads around a rule. undefined: it leads above the root, or
- * an escape is broken. The back end gets the path as the client wrote it.
+ * The path that routes match, as in nginx: escapes are decoded, and empty and dot segments are removed. Undefined if
+ * the path leads above the root or has an invalid escape. The backend receives the path as the client sent it.
  */
 export function normalPath(path: string): string | undefined {
   if (!needsWork.test(path)) return path;
   if (!path.startsWith("/")) return path === "*" ? path : undefined;
-  const decoded = path.includes("%") ? decodePath(path) : path;
-  if (decoded === undefined) return undefined;
-  const elements: string[] = [];
-  const parts = decoded.split("/");
+  if (/%(?![0-9a-f]{2})|%00/i.test(path)) return undefined;
+  const segments: string[] = [];
+  const parts = percentDecoded(path).split("/");
   for (const part of parts) {
     if (part === "..") {
-      if (elements.pop() === undefined) return undefined;
-    } else if (part !== "" && part !== ".") elements.push(part);
+      if (segments.pop() === undefined) return undefined;
+    } else if (part !== "" && part !== ".") segments.push(part);
   }
   const last = parts.at(-1);
-  const isFolder = last === "" || last === "." || last === "..";
-  return `/${elements.join("/")}${isFolder && elements.length > 0 ? "/" : ""}`;
+  const isDirectory = last === "" || last === "." || last === "..";
+  return `/${segments.join("/")}${isDirectory && segments.length > 0 ? "/" : ""}`;
 }
 
-function decodePath(path: string): string | undefined {
-  if (/%(?![0-9a-f]{2})|%00/i.test(path)) return undefined;
-  return path.replace(/%([0-9a-f]{2})/gi, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)));
+/** Invalid escapes are left as they are. */
+export function percentDecoded(text: string): string {
+  return text.replace(/%([0-9a-f]{2})/gi, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)));
 }
 
-/** Of a text of the state, whose characters are Unicode's, as requests have it. */
+/** Converts Unicode text from the state to UTF-8, with one character per byte. */
 export function asBytes(text: string): string {
   return /^[\x20-\x7e]*$/.test(text) ? text : Buffer.from(text).toString("latin1");
 }
 
-/** So that it can stand in a request's first line. */
+const percentEncoded = (char: string) => `%${char.charCodeAt(0).toString(16).toUpperCase().padStart(2, "0")}`;
+
+/** Encodes a decoded path. It escapes the same characters as nginx. */
 export function encodePath(path: string): string {
-  return path.replace(
-    /[^\w\-.~!$&'()*+,;=:@/]/g,
-    (char) => `%${char.charCodeAt(0).toString(16).toUpperCase().padStart(2, "0")}`,
-  );
+  return path.replace(/[^\w\-.~!$&'()*+,;=:@/[\]]/g, percentEncoded);
 }
 
-/** The first value of a parameter; undefined when it is absent. */
+/** Encodes decoded text for a query. It escapes the same characters as nginx. */
+export function encodeQueryText(text: string): string {
+  return text.replace(/[^\w\-.~!$'()*,=:@/[\]]/g, percentEncoded);
+}
+
+/** For text that is already encoded: escapes only spaces, control characters and bytes outside ASCII. */
+export function encodeUnprintable(text: string): string {
+  return text.replace(/[^!-~]/g, percentEncoded);
+}
+
+/** The part of a request target before the first "?". */
+export function pathOf(target: string): string {
+  const at = target.indexOf("?");
+  return at < 0 ? target : target.slice(0, at);
+}
+
+/** The part of a request target after the first "?". */
+export function queryOf(target: string): string {
+  return target.slice(pathOf(target).length + 1);
+}
+
+/** The first value of a parameter; undefined if it is absent. */
 export function queryValue(query: string, name: string): string | undefined {
-  return new URLSearchParams(query).get(name) ?? undefined;
+  // The constructor would drop a "?" that the query starts with.
+  return new URLSearchParams(`?${query}`).get(name) ?? undefined;
 }

@@ -1,138 +1,141 @@
-import type { HttpHost, HttpPathMatch, HttpRoute, HttpValueMatch } from "../../../ingress/http_state.ts";
-import type { Headers } from "./message_head.ts";
-import { asBytes, normalPath, queryValue } from "./request_path.ts";
+import type { HttpHost, HttpRoute } from "../../../ingress/http_state.ts";
+import { literalPrefix } from "../../../ingress/regex/regex_plan.ts";
+import { isGuarded } from "../../../ingress/route_guards.ts";
+import { asBytes, normalPath, pathOf } from "./request_path.ts";
+import { pathReadings } from "./routing/path_readings.ts";
+import type { Pattern } from "./routing/pattern.ts";
+import { type Condition, conditionsOf, pathTest, type RoutedRequest } from "./routing/route_conditions.ts";
 
-/** What routes ask about a request. */
-export interface RoutedRequest {
-  readonly method: string;
-  readonly target: string;
-  readonly host: string;
-  readonly headers: Headers;
-}
+export { headerValue, type RoutedRequest } from "./routing/route_conditions.ts";
 
 export interface Match<T> {
   readonly route: HttpRoute;
   /** What the table's owner keeps with the route. */
   readonly kept: T;
-  /** Decoded, without its query. */
+  /** Normalised, without the query. */
   readonly path: string;
-  /** Of a regular expression; the first is all that it matched. */
-  readonly captures: readonly string[];
+  /** The match of a regular expression, followed by its groups. */
+  readonly captures: readonly (string | undefined)[];
+  /** Other routes whose access control also applies, because the backend may take the request for one of theirs. */
+  readonly alsoGuardedBy?: readonly Match<T>[];
 }
 
-type PathTest = (path: string) => readonly string[] | undefined;
+/** "badPath": the path leads above the root, has an invalid escape or has too many readings. */
+export type NoMatch = "none" | "badPath" | "tooLong";
 
 interface Entry<T> {
   readonly route: HttpRoute;
   readonly kept: T;
-  readonly fitsPath: PathTest;
-  readonly conditions: readonly ((request: RoutedRequest) => boolean)[];
+  readonly matchPath: Pattern;
+  readonly conditions: readonly Condition[];
+  /** Later routes with a longer literal path, which this route's regular expression can hide. */
+  readonly hidden: Entry<T>[];
 }
 
-interface Wildcard<T> {
+interface HostRoutes<T> {
+  readonly entries: readonly Entry<T>[];
+  readonly hasGuards: boolean;
+}
+
+interface Wildcard<T> extends HostRoutes<T> {
   /** ".example.com" */
   readonly suffix: string;
   readonly isOneLabel: boolean;
-  readonly entries: readonly Entry<T>[];
 }
 
-const noCaptures: readonly string[] = [];
-const none = "none";
-
-/** Hosts and routes of one listener, ready to be asked. Pure. */
+/** The hosts and routes of one listener. `find` must wait for `patternsLoading`. */
 export class RouteTable<T> {
-  readonly #exact = new Map<string, readonly Entry<T>[]>();
+  readonly #exact = new Map<string, HostRoutes<T>>();
   /** The longest first. */
   readonly #wildcards: Wildcard<T>[] = [];
-  #others: readonly Entry<T>[] = [];
+  #others: HostRoutes<T> = { entries: [], hasGuards: false };
 
   constructor(hosts: readonly HttpHost[], keep: (route: HttpRoute) => T) {
     for (const { name, wildcardLabels, routes } of hosts) {
       const entries = routes.map((route) => entryOf(route, keep(route)));
-      if (name === "") this.#others = entries;
+      const host = { entries, hasGuards: routes.some(isGuarded) };
+      if (host.hasGuards) noteHiddenRoutes(entries);
+      if (name === "") this.#others = host;
       else if (name.startsWith("*."))
-        this.#wildcards.push({ suffix: name.slice(1), isOneLabel: wildcardLabels === "one", entries });
-      else this.#exact.set(name, entries);
+        this.#wildcards.push({ ...host, suffix: name.slice(1), isOneLabel: wildcardLabels === "one" });
+      else this.#exact.set(name, host);
     }
     this.#wildcards.sort((a, b) => b.suffix.length - a.suffix.length);
   }
 
-  /** "badPath": it leads above the root, or cannot be decoded. */
-  find(request: RoutedRequest): Match<T> | "none" | "badPath" {
-    const { target } = request;
-    const queryAt = target.indexOf("?");
-    const path = normalPath(queryAt < 0 ? target : target.slice(0, queryAt));
+  find(request: RoutedRequest): Match<T> | NoMatch {
+    const rawPath = pathOf(request.target);
+    const path = normalPath(rawPath);
     if (path === undefined) return "badPath";
-    for (const { route, kept, fitsPath, conditions } of this.#entries(request.host)) {
-      const captures = fitsPath(path);
-      if (captures === undefined) continue;
-      if (conditions.length > 0 && !conditions.every((fits) => fits(request))) continue;
-      return { route, kept, path, captures };
+    const { entries, hasGuards } = this.#routesOf(request.host);
+    const match = firstMatch(entries, path, request);
+    if (typeof match === "string" || !hasGuards) return match;
+
+    const readings = pathReadings(rawPath);
+    if (readings === undefined) return "badPath";
+    const candidates = [...(match.alsoGuardedBy ?? [])];
+    for (const reading of readings) {
+      const other = reading === path ? "none" : firstMatch(entries, reading, request);
+      if (other === "tooLong") return other;
+      if (other !== "none") candidates.push(other, ...(other.alsoGuardedBy ?? []));
     }
-    return none;
+    if (candidates.length === 0) return match;
+    return { ...match, alsoGuardedBy: candidates.filter(({ route }) => route !== match.route && isGuarded(route)) };
   }
 
-  #entries(host: string): readonly Entry<T>[] {
+  #routesOf(host: string): HostRoutes<T> {
     const exact = this.#exact.get(host);
     if (exact !== undefined) return exact;
-    for (const { suffix, isOneLabel, entries } of this.#wildcards) {
-      const labels = host.length - suffix.length;
-      if (labels <= 0 || !host.endsWith(suffix)) continue;
-      if (!isOneLabel || !host.slice(0, labels).includes(".")) return entries;
+    for (const wildcard of this.#wildcards) {
+      const labels = host.length - wildcard.suffix.length;
+      if (labels <= 0 || !host.endsWith(wildcard.suffix)) continue;
+      if (!wildcard.isOneLabel || !host.slice(0, labels).includes(".")) return wildcard;
     }
     return this.#others;
   }
 }
 
+function firstMatch<T>(
+  entries: readonly Entry<T>[],
+  path: string,
+  request: RoutedRequest,
+): Match<T> | "none" | "tooLong" {
+  for (const { route, kept, matchPath, conditions, hidden } of entries) {
+    const captures = matchPath(path);
+    if (captures === undefined) continue;
+    if (captures === "tooLong") return captures;
+    if (conditions.length > 0 && !conditions.every((holds) => holds(request))) continue;
+    const behind = hidden.length === 0 ? "none" : firstMatch(hidden, path, request);
+    if (behind === "none") return { route, kept, path, captures };
+    if (behind === "tooLong") return behind;
+    return { route, kept, path, captures, alsoGuardedBy: [behind, ...(behind.alsoGuardedBy ?? [])] };
+  }
+  return "none";
+}
+
 function entryOf<T>(route: HttpRoute, kept: T): Entry<T> {
-  const { method, headers = [], query = [] } = route;
-  const conditions: ((request: RoutedRequest) => boolean)[] = [];
-  if (method !== undefined) conditions.push((request) => request.method === method);
-  for (const match of headers) {
-    const fits = valueTest(match);
-    conditions.push((request) => fits(headerValue(request.headers, match.name)));
-  }
-  for (const match of query) {
-    const fits = valueTest(match);
-    conditions.push(({ target }) => fits(queryValue(target.split("?", 2)[1] ?? "", match.name)));
-  }
-  return { route, kept, fitsPath: pathTest(route.path), conditions };
+  const entry = { route, kept, conditions: conditionsOf(route), hidden: [] };
+  const matchPath = pathTest(route.path);
+  if (matchPath !== undefined) return { ...entry, matchPath };
+  if (!isGuarded(route)) return { ...entry, matchPath: () => undefined };
+  // Skipping a guarded route would pass its requests to an open one. Close everything that the pattern could match.
+  const prefix = asBytes(literalPrefix(route.path.value)).toLowerCase();
+  return {
+    ...entry,
+    route: { ...route, filters: [{ type: "answer", status: 503, body: "Service Unavailable\n" }] },
+    matchPath: (path) => (path.toLowerCase().startsWith(prefix) ? [] : undefined),
+  };
 }
 
-function pathTest(match: HttpPathMatch): PathTest {
-  if (match.type === "regex") {
-    const pattern = regex(asBytes(match.value), match.ignoreCase === true);
-    return (path) => (pattern?.exec(path) as readonly string[] | null | undefined) ?? undefined;
+/** Routes are ordered by the length of their pattern, so an open "/(.*)" comes before a guarded "/api". */
+function noteHiddenRoutes<T>(entries: readonly Entry<T>[]): void {
+  const literals = entries.map(({ route: { path } }) =>
+    path.type === "regex" ? literalPrefix(path.value) : path.value,
+  );
+  for (const [at, { route, hidden }] of entries.entries()) {
+    const literal = literals[at] ?? "";
+    if (literal === route.path.value) continue;
+    const isHidden = (other: number) => other > at && (literals[other]?.length ?? 0) > Math.max(1, literal.length);
+    hidden.push(...entries.filter((_, other) => isHidden(other)));
   }
-  const value = normalPath(asBytes(match.value)) ?? match.value;
-  if (match.type === "exact") return (path) => (path === value ? noCaptures : undefined);
-  const prefix = value.endsWith("/") ? value.slice(0, -1) : value;
-  if (prefix === "") return (path) => (path.startsWith("/") ? noCaptures : undefined);
-  return (path) =>
-    path.startsWith(prefix) && (path.length === prefix.length || path.charCodeAt(prefix.length) === 47)
-      ? noCaptures
-      : undefined;
-}
-
-/** undefined: the expression is none, and fits nothing. */
-function regex(source: string, ignoresCase: boolean): RegExp | undefined {
-  try {
-    return new RegExp(`^(?:${source})`, ignoresCase ? "i" : "");
-  } catch {
-    return undefined;
-  }
-}
-
-function valueTest({ type, value }: HttpValueMatch): (given: string | undefined) => boolean {
-  if (type === "exact") return (given) => given === value;
-  const pattern = regex(`(?:${value})$`, false);
-  return (given) => given !== undefined && pattern?.test(given) === true;
-}
-
-/** Several of one name count as one, joined by commas. */
-export function headerValue(headers: Headers, name: string): string | undefined {
-  let found: string | undefined;
-  for (let at = 0; at < headers.length; at += 2)
-    if (headers[at] === name) found = found === undefined ? headers[at + 1] : `${found},${headers[at + 1]}`;
-  return found;
 }

@@ -1,0 +1,79 @@
+/** The annotations that redirect clients. */
+import type { NginxRedirect } from "../http_nginx.ts";
+import { isForNginx } from "../ingress_classes.ts";
+import type { AnnotationContext } from "./context.ts";
+import type { Annotations } from "./reader.ts";
+import { type RuleVariables, takeTemplate, templateOf } from "./templates.ts";
+
+export interface RedirectSettings {
+  /** "withTls": HTTP is redirected to HTTPS for hosts that have a certificate. */
+  readonly https: "never" | "withTls" | "always";
+  /** Replaces every backend of the Ingress. */
+  readonly everything: Redirect | undefined;
+  /** For requests for "/". */
+  readonly appRoot: Redirect | undefined;
+  readonly fromToWww: boolean;
+  /** Whether a redirect to a path is sent without scheme and host. */
+  readonly isRelative: boolean;
+}
+
+export interface Redirect {
+  /** An absolute URL or a path, with variables. */
+  readonly url: string;
+  readonly status: number;
+}
+
+const redirectStatuses = [301, 302, 303, 307, 308];
+const sameOrigin = "$scheme://$http_host";
+
+export function redirectSettings(given: Annotations, context: AnnotationContext): RedirectSettings {
+  const wantsHttps = given.flag("ssl-redirect") ?? isForNginx(context.ingress);
+  if (given.flag("preserve-trailing-slash") === false)
+    given.ignore("preserve-trailing-slash", '"false": a redirect always keeps a trailing slash');
+  const temporal = redirectOf(given, "temporal-redirect", 302, context);
+  const permanent = redirectOf(given, "permanent-redirect", 301, context);
+  if (temporal && permanent) given.ignore("permanent-redirect", "temporal-redirect takes precedence");
+  return {
+    https: given.flag("force-ssl-redirect") ? "always" : wantsHttps ? "withTls" : "never",
+    everything: temporal ?? permanent,
+    appRoot: appRootOf(given, context),
+    fromToWww: given.flag("from-to-www-redirect") === true,
+    isRelative: given.flag("relative-redirects") === true,
+  };
+}
+
+/** Like nginx's `return`, it does not append the client's query. */
+export function redirectFilter({ url, status }: Redirect, rule: RuleVariables, isRelative = false): NginxRedirect {
+  const start = url.startsWith("//") ? "$scheme:" : url.startsWith("/") && !isRelative ? sameOrigin : "";
+  return { type: "nginxRedirect", status, url: templateOf(start + url, rule), keepsQuery: false };
+}
+
+/** To the same URL on another host. */
+export function hostRedirect(host: string): NginxRedirect {
+  const url = [{ variable: "scheme" }, `://${host}`, { variable: "host_port" }, { variable: "request_uri" }] as const;
+  return { type: "nginxRedirect", status: 308, url, keepsQuery: false };
+}
+
+/** To the same URL with a trailing slash. */
+export function slashRedirect(isRelative: boolean): NginxRedirect {
+  const origin = isRelative ? [] : ([{ variable: "scheme" }, "://", { variable: "http_host" }] as const);
+  return { type: "nginxRedirect", status: 301, url: [...origin, { variable: "uri" }, "/"], keepsQuery: true };
+}
+
+function redirectOf(given: Annotations, name: string, usual: number, context: AnnotationContext): Redirect | undefined {
+  const status = given.read(`${name}-code`, (text) => redirectStatuses.find((one) => `${one}` === text)) ?? usual;
+  const url = takeTemplate(given, name, context);
+  if (url === undefined) return undefined;
+  if (/^(?:\/|(?:https?|\$scheme|\$\{scheme\}):\/\/[^/])/i.test(url)) return { url, status };
+  given.ignore(name, `${JSON.stringify(url)} must start with http://, https:// or /`);
+  return undefined;
+}
+
+function appRootOf(given: Annotations, context: AnnotationContext): Redirect | undefined {
+  const path = takeTemplate(given, "app-root", context);
+  if (path === undefined) return undefined;
+  if (/^\/[^?#]/.test(path)) return { url: sameOrigin + path, status: 302 };
+  const problem = path.startsWith("/") ? "would redirect to itself" : "must be a path that starts with /";
+  given.ignore("app-root", `${JSON.stringify(path)} ${problem}`);
+  return undefined;
+}

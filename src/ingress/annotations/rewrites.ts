@@ -1,0 +1,63 @@
+/** The annotations that change a request on its way to the backend. */
+import type { NginxFilter, NginxRedirect, NginxRewrite } from "../http_nginx.ts";
+import type { AnnotationContext } from "./context.ts";
+import type { Annotations } from "./reader.ts";
+import { type RuleVariables, takeTemplate, templateOf } from "./templates.ts";
+
+export interface RewriteSettings {
+  readonly useRegex: boolean;
+  /** The value of rewrite-target, even if it cannot be honoured: it still makes paths regular expressions. */
+  readonly requestedTarget: string | undefined;
+  readonly target: string | undefined;
+  readonly forwardedPrefix: string | undefined;
+  readonly host: string | undefined;
+}
+
+export function rewriteSettings(given: Annotations, context: AnnotationContext): RewriteSettings {
+  const target = takeTemplate(given, "rewrite-target", context);
+  const forwardedPrefix = takeTemplate(given, "x-forwarded-prefix", context);
+  if (forwardedPrefix !== undefined && target === undefined)
+    given.ignore("x-forwarded-prefix", `${JSON.stringify(forwardedPrefix)} applies only with rewrite-target`);
+  return {
+    useRegex: given.flag("use-regex") === true,
+    requestedTarget: given.peek("rewrite-target"),
+    target,
+    forwardedPrefix,
+    host: upstreamHost(given, context),
+  };
+}
+
+/** Whether this path turns on regular expressions for its host. */
+export function needsRegex({ useRegex, requestedTarget }: RewriteSettings, path: string): boolean {
+  return useRegex || (requestedTarget !== undefined && requestedTarget !== path);
+}
+
+/** As in ingress-nginx, a path that equals the target is not rewritten, and a target that is a URL redirects. */
+export function rewriteFilter(
+  { target }: RewriteSettings,
+  rule: RuleVariables,
+): NginxRewrite | NginxRedirect | undefined {
+  if (target === undefined || target === rule.location_path) return undefined;
+  // A final "?" drops the client's query.
+  const [path = "", ...query] = target.replace(/\?$/, "").split("?");
+  const shared = {
+    ...(query.length === 0 ? {} : { query: templateOf(query.join("?"), rule) }),
+    keepsQuery: !target.endsWith("?"),
+  };
+  return /^(?:https?:\/\/|\$scheme)/.test(path)
+    ? { type: "nginxRedirect", status: 302, url: templateOf(path, rule), ...shared }
+    : { type: "nginxRewrite", path: templateOf(path, rule), ...shared };
+}
+
+export function headerFilters(settings: RewriteSettings, rule: RuleVariables, isRewritten: boolean): NginxFilter[] {
+  const set = (name: string, text: string | undefined): NginxFilter[] =>
+    text === undefined ? [] : [{ type: "nginxRequestHeader", name, value: templateOf(text, rule) }];
+  return [...set("host", settings.host), ...(isRewritten ? set("x-forwarded-prefix", settings.forwardedPrefix) : [])];
+}
+
+function upstreamHost(given: Annotations, context: AnnotationContext): string | undefined {
+  const host = takeTemplate(given, "upstream-vhost", context);
+  if (host === undefined || /^[\w.:[\]${}~-]+$/.test(host)) return host;
+  given.ignore("upstream-vhost", `${JSON.stringify(host)} is not a hostname with an optional port`);
+  return undefined;
+}

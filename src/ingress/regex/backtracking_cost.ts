@@ -1,0 +1,54 @@
+import type { RegexNode } from "./pcre_parser.ts";
+
+interface Cost {
+  /** Steps to try every way in which the node can match at one position. */
+  readonly steps: number;
+  /** How many such ways there are. Whatever follows the node is tried once for each. */
+  readonly ways: number;
+}
+
+const single: Cost = { steps: 1, ways: 1 };
+
+/** An upper bound for the steps of a backtracking engine on any input of `length` bytes. */
+export function backtrackingSteps(root: RegexNode, length: number): number {
+  return costOf(withoutGreedyTail(root), length).steps;
+}
+
+/** Nothing can fail after a final `.*`, so the engine never backtracks into it. */
+function withoutGreedyTail(node: RegexNode): RegexNode {
+  if (node.kind === "repeat" && node.body.kind === "bytes") return { ...node, max: node.min };
+  if (node.kind === "group") return { ...node, body: withoutGreedyTail(node.body) };
+  if (node.kind === "choice") return { ...node, items: node.items.map(withoutGreedyTail) };
+  if (node.kind !== "sequence") return node;
+  return { ...node, items: [...node.items.slice(0, -1), ...node.items.slice(-1).map(withoutGreedyTail)] };
+}
+
+function costOf(node: RegexNode, length: number): Cost {
+  switch (node.kind) {
+    case "bytes":
+    case "assertion":
+      return single;
+    case "backreference":
+      return { steps: length, ways: 1 };
+    case "group":
+      return costOf(node.body, length);
+    case "lookaround":
+      return { steps: costOf(node.body, length).steps, ways: 1 };
+    case "sequence":
+      return node.items
+        .map((item) => costOf(item, length))
+        .reduce((a, b) => ({ steps: a.steps + a.ways * b.steps, ways: a.ways * b.ways }), single);
+    case "choice":
+      return node.items
+        .map((item) => costOf(item, length))
+        .reduce((a, b) => ({ steps: a.steps + b.steps, ways: a.ways + b.ways }));
+    case "repeat": {
+      const body = costOf(node.body, length);
+      const count = Math.max(node.min, Math.min(node.max, length));
+      if (count === 0) return single;
+      if (body.ways === 1) return { steps: count * body.steps, ways: count - node.min + 1 };
+      const ways = 2 * body.ways ** count;
+      return { steps: ways * body.steps, ways };
+    }
+  }
+}

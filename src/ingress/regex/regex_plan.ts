@@ -1,0 +1,129 @@
+import { backtrackingSteps } from "./backtracking_cost.ts";
+import { type Assertion, anyByte, parsePcre, RegexError, type RegexNode } from "./pcre_parser.ts";
+
+/** Where a pattern must match: at the start of the input, all of the input, or anywhere in it. */
+export type Anchoring = "start" | "whole" | "anywhere";
+
+/** How to run a pattern so that no input can make it slow. */
+export interface RegexPlan {
+  /** "native" is JavaScript's backtracking engine. "re2" runs in linear time, but has no lookaround. */
+  readonly engine: "native" | "re2";
+  /** In the engine's syntax, anchored at the start. It needs no flags. */
+  readonly source: string;
+  /** The pattern must not be run on a longer input. */
+  readonly maxLength: number;
+  readonly groupNames: ReadonlyMap<string, number>;
+}
+
+/** nginx's limit for a request line and for a header. */
+const maxLength = 8192;
+const reducedLengths = [2048, 512, 256];
+/** About a millisecond. JavaScriptCore reports "no match" if it has to backtrack more often. */
+const maxSteps = 1_000_000;
+/** RE2's limit for counted repetition. */
+const maxRe2Size = 1000;
+
+/** The control plane uses the problem for events, and the proxy uses the plan. */
+export function planRegex(
+  pattern: string,
+  anchoring: Anchoring,
+  ignoreCase = false,
+): RegexPlan | { readonly problem: string } {
+  try {
+    const { root, groupNames } = parsePcre(pattern, ignoreCase);
+    return { ...chooseEngine(anchored(root, anchoring)), groupNames };
+  } catch (error) {
+    if (error instanceof RegexError) return { problem: error.message };
+    throw error;
+  }
+}
+
+/** The text that every match of a path pattern starts with, ignoring case. It also works for an invalid pattern. */
+export function literalPrefix(pattern: string): string {
+  let depth = 0;
+  for (const [token] of pattern.matchAll(/\\.|\[[^\]]*\]|[()|]/gs)) {
+    if (token === "|" && depth === 0) return "";
+    depth += token === "(" ? 1 : token === ")" ? -1 : 0;
+  }
+  const [literal = ""] = /^(?:(?:[^\\^$.*+?()[{|]|\\\W)(?![*?{]))*/.exec(pattern.replace(/^\^|\(\?i\)/g, "")) ?? [];
+  return literal.replace(/\\(.)/gs, "$1");
+}
+
+function anchored(root: RegexNode, anchoring: Anchoring): RegexNode {
+  const items: RegexNode[] = [{ kind: "assertion", name: "start" }];
+  if (anchoring === "anywhere") items.push({ kind: "repeat", body: anyByte, min: 0, max: Infinity, isLazy: true });
+  items.push({ kind: "group", opening: "(?:", body: root });
+  if (anchoring === "whole") items.push({ kind: "assertion", name: "end" });
+  return { kind: "sequence", items };
+}
+
+function chooseEngine(root: RegexNode): Omit<RegexPlan, "groupNames"> {
+  const isFastUpTo = (length: number) => backtrackingSteps(root, length) <= maxSteps;
+  if (isFastUpTo(maxLength)) return { engine: "native", source: sourceOf(root, "native"), maxLength };
+  if (re2Size(root) <= maxRe2Size) return { engine: "re2", source: sourceOf(root, "re2"), maxLength };
+  const reduced = reducedLengths.find(isFastUpTo);
+  if (reduced !== undefined) return { engine: "native", source: sourceOf(root, "native"), maxLength: reduced };
+  throw new RegexError("a request could make it backtrack for too long; use fewer repetitions, or no lookaround");
+}
+
+/** The size with counted repetitions written out. Infinite if RE2 cannot run the node. */
+function re2Size(node: RegexNode): number {
+  switch (node.kind) {
+    case "bytes":
+    case "assertion":
+      return 1;
+    case "lookaround":
+    case "backreference":
+      return Infinity;
+    case "group":
+      return re2Size(node.body);
+    case "sequence":
+    case "choice":
+      return node.items.reduce((sum, item) => sum + re2Size(item), 1);
+    case "repeat":
+      return re2Size(node.body) * Math.max(1, node.max === Infinity ? node.min : node.max);
+  }
+}
+
+const assertionSources: Readonly<Record<Assertion, string>> = {
+  start: "^",
+  end: "$",
+  endOrFinalNewline: "(?=\\n?$)",
+  wordBoundary: "\\b",
+  noWordBoundary: "\\B",
+};
+
+function sourceOf(node: RegexNode, engine: RegexPlan["engine"]): string {
+  switch (node.kind) {
+    case "bytes":
+      return classSource(node.bytes);
+    case "assertion":
+      return engine === "re2" && node.name === "endOrFinalNewline" ? "(?:\\n?$)" : assertionSources[node.name];
+    case "backreference":
+      return `\\${node.group}`;
+    case "group":
+    case "lookaround":
+      return `${node.opening}${sourceOf(node.body, engine)})`;
+    case "sequence":
+    case "choice":
+      return node.items.map((item) => sourceOf(item, engine)).join(node.kind === "choice" ? "|" : "");
+    case "repeat": {
+      const { body, min, max, isLazy } = node;
+      const repeated = body.kind === "bytes" ? sourceOf(body, engine) : `(?:${sourceOf(body, engine)})`;
+      return `${repeated}{${min},${max > 65_535 ? "" : max}}${isLazy ? "?" : ""}`;
+    }
+  }
+}
+
+function classSource(bytes: ReadonlySet<number>): string {
+  if (bytes.size === 0) return "[^\\x00-\\xff]";
+  const escaped = (byte: number) => `\\x${byte.toString(16).padStart(2, "0")}`;
+  let ranges = "";
+  for (const from of bytes) {
+    if (bytes.has(from - 1)) continue;
+    let to = from;
+    while (bytes.has(to + 1)) to++;
+    ranges += to === from ? escaped(from) : `${escaped(from)}-${escaped(to)}`;
+  }
+  return `[${ranges}]`;
+}

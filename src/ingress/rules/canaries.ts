@@ -1,0 +1,55 @@
+import type { CanarySettings } from "../annotations/canary.ts";
+import { describePlace, type ParsedIngress, placeOf, type Rule } from "./parsed_ingress.ts";
+
+export interface CanaryRule extends CanarySettings {
+  readonly parsed: ParsedIngress;
+  readonly source: Rule;
+}
+
+/** A canary inherits every other annotation from the main Ingress. */
+const ownAnnotation = /^(?:canary|affinity|session-cookie-|load-balance$|upstream-hash-by$)/;
+
+/** The rules of canary Ingresses, by the host and path of the main rule whose requests they share. */
+export class Canaries {
+  readonly #byPlace = new Map<string, CanaryRule>();
+  readonly #used = new Set<CanaryRule>();
+
+  /** `ingresses` has the oldest first. A closed canary gets no requests. */
+  constructor(ingresses: readonly ParsedIngress[]) {
+    for (const parsed of ingresses) {
+      const { canary } = parsed.settings;
+      if (canary === undefined || parsed.isClosed) continue;
+      for (const source of [...parsed.rules, ...parsed.defaults]) {
+        const older = this.#byPlace.get(placeOf(source))?.parsed;
+        if (older === undefined) this.#byPlace.set(placeOf(source), { ...canary, parsed, source });
+        else if (older !== parsed)
+          parsed.report("CanaryIgnored", `${describePlace(source)}: the older Ingress ${older.name} is its canary`);
+      }
+    }
+  }
+
+  /** The canary for a rule of `main`. Reports the canary's annotations that `main` overrides. */
+  of(main: ParsedIngress, rule: Rule): CanaryRule | undefined {
+    const canary = this.#byPlace.get(placeOf(rule));
+    if (canary === undefined) return undefined;
+    this.#used.add(canary);
+    const { annotations, report } = canary.parsed;
+    const overridden = annotations
+      .names()
+      .filter((name) => !ownAnnotation.test(name) && annotations.peek(name) !== main.annotations.peek(name));
+    if (overridden.length > 0)
+      report("AnnotationIgnored", `a canary inherits these from Ingress ${main.name}: ${overridden.join(", ")}`);
+    return canary;
+  }
+
+  /** Call it after the routes of all main Ingresses have been built. */
+  reportUnused(): void {
+    const used = new Set([...this.#used].map(({ parsed }) => parsed));
+    for (const canary of this.#byPlace.values()) {
+      const { parsed, source } = canary;
+      if (this.#used.has(canary) || (source.type === "Default" && used.has(parsed))) continue;
+      const message = "no main Ingress sends this host and path to a backend, so the canary gets no requests";
+      parsed.report("CanaryIgnored", `${describePlace(source)}: ${message}`);
+    }
+  }
+}

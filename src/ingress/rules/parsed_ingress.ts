@@ -1,0 +1,85 @@
+import type { IngressBackend } from "../../kinds/networking/ingress.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+import { accessFilters } from "../annotations/access.ts";
+import { mustClose } from "../annotations/closing.ts";
+import type { AnnotationContext } from "../annotations/context.ts";
+import { Annotations } from "../annotations/reader.ts";
+import type { RuleVariables } from "../annotations/templates.ts";
+import { type Schemes, servedSchemes } from "../annotations/traefik.ts";
+import type { HttpFilter } from "../http_state.ts";
+import { type IngressSettings, ingressSettings } from "../nginx_annotations.ts";
+
+/** An Ingress with its annotations read and its rules flattened. */
+export interface ParsedIngress extends AnnotationContext {
+  /** "namespace/name" */
+  readonly name: string;
+  readonly annotations: Annotations;
+  readonly settings: IngressSettings;
+  readonly guards: readonly HttpFilter[];
+  /** Every route responds 503. */
+  readonly isClosed: boolean;
+  readonly schemes: Schemes;
+  /** In lower case. "" stands for rules without a host. */
+  readonly hosts: readonly string[];
+  readonly rules: readonly Rule[];
+  /** The default backend, once for each of `hosts` and once for all other hosts. */
+  readonly defaults: readonly Rule[];
+}
+
+export interface Rule {
+  /** Identifies the rule's routes in logs and metrics. */
+  readonly key: string;
+  readonly host: string;
+  readonly path: string;
+  readonly type: "Exact" | "Prefix" | "ImplementationSpecific" | "Default";
+  readonly backend: DeepReadonly<IngressBackend>;
+  readonly variables: RuleVariables;
+}
+
+/** Reports the annotations that are not honoured. */
+export function parseIngress(context: AnnotationContext): ParsedIngress {
+  const { metadata, spec } = context.ingress;
+  const { namespace = "" } = metadata;
+  const name = `${namespace}/${metadata.name}`;
+  const annotations = new Annotations(metadata.annotations ?? {});
+  const settings = ingressSettings(annotations, context);
+  const guards = accessFilters(annotations, context);
+  const schemes = servedSchemes(annotations);
+  const isClosed = mustClose(annotations, context) || guards.some(({ type }) => type === "answer");
+
+  const ruleOf = (index: number, place: Pick<Rule, "host" | "path" | "type">, backend: Rule["backend"]): Rule => {
+    const { service } = backend;
+    const variables = {
+      namespace,
+      ingress_name: metadata.name,
+      service_name: service?.name ?? "",
+      service_port: `${service?.port?.name || service?.port?.number || ""}`,
+      location_path: place.path,
+    };
+    return { key: `ingress/${name}/${index}`, ...place, backend, variables };
+  };
+  const rules: Rule[] = [];
+  for (const { host = "", http } of spec.rules ?? [])
+    for (const { path, pathType, backend } of http?.paths ?? []) {
+      const type = pathType === "Exact" || pathType === "Prefix" ? pathType : "ImplementationSpecific";
+      rules.push(ruleOf(rules.length, { host: host.toLowerCase(), path: path || "/", type }, backend));
+    }
+  const hosts = [...new Set((spec.rules ?? []).map(({ host = "" }) => host.toLowerCase()))];
+  const { defaultBackend } = spec;
+  const defaults = [...new Set([...hosts, ""])].flatMap((host) =>
+    defaultBackend === undefined ? [] : [ruleOf(rules.length, { host, path: "/", type: "Default" }, defaultBackend)],
+  );
+  return { ...context, name, annotations, settings, guards, isClosed, schemes, hosts, rules, defaults };
+}
+
+export const withoutTrailingSlash = (path: string) => path.replace(/(?<=.)\/+$/, "");
+
+/** Rules with the same place conflict. As a Prefix, "/foo/" equals "/foo". */
+export function placeOf({ host, path, type }: Pick<Rule, "host" | "path" | "type">): string {
+  if (type === "Exact" || type === "Default") return `${host} ${type} ${path}`;
+  return `${host} Prefix ${type === "Prefix" ? withoutTrailingSlash(path) : path}`;
+}
+
+export function describePlace({ host, path, type }: Rule): string {
+  return `${host || "every host"}, ${type === "Default" ? "default backend" : `path ${path}`}`;
+}

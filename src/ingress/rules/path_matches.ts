@@ -1,0 +1,43 @@
+import { needsRegex } from "../annotations/rewrites.ts";
+import type { HttpPathMatch } from "../http_state.ts";
+import { isForNginx, isForTraefik } from "../ingress_classes.ts";
+import { planRegex } from "../regex/regex_plan.ts";
+import { type ParsedIngress, type Rule, withoutTrailingSlash } from "./parsed_ingress.ts";
+
+/** In ingress-nginx, one path with use-regex or a rewrite turns every path of its host into a regular expression. */
+export function regexHosts(ingresses: readonly ParsedIngress[]): ReadonlySet<string> {
+  const rules = ingresses.flatMap(({ rules, settings }) =>
+    rules.filter(({ path }) => needsRegex(settings.rewrites, path)),
+  );
+  return new Set(rules.map(({ host }) => host));
+}
+
+/** The paths that a rule matches. Reports a regular expression that cannot be used. */
+export function pathMatches(parsed: ParsedIngress, rule: Rule, isRegexHost: boolean): HttpPathMatch[] {
+  const { path, type } = rule;
+  const plain = plainMatch(parsed, rule);
+  const isOwnRegex = needsRegex(parsed.settings.rewrites, path);
+  const isRegex = isOwnRegex || (isRegexHost && isForNginx(parsed.ingress));
+  if (!isRegex || (path === "/" && type !== "Exact")) return [plain];
+
+  const regex = (value: string): HttpPathMatch => ({ type: "regex", value, ignoreCase: true });
+  const plan = planRegex(path, "start", true);
+  if ("problem" in plan) {
+    // The path was meant as text, and only another Ingress made it a regular expression.
+    if (!isOwnRegex) return [plain];
+    const isGuarded = parsed.isClosed || parsed.guards.length > 0;
+    const effect = isGuarded ? "Requests that it might match get 503" : "It matches no request";
+    parsed.report("PathInvalid", `cannot use the regular expression ${path}: ${plan.problem}. ${effect}`);
+  }
+  if (type === "Exact") return [plain, regex(path)];
+  const isDirectory = type === "Prefix" && path.endsWith("/") && !isOwnRegex;
+  return isDirectory ? [regex(path), regex(`${withoutTrailingSlash(path)}$`)] : [regex(path)];
+}
+
+function plainMatch({ ingress, isClosed, guards }: ParsedIngress, { path, type }: Rule): HttpPathMatch {
+  if (type === "Exact") return { type: "exact", value: path };
+  // Traefik matches a Prefix as text, so its access control on "/wp-login" also covers "/wp-login.php".
+  const isGuardedText = isForTraefik(ingress) && (isClosed || guards.length > 0) && !path.endsWith("/");
+  if (path !== "/" && (type === "ImplementationSpecific" || isGuardedText)) return { type: "textPrefix", value: path };
+  return { type: "prefix", value: withoutTrailingSlash(path) };
+}

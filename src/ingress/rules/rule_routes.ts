@@ -1,0 +1,111 @@
+/** What the routes of one rule do on one listener. Filters are in the order of nginx's phases. */
+import { type BalancingSettings, balancingOf } from "../annotations/balancing.ts";
+import { closed } from "../annotations/closing.ts";
+import { redirectFilter } from "../annotations/redirects.ts";
+import { headerFilters, rewriteFilter } from "../annotations/rewrites.ts";
+import { traefikBackend } from "../annotations/traefik_services.ts";
+import { connectionOf } from "../annotations/upstream.ts";
+import type { HttpBackend, HttpFilter, HttpRoute } from "../http_state.ts";
+import { challengePath } from "../own_tls.ts";
+import { findServicePort } from "../service_backends.ts";
+import type { Canaries } from "./canaries.ts";
+import type { ParsedIngress, Rule } from "./parsed_ingress.ts";
+
+/** A route without its key and its path. */
+export type RouteAction = Omit<HttpRoute, "key" | "path">;
+
+export interface ListenerContext {
+  readonly isSecure: boolean;
+  hasCertificate(host: string): boolean;
+  readonly canaries: Canaries;
+}
+
+const httpsRedirect: HttpFilter = { type: "redirect", scheme: "https", status: 308 };
+const closedAction: RouteAction = { filters: [closed], backends: [] };
+
+export function ruleAction(parsed: ParsedIngress, rule: Rule, listener: ListenerContext): RouteAction {
+  if (parsed.isClosed) return closedAction;
+  const { cors, redirects, rewrites, upstream } = parsed.settings;
+  // ingress-nginx does not rewrite the requests of unknown hosts that fall through to a default backend.
+  const isCatchAll = rule.type === "Default" && !parsed.hosts.includes(rule.host);
+  const rewrite = isCatchAll ? undefined : rewriteFilter(rewrites, rule.variables);
+  // A CORS preflight carries no credentials, so it comes before access control.
+  const first = cors === undefined ? [] : [cors];
+  if (redirects.everything !== undefined)
+    return redirectAction(
+      parsed,
+      [...first, redirectFilter(redirects.everything, rule.variables, redirects.isRelative)],
+      listener,
+    );
+  if (rewrite?.type === "nginxRedirect") return redirectAction(parsed, [...first, rewrite], listener);
+  if (needsHttps(parsed, rule, listener)) return redirectAction(parsed, [...first, httpsRedirect], listener);
+
+  const main = backendOf(parsed, rule, parsed, parsed.settings.balancing, listener);
+  if (main.filters?.includes(closed)) return closedAction;
+  const filters = [
+    ...withGuards(parsed, first, listener),
+    ...(rewrite === undefined ? [] : [rewrite]),
+    ...headerFilters(rewrites, rule.variables, rewrite !== undefined),
+  ];
+  return {
+    ...(filters.length === 0 ? {} : { filters }),
+    backends: [main, ...canaryBackends(parsed, rule, listener)],
+    ...upstream.limits,
+  };
+}
+
+/** A route whose last filter redirects. It keeps its guards, because they may apply to requests for other routes. */
+export function redirectAction(parsed: ParsedIngress, filters: HttpFilter[], listener: ListenerContext): RouteAction {
+  if (parsed.isClosed) return closedAction;
+  const isServed = listener.isSecure || parsed.schemes.http;
+  return { filters: withGuards(parsed, isServed ? filters : [httpsRedirect], listener), backends: [] };
+}
+
+/** nginx verifies a client certificate before anything else. Other access control follows CORS and redirects. */
+function withGuards({ guards }: ParsedIngress, filters: HttpFilter[], { isSecure }: ListenerContext): HttpFilter[] {
+  const comesFirst = ({ type }: HttpFilter) => isSecure && type === "clientCertificate";
+  return [...guards.filter(comesFirst), ...filters, ...guards.filter((guard) => !comesFirst(guard))];
+}
+
+function needsHttps({ settings, schemes }: ParsedIngress, { host, path }: Rule, listener: ListenerContext): boolean {
+  if (listener.isSecure) return false;
+  if (!schemes.http) return true;
+  if (`${path}/`.startsWith(challengePath)) return false;
+  const { https } = settings.redirects;
+  return https === "always" || (https === "withTls" && listener.hasCertificate(host));
+}
+
+function canaryBackends(main: ParsedIngress, rule: Rule, listener: ListenerContext): HttpBackend[] {
+  const canary = listener.canaries.of(main, rule);
+  if (canary === undefined) return [];
+  const own = canary.parsed.settings.balancing;
+  const balancing = canary.isSticky ? { ...own, cookie: main.settings.balancing.cookie } : own;
+  const backend = backendOf(canary.parsed, canary.source, main, balancing, listener);
+  return backend.filters?.includes(closed) ? [] : [{ ...backend, weight: 0, canary: canary.rule }];
+}
+
+/** `owner` names the Service. `main` sets the protocol, and differs from `owner` for a canary. */
+function backendOf(
+  owner: ParsedIngress,
+  { backend: { service, resource }, variables }: Rule,
+  main: ParsedIngress,
+  balancing: BalancingSettings,
+  { isSecure }: ListenerContext,
+): HttpBackend {
+  const { namespace } = variables;
+  const shared = {
+    weight: 1,
+    ...connectionOf(main.settings.upstream, variables, isSecure),
+    ...balancingOf(balancing, variables),
+  };
+  if (service === undefined) {
+    owner.report("BackendUnknown", `a backend of kind ${resource?.kind} is not supported; use a Service`);
+    return { ...shared, key: `${namespace}/${resource?.name}`, endpoints: [] };
+  }
+  const port = service.port?.name || service.port?.number || 0;
+  const key = `${namespace}/${service.name}:${port}`;
+  const found = findServicePort(owner.objects, namespace, service.name, port);
+  if (!("problem" in found)) return { ...shared, key, ...found.target, ...traefikBackend(found, owner) };
+  owner.report("BackendMissing", found.problem);
+  return { ...shared, key, endpoints: [] };
+}

@@ -1,0 +1,42 @@
+import type { HttpCanary } from "../../../../ingress/http_nginx.ts";
+import { cookieEndpoint } from "../affinity.ts";
+import type { Headers } from "../message_head.ts";
+import { headerValue } from "../route_table.ts";
+import { cookieValue } from "./cookies.ts";
+import type { LiveBackend } from "./live_backend.ts";
+import { compilePattern, type Pattern } from "./pattern.ts";
+
+/** Decides between a route's main backend and its canary: by session, then header, then cookie, then weight. */
+export class Canary {
+  readonly backend: LiveBackend;
+  readonly #rule: HttpCanary;
+  readonly #pattern: Pattern | undefined;
+
+  constructor(backend: LiveBackend, rule: HttpCanary) {
+    this.backend = backend;
+    this.#rule = rule;
+    this.#pattern = rule.header?.pattern === undefined ? undefined : compilePattern(rule.header.pattern, "anywhere");
+  }
+
+  /** `fraction` returns a random number in [0, 1). */
+  takes(headers: Headers, main: LiveBackend, fraction: () => number): boolean {
+    if (this.backend.balancer.endpoints.length === 0 || cookieEndpoint(main, headers) !== undefined) return false;
+    if (cookieEndpoint(this.backend, headers) !== undefined) return true;
+    const { cookie, share } = this.#rule;
+    const byCookie = () => (cookie === undefined ? undefined : alwaysOrNever(cookieValue(headers, cookie)));
+    return this.#byHeader(headers) ?? byCookie() ?? fraction() < share;
+  }
+
+  /** Undefined if the header does not decide. */
+  #byHeader(headers: Headers): boolean | undefined {
+    const { header } = this.#rule;
+    const value = header && headerValue(headers, header.name);
+    if (header === undefined || value === undefined) return undefined;
+    if (header.value !== undefined) return value === header.value || undefined;
+    if (header.pattern !== undefined) return Array.isArray(this.#pattern?.(value)) || undefined;
+    return alwaysOrNever(value);
+  }
+}
+
+const alwaysOrNever = (value: string | undefined) =>
+  value === "always" ? true : value === "never" ? false : undefined;

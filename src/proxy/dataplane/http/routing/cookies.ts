@@ -1,0 +1,14 @@
+import type { Headers } from "../message_head.ts";
+
+/** The value of the first cookie with this name, whatever its case, as nginx's $cookie_name has it. */
+export function cookieValue(headers: Headers, name: string): string | undefined {
+  const wanted = name.toLowerCase();
+  for (let at = 0; at < headers.length; at += 2) {
+    if (headers[at] !== "cookie") continue;
+    for (const pair of (headers[at + 1] ?? "").split(";")) {
+      const equals = pair.indexOf("=");
+      if (equals > 0 && pair.slice(0, equals).trim().toLowerCase() === wanted) return pair.slice(equals + 1).trim();
+    }
+  }
+  return undefined;
+}

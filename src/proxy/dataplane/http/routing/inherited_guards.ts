@@ -1,0 +1,31 @@
+import type { HttpFilter } from "../../../../ingress/http_state.ts";
+import { isGuard } from "../../../../ingress/route_guards.ts";
+import type { Match } from "../route_table.ts";
+
+/** A filter, and the match of the route that it belongs to. */
+export interface FilterStep<T> {
+  readonly filter: HttpFilter;
+  readonly match: Match<T>;
+}
+
+const signatures = new WeakMap<HttpFilter, string>();
+
+/** The guards of `alsoGuardedBy` that the matched route does not have itself. Equal guards run once. */
+export function inheritedGuards<T>({ route, alsoGuardedBy = [] }: Match<T>): FilterStep<T>[] {
+  if (alsoGuardedBy.length === 0) return [];
+  const seen = new Set(route.filters?.map(signatureOf));
+  const steps: FilterStep<T>[] = [];
+  for (const match of alsoGuardedBy)
+    for (const filter of match.route.filters ?? []) {
+      if (!isGuard(filter) || seen.has(signatureOf(filter))) continue;
+      seen.add(signatureOf(filter));
+      steps.push({ filter, match });
+    }
+  return steps;
+}
+
+function signatureOf(filter: HttpFilter): string {
+  const signature = signatures.get(filter) ?? JSON.stringify(filter);
+  signatures.set(filter, signature);
+  return signature;
+}

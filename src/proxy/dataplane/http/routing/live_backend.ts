@@ -1,0 +1,9 @@
+import type { HttpBackend } from "../../../../ingress/http_state.ts";
+import type { Balancer } from "../../../balancer.ts";
+import type { Endpoint } from "../endpoints.ts";
+
+/** A backend and its current endpoints. */
+export interface LiveBackend {
+  readonly state: HttpBackend;
+  readonly balancer: Balancer<Endpoint>;
+}

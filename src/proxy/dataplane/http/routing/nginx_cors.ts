@@ -1,0 +1,27 @@
+import type { NginxCors } from "../../../../ingress/http_nginx.ts";
+import type { CorsOutcome } from "../cors.ts";
+import type { ClientRequest } from "../parties.ts";
+import { headerValue } from "../route_table.ts";
+
+const vary = [{ name: "vary", value: "Origin" }];
+
+/**
+ * CORS as ingress-nginx does it. "*" is sent literally, so browsers do not expose responses to requests with
+ * credentials. A request from another origin goes to the backend, even a preflight.
+ */
+export function nginxCorsOutcome({ origins, headers }: NginxCors, request: ClientRequest): CorsOutcome {
+  const allowsAll = origins.includes("*");
+  const origin = allowsAll ? "*" : (headerValue(request.headers, "origin") ?? "");
+  if (!origins.some((allowed) => matchesOrigin(allowed, origin.toLowerCase()))) return { change: { add: vary } };
+  const set = [{ name: "access-control-allow-origin", value: origin }, ...headers];
+  const change = allowsAll ? { set } : { set, add: vary };
+  return request.method === "OPTIONS" ? { change, answer: { status: 204, headers: [], body: "" } } : { change };
+}
+
+/** In "https://*.example.com", the wildcard stands for one label. */
+function matchesOrigin(allowed: string, origin: string): boolean {
+  if (allowed === origin) return true;
+  const [before = "", after] = allowed.split("*");
+  if (after === undefined || !origin.startsWith(before) || !origin.endsWith(after)) return false;
+  return /^[a-z0-9-]+$/.test(origin.slice(before.length, origin.length - after.length));
+}

@@ -1,0 +1,39 @@
+import type { HttpVariable, NginxRedirect, NginxRewrite } from "../../../../ingress/http_nginx.ts";
+import type { OwnAnswer } from "../pages.ts";
+import { encodePath, encodeQueryText, encodeUnprintable, pathOf, queryOf } from "../request_path.ts";
+import { expand, type RequestContext } from "./nginx_variables.ts";
+
+/** A ".." segment, as any common server would recognise it. */
+const parentSegment = /[/\\]\.\.(?:[/\\;]|$)/;
+
+/** These variables hold decoded text. */
+const isDecoded = ({ variable }: HttpVariable) => variable === "capture" || variable === "uri";
+
+/**
+ * The target after nginx's `rewrite ... break`. Undefined if the request would put a ".." segment into it, as "/app../x"
+ * does when "/app(.*)" is rewritten to "/public/$1".
+ */
+export function rewrittenTarget(rewrite: NginxRewrite, context: RequestContext): string | undefined {
+  const expanded = expand(rewrite.path, context);
+  const path = expanded.startsWith("/") ? expanded : `/${expanded}`;
+  if (parentSegment.test(path) && rewrite.path.some((part) => typeof part !== "string")) return undefined;
+  const query = queryFor(rewrite, context).replaceAll("#", "%23");
+  return query === "" ? encodePath(path) : `${encodePath(path)}?${query}`;
+}
+
+export function nginxRedirectAnswer(redirect: NginxRedirect, context: RequestContext): OwnAnswer {
+  const url = expand(redirect.url, context, (value, part) => (isDecoded(part) ? encodePath(value) : value));
+  const query = queryFor(redirect, context);
+  const location = encodeUnprintable(url) + (query === "" ? "" : `?${query}`);
+  return { status: redirect.status, headers: ["location", location], body: "" };
+}
+
+function queryFor({ query, keepsQuery }: NginxRewrite | NginxRedirect, context: RequestContext): string {
+  const { target } = context.request;
+  const original = keepsQuery ? queryOf(target) : "";
+  if (query === undefined) return original;
+  // nginx escapes captures only if the path contains "%" or "+".
+  const escapes = /[%+]/.test(pathOf(target));
+  const own = expand(query, context, (value, part) => (escapes && isDecoded(part) ? encodeQueryText(value) : value));
+  return encodeUnprintable(own) + (original === "" ? "" : `&${original}`);
+}

@@ -1,0 +1,62 @@
+import type { HttpTemplate, HttpVariable } from "../../../../ingress/http_nginx.ts";
+import type { Client, ClientRequest } from "../parties.ts";
+import { asBytes, queryOf } from "../request_path.ts";
+import { headerValue, type Match } from "../route_table.ts";
+import { cookieValue } from "./cookies.ts";
+
+/** What variables are taken from. */
+export interface RequestContext {
+  readonly client: Client;
+  readonly request: ClientRequest;
+  readonly match: Match<unknown>;
+}
+
+/** Fills in a template. `encode` is applied to the value of each variable. The result has one character per byte. */
+export function expand(
+  template: HttpTemplate,
+  context: RequestContext,
+  encode: (value: string, variable: HttpVariable) => string = (value) => value,
+): string {
+  let text = "";
+  for (const part of template)
+    text += typeof part === "string" ? asBytes(part) : encode(variableValue(part, context) ?? "", part);
+  return text;
+}
+
+function variableValue(part: HttpVariable, { client, request, match }: RequestContext): string | undefined {
+  switch (part.variable) {
+    case "capture":
+      return match.captures[part.group];
+    case "header":
+      return headerValue(request.headers, part.name);
+    case "cookie":
+      return cookieValue(request.headers, part.name);
+    case "arg":
+      return queryOf(request.target)
+        .split("&")
+        .find((pair) => pair.toLowerCase().startsWith(`${part.name}=`))
+        ?.slice(part.name.length + 1);
+    case "uri":
+      return match.path;
+    case "request_uri":
+      return request.target;
+    case "args":
+      return queryOf(request.target);
+    case "is_args":
+      return queryOf(request.target) === "" ? "" : "?";
+    case "scheme":
+      return client.entrance.isSecure ? "https" : "http";
+    case "host":
+      return request.host;
+    case "http_host":
+      return request.authority;
+    case "host_port":
+      return /:\d+$/.exec(request.authority)?.[0];
+    case "server_port":
+      return client.entrance.portText;
+    case "remote_addr":
+      return client.address();
+    case "request_method":
+      return request.method;
+  }
+}

@@ -1,0 +1,55 @@
+import { percentDecoded } from "../request_path.ts";
+
+const ambiguous = /[%\\;]|\/\/|\/\./;
+/** Ordinary URLs have a handful of readings. The limits bound the work that one request can cause. */
+const maxReadings = 32;
+const maxLength = 8192;
+
+const withoutParameters = (path: string) => path.replace(/;[^/]*/g, "");
+/** Decodes the escapes that do not change the structure of a path: all except those of . / \ ; ? # and %. */
+const withTextDecoded = (path: string) => path.replace(/%(?!2[35ef]|3[bf]|5c)[0-9a-f]{2}/gi, percentDecoded);
+
+/** Each stage is a step that some servers take and others do not. A stage with several steps takes one of them. */
+const stages: readonly (readonly ((path: string) => string)[])[] = [
+  // Servlet containers remove ";name=value" before they decode.
+  [withoutParameters],
+  // The URL standard decodes only dots. A second proxy in the pod may decode again.
+  [(path) => path.replace(/%2e/gi, "."), percentDecoded, (path) => percentDecoded(percentDecoded(path))],
+  [(path) => path.replace(/[?#].*/s, "")],
+  [(path) => path.replaceAll("\\", "/")],
+  [withoutParameters],
+  // A server that parses the target as a URL reference reads "//name" as a host.
+  [(path) => path.replace(/^\/{2,}[^/]*\/?/, "/")],
+  [(path) => path.replace(/\/{2,}/g, "/")],
+  [withoutDotSegments],
+];
+
+/**
+ * The paths that a backend may take a request path for. Empty if there is only one reading, and undefined if there are
+ * too many to check.
+ */
+export function pathReadings(rawPath: string): Iterable<string> | undefined {
+  if (!ambiguous.test(rawPath)) return [];
+  const path = withTextDecoded(rawPath);
+  if (!ambiguous.test(path)) return [];
+  if (path.length > maxLength) return undefined;
+  const readings = new Set([path]);
+  for (const steps of stages) {
+    for (const reading of [...readings]) for (const step of steps) readings.add(step(reading));
+    if (readings.size > maxReadings) return undefined;
+  }
+  return readings;
+}
+
+/** RFC 3986, 5.2.4: empty segments count, and ".." stops at the root. */
+function withoutDotSegments(path: string): string {
+  if (!path.includes("/.")) return path;
+  const segments = path.split("/").slice(1);
+  const kept: string[] = [];
+  for (const segment of segments) {
+    if (segment === "..") kept.pop();
+    else if (segment !== ".") kept.push(segment);
+  }
+  if (segments.at(-1) === "." || segments.at(-1) === "..") kept.push("");
+  return `/${kept.join("/")}`;
+}

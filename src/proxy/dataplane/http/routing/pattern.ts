@@ -1,0 +1,52 @@
+import { type Anchoring, planRegex, type RegexPlan } from "../../../../ingress/regex/regex_plan.ts";
+
+/** The match and its groups; undefined if there is no match; "tooLong" if the input cannot be tested safely. */
+export type PatternResult = readonly (string | undefined)[] | undefined | "tooLong";
+
+/** Tests a string that has one character per byte. */
+export type Pattern = (input: string) => PatternResult;
+
+/** Every state repeats the patterns of the previous one. */
+const cache = new Map<string, Pattern | undefined>();
+const maxCached = 2000;
+
+let re2: typeof import("re2js") | undefined;
+let loading: Promise<void> | undefined;
+
+/** RE2 is loaded with the first pattern that needs it. No pattern may be run until this promise has resolved. */
+export function patternsLoading(): Promise<void> | undefined {
+  return loading;
+}
+
+/** Undefined if the pattern is invalid or not supported. */
+export function compilePattern(pattern: string, anchoring: Anchoring, ignoreCase = false): Pattern | undefined {
+  const key = `${anchoring} ${ignoreCase} ${pattern}`;
+  if (cache.has(key)) return cache.get(key);
+  const plan = planRegex(pattern, anchoring, ignoreCase);
+  const compiled = "problem" in plan ? undefined : plan.engine === "native" ? nativePattern(plan) : re2Pattern(plan);
+  if (cache.size >= maxCached) cache.clear();
+  cache.set(key, compiled);
+  return compiled;
+}
+
+function nativePattern({ source, maxLength }: RegexPlan): Pattern {
+  const regex = new RegExp(source);
+  return (input) => (input.length > maxLength ? "tooLong" : (regex.exec(input) ?? undefined));
+}
+
+function re2Pattern({ source, maxLength }: RegexPlan): Pattern {
+  if (re2 === undefined)
+    loading ??= import("re2js").then((loaded) => {
+      re2 = loaded;
+      loading = undefined;
+    });
+  let regex: import("re2js").RE2JS | undefined;
+  return (input) => {
+    if (input.length > maxLength) return "tooLong";
+    if (re2 === undefined) throw new Error("a pattern was run before patternsLoading() resolved");
+    regex ??= re2.RE2JS.compile(source);
+    const matcher = regex.matcher(input);
+    if (!matcher.lookingAt()) return undefined;
+    return Array.from({ length: matcher.groupCount() + 1 }, (_, group) => matcher.group(group) ?? undefined);
+  };
+}

@@ -1,0 +1,65 @@
+import type { HttpPathMatch, HttpRoute, HttpValueMatch } from "../../../../ingress/http_state.ts";
+import type { Headers } from "../message_head.ts";
+import { asBytes, normalPath, percentDecoded, queryOf, queryValue } from "../request_path.ts";
+import { compilePattern, type Pattern } from "./pattern.ts";
+
+/** The parts of a request that select a route. */
+export interface RoutedRequest {
+  readonly method: string;
+  readonly target: string;
+  readonly host: string;
+  readonly headers: Headers;
+}
+
+export type Condition = (request: RoutedRequest) => boolean;
+
+const noCaptures: readonly string[] = [];
+
+/** Tests a normalised path. Undefined if the route's regular expression cannot be run. */
+export function pathTest(match: HttpPathMatch): Pattern | undefined {
+  if (match.type === "regex") return compilePattern(match.value, "start", match.ignoreCase);
+  if (match.type === "textPrefix") {
+    // Not normalised: "/." is a prefix of "/.git".
+    const text = percentDecoded(asBytes(match.value)).replace(/\/{2,}/g, "/");
+    return (path) => (path.startsWith(text) ? noCaptures : undefined);
+  }
+  const value = normalPath(asBytes(match.value)) ?? match.value;
+  if (match.type === "exact") return (path) => (path === value ? noCaptures : undefined);
+  const prefix = value.endsWith("/") ? value.slice(0, -1) : value;
+  if (prefix === "") return (path) => (path.startsWith("/") ? noCaptures : undefined);
+  return (path) =>
+    path.startsWith(prefix) && (path.length === prefix.length || path[prefix.length] === "/") ? noCaptures : undefined;
+}
+
+/** The tests for a route's method, headers and query parameters. */
+export function conditionsOf({ method, headers = [], query = [] }: HttpRoute): Condition[] {
+  const conditions: Condition[] = [];
+  if (method !== undefined) conditions.push((request) => request.method === method);
+  for (const match of headers) {
+    const matches = valueTest(match);
+    conditions.push((request) => matches(headerValue(request.headers, match.name)));
+  }
+  for (const match of query) {
+    const matches = valueTest(match);
+    conditions.push(({ target }) => {
+      const value = queryValue(queryOf(target), match.name);
+      return matches(value && asBytes(value));
+    });
+  }
+  return conditions;
+}
+
+function valueTest({ type, value }: HttpValueMatch): (given: string | undefined) => boolean {
+  const bytes = asBytes(value);
+  if (type === "exact") return (given) => given === bytes;
+  const pattern = compilePattern(value, "whole");
+  return (given) => given !== undefined && Array.isArray(pattern?.(given));
+}
+
+/** Several headers of one name count as one, joined by commas. */
+export function headerValue(headers: Headers, name: string): string | undefined {
+  let found: string | undefined;
+  for (let at = 0; at < headers.length; at += 2)
+    if (headers[at] === name) found = found === undefined ? headers[at + 1] : `${found},${headers[at + 1]}`;
+  return found;
+}
