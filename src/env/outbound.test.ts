@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { gzipSync } from "node:zlib";
 import { VirtualClock } from "../sim/clock.ts";
 import type { ClientInit } from "./http.ts";
 import type { Log, LogFields } from "./log.ts";
@@ -100,4 +101,12 @@ test("a redirect never changes the method, drops TLS or passes credentials to an
   expect((await call([status(301, { location: "http://a.example/" })])).result).toBe(301);
   const loop = Array.from({ length: 20 }, () => status(302, { location: "/b" }));
   expect((await call(loop)).result).toContain("stopped after 10 redirects");
+});
+
+test("a gzip response is decompressed, and the size limit applies to the result", async () => {
+  const text = "x".repeat(1000);
+  const transport = async () => new Response(gzipSync(text), { headers: { "content-encoding": "gzip" } });
+  const client = outboundClient({ transport, clock: new VirtualClock(), random: { fraction: () => 0 } });
+  expect(await (await client.fetch("https://a.example/")).text()).toBe(text);
+  await expect(client.fetch("https://a.example/", { limits: { maxBytes: 999 } })).rejects.toThrow("longer than 999");
 });

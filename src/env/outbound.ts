@@ -169,7 +169,10 @@ async function buffered(response: Response, host: string, maxBytes: number): Pro
   if (response.body === null) return response;
   const chunks: Uint8Array[] = [];
   let bytes = 0;
-  for await (const chunk of bodyChunks(response.body)) {
+  // Object stores return a compressed file as it was uploaded, even if the client did not ask for compression.
+  const isGzip = response.headers.get("content-encoding") === "gzip";
+  const body = isGzip ? response.body.pipeThrough(new DecompressionStream("gzip")) : response.body;
+  for await (const chunk of bodyChunks(body)) {
     bytes += chunk.length;
     if (bytes > maxBytes) throw new AnswerTooLong(`the response of ${host} is longer than ${maxBytes} bytes`);
     chunks.push(chunk);
