@@ -16,9 +16,9 @@ test.each([1, 6, 45, 64, 90])("a %d-day certificate is reported only once its re
   expect(ids(days, 0, true)).toEqual(["CertificateInvalid"]);
 });
 
-test("a certificate that a person renews is reported between 2 and 21 days before it expires", () => {
-  expect([ids(365, 22, false), ids(6, 3, false)]).toEqual([[], []]);
-  expect([ids(365, 20, false), ids(1, 0.99, false)]).toEqual([["CertificateEnds"], ["CertificateEnds"]]);
+test("a certificate that a person renews is reported between 7 and 21 days before it expires", () => {
+  expect([ids(365, 22, false), ids(45, 15, false)]).toEqual([[], []]);
+  expect([ids(365, 20, false), ids(6, 6, false)]).toEqual([["CertificateEnds"], ["CertificateEnds"]]);
 });
 
 test("Secrets of Wherry and cert-manager count as renewed automatically", () => {

@@ -27,10 +27,10 @@ const dayMs = 24 * hourMs;
 
 /**
  * ACME clients renew while at least a third of the lifetime remains, so less than a quarter means that renewal is
- * failing. If a person has to renew the certificate, they get at least two days.
+ * failing. If a person has to renew the certificate, they get at least a week.
  */
 function warningPeriodMs({ notBeforeMs, notAfterMs, isRenewedAutomatically }: CertificateView): number {
-  return Math.min(21 * dayMs, Math.max((notAfterMs - notBeforeMs) / 4, isRenewedAutomatically ? 0 : 2 * dayMs));
+  return Math.min(21 * dayMs, Math.max((notAfterMs - notBeforeMs) / 4, isRenewedAutomatically ? 0 : 7 * dayMs));
 }
 
 export function certificateFindings(certificate: CertificateView, nowMs: number): Finding[] {
