@@ -6,7 +6,7 @@ import type { Cause, Remedy } from "./diagnosis.ts";
 import { endingText } from "./exit_code.ts";
 import { missingObject } from "./missing_object.ts";
 import type { Observation } from "./observation.ts";
-import { crashed, inTrouble, isDone, isTroubled, lastEnding, type Status, statusesOf } from "./pod_view.ts";
+import { crashed, eventsOf, inTrouble, isDone, isTroubled, lastEnding, type Status, statusesOf } from "./pod_view.ts";
 import { probeCause } from "./probe_cause.ts";
 
 /** Why the containers of pods that have a node do not run. One cause a container: the same pods have the same. */
@@ -43,7 +43,8 @@ function causeOf(observation: Observation, pod: Observed<Pod>, status: Status): 
     memoryCause(observation, pod, status) ??
     fullDisk(observation, pod, status) ??
     probeCause(observation, pod, status) ??
-    crashCause(observation, pod, status)
+    crashCause(observation, pod, status) ??
+    cannotStart(observation, pod, status)
   );
 }
 
@@ -89,6 +90,8 @@ function imageCause(observation: Observation, pod: Observed<Pod>, { name }: Stat
         command: command(["push", image ?? ""]),
       },
     };
+  const other = pullProblem(pod, image ?? "", said);
+  if (other !== undefined) return other;
   const state = /unauthorized|denied|forbidden|authentication required|no basic auth/i.test(said)
     ? "does not exist, or wants a login"
     : /manifest unknown|not found/i.test(said)
@@ -102,6 +105,62 @@ function imageCause(observation: Observation, pod: Observed<Pod>, { name }: Stat
       text: "Name an image that exists in place of NAME:TAG",
       command: command(["set", "image", target(owner), `${name}=NAME:TAG`], owner.namespace),
     },
+  };
+}
+
+/** Failed pulls for which the image's name is not at fault. */
+function pullProblem(pod: Observed<Pod>, image: string, evidence: string): Cause | undefined {
+  const push = (text: string) => ({ text, command: command(["push", image]) });
+  if (/toomanyrequests|too many requests|rate limit/i.test(evidence))
+    return {
+      id: "RegistryRateLimit",
+      summary: `the registry is rate-limiting pulls of the image ${image}`,
+      evidence,
+      remedy: push("The node keeps retrying. Add an imagePullSecret for a higher limit, or push the image from here"),
+    };
+  if (/no space left on device/i.test(evidence))
+    return {
+      id: "DiskFull",
+      summary: `the node ${pod.spec.nodeName} has no disk space for the image ${image}`,
+      evidence,
+      remedy: { text: "Remove unused images", command: command(["images", "prune"]) },
+    };
+  if (/x509:|HTTP response to HTTPS client/i.test(evidence))
+    return {
+      id: "RegistryAway",
+      summary: `Docker on the node ${pod.spec.nodeName} has no trusted TLS connection to the registry of ${image}`,
+      evidence,
+      remedy: push("Add the registry's CA to /etc/docker/certs.d on the node, or push the image from here"),
+    };
+  if (
+    /(status|HTTP)[^"]{0,20}\b5\d\d\b|\b5\d\d (internal|bad gateway|service|gateway)|TLS handshake timeout|Client\.Timeout|deadline exceeded|connection reset|no route to host|\bEOF$/i.test(
+      evidence,
+    )
+  )
+    return {
+      id: "RegistryAway",
+      summary: `the registry of the image ${image} is failing`,
+      evidence,
+      remedy: push("The node keeps retrying. If you have the image, you can push it from here"),
+    };
+  return undefined;
+}
+
+/** The node cannot provide something that the pod asks for, such as its runtime. */
+function cannotStart(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
+  const { waiting } = status.state ?? {};
+  const hasSandbox = pod.status.conditions?.some(
+    (one) => one.type === "PodReadyToStartContainers" && one.status === "True",
+  );
+  const sandboxError = eventsOf(observation, "Pod", pod.metadata.name, "FailedCreatePodSandBox")[0]?.message;
+  const evidence =
+    waiting?.reason === "CreateContainerConfigError" ? waiting.message : hasSandbox ? undefined : sandboxError;
+  if (waiting === undefined || evidence === undefined) return undefined;
+  return {
+    id: "CannotStart",
+    summary: `the node ${pod.spec.nodeName} cannot start the container ${status.name}`,
+    evidence,
+    remedy: see(pod, ["describe", `pod/${pod.metadata.name}`], "Check the pod's settings and events"),
   };
 }
 

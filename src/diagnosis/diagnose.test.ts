@@ -90,6 +90,39 @@ const broken: readonly (readonly [name: string, given: Given, id: string, comman
     "wherry set image deployment/shop app=NAME:TAG -n default",
   ],
   [
+    "a registry's rate limit",
+    { containerStatus: waiting("ErrImagePull", "toomanyrequests: You have reached your pull rate limit") },
+    "RegistryRateLimit",
+    "wherry push shop:1",
+  ],
+  [
+    "a registry that fails",
+    { containerStatus: waiting("ErrImagePull", "received unexpected HTTP status: 503 Service Unavailable") },
+    "RegistryAway",
+    "wherry push shop:1",
+  ],
+  [
+    "a registry with an untrusted certificate",
+    { containerStatus: waiting("ErrImagePull", "x509: certificate signed by unknown authority") },
+    "RegistryAway",
+    "wherry push shop:1",
+  ],
+  [
+    "no disk space for an image",
+    { containerStatus: waiting("ErrImagePull", "failed to register layer: no space left on device") },
+    "DiskFull",
+    "wherry images prune",
+  ],
+  [
+    "a runtime that the node does not have",
+    {
+      containerStatus: waiting("ContainerCreating", ""),
+      events: [["Pod", "shop-1", "FailedCreatePodSandBox", 'no runtime for "runsc" is configured']],
+    },
+    "CannotStart",
+    "wherry describe pod/shop-1 -n default",
+  ],
+  [
     "a Secret that is missing",
     {
       container: { env: [{ name: "P", valueFrom: { secretKeyRef: { name: "login", key: "password" } } }] },
