@@ -10,6 +10,7 @@ import { BackendNames, type Lookup } from "./backend_names.ts";
 import { Certificates, KeyPairs } from "./certificates.ts";
 import { ClientTrusts } from "./client_trust.ts";
 import { Deadlines } from "./deadlines.ts";
+import { decide } from "./decision.ts";
 import { Edge } from "./edge/edge.ts";
 import { Endpoints } from "./endpoints.ts";
 import type { ExchangeTools } from "./exchange.ts";
@@ -73,7 +74,14 @@ export class HttpEngine implements HttpServer {
       fraction: () => random.fraction(),
       requestId: requestIds((length) => random.bytes(length)),
       deadlines: new Deadlines(clock),
-      access: new AccessControl({ clock, log }),
+      access: new AccessControl({
+        clock,
+        log,
+        route: (client, request, isSecure) => {
+          const table = this.#ingressTable(isSecure);
+          return table && decide(client, request, table, tools);
+        },
+      }),
       accessLog: new AccessLog(options.accessLogPath, clock),
     };
     const names = new BackendNames({
