@@ -61,3 +61,10 @@ export function isForTraefik(ingress: Observed<Ingress>): boolean {
     className === "traefik" || (className !== "nginx" && annotations.some((name) => name.startsWith(traefikPrefix)))
   );
 }
+
+/** Whether the Ingress was written for F5's NGINX Ingress Controller, whose class is also called "nginx". */
+export function isForF5({ metadata }: Observed<Ingress>): boolean {
+  return Object.keys(metadata.annotations ?? {}).some((name) =>
+    /^(nginx\.(org|com)|appprotect(dos)?\.f5\.com)\//.test(name),
+  );
+}

@@ -83,6 +83,11 @@ const notes = {
   waf: "Wherry has no web application firewall",
 } as const;
 
+const headerBufferSize = harmless("proxy-buffer-size", {
+  noop: /^([1-5]?\dk|6[0-4]k|\d{1,4})$/i,
+  note: "response headers can always be up to 64 KiB, and no larger",
+});
+
 const ingressNginx: readonly CatalogRow[] = [
   // Access control
   implemented(restricts("allowlist-source-range whitelist-source-range denylist-source-range")),
@@ -166,10 +171,11 @@ const ingressNginx: readonly CatalogRow[] = [
   harmless("upstream-fail-timeout upstream-max-fails", { note: notes.health }),
 
   // Tuning and observability
-  harmless(
-    "client-body-buffer-size proxy-buffer-size proxy-buffers-number proxy-busy-buffers-size proxy-max-temp-file-size",
-    { noop: always, note: notes.buffers },
-  ),
+  harmless("client-body-buffer-size proxy-buffers-number proxy-busy-buffers-size proxy-max-temp-file-size", {
+    noop: always,
+    note: notes.buffers,
+  }),
+  headerBufferSize,
   harmless("proxy-buffering proxy-request-buffering", { noop: off, note: notes.buffers }),
   harmless("proxy-http-version", { noop: /^1\.1$/, note: "backends get HTTP/1.1" }),
   harmless("connection-proxy-header", { noop: /^(keep-alive|upgrade)$/i, note: "Wherry manages its own connections" }),
@@ -211,10 +217,8 @@ const traefik: readonly CatalogRow[] = [
       },
     ),
   ),
-  harmless(
-    "service.sticky.cookie.secure service.sticky.cookie.httponly service.sticky.cookie.samesite service.sticky.cookie.domain",
-    { onService: true },
-  ),
+  implemented(harmless("service.sticky.cookie.secure service.sticky.cookie.httponly", { onService: true })),
+  implemented(harmless("service.sticky.cookie.samesite service.sticky.cookie.domain", { onService: true })),
   restricts("service.middlewares", { onService: true, note: "Middleware objects are not read" }),
   harmless("service.serverstransport", { onService: true, note: "ServersTransport objects are not read" }),
   harmless("service.passhostheader", { onService: true, noop: on, note: "the client's Host header is passed on" }),
@@ -335,9 +339,10 @@ const f5: readonly CatalogRow[] = [
     { note: notes.balancing },
   ),
   harmless("ssl-ciphers ssl-prefer-server-ciphers", { note: notes.ciphers }),
+  headerBufferSize,
   harmless("proxy-buffering", { noop: off, note: notes.buffers }),
   harmless(
-    `client-body-buffer-size proxy-buffer-size proxy-buffers proxy-busy-buffers-size proxy-max-temp-file-size
+    `client-body-buffer-size proxy-buffers proxy-busy-buffers-size proxy-max-temp-file-size
     upstream-zone-size`,
     { noop: always, note: notes.buffers },
   ),

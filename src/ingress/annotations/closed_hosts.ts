@@ -1,6 +1,7 @@
 /** Closes every route of a host if one of its Ingresses restricts the whole host in a way that cannot be enforced. */
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
+import { fitsHost } from "../certificates.ts";
 import type { HttpHost, HttpRoute } from "../http_state.ts";
 import type { Report } from "../report.ts";
 import { classify } from "./catalog.ts";
@@ -31,18 +32,36 @@ export function closedHosts(
       );
     }
   }
-  return (hosts) => (names.size === 0 ? hosts : closeTables(hosts, names));
+  return (hosts) => (names.size === 0 ? hosts : closeTables(hosts, names, served));
 }
 
-function closeTables(hosts: readonly HttpHost[], names: ReadonlySet<string>): HttpHost[] {
-  // Rules without a host are also copied into the table of every other host.
-  const hostless = names.has("") ? hosts.find(({ name }) => name === "")?.routes : undefined;
-  const hostlessKeys = new Set(hostless?.map(({ key }) => key));
-  const close = (route: HttpRoute): HttpRoute =>
-    route.key.startsWith("acme/") ? route : { key: route.key, path: route.path, filters: [closed], backends: [] };
+function closeTables(
+  hosts: readonly HttpHost[],
+  names: ReadonlySet<string>,
+  served: readonly Observed<Ingress>[],
+): HttpHost[] {
+  // Wildcard rules, rules without a host and default backends are also copied into the tables of other hosts.
+  const affected = served
+    .filter((ingress) => hostsOf(ingress).some((host) => names.has(host)))
+    .map((ingress) => ({
+      keyPrefix: `ingress/${ingress.metadata.namespace}/${ingress.metadata.name}/`,
+      openHosts: hostsOf(ingress).filter((host) => !names.has(host)),
+    }));
+  const isClosed = (host: string, { key }: HttpRoute) =>
+    names.has(host)
+      ? !key.startsWith("acme/")
+      : affected.some(
+          ({ keyPrefix, openHosts }) =>
+            key.startsWith(keyPrefix) &&
+            !openHosts.includes("") &&
+            !openHosts.includes(host) &&
+            !fitsHost(openHosts, host),
+        );
   return hosts.map((host) => ({
     ...host,
-    routes: host.routes.map((route) => (names.has(host.name) || hostlessKeys.has(route.key) ? close(route) : route)),
+    routes: host.routes.map((route) =>
+      isClosed(host.name, route) ? { key: route.key, path: route.path, filters: [closed], backends: [] } : route,
+    ),
   }));
 }
 

@@ -1,7 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { ingressRoutes } from "../ingress_routes.ts";
 import { answerFor, clusterOf, ingressOf, routeFor, stored } from "../objects.test_support.ts";
-import { closedHosts } from "./closed_hosts.ts";
 
 type Values = Readonly<Record<string, string>>;
 
@@ -54,6 +53,7 @@ describe("an annotation that is not implemented", () => {
   test.each([
     [`${nginx}configuration-snippet`, 'more_set_headers "X-Frame-Options: DENY";'],
     [`${nginx}proxy-buffering`, "on"],
+    [`${nginx}proxy-buffer-size`, "128k"],
     [`${nginx}proxy-http-version`, "1.0"],
     [`${nginx}enable-access-log`, "false"],
     [`${nginx}service-upstream`, "true"],
@@ -71,6 +71,7 @@ describe("an annotation that is not implemented", () => {
   test.each([
     [`${nginx}enable-modsecurity`, "false"],
     [`${nginx}proxy-buffering`, "off"],
+    [`${nginx}proxy-buffer-size`, "16k"],
     [`${traefik}router.middlewares`, ""],
     ["nginx.org/websocket-services", "web"],
     ["cert-manager.io/cluster-issuer", "letsencrypt"],
@@ -108,6 +109,11 @@ test("an equivalent annotation of another controller is enforced, unless it conf
   });
 });
 
+test("an annotation that is repeated under the old prefix counts once", () => {
+  const repeated = { [`${nginx}limit-rps`]: "5", "ingress.kubernetes.io/limit-rps": "5" };
+  expect(served(repeated)).toMatchObject({ response: "web", events: [] });
+});
+
 describe("an annotation for the whole host", () => {
   function responses(annotations: Values, host = "shop.test") {
     const ingresses = [
@@ -115,9 +121,8 @@ describe("an annotation for the whole host", () => {
       ingressOf("neighbour", { paths: [{ host, path: "/admin", to: "b" }] }),
       ingressOf("other", { paths: [{ host: "other.test", path: "/c", to: "c" }] }),
     ];
-    const routes = ingressRoutes(clusterOf(ingresses), 0);
-    const warned = new Set<string>();
-    const secure = closedHosts(routes.served, (ingress) => () => warned.add(ingress.metadata.name))(routes.secure);
+    const { secure, findings } = ingressRoutes(clusterOf(ingresses), 0);
+    const warned = findings.map(({ ingress }) => ingress.metadata.name).filter((name) => name !== "guarded");
     const at = (name: string, path: string) => answerFor(secure, name, path);
     return [at("shop.test", "/admin"), at("other.test", "/admin"), at("other.test", "/c"), ...warned];
   }
@@ -132,8 +137,16 @@ describe("an annotation for the whole host", () => {
     expect(responses(annotations)).toEqual(["503", "404", "c", "neighbour"]);
   });
 
-  test("closes rules without a host under every host", () => {
-    expect(responses(snippet, "")).toEqual(["503", "503", "c", "neighbour"]);
+  test.each(["", "*.test"])("closes the rules for the host %j under every host that they match", (host) => {
+    expect(responses(snippet, host)).toEqual(["503", "503", "c", "neighbour"]);
+  });
+
+  test("leaves a neighbour's other hosts open, but not its default backend under a foreign host", () => {
+    const paths = ["shop.test", "blog.test"].map((host) => ({ host, path: "/b", to: "b" }));
+    const guarded = ingressOf("guarded", { annotations: snippet, paths: [{ host: "shop.test", to: "a" }] });
+    const { secure } = ingressRoutes(clusterOf([guarded, ingressOf("neighbour", { paths, otherwise: "b" })]), 0);
+    const hosts = ["shop.test", "blog.test", "foreign.test"];
+    expect(hosts.map((host) => answerFor(secure, host, "/b"))).toEqual(["503", "b", "503"]);
   });
 
   test.each<Values>([

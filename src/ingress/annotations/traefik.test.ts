@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import type { Service } from "../../kinds/core/service.ts";
-import { clusterOf, ingressOf, stored } from "../objects.test_support.ts";
+import { ingressRoutes } from "../ingress_routes.ts";
+import { answerFor, clusterOf, ingressOf, stored } from "../objects.test_support.ts";
 import { Annotations } from "./reader.ts";
 import { servedSchemes } from "./traefik.ts";
 import { traefikBackend } from "./traefik_services.ts";
@@ -31,6 +32,19 @@ test.each<[Values, string]>([
   const { http, https } = servedSchemes(given);
   const schemes = [http && "http", https && "https"].filter(Boolean).join(" ");
   expect(given.rest().missingGuards.length > 0 ? "closed" : schemes).toBe(expected);
+});
+
+test("each listener serves only the Ingresses of its entry point", () => {
+  const on = (name: string, path = "/") =>
+    ingressOf(name, { annotations: prefixed({ "router.entrypoints": name }), paths: [{ path, to: name }] });
+  const responses = (...ingresses: ReturnType<typeof on>[]) => {
+    const { plain, secure } = ingressRoutes(clusterOf(ingresses), 0);
+    return [plain, secure].map((hosts) => answerFor(hosts, "shop.test", "/admin"));
+  };
+  expect(responses(on("websecure"))).toEqual(["308", "websecure"]);
+  expect(responses(on("web"))).toEqual(["web", "404"]);
+  expect(responses(on("websecure"), on("web"))).toEqual(["web", "websecure"]);
+  expect(responses(on("websecure"), on("vpn", "/admin"))).toEqual(["503", "503"]);
 });
 
 function backendOf(onService: Values, port = { name: "http", port: 80 }, className = "traefik", annotations = {}) {
@@ -72,6 +86,8 @@ test("a sticky cookie is read from the Service", () => {
     affinityCookie: { name: "pod", path: "/", maxAgeSeconds: 60 },
     events: [],
   });
+  const options = { "service.sticky.cookie.secure": "true", "service.sticky.cookie.samesite": "none" };
+  expect(backendOf(options).affinityCookie).toMatchObject({ secure: true, sameSite: "None" });
   expect(backendOf({ "service.sticky.cookie.name": "a; b" }).events).toEqual([expect.stringContaining('"a; b"')]);
 });
 

@@ -6,15 +6,16 @@ import type { FoundPort } from "../service_backends.ts";
 import { closed, mustClose } from "./closing.ts";
 import type { AnnotationContext } from "./context.ts";
 import { Annotations } from "./reader.ts";
-import { defined } from "./values.ts";
+import { defined, matching, token } from "./values.ts";
 
 type Found = Exclude<FoundPort, { readonly problem: string }>;
 type Overrides = Partial<Pick<HttpBackend, "protocol" | "affinityCookie" | "filters">>;
 
 const schemes = ["http", "https", "h2c"] as const;
+const sameSiteValues = ["None", "Lax", "Strict"] as const;
 const sticky = `${traefikPrefix}service.sticky.cookie`;
 
-/** The fields of the backend that Traefik would derive from the Service. An Ingress's `backend-protocol` takes precedence. */
+/** The backend's fields that Traefik derives from the Service. The Ingress's `backend-protocol` takes precedence. */
 export function traefikBackend({ service, port }: Found, context: AnnotationContext): Overrides {
   const { ingress } = context;
   if (classNameOf(ingress) === "nginx") return {};
@@ -38,12 +39,16 @@ const isTraefiks = (key: string) => key.startsWith("traefik.");
 function stickyCookie(given: Annotations, serviceKey: string): HttpBackend["affinityCookie"] {
   const hasOption = given.names().some((name) => name.startsWith(`${sticky}.`));
   if (!(given.flag(sticky) ?? hasOption)) return undefined;
-  const matching = (option: string, pattern: RegExp) =>
-    given.read(`${sticky}.${option}`, (text) => (pattern.test(text) ? text : undefined));
+  const option = (name: string, pattern: RegExp) => given.read(`${sticky}.${name}`, matching(pattern));
+  const sameSite = (text: string) => sameSiteValues.find((one) => one.toLowerCase() === text.toLowerCase());
+  if (given.flag(`${sticky}.httponly`) === false) given.ignore(`${sticky}.httponly`, "the cookie is always HttpOnly");
   const defaultName = `_${createHash("sha256").update(serviceKey).digest("hex").slice(0, 5)}`;
   return {
-    name: matching("name", /^[\w!#$%&'*+.^`|~-]+$/) ?? defaultName,
-    path: matching("path", /^\/[!-:<-~]*$/) ?? "/",
-    ...defined("maxAgeSeconds", Number(matching("maxage", /^\d{1,10}$/) ?? 0) || undefined),
+    name: given.read(`${sticky}.name`, token) ?? defaultName,
+    path: option("path", /^\/[!-:<-~]*$/) ?? "/",
+    ...defined("domain", option("domain", /^[\w.-]+$/)),
+    ...defined("maxAgeSeconds", Number(option("maxage", /^\d{1,10}$/) ?? 0) || undefined),
+    ...defined("secure", given.flag(`${sticky}.secure`)),
+    ...defined("sameSite", given.read(`${sticky}.samesite`, sameSite)),
   };
 }
