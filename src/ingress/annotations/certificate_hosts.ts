@@ -8,7 +8,6 @@ import { clientCertificateFilter } from "./client_certificates.ts";
 import { closed, closedReason } from "./closing.ts";
 import type { AnnotationContext } from "./context.ts";
 import { Annotations } from "./reader.ts";
-import { words } from "./values.ts";
 
 interface Requirement {
   readonly cause: Observed<Ingress>;
@@ -30,15 +29,12 @@ export function certificateHosts(
       for (const host of hostsOf(cause))
         if (filter === closed || !byHost.has(host)) byHost.set(host, { cause, filter });
   if (byHost.size === 0) return (hosts) => hosts;
-  const withAliases = new Map(byHost);
   for (const [ingress, own] of filters)
     for (const host of hostsOf(ingress)) {
       const requirement = byHost.get(host);
-      if (requirement === undefined) continue;
-      for (const alias of aliasesOf(ingress)) if (!withAliases.has(alias)) withAliases.set(alias, requirement);
-      if (own !== closed) reportRequirement(host, requirement, own, reporter(ingress));
+      if (requirement !== undefined && own !== closed) reportRequirement(host, requirement, own, reporter(ingress));
     }
-  return (hosts, isSecure) => protect(hosts, withAliases, isSecure);
+  return (hosts, isSecure) => protect(hosts, byHost, isSecure);
 }
 
 function filterOf(ingress: Observed<Ingress>, objects: AnnotationContext["objects"]): HttpFilter | undefined {
@@ -98,8 +94,4 @@ const isSame = (a: HttpFilter, b: HttpFilter): boolean => a.type === b.type && J
 
 function hostsOf({ spec: { rules = [] } }: Observed<Ingress>): string[] {
   return rules.length === 0 ? [""] : [...new Set(rules.map(({ host = "" }) => host.toLowerCase()))];
-}
-
-function aliasesOf({ metadata: { annotations = {} } }: Observed<Ingress>): string[] {
-  return words(new Annotations(annotations).peek("server-alias")?.toLowerCase() ?? "");
 }

@@ -1,8 +1,8 @@
 import { X509Certificate } from "node:crypto";
-import { RE2JS } from "re2js";
 import { type ClientCertificate, clientCertificateHeaders } from "../http_access.ts";
 import type { HttpFilter } from "../http_state.ts";
 import { pemBlocks } from "../pem.ts";
+import { planRegex } from "../regex/regex_plan.ts";
 import type { AnnotationContext } from "./context.ts";
 import type { Annotations } from "./reader.ts";
 import { decoded, foreignProblem, parseReference } from "./references.ts";
@@ -17,10 +17,12 @@ const options = [
 ];
 
 /** A header name with every combination of "-" and "_". */
-const spellings = (name: string): string[] =>
-  name.includes("-")
-    ? spellings(name.replace("-", ":")).flatMap((one) => ["-", "_"].map((c) => one.replace(":", c)))
-    : [name];
+function spellings(name: string): string[] {
+  const [first = "", ...rest] = name.split("-");
+  return rest.length === 0
+    ? [first]
+    : spellings(rest.join("-")).flatMap((tail) => [`${first}-${tail}`, `${first}_${tail}`]);
+}
 
 /** A backend that trusts the ssl-client-* headers must not get a client's own, even if verification is off. */
 const withoutCertificate: HttpFilter = {
@@ -93,18 +95,10 @@ function depthOf(given: Annotations): number {
 function subjectPatternOf(given: Annotations): string | undefined {
   const pattern = given.take("auth-tls-match-cn");
   if (pattern === undefined) return undefined;
-  if (pattern.startsWith("CN=") && isRegex(pattern)) return pattern;
-  given.guard("auth-tls-match-cn", `${JSON.stringify(pattern)} is not "CN=" followed by an RE2 regular expression`);
+  const plan = pattern.startsWith("CN=") ? planRegex(pattern, "anywhere") : { problem: 'it must start with "CN="' };
+  if (!("problem" in plan)) return pattern;
+  given.guard("auth-tls-match-cn", `${JSON.stringify(pattern)}: ${plan.problem}`);
   return undefined;
-}
-
-function isRegex(pattern: string): boolean {
-  try {
-    RE2JS.compile(pattern);
-    return true;
-  } catch {
-    return false;
-  }
 }
 
 function errorPageOf(given: Annotations): string | undefined {

@@ -31,10 +31,6 @@ export class ClientTrusts {
 }
 
 function trustOf({ routes }: HttpHost): ClientTrust | undefined {
-  for (const filter of routes.flatMap(({ filters = [] }): readonly { readonly type: string }[] => filters))
-    if (filter.type === "clientCertificate" && "ca" in filter) {
-      const { ca, crl } = filter as ClientTrust;
-      return { ca, crl };
-    }
-  return undefined;
+  const filter = routes.flatMap(({ filters = [] }) => filters).find((one) => one.type === "clientCertificate");
+  return filter && { ca: filter.ca, crl: filter.crl };
 }

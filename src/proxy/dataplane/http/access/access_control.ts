@@ -2,6 +2,7 @@ import { describeError } from "../../../../env/log.ts";
 import type { HttpAccessFilter, SatisfyAny } from "../../../../ingress/http_access.ts";
 import { signInRedirect, withoutIdentity } from "./auth_headers.ts";
 import { Passwords } from "./basic_auth.ts";
+import { ClientCertificates } from "./client_certificates.ts";
 import { ForwardAuthenticator, type ForwardAuthOptions } from "./forward_auth.ts";
 import { RateLimits } from "./rate_limits.ts";
 import { RequestVariables } from "./request_variables.ts";
@@ -17,6 +18,7 @@ export class AccessControl {
   readonly #passwords: Passwords;
   readonly #forwardAuth: ForwardAuthenticator;
   readonly #rateLimits: RateLimits;
+  readonly #certificates = new ClientCertificates();
 
   constructor(options: AccessControlOptions) {
     this.#options = options;
@@ -50,14 +52,14 @@ export class AccessControl {
       case "basicAuth":
         return this.#passwords.check(filter, access);
       case "forwardAuth":
-        return this.#forwardAuth.check(filter, access, undefined);
+        return this.#forwardAuth.check(filter, access, this.#certificates.headers(access));
       case "satisfyAny":
         return this.#satisfyAny(filter, access);
       case "rateLimit":
         // A limit on the sign-in pages must not throttle every request of the applications behind them.
         return this.#forwardAuth.isSubrequest(request) ? allowed : this.#rateLimits.check(filter, client.address());
       case "clientCertificate":
-        return denied(403);
+        return this.#certificates.check(filter, access);
     }
   }
 
@@ -76,7 +78,7 @@ export class AccessControl {
     const byPassword = basicAuth === undefined ? denied(403) : await this.#passwords.check(basicAuth, access);
     if (byPassword.denial === undefined) return admitted;
     if (service === undefined) return byPassword;
-    const byService = await this.#forwardAuth.check(service, access, undefined);
+    const byService = await this.#forwardAuth.check(service, access, this.#certificates.headers(access));
     if (byService.denial === undefined) return { ...byService, requestChange: { ...byService.requestChange, remove } };
     if (basicAuth === undefined || ![401, 403].includes(byService.denial.status)) return byService;
     const { signInUrl } = service.subrequest;

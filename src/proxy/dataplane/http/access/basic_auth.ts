@@ -1,10 +1,10 @@
 import { Buffer } from "node:buffer";
 import { createHmac, randomBytes } from "node:crypto";
 import type { Clock } from "../../../../env/clock.ts";
-import { realClock } from "../../../../env/real/clock.ts";
 import { clientKey } from "../../../../ingress/cidr.ts";
 import { hashesByUser } from "../../../../ingress/htpasswd_file.ts";
 import type { BasicAuth } from "../../../../ingress/http_access.ts";
+import type { ClientRequest } from "../parties.ts";
 import { FairQueue } from "./fair_queue.ts";
 import { matchesHash } from "./htpasswd.ts";
 import { type AccessRequest, type AccessVerdict, denied, headerValues } from "./verdict.ts";
@@ -13,8 +13,8 @@ const maxCached = 1000;
 const queueLimits = { total: 256, perClient: 16, waitMs: 10_000 };
 const admitted: AccessVerdict = { requestChange: { remove: ["authorization"] } };
 
-export function basicCredentials(header = ""): { user: string; password: Buffer } | undefined {
-  const [, encoded] = /^basic +([\w+/=-]+) *$/i.exec(header) ?? [];
+export function basicCredentials({ headers }: ClientRequest): { user: string; password: Buffer } | undefined {
+  const [, encoded] = /^basic +([\w+/=-]+) *$/i.exec(headerValues(headers, "authorization").join()) ?? [];
   const decoded = Buffer.from(encoded ?? "", "base64");
   const colon = decoded.indexOf(":");
   return colon < 0 ? undefined : { user: decoded.toString("utf8", 0, colon), password: decoded.subarray(colon + 1) };
@@ -30,25 +30,21 @@ export class Passwords {
   readonly #checking = new Map<string, Promise<boolean | "busy">>();
   readonly #queue: FairQueue;
 
-  constructor(clock: Clock = realClock) {
+  constructor(clock: Clock) {
     this.#queue = new FairQueue(clock, queueLimits);
   }
 
   check(filter: BasicAuth, { client, request }: AccessRequest): AccessVerdict | Promise<AccessVerdict> {
-    const verdict = (result: boolean | "busy") => {
+    const credentials = basicCredentials(request);
+    const hash = credentials && this.#hashesOf(filter).get(credentials.user);
+    if (credentials === undefined || hash === undefined) return challenge(filter.realm);
+    const id = createHmac("sha256", this.#key).update(`${hash}\n`).update(credentials.password).digest("base64");
+    if (this.#correct.has(id)) return admitted;
+    const checking = this.#checking.get(id) ?? this.#verify(id, client.address(), credentials.password, hash);
+    return checking.then((result) => {
       if (result === "busy") return denied(503, ["retry-after", "1"]);
       return result ? admitted : challenge(filter.realm);
-    };
-    const result = this.admits(filter, headerValues(request.headers, "authorization").join(), client.address());
-    return typeof result === "boolean" ? verdict(result) : result.then(verdict);
-  }
-
-  admits(filter: BasicAuth, header: string | undefined, address = ""): boolean | Promise<boolean | "busy"> {
-    const credentials = basicCredentials(header);
-    const hash = credentials && this.#hashesOf(filter).get(credentials.user);
-    if (credentials === undefined || hash === undefined) return false;
-    const id = createHmac("sha256", this.#key).update(`${hash}\n`).update(credentials.password).digest("base64");
-    return this.#correct.has(id) || (this.#checking.get(id) ?? this.#verify(id, address, credentials.password, hash));
+    });
   }
 
   #verify(id: string, address: string, password: Buffer, hash: string): Promise<boolean | "busy"> {

@@ -136,6 +136,7 @@ test.each([
 
 test.each([
   ["false", 200, 200, true],
+  ["false", 200, 404, false],
   ["false", 403, 200, false],
   ["true", 200, 404, true],
   ["true", 403, 200, true],
@@ -233,5 +234,40 @@ describe("auth-cache-key", () => {
     const response = { status: 200, headers: ["x-token", "t".repeat(1000)] };
     for (const key of "abc") cache.set(key, response, { key: "", durations: [{ ms: 600_000 }] });
     expect([..."abc"].map((key) => cache.get(key)?.status)).toEqual([undefined, 200, 200]);
+  });
+});
+
+describe("an auth-url on the request's own host", () => {
+  const own = { "auth-url": "https://$host/oauth2/auth" };
+  const signIn = (host: string, annotations: Texts = {}, to = "auth") =>
+    annotated(`oauth2-${host}`, annotations, { host, path: "/oauth2", to });
+
+  test.each(["$host", "$http_host", "app.test"])("%s is routed to the Ingress of its path", async (host) => {
+    const limited = signIn("app.test", { "limit-rpm": "1", "limit-burst-multiplier": "0" });
+    await bench.serve(annotated("web", { "auth-url": `https://${host}/oauth2/auth` }), limited);
+    expect(await bench.status({}, "/page", "app.test:1")).toBe(200);
+    expect(calls).toMatchObject([
+      { url: "http://app.test/oauth2/auth", headers: { "x-original-url": "http://app.test:1/page" } },
+    ]);
+    respondWith(401);
+    expect(await bench.status()).toBe(401);
+  });
+
+  test("fails without a loop if no other Ingress serves it", async () => {
+    await bench.serve(annotated("web", own));
+    expect(await bench.status()).toBe(500);
+    await bench.serve(annotated("web", own, { path: "/private" }));
+    expect(await bench.status({}, "/private")).toBe(500);
+  });
+
+  test("is not approved by another application's catch-all", async () => {
+    await bench.serve(annotated("web", own, { path: "/private" }), annotated("catch-all", {}, { host: "" }));
+    expect([await bench.status(), await bench.status({}, "/private")]).toEqual([200, 500]);
+  });
+
+  test.each(["", "*.test"])("the Host header cannot choose another Ingress's service for the host %j", async (host) => {
+    respondWith(401);
+    await bench.serve(annotated("web", own, { host }), signIn(host), signIn("other.test", {}, "app"));
+    expect([await bench.status({}, "/", "any.test"), await bench.status({}, "/", "other.test")]).toEqual([401, 401]);
   });
 });

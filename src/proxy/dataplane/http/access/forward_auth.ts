@@ -18,6 +18,7 @@ import { type AccessRequest, type AccessVerdict, denied } from "./verdict.ts";
 
 /** The part of a routing decision that a subrequest needs. */
 interface Routed {
+  readonly route?: { readonly key: string };
   readonly answer?: OwnAnswer;
   readonly call?: { readonly backend: LiveBackend; readonly head: CallHead };
 }
@@ -121,10 +122,16 @@ export class ForwardAuthenticator {
       return sendSubrequest(backend, { ...head, authority }, clock, subrequest.timeoutMs);
     }
     const host = service.fixedHost ?? ownHostFor(request.host, service.ownHosts);
-    const local = { ...request, ...head, host, authority: service.fixedHost ?? request.host, expectsContinue: false };
-    this.#subrequests.add(local);
-    const { answer, call } = (await route?.(client, local, service.isSecure)) ?? {};
-    if (call !== undefined) return sendSubrequest(call.backend, call.head, clock, subrequest.timeoutMs);
+    const routeFor = (routedHost: string) => {
+      const authority = service.fixedHost ?? request.host;
+      const local = { ...request, ...head, host: routedHost, authority, expectsContinue: false };
+      this.#subrequests.add(local);
+      return route?.(client, local, service.isSecure);
+    };
+    const { route: found, answer, call } = (await routeFor(host)) ?? {};
+    // If the service's Ingress is missing, a catch-all of some other application must not approve requests.
+    const isCatchAll = call !== undefined && host !== "" && (await routeFor(""))?.route?.key === found?.key;
+    if (call !== undefined && !isCatchAll) return sendSubrequest(call.backend, call.head, clock, subrequest.timeoutMs);
     if (answer?.status === 403) return { status: 403, headers: [] };
     const cause = answer?.status === 508 ? "requires authentication itself" : `gets ${answer?.status ?? 404}`;
     return { failure: `${subrequest.target} ${cause}; it needs an Ingress without auth-url on the same host` };

@@ -1,13 +1,15 @@
 import { Buffer } from "node:buffer";
 import { randomBytes } from "node:crypto";
 import { type AuthVariable, expandVariables } from "../../../../ingress/auth_variables.ts";
+import type { HttpVariable } from "../../../../ingress/http_nginx.ts";
 import { forwardedHeaders } from "../forwarded.ts";
 import type { Headers } from "../message_head.ts";
+import { expand } from "../routing/nginx_variables.ts";
 import { basicCredentials } from "./basic_auth.ts";
 import { type AccessRequest, headerValues } from "./verdict.ts";
 
 /** Percent-encodes the matches of `unsafe` in a string that has one character per byte. */
-export const percentEncode = (bytes: string, unsafe: RegExp): string =>
+const percentEncode = (bytes: string, unsafe: RegExp): string =>
   bytes.replace(unsafe, (char) => `%${char.charCodeAt(0).toString(16).toUpperCase().padStart(2, "0")}`);
 
 const toBytes = (text: string): string => Buffer.from(text).toString("latin1");
@@ -38,51 +40,39 @@ export class RequestVariables {
   }
 
   get(name: AuthVariable): string {
-    const { client, request, match } = this.#access;
-    const query = request.target.replace(/^[^?]*\??/, "");
+    const { client, request } = this.#access;
     switch (name) {
-      case "host":
-        return request.host;
-      case "http_host":
-        return request.authority;
       case "best_http_host":
         return this.#header("x-forwarded-host");
-      case "scheme":
-      case "pass_access_scheme":
-        return this.#header("x-forwarded-proto");
-      case "server_port":
-      case "pass_port":
-      case "pass_server_port":
-        return this.#header("x-forwarded-port");
       case "req_id":
       case "request_id":
         return this.#header("x-request-id");
-      case "remote_addr":
-        return client.address();
       case "proxy_add_x_forwarded_for":
         return [...headerValues(request.headers, "x-forwarded-for"), client.address()].join(", ");
       case "remote_user":
-        return toBytes(basicCredentials(this.#header("authorization"))?.user ?? "");
-      case "request_method":
-        return request.method;
-      case "request_uri":
-        return request.target;
+        return toBytes(basicCredentials(request)?.user ?? "");
       case "escaped_request_uri":
         return percentEncode(request.target, /[^\w.~-]/g);
-      case "uri":
-        return match.path;
-      case "args":
+      case "pass_access_scheme":
+        return this.get("scheme");
+      case "pass_port":
+      case "pass_server_port":
+        return this.get("server_port");
       case "query_string":
-        return query;
+        return this.get("args");
+      case "args":
+      case "host":
+      case "http_host":
       case "is_args":
-        return query === "" ? "" : "?";
-      default: {
-        const key = name.slice(name.indexOf("_") + 1);
-        if (name.startsWith("arg_")) return pairValue(query.split("&"), key);
-        const cookies = headerValues(request.headers, "cookie").join("; ");
-        if (name.startsWith("cookie_")) return pairValue(cookies.split(/; */), key);
-        return key === "cookie" ? cookies : headerValues(request.headers, key.replaceAll("_", "-")).join(", ");
-      }
+      case "remote_addr":
+      case "request_method":
+      case "request_uri":
+      case "scheme":
+      case "server_port":
+      case "uri":
+        return expand([{ variable: name }], this.#access);
+      default:
+        return expand([namedVariable(name)], this.#access);
     }
   }
 
@@ -91,6 +81,8 @@ export class RequestVariables {
   }
 }
 
-function pairValue(pairs: readonly string[], name: string): string {
-  return pairs.find((pair) => pair.toLowerCase().startsWith(`${name}=`))?.slice(name.length + 1) ?? "";
+function namedVariable(variable: string): HttpVariable {
+  const name = variable.slice(variable.indexOf("_") + 1);
+  if (variable.startsWith("http_")) return { variable: "header", name: name.replaceAll("_", "-") };
+  return { variable: variable.startsWith("arg_") ? "arg" : "cookie", name };
 }

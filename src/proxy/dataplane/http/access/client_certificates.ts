@@ -1,0 +1,107 @@
+import { Buffer } from "node:buffer";
+import { X509Certificate } from "node:crypto";
+import { type ClientCertificate, clientCertificateHeaders } from "../../../../ingress/http_access.ts";
+import { pemBlocks } from "../../../../ingress/pem.ts";
+import type { Client } from "../parties.ts";
+import { compilePattern, patternsLoading } from "../routing/pattern.ts";
+import { type AccessRequest, type AccessVerdict, denied, spellingsOf } from "./verdict.ts";
+
+type Header = { readonly name: string; readonly value: string };
+
+/** "misdirected": the handshake did not ask for a certificate of this CA. */
+type Outcome = { readonly subject: string; readonly headers: readonly Header[] } | "rejected" | "misdirected";
+
+/** The verification errors that optional_no_ca tolerates, with OpenSSL's messages. */
+const unknownIssuer: ReadonlyMap<string, string> = new Map([
+  ["DEPTH_ZERO_SELF_SIGNED_CERT", "self-signed certificate"],
+  ["SELF_SIGNED_CERT_IN_CHAIN", "self-signed certificate in certificate chain"],
+  ["UNABLE_TO_GET_ISSUER_CERT_LOCALLY", "unable to get local issuer certificate"],
+  ["UNABLE_TO_VERIFY_LEAF_SIGNATURE", "unable to verify the first certificate"],
+  ["CERT_UNTRUSTED", "certificate not trusted"],
+]);
+const anonymous: Outcome = { subject: "", headers: [{ name: "ssl-client-verify", value: "NONE" }] };
+
+/** Applies a route's requirements to the certificate that the TLS library has verified. */
+export class ClientCertificates {
+  /** So that a connection's certificate is examined once, not for each request. */
+  readonly #outcomes = new WeakMap<ClientCertificate, WeakMap<X509Certificate, Outcome>>();
+
+  check(filter: ClientCertificate, access: AccessRequest): AccessVerdict | Promise<AccessVerdict> {
+    const outcome = this.#outcome(filter, access.client);
+    // 421 makes a browser retry on a new connection, with the right server name.
+    if (outcome === "misdirected") return denied(access.client.entrance.isSecure ? 421 : 403);
+    if (outcome === "rejected") return rejection(filter);
+    const remove = spellingsOf(clientCertificateHeaders, access.request);
+    const admitted = { requestChange: { remove, set: outcome.headers } };
+    if (filter.subjectPattern === undefined) return admitted;
+    const pattern = compilePattern(filter.subjectPattern, "anywhere");
+    const verdict = () => (outcome !== anonymous && Array.isArray(pattern?.(outcome.subject)) ? admitted : denied(403));
+    return patternsLoading()?.then(verdict) ?? verdict();
+  }
+
+  /** The ssl-client-* headers of a request whose route verifies client certificates. */
+  headers({ client, match }: AccessRequest): readonly Header[] {
+    const filter = match.route.filters?.find((one) => one.type === "clientCertificate");
+    const outcome = filter && this.#outcome(filter, client);
+    return typeof outcome === "object" ? outcome.headers : [];
+  }
+
+  #outcome(filter: ClientCertificate, client: Client): Outcome {
+    const peer = client.peerCertificate(filter);
+    const isRequired = filter.verify === "on";
+    if (peer.status === "notRequested") return isRequired || client.entrance.isSecure ? "misdirected" : anonymous;
+    if (peer.status === "none") return isRequired ? "rejected" : anonymous;
+    const { certificate } = peer;
+    if (peer.status === "failed") {
+      const message = filter.verify === "optional_no_ca" ? unknownIssuer.get(peer.reason) : undefined;
+      return message === undefined ? "rejected" : described(certificate, `FAILED:${message}`, filter);
+    }
+    const outcomes = this.#outcomes.get(filter) ?? new WeakMap<X509Certificate, Outcome>();
+    const outcome =
+      outcomes.get(certificate) ??
+      (isWithinDepth(certificate, filter) ? described(certificate, "SUCCESS", filter) : "rejected");
+    this.#outcomes.set(filter, outcomes.set(certificate, outcome));
+    return outcome;
+  }
+}
+
+function rejection({ errorPage }: ClientCertificate): AccessVerdict {
+  const headers = ["content-type", "text/plain; charset=utf-8", "cache-control", "no-store"];
+  const body = "This site requires a valid TLS client certificate.\n";
+  if (errorPage === undefined) return { denial: { status: 400, headers, body } };
+  return { denial: { status: 302, headers: [...headers, "location", errorPage], body } };
+}
+
+function described(certificate: X509Certificate, verify: string, { passCertificate }: ClientCertificate): Outcome {
+  const subject = distinguishedName(certificate.subject);
+  const headers = [
+    { name: "ssl-client-verify", value: verify },
+    { name: "ssl-client-subject-dn", value: subject },
+    { name: "ssl-client-issuer-dn", value: distinguishedName(certificate.issuer) },
+    { name: "ssl-client-cert", value: passCertificate ? encodeURIComponent(certificate.toString()) : "" },
+  ];
+  return { subject, headers: headers.filter(({ value }) => value !== "") };
+}
+
+/** Converts the runtime's form, one escaped component per line and undefined if empty, to RFC 2253 as nginx writes it. */
+function distinguishedName(lines: string | undefined): string {
+  const components = (lines ?? "").split("\n").map((line) => line.split(" + ").reverse().join("+"));
+  const escaped = (text: string) => Buffer.from(text).toString("hex").toUpperCase().replace(/../g, "\\$&");
+  return components
+    .reverse()
+    .join(",")
+    .replace(/[^ -~]+/g, escaped);
+}
+
+/** The runtime does not expose the intermediates that the client sent, so they count as one. */
+function isWithinDepth(leaf: X509Certificate, { ca, depth }: ClientCertificate): boolean {
+  const trusted = pemBlocks(ca, "CERTIFICATE").map((pem) => new X509Certificate(pem));
+  const reachesRoot = (certificate: X509Certificate, intermediates: number): boolean => {
+    const issuers = trusted.filter((one) => one.subject === certificate.issuer && certificate.verify(one.publicKey));
+    if (issuers.length === 0) return certificate !== leaf || intermediates > 0;
+    return issuers.some(
+      (one) => one.subject === one.issuer || (intermediates > 0 && reachesRoot(one, intermediates - 1)),
+    );
+  };
+  return reachesRoot(leaf, Math.min(depth, trusted.length));
+}
