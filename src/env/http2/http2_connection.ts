@@ -607,7 +607,13 @@ export class Http2Connection implements FrameSink, HeaderSink {
     const timer = clock.schedule(discardMs, () => this.reset(standIn, errorCode.noError));
     standIn.whenSent = () => timer.cancel();
     standIn.owner = { ...nobody, data: () => this.hasRead(standIn, standIn.unreadBytes) };
+    // After a 2xx response curl 7.88 goes on uploading but reads no more frames, so it gets all its credit now.
+    if (standIn.receiveWindow < this.#connectionWindow) {
+      this.#sendWindowUpdate(standIn.id, this.#connectionWindow - standIn.receiveWindow);
+      standIn.receiveWindow = this.#connectionWindow;
+    }
     this.#drop(stream, standIn);
+    this.#reopen(0);
   }
 
   #tellSent(stream: Http2Stream): void {
@@ -719,10 +725,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#waitingBytes -= stream.waitingBytes;
     stream.waitingBytes = 0;
     this.#streams.delete(stream.id);
-    if (standIn !== undefined) {
-      this.#streams.add(standIn.id, standIn);
-      this.#reopenStream(standIn);
-    }
+    if (standIn !== undefined) this.#streams.add(standIn.id, standIn);
     if (this.#ready.size > 0) this.#ready.delete(stream);
     if (stream.unreadBytes > 0) {
       this.#unreadBytes -= stream.unreadBytes;
@@ -890,10 +893,10 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#nuisance();
   }
 
-  /** Opens the window of the whole connection again, once that is worth a frame. */
-  #reopen(): void {
+  /** Refills the connection's window if it has shrunk by more than `threshold` bytes. */
+  #reopen(threshold = this.#connectionWindow / 2): void {
     const bytes = this.#connectionWindow - this.#receiveWindow - this.#unreadBytes;
-    if (bytes <= this.#connectionWindow / 2 || this.#isOver) return;
+    if (bytes <= threshold || this.#isOver) return;
     this.#sendWindowUpdate(0, bytes);
     this.#receiveWindow += bytes;
   }

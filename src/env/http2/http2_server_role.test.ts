@@ -145,6 +145,17 @@ describe("a response that is complete before the upload", () => {
     expect([wire.resets().size, wire.goaway, owner.lines.length]).toEqual([0, undefined, lines]);
   });
 
+  test("comes with a full connection window for the rest of the upload", () => {
+    const { wire } = earlyResponse({ connectionWindowBytes: 1 << 20 });
+    const last = wire.frames.slice(-3);
+    expect(last.map(({ type, streamId }) => [type, streamId])).toEqual([
+      [data, 1],
+      [windowUpdate, 1],
+      [windowUpdate, 0],
+    ]);
+    expect(last.slice(1).map(({ payload }) => readUint32(payload, 0))).toEqual([(1 << 20) - (65_535 - 64_000), 64_000]);
+  });
+
   test("ends an endless upload after a fixed time", async () => {
     const { wire, receive, connection, clock } = earlyResponse();
     await clock.advance(discardMs - 1);
