@@ -14,13 +14,20 @@ export interface BackedUpObject {
   readonly object: Readonly<Record<string, unknown>>;
 }
 
-/** Of one namespace, itself first, as of `revision` (undefined: the newest). Rejects with BackupError when it was not there then. */
+export interface BackedUpNamespace {
+  /** The namespace itself comes first. */
+  readonly objects: readonly BackedUpObject[];
+  /** All PersistentVolumes of the cluster. */
+  readonly volumes: readonly BackedUpObject[];
+}
+
+/** One namespace as of `revision` (default: the newest). Throws BackupError if it did not exist then. */
 export function objectsOf(
   { manifest, snapshot, credentials }: Backup,
   namespace: string,
   revision: number | undefined,
   random: Random,
-): BackedUpObject[] {
+): BackedUpNamespace {
   const at = revision ?? manifest.revision;
   if (at < manifest.oldestRevision || at > manifest.revision)
     throw new BackupError(
@@ -33,6 +40,7 @@ export function objectsOf(
     [],
   );
   const found: BackedUpObject[] = [];
+  const volumes: BackedUpObject[] = [];
   const names = new Set<string>();
   for (const head of headsAt(snapshot, at)) {
     const key = keyOfName(head.name);
@@ -40,15 +48,17 @@ export function objectsOf(
     if (root !== "registry") continue;
     const isNamespace = group === "core" && plural === "namespaces" && second === undefined;
     if (isNamespace && first !== undefined) names.add(first);
-    if (first !== namespace || (second === undefined && !isNamespace)) continue;
+    const isVolume = group === "core" && plural === "persistentvolumes";
+    if (!isVolume && (first !== namespace || (second === undefined && !isNamespace))) continue;
     const plain = head.value[0] === sealedVersion ? seal.open(key, head.value) : head.value;
     const entry = { plural, object: { ...decodeStored(key, plain, head.modRevision) } };
-    if (isNamespace) found.unshift(entry);
+    if (isVolume) volumes.push(entry);
+    else if (isNamespace) found.unshift(entry);
     else found.push(entry);
   }
   if (!names.has(namespace))
     throw new BackupError(
       `There was no namespace "${namespace}" at revision ${at}: there were ${[...names].sort().join(", ")}`,
     );
-  return found;
+  return { objects: found, volumes };
 }

@@ -1,14 +1,17 @@
 /** One namespace of a backup, into the cluster that runs. */
 import type { Backup } from "../backup/archive.ts";
 import { objectsOf } from "../backup/objects.ts";
+import { namespaceKind } from "../kinds/core/namespace.ts";
 import { isAlreadyExists, StatusError } from "../kinds/status_error.ts";
-import type { ApiConnection } from "./api_connection.ts";
+import { type ApiConnection, resourcePath } from "./api_connection.ts";
 import type { Cli } from "./cli.ts";
 import { ExitWith, failureText } from "./failure.ts";
-import { isRecord } from "./object.ts";
+import { findObject, isRecord } from "./object.ts";
+import { VolumeRestore } from "./restore_volumes.ts";
+import type { Claim, Volume } from "./restored_claims.ts";
 import { type AnyRecord, type RestorableObject, restorable } from "./restored_objects.ts";
 
-/** Makes what is not there, and leaves what is there as it is. Ends with 1 when something could not be made. */
+/** Creates the objects that are missing, and leaves the others as they are. Exits with 1 if that is incomplete. */
 export async function restoreNamespace(
   cli: Cli,
   backup: Backup,
@@ -16,15 +19,26 @@ export async function restoreNamespace(
   revision: number | undefined,
 ): Promise<void> {
   const { api } = await cli.session();
-  const found = restorable(objectsOf(backup, namespace, revision, cli.env.random));
+  const backedUp = objectsOf(backup, namespace, revision, cli.env.random);
+  const found = restorable(backedUp.objects);
+  const claimNames = new Set(found.filter(isClaim).map(nameOf));
+  // Sound: stored objects were validated against their kinds' schemas.
+  const claims = backedUp.objects
+    .filter((each) => isClaim(each) && claimNames.has(nameOf(each)))
+    .map(({ object }) => object as unknown as Claim);
+  const volumes = backedUp.volumes.map(({ object }) => object as unknown as Volume);
+  await checkNotTerminating(api, namespace);
+  const storage = new VolumeRestore(cli, api, namespace);
+  await storage.reserve({ manifest: backup.manifest, claims, volumes });
   let failed = false;
   for (const each of found) {
-    const name = `${each.plural}/${isRecord(each.object.metadata) ? each.object.metadata.name : ""}`;
+    const name = `${each.plural}/${nameOf(each)}`;
+    const claim = isClaim(each) ? claims.find(({ metadata }) => metadata.name === nameOf(each)) : undefined;
+    const object = claim === undefined ? each.object : storage.claimToCreate(each.object, claim);
+    if (object === undefined) continue;
     try {
-      await create(api, namespace, each);
+      await create(api, namespace, { ...each, object });
       await cli.print(`${name} restored`);
-      if (each.plural === "persistentvolumeclaims")
-        await cli.warn(`${name} gets a new volume: what was on the old one is not in a backup`);
     } catch (error) {
       if (isAlreadyExists(error)) {
         await cli.print(`${name} is there: left as it is`);
@@ -34,7 +48,18 @@ export async function restoreNamespace(
       await cli.warn(failureText(error, `${name} could not be restored`));
     }
   }
-  if (failed) throw new ExitWith(1);
+  if (!(await storage.finish()) || failed) throw new ExitWith(1);
+}
+
+const isClaim = ({ plural }: RestorableObject) => plural === "persistentvolumeclaims";
+const nameOf = ({ object: { metadata } }: RestorableObject) => (isRecord(metadata) ? String(metadata.name) : "");
+
+async function checkNotTerminating(api: ApiConnection, namespace: string): Promise<void> {
+  const present = await findObject(api, resourcePath(namespaceKind, undefined, namespace));
+  if (present?.metadata?.deletionTimestamp !== undefined)
+    throw new Error(
+      `the namespace ${namespace} is still being deleted, so nothing was restored. Wait until it is gone: wherry wait --for=delete namespace/${namespace}`,
+    );
 }
 
 async function create(api: ApiConnection, namespace: string, { plural, object }: RestorableObject): Promise<void> {

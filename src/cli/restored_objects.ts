@@ -31,8 +31,11 @@ export function restorable(objects: readonly BackedUpObject[]): RestorableObject
     .filter(({ plural, object }) => {
       const metadata = record(object.metadata);
       const owners = Array.isArray(metadata.ownerReferences) ? metadata.ownerReferences.map(record) : [];
-      // Its owner makes it again.
-      const isMade = owners.some(({ controller, uid }) => controller === true && uids.has(uid));
+      // Its owner re-creates it. A claim would then get an empty volume, which is right only for a pod's ephemeral one.
+      const isMade = owners.some(
+        ({ controller, uid, kind }) =>
+          controller === true && uids.has(uid) && (plural !== "persistentvolumeclaims" || kind === "Pod"),
+      );
       const isOfService = plural === "endpoints" && services.has(metadata.name);
       const isGoing = metadata.deletionTimestamp !== undefined && plural !== "namespaces";
       return !(
@@ -64,7 +67,7 @@ function without(value: unknown, ...names: readonly string[]): Record<string, un
   return Object.fromEntries(Object.entries(record(value)).filter(([name]) => !names.includes(name)));
 }
 
-/** Less what only the object of then could have: its identity, its place, its volume. */
+/** Removes the object's identity, node and binding. restore_volumes.ts decides which volume a claim gets. */
 function renewed(plural: string, object: AnyRecord): AnyRecord {
   const { name, namespace, labels, annotations, finalizers } = record(object.metadata);
   const metadata = { name, namespace, labels, annotations, finalizers };

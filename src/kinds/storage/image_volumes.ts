@@ -1,0 +1,62 @@
+/**
+ * The Docker volumes behind an image's VOLUME instructions, for services of Compose projects. Each is recorded as a
+ * PersistentVolume with a claim. See node/image_volumes/DESIGN.md.
+ */
+import { z } from "zod";
+import type { PersistentVolume } from "../core/persistent_volume.ts";
+import type { Observed } from "../kind.ts";
+
+export const composeProjectLabel = "compose.wherry.io/project";
+export const composeServiceLabel = "app.kubernetes.io/name";
+/** On volumes and claims: a label for selecting them, an annotation with an `ImageVolume`, and the provisioner's name. */
+export const imageVolumeKey = "compose.wherry.io/image-volume";
+/** On a volume: the UID of the pod that last used it. */
+export const lastPodAnnotation = "compose.wherry.io/last-pod";
+
+const ImageVolume = z.object({
+  namespace: z.string(),
+  project: z.string(),
+  service: z.string(),
+  /** Shared by the volumes of one replica. Slots sort by their age. */
+  slot: z.string(),
+  /** In the container. */
+  path: z.string(),
+  node: z.string(),
+  dockerVolume: z.string(),
+});
+export type ImageVolume = z.infer<typeof ImageVolume>;
+export type ComposeService = Pick<ImageVolume, "namespace" | "project" | "service">;
+
+type Texts = Readonly<Record<string, string>> | null | undefined;
+
+/** What a volume or a claim records, or undefined for any other object. */
+export function imageVolumeOf(object: {
+  readonly metadata?: { readonly annotations?: Texts };
+}): ImageVolume | undefined {
+  const text = object.metadata?.annotations?.[imageVolumeKey];
+  if (text === undefined) return undefined;
+  try {
+    return ImageVolume.parse(JSON.parse(text));
+  } catch {
+    return undefined;
+  }
+}
+
+/** The service that a pod belongs to, or undefined if it is not part of a Compose project. */
+export function composeServiceOf(pod: {
+  readonly metadata: { readonly namespace?: string | undefined; readonly labels?: Texts };
+}): ComposeService | undefined {
+  const { namespace = "", labels } = pod.metadata;
+  const [project, service] = [labels?.[composeProjectLabel], labels?.[composeServiceLabel]];
+  return project === undefined || service === undefined ? undefined : { namespace, project, service };
+}
+
+export function isSameService(a: ComposeService | undefined, b: ComposeService): boolean {
+  return a?.namespace === b.namespace && a.project === b.project && a.service === b.service;
+}
+
+/** False once the volume's claim was deleted. */
+export function isClaimed({ metadata, spec, status }: Observed<PersistentVolume>): boolean {
+  if (metadata.deletionTimestamp !== undefined || spec.claimRef === undefined) return false;
+  return !spec.claimRef.uid || (status.phase !== "Released" && status.phase !== "Failed");
+}
