@@ -1,12 +1,17 @@
 import { ComposeError } from "../compose/compose_error.ts";
-import type { LocalFile, LocalFolders } from "../compose/context.ts";
+import { type LocalFile, type LocalFolders, projectLabel } from "../compose/context.ts";
+import { objectName } from "../compose/names.ts";
 import { type Composed, composedObjects } from "../compose/objects.ts";
 import { type ProjectFiles, readProject, type Source } from "../compose/project.ts";
 import { DiskError } from "../env/disk.ts";
+import { daemonSetKind } from "../kinds/apps/daemon_set.ts";
+import { deploymentKind } from "../kinds/apps/deployment.ts";
+import { jobKind } from "../kinds/batch/job.ts";
 import { nodeKind } from "../kinds/core/node.ts";
+import { persistentVolumeClaimKind } from "../kinds/core/persistent_volume_claim.ts";
 import type { Cli } from "./cli.ts";
 import { UsageError } from "./failure.ts";
-import { type AnyObject, readList } from "./object.ts";
+import { type AnyObject, readAnyList, readList } from "./object.ts";
 import { absolutePath } from "./path.ts";
 
 /** What only commands that know of compose files hand in. */
@@ -33,13 +38,36 @@ export async function composeObjects(
   );
   const files = projectFiles(cli);
   try {
-    const project = await readProject(whole, { environment, profiles, files });
+    let project = await readProject(whole, { environment, profiles, files });
+    const { name, formerName } = project;
+    if (formerName !== undefined && (await isApplied(cli, formerName)) && !(await isApplied(cli, name))) {
+      project = await readProject(whole, {
+        environment: { ...environment, COMPOSE_PROJECT_NAME: formerName },
+        profiles,
+        files,
+      });
+      const note = `the project was applied as ${formerName} and keeps that name, although .env names it ${name}`;
+      project = { ...project, notes: [note, ...project.notes] };
+    }
     const composed = await composedObjects(project, { files, folders: localFolders(cli) });
     onRead?.(composed);
     return composed.objects;
   } catch (error) {
     if (error instanceof ComposeError) throw new UsageError(error.message);
     throw error;
+  }
+}
+
+/** Whether the namespace has objects of the project. False if there is no cluster to ask. */
+async function isApplied(cli: Cli, project: string): Promise<boolean> {
+  const select = { labelSelector: `${projectLabel}=${objectName(project)}` };
+  try {
+    const { api, namespace } = await cli.session();
+    const kinds = [deploymentKind, daemonSetKind, jobKind, persistentVolumeClaimKind];
+    const lists = await Promise.all(kinds.map((kind) => readAnyList(api, kind, namespace, select)));
+    return lists.some(({ items }) => items.length > 0);
+  } catch {
+    return false;
   }
 }
 

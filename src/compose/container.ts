@@ -2,6 +2,7 @@ import { bytes, processors, seconds } from "./amounts.ts";
 import { ComposeError } from "./compose_error.ts";
 import type { Context } from "./context.ts";
 import { parseEnvFile, parseRawEnvFile } from "./env_file.ts";
+import { lookUp } from "./interpolation.ts";
 import { readdressed } from "./names.ts";
 import type { ProjectFiles } from "./project.ts";
 import type { HealthCheck, ServiceSpec } from "./service_spec.ts";
@@ -74,25 +75,24 @@ function pullPolicy({ pull_policy: policy, build }: ServiceSpec): string | undef
   return undefined;
 }
 
-async function environmentOf({ project, names }: Context, files: ProjectFiles, spec: ServiceSpec): Promise<Fields[]> {
-  const values: Record<string, string> = {};
+async function environmentOf(context: Context, files: ProjectFiles, spec: ServiceSpec): Promise<Fields[]> {
+  const { project, names, note } = context;
+  const own = Object.entries(spec.environment ?? {}).map(
+    ([name, value]) => [name, value ?? lookUp(project.environment, name)] as const,
+  );
+  const outer = { ...Object.fromEntries(own.filter(([, value]) => value !== undefined)), ...project.environment };
+  const unset = (variable: string) => note(`the variable ${variable} is not set: it is empty`);
+  let earlier: Record<string, string> = {};
   for (const { path, required, format } of spec.env_file ?? []) {
     const text = await files.readText(path);
-    if (text !== undefined)
-      Object.assign(
-        values,
-        format === "raw" ? parseRawEnvFile(text) : parseEnvFile(text, path, { ...values, ...project.environment }),
-      );
-    else if (required) throw new ComposeError(`there is no file ${path}, which env_file names`);
+    if (text === undefined && required) throw new ComposeError(`there is no file ${path}, which env_file names`);
+    const parse = format === "raw" ? parseRawEnvFile : parseEnvFile;
+    earlier = { ...earlier, ...parse(text ?? "", path, outer, { earlier, unset }) };
   }
-  for (const [name, value] of Object.entries(spec.environment ?? {})) {
-    const found = value ?? project.environment[name];
-    if (found !== undefined) values[name] = found;
-  }
-  return Object.entries(values).map(([name, value]) => ({
-    name,
-    value: literal(readdressed(value, names, hostKey.test(name))),
-  }));
+  // A name that has no value in `environment` or in the shell is unset, even if an env_file has it.
+  return Object.entries({ ...earlier, ...Object.fromEntries(own) }).flatMap(([name, value]) =>
+    value === undefined ? [] : [{ name, value: literal(readdressed(value, names, hostKey.test(name))) }],
+  );
 }
 
 function resourcesOf(service: string, spec: ServiceSpec): Fields | undefined {

@@ -1,3 +1,4 @@
+import { composeProjectLabel } from "../kinds/storage/image_volumes.ts";
 import type { Project } from "./project.ts";
 import type { ServiceSpec } from "./service_spec.ts";
 
@@ -43,7 +44,7 @@ export interface Context {
   readonly note: (text: string) => void;
 }
 
-export const projectLabel = "compose.wherry.io/project";
+export const projectLabel = composeProjectLabel;
 /** On a workload: what its service depends on, {"db":"service_healthy"}. */
 export const dependsOnAnnotation = "compose.wherry.io/depends-on";
 /** On pods: they are made anew when the files that they were given change. */

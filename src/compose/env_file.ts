@@ -1,47 +1,99 @@
+/** `.env` and `env_file`, read as Docker Compose reads them. scripts/e2e/compose_values.test.ts compares the two. */
 import { ComposeError } from "./compose_error.ts";
-import { interpolate } from "./interpolation.ts";
+import { interpolate, lookUp, type Variables } from "./interpolation.ts";
+
+type Values = Readonly<Record<string, string | undefined>>;
+
+export interface EnvFileOptions {
+  /** Variables of the files that were read before this one. */
+  readonly earlier?: Values;
+  readonly unset?: Variables["unset"];
+}
+
+const blank = "[^\\S\\n]*";
+const skipped = /(?:\s|#[^\n]*)*/y;
+const head = new RegExp(`(?:export[^\\S\\n]+)?([\\p{L}\\p{N}_.\\[\\]-]+)${blank}(?:([=:])${blank}|\\n|$)`, "uy");
+const quoted = /'((?:[^'\\]|\\[\s\S])*)'|"((?:[^"\\]|\\[\s\S])*)"/y;
+const restOfLine = /[^\n]*/y;
 
 /**
- * NAME=VALUE lines, as in .env. Quoted values may go over several lines; in double quotes, and without any, variables of the file and of
- * `outer` are filled in. A name alone is taken from `outer`.
+ * Quoted values may span lines. Variables are substituted except in single quotes, and `outer` takes precedence over
+ * the file's own. A name without a value is taken from `outer`.
  */
 export function parseEnvFile(
   written: string,
   path: string,
-  outer: Readonly<Record<string, string | undefined>>,
+  outer: Values,
+  { earlier = {}, unset = () => undefined }: EnvFileOptions = {},
 ): Record<string, string> {
-  const text = written.replaceAll(/\r\n?/g, "\n");
-  const values: Record<string, string> = {};
-  const pattern =
-    /^[ \t]*(?:export[ \t]+)?([A-Za-z_][\w.-]*)[ \t]*(?:[=:][ \t]*(?:'([^']*)'|"((?:[^"\\]|\\[\s\S])*)"|([^\r\n]*)))?[^\r\n]*$/gm;
-  let end = 0;
-  const skip = (part: string) => {
-    const odd = part.split("\n").find((line) => !/^\s*(#.*)?$/.test(line));
-    if (odd !== undefined) throw new ComposeError(`${path}: "${odd.trim()}" is no NAME=VALUE`);
+  const text = normalized(written, path);
+  const values = new Map<string, string>();
+  let at = 0;
+  const take = (pattern: RegExp) => {
+    pattern.lastIndex = at;
+    const match = pattern.exec(text);
+    if (match !== null) at = pattern.lastIndex;
+    return match;
   };
-  for (const match of text.matchAll(pattern)) {
-    const [whole, name = "", single, double, plain] = match;
-    skip(text.slice(end, match.index));
-    end = match.index + whole.length;
-    const variables = { values: { ...outer, ...values }, unset: () => undefined };
-    if (single !== undefined) values[name] = single;
-    else if (double !== undefined) values[name] = unescaped(interpolate(double, variables, path));
-    else if (plain !== undefined)
-      values[name] = interpolate(plain.replace(/(^|[ \t]+)#.*$/, "").trim(), variables, path);
-    else if (outer[name] !== undefined) values[name] = outer[name];
+  const line = () => text.slice(0, at).split("\n").length;
+  const substituted = (value: string) =>
+    interpolate(value, { values: { ...earlier, ...Object.fromEntries(values), ...outer }, unset }, path);
+  const takeValue = (name: string): string => {
+    if (text[at] !== "'" && text[at] !== '"') {
+      const [value = ""] = take(restOfLine)?.[0].split(" #") ?? [];
+      return substituted(value.trimEnd());
+    }
+    const [, single, double] = take(quoted) ?? [];
+    if (single !== undefined) return single.replace(/\\[\s\S]/g, (pair) => (pair === "\\'" ? "'" : pair));
+    if (double !== undefined) return substituted(unescaped(double));
+    throw new ComposeError(`${path}: the value of ${name} has no closing ${text[at]} (line ${line()})`);
+  };
+
+  for (take(skipped); at < text.length; take(skipped)) {
+    const [, name, separator] = take(head) ?? [];
+    if (name === undefined)
+      throw new ComposeError(`${path}: "${take(restOfLine)?.[0].trim()}" is no NAME=VALUE (line ${line()})`);
+    const value = separator === undefined ? lookUp(outer, name) : takeValue(name);
+    if (value !== undefined) values.set(name, checked(value, name, path));
   }
-  skip(text.slice(end));
-  return values;
+  return Object.fromEntries(values);
 }
 
-const escapes: Readonly<Record<string, string>> = { n: "\n", r: "\r", t: "\t" };
+/** With `format: raw`, the value is everything after the equals sign, unchanged. */
+export function parseRawEnvFile(written: string, path: string, outer: Values): Record<string, string> {
+  const values = new Map<string, string>();
+  for (const [index, whole] of normalized(written, path).split("\n").entries()) {
+    const line = whole.trimStart();
+    if (line === "" || line.startsWith("#")) continue;
+    const [, name, given] = /^([^=\s]+)(?:=(.*))?$/s.exec(line) ?? [];
+    if (name === undefined) throw new ComposeError(`${path}: "${line}" is no NAME=VALUE (line ${index + 1})`);
+    const value = given ?? lookUp(outer, name);
+    if (value !== undefined) values.set(name, checked(value, name, path));
+  }
+  return Object.fromEntries(values);
+}
 
+function normalized(text: string, path: string): string {
+  if (text.includes("\0")) throw new ComposeError(`${path} is UTF-16 or binary: save it as UTF-8`);
+  // Unlike in Compose, this also applies inside quotes, so that a value does not depend on the file's line endings.
+  return text.replaceAll(/\r\n?/g, "\n").replace(/^\uFEFF/, "");
+}
+
+/** Decoding has replaced the bytes that are not UTF-8. That is harmless in a comment, but not in a password. */
+function checked(value: string, name: string, path: string): string {
+  if (value.includes("\uFFFD")) throw new ComposeError(`${path}: the value of ${name} is not UTF-8: save it as UTF-8`);
+  return value;
+}
+
+/** "$$" is how interpolation writes a dollar sign. */
+const escapes: Readonly<Record<string, string>> = {
+  ...{ a: "\x07", b: "\b", f: "\f", n: "\n", r: "\r", t: "\t", v: "\v" },
+  ...{ '"': '"', "\\": "\\", $: "$$" },
+};
+
+/** An unknown escape, such as the \d of a regular expression, keeps its backslash. */
 function unescaped(text: string): string {
-  return text.replace(/\\([\s\S])/g, (_, sign: string) => escapes[sign] ?? sign);
-}
-
-/** Of `format: raw`: all after the sign is the value, as it stands. */
-export function parseRawEnvFile(text: string): Record<string, string> {
-  const pairs = [...text.matchAll(/^[ \t]*([^#=\s][^=\s]*)=([^\r\n]*)/gm)];
-  return Object.fromEntries(pairs.map(([, name = "", value = ""]) => [name, value]));
+  return text.replace(/\\(?:0([0-3][0-7]{2})|([\s\S]))/g, (whole, octal?: string, character?: string) =>
+    octal === undefined ? (escapes[character ?? ""] ?? whole) : String.fromCharCode(Number.parseInt(octal, 8)),
+  );
 }

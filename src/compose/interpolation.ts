@@ -1,10 +1,17 @@
 import { ComposeError } from "./compose_error.ts";
+import { YamlNumber } from "./yaml_scalars.ts";
 
 export interface Variables {
   readonly values: Readonly<Record<string, string | undefined>>;
   /** Told of each that is not set and has no default: it is empty then. */
   readonly unset: (name: string) => void;
+  /** Called if a setting's unquoted number does not reach the container as it was written. */
+  readonly rewritten?: (where: string, number: YamlNumber) => void;
 }
+
+/** `$constructor` is a variable like any other. */
+export const lookUp = (values: Variables["values"], name: string) =>
+  Object.hasOwn(values, name) ? values[name] : undefined;
 
 const name = /^[A-Za-z_][A-Za-z0-9_]*/;
 
@@ -37,18 +44,19 @@ export function interpolate(text: string, variables: Variables, where: string): 
   return out;
 }
 
-/** The brace that ends an expression, in whose default there may be others. */
+/** The brace that ends an expression. A default may contain braces; if they are unbalanced, the last one ends it. */
 function closing(text: string, from: number): number {
   let depth = 1;
   for (let at = from; at < text.length; at++) {
-    if (text[at] === "{" && text[at - 1] === "$") depth++;
+    if (text[at] === "{") depth++;
     if (text[at] === "}" && --depth === 0) return at;
   }
-  return -1;
+  const last = text.lastIndexOf("}");
+  return last < from ? -1 : last;
 }
 
 function valueNamed(variable: string, { values, unset }: Variables): string {
-  const value = values[variable];
+  const value = lookUp(values, variable);
   if (value === undefined) unset(variable);
   return value ?? "";
 }
@@ -61,7 +69,7 @@ function braced(inner: string, variables: Variables, where: string): string {
     throw new ComposeError(
       `${where}: "\${${inner}}" is no variable: want \${NAME}, \${NAME:-default} or \${NAME:?why}`,
     );
-  const value = variables.values[variable];
+  const value = lookUp(variables.values, variable);
   const isSet = value !== undefined && !(colon === ":" && value === "");
   switch (operator) {
     case "-":
@@ -76,9 +84,19 @@ function braced(inner: string, variables: Variables, where: string): string {
   }
 }
 
-/** Every text in a tree of YAML; keys stay as they are. */
+/** Settings whose values reach the container as text. */
+const textSetting = /^services\..*\.(?:environment|labels|annotations|sysctls|args|command|entrypoint|test)[.[]/;
+
+function numberAt(where: string, number: YamlNumber, { rewritten }: Variables): number | string {
+  if (!textSetting.test(where)) return /^-?\d{16,}$/.test(number.text) ? number.text : Number(number.text);
+  if (number.text !== number.source) rewritten?.(where, number);
+  return number.text;
+}
+
+/** Substitutes variables in every string of a YAML tree, and resolves its numbers. Keys stay as they are. */
 export function interpolateAll(value: unknown, variables: Variables, where: string): unknown {
   if (typeof value === "string") return interpolate(value, variables, where);
+  if (value instanceof YamlNumber) return numberAt(where, value, variables);
   if (Array.isArray(value)) return value.map((item, at) => interpolateAll(item, variables, `${where}[${at}]`));
   if (typeof value !== "object" || value === null) return value;
   return Object.fromEntries(

@@ -135,3 +135,40 @@ test("a file that is included has variables of its own, below those of who inclu
   });
   expect(services).toEqual({ one: { image: "beside-outer" }, two: { image: "named-outer" } });
 });
+
+test.each([
+  [String.raw`A="^\d+\.\d+$"`, String.raw`^\d+\.\d+$`],
+  [String.raw`A="pa\$word"`, "pa$word"],
+  ["A=#fff", "#fff"],
+  [String.raw`A='it\'s'`, "it's"],
+  ['A=${SET:-{"a":1}}', "set"],
+  ["A=$constructor", ""],
+  ["\uFEFFA=1 # comment\r\n", "1"],
+])("the line %s gives %s", (line, value) => {
+  expect(parseEnvFile(line, ".env", { SET: "set" })).toEqual({ A: value });
+});
+
+test("an env file in another encoding is rejected, unless only its comments are affected", () => {
+  const read = (text: string, encoding: BufferEncoding) =>
+    parseEnvFile(Buffer.from(text, encoding).toString(), ".env", {});
+  expect(() => read("\uFEFFA=1", "utf16le")).toThrow(".env is UTF-16");
+  expect(() => read("A=größe", "latin1")).toThrow("the value of A is not UTF-8");
+  expect(read("# größe\nA=1", "latin1")).toEqual({ A: "1" });
+});
+
+test("unquoted values lose no digits, and a number that YAML rewrites is pointed out", async () => {
+  const { services, notes } = await project({
+    ".env": "PASSWORD=pa$word",
+    "compose.yaml": `
+x-shared: &shared {ID: 1234567890123456789, LONG: 123456789012345678901234, DAY: 2024-01-02, VERSION: 1.10}
+services: {web: {environment: {<<: *shared}, secrets: [{source: s, mode: 0440}]}}`,
+  });
+  expect(services.web).toEqual({
+    environment: { ID: "1234567890123456789", LONG: "123456789012345678901234", DAY: "2024-01-02", VERSION: "1.1" },
+    secrets: [{ source: "s", mode: 0o440 }],
+  });
+  expect(notes).toEqual([
+    "the variable word is not set: it is empty",
+    "services.web.environment.VERSION: YAML reads 1.10 as the number 1.1; quote it to keep it as written",
+  ]);
+});

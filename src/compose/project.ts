@@ -3,6 +3,7 @@ import { parseEnvFile } from "./env_file.ts";
 import { interpolate, interpolateAll, type Variables } from "./interpolation.ts";
 import { type Directive, merged } from "./merge.ts";
 import { isTree, longForm, type Tree } from "./short_forms.ts";
+import { type YamlNumber, yamlNumber } from "./yaml_scalars.ts";
 
 /** Files beside a compose file, as an effect. */
 export interface ProjectFiles {
@@ -25,6 +26,8 @@ export interface ProjectOptions {
 /** All files in one, in long form, without what its profiles leave out. */
 export interface Project {
   readonly name: string;
+  /** The file's `name`, if COMPOSE_PROJECT_NAME in .env overrides it. Earlier releases used this name. */
+  readonly formerName?: string | undefined;
   /** The folder of the first file. */
   readonly folder: string;
   readonly services: Readonly<Record<string, Tree>>;
@@ -47,18 +50,16 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
   if (first === undefined) throw new ComposeError("there is no compose file");
   const folder = folderOf(first.path);
   const dotEnv = await options.files.readText(`${folder}/.env`);
-  const given = {
-    ...(dotEnv === undefined ? {} : parseEnvFile(dotEnv, `${folder}/.env`, options.environment)),
-    ...withoutUndefined(options.environment),
-  };
   const notes = new Set<string>();
   const unset = (variable: string) => void notes.add(`the variable ${variable} is not set: it is empty`);
-  const name =
-    (await nameIn(sources, { values: given, unset })) ||
-    given.COMPOSE_PROJECT_NAME ||
-    folder.slice(folder.lastIndexOf("/") + 1);
+  const rewritten = (where: string, { source, text }: YamlNumber) =>
+    void notes.add(`${where}: YAML reads ${source} as the number ${text}; quote it to keep it as written`);
+  const shell = withoutUndefined(options.environment);
+  const given = { ...parseEnvFile(dotEnv ?? "", `${folder}/.env`, shell, { unset }), ...shell };
+  const nameInFile = await nameIn(sources, { values: given, unset });
+  const name = given.COMPOSE_PROJECT_NAME || nameInFile || folder.slice(folder.lastIndexOf("/") + 1);
   const environment: Readonly<Record<string, string>> = { ...given, COMPOSE_PROJECT_NAME: name };
-  const reader = new Reader(options.files, { values: environment, unset });
+  const reader = new Reader(options.files, { values: environment, unset, rewritten });
   let whole: Tree = {};
   for (const source of sources) {
     const { tree, directives } = await reader.read(source, folder);
@@ -72,6 +73,7 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
   return {
     ...sections,
     name,
+    formerName: nameInFile && nameInFile !== name && !shell.COMPOSE_PROJECT_NAME ? nameInFile : undefined,
     otherKeys: Object.keys(whole).filter(
       (key) => !key.startsWith("x-") && ![...parts, "name", "version"].includes(key),
     ),
@@ -211,7 +213,7 @@ class Reader {
     for (const file of envFiles === undefined ? [`${base}/.env`] : [envFiles].flat().map(resolve)) {
       const text =
         envFiles === undefined ? await this.#files.readText(file) : (await this.#source(file, "include names")).text;
-      Object.assign(own, parseEnvFile(text ?? "", file, { ...own, ...outer }));
+      Object.assign(own, parseEnvFile(text ?? "", file, outer, { earlier: own, unset: this.#variables.unset }));
     }
     const reader = new Reader(this.#files, { ...this.#variables, values: { ...own, ...outer } }, this.#open);
     let tree: Tree = {};
@@ -253,7 +255,12 @@ async function parse(path: string, text: string): Promise<{ value: unknown; dire
   if (error !== undefined) throw new ComposeError(`${path} is not YAML: ${error.message.split("\n")[0]}`);
   const directives: Directive[] = [];
   visit(document, {
-    Node: (_, node, ancestors) => {
+    Node: (position, node, ancestors) => {
+      if (isScalar(node) && node.type === "PLAIN" && node.tag === undefined && node.source !== undefined) {
+        const number = position === "key" ? undefined : yamlNumber(node.source);
+        if (number !== undefined) node.value = number;
+        else if (typeof node.value === "number") node.value = node.source;
+      }
       if (node.tag !== "!reset" && node.tag !== "!override") return;
       const keys = ancestors.flatMap((one) => (isPair(one) && isScalar(one.key) ? [String(one.key.value)] : []));
       directives.push({ path: keys, kind: node.tag === "!reset" ? "reset" : "override" });

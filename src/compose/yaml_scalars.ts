@@ -1,0 +1,44 @@
+/** Unquoted YAML numbers, as Compose's YAML library reads them: with YAML 1.1's octals, and with 64-bit integers. */
+
+export class YamlNumber {
+  /** As written in the file. */
+  readonly source: string;
+  /** As Compose passes it to a container. */
+  readonly text: string;
+
+  constructor(source: string, text: string) {
+    this.source = source;
+    this.text = text;
+  }
+
+  toString(): string {
+    return this.text;
+  }
+}
+
+const integer = /^([-+]?)(0[xX][\da-fA-F]+|0[bB][01]+|0[oO]?[0-7]+|0|[1-9]\d*)$/;
+const float = /^[-+]?(\.\d+|\d+(\.\d*)?)([eE][-+]?\d+)?$/;
+
+/** Returns undefined for a scalar that is text. That includes integers beyond 64 bits, which Compose would round. */
+export function yamlNumber(source: string): YamlNumber | undefined {
+  if (!/^[-+.\d]/.test(source)) return undefined;
+  if (source.startsWith(".") && /(?<!\d)_|_(?!\d)/.test(source)) return undefined;
+  if (source === "-0") return new YamlNumber(source, source);
+  const plain = source.replaceAll("_", "");
+  const [, sign, digits] = integer.exec(plain) ?? [];
+  if (digits !== undefined) {
+    const magnitude = BigInt(digits.replace(/^0(?=\d)/, "0o"));
+    const value = sign === "-" ? -magnitude : magnitude;
+    return value >= -(2n ** 63n) && value < 2n ** 64n ? new YamlNumber(source, String(value)) : undefined;
+  }
+  const value = float.test(plain) ? Number(plain) : Number.NaN;
+  return Number.isFinite(value) ? new YamlNumber(source, goFloat(value)) : undefined;
+}
+
+/** Go's default format: the shortest digits, with an exponent below 0.0001 and from a million up. */
+function goFloat(value: number): string {
+  if (Object.is(value, -0)) return "-0";
+  const [digits = "", exponent = ""] = value.toExponential().split("e");
+  if (Number(exponent) >= -4 && Number(exponent) < 6) return String(value);
+  return `${digits}e${exponent[0]}${exponent.slice(1).padStart(2, "0")}`;
+}
