@@ -123,6 +123,17 @@ test("delete asks about volumes: after a no the data are there again, after a ye
   await operator.until("ls data/storage", /^$/);
 });
 
+test("data under an image's VOLUME starts with the image's files, survives a change, and is deleted on request", async () => {
+  const cwd = join(machine.directory, "projects", "stateful");
+  const applyStep = (step: number) => `STEP=${step} wherry apply -f compose.yaml`;
+  await operator.run(`docker build --quiet --tag stateful:1 . && ${applyStep(1)}`, { cwd });
+  await operator.until("wherry logs deployment/data", /^image 1\n$/);
+  expect(await operator.try(applyStep(2), { cwd })).toMatchObject({ code: 0, stderr: "" });
+  await operator.until("wherry logs deployment/data", /^image 1 2\n$/);
+  await operator.run("wherry delete -f compose.yaml --volumes", { cwd });
+  await operator.until("docker volume ls --quiet --filter name=stateful", /^$/);
+});
+
 test("delete removes all that a project made, of every profile, and nothing else", async () => {
   await operator.run("wherry create configmap by-hand -n site");
   for (const project of projects) await operator.run(`wherry delete -n ${project} -f compose.yaml`, inFolder(project));

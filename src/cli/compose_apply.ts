@@ -14,6 +14,7 @@ import { resourcePath } from "./api_connection.ts";
 import type { Cli } from "./cli.ts";
 import { builtImages } from "./compose_build.ts";
 import type { ComposeOptions } from "./compose_files.ts";
+import { isUsedImageVolume, withStrategyKept } from "./compose_image_volumes.ts";
 import { deleteObject } from "./deletion.ts";
 import { ExitWith, UsageError } from "./failure.ts";
 import type { DryRun } from "./flags.ts";
@@ -72,8 +73,13 @@ export class ComposedApply {
     return this.#composed?.objects.some((one) => one === manifest.given) === true;
   }
 
-  async apply<T extends { readonly word: string }>(manifest: Manifest, apply: () => Promise<T>): Promise<T> {
-    if (!this.has(manifest) || this.#dryRun !== "none") return apply();
+  async apply<T extends { readonly word: string }>(
+    manifest: Manifest,
+    applyOne: (manifest: Manifest) => Promise<T>,
+  ): Promise<T> {
+    if (!this.has(manifest) || this.#dryRun !== "none") return applyOne(manifest);
+    const wanted = await withStrategyKept(this.#cli, manifest);
+    const apply = () => applyOne(wanted);
     const needs = await awaitNeeds(this.#cli, manifest, this.#failed);
     if (needs === "late") this.#isLate = true;
     else if (needs !== "met") {
@@ -144,8 +150,10 @@ async function checkOwners(cli: Cli, manifests: readonly Manifest[], project: st
   const [first] = taken.flat();
   if (first === undefined) return;
   const owner = first.owner === undefined ? "was not made by a compose file" : `belongs to the project ${first.owner}`;
+  const ifRenamed =
+    first.owner === undefined ? "" : `\nIf both are the same project, set COMPOSE_PROJECT_NAME=${first.owner}`;
   throw new UsageError(
-    `${shortName(first.kind, first.name)} in the namespace ${namespace} ${owner}: nothing was changed. Give the project ${project} a namespace of its own:\n  wherry create namespace ${project}; wherry apply -n ${project} -f ...`,
+    `${shortName(first.kind, first.name)} in the namespace ${namespace} ${owner}: nothing was changed. Give the project ${project} a namespace of its own:\n  wherry create namespace ${project}; wherry apply -n ${project} -f ...${ifRenamed}`,
   );
 }
 
@@ -234,12 +242,12 @@ const made: readonly AnyKind[] = [
 ];
 
 /** All that any version of a project's files has made in the namespace. */
-async function madeBy(cli: Cli, project: string): Promise<ChosenObject[]> {
+async function madeBy(cli: Cli, project: string, isWanted = (_: AnyObject) => true): Promise<ChosenObject[]> {
   const { api, namespace } = await cli.session();
   const found = await Promise.all(
     made.map(async (kind) => {
       const { items } = await readAnyList(api, kind, namespace, { labelSelector: `${projectLabel}=${project}` });
-      return items.map(({ metadata }) => ({ kind, namespace, name: metadata?.name ?? "" }));
+      return items.filter(isWanted).map(({ metadata }) => ({ kind, namespace, name: metadata?.name ?? "" }));
     }),
   );
   return found.flat();
@@ -278,7 +286,9 @@ export async function withoutVolumes(
 async function tellOrphans(cli: Cli, manifests: readonly Manifest[], { project }: Composed): Promise<void> {
   const { namespace } = await cli.session();
   const isLeft = ({ kind, name }: ChosenObject) => !manifests.some((one) => one.kind === kind && one.name === name);
-  const names = (await madeBy(cli, project)).filter(isLeft).map(({ kind, name }) => shortName(kind, name));
+  const names = (await madeBy(cli, project, (object) => !isUsedImageVolume(object, manifests)))
+    .filter(isLeft)
+    .map(({ kind, name }) => shortName(kind, name));
   if (names.length > 0)
     await cli.warn(`no longer in the file, and still there: wherry delete ${names.join(" ")} -n ${namespace}`);
 }

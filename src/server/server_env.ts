@@ -1,6 +1,7 @@
 import type { AddressLink } from "../node/address_link.ts";
 import type { ContainerRuntime } from "../node/container_runtime.ts";
 import type { PluginLink } from "../node/csi/plugin_link.ts";
+import type { DockerVolumes } from "../node/image_volumes/docker_volumes.ts";
 import type { StorageFolders } from "../node/local_path/storage_folders.ts";
 import type { HostFacts, MachinePower, PodFiles } from "../node/machine_link.ts";
 import type { DiskFigures } from "../node/metrics/disk_figures.ts";
@@ -19,6 +20,8 @@ import type { SharedEtcdEnv } from "./datastore/shared_etcd.ts";
 export interface ServerEnv extends ApiPortEnv, KubeletsEnv, EmbeddedDatastoreEnv, EtcdEnv, SharedEtcdEnv {
   /** The engine, speaking only of containers of this cluster. */
   readonly containerRuntime: (clusterUid: string) => ContainerRuntime;
+  /** Absent where the runtime is not Docker. */
+  readonly dockerVolumes?: (clusterUid: string) => DockerVolumes;
   readonly podNetwork: PodNetwork;
   /** Load balancers' addresses that this machine answers for. */
   readonly addressLink: AddressLink;

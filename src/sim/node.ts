@@ -1,4 +1,5 @@
 /** A whole node, `startServer` unchanged, on a simulated machine. */
+
 import { Client } from "../client/client.ts";
 import { httpTransport } from "../client/http_transport.ts";
 import type { Transport } from "../client/transport.ts";
@@ -6,6 +7,7 @@ import { sleep } from "../env/clock.ts";
 import type { HttpClient } from "../env/http.ts";
 import { describeError } from "../env/log.ts";
 import { StatusError } from "../kinds/status_error.ts";
+import type { DockerVolumes } from "../node/image_volumes/docker_volumes.ts";
 import { type Config, readConfig } from "../server/process/config.ts";
 import { type Server, startServer } from "../server/server.ts";
 import { SimAddresses } from "./address_link.ts";
@@ -76,6 +78,8 @@ export class SimulatedNode {
   /** Load balancers' addresses that it answers for. */
   readonly addresses = new SimAddresses(() => this.harbour.neighboursOf(this));
   isPowered = true;
+  /** The simulated engine has no volumes. A test that needs them sets this before `start`. */
+  dockerVolumes: DockerVolumes | undefined;
   readonly policies = new SimPolicies();
   readonly files = new SimPodFiles();
   readonly plugins: SimPlugins;
@@ -171,6 +175,7 @@ export class SimulatedNode {
       throw new Error(`The node ${this.name} was killed while it started`);
     });
     killed.catch(() => undefined);
+    const { dockerVolumes } = this;
     let server: Server;
     try {
       const starting = startServer(this.config, {
@@ -185,6 +190,7 @@ export class SimulatedNode {
         peers: life.bind(this.host.link),
         pki: life.bind(this.#pki),
         containerRuntime: (clusterUid) => life.bind(this.engine.forCluster(clusterUid)),
+        ...(dockerVolumes === undefined ? {} : { dockerVolumes: () => life.bind(dockerVolumes) }),
         podNetwork: life.bind(this.network),
         addressLink: life.bind(this.addresses),
         policyLink: life.bind(this.policies),

@@ -54,10 +54,10 @@ export function define(cli: Cli) {
             shown.push(manifest.object);
             return;
           }
-          const { object, word } = await composed.apply(manifest, () =>
+          const { object, word } = await composed.apply(manifest, (wanted) =>
             flags.serverSide === true
-              ? applyThere(cli, manifest, how, flags.forceConflicts === true)
-              : applyHere(cli, manifest, how),
+              ? applyThere(cli, wanted, how, flags.forceConflicts === true)
+              : applyHere(cli, wanted, how),
           );
           if (isText) shown.push(object);
           else await printChange(cli, object, word, { output, dryRun });

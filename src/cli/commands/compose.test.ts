@@ -152,3 +152,35 @@ test("a compose file may have hundreds of aliases, and one that is laid over it 
   const { out, err } = await wherry(argv, { files: many, environment: {} });
   expect([err, out.match(/kind: Deployment/g)?.length]).toEqual(["", 150]);
 });
+
+test("COMPOSE_PROJECT_NAME names a new project, but one that was applied under the file's name keeps it", async () => {
+  const both = { ...files, "/home/me/.env": "COMPOSE_PROJECT_NAME=fromenv" };
+  const projectOf = ({ stored }: ReturnType<typeof cluster>) =>
+    JSON.stringify(stored.get("/apis/apps/v1/namespaces/default/deployments/db")).match(/project":"(\w+)"/)?.[1];
+  const [fresh, old] = [cluster(), cluster()];
+  await wherry(["apply", "-f", "compose.yaml"], { files: both, answer: fresh.answer });
+  expect(projectOf(fresh)).toBe("fromenv");
+  await wherry(["apply", "-f", "compose.yaml"], { files, answer: old.answer });
+  const answer: Answer = (request) => (request.path.includes("=fromenv") ? { items: [] } : old.answer(request));
+  const { code, out, err } = await wherry(["apply", "-f", "compose.yaml"], { files: both, answer });
+  expect([code, projectOf(old)]).toEqual([0, "shop"]);
+  expect(out).toContain("deployment.apps/db unchanged");
+  expect(err).toContain("the project was applied as shop and keeps that name");
+});
+
+test("a service with image volumes keeps the strategy Recreate when its named volume is removed", async () => {
+  const record = { namespace: "default", project: "shop", service: "db", slot: "s", path: "/var/lib/db", node: "n1" };
+  const annotations = { "compose.wherry.io/image-volume": JSON.stringify({ ...record, dockerVolume: "v" }) };
+  const { answer: stored } = cluster({
+    "/api/v1/namespaces/default/persistentvolumeclaims/db.x": {
+      metadata: { name: "db.x", labels: label, annotations },
+    },
+  });
+  await wherry(["apply", "-f", "compose.yaml"], { files, answer: stored });
+  const changed = { "/home/me/compose.yaml": text.replace(', volumes: ["data:/data"]', "") };
+  const { requests, err } = await wherry(["apply", "-f", "compose.yaml"], { files: changed, answer: stored });
+  const patch = requests.find(({ method, path }) => method === "PATCH" && path.includes("deployments/db"));
+  expect(patch?.body).toHaveProperty("spec.template");
+  expect(patch?.body).not.toHaveProperty("spec.strategy");
+  expect(err).toContain("still there: wherry delete persistentvolumeclaim/data -n default");
+});

@@ -1,3 +1,4 @@
+import { imageVolumes } from "./image_volumes.ts";
 import { nodeRules } from "./node_rules.ts";
 import type { MakePlugin, SchedulerPlugin } from "./plugin.ts";
 import { podAffinity } from "./pod_affinity.ts";
@@ -17,6 +18,7 @@ export const plugins: readonly MakePlugin[] = [
   volumeRestrictions,
   volumeLimits,
   volumeBinding,
+  imageVolumes,
   ready(topologySpread),
   podAffinity,
 ];

@@ -6,10 +6,13 @@ import type { Client } from "../../client/client.ts";
 import { Informer } from "../../client/informer.ts";
 import { freePodCidr } from "../../control/nodes/node_ipam.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import type { ContainerRuntime } from "../../node/container_runtime.ts";
 import { noEndpointGate } from "../../node/endpoint_gate.ts";
+import { ImageVolumes } from "../../node/image_volumes/image_volumes.ts";
+import { reclaimImageVolumes } from "../../node/image_volumes/reclaim.ts";
 import { createKubelet } from "../../node/kubelet.ts";
 import { KubeletFolder } from "../../node/kubelet_folder.ts";
 import { runLocalPathProvisioner } from "../../node/local_path/provisioner.ts";
@@ -69,7 +72,7 @@ export async function startKubelet(
     client: nodeClient(api, config),
     pods,
     networkClient: api.clientOf("system:kube-proxy"),
-    runtime,
+    runtime: await withImageVolumes({ api, pods, runtime }, config, env, parts),
     imagePeers: imagePeers({
       ...env,
       others: () => datastore.servers.others(),
@@ -111,6 +114,26 @@ export async function startKubelet(
   });
   parts.keep("kubelet", kubelet.run(parts.ending));
   return kubelet;
+}
+
+/** The runtime, extended so that Compose services keep the data under their images' VOLUME paths. */
+async function withImageVolumes(
+  { api, pods, runtime }: Pick<KubeletNeeds, "api" | "pods" | "runtime">,
+  { nodeName }: Config,
+  { clock, random, log, dockerVolumes }: ServerEnv,
+  parts: Parts,
+): Promise<ContainerRuntime> {
+  if (dockerVolumes === undefined) return runtime;
+  const { admin: client } = api;
+  const docker = dockerVolumes((await client.get(namespaceKind, { name: "kube-system" })).metadata.uid);
+  const options = { client, docker, pods, nodeName, clock, random, log: log.with({ area: "image-volumes" }) };
+  const volumes = new ImageVolumes(options);
+  const running = Promise.all([volumes.adoptExisting(parts.ending), reclaimImageVolumes(options, parts.ending)]);
+  parts.keep(
+    "image volumes",
+    running.then(() => undefined),
+  );
+  return volumes.wrap(runtime);
 }
 
 /** What the console shows of this node's last day. Returns the kubelet, answering for that too. */

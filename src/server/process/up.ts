@@ -23,6 +23,8 @@ import { realPodFiles } from "../../env/real/pod_files.ts";
 import { publicAddressesOf } from "../../env/real/public_addresses.ts";
 import { realStorageFolders } from "../../env/real/storage_folders.ts";
 import { createDockerRuntime } from "../../node/docker.ts";
+import { DockerConnection } from "../../node/docker_connection.ts";
+import { dockerVolumes } from "../../node/image_volumes/docker_volumes.ts";
 import { createPodNetwork } from "../../node/pod_network.ts";
 import { KernelPolicies } from "../../policy/kernel_policies.ts";
 import { defaultPrivateAddress } from "../../proxy/dataplane/host_network.ts";
@@ -109,6 +111,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     defaultPrivateAddress,
     join(config.dataDir, "wireguard.key"),
   );
+  const dockerHost = config.dockerHost ?? "unix:///var/run/docker.sock";
   const start = (present: Config): Promise<Server> =>
     startServer(present, {
       ...env,
@@ -118,11 +121,12 @@ export async function up(argv: readonly string[], version: string): Promise<numb
         (await import("../../console/app_files.ts")).builtApp ?? (await import("./bundled_console.ts")).bundleConsole(),
       containerRuntime: (clusterUid) =>
         createDockerRuntime({
-          dockerHost: config.dockerHost ?? "unix:///var/run/docker.sock",
+          dockerHost,
           clusterUid,
           clock: env.clock,
           log: env.log.with({ area: "docker" }),
         }),
+      dockerVolumes: (clusterUid) => dockerVolumes(new DockerConnection(dockerHost, env.clock), clusterUid),
       podNetwork,
       addressLink,
       policyLink: new KernelPolicies(),

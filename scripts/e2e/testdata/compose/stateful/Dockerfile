@@ -1,0 +1,3 @@
+FROM busybox:1.36
+COPY log /data/log
+VOLUME /data

@@ -1,0 +1,39 @@
+import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import { composeServiceOf, imageVolumeOf, isClaimed, isSameService } from "../../kinds/storage/image_volumes.ts";
+import type { PluginHost, SchedulerPlugin } from "./plugin.ts";
+
+/** A pod of a Compose service goes to a node where a predecessor has left its image volumes, if there is one. */
+export function imageVolumes(host: PluginHost): SchedulerPlugin {
+  const volumes = host.informers.of(persistentVolumeKind);
+  const retry = (volume: Parameters<typeof imageVolumeOf>[0]) => {
+    if (imageVolumeOf(volume) !== undefined) host.retry();
+  };
+  volumes.on({ update: retry, delete: retry });
+  return {
+    name: "ComposeImageVolumes",
+    prepare(pod, nodes) {
+      const service = composeServiceOf(pod);
+      if (service === undefined || pod.metadata.ownerReferences?.some(({ kind }) => kind === "DaemonSet"))
+        return undefined;
+      const recorded = volumes.list().flatMap((volume) => {
+        const record = imageVolumeOf(volume);
+        const isOwn = record !== undefined && isSameService(record, service) && isClaimed(volume);
+        return isOwn ? [{ ...record, claim: volume.spec.claimRef?.name }] : [];
+      });
+      const unused = recorded.filter(({ node }) => {
+        const slots = new Set(recorded.filter((other) => other.node === node).map(({ slot }) => slot));
+        const users = nodes
+          .find((view) => view.node.metadata.name === node)
+          ?.pods.filter(
+            (other) => !other.metadata.deletionTimestamp && isSameService(composeServiceOf(other), service),
+          );
+        return slots.size > (users?.length ?? 0);
+      });
+      if (unused.length === 0) return undefined;
+      const where = unused.map(({ claim, node }) => `${claim} on ${node}`).join(", ");
+      const reasons = [`node(s) didn't have the service's image volumes (delete the claims to start empty: ${where})`];
+      return (view) =>
+        unused.some(({ node }) => node === view.node.metadata.name) ? undefined : { reasons, resolvable: false };
+    },
+  };
+}

@@ -1,0 +1,108 @@
+/** Docker's volumes, as far as image volumes need them. Calls reject with RuntimeError. */
+import { z } from "zod";
+import { engineError, statusOf } from "../docker_errors.ts";
+import { labels } from "../docker_names.ts";
+
+export interface MountedVolume {
+  readonly name: string;
+  readonly containerPath: string;
+}
+
+export interface DockerVolumes {
+  /** The paths of an image's VOLUME instructions. */
+  declaredBy(image: string): Promise<string[]>;
+  /** The newest container of that name in the pod, running or not. */
+  newestContainer(
+    podUid: string,
+    name: string,
+  ): Promise<{ readonly id: string; readonly volumes: readonly MountedVolume[] } | undefined>;
+  /** The states of the containers that have the volume mounted: "running", "exited". */
+  userStates(volume: string): Promise<string[]>;
+  exists(volume: string): Promise<boolean>;
+  /** Creates the volume if it does not exist. Returns its directory on the host. */
+  ensure(volume: string): Promise<string>;
+  remove(volume: string): Promise<void>;
+  /** Removes a container and leaves its anonymous volumes. */
+  removeContainerOnly(id: string): Promise<void>;
+}
+
+/** Satisfied by DockerConnection. */
+interface Connection {
+  request(
+    method: "GET" | "POST" | "DELETE",
+    path: string,
+    call?: { readonly query?: Readonly<Record<string, unknown>>; readonly body?: unknown; readonly timeoutMs?: number },
+  ): Promise<unknown>;
+}
+
+const Image = z.object({ Config: z.object({ Volumes: z.record(z.string(), z.unknown()).nullish() }).nullish() });
+const Containers = z.array(
+  z.object({
+    Id: z.string(),
+    State: z.string(),
+    Labels: z.record(z.string(), z.string()).nullish(),
+    Mounts: z.array(z.object({ Type: z.string(), Name: z.string().optional(), Destination: z.string() })).nullish(),
+  }),
+);
+const Volume = z.object({ Mountpoint: z.string() });
+const removalTimeoutMs = 180_000;
+
+export function dockerVolumes(connection: Connection, clusterUid: string): DockerVolumes {
+  /** Resolves to undefined for 404 if `mayBeAbsent`. */
+  const request = async (action: string, call: Parameters<Connection["request"]>, mayBeAbsent = false) => {
+    try {
+      return await connection.request(...call);
+    } catch (error) {
+      if (mayBeAbsent && statusOf(error) === 404) return undefined;
+      throw engineError(action, error);
+    }
+  };
+  const containers = async (filters: Readonly<Record<string, readonly string[]>>) =>
+    Containers.parse(
+      await request("list the containers", ["GET", "/containers/json", { query: { all: true, filters } }]),
+    );
+  const inspect = (volume: string) => request(`inspect the volume ${volume}`, ["GET", `/volumes/${volume}`], true);
+
+  return {
+    async declaredBy(image) {
+      const { Config } = Image.parse(await request(`inspect the image ${image}`, ["GET", `/images/${image}/json`]));
+      return Object.keys(Config?.Volumes ?? {});
+    },
+
+    async newestContainer(podUid, name) {
+      const found = await containers({
+        label: [`${labels.cluster}=${clusterUid}`, `${labels.podUid}=${podUid}`, `${labels.containerName}=${name}`],
+      });
+      const attemptOf = ({ Labels }: (typeof found)[number]) => Number(Labels?.[labels.attempt] ?? 0);
+      const [newest] = found.sort((a, b) => attemptOf(b) - attemptOf(a));
+      const volumes = (newest?.Mounts ?? []).flatMap(({ Type, Name, Destination }) =>
+        Type === "volume" && Name !== undefined ? [{ name: Name, containerPath: Destination }] : [],
+      );
+      return newest && { id: newest.Id, volumes };
+    },
+
+    userStates: async (volume) => (await containers({ volume: [volume] })).map(({ State }) => State),
+    exists: async (volume) => (await inspect(volume)) !== undefined,
+
+    async ensure(volume) {
+      const body = { Name: volume, Labels: { [labels.cluster]: clusterUid } };
+      const found =
+        (await inspect(volume)) ??
+        (await request(`create the volume ${volume}`, ["POST", "/volumes/create", { body }]));
+      return Volume.parse(found).Mountpoint;
+    },
+
+    async remove(volume) {
+      await request(
+        `remove the volume ${volume}`,
+        ["DELETE", `/volumes/${volume}`, { timeoutMs: removalTimeoutMs }],
+        true,
+      );
+    },
+
+    async removeContainerOnly(id) {
+      const call = { query: { force: true }, timeoutMs: removalTimeoutMs };
+      await request(`remove the container ${id}`, ["DELETE", `/containers/${id}`, call], true);
+    },
+  };
+}

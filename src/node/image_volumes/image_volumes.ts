@@ -1,0 +1,248 @@
+/** Keeps the data under an image's VOLUME paths when a Compose service's container is re-created. See DESIGN.md. */
+import type { Client } from "../../client/client.ts";
+import { syncedOrAborted } from "../../client/controller.ts";
+import { EventRecorder } from "../../client/events.ts";
+import type { Informer } from "../../client/informer.ts";
+import { sleep } from "../../env/clock.ts";
+import type { Env } from "../../env/env.ts";
+import { describeError } from "../../env/log.ts";
+import { nameSuffix } from "../../env/random.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { type ComposeService, composeServiceOf } from "../../kinds/storage/image_volumes.ts";
+import { type ContainerConfig, type ContainerRuntime, RuntimeError } from "../container_runtime.ts";
+import type { DockerVolumes, MountedVolume } from "./docker_volumes.ts";
+import { createVolume, ensureClaim, ensureRecreateStrategy, type Recorded, recordsOf, setLastPod } from "./records.ts";
+
+export interface ImageVolumesOptions extends Pick<Env, "clock" | "random" | "log"> {
+  readonly client: Client;
+  readonly docker: DockerVolumes;
+  /** This node's pods. */
+  readonly pods: Informer<Pod>;
+  readonly nodeName: string;
+}
+
+const retryMs = 5000;
+
+/** As Docker compares mount points. */
+const cleanPath = (path: string) =>
+  `/${path
+    .split("/")
+    .filter((part) => part !== "" && part !== ".")
+    .join("/")}`;
+
+export class ImageVolumes {
+  readonly #options: ImageVolumesOptions;
+  readonly #events: EventRecorder;
+  /** Containers that were found at startup. Their volumes may be anonymous, and must outlive them. */
+  readonly #adopted = new Set<string>();
+  /** Per service, so that two replicas never choose the same volumes. */
+  readonly #locks = new Map<string, Promise<unknown>>();
+  readonly #firstPass = Promise.withResolvers<void>();
+  #isSurveyed = false;
+
+  constructor(options: ImageVolumesOptions) {
+    const { client, clock, log, nodeName } = options;
+    this.#options = options;
+    this.#events = new EventRecorder({ client, clock, log, component: "kubelet", host: nodeName });
+  }
+
+  /** `runtime`, with image volumes for the containers of Compose services. */
+  wrap(runtime: ContainerRuntime): ContainerRuntime {
+    const overrides: Partial<ContainerRuntime> = {
+      createContainer: async (sandboxId, config) => {
+        const namedVolumes = await this.#volumesFor(config);
+        return runtime.createContainer(sandboxId, namedVolumes.length === 0 ? config : { ...config, namedVolumes });
+      },
+      removeContainer: async (id) => {
+        await this.#firstPass.promise;
+        if (!this.#isSurveyed)
+          throw new RuntimeError("Unavailable", "Cannot remove a container before its volumes are known");
+        if (this.#adopted.has(id)) await this.#options.docker.removeContainerOnly(id);
+        await runtime.removeContainer(id);
+        this.#adopted.delete(id);
+      },
+    };
+    return new Proxy(runtime, {
+      get(target, key) {
+        const member: unknown = Reflect.get(key in overrides ? overrides : target, key);
+        return typeof member === "function" ? member.bind(target) : member;
+      },
+    });
+  }
+
+  /** Records the volumes of existing containers, which an earlier release may have started. Call it once, at startup. */
+  async adoptExisting(signal: AbortSignal): Promise<void> {
+    const { pods, docker, clock, log } = this.#options;
+    await syncedOrAborted([pods.synced], signal);
+    const candidates = pods.list().flatMap((pod) => {
+      const service = composeServiceOf(pod);
+      return service === undefined ? [] : [{ pod, service }];
+    });
+    const found = new Map<string, readonly MountedVolume[]>();
+    while (!signal.aborted) {
+      const errors: unknown[] = [];
+      try {
+        for (const { pod, service } of this.#isSurveyed ? [] : candidates) {
+          const container = await docker.newestContainer(pod.metadata.uid, service.service);
+          if (container === undefined || container.volumes.length === 0) continue;
+          this.#adopted.add(container.id);
+          found.set(pod.metadata.uid, container.volumes);
+        }
+        this.#isSurveyed = true;
+      } catch (error) {
+        errors.push(error);
+      }
+      for (const { pod, service } of candidates) {
+        const volumes = found.get(pod.metadata.uid);
+        if (volumes === undefined) continue;
+        await this.#locked(service, () => this.#adopt(pod, service, volumes)).then(
+          () => found.delete(pod.metadata.uid),
+          (error: unknown) => errors.push(error),
+        );
+      }
+      this.#firstPass.resolve();
+      if (errors.length === 0) return;
+      log.warn("cannot record the image volumes of Compose services; retrying", { error: describeError(errors[0]) });
+      await sleep(clock, retryMs, signal);
+    }
+    this.#firstPass.resolve();
+  }
+
+  async #adopt(pod: Observed<Pod>, service: ComposeService, volumes: readonly MountedVolume[]): Promise<void> {
+    const { client, nodeName } = this.#options;
+    const records = await recordsOf(client, service, nodeName);
+    const known = records.filter(({ dockerVolume }) => volumes.some(({ name }) => name === dockerVolume));
+    const slot = known[0]?.slot ?? this.#newSlot();
+    await ensureRecreateStrategy(client, service);
+    for (const { name, containerPath } of volumes)
+      if (!known.some(({ dockerVolume }) => dockerVolume === name))
+        await this.#record(pod, service, slot, containerPath, name);
+  }
+
+  async #volumesFor(config: ContainerConfig): Promise<MountedVolume[]> {
+    const { pods, docker } = this.#options;
+    const pod = pods.get(config.pod.namespace, config.pod.name);
+    const service = pod?.metadata.uid === config.pod.uid ? composeServiceOf(pod) : undefined;
+    if (pod === undefined || service?.service !== config.name) return [];
+    const mounted = new Set(config.mounts.map(({ containerPath }) => cleanPath(containerPath)));
+    const paths = [...new Set((await docker.declaredBy(config.image)).map(cleanPath))].filter(
+      (path) => !mounted.has(path),
+    );
+    if (paths.length === 0) return [];
+    // A restart needs no API, so it works while the cluster has no quorum.
+    const previous = (await docker.newestContainer(config.pod.uid, config.name))?.volumes ?? [];
+    const inherited = previous.filter(({ containerPath }) => paths.includes(containerPath));
+    if (inherited.length === paths.length) return inherited;
+    await this.#firstPass.promise;
+    try {
+      return await this.#locked(service, () => this.#assign(pod, service, paths));
+    } catch (error) {
+      if (error instanceof RuntimeError) throw error;
+      throw new RuntimeError(
+        "Unknown",
+        `cannot record the volumes of the image ${config.image}: ${describeError(error)}`,
+      );
+    }
+  }
+
+  async #assign(pod: Observed<Pod>, service: ComposeService, paths: readonly string[]): Promise<MountedVolume[]> {
+    const { client, docker, nodeName } = this.#options;
+    const { uid } = pod.metadata;
+    const records = (await recordsOf(client, service, nodeName)).filter(({ isLive }) => isLive);
+    const slot = (await this.#chooseSlot(records, uid)) ?? this.#newSlot();
+    const own = records.filter((record) => record.slot === slot);
+    await ensureRecreateStrategy(client, service);
+    for (const record of own) if (record.lastPod !== uid) await setLastPod(client, record, uid);
+    const volumes: MountedVolume[] = [];
+    for (const path of paths) {
+      const record = own.find((each) => each.path === path);
+      if (record !== undefined) {
+        await this.#claim(pod, record);
+        if (!(await docker.exists(record.dockerVolume))) {
+          const message = `the Docker volume ${record.dockerVolume} was removed outside Wherry, so ${path} starts empty`;
+          this.#events.report(pod, "Warning", "ImageVolumeLost", message);
+        }
+      }
+      const name = record?.dockerVolume ?? (await this.#record(pod, service, slot, path));
+      volumes.push({ name, containerPath: path });
+    }
+    return volumes;
+  }
+
+  /** The pod's own slot, or else the oldest unused one. Throws while a terminating pod is about to free one. */
+  async #chooseSlot(records: readonly Recorded[], podUid: string): Promise<string | undefined> {
+    const { pods, docker } = this.#options;
+    const own = records.find(({ lastPod }) => lastPod === podUid);
+    if (own !== undefined) return own.slot;
+    const isActive = ({ metadata, status }: Observed<Pod>) =>
+      metadata.deletionTimestamp === undefined && status.phase !== "Succeeded" && status.phase !== "Failed";
+    const active = new Set(
+      pods
+        .list()
+        .filter(isActive)
+        .map(({ metadata }) => metadata.uid),
+    );
+    let isBeingFreed = false;
+    for (const slot of [...new Set(records.map((record) => record.slot))].sort()) {
+      const volumes = records.filter((record) => record.slot === slot);
+      if (volumes.some(({ lastPod = "" }) => active.has(lastPod))) continue;
+      const states = await Promise.all(volumes.map(({ dockerVolume }) => docker.userStates(dockerVolume)));
+      if (!states.flat().some((state) => state === "running" || state === "paused")) return slot;
+      isBeingFreed = true;
+    }
+    if (isBeingFreed) throw new RuntimeError("Unknown", "waiting for the previous pod to release the image's volumes");
+    return undefined;
+  }
+
+  #newSlot(): string {
+    const { clock, random } = this.#options;
+    return `${Math.floor(clock.now()).toString(36)}-${nameSuffix(random)}`;
+  }
+
+  /** Records the Docker volume `existing`, or a new one. Returns its name. */
+  async #record(
+    pod: Observed<Pod>,
+    service: ComposeService,
+    slot: string,
+    path: string,
+    existing?: string,
+  ): Promise<string> {
+    const { client, docker, random, nodeName } = this.#options;
+    const id = nameSuffix(random, 12);
+    const dockerVolume = existing ?? `wherry_${service.namespace}_${service.project}_${service.service}_${id}`;
+    const record = { ...service, slot, path, node: nodeName, dockerVolume };
+    const hostPath = await docker.ensure(dockerVolume);
+    const volume = await createVolume(client, record, { id, hostPath, podUid: pod.metadata.uid });
+    await this.#claim(pod, { ...record, volume });
+    return dockerVolume;
+  }
+
+  /** The volume works without its claim, so a quota on claims does not stop the pod. */
+  async #claim(pod: Observed<Pod>, { volume, ...record }: Omit<Recorded, "lastPod" | "isLive">): Promise<void> {
+    const { namespace, project, service, slot, path, node, dockerVolume } = record;
+    await ensureClaim(this.#options.client, volume, {
+      namespace,
+      project,
+      service,
+      slot,
+      path,
+      node,
+      dockerVolume,
+    }).catch((error: unknown) => {
+      const message = `${path} is kept in the PersistentVolume ${volume.metadata.name}, but its claim cannot be created: ${describeError(error)}`;
+      this.#events.report(pod, "Warning", "ImageVolumeUnclaimed", message);
+    });
+  }
+
+  async #locked<T>({ namespace, project, service }: ComposeService, work: () => Promise<T>): Promise<T> {
+    const key = `${namespace}/${project}/${service}`;
+    const running = (this.#locks.get(key) ?? Promise.resolve()).then(work, work);
+    this.#locks.set(key, running);
+    try {
+      return await running;
+    } finally {
+      if (this.#locks.get(key) === running) this.#locks.delete(key);
+    }
+  }
+}

@@ -1,0 +1,44 @@
+import { runController } from "../../client/controller.ts";
+import { Informer } from "../../client/informer.ts";
+import { WorkQueue } from "../../client/workqueue.ts";
+import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import { imageVolumeKey, imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
+import type { ImageVolumesOptions } from "./image_volumes.ts";
+
+const inUseRetryMs = 5000;
+
+/** Removes this node's image volumes once their claims are deleted, if their reclaim policy is Delete. */
+export async function reclaimImageVolumes(options: ImageVolumesOptions, signal: AbortSignal): Promise<void> {
+  const { client, clock, random, log, docker, nodeName } = options;
+  const select = { labelSelector: imageVolumeKey };
+  const volumes = new Informer(persistentVolumeKind, { client, clock, random, log, select });
+  const queue = new WorkQueue(clock);
+  const enqueue = ({ metadata }: { readonly metadata: { readonly name: string } }) => queue.add(metadata.name);
+  volumes.on({ add: enqueue, update: enqueue });
+  /** Docker volumes whose PersistentVolume is deleted already, by its name. */
+  const doomed = new Map<string, string>();
+
+  const reconcile = async (name: string) => {
+    const volume = volumes.byKey(name);
+    const record = volume && imageVolumeOf(volume);
+    if (volume !== undefined && record?.node === nodeName && !doomed.has(name)) {
+      const { metadata, spec, status } = volume;
+      const isReleased = status.phase === "Released" && Boolean(spec.claimRef?.uid);
+      if (!isReleased || spec.persistentVolumeReclaimPolicy !== "Delete") return undefined;
+      if ((await docker.userStates(record.dockerVolume)).length > 0) return { requeueAfterMs: inUseRetryMs };
+      // The object goes first, and only if it is unchanged: a restore may be rebinding it.
+      const { uid, resourceVersion } = metadata;
+      await client.delete(persistentVolumeKind, { name }, { preconditions: { uid, resourceVersion } });
+      doomed.set(name, record.dockerVolume);
+    }
+    const dockerVolume = doomed.get(name);
+    if (dockerVolume === undefined) return undefined;
+    await docker.remove(dockerVolume);
+    doomed.delete(name);
+    log.info("deleted an image volume whose claim is gone", { volume: name, dockerVolume });
+    return undefined;
+  };
+
+  const controller = { name: "image-volumes", clock, log, queue, synced: [volumes.synced], reconcile };
+  await Promise.all([volumes.run(signal), runController(controller, signal)]);
+}

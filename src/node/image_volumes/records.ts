@@ -1,0 +1,127 @@
+/** The PersistentVolumes and claims that record image volumes. */
+import type { Client } from "../../client/client.ts";
+import { deploymentKind } from "../../kinds/apps/deployment.ts";
+import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { isAlreadyExists, isNotFound } from "../../kinds/status_error.ts";
+import {
+  type ComposeService,
+  composeProjectLabel,
+  type ImageVolume,
+  imageVolumeKey,
+  imageVolumeOf,
+  isClaimed,
+  isSameService,
+  lastPodAnnotation,
+} from "../../kinds/storage/image_volumes.ts";
+import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
+
+export interface Recorded extends ImageVolume {
+  readonly volume: Observed<PersistentVolume>;
+  readonly lastPod: string | undefined;
+  /** False once the claim was deleted: the volume is not mounted again. */
+  readonly isLive: boolean;
+}
+
+/** Docker volumes have no size. The smallest round value spares the namespace's quota. */
+const nominalSize = { storage: "1Mi" };
+const mergePatch = "application/merge-patch+json";
+
+/** Reads from the API, because a stale cache could hand out deleted data, or an empty volume. */
+export async function recordsOf(client: Client, service: ComposeService, node: string): Promise<Recorded[]> {
+  const labelSelector = `${imageVolumeKey},${composeProjectLabel}=${service.project}`;
+  const { items } = await client.list(persistentVolumeKind, { labelSelector });
+  const claims = await client.list(persistentVolumeClaimKind, { namespace: service.namespace, labelSelector });
+  return items.flatMap((volume) => {
+    const record = imageVolumeOf(volume);
+    if (record?.node !== node || !isSameService(record, service)) return [];
+    const uid = volume.spec.claimRef?.uid;
+    const hasClaim = !uid || claims.items.some(({ metadata }) => metadata.uid === uid && !metadata.deletionTimestamp);
+    const lastPod = volume.metadata.annotations?.[lastPodAnnotation];
+    return [{ ...record, volume, lastPod, isLive: isClaimed(volume) && hasClaim }];
+  });
+}
+
+const labelsOf = ({ project }: ImageVolume) => ({ [composeProjectLabel]: project, [imageVolumeKey]: "true" });
+
+/** "db.var-lib-mysql.x7k2p". The dots keep it apart from the claims that a Compose file declares. */
+function claimNameOf({ service, path }: ImageVolume, id: string): string {
+  const slug = (path.toLowerCase().match(/[a-z0-9]+/g) ?? ["root"]).join("-").slice(0, 60).replace(/-$/, "");
+  return `${service}.${slug}.${id.slice(0, 5)}`;
+}
+
+/** `id` is random, and `hostPath` is the Docker volume's directory. */
+export function createVolume(
+  client: Client,
+  record: ImageVolume,
+  { id, hostPath, podUid }: { readonly id: string; readonly hostPath: string; readonly podUid: string },
+): Promise<Observed<PersistentVolume>> {
+  const onNode = { key: "kubernetes.io/hostname", operator: "In", values: [record.node] };
+  return client.create(persistentVolumeKind, {
+    metadata: {
+      name: `compose-${id}`,
+      labels: labelsOf(record),
+      annotations: {
+        [volumeAnnotations.provisionedBy]: imageVolumeKey,
+        [imageVolumeKey]: JSON.stringify(record),
+        [lastPodAnnotation]: podUid,
+      },
+    },
+    spec: {
+      accessModes: ["ReadWriteOnce"],
+      capacity: nominalSize,
+      claimRef: { namespace: record.namespace, name: claimNameOf(record, id) },
+      local: { path: hostPath },
+      nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions: [onNode] }] } },
+      persistentVolumeReclaimPolicy: "Delete",
+    },
+  });
+}
+
+/** Creates the volume's claim, unless the volume was bound before. */
+export async function ensureClaim(
+  client: Client,
+  volume: Observed<PersistentVolume>,
+  record: ImageVolume,
+): Promise<void> {
+  const { claimRef } = volume.spec;
+  if (claimRef?.name === undefined || claimRef.uid) return;
+  const annotations = { [imageVolumeKey]: JSON.stringify(record) };
+  await client
+    .create(persistentVolumeClaimKind, {
+      metadata: { namespace: record.namespace, name: claimRef.name, labels: labelsOf(record), annotations },
+      spec: {
+        accessModes: ["ReadWriteOnce"],
+        resources: { requests: nominalSize },
+        storageClassName: "",
+        volumeName: volume.metadata.name,
+      },
+    })
+    .catch((error: unknown) => {
+      if (!isAlreadyExists(error)) throw error;
+    });
+}
+
+export async function setLastPod(client: Client, { volume }: Recorded, podUid: string): Promise<void> {
+  const patch = { metadata: { annotations: { [lastPodAnnotation]: podUid } } };
+  await client.patch(persistentVolumeKind, volume.metadata, mergePatch, patch);
+}
+
+/** In a rolling update the new pod would start while the old one still has the volumes, and would get empty ones. */
+export async function ensureRecreateStrategy(
+  client: Client,
+  { namespace, project, service }: ComposeService,
+): Promise<void> {
+  const name = { namespace, name: service };
+  try {
+    const { metadata, spec } = await client.get(deploymentKind, name);
+    if (metadata.labels?.[composeProjectLabel] !== project || spec.strategy?.type === "Recreate") return;
+    await client.patch(deploymentKind, name, mergePatch, {
+      spec: { strategy: { type: "Recreate", rollingUpdate: null } },
+    });
+  } catch (error) {
+    // The service is a Job or a DaemonSet.
+    if (!isNotFound(error)) throw error;
+  }
+}
