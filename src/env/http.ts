@@ -109,6 +109,8 @@ export function cutOff(response: Response): void {
 
 export interface ListenOptions {
   readonly address: string;
+  /** With the address "0.0.0.0": also listen on every IPv6 address, if the host has IPv6. */
+  readonly dualStack?: boolean;
   /** 0 picks a free one. */
   readonly port: number;
   /** PEM. Absent: plain HTTP (only for sockets that never leave the machine). */
@@ -125,6 +127,8 @@ export interface Listening {
 
 export interface HttpServer {
   listen(options: ListenOptions, handler: HttpHandler): Promise<Listening>;
+  /** The host's stable, global IPv6 addresses, at which a dual-stack listener is reached. */
+  ipv6Addresses?(): readonly string[];
 }
 
 /** How a client trusts a server and proves itself; all PEM. */

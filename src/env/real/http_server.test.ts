@@ -60,6 +60,15 @@ function peerEcho(): Partial<HttpHandler> {
   return { fetch: async (_request: Request, peer: Peer) => Response.json(peer) };
 }
 
+test("a dual-stack listener serves IPv6 and IPv4, and reports IPv4 peers as IPv4", async () => {
+  const handler = { fetch: async (_request: Request, peer: Peer) => new Response(peer.address), upgrade: refuse };
+  listening = await realHttpServer(silent).listen({ address: "0.0.0.0", dualStack: true, port: 0 }, handler);
+  const peerVia = async (host: string) => (await fetch(`http://${host}:${listening?.port}/`)).text();
+  expect([await peerVia("127.0.0.1"), await peerVia("[::1]")]).toEqual(["127.0.0.1", "::1"]);
+  const second = realHttpServer(silent).listen({ address: "0.0.0.0", dualStack: true, port: listening.port }, handler);
+  await expect(second).rejects.toThrow(`Cannot listen on 0.0.0.0:${listening.port}`);
+});
+
 test("a certificate of our authority is an identity, one of another authority or none is not", async () => {
   const url = await start(peerEcho());
   const caPem = authority.certificatePem;

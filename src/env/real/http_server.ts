@@ -16,6 +16,8 @@ import {
 import { describeError, type Log } from "../log.ts";
 import { answerTo, isWhole, loggedPath, pieceBytes, turnsBetweenPieces, urlOf } from "./http_messages.ts";
 import { Http2Session } from "./http2_server.ts";
+import { stableIpv6Addresses } from "./ipv6_addresses.ts";
+import { realKernelFiles } from "./kernel_files.ts";
 import { rawConnection } from "./raw_connection.ts";
 import { acceptWebSocket } from "./web_socket_server.ts";
 
@@ -27,7 +29,10 @@ const keepAliveMs = 30_000;
  * upgrades and a certificate that is renewed without closing connections.
  */
 export function realHttpServer(log: Log, silence = patience): HttpServer {
-  return { listen: (options, handler) => listen(options, handler, log, silence) };
+  return {
+    listen: (options, handler) => listen(options, handler, log, silence),
+    ipv6Addresses: () => stableIpv6Addresses(realKernelFiles.read("/proc/net/if_inet6") ?? ""),
+  };
 }
 
 /** Milliseconds that a connection may be silent. */
@@ -130,12 +135,17 @@ async function listen(options: ListenOptions, handler: HttpHandler, log: Log, si
     else socket.destroy();
   });
 
-  await new Promise<void>((resolve, reject) => {
-    server.once("error", (cause) =>
-      reject(new Error(`Cannot listen on ${options.address}:${options.port}: ${cause.message}`, { cause })),
-    );
-    server.listen(options.port, options.address, resolve);
-  });
+  const bind = (host: string) =>
+    new Promise<void>((resolve, reject) => {
+      const failed = (cause: Error) => {
+        server.off("listening", resolve);
+        reject(new Error(`Cannot listen on ${host}:${options.port}: ${cause.message}`, { cause }));
+      };
+      server.once("error", failed).once("listening", resolve).listen({ host, port: options.port, ipv6Only: false });
+    });
+  // "::" accepts IPv4 too. It fails if IPv6 is turned off, or if the port is taken, which the second attempt reports.
+  if (options.dualStack && options.address === "0.0.0.0") await bind("::").catch(() => bind(options.address));
+  else await bind(options.address);
   const address = server.address();
   const port = typeof address === "object" && address !== null ? address.port : options.port;
 
@@ -199,7 +209,7 @@ const peers = new WeakMap<Socket, Peer>();
 function peerOf(socket: Socket): Peer {
   const known = peers.get(socket);
   if (known) return known;
-  const address = socket.remoteAddress ?? "";
+  const address = socket.remoteAddress?.replace(/^::ffff:(?=\d+\.)/, "") ?? "";
   let peer: Peer = { address };
   if (socket instanceof TLSSocket && socket.authorized) {
     const { subject, fingerprint256 } = socket.getPeerCertificate() ?? {};

@@ -132,6 +132,7 @@ export async function serveApi(
   const listening = await env.http.listen(
     {
       address: config.bindAddress,
+      dualStack: true,
       port: config.httpsListenPort,
       tls: { ...certificate, clientCaPem: authority.certificatePem },
     },
@@ -168,10 +169,10 @@ interface CertificateOptions {
 }
 
 /** This server's, made anew where the present one does not last. */
-export function loadCertificate({ api, credentials }: CertificateOptions, config: Config, { clock, pki }: Env) {
+export function loadCertificate({ api, credentials }: CertificateOptions, config: Config, { clock, pki, http }: Env) {
   const names: ServerNames = {
     nodeName: config.nodeName,
-    nodeIps: [config.nodeIp],
+    nodeIps: [config.nodeIp, ...(http.ipv6Addresses?.() ?? [])],
     serviceIp: firstAddress(config.serviceCidr),
     clusterDomain: config.clusterDomain,
   };

@@ -44,6 +44,7 @@ export async function answerWhileWaiting(
     const listening = await env.http.listen(
       {
         address: config.bindAddress,
+        dualStack: true,
         port: config.httpsListenPort,
         tls: { ...certificate, clientCaPem: authority.certificatePem },
       },

@@ -1,0 +1,11 @@
+import { expect, test } from "bun:test";
+import { stableIpv6Addresses } from "./ipv6_addresses.ts";
+
+test("loopback, link-local and privacy addresses are left out", () => {
+  const table = `00000000000000000000000000000001 01 80 10 80       lo
+fe80000000000000020000fffe000001 02 40 20 80     eth0
+20010db8000000000000000000000007 02 40 00 80     eth0
+20010db800000000a1b2c3d4e5f60718 02 40 00 01     eth0
+`;
+  expect(stableIpv6Addresses(table)).toEqual(["2001:db8::7"]);
+});
