@@ -3,6 +3,7 @@
 import type http2 from "node:http2";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import type { Clock } from "../../../env/clock.ts";
 import type { Log } from "../../../env/log.ts";
 import { realClock } from "../../../env/real/clock.ts";
 import { realRandom } from "../../../env/real/random.ts";
@@ -35,6 +36,8 @@ export class HttpBench {
   readonly budget = { limit: 1000, open: 0, refused: 0 };
   /** For the next `apply`. */
   settings: Partial<HttpSettings> = {};
+  /** False: every IPv4 and IPv6 address. */
+  isLoopbackOnly = true;
   /** What DNS resolves. */
   readonly names = new Map<string, readonly string[]>();
   readonly warnings: string[] = [];
@@ -46,10 +49,10 @@ export class HttpBench {
   /** In a folder that is not there until a test makes it. */
   readonly accessLogPath = join(tmpdir(), `wherry-http-${process.pid}-${count++}`, "access.log");
 
-  constructor(wires: Wires = bunWires) {
+  constructor(wires: Wires = bunWires, clock: Clock = realClock) {
     this.engine = new HttpEngine({
       wires,
-      clock: realClock,
+      clock,
       random: realRandom,
       log: { ...silent, warn: (message) => void this.warnings.push(message) },
       budget: this.budget,
@@ -84,7 +87,7 @@ export class HttpBench {
     const state: HttpState = {
       listeners: [false, true].map((tls) => ({
         port: 0,
-        address,
+        ...(this.isLoopbackOnly ? { address } : {}),
         tls,
         hosts: Object.entries(hosts).map(([name, routes]) => ({ name, routes: routes.map(routeOf(name)) })),
       })),

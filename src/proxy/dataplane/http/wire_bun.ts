@@ -2,6 +2,7 @@ import { Buffer } from "node:buffer";
 import { X509Certificate } from "node:crypto";
 import { checkServerIdentity } from "node:tls";
 import type { Socket, TLSOptions, TLSUpgradeOptions } from "bun";
+import { type Libc, loadLibc } from "../../../env/real/libc.ts";
 import type { StreamEvents } from "../stream.ts";
 import { SecureContexts } from "./secure_contexts.ts";
 import {
@@ -322,8 +323,17 @@ function serverTls(tlsHost: (serverName: string) => TlsHost) {
   return { tls, socket };
 }
 
+const [tcpLevel, tcpNotsentLowat] = [6, 25];
+const maxUnsentBytes = 512 << 10;
+
+/** Otherwise the kernel holds 4 MB for each client that reads nothing. Accepted sockets inherit the option. */
+function limitUnsentBytes(libc: Libc, listener: number): void {
+  libc.setsockopt(listener, tcpLevel, tcpNotsentLowat, new Uint8Array(Int32Array.of(maxUnsentBytes).buffer), 4);
+}
+
 export const bunWires: Wires = {
   async listen({ address, port, tlsHost, hasPreamble = false }, accept) {
+    const libc = await loadLibc().catch(() => undefined);
     const secure = tlsHost && serverTls(tlsHost);
     const upgrade = (wire: BunWire, initialData: Uint8Array) => {
       const plain: Socket<BunWire | undefined> = wire.socket;
@@ -345,6 +355,8 @@ export const bunWires: Wires = {
       secure === undefined || hasPreamble
         ? Bun.listen<BunWire>({ ...common, socket: { ...handlers, open } })
         : Bun.listen<BunWire>({ ...common, tls: secure.tls, socket: { ...secure.socket, open } });
+    // Sound: a listener has its descriptor, but Bun's types do not say so.
+    if (libc !== undefined) limitUnsentBytes(libc, (server as unknown as { readonly fd: number }).fd);
     return { port: server.port, stop: () => server.stop(false) };
   },
 
@@ -421,7 +433,10 @@ export const bunWires: Wires = {
 function handshakeProblem(socket: Socket<BunWire>, error: Error | null, name: string | undefined): Error | undefined {
   // Bun also reports a failure for a certificate that it does not trust, so the cipher decides.
   if (!socket.getCipher()?.name) return new Error("the TLS handshake failed");
-  return name === undefined ? undefined : (error ?? checkServerIdentity(name, socket.getPeerCertificate()));
+  if (name === undefined) return undefined;
+  // Bun compares the certificate with the SNI name, after the chain has passed. The name that counts may be another.
+  const isOtherName = !!error && "code" in error && error.code === "ERR_TLS_CERT_ALTNAME_INVALID";
+  return error && !isOtherName ? error : checkServerIdentity(name, socket.getPeerCertificate());
 }
 
 /** As ALPN has it on the wire: each with its length before it. */

@@ -1,0 +1,197 @@
+import { afterEach, beforeEach, describe, expect, test } from "bun:test";
+import tls from "node:tls";
+import { errorCode } from "../../../../env/http2/http2_frames.ts";
+import { until } from "../../../../env/real/real.test_support.ts";
+import type { HttpRoute } from "../../../../ingress/http_state.ts";
+import { proxyGreeting } from "../../proxy_protocol.ts";
+import { address, HttpBench } from "../engine.test_support.ts";
+import {
+  dial,
+  headersFrame,
+  http2Outcome,
+  http2Start,
+  Peer,
+  pseudoHeaders,
+  rawBackend,
+  reached,
+  SteppedClock,
+} from "../peers.test_support.ts";
+import { bunWires } from "../wire_bun.ts";
+import { nodeWires } from "../wire_node.ts";
+
+const get = (headers = "") => `GET / HTTP/1.1\r\nHost: a\r\n${headers}\r\n`;
+const other = { localAddress: "127.0.0.2" };
+
+describe.each([
+  ["Bun's sockets", bunWires],
+  ["node's sockets", nodeWires],
+])("listeners on %s", (_, wires) => {
+  let bench: HttpBench;
+  beforeEach(() => {
+    bench = new HttpBench(wires, new SteppedClock());
+  });
+  afterEach(() => bench.close());
+
+  const echo = () =>
+    bench.backend(({ headers }) => {
+      const values = ["real-ip", "forwarded-proto", "forwarded-port", "forwarded-host"].map((name) =>
+        headers.get(`x-${name}`),
+      );
+      return new Response(`<${values.join(" ")}>`);
+    });
+
+  async function seenBy(client: Peer, request = get()): Promise<string> {
+    client.heard = "";
+    await client.send(request).hears(">");
+    return /<(.*)>/.exec(client.heard)?.[1] ?? "";
+  }
+
+  test("serve IPv6 and IPv4 on the same port", async () => {
+    bench.isLoopbackOnly = false;
+    await bench.apply({ a: [{ to: [echo()] }] });
+    for (const isSecure of [false, true])
+      for (const host of ["::1", address])
+        expect(await seenBy(dial(bench, isSecure, { host }))).toStartWith(`${host} `);
+  });
+
+  test("take X-Forwarded-* from trusted proxies only, and for each request", async () => {
+    bench.settings = { trustedProxies: [address, "10.0.0.0/8"] };
+    await bench.apply({ a: [{ to: [echo()] }] });
+    const claim = get(
+      "X-Forwarded-For: 6.6.6.6, 192.0.2.7, 10.1.1.1\r\nX-Forwarded-Proto: https\r\nX-Forwarded-Host: shop\r\n",
+    );
+    const proxy = dial(bench);
+    expect(await seenBy(proxy, claim)).toBe("192.0.2.7 https 443 shop");
+    expect(await seenBy(proxy, get("X-Forwarded-For: [2001:db8::1]:5\r\nX-Forwarded-Port: 8080\r\n"))).toBe(
+      "2001:db8::1 http 8080 a",
+    );
+    expect(await seenBy(proxy, get("X-Forwarded-For: 6.6.6.6, unknown\r\nX-Forwarded-Proto: x\r\n"))).toBe(
+      `${address} http 0 a`,
+    );
+    expect(await seenBy(dial(bench, false, other), claim)).toBe("127.0.0.2 http 0 a");
+  });
+
+  test("serve the HTTPS routes of an Ingress if a trusted proxy has terminated TLS", async () => {
+    const path = { type: "prefix", value: "/" } as const;
+    const hosts = (key: string, body: string) => {
+      const routes: HttpRoute[] = [{ key, path, filters: [{ type: "answer", status: 200, body }], backends: [] }];
+      return { name: key.startsWith("ingress") ? "a" : "b", routes };
+    };
+    const listeners = [false, true].map((tls) => ({
+      port: 0,
+      address,
+      tls,
+      hosts: ["ingress/x/y/0", "httproute/x/y/0"].map((key) => hosts(key, tls ? "<secure>" : "<plain>")),
+    }));
+    await bench.engine.apply({ listeners, certificates: [], settings: { trustedProxies: [address] } }).opened;
+    [bench.port = 0] = bench.engine.boundPorts;
+    const https = get("X-Forwarded-Proto: https\r\n");
+    expect(await seenBy(dial(bench), https)).toBe("secure");
+    expect(await seenBy(dial(bench))).toBe("plain");
+    expect(await seenBy(dial(bench, false, other), https)).toBe("plain");
+    expect(await seenBy(dial(bench), https.replace("Host: a", "Host: b"))).toBe("plain");
+  });
+
+  test.each([1, 2] as const)(
+    "take the client from a PROXY header of version %d, with and without TLS",
+    async (version) => {
+      bench.settings = { proxyProtocolFrom: [address], trustedProxies: [address] };
+      await bench.apply({ a: [{ to: [echo()] }] });
+      const header = Buffer.from(proxyGreeting(version, { address: "192.0.2.7", port: 5 }, { address, port: 80 }));
+      // The client's own header passes through a TCP load balancer, and must not count.
+      const request = get("X-Forwarded-For: 6.6.6.6\r\n");
+      expect(await seenBy(dial(bench), header.toString("latin1") + request)).toStartWith("192.0.2.7 http ");
+
+      // A relay puts the header and the handshake into one segment, as load balancers do.
+      const balancer = await rawBackend(bench, ({ socket }) =>
+        socket.once("data", (hello: Buffer) => {
+          const onward = dial(bench, false, { port: bench.securePort }).send(Buffer.concat([header, hello]));
+          socket.pipe(onward.socket).pipe(socket);
+        }),
+      );
+      expect(await seenBy(dial(bench, true, { port: balancer.port }), request)).toStartWith("192.0.2.7 https ");
+      const plain = dial(bench, false, { port: bench.securePort }).send(header);
+      await until(() => bench.budget.open === 3, "the connection");
+      plain.socket.removeAllListeners("data");
+      const secure = tls.connect({ socket: plain.socket, rejectUnauthorized: false, ALPNProtocols: ["h2"] });
+      expect(
+        await http2Outcome(new Peer(secure).send(http2Start).send(headersFrame(1, pseudoHeaders("GET", "/"), true))),
+      ).toBe("200 end");
+    },
+  );
+
+  test("require the PROXY header from listed peers, and reject it from others", async () => {
+    bench.settings = { proxyProtocolFrom: [address] };
+    await bench.apply({ a: [{ to: [echo()] }] });
+    const without = dial(bench).send(get());
+    await without.closes();
+    expect([without.heard, bench.warnings]).toEqual(["", [expect.stringContaining("PROXY protocol")]]);
+    await dial(bench, false, other).send(`PROXY TCP4 6.6.6.6 1.1.1.1 1 1\r\n${get()}`).hears("HTTP/1.1 400 ");
+    for (const isSecure of [false, true]) expect(await seenBy(dial(bench, isSecure, other))).toStartWith("127.0.0.2 ");
+  });
+
+  test("limit connections for each client and in total, handshakes included", async () => {
+    bench.settings = { maxConnectionsPerClient: 2, maxConnections: 3 };
+    await bench.apply({ a: [{ to: [echo()] }] });
+    const held = [dial(bench), dial(bench, false, { port: bench.securePort })];
+    await until(() => bench.budget.open === 2, "two connections");
+    await dial(bench).closes();
+    expect(await seenBy(dial(bench, false, other))).toStartWith("127.0.0.2 ");
+    await dial(bench, false, other).closes();
+    expect(bench.warnings).toEqual([
+      expect.stringContaining("connections-per-client was"),
+      expect.stringContaining("max-connections was"),
+    ]);
+    for (const { socket } of held) socket.destroy();
+    await until(() => bench.budget.open === 1, "the connections to close");
+    expect(await seenBy(dial(bench))).toStartWith(`${address} `);
+  });
+
+  test("count concurrent HTTP/2 requests as connections, except those of a trusted proxy", async () => {
+    bench.settings = { maxConnectionsPerClient: 2, trustedProxies: [other.localAddress] };
+    const backend = await rawBackend(bench);
+    await bench.apply({ a: [{ to: [backend] }] });
+    const request = (stream: number) => headersFrame(stream, pseudoHeaders("GET", "/"), true);
+    const client = dial(bench).send(Buffer.concat([http2Start, ...[1, 3, 5].map(request)]));
+    expect(await http2Outcome(client, 5)).toBe(`reset ${errorCode.refusedStream}`);
+    for (const index of [0, 1])
+      (await reached(backend, "\r\n\r\n", index)).send("HTTP/1.1 204 OK\r\nConnection: close\r\n\r\n");
+    await Promise.all([http2Outcome(client, 1), http2Outcome(client, 3)]);
+    client.send(request(7)).send(request(9));
+    dial(bench, false, other).send(Buffer.concat([http2Start, ...[1, 3, 5].map(request)]));
+    await reached(backend, "\r\n\r\n", 6);
+  });
+
+  test.each([
+    ["maxBufferedBytesPerClient", "--ingress-max-buffer-per-client was"],
+    ["maxBufferedBytes", "--ingress-max-buffer was"],
+  ])("reset the client that exceeds %s at once, and no other", async (limit, warning) => {
+    bench.settings = { [limit]: 500_000 };
+    const large = bench.backend(() => new Response(Buffer.alloc(1 << 20)));
+    await bench.apply({ a: [{ to: [echo()] }], large: [{ to: [large] }] });
+    const bystander = dial(bench, false, other);
+    await seenBy(bystander);
+    const requests = Array.from({ length: 20 }, (_, at) =>
+      headersFrame(at * 2 + 1, pseudoHeaders("GET", "/", "large"), true),
+    );
+    await dial(bench)
+      .send(Buffer.concat([http2Start, ...requests]))
+      .closes();
+    expect(bench.warnings).toEqual([expect.stringContaining(warning)]);
+    expect(await seenBy(bystander)).toStartWith("127.0.0.2 ");
+  });
+
+  test("stop reading pipelined requests while their responses are unread, and lose none", async () => {
+    bench.settings = { maxBufferedBytesPerClient: 4 << 20 };
+    const body = `${"x".repeat(50_000)}|`;
+    await bench.apply({ a: [{ filters: [{ type: "answer", status: 200, body }] }] });
+    const client = dial(bench);
+    client.send(get().repeat(600)).socket.pause();
+    const served = () => bench.engine.figures["a/0"]?.requests ?? 0;
+    await until(() => served() > 0, "the first response");
+    expect(served()).toBeLessThan(600);
+    client.socket.resume().end();
+    await client.closes();
+    expect(client.heard.split("|").length - 1).toBe(600);
+  });
+});

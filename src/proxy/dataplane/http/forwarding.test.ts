@@ -1,0 +1,308 @@
+import { afterEach, beforeEach, describe, expect, test } from "bun:test";
+import { frame, uint32 } from "../../../env/http2/http2.test_support.ts";
+import { errorCode, frameType } from "../../../env/http2/http2_frames.ts";
+import { pki, until } from "../../../env/real/real.test_support.ts";
+import type { HttpBackend, HttpFilter } from "../../../ingress/http_state.ts";
+import { address, HttpBench } from "./engine.test_support.ts";
+import {
+  dataFrame,
+  dial,
+  headersFrame,
+  http2Outcome,
+  http2Start,
+  pseudoHeaders,
+  type RawBackend,
+  rawBackend,
+  reached,
+} from "./peers.test_support.ts";
+import { bunWires } from "./wire_bun.ts";
+import { nodeWires } from "./wire_node.ts";
+
+let bench: HttpBench;
+beforeEach(() => {
+  bench = new HttpBench();
+});
+afterEach(() => bench.close());
+
+const get = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
+const ok = "HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\ndone";
+const malformed = `reset ${errorCode.protocolError}`;
+const received = (...backends: RawBackend[]) =>
+  backends.flatMap(({ connections }) => connections.map(({ heard }) => heard)).join("");
+const invalidFields = [
+  ["x", "1\r\n\r\nGET /admin HTTP/1.1\r\nhost: a"],
+  ["x", "1\nadmin: 1"],
+  ["x", "1\radmin"],
+  ["x", "admin\0"],
+  ["x: admin", "1"],
+  ["x\r\nadmin", "1"],
+  ["", "admin"],
+  ["Admin", "1"],
+  [":admin", "1"],
+  ["transfer-encoding", "admin"],
+  ["connection", "admin"],
+];
+
+describe("from a client", () => {
+  test.each(invalidFields)(
+    "the HTTP/2 field %j: %j is forwarded neither as a header nor as a trailer",
+    async (name, value) => {
+      const backend = await rawBackend(bench);
+      await bench.apply({ a: [{ to: [backend] }] });
+      const client = dial(bench)
+        .send(http2Start)
+        .send(headersFrame(1, [...pseudoHeaders("GET", "/"), name, value], true));
+      expect(await http2Outcome(client, 1)).toBe(malformed);
+      client.send(headersFrame(3, pseudoHeaders("POST", "/"), false)).send(dataFrame(3, "body", false));
+      const server = await reached(backend, "body");
+      client.send(headersFrame(3, [name, value], true));
+      expect(await http2Outcome(client, 3)).toBe(malformed);
+      await server.closes();
+      expect(received(backend)).toEndWith("\r\nbody\r\n");
+    },
+  );
+
+  test("valid trailers are dropped, because they have passed no filter", async () => {
+    const backend = await rawBackend(bench);
+    await bench.apply({ a: [{ to: [backend] }] });
+    dial(bench).send(
+      "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\nX-User: root\r\n\r\n",
+    );
+    expect((await reached(backend, "\r\n0\r\n")).heard).toEndWith("x\r\n0\r\n\r\n");
+  });
+
+  test.each([
+    ["/admin#", "a"],
+    ["/?q#/admin", "a"],
+    ["*", "a"],
+    ["/", "a\0"],
+    ["/", "a.."],
+    ["/", "a\\b"],
+    ["/", "u@a"],
+    ["/", ""],
+  ])("the target %j with the host %j is rejected by both protocols", async (target, host) => {
+    const backend = await rawBackend(bench);
+    await bench.apply({ "": [{ to: [backend] }] });
+    expect(await bench.raw(`GET ${target} HTTP/1.1\r\nHost: ${host}\r\n\r\n`)).toStartWith("HTTP/1.1 400 ");
+    const client = dial(bench)
+      .send(http2Start)
+      .send(headersFrame(1, pseudoHeaders("GET", target, host), true));
+    expect(["400 end", malformed]).toContain(await http2Outcome(client));
+    expect(backend.connections).toEqual([]);
+  });
+
+  test.each([
+    ["too many headers", `GET / HTTP/1.1\r\nHost: a\r\n${"X: 1\r\n".repeat(300)}\r\n`, 431],
+    ["LF line ends", "GET / HTTP/1.1\nHost: a\n\n", 400],
+    ["a TLS handshake", "\x16\x03\x01\x02\x00", 400],
+  ])("a connection's second request with %s gets its error at once", async (_, request, status) => {
+    await bench.apply({ a: [{ to: [bench.backend(() => new Response("done"))] }] });
+    const client = dial(bench).send(get);
+    await client.hears("done");
+    await client.send(request).hears(`HTTP/1.1 ${status} `);
+  });
+
+  test("header names keep their case in both directions", async () => {
+    const backend = await rawBackend(bench);
+    await bench.apply({ a: [{ to: [backend] }] });
+    const client = dial(bench).send("POST / HTTP/1.1\r\nHOST: a\r\nSOAPAction: x\r\ncontent-LENGTH: 0\r\n\r\n");
+    const server = (await reached(backend)).send(
+      "HTTP/1.1 200 OK\r\nETag: 1\r\nx-lower: 2\r\nContent-Length: 4\r\n\r\ndone",
+    );
+    for (const line of ["HOST: a", "SOAPAction: x", "content-LENGTH: 0", `X-Real-IP: ${address}`])
+      expect(server.heard).toContain(`\r\n${line}\r\n`);
+    await client.hears("\r\nETag: 1\r\nx-lower: 2\r\nContent-Length: 4\r\n");
+  });
+
+  test("bytes that follow an upgrade request reach the backend only after it has switched protocols", async () => {
+    const backend = await rawBackend(bench);
+    await bench.apply({ a: [{ to: [backend] }] });
+    dial(bench).send("GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: chat\r\n\r\nearly");
+    const server = await reached(backend);
+    expect(server.heard).not.toContain("early");
+    await server.send("HTTP/1.1 101 OK\r\nConnection: upgrade\r\nUpgrade: chat\r\n\r\n").hears("early");
+  });
+});
+
+describe("from a backend", () => {
+  test.each(["", "Connection: upgrade\r\nUpgrade: h2c\r\n", "Connection: upgrade\r\nUpgrade: x, HTTP/2.0\r\n"])(
+    "101 opens no tunnel after a request with %j",
+    async (headers) => {
+      const backend = await rawBackend(bench);
+      await bench.apply({ a: [{ to: [backend] }] });
+      const client = dial(bench).send(`GET / HTTP/1.1\r\nHost: a\r\n${headers}\r\n`);
+      (await reached(backend)).send("HTTP/1.1 101 OK\r\nConnection: upgrade\r\nUpgrade: h2c\r\n\r\n");
+      await client.hears("HTTP/1.1 502 ");
+    },
+  );
+
+  test("bytes beyond a response are not taken for the next response", async () => {
+    const backend = await rawBackend(bench);
+    await bench.apply({ a: [{ to: [backend] }] });
+    const client = dial(bench).send(get + get);
+    (await reached(backend)).send(`${ok}HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nsecret`);
+    (await reached(backend, "\r\n\r\n", 1)).send("HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nsecond");
+    await client.hears("second");
+    expect(client.heard).not.toContain("secret");
+  });
+
+  async function respondByHttp2(...frames: Buffer[]): Promise<string> {
+    const backend = await rawBackend(bench);
+    await bench.apply({ a: [{ to: [backend], protocol: "h2c" }] });
+    const client = dial(bench).send("POST / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
+    (await reached(backend, "trailers")).send(Buffer.concat([frame(frameType.settings, 0, 0), ...frames]));
+    await client.closes();
+    return client.heard;
+  }
+
+  test.each(invalidFields)(
+    "the HTTP/2 field %j: %j is forwarded neither as a header nor as a trailer",
+    async (name, value) => {
+      expect(await respondByHttp2(headersFrame(1, [":status", "200", name, value], true))).toStartWith("HTTP/1.1 502 ");
+      const heard = await respondByHttp2(
+        headersFrame(1, [":status", "200"], false),
+        headersFrame(1, [name, value], true),
+      );
+      expect(heard).not.toMatch(/admin|\r\n0\r\n/i);
+    },
+  );
+
+  test("an HTTP/2 body must match its Content-Length", async () => {
+    const head = (status: string) => headersFrame(1, [":status", status, "content-length", "2"], false);
+    expect(await respondByHttp2(head("200"), dataFrame(1, "ok", true))).toEndWith("\r\n\r\nok");
+    expect(await respondByHttp2(head("200"), dataFrame(1, "okHTTP/1.1 200 forged", true))).not.toContain("forged");
+    expect(await respondByHttp2(head("204"), dataFrame(1, "forged", true))).not.toContain("forged");
+    expect(await respondByHttp2(headersFrame(1, [":status", "200", "content-length", "2"], true))).toContain(" 502 ");
+  });
+});
+
+describe("from a filter", () => {
+  test("framing headers are dropped, and an invalid head gets 500", async () => {
+    const backend = await rawBackend(bench);
+    const set = [
+      { name: "Content-Length", value: "7" },
+      { name: "Transfer-Encoding", value: "chunked" },
+    ];
+    const framing: HttpFilter[] = [
+      { type: "requestHeaders", change: { set } },
+      { type: "responseHeaders", change: { set } },
+    ];
+    await bench.apply({
+      a: [{ to: [backend], filters: framing }],
+      b: [{ to: [backend], filters: [{ type: "rewrite", host: "b\r\nx-admin: 1" }] }],
+    });
+    const client = dial(bench).send(get);
+    const server = (await reached(backend)).send(ok);
+    await client.hears("done");
+    expect(server.heard + client.heard).not.toMatch(/chunked|length: 7/i);
+    expect((await bench.get("b", "/")).status).toBe(500);
+    expect(received(backend)).not.toContain("x-admin");
+  });
+});
+
+describe("a backend that reads a request and closes", () => {
+  const crashing = () => rawBackend(bench, ({ socket }) => socket.on("data", () => socket.destroy()));
+  const count = (backends: RawBackend[]) => received(...backends).match(/ \/order /g)?.length;
+
+  test.each([
+    ["POST", 1],
+    ["PATCH", 1],
+    ["LOCK", 1],
+    ["GET", 3],
+    ["PUT", 3],
+  ])("gets %s %d time(s) in all", async (method, times) => {
+    const backends = await Promise.all([1, 2, 3, 4, 5].map(crashing));
+    await bench.apply({ a: [{ to: backends }] });
+    await dial(bench).send(`${method} /order HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx`).hears(" 502 ");
+    expect(count(backends)).toBe(times);
+  });
+
+  test("gets a GET once if the route turns retries off", async () => {
+    const backends = await Promise.all([1, 2].map(crashing));
+    await bench.apply({ a: [{ to: backends, retries: { maxAttempts: 1 } }] });
+    expect((await bench.get("a", "/order")).status).toBe(502);
+    expect(count(backends)).toBe(1);
+  });
+
+  test("gets a POST once on a connection that was reused", async () => {
+    const backend = await rawBackend(bench);
+    await bench.apply({ a: [{ to: [backend] }] });
+    const client = dial(bench).send(`${get}POST /order HTTP/1.1\r\nHost: a\r\n\r\n`);
+    (await reached(backend)).send(ok);
+    await until(() => count([backend]) === 1, "the order");
+    backend.connections.at(-1)?.socket.destroy();
+    await client.hears(" 502 ");
+    expect(count([backend])).toBe(1);
+  });
+
+  test("by HTTP/2, and declares it unprocessed, leaves it to the client to resend a POST", async () => {
+    const backend = await rawBackend(bench);
+    await bench.apply({ a: [{ to: [backend], protocol: "h2c" }] });
+    const client = dial(bench)
+      .send(http2Start)
+      .send(headersFrame(1, pseudoHeaders("POST", "/order"), true));
+    const refusal = frame(frameType.rstStream, 0, 1, uint32(errorCode.refusedStream));
+    (await reached(backend, "/order")).send(frame(frameType.settings, 0, 0)).send(refusal);
+    expect(await http2Outcome(client)).toBe(`reset ${errorCode.refusedStream}`);
+  });
+});
+
+describe.each([
+  ["Bun's sockets", bunWires],
+  ["node's sockets", nodeWires],
+])("a TLS backend on %s", (_, wires) => {
+  test("is verified if the route asks for that, and is told the scheme https", async () => {
+    const own = new HttpBench(wires);
+    bench.cleanUp(() => own.close());
+    const [ca, otherCa] = [await pki.createAuthority("ca", 1), await pki.createAuthority("other", 1)];
+    const pair = await pki.issue(ca, { commonName: "db", dnsNames: ["db.example"], usages: ["server"], validDays: 1 });
+    const { createSecureServer } = await import("node:http2");
+    const server = createSecureServer({ cert: pair.certificatePem, key: pair.privateKeyPem });
+    server.on("stream", (stream, headers) => {
+      stream.respond({ ":status": 200 });
+      stream.end(headers[":scheme"]);
+    });
+    await new Promise<void>((resolve) => server.listen(0, address, resolve));
+    bench.cleanUp(() => void server.close());
+    const endpoints = [{ address, port: (server.address() as { port: number }).port }];
+    const route = (key: string, verify: { name: string; ca?: string }) => {
+      const backend: HttpBackend = { key, weight: 1, endpoints, protocol: "h2", tls: { verify } };
+      return [{ backends: [backend] }];
+    };
+    await own.apply({
+      good: route("good", { name: "db.example", ca: ca.certificatePem }),
+      name: route("name", { name: "other.example", ca: ca.certificatePem }),
+      ca: route("ca", { name: "db.example", ca: otherCa.certificatePem }),
+      both: route("both", { name: "other.example", ca: otherCa.certificatePem }),
+      public: route("public", { name: "db.example" }),
+    });
+    expect(await own.text("good", "/")).toBe("https");
+    for (const host of ["name", "ca", "both", "public"])
+      expect([host, (await own.get(host, "/")).status]).toEqual([host, 502]);
+  });
+});
+
+describe("a backend with a DNS name", () => {
+  test("is called at its current addresses in turn, but never at the node's or the cluster's private ones", async () => {
+    const dialled: string[] = [];
+    const backend = bench.backend(() => new Response("far", { headers: { connection: "close" } }));
+    const own = new HttpBench({
+      ...bunWires,
+      connect(options, outcome) {
+        dialled.push(options.address);
+        return bunWires.connect({ address, port: options.address === "192.0.2.2" ? backend.port : 1 }, outcome);
+      },
+    });
+    bench.cleanUp(() => own.close());
+    own.settings = { clusterNetworks: ["10.42.0.0/16"] };
+    const dnsName = { name: "far.example", port: 80 };
+    await own.apply({ a: [{ backends: [{ key: "far", weight: 1, endpoints: [], dnsName, protocol: "http" }] }] });
+    expect((await own.get("a", "/")).status).toBe(502);
+    own.names.set("far.example", ["127.0.0.1", "169.254.0.1", "10.42.0.5"]);
+    expect((await own.get("a", "/")).status).toBe(502);
+    expect(own.warnings).toEqual([expect.stringContaining("cannot resolve"), expect.stringContaining("not allowed")]);
+    own.names.set("far.example", ["192.0.2.2", "192.0.2.1"]);
+    expect([await own.text("a", "/"), await own.text("a", "/")]).toEqual(["far", "far"]);
+    expect(dialled).toEqual(["192.0.2.1", "192.0.2.2", "192.0.2.2"]);
+  });
+});

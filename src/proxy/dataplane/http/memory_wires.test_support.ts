@@ -1,0 +1,135 @@
+/** Wires without sockets, so that a test decides how the bytes are split, and can run thousands of connections a second. */
+import { type AcceptedWire, noEvents, notRequested, type Wires } from "./wire.ts";
+
+export class MemoryWire implements AcceptedWire {
+  events = noEvents;
+  whenClosed: (() => void) | undefined;
+  readonly protocol = "";
+  readonly unwrittenBytes = 0;
+  /** What the proxy has written. */
+  output = "";
+  isClosed = false;
+  wasReset = false;
+  readonly #network: MemoryWires;
+  readonly #input: Uint8Array[] = [];
+  #isPaused = false;
+
+  constructor(network: MemoryWires) {
+    this.#network = network;
+  }
+
+  get writtenBytes(): number {
+    return this.output.length;
+  }
+
+  /** Queues bytes for the proxy, in pieces of the given sizes in turn. */
+  feed(text: string, sizes: readonly number[] = []): void {
+    for (let at = 0, turn = 0; at < text.length; turn++) {
+      const size = sizes[turn % sizes.length] ?? text.length;
+      this.#input.push(Buffer.from(text.slice(at, at + size), "latin1"));
+      at += size;
+    }
+  }
+
+  /** Delivers one piece. False if there is none, or the proxy does not read. */
+  deliver(): boolean {
+    const chunk = this.#isPaused || this.isClosed ? undefined : this.#input.shift();
+    if (chunk !== undefined) this.events.data(chunk);
+    return chunk !== undefined;
+  }
+
+  writeText(text: string): void {
+    if (!this.isClosed) this.output += text;
+  }
+
+  write(bytes: Uint8Array, from: number, to: number): boolean {
+    this.writeText(Buffer.from(bytes.subarray(from, to)).toString("latin1"));
+    return true;
+  }
+
+  pause(): void {
+    this.#isPaused = true;
+  }
+
+  resume(): void {
+    this.#isPaused = false;
+  }
+
+  close(): void {
+    if (this.isClosed) return;
+    this.isClosed = true;
+    this.#network.afterEvents(() => {
+      this.events.closed(undefined);
+      this.whenClosed?.();
+    });
+  }
+
+  reset(): void {
+    this.wasReset ||= !this.isClosed;
+    this.close();
+  }
+
+  finish = () => this.close();
+  address = () => "192.0.2.7";
+  peerCertificate = () => notRequested;
+  keepAlive(): void {}
+  startTls(): void {}
+}
+
+export class MemoryWires implements Wires {
+  /** The connections that the proxy has opened. */
+  backends: MemoryWire[] = [];
+  #clients: MemoryWire[] = [];
+  readonly #pending: (() => void)[] = [];
+  #accept: ((wire: AcceptedWire) => void) | undefined;
+
+  listen: Wires["listen"] = async ({ tlsHost }, accept) => {
+    if (tlsHost === undefined) this.#accept = accept;
+    return { port: 80, stop() {} };
+  };
+
+  connect: Wires["connect"] = (_options, outcome) => {
+    let isCancelled = false;
+    this.afterEvents(() => {
+      if (isCancelled) return;
+      const wire = new MemoryWire(this);
+      this.backends.push(wire);
+      outcome.opened(wire);
+    });
+    return {
+      cancel() {
+        isCancelled = true;
+      },
+    };
+  };
+
+  afterEvents = (callback: () => void) => void this.#pending.push(callback);
+  faultsTo(): void {}
+
+  dial(): MemoryWire {
+    const wire = new MemoryWire(this);
+    this.#clients.push(wire);
+    this.#accept?.(wire);
+    return wire;
+  }
+
+  /** Runs until nothing moves. `serve` may feed a backend connection. What the proxy throws is thrown here. */
+  async settle(serve: (backend: MemoryWire) => void = () => {}): Promise<void> {
+    for (let quiet = 0; quiet < 30; quiet++) {
+      const callbacks = this.#pending.splice(0);
+      for (const callback of callbacks) callback();
+      for (const backend of this.backends) serve(backend);
+      const delivered = [...this.backends, ...this.#clients].filter((wire) => wire.deliver());
+      if (callbacks.length + delivered.length > 0) quiet = 0;
+      // Access filters decide in promises.
+      else await Promise.resolve();
+    }
+  }
+
+  async closeAll(): Promise<void> {
+    for (const wire of [...this.#clients, ...this.backends]) wire.close();
+    await this.settle();
+    this.backends = [];
+    this.#clients = [];
+  }
+}

@@ -1,0 +1,157 @@
+/** Clients and backends that send and record raw bytes, and a clock that a test can move forward. */
+import net from "node:net";
+import tls from "node:tls";
+import type { Clock, Timer } from "../../../env/clock.ts";
+import { encodeHeaderList, HpackDecoder } from "../../../env/http2/hpack.ts";
+import { frame } from "../../../env/http2/http2.test_support.ts";
+import { flag, frameType, preface } from "../../../env/http2/http2_frames.ts";
+import { realClock } from "../../../env/real/clock.ts";
+import { until } from "../../../env/real/real.test_support.ts";
+import { address, type Endpoint, type HttpBench } from "./engine.test_support.ts";
+
+/** Time stands still until the test moves it, so that a busy machine cannot trigger a timeout. */
+export class SteppedClock implements Clock {
+  #nowMs = 0;
+  readonly #timers = new Set<{ dueMs: number; callback: () => void }>();
+
+  now = () => realClock.now();
+  monotonicMs = () => this.#nowMs;
+
+  schedule(delayMs: number, callback: () => void): Timer {
+    const timer = { dueMs: this.#nowMs + delayMs, callback };
+    this.#timers.add(timer);
+    return { cancel: () => void this.#timers.delete(timer) };
+  }
+
+  advance(ms: number): void {
+    const endMs = this.#nowMs + ms;
+    for (;;) {
+      const [next] = [...this.#timers].sort((a, b) => a.dueMs - b.dueMs);
+      if (next === undefined || next.dueMs > endMs) break;
+      this.#timers.delete(next);
+      this.#nowMs = next.dueMs;
+      next.callback();
+    }
+    this.#nowMs = endMs;
+  }
+}
+
+/** One side of a connection, with everything that it has received. */
+export class Peer {
+  heard = "";
+  isClosed = false;
+  readonly socket: net.Socket;
+
+  constructor(socket: net.Socket) {
+    this.socket = socket;
+    const closed = () => {
+      this.isClosed = true;
+    };
+    socket.on("data", (chunk: Buffer) => {
+      this.heard += chunk.toString("latin1");
+    });
+    socket.on("error", closed).on("end", closed).on("close", closed);
+  }
+
+  send(bytes: string | Uint8Array): this {
+    this.socket.write(typeof bytes === "string" ? Buffer.from(bytes, "latin1") : bytes);
+    return this;
+  }
+
+  hears(text: string): Promise<void> {
+    return until(() => this.heard.includes(text), JSON.stringify(text));
+  }
+
+  closes(): Promise<void> {
+    return until(() => this.isClosed, "the connection to close");
+  }
+}
+
+export function dial(
+  bench: HttpBench,
+  isSecure = false,
+  options: tls.ConnectionOptions & { localAddress?: string } = {},
+): Peer {
+  const target = { host: address, port: isSecure ? bench.securePort : bench.port, ...options };
+  const socket = isSecure ? tls.connect({ rejectUnauthorized: false, ...target }) : net.connect(target);
+  bench.cleanUp(() => socket.destroy());
+  return new Peer(socket.setNoDelay(true));
+}
+
+export interface RawBackend extends Endpoint {
+  readonly connections: Peer[];
+}
+
+export async function rawBackend(
+  bench: HttpBench,
+  serve: (peer: Peer) => void = () => {},
+  host = address,
+): Promise<RawBackend> {
+  const connections: Peer[] = [];
+  const server = net.createServer({ noDelay: true }, (socket) => {
+    const peer = new Peer(socket);
+    connections.push(peer);
+    serve(peer);
+  });
+  await new Promise<void>((resolve) => server.listen(0, host, resolve));
+  bench.cleanUp(() => {
+    for (const { socket } of connections) socket.destroy();
+    server.close();
+  });
+  return { address: host, port: (server.address() as net.AddressInfo).port, connections };
+}
+
+/** The backend's connection number `index`, once it has received `text`. */
+export async function reached(backend: RawBackend, text = "\r\n\r\n", index = 0): Promise<Peer> {
+  await until(
+    () => backend.connections[index]?.heard.includes(text) === true,
+    `${JSON.stringify(text)} at the backend`,
+  );
+  return backend.connections[index] as Peer;
+}
+
+export const http2Start = Buffer.concat([preface, frame(frameType.settings, 0, 0)]);
+
+export const headersFrame = (stream: number, fields: readonly string[], isEnd: boolean): Buffer =>
+  frame(frameType.headers, flag.endHeaders | (isEnd ? flag.endStream : 0), stream, encodeHeaderList(fields));
+
+export const dataFrame = (stream: number, text: string, isEnd: boolean): Buffer =>
+  frame(frameType.data, isEnd ? flag.endStream : 0, stream, Buffer.from(text, "latin1"));
+
+export const pseudoHeaders = (method: string, path: string, host = "a"): string[] => [
+  ":method",
+  method,
+  ":scheme",
+  "http",
+  ":path",
+  path,
+  ":authority",
+  host,
+];
+
+/** By stream ID, how each has gone so far: its statuses, then "end" or "reset CODE". Stream 0 has "goaway". */
+export function http2Outcomes(heard: string): Record<number, string> {
+  const bytes = Buffer.from(heard, "latin1");
+  const decoder = new HpackDecoder();
+  const outcomes: Record<number, string> = {};
+  for (let at = 0; at + 9 <= bytes.length; ) {
+    const end = at + 9 + bytes.readUIntBE(at, 3);
+    if (end > bytes.length) break;
+    const [type, flags = 0, stream] = [bytes[at + 3], bytes[at + 4], bytes.readUInt32BE(at + 5)];
+    const note = (text: string) => {
+      outcomes[stream] = `${outcomes[stream] ?? ""} ${text}`.trim();
+    };
+    if (type === frameType.headers)
+      decoder.decode(bytes, at + 9, end, { header: (name, value) => name === ":status" && note(value) });
+    if ((type === frameType.headers || type === frameType.data) && flags & flag.endStream) note("end");
+    if (type === frameType.rstStream) note(`reset ${bytes.readUInt32BE(at + 9)}`);
+    if (type === frameType.goaway) note("goaway");
+    at = end;
+  }
+  return outcomes;
+}
+
+export async function http2Outcome(client: Peer, stream = 1): Promise<string> {
+  await until(() => /end|reset|goaway/.test(http2Outcomes(client.heard)[stream] ?? ""), `the end of stream ${stream}`);
+  return http2Outcomes(client.heard)[stream] ?? "";
+}

@@ -1,0 +1,212 @@
+/** The key property of the proxy: a strict backend sees exactly the requests that were authorised. */
+import { afterAll, beforeAll, expect, test } from "bun:test";
+import { posix } from "node:path";
+import fc from "fast-check";
+import { HttpBench } from "./engine.test_support.ts";
+import { type MemoryWire, MemoryWires } from "./memory_wires.test_support.ts";
+import { dataFrame, headersFrame, http2Start, pseudoHeaders, SteppedClock } from "./peers.test_support.ts";
+import { readStrictly, type StrictMessage, valuesOf } from "./strict_http.test_support.ts";
+
+const wires = new MemoryWires();
+const bench = new HttpBench(wires, new SteppedClock());
+const credentials = `Basic ${Buffer.from("ann:secret").toString("base64")}`;
+const parameters = { seed: 1, numRuns: 400 };
+
+beforeAll(async () => {
+  const to = [{ address: "192.0.2.1", port: 80 }];
+  const filters = [
+    { type: "basicAuth", realm: "admin", users: ["ann:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ="] },
+    { type: "requestHeaders", change: { set: [{ name: "x-checked", value: "yes" }] } },
+  ] as const;
+  await bench.apply({ a: [{ path: { type: "prefix", value: "/admin" }, to, filters }, { to }] });
+  // The password is cached from now on, so that no later check takes real time.
+  const client = wires.dial();
+  client.feed(`GET /admin HTTP/1.1\r\nHost: a\r\nAuthorization: ${credentials}\r\n\r\n`);
+  while (wires.backends.length === 0 && client.output === "") await Promise.all([wires.settle(), Bun.sleep(1)]);
+  await wires.closeAll();
+});
+afterAll(() => bench.close());
+
+/** Sends bytes to the proxy. The backend responds to its nth complete request with `respond(n)`. */
+async function run(input: string, sizes: readonly number[], respond = (_: number) => "HTTP/1.1 204 OK\r\n\r\n") {
+  const client = wires.dial();
+  client.feed(input, sizes);
+  const served = new Map<MemoryWire, { bytes: number; count: number }>();
+  let responses = 0;
+  try {
+    await wires.settle((backend) => {
+      const before = served.get(backend) ?? { bytes: 0, count: 0 };
+      if (backend.output.length === before.bytes) return;
+      const count = readStrictly(backend.output, "request").filter(({ isComplete }) => isComplete).length;
+      served.set(backend, { bytes: backend.output.length, count });
+      // Not the next request before the response: a backend that ignores the body would take that for pipelining.
+      expect(count - before.count).toBeLessThanOrEqual(1);
+      if (count > before.count) backend.feed(respond(responses++));
+    });
+    return { client, seen: wires.backends.flatMap(({ output }) => readStrictly(output, "request")) };
+  } finally {
+    await wires.closeAll();
+    expect(bench.budget.open).toBe(0);
+  }
+}
+
+const smuggled = "GET /admin/smuggled HTTP/1.1\r\nHost: a\r\nX-Real-IP: 6.6.6.6\r\n\r\n";
+const fragments = [
+  ...["\r\n", "\n", "\r", "\r\n\r\n", "\0", " ", "\t", "\v", ":", ";", ",", "#", "?", "\x7f", "\x85", "\xa0", "\xff"],
+  ...["0", "5", "-1", "+1", "0x1", "1e1", "ffffffffffffffff", "chunked", "identity", "0\r\n\r\n", "HTTP/1.0", "*"],
+  ...["content-length", "transfer-encoding", "connection", "host", "upgrade", "te", "expect", "x-real-ip", "x_real_ip"],
+  ...["Content-Length: 0\r\n", "Transfer-Encoding: chunked\r\n", "Connection: x-real-ip, content-length\r\n"],
+  ...["/admin", "/../admin/", "//admin/", "/%61dmin/", "/%2e%2e/admin/", "%2f", "%0d%0a", "http://a/admin", smuggled],
+];
+const nasty = fc.array(fc.constantFrom(...fragments), { minLength: 1, maxLength: 3 }).map((parts) => parts.join(""));
+const sizes = fc.array(fc.integer({ min: 1, max: 200 }), { maxLength: 4 });
+const requests = fc.array(
+  fc.record({
+    method: fc.constantFrom("GET", "POST", "PUT", "DELETE"),
+    isAdmin: fc.boolean(),
+    isSignedIn: fc.boolean(),
+    chunks: fc.array(fc.oneof(nasty, fc.string({ minLength: 1 })), { maxLength: 3 }),
+    isChunked: fc.boolean(),
+    hasTrailers: fc.boolean(),
+  }),
+  { minLength: 1, maxLength: 4 },
+);
+type Request = typeof requests extends fc.Arbitrary<(infer One)[]> ? One : never;
+
+const pathOf = ({ isAdmin }: Request, index: number) => `${isAdmin ? "/admin" : ""}/${index}`;
+const isAuthorised = ({ isAdmin, isSignedIn }: Request) => !isAdmin || isSignedIn;
+const chunked = (chunks: readonly string[]) =>
+  `${chunks.map((chunk) => `${chunk.length.toString(16)};x=y\r\n${chunk}\r\n`).join("")}0\r\n`;
+
+function fieldsOf({ isSignedIn, isChunked, chunks }: Request): string[] {
+  const length = isChunked ? [] : ["content-length", String(chunks.join("").length)];
+  return ["x-note", "1", ...(isSignedIn ? ["authorization", credentials] : []), ...length];
+}
+
+function asHttp1(request: Request, index: number): string {
+  const { method, isChunked, chunks, hasTrailers } = request;
+  const lines = fieldsOf(request).map((text, at) => (at % 2 === 0 ? `${text}: ` : `${text}\r\n`));
+  const head = `${method} ${pathOf(request, index)} HTTP/1.1\r\nHost: a\r\n${lines.join("")}`;
+  if (!isChunked) return `${head}\r\n${chunks.join("")}`;
+  return `${head}Transfer-Encoding: chunked\r\n\r\n${chunked(chunks)}${hasTrailers ? "X-Sum: 1\r\n" : ""}\r\n`;
+}
+
+/** `change` may alter any name, value or piece of the body. */
+function asHttp2(all: readonly Request[], change: (text: string) => string = (text) => text): string {
+  const frames = all.flatMap((request, index) => {
+    const stream = index * 2 + 1;
+    const head = [...pseudoHeaders(request.method, pathOf(request, index)), ...fieldsOf(request)];
+    return [
+      headersFrame(stream, head.map(change), false),
+      ...request.chunks.map((chunk) => dataFrame(stream, change(chunk), false)),
+      request.hasTrailers ? headersFrame(stream, ["x-sum", "1"].map(change), true) : dataFrame(stream, "", true),
+    ];
+  });
+  return Buffer.concat([http2Start, ...frames]).toString("latin1");
+}
+
+const edits = fc.array(
+  fc.record({ at: fc.nat(2000), cut: fc.constantFrom(0, 0, 1, 2, 20), text: fc.oneof(nasty, fc.constant("")) }),
+  {
+    minLength: 1,
+    maxLength: 3,
+  },
+);
+type Edit = { readonly at: number; readonly cut: number; readonly text: string };
+
+function edited(original: string, all: readonly Edit[]): string {
+  return all.reduce((text, edit) => {
+    // Half of the edits are next to a separator, where parsers differ most.
+    const places = [...text.matchAll(/[ :\r\n]/g)].map(({ index }) => index + (edit.at % 4) / 2);
+    const at = (edit.at % 2 === 0 ? places[(edit.at >> 2) % places.length] : undefined) ?? edit.at % (text.length + 1);
+    return text.slice(0, at) + edit.text + text.slice(at + edit.cut);
+  }, original);
+}
+
+const summary = ({ line, body }: Pick<StrictMessage, "line" | "body">) => `${line} ${body}`;
+const expected = (all: readonly Request[]) =>
+  all.flatMap((request, index) =>
+    isAuthorised(request) ? [`${request.method} ${pathOf(request, index)} HTTP/1.1 ${request.chunks.join("")}`] : [],
+  );
+
+/** Whatever was sent: each request was written by the proxy itself, and one for /admin has passed the password check. */
+function expectAuthorised(seen: readonly StrictMessage[]): void {
+  for (const request of seen) {
+    expect([valuesOf(request, "x-real-ip"), valuesOf(request, "x_real_ip")]).toEqual([["192.0.2.7"], []]);
+    const resolved = posix.normalize(unescape(request.line.split(/[ ?]/)[1] ?? "")).split("/");
+    if (resolved[1] === "admin") expect(valuesOf(request, "x-checked")).toEqual(["yes"]);
+  }
+}
+
+test("valid HTTP/1.1: the backend sees the authorised requests, however the bytes are split", async () => {
+  const property = fc.asyncProperty(requests, sizes, async (all, sizes) => {
+    // The connection closes after a request with a body is denied.
+    const last = all.findIndex((request) => !isAuthorised(request) && (request.isChunked || request.chunks.length > 0));
+    const sent = last < 0 ? all : all.slice(0, last + 1);
+    const { client, seen } = await run(sent.map(asHttp1).join(""), sizes);
+    expect(seen.map(summary)).toEqual(expected(sent));
+    const statuses = readStrictly(client.output, "response").map(({ line }) => line.split(" ")[1]);
+    expect(statuses).toEqual(sent.map((request) => (isAuthorised(request) ? "204" : "401")));
+  });
+  await fc.assert(property, parameters);
+});
+
+test("valid HTTP/2: the backend sees the authorised requests, however the bytes are split", async () => {
+  const property = fc.asyncProperty(requests, sizes, async (all, sizes) => {
+    const { seen } = await run(asHttp2(all), sizes);
+    expect(seen.map(summary).sort()).toEqual(expected(all).sort());
+  });
+  await fc.assert(property, parameters);
+});
+
+test("damaged HTTP/1.1: the backend sees only authorised requests, the same ones for any split", async () => {
+  const property = fc.asyncProperty(requests, edits, sizes, async (all, edits, sizes) => {
+    const input = edited(all.map(asHttp1).join(""), edits);
+    const [whole, split] = [await run(input, []), await run(input, sizes)];
+    expectAuthorised([...whole.seen, ...split.seen]);
+    const complete = ({ seen }: typeof whole) => seen.filter(({ isComplete }) => isComplete).map(summary);
+    // A response that precedes the end of its request closes the connection, and a split can make it precede.
+    if (!split.client.isClosed && !whole.client.isClosed) expect(complete(split)).toEqual(complete(whole));
+    else {
+      const [shorter = [], longer = []] = [complete(split), complete(whole)].sort((a, b) => a.length - b.length);
+      expect(longer.slice(0, shorter.length)).toEqual(shorter);
+    }
+  });
+  await fc.assert(property, parameters);
+});
+
+test("damaged HTTP/2 fields: the backend sees only authorised requests, and no more than were sent", async () => {
+  const changes = fc.array(fc.record({ at: fc.nat(40), text: nasty, where: fc.nat(2) }), {
+    minLength: 1,
+    maxLength: 3,
+  });
+  const property = fc.asyncProperty(requests, changes, sizes, async (all, changes, sizes) => {
+    let count = 0;
+    const change = (original: string) => {
+      const { text, where = 0 } = changes.find(({ at }) => at === count) ?? {};
+      count++;
+      return text === undefined ? original : ([text, original + text, text + original][where] ?? "");
+    };
+    const { seen } = await run(asHttp2(all, change), sizes);
+    expectAuthorised(seen);
+    expect(seen.length).toBeLessThanOrEqual(all.length);
+  });
+  await fc.assert(property, parameters);
+});
+
+test("damaged responses: the client gets well-formed ones, and none for another request", async () => {
+  const response = (n: number, isChunked: boolean) =>
+    isChunked
+      ? `HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n${chunked([`body ${n}`])}X-Sum: 1\r\n\r\n`
+      : `HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nbody ${n}`;
+  const property = fc.asyncProperty(fc.boolean(), edits, fc.boolean(), async (isChunked, edits, hasExtra) => {
+    const first = edited(response(0, isChunked), edits) + (hasExtra ? response(9, false) : "");
+    const input = "POST / HTTP/1.1\r\nHost: a\r\n\r\n".repeat(2);
+    const { client } = await run(input, [], (n) => (n === 0 ? first : response(n, false)));
+    const [, second, ...more] = readStrictly(client.output, "response").filter(
+      ({ line }) => !line.startsWith("HTTP/1.1 1"),
+    );
+    expect([second?.body ?? "body 1", ...more]).toEqual(["body 1"]);
+  });
+  await fc.assert(property, parameters);
+});

@@ -1,0 +1,261 @@
+import { afterEach, beforeEach, describe, expect, test } from "bun:test";
+import { frame, settingsPayload } from "../../../env/http2/http2.test_support.ts";
+import { errorCode, frameType, preface, setting } from "../../../env/http2/http2_frames.ts";
+import { until } from "../../../env/real/real.test_support.ts";
+import { HttpBench, type TestRoute } from "./engine.test_support.ts";
+import {
+  dataFrame,
+  dial,
+  headersFrame,
+  http2Outcome,
+  http2Start,
+  type Peer,
+  pseudoHeaders,
+  rawBackend,
+  reached,
+  SteppedClock,
+} from "./peers.test_support.ts";
+import { bunWires } from "./wire_bun.ts";
+import { nodeWires } from "./wire_node.ts";
+
+const [second, minute, hour] = [1000, 60_000, 3_600_000];
+const get = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
+const ok = "HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\ndone";
+
+describe.each([
+  ["plain HTTP on Bun's sockets", bunWires, false],
+  ["TLS on Bun's sockets", bunWires, true],
+  ["plain HTTP on node's sockets", nodeWires, false],
+  ["TLS on node's sockets", nodeWires, true],
+])("default timeouts with %s", (_, wires, isSecure) => {
+  let bench: HttpBench;
+  let clock: SteppedClock;
+  beforeEach(() => {
+    clock = new SteppedClock();
+    bench = new HttpBench(wires, clock);
+  });
+  afterEach(() => bench.close());
+
+  async function setUp(route: TestRoute = {}) {
+    const backend = await rawBackend(bench);
+    await bench.apply({ a: [{ to: [backend], ...route }] });
+    return { backend, client: dial(bench, isSecure) };
+  }
+
+  /** Moves time until the proxy has closed the connection, and returns how long that took. */
+  async function timeUntilClosed(): Promise<number> {
+    const startMs = clock.monotonicMs();
+    await until(() => {
+      if (bench.budget.open > 0) clock.advance(second);
+      return bench.budget.open === 0;
+    }, "the connection to close");
+    return clock.monotonicMs() - startMs;
+  }
+
+  /** Writes until the proxy has stopped reading. */
+  function flood({ socket }: Peer): void {
+    const block = Buffer.alloc(1 << 20);
+    const pour = () => {
+      while (socket.write(block));
+    };
+    socket.on("drain", pour);
+    pour();
+  }
+
+  test("a client that never speaks is closed", async () => {
+    await bench.apply({});
+    const client = dial(bench, false, { port: isSecure ? bench.securePort : bench.port });
+    await until(() => bench.budget.open === 1, "the connection");
+    expect(await timeUntilClosed()).toBeGreaterThanOrEqual(minute);
+    await client.closes();
+  });
+
+  test("a connection in use stays open, and is closed after 75 s without a request", async () => {
+    const { backend, client } = await setUp();
+    for (let count = 0; count < 4; count++) {
+      client.heard = "";
+      client.send(`GET /${count} HTTP/1.1\r\nHost: a\r\n\r\n`);
+      await until(() => backend.connections.some(({ heard }) => heard.includes(`/${count} `)), "the request");
+      backend.connections.at(-1)?.send(ok);
+      await client.hears("done");
+      clock.advance(70 * second);
+    }
+    clock.advance(6 * second);
+    await client.closes();
+  });
+
+  test("headers that trickle in get 408 after 60 s", async () => {
+    const { backend, client } = await setUp();
+    client.send(`${get}GET / HTTP/1.1\r\nX: `);
+    (await reached(backend)).send(ok);
+    await client.hears("done");
+    clock.advance(50 * second);
+    client.send("more");
+    clock.advance(11 * second);
+    await client.hears("HTTP/1.1 408 ");
+  });
+
+  test("a body that stops gets 408 after 60 s, by HTTP/1.1 and HTTP/2", async () => {
+    const { backend, client } = await setUp();
+    client.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\n");
+    await reached(backend);
+    const client2 = dial(bench, isSecure)
+      .send(http2Start)
+      .send(headersFrame(1, pseudoHeaders("POST", "/"), false));
+    await reached(backend, "\r\n\r\n", 1);
+    clock.advance(61 * second);
+    await client.hears("HTTP/1.1 408 ");
+    expect(await http2Outcome(client2)).toStartWith("408 end");
+    for (const connection of backend.connections) await connection.closes();
+  });
+
+  test("an HTTP/2 connection without a request is closed, whatever else it sends", async () => {
+    const { client } = await setUp();
+    const ping = (payload: string) => client.send(frame(frameType.ping, 0, 0, Buffer.from(payload))).hears(payload);
+    client.send(http2Start);
+    await ping("11111111");
+    clock.advance(70 * second);
+    await ping("22222222");
+    clock.advance(6 * second);
+    expect(await http2Outcome(client, 0)).toBe("goaway");
+    await until(() => bench.budget.open === 0, "the connection to close");
+  });
+
+  test("a slow upload does not count towards the read timeout", async () => {
+    const { backend, client } = await setUp({ readTimeoutMs: 3 * second });
+    client.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 6\r\n\r\n");
+    for (const piece of ["<1", "<2", "<3"]) {
+      client.send(piece);
+      await reached(backend, piece);
+      if (piece !== "<3") clock.advance(50 * second);
+    }
+    clock.advance(2 * second);
+    (await reached(backend)).send(ok);
+    await client.hears("done");
+  });
+
+  test("the read timeout counts between two reads of the response", async () => {
+    const { backend, client } = await setUp({ readTimeoutMs: 3 * second });
+    client.send(get);
+    const server = (await reached(backend)).send("HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\n");
+    for (const piece of ["<1", "<2", "<3"]) {
+      server.send(piece);
+      await client.hears(piece);
+      clock.advance(2 * second);
+    }
+    expect(bench.budget.open).toBe(1);
+    clock.advance(2 * second);
+    await client.closes();
+  });
+
+  test("a slow report is served, and a silent backend gets 504 after an hour", async () => {
+    const { backend, client } = await setUp();
+    client.send(get);
+    const server = await reached(backend);
+    clock.advance(59 * minute);
+    server.heard = "";
+    server.send(ok);
+    await client.hears("done");
+    client.send(get);
+    await reached(backend);
+    clock.advance(hour + second);
+    await client.hears("HTTP/1.1 504 ");
+  });
+
+  test.each([
+    [
+      "WebSocket",
+      "Connection: Upgrade\r\nUpgrade: websocket\r\n",
+      "101 OK\r\nConnection: Upgrade\r\nUpgrade: websocket",
+    ],
+    ["event stream", "", "200 OK\r\nContent-Type: text/event-stream"],
+  ])("an idle %s lives for hours, and is closed after a silent day", async (_, headers, response) => {
+    const { backend, client } = await setUp();
+    client.send(`GET / HTTP/1.1\r\nHost: a\r\n${headers}\r\n`);
+    const server = (await reached(backend)).send(`HTTP/1.1 ${response}\r\n\r\n`);
+    await client.hears("\r\n\r\n");
+    clock.advance(23 * hour);
+    server.send("still here");
+    await client.hears("still here");
+    clock.advance(23 * hour);
+    expect(bench.budget.open).toBe(1);
+    clock.advance(2 * hour);
+    await Promise.all([client.closes(), server.closes()]);
+  });
+
+  test("a gRPC call may be silent in both directions for hours", async () => {
+    const { backend, client } = await setUp({ protocol: "h2c" });
+    client
+      .send(http2Start)
+      .send(headersFrame(1, [...pseudoHeaders("POST", "/"), "content-type", "application/grpc"], false));
+    const server = (await reached(backend, "application/grpc")).send(frame(frameType.settings, 0, 0));
+    clock.advance(3 * hour);
+    client.send(dataFrame(1, "late message", false));
+    await server.hears("late message");
+  });
+
+  test("a client that stops reading is reset, and so is its backend", async () => {
+    const { backend, client } = await setUp();
+    client.send(get).socket.pause();
+    const server = (await reached(backend)).send("HTTP/1.1 200 OK\r\n\r\n");
+    flood(server);
+    expect(await timeUntilClosed()).toBeWithin(minute, 2 * hour);
+    await server.closes();
+  });
+
+  test("an HTTP/2 stream whose window stays closed is reset, even with the whole response queued", async () => {
+    const { backend, client } = await setUp();
+    client.send(preface).send(frame(frameType.settings, 0, 0, settingsPayload([setting.initialWindowSize, 1])));
+    client.send(headersFrame(1, pseudoHeaders("GET", "/"), true));
+    (await reached(backend)).send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\n\xfe234");
+    await client.hears("\xfe");
+    clock.advance(63 * second);
+    expect(await http2Outcome(client)).toBe(`200 reset ${errorCode.cancel}`);
+  });
+
+  test("a backend that stops reading the upload gets 504 after the send timeout", async () => {
+    const { backend, client } = await setUp({ sendTimeoutMs: 5 * second });
+    client.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 99999999999\r\n\r\n");
+    (await reached(backend)).socket.pause();
+    flood(client);
+    const figures = () => bench.engine.figures["a/0"];
+    await until(() => {
+      clock.advance(100);
+      return figures()?.requests === 1;
+    }, "the timeout");
+    expect(figures()?.classes[5]).toBe(1);
+  });
+
+  test("the last response of a connection reaches a client that is slow to read it", async () => {
+    const { backend, client } = await setUp();
+    client.send("GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n").socket.pause();
+    (await reached(backend)).send(`HTTP/1.1 200 OK\r\nContent-Length: 300003\r\n\r\n${"x".repeat(300_000)}END`);
+    await until(() => bench.engine.figures["a/0"]?.requests === 1, "the response");
+    clock.advance(30 * second);
+    client.socket.resume();
+    await client.hears("END");
+  });
+});
+
+describe("a backend that accepts and stays silent", () => {
+  test("does not hold up later requests with its TLS handshake, nor keep a mirror's connection", async () => {
+    const clock = new SteppedClock();
+    const bench = new HttpBench(bunWires, clock);
+    try {
+      const [backend, copy] = [await rawBackend(bench), await rawBackend(bench)];
+      const mirror = {
+        type: "mirror",
+        backend: { key: "copy", weight: 1, endpoints: [copy], protocol: "http" },
+      } as const;
+      await bench.apply({ a: [{ to: [backend], protocol: "h2", filters: [mirror] }] });
+      for (const index of [0, 1]) {
+        const client = dial(bench).send(get);
+        const [server, copied] = [await reached(backend, "h2", index), await reached(copy, "\r\n\r\n", index)];
+        clock.advance(61 * second);
+        await Promise.all([client.hears("HTTP/1.1 504 "), server.closes(), copied.closes()]);
+      }
+    } finally {
+      await bench.close();
+    }
+  });
+});
