@@ -6,7 +6,10 @@ const factor = Number(process.env.FUZZ_FACTOR ?? 10);
 const real = { ...fastCheck.default };
 const assert = new Proxy(real.assert, {
   apply: (target, self, [property, parameters = {}]) =>
-    Reflect.apply(target, self, [property, { ...parameters, numRuns: (parameters.numRuns ?? 100) * factor }]),
+    Reflect.apply(target, self, [
+      property,
+      { ...parameters, seed: undefined, numRuns: (parameters.numRuns ?? 100) * factor },
+    ]),
 });
 
 mock.module("fast-check", () => ({ ...real, assert, default: { ...real, assert } }));

@@ -1,6 +1,7 @@
 /**
  * Runs every test that CI runs: types, format and lint, house rules, unit and contract tests, simulated scenarios, the
- * build, and end to end with real Docker. `bun scripts/test.ts [check|unit|sim|e2e]...` runs a part. Ends with "N passed, N failed".
+ * build, and end to end with real Docker. `bun scripts/test.ts [check|unit|sim|e2e]...` runs a part, and `long` the
+ * simulator seeds that CI leaves out. Ends with "N passed, N failed".
  */
 import { spawn } from "node:child_process";
 import { readdirSync } from "node:fs";
@@ -11,20 +12,24 @@ import { runInSpareTime } from "./spare_time.ts";
 const root = join(import.meta.dirname, "..");
 const bun = process.execPath;
 const bin = (name: string) => join(root, "node_modules", ".bin", name);
-const say = (line: string) => console.log(`== ${line}`);
+const say = (line: string) => console.log(`== ${line} (at ${Math.round(process.uptime())} s)`);
 
 interface Tally {
   passed: number;
   failed: number;
 }
 
-function run(command: string, args: readonly string[]): Promise<{ code: number | null; output: string }> {
+function run(
+  command: string,
+  args: readonly string[],
+  print = (chunk: Buffer): unknown => process.stdout.write(chunk),
+): Promise<{ code: number | null; output: string }> {
   return new Promise((resolve, reject) => {
     const child = spawn(command, [...args], { cwd: root, stdio: ["ignore", "pipe", "pipe"] });
     let output = "";
     const keep = (chunk: Buffer) => {
       output += chunk.toString();
-      process.stdout.write(chunk);
+      print(chunk);
     };
     child.stdout.on("data", keep);
     child.stderr.on("data", keep);
@@ -73,7 +78,16 @@ async function testSimulator(): Promise<void> {
 
 /** What runs in virtual time takes what the other tests leave of the machine: none of its promises depends on that. One line for each of two cores. */
 function simulate(): Promise<unknown> {
-  return Promise.all([simulateFleet("1..115"), testSimulator().then(() => simulateFleet("116..200"))]);
+  return Promise.all([simulateFleet("1..10"), testSimulator()]);
+}
+
+/** It waits nearly all of its time, so it runs beside the other tests. */
+async function soak(): Promise<void> {
+  const name = "long-lived connections";
+  const ran = await run(bun, ["test", "./scripts/soak.test.ts"], () => {});
+  say(name);
+  process.stdout.write(ran.output);
+  await countSuite(name, ran);
 }
 
 /** Failed, and passed when their file was run again by itself. */
@@ -133,6 +147,7 @@ function failedTests(output: string): { readonly file: string; readonly test: st
 const wanted = process.argv.slice(2);
 const runs = (part: string) => wanted.length === 0 || wanted.includes(part);
 const simulated = runs("sim") ? simulate() : undefined;
+const soaked = runs("unit") ? soak() : undefined;
 let engine: Engine | undefined;
 try {
   if (runs("check")) {
@@ -148,6 +163,7 @@ try {
       ...clients,
       conntrack: "conntrack",
       curl: "curl",
+      nginx: "nginx",
       openssl: "openssl",
       script: "bsdutils",
       unzip: "unzip",
@@ -179,7 +195,8 @@ try {
 } finally {
   await engine?.stop();
 }
-await simulated;
+await Promise.all([simulated, soaked]);
+if (wanted.includes("long")) await Promise.all([simulateFleet("11..105"), simulateFleet("106..200")]);
 for (const test of shaky) say(`SHAKY, passed when run again: ${test}`);
 for (const failure of failures) say(`FAILED: ${failure}`);
 console.log(`${tally.passed} passed, ${tally.failed} failed`);

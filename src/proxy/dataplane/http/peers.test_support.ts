@@ -72,7 +72,7 @@ export function dial(
   isSecure = false,
   options: tls.ConnectionOptions & { localAddress?: string } = {},
 ): Peer {
-  const target = { host: address, port: isSecure ? bench.securePort : bench.port, ...options };
+  const target = { host: address, ...options, port: options.port ?? (isSecure ? bench.securePort : bench.port) };
   const socket = isSecure ? tls.connect({ rejectUnauthorized: false, ...target }) : net.connect(target);
   bench.cleanUp(() => socket.destroy());
   return new Peer(socket.setNoDelay(true));
