@@ -186,3 +186,28 @@ test("A rewrite takes groups of a regular expression, or replaces the whole path
     { type: "nginxRewrite", path: ["/", { variable: "capture", group: 2 }], keepsQuery: true },
   ]);
 });
+
+test("use-regex makes regular expressions of the host's other paths, but only in Ingresses for ingress-nginx", () => {
+  const annotations = { "nginx.ingress.kubernetes.io/use-regex": "true" };
+  const ingresses = [
+    ingressOf("regex", { annotations, paths: [{ host, path: "/v[0-9]", to: "regex" }] }),
+    ingressOf("nginx", {
+      className: "nginx",
+      paths: [host, "other.example"].map((one) => ({ host: one, path: "/docs", to: "docs" })),
+    }),
+    ingressOf("plain", { paths: [{ host, path: "/plain", to: "plain" }] }),
+  ];
+  expectAnswers(ingresses, {
+    [`${host} /V1x`]: "regex",
+    [`${host} /DOCSx`]: "docs",
+    "other.example /DOCS": "404",
+    [`${host} /plain/x`]: "plain",
+    [`${host} /plainx`]: "404",
+  });
+});
+
+test("An ImplementationSpecific path with a trailing slash also handles the path without it", () => {
+  const paths = [{ host, path: "/docs/", type: "ImplementationSpecific", to: "docs" }] as const;
+  expectAnswers([ingressOf("web", { paths })], { [`${host} /docs`]: "docs", [`${host} /docsx`]: "404" });
+  expectAnswers([ingressOf("web", { paths, className: "nginx" })], { [`${host} /docs`]: "301" });
+});

@@ -195,3 +195,19 @@ test("Calls of gRPC are found by service and method, and go to pods that speak H
   ]);
   expect(routeFor(hosts, "x", "/a.B/C")?.backends[0]?.protocol).toBe("h2c");
 });
+
+test("A regular expression that cannot be used is named in the route's status", () => {
+  const matches = [{ path: { type: "RegularExpression", value: "/(?>a)" } }];
+  const found = read({ httpRoutes: [routeOf("web", [to("web", "/", { matches })])] });
+  expect(found.routes[0]?.parents[0]?.findings[0]).toMatchObject({
+    status: "False",
+    reason: "UnsupportedValue",
+    message: expect.stringContaining("/(?>a)"),
+  });
+});
+
+test("A backend with a filter that is not supported responds 500 instead of being served without it", () => {
+  const backendRefs = [{ name: "web", port: 80, filters: [{ type: "ExtensionRef" }] }];
+  const found = read({ httpRoutes: [routeOf("web", [to("web", "/", { backendRefs })])] });
+  expect(routeFor(portOf(found, 80).hosts, "x", "/")?.backends[0]?.filters).toMatchObject([{ status: 500 }]);
+});

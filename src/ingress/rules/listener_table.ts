@@ -101,7 +101,10 @@ class ListenerTable {
       if (this.#claims.has(placeOf({ ...bare, type: "Prefix" }))) continue;
       if (this.#claim(placeOf({ ...bare, type: "Exact" }), { parsed, rule }) !== undefined) continue;
       const action = redirects
-        ? redirectAction(parsed, [slashRedirect(parsed.settings.redirects.isRelative)], this.#listener)
+        ? {
+            ...redirectAction(parsed, [slashRedirect(parsed.settings.redirects.isRelative)], this.#listener),
+            ...parsed.settings.upstream.limits,
+          }
         : ruleAction(parsed, rule, this.#listener);
       this.#add(rule, { type: "exact", value: bare.path }, action);
     }

@@ -1,6 +1,6 @@
 import { needsRegex } from "../annotations/rewrites.ts";
 import type { HttpPathMatch } from "../http_state.ts";
-import { isForNginx, isForTraefik } from "../ingress_classes.ts";
+import { isForF5, isForNginx, isForTraefik } from "../ingress_classes.ts";
 import { planRegex } from "../regex/regex_plan.ts";
 import { type ParsedIngress, type Rule, withoutTrailingSlash } from "./parsed_ingress.ts";
 
@@ -31,13 +31,16 @@ export function pathMatches(parsed: ParsedIngress, rule: Rule, isRegexHost: bool
   }
   if (type === "Exact") return [plain, regex(path)];
   const isDirectory = type === "Prefix" && path.endsWith("/") && !isOwnRegex;
-  return isDirectory ? [regex(path), regex(`${withoutTrailingSlash(path)}$`)] : [regex(path)];
+  if (!isDirectory) return [regex(path)];
+  // Kubernetes defines that the Prefix "/foo/" also matches "/foo".
+  return [regex(path), regex(`${withoutTrailingSlash(path).replace(/[\\^$.*+?()[\]{}|]/g, "\\$&")}$`)];
 }
 
 function plainMatch({ ingress, isClosed, guards }: ParsedIngress, { path, type }: Rule): HttpPathMatch {
   if (type === "Exact") return { type: "exact", value: path };
-  // Traefik matches a Prefix as text, so its access control on "/wp-login" also covers "/wp-login.php".
-  const isGuardedText = isForTraefik(ingress) && (isClosed || guards.length > 0) && !path.endsWith("/");
+  // Traefik and F5 match a Prefix as text, so access control on "/wp-login" also covers "/wp-login.php".
+  const isGuardedText =
+    (isForTraefik(ingress) || isForF5(ingress)) && (isClosed || guards.length > 0) && !path.endsWith("/");
   if (path !== "/" && (type === "ImplementationSpecific" || isGuardedText)) return { type: "textPrefix", value: path };
   return { type: "prefix", value: withoutTrailingSlash(path) };
 }

@@ -31,19 +31,16 @@ export function ruleAction(parsed: ParsedIngress, rule: Rule, listener: Listener
   const rewrite = isCatchAll ? undefined : rewriteFilter(rewrites, rule.variables);
   // A CORS preflight carries no credentials, so it comes before access control.
   const first = cors === undefined ? [] : [cors];
-  if (redirects.everything !== undefined)
-    return redirectAction(
-      parsed,
-      [...first, redirectFilter(redirects.everything, rule.variables, redirects.isRelative)],
-      listener,
-    );
-  if (rewrite?.type === "nginxRedirect") return redirectAction(parsed, [...first, rewrite], listener);
-  if (needsHttps(parsed, rule, listener)) return redirectAction(parsed, [...first, httpsRedirect], listener);
+  const redirect =
+    (redirects.everything && redirectFilter(redirects.everything, rule.variables, redirects.isRelative)) ??
+    (rewrite?.type === "nginxRedirect" ? rewrite : needsHttps(parsed, rule, listener) ? httpsRedirect : undefined);
+  // nginx checks the size of the body before it redirects.
+  if (redirect !== undefined) return { ...redirectAction(parsed, [...first, redirect], listener), ...upstream.limits };
 
   const main = backendOf(parsed, rule, parsed, parsed.settings.balancing, listener);
   if (main.filters?.includes(closed)) return closedAction;
   const filters = [
-    ...withGuards(parsed, first, listener),
+    ...withGuards(guardsOf(parsed, rule, listener), first, listener),
     ...(rewrite === undefined ? [] : [rewrite]),
     ...headerFilters(rewrites, rule.variables, rewrite !== undefined),
   ];
@@ -58,11 +55,20 @@ export function ruleAction(parsed: ParsedIngress, rule: Rule, listener: Listener
 export function redirectAction(parsed: ParsedIngress, filters: HttpFilter[], listener: ListenerContext): RouteAction {
   if (parsed.isClosed) return closedAction;
   const isServed = listener.isSecure || parsed.schemes.http;
-  return { filters: withGuards(parsed, isServed ? filters : [httpsRedirect], listener), backends: [] };
+  return { filters: withGuards(parsed.guards, isServed ? filters : [httpsRedirect], listener), backends: [] };
+}
+
+/** As in ingress-nginx, the path that cert-manager adds to an Ingress for a challenge needs no authentication. */
+function guardsOf({ guards }: ParsedIngress, rule: Rule, { isSecure }: ListenerContext): readonly HttpFilter[] {
+  const isSolver =
+    rule.path.startsWith(challengePath) && rule.variables.service_name.startsWith("cm-acme-http-solver-");
+  if (!isSolver) return guards;
+  const skipped = ["basicAuth", "forwardAuth", "satisfyAny", ...(isSecure ? [] : ["clientCertificate"])];
+  return guards.filter(({ type }) => !skipped.includes(type));
 }
 
 /** nginx verifies a client certificate before anything else. Other access control follows CORS and redirects. */
-function withGuards({ guards }: ParsedIngress, filters: HttpFilter[], { isSecure }: ListenerContext): HttpFilter[] {
+function withGuards(guards: readonly HttpFilter[], filters: HttpFilter[], { isSecure }: ListenerContext): HttpFilter[] {
   const comesFirst = ({ type }: HttpFilter) => isSecure && type === "clientCertificate";
   return [...guards.filter(comesFirst), ...filters, ...guards.filter((guard) => !comesFirst(guard))];
 }

@@ -1,6 +1,6 @@
 import type { AffinityCookie } from "../../../ingress/http_nginx.ts";
 import type { Endpoint } from "./endpoints.ts";
-import type { Headers } from "./message_head.ts";
+import type { Headers } from "./fields.ts";
 import { headerValue } from "./route_table.ts";
 import { cookieValue } from "./routing/cookies.ts";
 import type { LiveBackend } from "./routing/live_backend.ts";

@@ -1,6 +1,5 @@
 import type { HttpHeaderChange } from "../../../ingress/http_state.ts";
-import type { Headers } from "./message_head.ts";
-import { isSafeHeader } from "./message_head.ts";
+import { type Headers, isValidField } from "./fields.ts";
 import { asBytes } from "./request_path.ts";
 
 /** A new list: set replaces, add adds, remove takes away. What cannot stand in a header is left out. */
@@ -13,7 +12,7 @@ export function changeHeaders(headers: Headers, { set = [], add = [], remove = [
   }
   for (const { name, value } of [...set, ...add]) {
     const bytes = asBytes(value);
-    if (isSafeHeader(name, bytes)) changed.push(name.toLowerCase(), bytes);
+    if (isValidField(name.toLowerCase(), bytes)) changed.push(name.toLowerCase(), bytes);
   }
   return changed;
 }

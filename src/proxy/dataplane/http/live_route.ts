@@ -1,8 +1,8 @@
 import type { HttpBackend, HttpRoute } from "../../../ingress/http_state.ts";
 import { Balancer } from "../../balancer.ts";
 import type { Endpoint, Endpoints } from "./endpoints.ts";
+import type { Headers } from "./fields.ts";
 import type { RouteFigures } from "./figures.ts";
-import type { Headers } from "./message_head.ts";
 import { Canary } from "./routing/canary.ts";
 import type { LiveBackend } from "./routing/live_backend.ts";
 

@@ -95,3 +95,8 @@ test("method, headers and parameters choose among routes of one path, the first 
   expect(find(hosts, "a", "/?beta=no", { headers: ["x-version", "2"] })).toBe("rest");
   expect(find(hosts, "a", "/?beta=yes")).toBe("rest");
 });
+
+test("a query parameter is found after a second question mark", () => {
+  const hosts = [host("", route("it", everything, { query: [{ name: "b", type: "exact", value: "ä" }] }))];
+  expect(find(hosts, "a", "/?next=/x?y&b=%C3%A4")).toBe("it");
+});

@@ -130,7 +130,8 @@ function entryOf<T>(route: HttpRoute, kept: T): Entry<T> {
 /** Routes are ordered by the length of their pattern, so an open "/(.*)" comes before a guarded "/api". */
 function noteHiddenRoutes<T>(entries: readonly Entry<T>[]): void {
   const literals = entries.map(({ route: { path } }) =>
-    path.type === "regex" ? literalPrefix(path.value) : path.value,
+    // A single dot, as in "/.env", is almost always meant literally.
+    path.type === "regex" ? literalPrefix(path.value.replace(/(?<!\\)\.(?![*+?{])/g, "\\.")) : path.value,
   );
   for (const [at, { route, hidden }] of entries.entries()) {
     const literal = literals[at] ?? "";

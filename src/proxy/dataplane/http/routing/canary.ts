@@ -1,6 +1,6 @@
 import type { HttpCanary } from "../../../../ingress/http_nginx.ts";
 import { cookieEndpoint } from "../affinity.ts";
-import type { Headers } from "../message_head.ts";
+import type { Headers } from "../fields.ts";
 import { headerValue } from "../route_table.ts";
 import { cookieValue } from "./cookies.ts";
 import type { LiveBackend } from "./live_backend.ts";

@@ -1,5 +1,5 @@
 import type { HttpPathMatch, HttpRoute, HttpValueMatch } from "../../../../ingress/http_state.ts";
-import type { Headers } from "../message_head.ts";
+import type { Headers } from "../fields.ts";
 import { asBytes, normalPath, percentDecoded, queryOf, queryValue } from "../request_path.ts";
 import { compilePattern, type Pattern } from "./pattern.ts";
 

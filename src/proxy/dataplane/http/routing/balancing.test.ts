@@ -1,0 +1,134 @@
+/** Canaries, cookie affinity and hashing, which ingress-nginx implements in Lua. */
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { basicAuth, credentials, IngressBench, nginxIngress } from "./ingress_bench.test_support.ts";
+
+type Strings = Readonly<Record<string, string>>;
+
+let bench: IngressBench;
+beforeAll(async () => {
+  bench = await IngressBench.start({ main: 3, next: 1 });
+});
+afterAll(() => bench.close());
+
+const main = (annotations: Strings = {}, path = "/") =>
+  nginxIngress("main", annotations, { paths: [{ path, to: "main" }] });
+const canary = (annotations: Strings, path = "/", to = "next") =>
+  nginxIngress("canary", { canary: "true", ...annotations }, { paths: [{ path, to }] });
+const pod = async (headers: Strings = {}, target = "/") => (await bench.send({ target, headers })).received?.pod;
+const service = async (headers?: Strings) => (await pod(headers))?.split("/")[0];
+const setCookie = async (headers: Strings = {}, target = "/") =>
+  (await bench.send({ target, headers })).headers["set-cookie"];
+
+describe("a canary", () => {
+  const byHeader = { "canary-by-header": "X-Canary" };
+  const all = { "canary-weight": "100" };
+  test.each<[Strings, Strings, string]>([
+    [{}, {}, "main"],
+    [all, {}, "next"],
+    [byHeader, { "x-canary": "always" }, "next"],
+    [{ ...byHeader, ...all }, { "x-canary": "never" }, "main"],
+    [{ ...byHeader, ...all }, { "x-canary": "other" }, "next"],
+    [{ ...byHeader, "canary-by-header-value": "v2" }, { "x-canary": "v2" }, "next"],
+    [{ ...byHeader, "canary-by-header-value": "v2" }, { "x-canary": "always" }, "main"],
+    [{ ...byHeader, "canary-by-header-value": "v2", ...all }, { "x-canary": "never" }, "next"],
+    [{ ...byHeader, "canary-by-header-pattern": "v[23].*beta$" }, { "x-canary": "app-v3-beta" }, "next"],
+    [{ ...byHeader, "canary-by-header-pattern": "^v[23]" }, { "x-canary": "app-v3" }, "main"],
+    [{ "canary-by-cookie": "beta" }, { cookie: "a=b; beta=always" }, "next"],
+    [{ "canary-by-cookie": "beta", ...all }, { cookie: "beta=never" }, "main"],
+    [{ ...byHeader, "canary-by-cookie": "beta" }, { "x-canary": "never", cookie: "beta=always" }, "main"],
+  ])("with %j sends %j to %s", async (annotations, headers, expected) => {
+    // The canary is the older Ingress.
+    expect(await bench.apply(canary(annotations), main())).toEqual([]);
+    expect(await service(headers)).toBe(expected);
+  });
+
+  test("gets its share of the total weight", async () => {
+    await bench.apply(main(), canary({ "canary-weight": "250", "canary-weight-total": "1000" }));
+    let count = 0;
+    for (let n = 0; n < 200; n++) if ((await service()) === "next") count++;
+    // 50 are expected, with a standard deviation of 6.
+    expect(count).toBeWithin(15, 90);
+  });
+
+  test("inherits access control and rewrites, and an event names its own", async () => {
+    const events = await bench.apply(
+      main({ ...basicAuth, "rewrite-target": "/x" }),
+      canary({ ...all, "rewrite-target": "/y" }),
+    );
+    expect((await bench.send("/")).status).toBe(401);
+    expect((await bench.send({ target: "/", headers: credentials })).received).toMatchObject({
+      pod: "next/0",
+      target: "/x",
+    });
+    expect(events).toEqual(["AnnotationIgnored: a canary inherits these from Ingress shop/main: rewrite-target"]);
+  });
+
+  test("gets no requests if it has no pods or is closed", async () => {
+    for (const unusable of [canary(all, "/", "empty"), canary({ ...all, "auth-type": "digest" })]) {
+      await bench.apply(main(), unusable);
+      expect(await service()).toBe("main");
+    }
+  });
+
+  test("is not served without a main Ingress for its path", async () => {
+    expect(await bench.apply(main({}, "/a"), canary(all, "/b"))).toEqual([expect.stringMatching(/^CanaryIgnored/)]);
+    expect((await bench.send("/b")).status).toBe(404);
+  });
+
+  test("keeps a session on the side where it began", async () => {
+    await bench.apply(main({ affinity: "cookie" }), canary(byHeader));
+    const sessionOf = async (side: string) => (await setCookie({ "x-canary": side }))?.split(";")[0] ?? "";
+    expect(await service({ cookie: await sessionOf("always") })).toBe("next");
+    expect(await service({ cookie: await sessionOf("never"), "x-canary": "always" })).toBe("main");
+    await bench.apply(main({ affinity: "cookie" }), canary({ ...byHeader, "affinity-canary-behavior": "legacy" }));
+    expect(await sessionOf("always")).toBe("");
+  });
+});
+
+describe("the affinity cookie", () => {
+  const attributes = async (headers?: Strings) => (await setCookie(headers, "/app"))?.split("; ").slice(1);
+
+  test("has the rule's path and no SameSite by default", async () => {
+    await bench.apply(main({ affinity: "cookie" }, "/app"));
+    expect(await setCookie({}, "/app")).toMatch(/^INGRESSCOOKIE=\w+; Path=\/app; HttpOnly$/);
+    await bench.apply(main({ affinity: "cookie", "use-regex": "true" }, "/app(.*)"));
+    expect(await attributes()).toEqual(["Path=/", "HttpOnly"]);
+  });
+
+  test("has every option that is set", async () => {
+    const options = {
+      name: "stay",
+      path: "/p",
+      domain: ".shop.test",
+      "max-age": "60",
+      expires: "3600",
+      secure: "true",
+      samesite: "strict",
+    };
+    const annotations = Object.entries(options).map(([name, value]) => [`session-cookie-${name}`, value]);
+    expect(await bench.apply(main({ affinity: "cookie", ...Object.fromEntries(annotations) }))).toEqual([]);
+    const cookie = (await setCookie()) ?? "";
+    expect(cookie).toMatch(
+      /^stay=\w+; Path=\/p; Expires=[^;]+; Max-Age=60; Domain=.shop.test; Secure; HttpOnly; SameSite=Strict$/,
+    );
+    expect(Date.parse(/Expires=([^;]+)/.exec(cookie)?.[1] ?? "") - Date.now()).toBeWithin(3_500_000, 3_601_000);
+  });
+
+  test("omits SameSite=None for browsers that reject it", async () => {
+    const conditional = { "session-cookie-samesite": "None", "session-cookie-conditional-samesite-none": "true" };
+    await bench.apply(main({ affinity: "cookie", ...conditional }));
+    expect(await attributes({ "user-agent": "Chrome/120.0" })).toContain("SameSite=None");
+    expect(await attributes({ "user-agent": "Chrome/66.0" })).toEqual(["Path=/", "HttpOnly"]);
+  });
+});
+
+test("upstream-hash-by keeps each key on one pod, and uses all pods", async () => {
+  expect(await bench.apply(main({ "upstream-hash-by": "$http_x_user" }))).toEqual([]);
+  const pods = new Set<string | undefined>();
+  for (let user = 0; user < 60; user++) {
+    const first = await pod({ "x-user": `user-${user}` });
+    expect(await pod({ "x-user": `user-${user}` }, "/other")).toBe(first);
+    pods.add(first);
+  }
+  expect(pods.size).toBe(3);
+});

@@ -1,0 +1,182 @@
+/** No spelling of a path, and no other rule, leads around a route's access control. */
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { posix } from "node:path";
+import fc from "fast-check";
+import type { HttpRoute } from "../../../../ingress/http_state.ts";
+import { ingressOf } from "../../../../ingress/objects.test_support.ts";
+import { percentDecoded } from "../request_path.ts";
+import { RouteTable } from "../route_table.ts";
+import { basicAuth, credentials, host, IngressBench, nginxIngress } from "./ingress_bench.test_support.ts";
+
+const solver = "cm-acme-http-solver-x";
+let bench: IngressBench;
+beforeAll(async () => {
+  bench = await IngressBench.start({ web: 1, other: 1, [solver]: 1 });
+});
+afterAll(() => bench.close());
+
+const at = (path: string, annotations = {}, type: "Prefix" | "ImplementationSpecific" = "Prefix") =>
+  nginxIngress(`for-${path}`, annotations, { paths: [{ path, type, to: "web" }] });
+const status = async (target: string) => (await bench.send(target)).status;
+const useRegex = { "use-regex": "true" };
+
+/** How some servers read a request path. */
+const servers: Readonly<Record<string, (path: string) => string>> = {
+  verbatim: (path) => path,
+  decoding: percentDecoded,
+  urlStandard: (path) => percentDecoded(URL.parse(path, "http://backend")?.pathname ?? ""),
+  fileServer: (path) => posix.normalize(percentDecoded(path)),
+  windows: (path) => posix.normalize(percentDecoded(path).replaceAll("\\", "/")),
+  servlet: (path) => posix.normalize(percentDecoded(path.replace(/;[^/]*/g, ""))),
+  secondProxy: (path) => posix.normalize(percentDecoded(percentDecoded(path))),
+};
+
+test("a request that passes without a guard is not under the guarded path for any server", () => {
+  const guard = [{ type: "sources", allowed: [] }] as const;
+  const route = (value: string, isGuarded: boolean): HttpRoute => ({
+    key: value,
+    path: { type: "prefix", value },
+    backends: [],
+    ...(isGuarded && { filters: guard }),
+  });
+  const table = new RouteTable(
+    [
+      { name: "blocklist", routes: [route("/admin", true), route("/", false)] },
+      { name: "allowlist", routes: [route("/open", false), route("/", true)] },
+    ],
+    () => undefined,
+  );
+  const separator = fc.constantFrom("/", "/", "/", "//", "%2F", "\\", "%5c", "%252f", ";a/", ";", "%3B/");
+  const segment = fc.constantFrom(
+    "admin",
+    "%61dmin",
+    "%2561dmin",
+    "open",
+    "x",
+    ".",
+    "..",
+    "%2e%2E",
+    ".%2e",
+    "%252e%252e",
+  );
+  const path = fc
+    .tuple(
+      fc.constantFrom("/", "//", "/open/", "/\\"),
+      segment,
+      fc.array(fc.tuple(separator, segment), { maxLength: 4 }),
+    )
+    .map((parts) => parts.flat(2).join(""));
+  const passes = (name: string, target: string) => {
+    const match = table.find({ method: "GET", host: name, target, headers: [] });
+    return typeof match !== "string" && match.route.filters === undefined && !match.alsoGuardedBy?.length;
+  };
+  const property = fc.property(path, (target) => {
+    for (const read of Object.values(servers)) {
+      if (passes("blocklist", target)) expect(read(target)).not.toMatch(/^\/admin(\/|$)/);
+      if (passes("allowlist", target) && read(target) !== "") expect(read(target)).toMatch(/^\/open(\/|$)/);
+    }
+  });
+  fc.assert(property, { seed: 1, numRuns: 3000 });
+});
+
+describe("beside a guarded /admin", () => {
+  beforeAll(() => bench.apply(at("/"), at("/admin", basicAuth)));
+
+  test.each([
+    "/admin/../x",
+    "/admin/%2e%2e/x",
+    "/admin%2F..%2Fx",
+    "/admin;a=b",
+    "/x/..;/admin",
+    "/admin\\x",
+    "/x\\..\\admin",
+    "/%2561dmin",
+    "/admin%3F",
+    "//x/admin",
+  ])("%s needs the password, and then arrives unchanged", async (target) => {
+    expect(await status(target)).toBe(401);
+    const { received } = await bench.send({ target, headers: credentials });
+    expect(received?.target).toBe(target);
+    expect(received?.headers.authorization).toBeUndefined();
+  });
+
+  test.each([
+    "/api/v4/projects/group%2Fadmin/repository/files/..%2Fa%2Eb",
+    "/@scope%2fname",
+    "/web/2020/https://example.com//admin",
+    "/cart;jsessionid=1",
+    "/a/../b?next=/admin/../x",
+    "/100%25/a%5Cb",
+    "/administrator",
+  ])("%s stays open, and arrives unchanged", async (target) => {
+    expect((await bench.send(target)).received?.target).toBe(target);
+  });
+});
+
+test("an ambiguous path does not reach a closed route's backend", async () => {
+  await bench.apply(at("/"), at("/admin", { "auth-type": "digest" }));
+  expect(await status("/admin/../x")).toBe(503);
+});
+
+test("a guard also applies over HTTP while its own route redirects to HTTPS", async () => {
+  await bench.apply(at("/"), at("/admin", { ...basicAuth, "force-ssl-redirect": "true" }));
+  expect([await status("/admin"), await status("/admin/../x")]).toEqual([308, 401]);
+});
+
+test("an ImplementationSpecific path guards every path that starts with its text", async () => {
+  await bench.apply(
+    at("/"),
+    at("/wp-login", basicAuth, "ImplementationSpecific"),
+    at("/.", basicAuth, "ImplementationSpecific"),
+  );
+  expect([await status("/wp-login.php"), await status("/.git/config"), await status("/wp-log")]).toEqual([
+    401, 401, 200,
+  ]);
+});
+
+test("a broad regular expression does not hide a guarded path, but a narrow one can open part of it", async () => {
+  await bench.apply(at("/(.*)", useRegex), at("/api", basicAuth), at("/api/public/(.*)", useRegex));
+  expect([await status("/api/x"), await status("/x"), await status("/api/public/x")]).toEqual([401, 200, 200]);
+});
+
+test("a broad regular expression does not hide a guarded path with a dot", async () => {
+  await bench.apply(at("/(.*)/?$", useRegex), at("/.env", basicAuth));
+  expect([await status("/.env"), await status("/x")]).toEqual([401, 200]);
+});
+
+test("cert-manager's challenge path in a guarded Ingress needs no password", async () => {
+  const path = "/.well-known/acme-challenge/token";
+  await bench.apply(
+    nginxIngress("site", basicAuth, { paths: [{ path, type: "ImplementationSpecific", to: solver }, { to: "web" }] }),
+  );
+  expect([await status(path), await status(`${path}/../../../x`), await status("/")]).toEqual([200, 401, 401]);
+});
+
+test("a guarded regular expression that cannot be used closes what it might match", async () => {
+  const events = await bench.apply(at("/"), at("/admin/(?>a|b)", { ...basicAuth, ...useRegex }));
+  expect([await status("/admin/a"), await status("/x")]).toEqual([503, 200]);
+  expect(events).toEqual([expect.stringMatching(/^PathInvalid: .*\/admin\/\(\?>a\|b\).*503$/)]);
+});
+
+test("a rewrite cannot be steered out of its directory", async () => {
+  await bench.apply(at("/app(.*)", { "rewrite-target": "/public/$1" }));
+  expect([await status("/app../x"), await status("/app/..;/x"), await status("/app/x..")]).toEqual([400, 400, 200]);
+});
+
+test("a default backend does not serve a guarded Service under other hostnames", async () => {
+  const site = (otherwise: string) => ingressOf("site", { otherwise, paths: [{ host, to: "web" }] });
+  const elsewhere = async () => (await bench.send({ host: "unknown.test", target: "/admin" })).status;
+  expect(await bench.apply(site("web"), at("/admin", basicAuth))).toEqual([
+    expect.stringMatching(/^DefaultBackendLimited/),
+  ]);
+  expect(await elsewhere()).toBe(404);
+  expect(await bench.apply(site("other"), at("/admin", basicAuth))).toEqual([]);
+  expect(await elsewhere()).toBe(200);
+});
+
+test("a closed Ingress is closed on its redirects too", async () => {
+  const redirects = { "app-root": "/app", "from-to-www-redirect": "true", "permanent-redirect": "https://new.test" };
+  await bench.apply(at("/docs/", { ...redirects, "auth-type": "digest" }, "ImplementationSpecific"));
+  for (const target of ["/", "/docs", "/docs/x"]) expect(await status(target)).toBe(503);
+  expect((await bench.send({ host: `www.${host}`, target: "/" })).status).toBe(503);
+});

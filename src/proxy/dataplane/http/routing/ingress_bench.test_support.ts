@@ -1,0 +1,134 @@
+/** Ingresses served by a real engine, in front of backends that echo each request. */
+import { createHash } from "node:crypto";
+import { once } from "node:events";
+import net from "node:net";
+import { ingressRoutes } from "../../../../ingress/ingress_routes.ts";
+import { clusterOf, type IngressSpecs, ingressOf, stored } from "../../../../ingress/objects.test_support.ts";
+import type { EndpointSlice } from "../../../../kinds/discovery/endpoint_slice.ts";
+import { checkHttp } from "../../http_protocol.ts";
+import { address, HttpBench } from "../engine.test_support.ts";
+
+export interface TestRequest {
+  readonly target: string;
+  readonly host?: string;
+  readonly method?: string;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: string;
+}
+
+/** Header names are in lower case. */
+type HeaderMap = Readonly<Record<string, string>>;
+
+export interface TestResponse {
+  readonly status: number;
+  readonly headers: HeaderMap;
+  /** Absent if the proxy responded itself. */
+  readonly received?: { readonly pod: string; readonly method: string; readonly target: string; headers: HeaderMap };
+}
+
+export const host = "shop.test";
+export const htpasswd = `ann:{SHA}${createHash("sha1").update("secret").digest("base64")}\n`;
+export const basicAuth = { "auth-type": "basic", "auth-secret": "users" };
+export const credentials = { authorization: `Basic ${btoa("ann:secret")}` };
+
+/** Annotations are given without the prefix of ingress-nginx. Paths are on `host` unless they name another. */
+export function nginxIngress(name: string, annotations: Readonly<Record<string, string>>, specs: IngressSpecs) {
+  const prefixed = Object.entries(annotations).map(([key, value]) => [`nginx.ingress.kubernetes.io/${key}`, value]);
+  const paths = (specs.paths ?? []).map((path) => ({ host, ...path }));
+  return ingressOf(name, { className: "nginx", annotations: Object.fromEntries(prefixed), ...specs, paths });
+}
+
+export class IngressBench {
+  readonly #bench = new HttpBench();
+  readonly #ports = new Map<string, number[]>();
+
+  /** `pods` gives the number of pods of each Service. Pods are named "service/0", "service/1" and so on. */
+  static async start(pods: Readonly<Record<string, number>>): Promise<IngressBench> {
+    const bench = new IngressBench();
+    for (const [service, count] of Object.entries(pods))
+      bench.#ports.set(
+        service,
+        await Promise.all(Array.from({ length: count }, (_, at) => bench.#startPod(`${service}/${at}`))),
+      );
+    return bench;
+  }
+
+  portsOf(service: string): number[] {
+    return this.#ports.get(service) ?? [];
+  }
+
+  /** Returns the warning events. */
+  async apply(...ingresses: ReturnType<typeof ingressOf>[]): Promise<string[]> {
+    const users = stored({ metadata: { name: "users" }, data: { auth: btoa(htpasswd) } });
+    const slices = (namespace: string, name: string) =>
+      this.portsOf(name).map((port) =>
+        stored<EndpointSlice>({
+          metadata: { namespace, name },
+          addressType: "IPv4",
+          ports: [{ name: "http", port, protocol: "TCP" }],
+          endpoints: [{ addresses: [address] }],
+        }),
+      );
+    const { plain, findings } = ingressRoutes({ ...clusterOf(ingresses, { secrets: [users] }), slices }, 0);
+    // The state takes the same way as to a real proxy: through JSON and the protocol's checks.
+    const sent = JSON.stringify({ listeners: [{ port: 80, address, tls: false, hosts: plain }], certificates: [] });
+    const state = checkHttp(JSON.parse(sent), "state");
+    await this.#bench.engine.apply({ ...state, listeners: state.listeners.map((one) => ({ ...one, port: 0 })) }).opened;
+    return findings.flatMap(({ type, reason, message }) => (type === "Warning" ? [`${reason}: ${message}`] : []));
+  }
+
+  send(request: TestRequest | string): Promise<TestResponse> {
+    const port = this.#bench.engine.boundPorts[0] ?? 0;
+    return send({ host: address, port }, typeof request === "string" ? { target: request } : request);
+  }
+
+  close(): Promise<void> {
+    return this.#bench.close();
+  }
+
+  async #startPod(pod: string): Promise<number> {
+    const server = net.createServer((socket) => {
+      let text = "";
+      socket.on("error", () => socket.destroy());
+      socket.on("data", (chunk: Buffer) => {
+        text += chunk.toString("latin1");
+        const { firstLine, headers, body } = parseMessage(text);
+        if (body === undefined || body.length < Number(headers["content-length"] ?? 0)) return;
+        const [method] = firstLine.split(" ");
+        const target = firstLine.slice(firstLine.indexOf(" ") + 1, firstLine.lastIndexOf(" "));
+        const echo = Buffer.from(JSON.stringify({ pod, method, target, headers })).toString("base64");
+        socket.end(`HTTP/1.1 200 OK\r\nx-echo: ${echo}\r\ncontent-length: 0\r\nconnection: close\r\n\r\n`);
+      });
+    });
+    await once(server.listen(0, address), "listening");
+    this.#bench.cleanUp(() => server.close());
+    const bound = server.address();
+    return typeof bound === "object" ? (bound?.port ?? 0) : 0;
+  }
+}
+
+/** Sends the target byte for byte; `fetch` would normalise it. */
+export async function send(to: net.NetConnectOpts, request: TestRequest): Promise<TestResponse> {
+  const { method = "GET", target, body = "" } = request;
+  const sent = { host: request.host ?? host, ...request.headers, ...(body && { "content-length": body.length }) };
+  const lines = Object.entries({ ...sent, connection: "close" }).map(([name, value]) => `${name}: ${value}\r\n`);
+  const socket = net.connect(to);
+  let text = "";
+  socket.on("data", (chunk: Buffer) => {
+    text += chunk.toString("latin1");
+  });
+  socket.write(`${method} ${target} HTTP/1.1\r\n${lines.join("")}\r\n${body}`, "latin1");
+  await once(socket, "close");
+  const { firstLine, headers } = parseMessage(text);
+  const echo = headers["x-echo"];
+  const received = echo === undefined ? {} : { received: JSON.parse(Buffer.from(echo, "base64").toString()) };
+  return { status: Number(firstLine.split(" ")[1]), headers, ...received };
+}
+
+function parseMessage(text: string) {
+  const [head = "", body] = text.split("\r\n\r\n");
+  const [firstLine = "", ...lines] = head.split("\r\n");
+  const fields = lines.map((line) => [line.slice(0, line.indexOf(":")).toLowerCase(), line.replace(/^[^:]*: */, "")]);
+  const headers: HeaderMap = Object.fromEntries(fields);
+  return { firstLine, headers, body };
+}

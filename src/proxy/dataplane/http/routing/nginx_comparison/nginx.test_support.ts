@@ -1,0 +1,154 @@
+/**
+ * Runs nginx with the configuration that ingress-nginx would generate for one host. The parts that ingress-nginx
+ * implements in Lua (HTTPS redirects, cookie affinity, canaries) are not modelled.
+ */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { host, htpasswd, send, type TestRequest, type TestResponse } from "../ingress_bench.test_support.ts";
+
+export const nginxProgram = Bun.which("nginx") ?? ["/usr/sbin/nginx"].find(existsSync);
+
+/** An Ingress with one rule. */
+export interface Site {
+  readonly service: string;
+  readonly path: string;
+  readonly type: "Exact" | "Prefix" | "ImplementationSpecific";
+  readonly annotations: Readonly<Record<string, string>>;
+}
+
+const quoted = (text: string) => `"${text.replace(/["\\]/g, "\\$&")}"`;
+const rewrites = ({ path, annotations }: Site) => (annotations["rewrite-target"] ?? path) !== path;
+export const asksForRegex = (site: Site) => rewrites(site) || site.annotations["use-regex"] === "true";
+
+function corsDirectives({ annotations }: Site): string[] {
+  if (annotations["enable-cors"] !== "true") return [];
+  const option = (name: string, usual = "") => annotations[`cors-${name}`] ?? usual;
+  const origins = option("allow-origin", "*").split(/, */);
+  const patterns = origins.map((origin) => origin.replaceAll(".", "\\.").replace("*", "[A-Za-z0-9-]+"));
+  const headers = Object.entries({
+    "Allow-Origin": "$allowed_origin",
+    "Allow-Credentials": option("allow-credentials", "true") === "true" ? "true" : "",
+    "Allow-Methods": option("allow-methods", "GET, PUT, POST, DELETE, PATCH, OPTIONS"),
+    "Allow-Headers": option(
+      "allow-headers",
+      "DNT,Keep-Alive,User-Agent,X-Requested-With,If-Modified-Since,Cache-Control,Content-Type,Range,Authorization",
+    ),
+    "Expose-Headers": option("expose-headers"),
+    "Max-Age": option("max-age", "1728000"),
+  }).map(([name, value]) => `add_header Access-Control-${name} "${value}" always;`);
+  return [
+    'set $allowed_origin ""; set $cors "";',
+    origins.includes("*")
+      ? "set $allowed_origin *; set $cors yes;"
+      : `if ($http_origin ~* "(${patterns.join("|")})$") { set $allowed_origin $http_origin; set $cors yes; }`,
+    "if ($request_method = OPTIONS) { set $cors preflight$cors; }",
+    `if ($cors = yes) { ${headers.join(" ")} }`,
+    `if ($cors = preflightyes) { ${headers.join(" ")} return 204; }`,
+  ];
+}
+
+function directives(site: Site, port: number, directory: string): string {
+  const { annotations, path, service } = site;
+  const given = (name: string, directive: (value: string) => string) =>
+    annotations[name] === undefined ? "" : directive(annotations[name]);
+  const redirect = (kind: string, usual: string) =>
+    given(`${kind}-redirect`, (url) => `return ${annotations[`${kind}-redirect-code`] ?? usual} ${quoted(url)};`);
+  return [
+    `set $namespace shop; set $service_name ${service};`,
+    given("allowlist-source-range", (range) => `allow ${range}; deny all;`),
+    ...corsDirectives(site),
+    given(
+      "auth-type",
+      () => `auth_basic x; auth_basic_user_file ${directory}/users; proxy_set_header Authorization "";`,
+    ),
+    `client_max_body_size ${annotations["proxy-body-size"] ?? "1m"};`,
+    `proxy_set_header Host ${quoted(annotations["upstream-vhost"] ?? "$http_host")};`,
+    "proxy_set_header X-Forwarded-Host $http_host; proxy_set_header X-Forwarded-Proto $scheme;",
+    annotations["relative-redirects"] === "true" ? "absolute_redirect off;" : "",
+    redirect("temporal", "302") || redirect("permanent", "301"),
+    rewrites(site) ? given("rewrite-target", (to) => `rewrite ${quoted(`(?i)${path}`)} ${quoted(to)} break;`) : "",
+    rewrites(site)
+      ? given("x-forwarded-prefix", (prefix) => `proxy_set_header X-Forwarded-Prefix ${quoted(prefix)};`)
+      : "",
+    `proxy_pass http://127.0.0.1:${port}; proxy_redirect off;`,
+  ].join("\n");
+}
+
+/** Longer paths come first. A Prefix becomes an exact location and a location for its subpaths. */
+function selectors(sites: readonly Site[]): [selector: string, site: Site][] {
+  const isRegex = sites.some(asksForRegex);
+  const exactPaths = sites.filter(({ type }) => type === "Exact").map(({ path }) => path);
+  const sorted = [...sites].sort((a, b) => b.path.length - a.path.length || (a.path > b.path ? -1 : 1));
+  return sorted.flatMap((site) => {
+    const { path, type } = site;
+    const parts: [path: string, isExact: boolean][] = [];
+    if (type !== "Prefix" || path === "/" || asksForRegex(site)) parts.push([path, type === "Exact"]);
+    else {
+      parts.push([path.endsWith("/") ? path : `${path}/`, false]);
+      if (!exactPaths.includes(path)) parts.push([path, true]);
+    }
+    return parts.map(([text, isExact]): [string, Site] => [
+      isRegex ? `~* ${quoted(`^${text}`)}` : `${isExact ? "= " : ""}${quoted(text)}`,
+      site,
+    ]);
+  });
+}
+
+function configuration(sites: readonly Site[], portOf: (service: string) => number, directory: string): string {
+  const listen = `listen unix:${directory}/socket;`;
+  const locations = selectors(sites).map(
+    ([selector, site]) => `location ${selector} {\n${directives(site, portOf(site.service), directory)}\n}`,
+  );
+  const appRoot = sites.map(({ annotations }) => annotations["app-root"]).find((path) => path !== undefined);
+  const hasRoot = sites.some(({ path, type }) => path === "/" && type !== "Exact");
+  const redirectsWww = sites.some(({ annotations }) => annotations["from-to-www-redirect"] === "true");
+  const temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((use) => `${use}_temp_path ${directory};`);
+  return `daemon off; master_process off; pid ${directory}/pid; error_log stderr notice; events {}
+http {
+  access_log off; port_in_redirect off; proxy_http_version 1.1; ${temporary.join(" ")}
+  # A client on a Unix socket has no address for allow and deny to test.
+  set_real_ip_from unix:; real_ip_header X-Test-Address;
+  server { ${listen} return 404; }
+  ${redirectsWww ? `server { ${listen} server_name www.${host}; return 308 $scheme://${host}$request_uri; }` : ""}
+  server {
+    ${listen} server_name ${host};
+    ${appRoot === undefined ? "" : `if ($uri = /) { return 302 "$scheme://$http_host${appRoot}"; }`}
+    ${locations.join("\n")}
+    ${hasRoot ? "" : "location / { return 404; }"}
+  }
+}`;
+}
+
+export async function withNginx(
+  sites: readonly Site[],
+  portOf: (service: string) => number,
+  use: (send: (request: TestRequest) => Promise<TestResponse>) => Promise<void>,
+): Promise<void> {
+  const directory = mkdtempSync(join(tmpdir(), "wherry-nginx-"));
+  writeFileSync(join(directory, "users"), htpasswd);
+  writeFileSync(join(directory, "nginx.conf"), configuration(sites, portOf, directory));
+  const nginx = spawn(nginxProgram ?? "nginx", ["-e", "stderr", "-p", directory, "-c", "nginx.conf"]);
+  const exited = once(nginx, "close");
+  try {
+    let log = "";
+    await new Promise<void>((resolve, reject) => {
+      nginx.stderr.on("data", (chunk) => {
+        log += chunk;
+        // nginx logs its limits after it has opened its sockets.
+        if (log.includes("getrlimit")) resolve();
+      });
+      exited.then(() => reject(new Error(`nginx exited: ${log}`)), reject);
+    });
+    const path = join(directory, "socket");
+    await use((request) =>
+      send({ path }, { ...request, headers: { ...request.headers, "x-test-address": "127.0.0.1" } }),
+    );
+  } finally {
+    nginx.kill("SIGKILL");
+    await exited;
+    rmSync(directory, { recursive: true });
+  }
+}

@@ -1,0 +1,114 @@
+/** Sends the same requests through Wherry and through nginx, and compares what the backend and the client receive. */
+import { afterAll, beforeAll, expect, test } from "bun:test";
+import fc from "fast-check";
+import { encodePath, normalPath, pathOf, percentDecoded } from "../../request_path.ts";
+import { IngressBench, nginxIngress, type TestRequest, type TestResponse } from "../ingress_bench.test_support.ts";
+import { request, services, sites } from "./generators.test_support.ts";
+import { asksForRegex, nginxProgram, type Site, withNginx } from "./nginx.test_support.ts";
+
+let bench: IngressBench;
+beforeAll(async () => {
+  bench = await IngressBench.start(Object.fromEntries(services.map((service) => [service, 1])));
+});
+afterAll(() => bench.close());
+
+const comparedRequestHeaders = /^(?:host|authorization|content-length|x-forwarded-(?:host|prefix|proto))$/;
+const only = (headers: TestResponse["headers"], names: RegExp) =>
+  Object.fromEntries(Object.entries(headers).filter(([name]) => names.test(name)));
+
+function observed({ status, headers, received }: TestResponse) {
+  return {
+    status,
+    location: headers.location,
+    cors: only(headers, /^access-control-/),
+    received: received && { ...received, headers: only(received.headers, comparedRequestHeaders) },
+  };
+}
+
+interface Case {
+  readonly sites: readonly Site[];
+  readonly request: TestRequest;
+  readonly path: string | undefined;
+  readonly ours: ReturnType<typeof observed>;
+  readonly theirs: ReturnType<typeof observed>;
+}
+
+const hasGuard = ({ annotations }: Site, status: number) =>
+  (status === 401 && "auth-type" in annotations) || (status === 403 && "allowlist-source-range" in annotations);
+/** Whether a guard of another route may apply: the path is ambiguous, or a regular expression may hide that route. */
+const mayInheritGuard = ({ sites, request }: Case) =>
+  /[\\;]|\/\/|\/\.|%(?:2[35ef]|3[bf]|5c)/i.test(pathOf(request.target)) || sites.some(({ path }) => path.includes("("));
+const differsOnlyInLocation = ({ ours, theirs }: Case, normalise: (location: string) => string) =>
+  Bun.deepEquals(
+    { ...ours, location: normalise(ours.location ?? "") },
+    { ...theirs, location: normalise(theirs.location ?? "") },
+  );
+
+const withPlainHost = (location: string) =>
+  location.replace(/^http:\/\/shop\.test(?:\.|:8080)?\//i, "http://shop.test/");
+const redirectsToDecodedPath = ({ annotations }: Site) =>
+  Object.entries(annotations).some(([name, value]) =>
+    (name.endsWith("-redirect") ? /\$uri/ : /:\/\/.*\$\d/).test(value),
+  );
+
+/** Each has a row in the table of differences in docs/ingress.md. */
+const intendedDifferences: Readonly<Record<string, (given: Case) => boolean>> = {
+  "access control of another route": (given) => {
+    const { sites, ours, theirs } = given;
+    if (!mayInheritGuard(given) || theirs.received === undefined) return false;
+    if (ours.received === undefined) return sites.some((site) => hasGuard(site, ours.status));
+    const { authorization, ...headers } = theirs.received.headers;
+    const withoutPassword = { ...theirs, received: { ...theirs.received, headers } };
+    return (
+      sites.some((site) => hasGuard(site, 401)) && authorization !== undefined && Bun.deepEquals(ours, withoutPassword)
+    );
+  },
+  "rewrite to a parent directory": ({ ours, theirs }) =>
+    ours.status === 400 && /[/\\]\.\.(?:[/\\;]|$)/.test(percentDecoded(pathOf(theirs.received?.target ?? ""))),
+  "Exact path on a host with regular expressions": ({ sites, path }) =>
+    sites.some(asksForRegex) && sites.some((site) => site.type === "Exact" && site.path === path),
+  "Prefix with a trailing slash": ({ sites, path }) =>
+    sites.some((site) => site.type === "Prefix" && site.path.toLowerCase() === `${path?.toLowerCase()}/`),
+  "host and port in a redirect": (given) => differsOnlyInLocation(given, withPlainHost),
+  "escapes in a redirect": (given) => {
+    const { sites, path = "", ours, theirs } = given;
+    if (!sites.some(redirectsToDecodedPath) || encodePath(path) === path) return false;
+    // nginx copies a decoded line break into its response, which ends the header.
+    if (/[\r\n]/.test(path)) return ours.location !== undefined && ours.status === theirs.status;
+    return differsOnlyInLocation(given, (location) => percentDecoded(percentDecoded(withPlainHost(location))));
+  },
+};
+
+test.skipIf(nginxProgram === undefined)("Wherry and nginx agree on generated Ingresses and requests", async () => {
+  const tally = new Map<string, number>();
+  const count = (outcome: string) => tally.set(outcome, (tally.get(outcome) ?? 0) + 1);
+  const property = fc.asyncProperty(
+    sites,
+    fc.array(request, { maxLength: 40, size: "max" }),
+    async (sites, requests) => {
+      await bench.apply(
+        ...sites.map(({ service, path, type, annotations }) =>
+          nginxIngress(service, annotations, { paths: [{ path, type, to: service }] }),
+        ),
+      );
+      await withNginx(
+        sites,
+        (service) => bench.portsOf(service)[0] ?? 0,
+        async (sendToNginx) => {
+          for (const request of requests) {
+            const [ours, theirs] = [observed(await bench.send(request)), observed(await sendToNginx(request))];
+            const given = { sites, request, path: normalPath(pathOf(request.target)), ours, theirs };
+            const same = Bun.deepEquals(ours, theirs) ? `same ${ours.status}` : undefined;
+            const outcome = same ?? Object.entries(intendedDifferences).find(([, applies]) => applies(given))?.[0];
+            if (outcome === undefined) expect({ request, ...ours }).toEqual({ request, ...theirs });
+            else count(outcome);
+          }
+        },
+      );
+    },
+  );
+  await fc.assert(property, { seed: 1, numRuns: 50 });
+  if (process.env.FUZZ_FACTOR !== undefined) console.log(Object.fromEntries(tally));
+  // The generators must reach backends, redirects and guards, or agreement would mean nothing.
+  for (const status of [200, 204, 301, 302, 400, 401, 404]) expect(tally.get(`same ${status}`)).toBeGreaterThan(0);
+});
