@@ -155,8 +155,9 @@ const policy = (...from: object[]) => ({
 });
 
 const eventsOf = (name: string) => () => kubectl(["get", "events", `--field-selector=involvedObject.name=${name}`]);
-const fromGuest = async () => {
-  const wget = ["sh", "-c", "timeout 3 wget -q -O- http://web.shop:8080/; [ $? != 143 ] || echo timed out"];
+const fromGuest = () => guestGets("http://web.shop:8080/");
+const guestGets = async (url: string) => {
+  const wget = ["sh", "-c", `timeout 3 wget -q -O- --header "Host: ${host}" ${url}; [ $? != 143 ] || echo timed out`];
   const { stdout, stderr } = await machine(0).kubectl(["exec", "guest", "--", ...wget]);
   return stdout + stderr;
 };
@@ -249,7 +250,7 @@ describe("the way in", () => {
         service("far", { type: "LoadBalancer", loadBalancerIP: "198.51.100.1" }),
       );
       await comes(
-        `${host}, path /: the older Ingress shop/shop has it, and this one is not asked: take it out of one of them`,
+        `${host}, path /: the older Ingress shop/shop has it. Remove it from one of the two`,
         eventsOf("twin"),
       );
       await comes(`Secret "misfit" has a tls.key that is not the certificate's: its first`, eventsOf("misfit"));
@@ -308,6 +309,17 @@ describe("the way in", () => {
 
     await kubectl(["delete", "networkpolicy/closed"]);
     await comes("two from", fromGuest);
+  });
+
+  test("the Ingress lists every node, and a pod that may reach only ingress-nginx reaches it on each", async () => {
+    const listed = () => kubectl(["get", "ingress/shop", "-o=jsonpath={.status.loadBalancer.ingress[*].ip}"]);
+    await comes(addresses.join(" "), listed);
+    const to = [{ namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": "ingress-nginx" } } }];
+    const spec = { podSelector: {}, policyTypes: ["Egress"], egress: [{ to }] };
+    await kubectl(["create", "--namespace=default", "--validate=false", "-f", "-"], [{ ...policy(), spec }]);
+    await comes("timed out", () => guestGets(`http://${pooled.cluster}:8080/`));
+    for (const address of addresses) await comes("two from", () => guestGets(`http://${address}/`));
+    await kubectl(["delete", "--namespace=default", "networkpolicy/closed"]);
   });
 
   test("no request fails in an upgrade, in which each proxy gives way to another and ends", async () => {
