@@ -61,7 +61,8 @@ remove it. If the application is safe without it, list it in \`wherry.io/serve-w
 wherry annotate ingress shop wherry.io/serve-without=router.middlewares,nginx.org/limit-req-rate
 \`\`\`
 
-Only the listed annotations are waived, and only while they cannot be enforced. An \`AccessControlWaived\` event names them.
+Only the listed annotations are waived, and only while they cannot be enforced.
+An \`AccessControlWaived\` event names them.
 
 ## Snippets
 

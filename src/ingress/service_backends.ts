@@ -152,7 +152,7 @@ function podsAt(objects: ServiceObjects, { metadata }: Observed<Service>, port: 
   return usableEndpoints(slices, () => port);
 }
 
-/** The ready endpoints, sorted and without duplicates. If none is ready, the terminating ones that still serve (KEP-1669). */
+/** The ready endpoints, sorted and unique. If none is ready, the terminating ones that still serve (KEP-1669). */
 function usableEndpoints(
   slices: readonly Observed<EndpointSlice>[],
   portOf: (slice: Observed<EndpointSlice>) => number | undefined,

@@ -1,6 +1,6 @@
 /**
- * The ingress proxy runs on the nodes, but policies are written for clusters where it is a pod. This file lets an egress
- * rule reach the proxy if the rule allows the address that the pod connects to, or the usual controllers' pods. Pure.
+ * The ingress proxy runs on the nodes, but policies are written for clusters where it is a pod. An egress rule
+ * also allows the proxy if it allows the address that the pod connects to, or the usual controllers' pods. Pure.
  */
 import { parseIp } from "../kinds/ip.ts";
 import { matchesSelector } from "../kinds/label_selector.ts";

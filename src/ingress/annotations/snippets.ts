@@ -41,7 +41,7 @@ export function parseSnippet(text: string): Directive[] | undefined {
 
 const maxDepth = 32;
 
-/** These change response headers, logging, compression, caching or tuning, and never which requests reach the backend. */
+/** These change headers, logging, compression, caching or tuning, but not which requests reach the backend. */
 export const harmlessDirectives: readonly string[] = `
   access_log add_header add_trailer brotli brotli_* charset chunked_transfer_encoding client_body_buffer_size
   client_body_timeout client_header_buffer_size client_header_timeout client_max_body_size default_type error_log etag
