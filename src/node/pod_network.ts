@@ -213,7 +213,8 @@ class LinuxPodNetwork implements PodNetwork {
       const config = this.#node;
       if (config !== undefined && [own.nodeIp, ...neighbours].join() !== before) {
         await must("nft", ["-f", "-"], addressRules(config, neighbours, own.nodeIp));
-        await this.#openForPods(config);
+        const opened = await this.#openForPods(config);
+        if (opened.length > 0) this.#log.info("opened the host's firewall for pods", { added: opened.join(", ") });
       }
     }
   }
