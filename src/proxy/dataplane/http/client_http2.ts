@@ -136,6 +136,7 @@ class Http2Request implements StreamOwner, Client {
   readonly #exchange: ClientEvents;
   #owesContinue: boolean;
   #isPaused = false;
+  #receivedBytes = 0;
   #unreadBytes = 0;
   /** Of a response whose body has not come: both go out together. */
   #head: Uint8Array | undefined;
@@ -206,20 +207,32 @@ class Http2Request implements StreamOwner, Client {
       this.#reset(errorCode.cancel);
   }
 
-  // The request. The layer below checks that trailers end it, and that its body matches Content-Length.
+  // The request. The layer below checks that trailers end it.
 
   headers(trailers: HeaderList): void {
-    if (areValidHttp2Fields(trailers, 0)) this.#exchange.requestEnded();
+    if (areValidHttp2Fields(trailers, 0)) this.#end();
     else this.#reset(errorCode.protocolError);
   }
 
   data(bytes: Uint8Array, from: number, to: number, isEnd: boolean): void {
+    const { length } = this.#request;
+    this.#receivedBytes += to - from;
+    // Against the length that the backend was given: it would read the excess as the next request.
+    if (length >= 0 && this.#receivedBytes > length) {
+      this.#reset(errorCode.protocolError);
+      return;
+    }
     if (to > from) {
       this.#unreadBytes += to - from;
       this.#exchange.requestData(bytes, from, to);
       if (!this.#isPaused) this.#read();
     }
-    if (isEnd) this.#exchange.requestEnded();
+    if (isEnd) this.#end();
+  }
+
+  #end(): void {
+    if (this.#receivedBytes < this.#request.length) this.#reset(errorCode.protocolError);
+    else this.#exchange.requestEnded();
   }
 
   #read(): void {

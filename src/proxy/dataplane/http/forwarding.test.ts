@@ -62,6 +62,19 @@ describe("from a client", () => {
     },
   );
 
+  test.each(["2", " 2", "2\t", "02"])("an HTTP/2 body must match the Content-Length %j", async (length) => {
+    const backend = await rawBackend(bench);
+    await bench.apply({ a: [{ to: [backend] }] });
+    for (const [index, body] of ["okGET /admin HTTP/1.1\r\nHost: a\r\n\r\n", "o"].entries()) {
+      const client = dial(bench).send(http2Start);
+      client.send(headersFrame(1, [...pseudoHeaders("POST", "/"), "content-length", length], false));
+      const server = await reached(backend, "\r\n\r\n", index);
+      expect(await http2Outcome(client.send(dataFrame(1, body, true)))).toBe(malformed);
+      await server.closes();
+    }
+    expect(received(backend)).not.toContain("admin");
+  });
+
   test("valid trailers are dropped, because they have passed no filter", async () => {
     const backend = await rawBackend(bench);
     await bench.apply({ a: [{ to: [backend] }] });
