@@ -41,8 +41,7 @@ async function boot(sim: Simulation, { isEarlierRelease = false } = {}) {
   const docker: DockerVolumes = {
     declaredBy: async () => ["/data/"],
     newestContainer: async (podUid) => containers().findLast(({ config }) => config.pod.uid === podUid),
-    userStates: async (volume) =>
-      containers().flatMap((one) => (one.volumes.some(({ name }) => name === volume) ? [one.state] : [])),
+    usersOf: async (volume) => containers().filter((one) => one.volumes.some(({ name }) => name === volume)),
     exists: async (volume) => volumes.has(volume),
     async ensure(volume) {
       volumes.add(volume);
@@ -113,8 +112,15 @@ test("the anonymous volume of a container that an earlier release started is pas
     const original = await mounted();
     node.kill();
     await start(true);
+    // The container that owns the volume is no longer the newest when the node starts the next time.
+    node.engine.restart();
+    await mounted();
+    expect(await mounted()).toEqual(original);
+    node.kill();
+    await start(true);
     await change();
-    expect([await mounted(), spared]).toEqual([original, original]);
+    expect(await mounted()).toEqual(original);
+    expect(spared).toEqual(expect.arrayContaining(original));
   });
 });
 

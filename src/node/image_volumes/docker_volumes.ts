@@ -16,8 +16,8 @@ export interface DockerVolumes {
     podUid: string,
     name: string,
   ): Promise<{ readonly id: string; readonly volumes: readonly MountedVolume[] } | undefined>;
-  /** The states of the containers that have the volume mounted: "running", "exited". */
-  userStates(volume: string): Promise<string[]>;
+  /** The containers that mount the volume, running or not. */
+  usersOf(volume: string): Promise<{ readonly id: string; readonly state: string }[]>;
   exists(volume: string): Promise<boolean>;
   /** Creates the volume if it does not exist. Returns its directory on the host. */
   ensure(volume: string): Promise<string>;
@@ -81,7 +81,8 @@ export function dockerVolumes(connection: Connection, clusterUid: string): Docke
       return newest && { id: newest.Id, volumes };
     },
 
-    userStates: async (volume) => (await containers({ volume: [volume] })).map(({ State }) => State),
+    usersOf: async (volume) =>
+      (await containers({ volume: [volume] })).map(({ Id, State }) => ({ id: Id, state: State })),
     exists: async (volume) => (await inspect(volume)) !== undefined,
 
     async ensure(volume) {

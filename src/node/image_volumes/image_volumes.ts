@@ -12,7 +12,15 @@ import type { Observed } from "../../kinds/kind.ts";
 import { type ComposeService, composeServiceOf } from "../../kinds/storage/image_volumes.ts";
 import { type ContainerConfig, type ContainerRuntime, RuntimeError } from "../container_runtime.ts";
 import type { DockerVolumes, MountedVolume } from "./docker_volumes.ts";
-import { createVolume, ensureClaim, ensureRecreateStrategy, type Recorded, recordsOf, setLastPod } from "./records.ts";
+import {
+  createVolume,
+  dockerVolumesOn,
+  ensureClaim,
+  ensureRecreateStrategy,
+  type Recorded,
+  recordsOf,
+  setLastPod,
+} from "./records.ts";
 
 export interface ImageVolumesOptions extends Pick<Env, "clock" | "random" | "log"> {
   readonly client: Client;
@@ -20,6 +28,12 @@ export interface ImageVolumesOptions extends Pick<Env, "clock" | "random" | "log
   /** This node's pods. */
   readonly pods: Informer<Pod>;
   readonly nodeName: string;
+}
+
+interface Existing {
+  readonly pod: Observed<Pod>;
+  readonly service: ComposeService;
+  readonly volumes: readonly MountedVolume[];
 }
 
 const retryMs = 5000;
@@ -73,34 +87,23 @@ export class ImageVolumes {
 
   /** Records the volumes of existing containers, which an earlier release may have started. Call it once, at startup. */
   async adoptExisting(signal: AbortSignal): Promise<void> {
-    const { pods, docker, clock, log } = this.#options;
+    const { pods, clock, log } = this.#options;
     await syncedOrAborted([pods.synced], signal);
-    const candidates = pods.list().flatMap((pod) => {
-      const service = composeServiceOf(pod);
-      return service === undefined ? [] : [{ pod, service }];
-    });
-    const found = new Map<string, readonly MountedVolume[]>();
+    const candidates = pods.list();
+    let pending: Existing[] = [];
     while (!signal.aborted) {
       const errors: unknown[] = [];
       try {
-        for (const { pod, service } of this.#isSurveyed ? [] : candidates) {
-          const container = await docker.newestContainer(pod.metadata.uid, service.service);
-          if (container === undefined || container.volumes.length === 0) continue;
-          this.#adopted.add(container.id);
-          found.set(pod.metadata.uid, container.volumes);
-        }
+        if (!this.#isSurveyed) pending = await this.#survey(candidates);
         this.#isSurveyed = true;
       } catch (error) {
         errors.push(error);
       }
-      for (const { pod, service } of candidates) {
-        const volumes = found.get(pod.metadata.uid);
-        if (volumes === undefined) continue;
-        await this.#locked(service, () => this.#adopt(pod, service, volumes)).then(
-          () => found.delete(pod.metadata.uid),
-          (error: unknown) => errors.push(error),
-        );
-      }
+      for (const existing of pending.splice(0))
+        await this.#locked(existing.service, () => this.#adopt(existing)).catch((error: unknown) => {
+          errors.push(error);
+          pending.push(existing);
+        });
       this.#firstPass.resolve();
       if (errors.length === 0) return;
       log.warn("cannot record the image volumes of Compose services; retrying", { error: describeError(errors[0]) });
@@ -109,7 +112,26 @@ export class ImageVolumes {
     this.#firstPass.resolve();
   }
 
-  async #adopt(pod: Observed<Pod>, service: ComposeService, volumes: readonly MountedVolume[]): Promise<void> {
+  /**
+   * Finds the volumes of the pods' newest containers. Protects every container that mounts one of them, or a recorded
+   * one: an anonymous volume would be removed with the container that it was created for, which may be an older one.
+   */
+  async #survey(pods: readonly Observed<Pod>[]): Promise<Existing[]> {
+    const { client, docker, nodeName } = this.#options;
+    const found: Existing[] = [];
+    for (const pod of pods) {
+      const service = composeServiceOf(pod);
+      if (service === undefined) continue;
+      const volumes = (await docker.newestContainer(pod.metadata.uid, service.service))?.volumes ?? [];
+      if (volumes.length > 0) found.push({ pod, service, volumes });
+    }
+    const mounted = found.flatMap(({ volumes }) => volumes.map(({ name }) => name));
+    for (const name of new Set([...mounted, ...(await dockerVolumesOn(client, nodeName))]))
+      for (const { id } of await docker.usersOf(name)) this.#adopted.add(id);
+    return found;
+  }
+
+  async #adopt({ pod, service, volumes }: Existing): Promise<void> {
     const { client, nodeName } = this.#options;
     const records = await recordsOf(client, service, nodeName);
     const known = records.filter(({ dockerVolume }) => volumes.some(({ name }) => name === dockerVolume));
@@ -187,8 +209,8 @@ export class ImageVolumes {
     for (const slot of [...new Set(records.map((record) => record.slot))].sort()) {
       const volumes = records.filter((record) => record.slot === slot);
       if (volumes.some(({ lastPod = "" }) => active.has(lastPod))) continue;
-      const states = await Promise.all(volumes.map(({ dockerVolume }) => docker.userStates(dockerVolume)));
-      if (!states.flat().some((state) => state === "running" || state === "paused")) return slot;
+      const users = await Promise.all(volumes.map(({ dockerVolume }) => docker.usersOf(dockerVolume)));
+      if (!users.flat().some(({ state }) => state === "running" || state === "paused")) return slot;
       isBeingFreed = true;
     }
     if (isBeingFreed) throw new RuntimeError("Unknown", "waiting for the previous pod to release the image's volumes");

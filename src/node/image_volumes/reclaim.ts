@@ -25,7 +25,7 @@ export async function reclaimImageVolumes(options: ImageVolumesOptions, signal: 
       const { metadata, spec, status } = volume;
       const isReleased = status.phase === "Released" && Boolean(spec.claimRef?.uid);
       if (!isReleased || spec.persistentVolumeReclaimPolicy !== "Delete") return undefined;
-      if ((await docker.userStates(record.dockerVolume)).length > 0) return { requeueAfterMs: inUseRetryMs };
+      if ((await docker.usersOf(record.dockerVolume)).length > 0) return { requeueAfterMs: inUseRetryMs };
       // The object goes first, and only if it is unchanged: a restore may be rebinding it.
       const { uid, resourceVersion } = metadata;
       await client.delete(persistentVolumeKind, { name }, { preconditions: { uid, resourceVersion } });

@@ -43,6 +43,12 @@ export async function recordsOf(client: Client, service: ComposeService, node: s
   });
 }
 
+/** The names of all recorded Docker volumes of a node. */
+export async function dockerVolumesOn(client: Client, node: string): Promise<string[]> {
+  const { items } = await client.list(persistentVolumeKind, { labelSelector: imageVolumeKey });
+  return items.map(imageVolumeOf).flatMap((record) => (record?.node === node ? [record.dockerVolume] : []));
+}
+
 const labelsOf = ({ project }: ImageVolume) => ({ [composeProjectLabel]: project, [imageVolumeKey]: "true" });
 
 /** "db.var-lib-mysql.x7k2p". The dots keep it apart from the claims that a Compose file declares. */
