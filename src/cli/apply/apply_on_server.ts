@@ -5,13 +5,13 @@ import { type AnyObject, anyObject } from "../object.ts";
 interface ServerSideOptions {
   readonly manager: string | undefined;
   readonly fieldValidation?: string;
-  /** Take fields that others own. */
+  /** Take ownership of fields that other managers own. */
   readonly force: boolean;
   /** Nothing is stored. */
   readonly isDry: boolean;
 }
 
-/** Server-side apply (KEP-555): the server merges, and remembers who owns which field. */
+/** Server-side apply (KEP-555): the server merges the object and records which manager owns each field. */
 export async function applyOnServer(
   api: ApiConnection,
   { kind, namespace, name, object }: Manifest,

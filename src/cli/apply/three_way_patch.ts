@@ -5,8 +5,9 @@ import { isRecord } from "../object.ts";
 type Values = Readonly<Record<string, unknown>>;
 
 /**
- * The strategic merge patch that makes `current` say what `modified` says, and takes away what `original` (applied last)
- * said and `modified` no longer does. What neither says, others own: it stays. Undefined: nothing to change.
+ * Computes the strategic merge patch that sets the fields of `modified` in `current`, and removes the fields that are
+ * in `original` (the last applied configuration) but not in `modified`. Fields in neither belong to other managers and
+ * are left alone. Returns undefined if there is nothing to change.
  */
 export function threeWayPatch(
   original: Values | undefined,
@@ -118,7 +119,10 @@ function same(a: unknown, b: unknown): boolean {
   return keys.length === Object.keys(b).length && keys.every((key) => Object.hasOwn(b, key) && same(a[key], b[key]));
 }
 
-/** How the server shall read such a patch. Of a custom resource nobody knows by which keys its lists would be merged. */
+/**
+ * The content type of such a patch. Custom resources use a JSON merge patch, because their lists have no known merge
+ * keys.
+ */
 export function patchType({ custom }: AnyKind) {
   return custom ? "application/merge-patch+json" : "application/strategic-merge-patch+json";
 }

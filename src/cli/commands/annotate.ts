@@ -13,12 +13,12 @@ import { metadataChange, parseMetadataChanges } from "../metadata_change.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Set annotations (KEY=VALUE) or take them away (KEY-)")
+    .description("Set annotations (KEY=VALUE) or remove them (KEY-)")
     .argument("<word...>", "TYPE NAME... or TYPE/NAME..., then KEY=VALUE or KEY-")
-    .option("--overwrite", "replace values that are there")
-    .option("-f, --filename <file>", "objects named in a file", collect)
-    .option("-R, --recursive", "folders with all that is below them")
-    .option("--all", "every object of the type in the namespace")
+    .option("--overwrite", "Overwrite existing values")
+    .option("-f, --filename <file>", "Select the objects listed in this file", collect)
+    .option("-R, --recursive", "Read the directories given with -f recursively")
+    .option("--all", "Select all objects of this type in the namespace")
     .addOption(allNamespacesOption)
     .addOption(selectorOption)
     .addOption(fieldSelectorOption)

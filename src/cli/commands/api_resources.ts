@@ -13,17 +13,24 @@ interface Row extends DiscoveredResource {
 
 export function define(cli: Cli) {
   return new Command()
-    .description("List the types of objects that the server knows, with their short names")
-    .option("--api-group <group>", 'only of this group ("" is the core)')
-    .option("--namespaced", "only those in namespaces; --namespaced=false: only the others")
+    .description("List the resource types that the server supports, with their short names")
+    .option("--api-group <group>", 'List only resources in this API group ("" is the core group)')
+    .option("--namespaced", "List only namespaced resources; --namespaced=false lists only cluster-scoped ones")
     .addOption(new Option("--no-namespaced").hideHelp())
     .addOption(
-      new Option("--verbs <verbs>", "only those with all of these verbs: list,watch").argParser(commaSeparated),
+      new Option(
+        "--verbs <verbs>",
+        "List only resources that support all of these verbs, such as list,watch",
+      ).argParser(commaSeparated),
     )
-    .addOption(new Option("--categories <names>", "only those of all of these categories").argParser(commaSeparated))
-    .addOption(new Option("--sort-by <column>", "in the order of that column").choices(["name", "kind"] as const))
-    .option("--no-headers", "without the line of titles")
-    .option("-o, --output <format>", "wide, name, json or yaml")
+    .addOption(
+      new Option("--categories <names>", "List only resources that are in all of these categories").argParser(
+        commaSeparated,
+      ),
+    )
+    .addOption(new Option("--sort-by <column>", "Sort by this column").choices(["name", "kind"] as const))
+    .option("--no-headers", "Do not print column headers")
+    .option("-o, --output <format>", "Output format: wide, name, json or yaml")
     .addHelpText("after", "\nExample:\n  wherry api-resources --api-group=apps")
     .action(async (flags) => {
       const format = await outputFormat(cli, flags);

@@ -5,7 +5,7 @@ import { discover } from "../discovery.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("List the API's groups and versions")
+    .description("List the API groups and versions that the server supports")
     .addHelpText("after", "\nExample:\n  wherry api-versions")
     .action(async () => {
       const { api } = await cli.session();

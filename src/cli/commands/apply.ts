@@ -12,20 +12,20 @@ import { eachManifest, type Manifest } from "../manifests.ts";
 import { type AnyObject, anyObject, findObject } from "../object.ts";
 import { asList, outputFormat, printChange } from "../output.ts";
 
-/** Somebody else changed the object between our reading and our patch: so often it is tried again. */
+/** How many times to try the patch if another client changes the object between the read and the patch. */
 const attempts = 5;
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Make the cluster as files say: create what is absent, change what differs")
+    .description("Create or update objects to match manifests or a Compose file")
     .argument("[nothing...]")
-    .option("-f, --filename <file>", "a file, a folder, a URL or - (standard input)", collect)
-    .option("-R, --recursive", "folders with all that is below them")
-    .option("--profile <name>", "of a compose file: also the services of this profile", collect)
-    .option("--build", "of a compose file: build its images with this machine's Docker, and bring them to the nodes")
-    .option("--server-side", "let the server merge and remember who owns which field")
-    .option("--force-conflicts", "with --server-side: take fields that others own")
-    .addOption(new Option("--field-manager <name>", "who owns what is applied"))
+    .option("-f, --filename <file>", "Manifest file, directory or URL, or - for standard input", collect)
+    .option("-R, --recursive", "Read the directories given with -f recursively")
+    .option("--profile <name>", "For a Compose file, also apply the services in this profile", collect)
+    .option("--build", "For a Compose file, build its images with the local Docker and push them to the nodes")
+    .option("--server-side", "Use server-side apply: the server merges the changes and tracks field ownership")
+    .option("--force-conflicts", "With --server-side, take ownership of fields that other managers own")
+    .addOption(new Option("--field-manager <name>", "Field manager that owns the applied fields"))
     .addOption(validateOption)
     .addOption(kustomizeOption)
     .addOption(outputOption)
@@ -36,7 +36,7 @@ export function define(cli: Cli) {
     )
     .action(async (words, { filename, recursive, dryRun = "none", output, profile = [], ...flags }) => {
       if (words.length > 0) throw new UsageError(`Unexpected args: [${words.join(" ")}]`);
-      if (filename === undefined) throw new UsageError("wherry apply wants -f FILE (or - for standard input)");
+      if (filename === undefined) throw new UsageError("wherry apply requires -f FILE (or - for standard input)");
       const how: How = { dryRun, manager: flags.fieldManager, fieldValidation: flags.validate ?? "Strict" };
       const textOf = (error: unknown) =>
         error instanceof ApplyFailed ? failureText(error.cause, error.doing) : failureText(error);

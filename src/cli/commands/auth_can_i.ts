@@ -18,13 +18,13 @@ const knownVerbs = new Set(
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Whether one may do something")
+    .description("Check whether RBAC allows you to perform an action")
     .argument("[verb]", "get, list, create, update, patch, delete ..., or *")
     .argument("[what]", "TYPE, TYPE/NAME, a path such as /healthz, or *")
-    .option("--list", "all that one may do")
-    .option("--no-headers", "without the line of titles")
-    .option("--subresource <name>", "a part such as log or scale")
-    .option("-q, --quiet", "only the exit code")
+    .option("--list", "List all allowed actions")
+    .option("--no-headers", "Do not print column headers")
+    .option("--subresource <name>", "Subresource, such as log or scale")
+    .option("-q, --quiet", "Print nothing; report the result in the exit code")
     .addOption(allNamespacesOption)
     .addHelpText("after", "\nExample:\n  wherry auth can-i delete pods --as=joe")
     .action(async (verb, what, flags) => {

@@ -11,16 +11,16 @@ import { type AnyObject, anyObject, findObject } from "../object.ts";
 import { printChange } from "../output.ts";
 import { type Reconciliation, type Removals, reconcile } from "../reconcile_access.ts";
 
-/** Somebody else changed the object between our reading and our writing: so often it is tried again. */
+/** How many times to try the write if another client changes the object between the read and the write. */
 const attempts = 3;
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Give roles what files say they allow, and bindings whom files name; what else they have stays")
-    .option("-f, --filename <file>", "a file, a folder, a URL or - (standard input)", collect)
-    .option("-R, --recursive", "folders with all that is below them")
-    .option("--remove-extra-permissions", "take from roles what the files do not say")
-    .option("--remove-extra-subjects", "take from bindings whom the files do not name")
+    .description("Add missing rules and subjects from manifests to RBAC roles and bindings, keeping existing ones")
+    .option("-f, --filename <file>", "Manifest file, directory or URL, or - for standard input", collect)
+    .option("-R, --recursive", "Read the directories given with -f recursively")
+    .option("--remove-extra-permissions", "Remove permissions that are not in the manifests from roles")
+    .option("--remove-extra-subjects", "Remove subjects that are not in the manifests from bindings")
     .addOption(kustomizeOption)
     .addOption(outputOption)
     .addOption(dryRunOption)
@@ -34,7 +34,7 @@ export function define(cli: Cli) {
       for (const manifest of manifests) {
         if (manifest.kind.group !== "rbac.authorization.k8s.io") continue;
         try {
-          const { object, operation, isProtected, notes } = await carryOut(
+          const { object, operation, isProtected, notes } = await reconcileObject(
             cli,
             manifest,
             removals,
@@ -57,7 +57,7 @@ export function define(cli: Cli) {
     });
 }
 
-async function carryOut(
+async function reconcileObject(
   cli: Cli,
   { kind, namespace, name, object: wanted }: Manifest,
   removals: Removals,

@@ -9,7 +9,7 @@ import { review } from "../review.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Who the server takes one for")
+    .description("Show the user and groups that you are authenticated as")
     .addOption(outputOption)
     .addHelpText("after", "\nExample:\n  wherry auth whoami")
     .action(async (flags) => {

@@ -10,16 +10,19 @@ import { chosenObjects } from "../selection.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Give a workload a HorizontalPodAutoscaler, by which its number of replicas follows the load")
+    .description("Create a HorizontalPodAutoscaler that scales a workload with its load")
     .argument("[target...]", "TYPE NAME or TYPE/NAME")
-    .requiredOption("--max <number>", "at most so many pods", wholeNumber)
-    .option("--min <number>", "at least so many (1)", wholeNumber)
-    .option("--cpu <amount>", "what a pod shall use on average: 70% of what it asks for, or 500m")
-    .addOption(new Option("--cpu-percent <number>", "the former name of --cpu").argParser(wholeNumber).hideHelp())
-    .option("--memory <amount>", "the same of memory: 60% or 200Mi")
-    .option("--name <name>", "the autoscaler's name (the object's)")
-    .option("-f, --filename <file>", "objects named in a file", collect)
-    .option("-R, --recursive", "folders with all that is below them")
+    .requiredOption("--max <number>", "Maximum number of pods", wholeNumber)
+    .option("--min <number>", "Minimum number of pods (default: 1)", wholeNumber)
+    .option("--cpu <amount>", "Target average CPU use per pod: a percentage of its request (70%) or a quantity (500m)")
+    .addOption(new Option("--cpu-percent <number>", "Deprecated: use --cpu").argParser(wholeNumber).hideHelp())
+    .option(
+      "--memory <amount>",
+      "Target average memory use per pod: a percentage of its request (60%) or a quantity (200Mi)",
+    )
+    .option("--name <name>", "Name of the autoscaler (default: the workload's name)")
+    .option("-f, --filename <file>", "Select the objects listed in this file", collect)
+    .option("-R, --recursive", "Read the directories given with -f recursively")
     .addOption(outputOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry autoscale deployment web --max=5 --cpu=70%")
@@ -30,7 +33,7 @@ export function define(cli: Cli) {
         throw new UsageError(`--max=MAXPODS must be larger or equal to --min=MINPODS, max: ${max}, min: ${min}`);
       const { cpuPercent } = flags;
       if (cpuPercent !== undefined) {
-        if (flags.cpu !== undefined) throw new UsageError("--cpu-percent and --cpu say the same: use --cpu");
+        if (flags.cpu !== undefined) throw new UsageError("--cpu-percent and --cpu cannot be used together: use --cpu");
         await cli.warn(
           "Flag --cpu-percent has been deprecated, Use --cpu with percentage or resource quantity format (e.g., '70%' for utilization or '500m' for milliCPU).",
         );
@@ -61,7 +64,9 @@ function metricOf(name: string, amount: string | undefined) {
   if (amount === undefined) return [];
   const share = /^(\d+)%$/.exec(amount)?.[1];
   if (share === undefined && tryParseQuantity(amount) === undefined)
-    throw new UsageError(`invalid --${name} ${amount}: write a share such as 70%, or an amount such as 500m or 200Mi`);
+    throw new UsageError(
+      `invalid --${name} ${amount}: use a percentage such as 70%, or a quantity such as 500m or 200Mi`,
+    );
   const target =
     share === undefined
       ? { type: "AverageValue", averageValue: amount }

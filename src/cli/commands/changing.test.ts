@@ -440,7 +440,7 @@ describe("create from flags", () => {
     const { spec } = await shown("quota", "small", "--hard=cpu=0.5,memory=1024Mi,pods=2", "--scopes=BestEffort");
     expect(spec).toEqual({ hard: { cpu: "500m", memory: "1Gi", pods: "2" }, scopes: ["BestEffort"] });
     expect(await shown("quota", "small", "--hard=cpu")).toContain("Invalid argument syntax cpu");
-    expect(await shown("quota", "small", "--hard=cpu=much")).toContain('"much" is no quantity for cpu');
+    expect(await shown("quota", "small", "--hard=cpu=much")).toContain('"much" is not a valid quantity for cpu');
     const plain = { preemptionPolicy: "PreemptLowerPriority", value: 5 };
     expect(await shown("pc", "high", "--value=5")).toMatchObject(plain);
     const words = ["--value=-1", "--global-default=true", "--description=all others", "--preemption-policy=Never"];

@@ -7,7 +7,9 @@ import { readList } from "../object.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Where the API answers, and the cluster's own Services (label kubernetes.io/cluster-service=true)")
+    .description(
+      "Show the addresses of the API server and of cluster Services (label kubernetes.io/cluster-service=true)",
+    )
     .addHelpText("after", "\nExample:\n  wherry cluster-info")
     .action(async () => {
       const { api } = await cli.session();
@@ -22,7 +24,7 @@ export function define(cli: Cli) {
     });
 }
 
-/** By its load balancer, else through the API. */
+/** The Service's load balancer address if it has one, otherwise its API proxy URL. */
 function addressOf({ metadata, spec, status }: Observed<Service>, server: string): string {
   const ports = spec.ports ?? [];
   const [ingress] = status.loadBalancer?.ingress ?? [];

@@ -16,11 +16,11 @@ const globalWords = [...globalValueFlags, ...globalSwitches, "--help"].filter((f
 
 type Entry = Omit<CommandEntry, "group">;
 
-/** A person waits with a finger on the key: a server that is not there is no reason to wait longer. */
-const patienceMs = 2000;
+/** Short, because the user is waiting at the prompt, even if the server is unreachable. */
+const timeoutMs = 2000;
 const namesOnly = "application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io,application/json";
 
-/** What the scripts of `completion` ask: a line for each word that the last one of those after "--" may become. */
+/** Called by the completion scripts. Prints one candidate per line for the last argument after "--". */
 export function define(cli: Cli) {
   return new Command().argument("[word...]").action(async () => {
     const words = (cli.afterDash ?? []).filter((word, at, all) => word !== "=" || at === all.length - 1);
@@ -130,7 +130,7 @@ async function names(cli: Cli, kind: AnyKind | undefined, flags: ReadonlyMap<str
   };
   const { api, namespace } = await openSession(cli.env, where, () => undefined);
   const ending = new AbortController();
-  const timer = cli.env.clock.schedule(patienceMs, () => ending.abort());
+  const timer = cli.env.clock.schedule(timeoutMs, () => ending.abort());
   try {
     const request = {
       method: "GET",

@@ -57,7 +57,7 @@ describe("completion", () => {
   test("has a script for three shells, and bash takes its own", async () => {
     for (const shell of ["bash", "zsh", "fish"])
       expect((await wherry(["completion", shell])).out).toContain("__complete --");
-    expect((await wherry(["completion", "tcsh"])).err).toContain('no completion for "tcsh"');
+    expect((await wherry(["completion", "tcsh"])).err).toContain('unsupported shell "tcsh"');
     const { out } = await wherry(["completion", "bash"]);
     const typed =
       "wherry() { printf '%s\\n' \"$#:$*\"; }; COMP_WORDS=(wherry get ''); COMP_CWORD=2; _wherry; echo \"$COMPREPLY\"";

@@ -2,7 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../failure.ts";
 
-/** Each asks the executable that is being typed: `wherry __complete -- WORD...`, the last of them unfinished. */
+/** Each script calls the executable being typed as `wherry __complete -- WORD...`. The last word is incomplete. */
 const scripts: Readonly<Record<string, string>> = {
   bash: `# In ~/.bashrc: source <(wherry completion bash)
 _wherry() {
@@ -32,7 +32,7 @@ complete -c wherry -s f -l filename -r --force-files
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Print a script by which a shell completes commands, types and names")
+    .description("Print a shell completion script for commands, resource types and object names")
     .argument("[shell]", "bash, zsh or fish")
     .addHelpText("after", "\nExample:\n  source <(wherry completion bash)")
     .action(async (shell) => {
@@ -40,8 +40,8 @@ export function define(cli: Cli) {
       if (script === undefined)
         throw new UsageError(
           shell === undefined
-            ? "say for which shell: bash, zsh or fish"
-            : `there is no completion for "${shell}": only for bash, zsh and fish`,
+            ? "specify a shell: bash, zsh or fish"
+            : `unsupported shell "${shell}": use bash, zsh or fish`,
         );
       await cli.env.terminal.write(script);
     });

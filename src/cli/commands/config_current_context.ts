@@ -4,7 +4,7 @@ import { openKubeconfig } from "../kubeconfig_change.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Print the context in force")
+    .description("Print the current context")
     .addHelpText("after", "\nExample:\n  wherry config current-context")
     .action(async () => {
       const { file } = await openKubeconfig(cli);

@@ -5,8 +5,8 @@ import { didYouMean } from "../nearest.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Remove a context from the kubeconfig; its cluster and user stay")
-    .argument("<name>", "of the context")
+    .description("Delete a context from the kubeconfig, keeping its cluster and user entries")
+    .argument("<name>", "Context name")
     .addHelpText("after", "\nExample:\n  wherry config delete-context harbour")
     .action(async (name) => {
       const opened = await openKubeconfig(cli);

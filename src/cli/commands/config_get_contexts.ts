@@ -6,10 +6,10 @@ import { didYouMean } from "../nearest.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("List the contexts of the kubeconfig: cluster, user and namespace")
-    .argument("[name]", "only this one")
-    .option("--no-headers", "without the line of titles")
-    .addOption(new Option("-o, --output <format>", "name").choices(["name"] as const))
+    .description("List the contexts in the kubeconfig, with their cluster, user and namespace")
+    .argument("[name]", "Show only this context")
+    .option("--no-headers", "Do not print column headers")
+    .addOption(new Option("-o, --output <format>", "Output format").choices(["name"] as const))
     .addHelpText("after", "\nExample:\n  wherry config get-contexts")
     .action(async (wanted, { headers, output }) => {
       const file = inOrder((await openKubeconfig(cli)).file);

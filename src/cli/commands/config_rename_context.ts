@@ -5,9 +5,9 @@ import { didYouMean } from "../nearest.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Give a context of the kubeconfig another name")
-    .argument("<name>", "as it is")
-    .argument("<new-name>", "as it shall be")
+    .description("Rename a context in the kubeconfig")
+    .argument("<name>", "Current name")
+    .argument("<new-name>", "New name")
     .addHelpText("after", "\nExample:\n  wherry config rename-context wherry harbour")
     .action(async (name, newName) => {
       const opened = await openKubeconfig(cli);

@@ -5,11 +5,11 @@ import { type NamedContext, openKubeconfig, saveKubeconfig } from "../kubeconfig
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Change a context of the kubeconfig, or add one; --namespace is the one to work in from then on")
-    .argument("[name]", "of the context")
-    .option("--current", "the one in force")
-    .option("--cluster <name>", "a cluster of the kubeconfig")
-    .option("--user <name>", "a user of the kubeconfig")
+    .description("Create or modify a context in the kubeconfig; --namespace sets its default namespace")
+    .argument("[name]", "Context name")
+    .option("--current", "Modify the current context")
+    .option("--cluster <name>", "Cluster entry in the kubeconfig")
+    .option("--user <name>", "User entry in the kubeconfig")
     .addHelpText("after", "\nExample:\n  wherry config set-context --current --namespace=harbour")
     .action(async (given, { current, cluster, user }) => {
       if (given && current === true) throw new UsageError("you cannot specify both a context name and --current");

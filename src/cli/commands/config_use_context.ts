@@ -5,8 +5,8 @@ import { didYouMean } from "../nearest.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Put another context in force: another cluster, namespace or user")
-    .argument("<name>", "of the context")
+    .description("Switch to another context (a cluster, user and namespace)")
+    .argument("<name>", "Context name")
     .addHelpText("after", "\nExample:\n  wherry config use-context harbour")
     .action(async (name) => {
       const opened = await openKubeconfig(cli);

@@ -7,15 +7,15 @@ import { outputFormat } from "../output.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Print the kubeconfig in force, without tokens, keys and certificates")
-    .option("--minify", "only what the context in force needs")
-    .option("--raw", "with all that is secret")
-    .option("--flatten", "with the content of the files that it names")
-    .option("-o, --output <format>", "yaml, json, jsonpath=TEMPLATE, go-template=TEMPLATE", "yaml")
+    .description("Print the kubeconfig, with tokens, keys and certificates redacted")
+    .option("--minify", "Print only the entries that the current context uses")
+    .option("--raw", "Include tokens, keys and certificates")
+    .option("--flatten", "Embed the contents of referenced files")
+    .option("-o, --output <format>", "Output format: yaml, json, jsonpath=TEMPLATE or go-template=TEMPLATE", "yaml")
     .addHelpText("after", "\nExample:\n  wherry config view --minify -o jsonpath='{..namespace}'")
     .action(async ({ minify, raw, flatten, output }) => {
       const format = await outputFormat(cli, { output });
-      if (format.type !== "text") throw new UsageError(`a kubeconfig has no -o ${output}: say yaml or json`);
+      if (format.type !== "text") throw new UsageError(`config view does not support -o ${output}: use yaml or json`);
       const opened = await openKubeconfig(cli);
       let { file } = opened;
       if (cli.flags.context !== undefined) file = { ...file, "current-context": cli.flags.context };

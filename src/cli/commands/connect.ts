@@ -11,11 +11,9 @@ import { openSession } from "../session.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description(
-      "Bring the kubeconfig of a server to this machine by SSH, beside the contexts that are there, and put it in force",
-    )
-    .argument("<server>", "USER@HOST, as for ssh; root, or who may use sudo without a password")
-    .option("--name <name>", "of the context (the host's)")
+    .description("Fetch a server's kubeconfig over SSH, merge it into your kubeconfig, and switch to the new context")
+    .argument("<server>", "SSH destination as USER@HOST. The user must be root or have passwordless sudo")
+    .option("--name <name>", "Name of the context (default: the hostname)")
     .addHelpText("after", "\nExample:\n  wherry connect root@192.0.2.7")
     .action(async (target, { name = hostOf(target) }) => {
       const said = await textOf(
@@ -27,27 +25,27 @@ export function define(cli: Cli) {
       await cli.env.disk.makeDirectory(directoryOf(path));
       const text = goYaml(inOrder(changed.file));
       await cli.env.disk.writeFileAtomic(path, new TextEncoder().encode(text), { mode: 0o600 });
-      await cli.print(`Context "${name}" is in force, in ${path}.`);
+      await cli.print(`Switched to context "${name}", saved in ${path}.`);
       try {
         const { api } = await openSession(
           cli.env,
-          { kubeconfig: path, context: name, requestTimeoutMs: patienceMs },
+          { kubeconfig: path, context: name, requestTimeoutMs: timeoutMs },
           () => undefined,
         );
         await api.json({ method: "GET", path: "/version" });
       } catch (error) {
         throw new Error(
-          `${changed.server} does not answer from here: ${describeError(error)}\nIs a firewall between? ssh -N -L 6443:127.0.0.1:6443 ${target} and --server https://127.0.0.1:6443 go around it`,
+          `cannot reach ${changed.server} from this host: ${describeError(error)}\nIf a firewall blocks the port, open a tunnel with "ssh -N -L 6443:127.0.0.1:6443 ${target}" and use --server https://127.0.0.1:6443`,
         );
       }
-      await cli.print("It answers. Try: wherry get nodes");
+      await cli.print("The API server is reachable. Try: wherry get nodes");
     });
 }
 
-const patienceMs = 10_000;
+const timeoutMs = 10_000;
 
 function hostOf(target: string): string {
   const host = target.slice(target.lastIndexOf("@") + 1);
   if (host !== "") return host;
-  throw new UsageError(`"${target}" is no server: want USER@HOST`);
+  throw new UsageError(`"${target}" is not a valid server: use USER@HOST`);
 }

@@ -6,7 +6,7 @@ const Given = z.object({ code: z.string(), address: z.string() });
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Print a link that opens the console in a browser, signed in as you. It is good once, for two minutes")
+    .description("Print a link that signs you in to the web console. The link works once and expires after two minutes")
     .addHelpText("after", "\nExample:\n  wherry console")
     .action(async () => {
       const { api } = await cli.session();

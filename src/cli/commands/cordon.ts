@@ -5,8 +5,8 @@ import { dryRunOption, selectorOption } from "../flags.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Let no new pods come to nodes")
-    .argument("[node...]")
+    .description("Mark nodes as unschedulable, so that they get no new pods")
+    .argument("[node...]", "Node names")
     .addOption(selectorOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry cordon boat")

@@ -133,7 +133,7 @@ describe("cp", () => {
   test("of a container without tar it says so, and nothing of an archive", async () => {
     const { files: localFiles, written } = machine();
     const said =
-      "command terminated with exit code 126\nerror: wherry cp needs the program tar in the container, and this one has none\n";
+      "command terminated with exit code 126\nerror: wherry cp requires tar in the container, but this container does not have it\n";
     for (const words of [
       ["web:/srv", "boat"],
       ["log", "web:/srv"],

@@ -7,9 +7,9 @@ import { ExitWith, UsageError } from "../failure.ts";
 import { absolutePath, baseName, directoryOf } from "../path.ts";
 import { type StreamFlags, streamPod } from "../pod_stream.ts";
 
-interface Place {
+interface Location {
   readonly namespace: string | undefined;
-  /** Undefined: this machine. */
+  /** Undefined for a local path. */
   readonly pod: string | undefined;
   readonly path: string;
 }
@@ -22,16 +22,16 @@ interface Flags {
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Copy files and folders into and out of containers, which need a tar for it")
-    .argument("[from]", "PATH, POD:PATH or NAMESPACE/POD:PATH")
-    .argument("[to]", "the other side")
-    .option("-c, --container <name>", "the container (the first)")
-    .option("--no-preserve", "without modes and owners")
+    .description("Copy files and directories to and from a container. The container must have tar")
+    .argument("[from]", "Source: PATH, POD:PATH or NAMESPACE/POD:PATH")
+    .argument("[to]", "Destination, in the same format. Exactly one of the two must be in a pod")
+    .option("-c, --container <name>", "Container name (default: the first container)")
+    .option("--no-preserve", "Do not preserve permissions and ownership when copying into a container")
     .addHelpText("after", "\nExample:\n  wherry cp web:/etc/nginx/nginx.conf nginx.conf")
     .action(async (source, destination, flags) => {
       if (source === undefined || destination === undefined)
         throw new UsageError("source and destination are required");
-      const [from, to] = [parsePlace(source), parsePlace(destination)];
+      const [from, to] = [parseLocation(source), parseLocation(destination)];
       if (from.path === "" || to.path === "") throw new UsageError("filepath can not be empty");
       if (from.pod === undefined && to.pod === undefined)
         throw new UsageError("one of src or dest must be a remote file specification");
@@ -42,7 +42,7 @@ export function define(cli: Cli) {
     });
 }
 
-function parsePlace(text: string): Place {
+function parseLocation(text: string): Location {
   const colon = text.indexOf(":");
   if (colon < 0) return { namespace: undefined, pod: undefined, path: text };
   const [first = "", second, ...more] = text.slice(0, colon).split("/");
@@ -54,21 +54,21 @@ function parsePlace(text: string): Place {
   return { namespace: second === undefined ? undefined : first, pod, path: text.slice(colon + 1) };
 }
 
-type PodPlace = Place & { readonly pod: string };
+type PodLocation = Location & { readonly pod: string };
 
-async function copyIn(cli: Cli, source: string, { namespace, pod, path }: PodPlace, flags: Flags): Promise<void> {
+async function copyIn(cli: Cli, source: string, { namespace, pod, path }: PodLocation, flags: Flags): Promise<void> {
   const { files, terminal, workingDirectory } = cli.env;
   const from = absolutePath(workingDirectory, source);
   if ((await files.kindOf(from)) === undefined) throw new Error(`${source} doesn't exist in local filesystem`);
   const where = { container: flags.container, namespace };
-  const isFolder = await streamPod(cli, "exec", pod, { ...where, quiet: true }, ["test", "-d", path]).then(
+  const isDirectory = await streamPod(cli, "exec", pod, { ...where, quiet: true }, ["test", "-d", path]).then(
     () => true,
     (error: unknown) => {
       if (error instanceof ExitWith) return false;
       throw error;
     },
   );
-  const to = isFolder ? `${path.replace(/\/+$/, "")}/${baseName(from)}` : path.replace(/(?<=.)\/+$/, "");
+  const to = isDirectory ? `${path.replace(/\/+$/, "")}/${baseName(from)}` : path.replace(/(?<=.)\/+$/, "");
   let failure: unknown;
   async function* archive(): AsyncGenerator<Uint8Array> {
     try {
@@ -81,7 +81,7 @@ async function copyIn(cli: Cli, source: string, { namespace, pod, path }: PodPla
           yield chunk.subarray(0, left);
           left -= Math.min(left, chunk.length);
         }
-        if (left > 0) throw new Error(`${source} became shorter while it was read`);
+        if (left > 0) throw new Error(`${source} shrank while it was being read`);
         yield tarPadding(entry.size);
       }
       yield tarEnd;
@@ -99,7 +99,12 @@ async function copyIn(cli: Cli, source: string, { namespace, pod, path }: PodPla
   if (failure !== undefined) throw failure;
 }
 
-async function copyOut(cli: Cli, { namespace, pod, path }: PodPlace, destination: string, flags: Flags): Promise<void> {
+async function copyOut(
+  cli: Cli,
+  { namespace, pod, path }: PodLocation,
+  destination: string,
+  flags: Flags,
+): Promise<void> {
   const { terminal } = cli.env;
   const archive = new TransformStream<Uint8Array, Uint8Array>();
   const writer = archive.writable.getWriter();
@@ -131,7 +136,7 @@ async function runTar(
     await streamPod(cli, "exec", pod, flags, words, terminal);
   } catch (error) {
     if (error instanceof ExitWith && (error.code === 126 || error.code === 127))
-      await cli.warn("error: wherry cp needs the program tar in the container, and this one has none");
+      await cli.warn("error: wherry cp requires tar in the container, but this container does not have it");
     throw error;
   }
 }

@@ -7,9 +7,9 @@ import { eachManifest, errorWhen } from "../manifests.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Create objects from files, or one from flags by a command of its own")
-    .option("-f, --filename <file>", "a file, a folder, a URL or - (standard input)", collect)
-    .option("-R, --recursive", "folders with all that is below them")
+    .description("Create objects from manifests, or use a subcommand to create one from flags")
+    .option("-f, --filename <file>", "Manifest file, directory or URL, or - for standard input", collect)
+    .option("-R, --recursive", "Read the directories given with -f recursively")
     .addOption(outputOption)
     .addOption(dryRunOption)
     .addOption(validateOption)
@@ -17,7 +17,7 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry create -f pod.yaml\n  wherry create deployment web --image=nginx")
     .action(async ({ filename, recursive, output, dryRun, validate = "Strict" }) => {
       if (filename === undefined)
-        throw new UsageError("wherry create wants -f FILE, or what to create: wherry create --help lists it");
+        throw new UsageError("wherry create requires -f FILE or a subcommand: see wherry create --help");
       await eachManifest(cli, { filename, recursive }, errorWhen("creating"), async ({ kind, object }) => {
         await createObject(cli, kind, object, { output, dryRun }, { fieldValidation: validate, fromFile: true });
       });

@@ -9,13 +9,16 @@ import { labelPairs } from "../pairs.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Create a ClusterRole: what may be done, everywhere or where a binding says")
-    .argument("<name>")
-    .option("--verb <verbs>", "get, list, watch, create, update, patch, delete ..., or *", collect)
-    .option("--resource <types>", "of what: pods, deployments.apps, deployments/scale", collect)
-    .option("--resource-name <names>", "only these", collect)
-    .option("--non-resource-url <paths>", "of paths instead: /metrics, /logs/*", collect)
-    .option("--aggregation-rule <labels>", "the rules of all ClusterRoles with these labels instead")
+    .description("Create a ClusterRole: RBAC permissions that can be granted cluster-wide or in a namespace")
+    .argument("<name>", "Name of the new object")
+    .option("--verb <verbs>", "Verbs to allow: get, list, watch, create, update, patch, delete ..., or *", collect)
+    .option("--resource <types>", "Resource types, such as pods, deployments.apps or deployments/scale", collect)
+    .option("--resource-name <names>", "Limit the rule to objects with these names", collect)
+    .option("--non-resource-url <paths>", "Non-resource URL paths to allow, such as /metrics or /logs/*", collect)
+    .option(
+      "--aggregation-rule <labels>",
+      "Aggregate the rules of all ClusterRoles with these labels, instead of listing rules",
+    )
     .addOption(outputOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry create clusterrole reader --verb=get,list --resource=nodes")

@@ -7,12 +7,12 @@ import { collect, dryRunOption, outputOption } from "../flags.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Give people, groups and programs a role in the whole cluster")
-    .argument("<name>")
-    .requiredOption("--clusterrole <name>", "such as view, edit or cluster-admin")
-    .option("--user <name>", "who", collect)
-    .option("--group <name>", "every member", collect)
-    .option("--serviceaccount <account>", "NAMESPACE:NAME", collect)
+    .description("Grant a ClusterRole to users, groups or ServiceAccounts across the cluster")
+    .argument("<name>", "Name of the new object")
+    .requiredOption("--clusterrole <name>", "ClusterRole to grant, such as view, edit or cluster-admin")
+    .option("--user <name>", "User to bind; may be repeated", collect)
+    .option("--group <name>", "Group to bind; may be repeated", collect)
+    .option("--serviceaccount <account>", "ServiceAccount to bind, as NAMESPACE:NAME; may be repeated", collect)
     .addOption(outputOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry create clusterrolebinding staff --clusterrole=view --group=staff")

@@ -8,10 +8,10 @@ import { base64, valuesFrom } from "../pairs.ts";
 export function define(cli: Cli) {
   return new Command()
     .description("Create a ConfigMap")
-    .argument("<name>")
-    .option("--from-literal <key=value>", "a key and its value", collect)
-    .option("--from-file <[key=]file>", "a file, or each file of a folder", collect)
-    .option("--from-env-file <file>", "lines of KEY=VALUE", collect)
+    .argument("<name>", "Name of the new object")
+    .option("--from-literal <key=value>", "Add a key with a literal value; may be repeated", collect)
+    .option("--from-file <[key=]file>", "Add a file, or every file in a directory; may be repeated", collect)
+    .option("--from-env-file <file>", "Add the KEY=VALUE lines of a file; may be repeated", collect)
     .addOption(outputOption)
     .addOption(dryRunOption)
     .addHelpText(

@@ -6,12 +6,12 @@ import { dryRunOption, outputOption } from "../flags.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Create a CronJob of an image")
-    .argument("<name>")
-    .argument("[command...]", 'after "--"')
-    .requiredOption("--image <image>", "what it runs")
-    .requiredOption("--schedule <schedule>", 'when, as cron writes it: "0 2 * * *"')
-    .option("--restart <policy>", "OnFailure or Never", "OnFailure")
+    .description("Create a CronJob that runs an image on a schedule")
+    .argument("<name>", "Name of the new object")
+    .argument("[command...]", 'Command to run in the container, after "--"')
+    .requiredOption("--image <image>", "Container image to run")
+    .requiredOption("--schedule <schedule>", 'Schedule in cron format, such as "0 2 * * *"')
+    .option("--restart <policy>", "Restart policy: OnFailure or Never", "OnFailure")
     .addOption(outputOption)
     .addOption(dryRunOption)
     .addHelpText("after", '\nExample:\n  wherry create cronjob backup --image=busybox --schedule="0 2 * * *" -- date')

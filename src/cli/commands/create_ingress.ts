@@ -10,12 +10,16 @@ type IngressTls = NonNullable<IngressSpec["tls"]>[number];
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Create an Ingress: which requests from outside go to which Service")
-    .argument("<name>")
-    .option("--rule <rule>", "HOST/PATH=SERVICE:PORT[,tls[=SECRET]]; a path that ends in * is a prefix", collect)
-    .option("--default-backend <service>", "SERVICE:PORT for all other requests")
-    .option("--class <name>", "the IngressClass, which says who serves it")
-    .option("--annotation <pair>", "KEY=VALUE, for who serves it", collect)
+    .description("Create an Ingress that routes external HTTP requests to Services")
+    .argument("<name>", "Name of the new object")
+    .option(
+      "--rule <rule>",
+      "HOST/PATH=SERVICE:PORT[,tls[=SECRET]]; a path that ends in * matches as a prefix",
+      collect,
+    )
+    .option("--default-backend <service>", "SERVICE:PORT for requests that match no rule")
+    .option("--class <name>", "IngressClass, which selects the ingress controller")
+    .option("--annotation <pair>", "Annotation for the ingress controller, as KEY=VALUE; may be repeated", collect)
     .addOption(outputOption)
     .addOption(dryRunOption)
     .addHelpText("after", '\nExample:\n  wherry create ingress web --rule="example.com/*=web:80,tls=web-cert"')
@@ -43,7 +47,7 @@ export function define(cli: Cli) {
     });
 }
 
-/** One rule for each host, and one certificate for all hosts that name it, each in the order of its first mention. */
+/** Builds one rule per host and one TLS entry per Secret, each in order of first appearance. */
 function partsOf(texts: readonly string[]): Pick<IngressSpec, "rules" | "tls"> {
   const rules = new Map<string, IngressRule>();
   const tls = new Map<string, IngressTls>();

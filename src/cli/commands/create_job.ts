@@ -9,11 +9,11 @@ import { readObject } from "../object.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Create a Job of an image, or now the one that a CronJob would create later")
-    .argument("<name>")
-    .argument("[command...]", 'after "--"')
-    .option("--image <image>", "what it runs")
-    .option("--from <cronjob>", "cronjob/NAME")
+    .description("Create a Job from an image, or run a CronJob now")
+    .argument("<name>", "Name of the new object")
+    .argument("[command...]", 'Command to run in the container, after "--"')
+    .option("--image <image>", "Container image to run")
+    .option("--from <cronjob>", "CronJob to create the Job from, as cronjob/NAME")
     .addOption(outputOption)
     .addOption(dryRunOption)
     .addHelpText(
@@ -34,7 +34,7 @@ export function define(cli: Cli) {
     });
 }
 
-/** What the CronJob's controller would make, marked as made by hand. */
+/** The Job that the CronJob controller would create, annotated as manually created. */
 async function instanceOf(cli: Cli, from: string, name: string) {
   const [type = "", source = ""] = from.split("/");
   if (cli.kinds.byWord(type) !== cronJobKind || source === "")

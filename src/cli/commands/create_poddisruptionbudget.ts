@@ -8,11 +8,11 @@ import { dryRunOption, outputOption } from "../flags.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Create a PodDisruptionBudget: how many pods of a kind must stay when nodes are emptied")
-    .argument("<name>")
-    .requiredOption("--selector <labels>", "the pods that are meant: app=web")
-    .option("--min-available <number>", 'how many must stay, or which part: "50%"')
-    .option("--max-unavailable <number>", "how many may be away at once, or which part")
+    .description("Create a PodDisruptionBudget, which limits how many pods a drain may evict at once")
+    .argument("<name>", "Name of the new object")
+    .requiredOption("--selector <labels>", "Label selector for the pods, such as app=web")
+    .option("--min-available <number>", 'Number or percentage ("50%") of pods that must stay available')
+    .option("--max-unavailable <number>", "Number or percentage of pods that may be unavailable at once")
     .addOption(outputOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry create pdb web --selector=app=web --min-available=1")

@@ -6,17 +6,19 @@ import { dryRunOption, outputOption } from "../flags.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Create a PriorityClass: which pods come first where there is not room for all")
-    .argument("<name>")
+    .description("Create a PriorityClass, which decides which pods run when resources are short")
+    .argument("<name>", "Name of the new object")
     .addOption(
-      new Option("--value <number>", "the higher the more important").default(0).argParser((text): number => {
-        if (/^-?\d+$/.test(text)) return Number(text);
-        throw new InvalidArgumentError("It must be a whole number.");
-      }),
+      new Option("--value <number>", "Priority; a higher value is more important")
+        .default(0)
+        .argParser((text): number => {
+          if (/^-?\d+$/.test(text)) return Number(text);
+          throw new InvalidArgumentError("It must be a whole number.");
+        }),
     )
-    .option("--description <text>", "whom it is for")
-    .option("--global-default", "pods that name no class get this one")
-    .option("--preemption-policy <policy>", "Never, or PreemptLowerPriority", "PreemptLowerPriority")
+    .option("--description <text>", "Description of when to use this class")
+    .option("--global-default", "Use this class for pods that specify no priority class")
+    .option("--preemption-policy <policy>", "Preemption policy: Never or PreemptLowerPriority", "PreemptLowerPriority")
     .addOption(outputOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry create priorityclass urgent --value=1000")

@@ -8,10 +8,13 @@ import { dryRunOption, outputOption } from "../flags.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Create a ResourceQuota: how much all objects of the namespace may take together")
-    .argument("<name>")
-    .option("--hard <limits>", "cpu=4,memory=8Gi,pods=20,services=5")
-    .option("--scopes <scopes>", "only of pods that are BestEffort, NotBestEffort, Terminating or NotTerminating")
+    .description("Create a ResourceQuota, which limits the total resource use of a namespace")
+    .argument("<name>", "Name of the new object")
+    .option("--hard <limits>", "Limits, such as cpu=4,memory=8Gi,pods=20,services=5")
+    .option(
+      "--scopes <scopes>",
+      "Apply the quota only to pods that are BestEffort, NotBestEffort, Terminating or NotTerminating",
+    )
     .addOption(outputOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry create quota small --hard=cpu=1,memory=1Gi,pods=10")
@@ -31,7 +34,7 @@ function limitsOf(text: string): Record<string, string> {
       if (resource === "" || amount === undefined || more.length > 0)
         throw new UsageError(`Invalid argument syntax ${pair}, expected <resource>=<value>`);
       if (tryParseQuantity(amount) === undefined)
-        throw new UsageError(`"${amount}" is no quantity for ${resource}: write 2, 500m or 1Gi`);
+        throw new UsageError(`"${amount}" is not a valid quantity for ${resource}: use a value such as 2, 500m or 1Gi`);
       return [resource, canonicalQuantity(amount)];
     }),
   );

@@ -7,11 +7,11 @@ import { collect, dryRunOption, outputOption } from "../flags.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Create a Role: what may be done in the namespace")
-    .argument("<name>")
-    .option("--verb <verbs>", "get, list, watch, create, update, patch, delete ..., or *", collect)
-    .option("--resource <types>", "of what: pods, deployments.apps, deployments/scale", collect)
-    .option("--resource-name <names>", "only these", collect)
+    .description("Create a Role: RBAC permissions within a namespace")
+    .argument("<name>", "Name of the new object")
+    .option("--verb <verbs>", "Verbs to allow: get, list, watch, create, update, patch, delete ..., or *", collect)
+    .option("--resource <types>", "Resource types, such as pods, deployments.apps or deployments/scale", collect)
+    .option("--resource-name <names>", "Limit the rule to objects with these names", collect)
     .addOption(outputOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry create role reader --verb=get,list --resource=pods")

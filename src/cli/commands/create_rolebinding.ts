@@ -8,13 +8,13 @@ import { collect, dryRunOption, outputOption } from "../flags.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Give people, groups and programs a role in the namespace")
-    .argument("<name>")
-    .option("--clusterrole <name>", "a ClusterRole, such as view, edit or admin")
-    .option("--role <name>", "or a Role of the namespace")
-    .option("--user <name>", "who", collect)
-    .option("--group <name>", "every member", collect)
-    .option("--serviceaccount <account>", "NAMESPACE:NAME", collect)
+    .description("Grant a Role or ClusterRole to users, groups or ServiceAccounts in a namespace")
+    .argument("<name>", "Name of the new object")
+    .option("--clusterrole <name>", "ClusterRole to grant, such as view, edit or admin")
+    .option("--role <name>", "Role in the namespace to grant, instead of a ClusterRole")
+    .option("--user <name>", "User to bind; may be repeated", collect)
+    .option("--group <name>", "Group to bind; may be repeated", collect)
+    .option("--serviceaccount <account>", "ServiceAccount to bind, as NAMESPACE:NAME; may be repeated", collect)
     .addOption(outputOption)
     .addOption(dryRunOption)
     .addHelpText(

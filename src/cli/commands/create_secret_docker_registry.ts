@@ -7,12 +7,12 @@ import { base64 } from "../pairs.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Create a Secret by which images are pulled from a registry (imagePullSecrets)")
-    .argument("<name>")
-    .option("--docker-server <server>", "the registry", "https://index.docker.io/v1/")
-    .requiredOption("--docker-username <name>", "who asks the registry")
-    .requiredOption("--docker-password <password>", "the password or token")
-    .option("--docker-email <address>", "an address, for registries that want one")
+    .description("Create a Secret with credentials for a private registry (imagePullSecrets)")
+    .argument("<name>", "Name of the new object")
+    .option("--docker-server <server>", "Registry address", "https://index.docker.io/v1/")
+    .requiredOption("--docker-username <name>", "Registry username")
+    .requiredOption("--docker-password <password>", "Registry password or token")
+    .option("--docker-email <address>", "Email address, if the registry requires one")
     .addOption(outputOption)
     .addOption(dryRunOption)
     .addHelpText(

@@ -10,10 +10,10 @@ import { absolutePath } from "../path.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Create a Secret of a certificate and its key")
-    .argument("<name>")
-    .requiredOption("--cert <file>", "the certificate, PEM")
-    .requiredOption("--key <file>", "its private key, PEM")
+    .description("Create a TLS Secret from a certificate and its private key")
+    .argument("<name>", "Name of the new object")
+    .requiredOption("--cert <file>", "Certificate file in PEM format")
+    .requiredOption("--key <file>", "Private key file in PEM format")
     .addOption(outputOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry create secret tls harbour --cert=harbour.crt --key=harbour.key")
@@ -21,7 +21,7 @@ export function define(cli: Cli) {
       const pem = async (file: string, word: RegExp): Promise<string> => {
         const bytes = await readNamedFile(cli.env.disk, absolutePath(cli.env.workingDirectory, file));
         if (word.test(new TextDecoder().decode(bytes))) return base64(bytes);
-        throw new UsageError(`${file} is not PEM: a line ${word.source} is missing`);
+        throw new UsageError(`${file} is not in PEM format: no line matches ${word.source}`);
       };
       const data = {
         "tls.crt": await pem(cert, /-----BEGIN CERTIFICATE-----/),

@@ -8,10 +8,14 @@ import { tcpPort } from "../service_ports.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Create a Service with a virtual IP, for pods labelled app=NAME")
-    .argument("<name>")
-    .option("--tcp <port[:target]>", "a port, and the pods' one", collect)
-    .option("--clusterip <ip>", 'the virtual IP, or "None" for a headless Service')
+    .description("Create a ClusterIP Service for pods labelled app=NAME")
+    .argument("<name>", "Name of the new object")
+    .option(
+      "--tcp <port[:target]>",
+      "Service port, and optionally the target port on the pods; may be repeated",
+      collect,
+    )
+    .option("--clusterip <ip>", 'Cluster IP, or "None" for a headless Service')
     .addOption(outputOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry create service clusterip web --tcp=8080:80")

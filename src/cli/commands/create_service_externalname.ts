@@ -7,10 +7,10 @@ import { tcpPort } from "../service_ports.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Create a Service that stands for a name outside of the cluster")
-    .argument("<name>")
-    .requiredOption("--external-name <host>", "the name outside")
-    .option("--tcp <port[:target]>", "a port, and the one outside", collect)
+    .description("Create an ExternalName Service: a DNS alias for a host outside the cluster")
+    .argument("<name>", "Name of the new object")
+    .requiredOption("--external-name <host>", "External DNS name")
+    .option("--tcp <port[:target]>", "Service port, and optionally the external port; may be repeated", collect)
     .addOption(outputOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry create service externalname db --external-name=db.example.com")

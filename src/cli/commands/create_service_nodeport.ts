@@ -8,10 +8,14 @@ import { tcpPort } from "../service_ports.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Create a Service on a port of each node, for pods labelled app=NAME")
-    .argument("<name>")
-    .option("--tcp <port[:target]>", "a port, and the pods' one", collect)
-    .option("--node-port <port>", "the port of the nodes; else a free one is taken", wholeNumber)
+    .description("Create a NodePort Service, reachable on every node, for pods labelled app=NAME")
+    .argument("<name>", "Name of the new object")
+    .option(
+      "--tcp <port[:target]>",
+      "Service port, and optionally the target port on the pods; may be repeated",
+      collect,
+    )
+    .option("--node-port <port>", "Port to open on every node (default: a free port)", wholeNumber)
     .addOption(outputOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry create service nodeport web --tcp=80 --node-port=30080")

@@ -7,7 +7,7 @@ import { dryRunOption, outputOption } from "../flags.ts";
 export function define(cli: Cli) {
   return new Command()
     .description("Create a ServiceAccount")
-    .argument("<name>")
+    .argument("<name>", "Name of the new object")
     .addOption(outputOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry create serviceaccount robot")

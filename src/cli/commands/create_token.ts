@@ -8,10 +8,10 @@ import { outputFormat } from "../output.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Print a token by which a program speaks as a ServiceAccount")
-    .argument("<account>")
-    .option("--duration <duration>", "how long it is good (1h)", durationMs)
-    .option("--audience <audience>", "for whom, where it is not this API", collect)
+    .description("Create and print an authentication token for a ServiceAccount")
+    .argument("<account>", "ServiceAccount name")
+    .option("--duration <duration>", "How long the token is valid (default: 1h)", durationMs)
+    .option("--audience <audience>", "Audience of the token; may be repeated (default: this API server)", collect)
     .addOption(outputOption)
     .addHelpText("after", "\nExample:\n  wherry create token deploy --duration=24h")
     .action(async (name, flags) => {
@@ -26,7 +26,8 @@ export function define(cli: Cli) {
       const answer = anyObject(await api.json({ method: "POST", path, body }));
       if (format.type === "text") return cli.env.terminal.write(await format.text(answer));
       const { status } = answer;
-      if (!isRecord(status) || typeof status.token !== "string") throw new Error("the server has made no token");
+      if (!isRecord(status) || typeof status.token !== "string")
+        throw new Error("the server's response contains no token");
       return cli.print(status.token);
     });
 }

@@ -69,7 +69,7 @@ describe("debug", () => {
     const told = async (...words: string[]) => (await wherry(["debug", ...words], { answer })).err;
     expect(await told()).toContain("NAME or TYPE/NAME is required");
     expect(await told("web")).toContain("you must specify --image");
-    expect(await told("web", "--image=x", "-c", "nginx")).toContain('has a container "nginx" already');
+    expect(await told("web", "--image=x", "-c", "nginx")).toContain('already has a container "nginx"');
     expect(await told("web", "--image=x", "--target=db")).toContain('no container "db" for --target; it has nginx');
   });
 });

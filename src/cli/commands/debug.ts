@@ -15,7 +15,7 @@ import { usableTty } from "../usable_tty.ts";
 
 const profileNames = ["legacy", "general", "baseline", "restricted", "netadmin", "sysadmin"] as const;
 type Profile = (typeof profileNames)[number];
-/** What the container may do, by kubectl's names for it. */
+/** The security context of each debug profile. The profile names are kubectl's. */
 const profiles: Readonly<Record<Profile, object | undefined>> = {
   legacy: undefined,
   general: { capabilities: { add: ["SYS_PTRACE"] } },
@@ -32,18 +32,22 @@ const profiles: Readonly<Record<Profile, object | undefined>> = {
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Look into a running pod by a further container in it, or into a node by a pod that sees all of it")
-    .argument("[target]", "a pod, TYPE/NAME such as deployment/web, or node/NAME")
-    .argument("[command...]", 'after "--"')
-    .option("--image <image>", "the container's image, with the tools that are wanted")
-    .option("-c, --container <name>", "the container's name")
-    .option("--target <name>", "see the processes of this container of the pod")
-    .option("--env <name=value>", "an environment variable; may be given more than once", collect)
-    .addOption(new Option("--profile <name>", "what it may do").choices(profileNames).default("general" as Profile))
-    .option("-i, --stdin", "keep standard input open, and attach to the container")
-    .option("-t, --tty", "with a terminal")
-    .option("--attach", "attach to the container once it runs")
-    .option("-q, --quiet", "no word about what is done")
+    .description("Debug a running pod with an ephemeral container, or a node with a pod that has access to the host")
+    .argument("[target]", "Pod name, TYPE/NAME such as deployment/web, or node/NAME")
+    .argument("[command...]", 'Command to run in the container, after "--"')
+    .option("--image <image>", "Image of the debug container, with the tools you need")
+    .option("-c, --container <name>", "Name of the debug container (default: debugger)")
+    .option("--target <name>", "Share the process namespace of this container in the pod")
+    .option("--env <name=value>", "Set an environment variable; may be repeated", collect)
+    .addOption(
+      new Option("--profile <name>", "Security profile of the debug container")
+        .choices(profileNames)
+        .default("general" as Profile),
+    )
+    .option("-i, --stdin", "Keep standard input open and attach to the container")
+    .option("-t, --tty", "Allocate a terminal (TTY)")
+    .option("--attach", "Attach to the container once it is running")
+    .option("-q, --quiet", "Do not print progress messages")
     .addHelpText(
       "after",
       "\nExample:\n  wherry debug -it web --image=busybox --target=nginx\n  wherry debug -it node/boat --image=busybox",
@@ -94,7 +98,9 @@ async function debugPod(
       `the pod ${pod.metadata.name} has no container "${of}" for --target; it has ${containers.map(({ name }) => name).join(", ")}`,
     );
   if (named !== undefined && taken.has(named))
-    throw new UsageError(`the pod ${pod.metadata.name} has a container "${named}" already: choose another name by -c`);
+    throw new UsageError(
+      `the pod ${pod.metadata.name} already has a container "${named}": choose another name with -c`,
+    );
   let name = named ?? "debugger";
   for (let number = 2; named === undefined && taken.has(name); number++) name = `debugger-${number}`;
   if (named === undefined) await say(`Defaulting debug container name to ${name}.`);

@@ -21,25 +21,33 @@ import { gone } from "../until_object.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Delete objects by name, from files, by label, or all of a type")
+    .description("Delete objects by name, manifest, label or type")
     .argument("[target...]", "TYPE NAME... or TYPE/NAME...")
-    .option("-f, --filename <file>", "objects named in a file, a folder, a URL or - (standard input)", collect)
-    .option("-R, --recursive", "folders with all that is below them")
+    .option(
+      "-f, --filename <file>",
+      "Select the objects listed in a file, directory or URL, or - for standard input",
+      collect,
+    )
+    .option("-R, --recursive", "Read the directories given with -f recursively")
     .addOption(selectorOption)
     .addOption(fieldSelectorOption)
     .addOption(allNamespacesOption)
-    .option("--all", "every object of the type in the namespace")
-    .option("--volumes", "of a compose file: its volumes too, without asking")
+    .option("--all", "Select all objects of this type in the namespace")
+    .option("--volumes", "For a Compose file, also delete its volumes, without asking for confirmation")
     .addOption(new Option("--no-volumes").hideHelp())
-    .option("--force", "at once, without waiting for the containers to end; with --grace-period=0")
-    .option("--grace-period <seconds>", "how long the containers may take to end (what the pod says)", wholeNumber, -1)
-    .option("--now", "the same as --grace-period=1")
-    .option("--ignore-not-found", "an absent object is no error")
+    .option("--force", "Delete immediately, without waiting for containers to stop; implies --grace-period=0")
+    .addOption(
+      new Option("--grace-period <seconds>", "Time that containers get to shut down")
+        .argParser(wholeNumber)
+        .default(-1, "the pod's own grace period"),
+    )
+    .option("--now", "Same as --grace-period=1")
+    .option("--ignore-not-found", "Do not fail if an object does not exist")
     .addOption(cascadeOption)
-    .option("--no-wait", "do not wait until the objects are gone")
+    .option("--no-wait", "Do not wait until the objects are deleted")
     .addOption(new Option("--wait").hideHelp())
-    .option("--timeout <duration>", "how long to wait (for ever)", durationMs, 0)
-    .addOption(new Option("-o, --output <format>", "name").choices(["name"]))
+    .addOption(new Option("--timeout <duration>", "How long to wait").argParser(durationMs).default(0, "no limit"))
+    .addOption(new Option("-o, --output <format>", "Output format").choices(["name"]))
     .addOption(dryRunOption)
     .addOption(kustomizeOption)
     .addHelpText("after", "\nExample:\n  wherry delete deployment,service web")
@@ -49,7 +57,7 @@ export function define(cli: Cli) {
         throw new UsageError("--now and --grace-period cannot be specified together");
       if (flags.gracePeriod === 0 && force !== true)
         throw new UsageError(
-          "--grace-period=0 wants --force too: the containers may still run when the object is gone",
+          "--grace-period=0 requires --force, because containers may keep running after the object is deleted",
         );
       if (force === true && flags.gracePeriod > 0)
         throw new UsageError("--force and --grace-period greater than 0 cannot be specified together");

@@ -11,10 +11,10 @@ import { type ChosenObject, chosenObjects } from "../selection.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("One object's story, with its events; without a name each object of the type")
+    .description("Show the details and events of an object, or of all objects of a type")
     .argument("[target...]", "TYPE [NAME...] or TYPE/NAME...")
-    .option("-f, --filename <file>", "objects named in a file", collect)
-    .option("-R, --recursive", "folders with all that is below them")
+    .option("-f, --filename <file>", "Select the objects listed in this file", collect)
+    .option("-R, --recursive", "Read the directories given with -f recursively")
     .addOption(allNamespacesOption)
     .addOption(selectorOption)
     .addHelpText("after", "\nExample:\n  wherry describe pod web")
@@ -56,7 +56,7 @@ export function define(cli: Cli) {
     });
 }
 
-/** A name that is no object's may be the start of some objects' names: kubectl describes those. */
+/** If no object has exactly this name, returns the objects whose names start with it, as kubectl does. */
 async function matching(cli: Cli, target: ChosenObject): Promise<readonly ChosenObject[]> {
   const { api } = await cli.session();
   const { items } = await readAnyList(api, target.kind, target.namespace, {

@@ -14,18 +14,18 @@ import { type AnyObject, anyObject, findObject, isRecord, withoutManagedFields }
 export function define(cli: Cli) {
   return new Command()
     .description(
-      "Show what apply would change, by diff -u or KUBECTL_EXTERNAL_DIFF. Exit code 1: something, 0: nothing",
+      "Show what apply would change, using diff -u or KUBECTL_EXTERNAL_DIFF. Exits with 1 if there are differences, 0 if there are none",
     )
-    .option("-f, --filename <file>", "a file, a folder, a URL or - (standard input)", collect)
-    .option("-R, --recursive", "folders with all that is below them")
-    .option("--server-side", "what apply --server-side would change")
-    .option("--force-conflicts", "with --server-side: take fields that others own")
-    .option("--show-managed-fields", "with who owns what")
-    .addOption(new Option("--field-manager <name>", "who would own what is applied"))
+    .option("-f, --filename <file>", "Manifest file, directory or URL, or - for standard input", collect)
+    .option("-R, --recursive", "Read the directories given with -f recursively")
+    .option("--server-side", "Show what apply --server-side would change")
+    .option("--force-conflicts", "With --server-side, take ownership of fields that other managers own")
+    .option("--show-managed-fields", "Include metadata.managedFields")
+    .addOption(new Option("--field-manager <name>", "Field manager that would own the applied fields"))
     .addOption(kustomizeOption)
     .addHelpText("after", "\nExample:\n  wherry diff -f web.yaml")
     .action(async ({ filename, recursive, ...flags }) => {
-      if (filename === undefined) throw new UsageError("wherry diff wants -f FILE (or - for standard input)");
+      if (filename === undefined) throw new UsageError("wherry diff requires -f FILE (or - for standard input)");
       const code = await compare(cli, filename, recursive === true, flags).catch(async (error: unknown) => {
         await cli.warn(failureText(error));
         // 1 says that there are differences.
@@ -60,7 +60,7 @@ async function compare(cli: Cli, filename: readonly string[], recursive: boolean
   return cli.env.comparer.compare(cli.env.environment.KUBECTL_EXTERNAL_DIFF || "diff -u -N", live, merged);
 }
 
-/** What the server would make of it; nothing is stored. */
+/** The object as the server would store it, computed with a dry run. */
 async function applied(
   api: ApiConnection,
   manifest: Manifest,

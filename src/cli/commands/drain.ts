@@ -1,4 +1,4 @@
-import { Command } from "@commander-js/extra-typings";
+import { Command, Option } from "@commander-js/extra-typings";
 import { sleep } from "../../env/clock.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
@@ -15,20 +15,26 @@ import { readList } from "../object.ts";
 import { chosenObjects } from "../selection.ts";
 import { gone } from "../until_object.ts";
 
-/** A disruption budget does not let a pod go now: so long until it is asked again. */
+/** The delay before retrying an eviction that a PodDisruptionBudget has blocked. */
 const retryMs = 5000;
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Let no new pods come to nodes, and move away those that are there")
-    .argument("[node...]")
-    .option("--force", "delete pods too that no controller brings back")
-    .option("--ignore-daemonsets", "let the pods of DaemonSets stay")
-    .option("--delete-emptydir-data", "pods with emptyDir volumes too, whose data is lost")
-    .option("--disable-eviction", "delete pods without asking disruption budgets")
-    .option("--grace-period <seconds>", "how long containers may take to end (what the pod says)", wholeNumber, -1)
-    .option("--timeout <duration>", "how long to try (for ever)", durationMs, 0)
-    .option("--pod-selector <query>", "only pods with these labels")
+    .description("Mark nodes as unschedulable and evict their pods")
+    .argument("[node...]", "Node names")
+    .option("--force", "Also delete pods that have no controller to re-create them")
+    .option("--ignore-daemonsets", "Leave DaemonSet pods running")
+    .option("--delete-emptydir-data", "Also evict pods with emptyDir volumes; the data in those volumes is lost")
+    .option("--disable-eviction", "Delete pods instead of evicting them, bypassing PodDisruptionBudgets")
+    .addOption(
+      new Option("--grace-period <seconds>", "Time that containers get to shut down")
+        .argParser(wholeNumber)
+        .default(-1, "the pod's own grace period"),
+    )
+    .addOption(
+      new Option("--timeout <duration>", "How long to keep trying").argParser(durationMs).default(0, "no limit"),
+    )
+    .option("--pod-selector <query>", "Evict only pods with these labels")
     .addOption(selectorOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry drain boat --ignore-daemonsets --delete-emptydir-data")

@@ -20,12 +20,14 @@ const introduction = `# Please edit the object below. Lines beginning with a '#'
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Change objects in an editor: KUBE_EDITOR, EDITOR, else vi")
+    .description("Edit objects in KUBE_EDITOR, EDITOR or vi, in that order of preference")
     .argument("[target...]", "TYPE NAME... or TYPE/NAME...")
-    .option("-f, --filename <file>", "objects named in a file", collect)
-    .option("-R, --recursive", "folders with all that is below them")
-    .option("--subresource <name>", "edit status or scale of the object")
-    .addOption(new Option("--field-manager <name>", "who owns what is changed").default("kubectl-edit"))
+    .option("-f, --filename <file>", "Select the objects listed in this file", collect)
+    .option("-R, --recursive", "Read the directories given with -f recursively")
+    .option("--subresource <name>", "Edit this subresource: status or scale")
+    .addOption(
+      new Option("--field-manager <name>", "Field manager that owns the changed fields").default("kubectl-edit"),
+    )
     .addOption(validateOption)
     .addHelpText("after", "\nExample:\n  wherry edit deployment/web")
     .action(async (args, flags) => {
@@ -42,7 +44,7 @@ interface How {
   readonly written: Readonly<Record<string, string>>;
 }
 
-/** Opens the editor until what it leaves is saved, or the person leaves it as it was. */
+/** Reopens the editor until the server accepts the result or the user leaves the text unchanged. */
 async function editObject(cli: Cli, { kind, namespace, name }: ChosenObject, { part, written }: How): Promise<void> {
   const { api } = await cli.session();
   const { KUBE_EDITOR, EDITOR } = cli.env.environment;

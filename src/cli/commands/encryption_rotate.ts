@@ -6,11 +6,11 @@ const Rotated = z.object({ rewritten: z.number() });
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Give all servers a new key for what is encrypted in the store, and write that anew")
+    .description("Rotate the encryption-at-rest key on all servers, and re-encrypt the stored objects")
     .addHelpText("after", "\nExample:\n  wherry encryption rotate")
     .action(async () => {
       const { api } = await cli.session();
       const answer = await api.json({ method: "POST", path: "/wherry/v1/encryption-keys" });
-      await cli.print(`encryption key rotated, ${Rotated.parse(answer).rewritten} objects written anew`);
+      await cli.print(`encryption key rotated, ${Rotated.parse(answer).rewritten} objects re-encrypted`);
     });
 }

@@ -18,12 +18,16 @@ const types = ["Normal", "Warning"];
 
 export function define(cli: Cli) {
   return new Command()
-    .description("What happened lately, oldest first")
-    .option("--for <object>", "only about that object: TYPE/NAME")
-    .option("--types <types>", "only Normal, or only Warning", collect)
-    .option("--since <duration>", "also what Kubernetes has forgotten: the last 3d, 12h or 30m", pastMs)
-    .option("-w, --watch", "go on with what happens next")
-    .option("--no-headers", "without the line of titles")
+    .description("List recent events, oldest first")
+    .option("--for <object>", "Show only events for this object, given as TYPE/NAME")
+    .option("--types <types>", "Show only events of these types: Normal or Warning", collect)
+    .option(
+      "--since <duration>",
+      "Show the events of this period, such as 3d, 12h or 30m, including those that have expired from the API",
+      pastMs,
+    )
+    .option("-w, --watch", "Keep watching for new events")
+    .option("--no-headers", "Do not print column headers")
     .addOption(allNamespacesOption)
     .addOption(outputOption)
     .addHelpText("after", "\nExamples:\n  wherry events --for pod/web\n  wherry events -A --since 3d --types Warning")
@@ -35,7 +39,7 @@ export function define(cli: Cli) {
         throw new UsageError("--for must be in resource/name form");
       const about = flags.for === undefined ? undefined : parseOne(cli.kinds, [flags.for], "events --for");
       if (flags.since !== undefined && flags.watch === true)
-        throw new UsageError("--since tells what was, --watch what will be: say one of them");
+        throw new UsageError("--since and --watch cannot be used together");
       const format = await outputFormat(cli, flags);
       const { api, namespace } = await cli.session();
       const where = flags.allNamespaces === true ? undefined : namespace;
@@ -75,7 +79,7 @@ export function define(cli: Cli) {
     });
 }
 
-/** Days too, of which Kubernetes' durations know nothing. */
+/** Parses a duration. Also accepts days, which Kubernetes durations do not support. */
 function pastMs(text: string): number {
   const [, days] = /^(\d+)d$/.exec(text) ?? [];
   return days === undefined ? durationMs(text) : Number(days) * 86_400_000;

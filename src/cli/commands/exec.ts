@@ -6,12 +6,12 @@ import { streamPod } from "../pod_stream.ts";
 export function define(cli: Cli) {
   return new Command()
     .description("Run a command in a container")
-    .argument("[target]", "a pod, or TYPE/NAME such as deployment/web")
-    .argument("[command...]", 'after "--"')
-    .option("-c, --container <name>", "the container (the first)")
-    .option("-i, --stdin", "pass standard input")
-    .option("-t, --tty", "with a terminal")
-    .option("-q, --quiet", "only the command's output")
+    .argument("[target]", "Pod name, or TYPE/NAME such as deployment/web")
+    .argument("[command...]", 'Command to run in the container, after "--"')
+    .option("-c, --container <name>", "Container name (default: the first container)")
+    .option("-i, --stdin", "Pass standard input to the container")
+    .option("-t, --tty", "Allocate a terminal (TTY)")
+    .option("-q, --quiet", "Print only the command's output")
     .addHelpText("after", "\nExample:\n  wherry exec -it deployment/web -- sh")
     .action(async (target, command, flags) => {
       const given = cli.afterDash ?? [];

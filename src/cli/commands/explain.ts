@@ -6,10 +6,10 @@ import { kindOf } from "../resource_args.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("What the fields of a type mean, as the server says")
+    .description("Show the server's documentation for a resource type and its fields")
     .argument("[path]", "TYPE, or TYPE.FIELD.FIELD")
-    .option("--recursive", "the names of all fields below, without their meaning")
-    .option("--api-version <version>", "of that version, such as apps/v1")
+    .option("--recursive", "List all nested fields, without descriptions")
+    .option("--api-version <version>", "API version to explain, such as apps/v1")
     .addHelpText("after", "\nExample:\n  wherry explain pod.spec.containers")
     .action(async (words, flags) => {
       if (words === undefined)
@@ -27,7 +27,7 @@ export function define(cli: Cli) {
       const group = kind.group === "" ? "" : `GROUP:      ${kind.group}\n`;
       await cli.print(`${group}KIND:       ${kind.kind}\nVERSION:    ${kind.version}\n`);
       let schema = schemas.ofKind(kind);
-      if (schema === undefined) throw new Error(`the server does not say what a ${kind.kind} is`);
+      if (schema === undefined) throw new Error(`the server publishes no OpenAPI schema for ${kind.kind}`);
       for (const name of path) {
         const { properties = {} }: Schema = schemas.inner(schema);
         schema = Object.hasOwn(properties, name) ? properties[name] : undefined;

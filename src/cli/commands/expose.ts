@@ -20,22 +20,28 @@ interface ExposedPort {
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Give a pod, a Deployment, a ReplicaSet or a Service's pods a Service, and a host's name")
-    .argument("<target...>", "TYPE NAME or TYPE/NAME; with --host also the NAME of a Service or Deployment")
-    .option("--port <port>", "the Service's port; else the containers' ports are taken", wholeNumber)
-    .option("--target-port <port>", "the pods' port, a number or a name (that of --port)")
-    .option("--protocol <protocol>", "TCP, UDP or SCTP (TCP)")
-    .option("--name <name>", "the Service's name (the object's)")
-    .addOption(new Option("--type <type>", "ClusterIP or NodePort").choices(["ClusterIP", "NodePort", "LoadBalancer"]))
-    .option("--selector <labels>", "which pods, instead of the object's own selector")
-    .option("-l, --labels <labels>", "the Service's labels (the object's)")
-    .option("--cluster-ip <ip>", 'the virtual IP, or "None" for a headless Service')
-    .option("--session-affinity <kind>", "None or ClientIP")
-    .option("--host <name>", "the name in browsers: an Ingress leads from there to the Service")
+    .description("Create a Service for a pod, Deployment, ReplicaSet or Service. With --host, also create an Ingress")
+    .argument("<target...>", "TYPE NAME or TYPE/NAME; with --host, the NAME of a Service or Deployment is enough")
+    .option("--port <port>", "Port of the Service (default: the containers' ports)", wholeNumber)
+    .option("--target-port <port>", "Port number or name on the pods (default: same as --port)")
+    .option("--protocol <protocol>", "Protocol: TCP, UDP or SCTP (default: the declared port's protocol, or TCP)")
+    .option("--name <name>", "Name of the Service (default: the object's name)")
+    .addOption(
+      new Option("--type <type>", "Service type (default: ClusterIP)").choices([
+        "ClusterIP",
+        "NodePort",
+        "LoadBalancer",
+      ]),
+    )
+    .option("--selector <labels>", "Label selector for the pods (default: the object's selector)")
+    .option("-l, --labels <labels>", "Labels of the Service (default: the object's labels)")
+    .option("--cluster-ip <ip>", 'Cluster IP, or "None" for a headless Service')
+    .option("--session-affinity <kind>", "Session affinity: None or ClientIP")
+    .option("--host <name>", "Create an Ingress that routes this hostname to the Service")
     .addOption(
       new Option(
-        "--tls <who>",
-        "with --host, who certifies it: auto (a public authority), internal (this cluster)",
+        "--tls <issuer>",
+        "With --host, the certificate issuer: auto (a public CA) or internal (the cluster's CA)",
       ).choices(tlsModes),
     )
     .addOption(outputOption)

@@ -22,7 +22,7 @@ import { parseTargets } from "../resource_args.ts";
 import { readTable, rowObject, type Table, type TableLook, tableAccept, tableText } from "../table.ts";
 import { watchEvents } from "../watch.ts";
 
-/** One request's worth: a list (no name) or one object. */
+/** The target of one request: a list (no name) or a single object. */
 interface Ask {
   readonly kind: AnyKind;
   readonly name: string | undefined;
@@ -41,27 +41,31 @@ interface Flags {
 
 export function define(cli: Cli) {
   return new Command()
-    .description("List objects, or show some")
+    .description("List objects, or show objects by name")
     .argument("[target...]", "TYPE [NAME...] or TYPE/NAME...")
     .addOption(outputOption)
-    .addOption(new Option("--template <template>", "for -o go-template and jsonpath"))
+    .addOption(new Option("--template <template>", "Template for -o go-template and -o jsonpath"))
     .addOption(allNamespacesOption)
     .addOption(selectorOption)
     .addOption(fieldSelectorOption)
-    .option("-f, --filename <file>", "objects named in a file, a folder, a URL or - (standard input)", collect)
-    .option("-R, --recursive", "folders with all that is below them")
-    .option("-w, --watch", "go on with each change")
-    .option("--watch-only", "only changes")
-    .option("--show-labels", "labels in the last column")
-    .option("-L, --label-columns <labels>", "labels as columns")
-    .option("--no-headers", "without the line of titles")
-    .option("--show-kind", "the kind before each name")
-    .option("--sort-by <path>", "sort by a JSONPath such as .metadata.creationTimestamp")
-    .option("--ignore-not-found", "an absent object is no error")
-    .option("--show-managed-fields", "with metadata.managedFields")
-    .option("--chunk-size <number>", "objects in one request", wholeNumber, 500)
-    .option("--subresource <name>", "status or scale of the object")
-    .option("--raw <path>", "what the server answers to GET PATH, as it is")
+    .option(
+      "-f, --filename <file>",
+      "Select the objects listed in a file, directory or URL, or - for standard input",
+      collect,
+    )
+    .option("-R, --recursive", "Read the directories given with -f recursively")
+    .option("-w, --watch", "Keep watching for changes after listing")
+    .option("--watch-only", "Watch for changes without listing first")
+    .option("--show-labels", "Show all labels in the last column")
+    .option("-L, --label-columns <labels>", "Show these labels as columns")
+    .option("--no-headers", "Do not print column headers")
+    .option("--show-kind", "Prefix each name with its kind")
+    .option("--sort-by <path>", "Sort by a JSONPath such as .metadata.creationTimestamp")
+    .option("--ignore-not-found", "Do not fail if an object does not exist")
+    .option("--show-managed-fields", "Include metadata.managedFields")
+    .option("--chunk-size <number>", "Maximum number of objects to fetch per request", wholeNumber, 500)
+    .option("--subresource <name>", "Show this subresource: status or scale")
+    .option("--raw <path>", "Print the server's raw response to GET PATH")
     .addHelpText("after", "\nExample:\n  wherry get pods -A -o wide")
     .action(async (args, flags) => {
       if (flags.raw !== undefined) return printRaw(cli, args, flags.raw);
@@ -87,7 +91,7 @@ export function define(cli: Cli) {
 
 async function printRaw(cli: Cli, args: readonly string[], raw: string): Promise<void> {
   if (args.length > 0) throw new UsageError("arguments may not be passed when --raw is specified");
-  if (!raw.startsWith("/")) throw new UsageError(`--raw wants a path such as /readyz?verbose, not "${raw}"`);
+  if (!raw.startsWith("/")) throw new UsageError(`--raw requires a path such as /readyz?verbose, not "${raw}"`);
   const [path = "", ...search] = raw.split("?");
   const { api } = await cli.session();
   const asked = [...new URLSearchParams(search.join("?"))];

@@ -98,7 +98,7 @@ test("connect adds a context beside those that are there, at the address by whic
   expect(text).toContain("server: https://192.0.2.11:6443\n");
   expect(text).toContain("target: root@boat\n");
   // The file of this test's disk does not change: its old content has no such context.
-  expect(err).toContain("https://192.0.2.11:6443 does not answer from here");
+  expect(err).toContain("cannot reach https://192.0.2.11:6443 from this host");
   const taken = await wherry(["connect", "root@boat", "--name", "work"], { programs, environment, files });
   expect(taken).toMatchObject({ code: 2, err: expect.stringContaining('has a cluster "work" that is another one') });
   expect((await wherry(["connect", "--", "-oProxyCommand=x"], { programs, environment })).code).toBe(2);
@@ -112,7 +112,7 @@ test("push sends a node only the layers that it lacks", async () => {
   expect(load?.files).toEqual(["top/layer.tar", "c.json", "manifest.json"]);
   expect(await wherry(["push", "gone:1", "--to", "root@boat"], { programs })).toMatchObject({
     code: 1,
-    err: expect.stringContaining("there is no image gone:1"),
+    err: expect.stringContaining("image gone:1 not found"),
   });
 });
 
@@ -145,7 +145,7 @@ test("push goes to every node that is ready, by the user of wherry connect", asy
     files: { "/home/me/.kube/config": connected },
   });
   expect(out.match(/^shop:2 is on \w+/gm)).toEqual(["shop:2 is on a", "shop:2 is on b"]);
-  expect(err).toStartWith("c is not ready, and is left out");
+  expect(err).toStartWith("warning: skipping c because it is not ready");
   const servers = started.flatMap(({ line }) => /^ssh -- (\S+)/.exec(line)?.[1] ?? []);
   expect([...new Set(servers)]).toEqual(["root@boat", "root@192.0.2.12"]);
 });

@@ -9,16 +9,14 @@ import { textOf } from "../server_shell.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description(
-      "Bring images out of a file of docker save to the nodes, as from a USB stick where there is no internet",
-    )
-    .argument("<file>", "what docker save wrote, also compressed")
-    .option("--to <server>", "USER@HOST, in place of all nodes; may be repeated", collect)
+    .description("Load images from a docker save archive onto the nodes, for example in an air-gapped cluster")
+    .argument("<file>", "Archive written by docker save; may be compressed")
+    .option("--to <server>", "Target server as USER@HOST; may be repeated (default: all nodes)", collect)
     .addHelpText("after", "\nExample:\n  docker save shop:2 postgres:17 > images.tar; wherry images import images.tar")
     .action(async (file, { to }) => {
       const { files, workingDirectory } = cli.env;
       const path = absolutePath(workingDirectory, file);
-      if ((await files.kindOf(path)) !== "file") throw new UsageError(`there is no file ${file}`);
+      if ((await files.kindOf(path)) !== "file") throw new UsageError(`${file} does not exist or is not a file`);
       for (const engine of await nodeEngines(cli, to)) {
         for await (const entry of files.walk(path)) {
           const load = engine.docker(["image", "load"], shown(cli, engine.name, entry.size, entry.read()));

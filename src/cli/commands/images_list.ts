@@ -18,10 +18,13 @@ interface Row {
 
 const Images = z.array(z.object({ names: z.array(z.string()), sizeBytes: z.number() }));
 
-/** A Node's status has the fifty largest, as they were minutes ago: that must do where it is away, or may not be asked. */
+/**
+ * Queries a node for its current images. Returns undefined if the node is unreachable or access is denied. The caller
+ * then uses the Node's status, which lists only the 50 largest images and can be minutes old.
+ */
 async function imagesNow(cli: Cli, node: string): Promise<z.infer<typeof Images> | undefined> {
   const { api } = await cli.session();
-  const limit = abortAfter(cli.env.clock, patienceMs);
+  const limit = abortAfter(cli.env.clock, timeoutMs);
   try {
     const path = `/api/v1/nodes/${node}/proxy/wherry/v1/images`;
     return Images.parse(await api.json({ method: "GET", path }, limit.signal));
@@ -32,12 +35,12 @@ async function imagesNow(cli: Cli, node: string): Promise<z.infer<typeof Images>
   }
 }
 
-const patienceMs = 5000;
+const timeoutMs = 5000;
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Which images the nodes have")
-    .addOption(new Option("-o, --output <format>", "json: for programs").choices(["json"]))
+    .description("List the images on the nodes")
+    .addOption(new Option("-o, --output <format>", "Output format").choices(["json"]))
     .addHelpText("after", "\nExample:\n  wherry images list")
     .action(async ({ output }) => {
       const { api } = await cli.session();

@@ -20,10 +20,10 @@ import { lines } from "../watch.ts";
 export function define(cli: Cli) {
   return new Command()
     .description(
-      "Remove images from the nodes that no container has, that nothing in the cluster names, and that a registry gives again",
+      "Remove unused images from the nodes. An image is removed only if no container uses it, no workload refers to it, and it can be pulled again from a registry",
     )
-    .option("--to <server>", "USER@HOST, in place of all nodes; may be repeated", collect)
-    .option("-y, --yes", "do not ask")
+    .option("--to <server>", "Target server as USER@HOST; may be repeated (default: all nodes)", collect)
+    .option("-y, --yes", "Do not ask for confirmation")
     .addHelpText("after", "\nExample:\n  wherry images prune")
     .action(async ({ to, yes }) => {
       const names = await namedImages(cli);
@@ -34,14 +34,14 @@ export function define(cli: Cli) {
           await cli.print(`${engine.name}: ${RepoTags[0] ?? RepoDigests[0]}, ${megabytes(Size)} MB`);
         if (images.length > 0) found.push({ engine, images });
       }
-      if (found.length === 0) return cli.print("There is no image that nobody uses.");
+      if (found.length === 0) return cli.print("No unused images found.");
       if (yes !== true && !(await agreed(cli))) return cli.print("Nothing was removed.");
       for (const { engine, images } of found) {
         // Each of its names: an Engine removes by its id only what has one.
         const references = images.flatMap(({ RepoTags, RepoDigests }) =>
           RepoTags.length > 0 ? RepoTags : RepoDigests,
         );
-        await textOf(engine.docker(["image", "rm", ...references]), `remove images of ${engine.name}`);
+        await textOf(engine.docker(["image", "rm", ...references]), `remove images from ${engine.name}`);
         await cli.print(`${engine.name}: removed ${images.length}.`);
       }
     });
@@ -49,7 +49,7 @@ export function define(cli: Cli) {
 
 async function agreed({ env: { terminal } }: Cli): Promise<boolean> {
   if (!terminal.inputIsTerminal)
-    throw new UsageError("this asks before it removes anything, and input is no terminal: say --yes");
+    throw new UsageError("cannot ask for confirmation because standard input is not a terminal: use --yes");
   await terminal.write("Remove them? (yes/no) ");
   for await (const answer of lines(terminal.input())) return /^y(es)?$/i.test(answer.trim());
   return false;
@@ -57,7 +57,7 @@ async function agreed({ env: { terminal } }: Cli): Promise<boolean> {
 
 async function unusedOn({ name, docker }: NodeEngine, names: readonly string[]): Promise<EngineImage[]> {
   const ask = async (words: readonly string[]) =>
-    (await textOf(docker(words), `ask ${name}`)).split("\n").filter((line) => line !== "");
+    (await textOf(docker(words), `query Docker on ${name}`)).split("\n").filter((line) => line !== "");
   const images = [...new Set(await ask(["image", "ls", "--quiet", "--no-trunc"]))];
   const containers = await ask(["container", "ls", "--all", "--quiet", "--no-trunc"]);
   if (images.length === 0) return [];
@@ -69,7 +69,7 @@ async function unusedOn({ name, docker }: NodeEngine, names: readonly string[]):
 
 const makers = [podKind, deploymentKind, replicaSetKind, statefulSetKind, daemonSetKind, jobKind, cronJobKind] as const;
 
-/** Every image that anything in the cluster names, wherever it stands in the object. */
+/** Every image that a pod or workload refers to, anywhere in its spec. */
 async function namedImages(cli: Cli): Promise<string[]> {
   const { api } = await cli.session();
   const lists = await Promise.all(makers.map((kind) => readAnyList(api, kind, undefined, {})));

@@ -5,12 +5,12 @@ import { nodeKubeconfigs } from "../session.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Print the kubeconfig of the node on this machine, for kubectl and other clients")
+    .description("Print the kubeconfig of the node on this host, for kubectl and other clients")
     .option(
       "--data-dir <dir>",
-      "the node's data directory (WHERRY_DATA_DIR, else that of the node that runs, else /var/lib/wherry)",
+      "Data directory of the node (default: $WHERRY_DATA_DIR, the running node's directory, or /var/lib/wherry)",
     )
-    .option("--path", "print only where it is")
+    .option("--path", "Print only the path of the file")
     .addHelpText("after", "\nExample:\n  wherry kubeconfig > ~/.kube/config")
     .action(async ({ dataDir, path }) => {
       const given = cli.flags.kubeconfig;
@@ -29,7 +29,7 @@ export function define(cli: Cli) {
         return cli.env.terminal.write(await cli.env.disk.readFile(file));
       }
       throw new UsageError(
-        `no kubeconfig at ${candidates.join(" nor ")}: start a node by "wherry up", or say --data-dir`,
+        `no kubeconfig at ${candidates.join(" or ")}: start a node with "wherry up", or specify --data-dir`,
       );
     });
 }

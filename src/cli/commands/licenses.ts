@@ -4,10 +4,10 @@ import { notices } from "../notices.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Licences of this executable and of all that is compiled into it")
+    .description("Print the licences of Wherry and its bundled dependencies")
     .addHelpText("after", "\nExample:\n  wherry licenses | less")
     .action(async () => {
-      const text = notices ?? "This runs from source: each package in node_modules has its licence beside it.\n";
+      const text = notices ?? "Wherry is running from source. Each package in node_modules includes its own licence.\n";
       await cli.env.terminal.write(text);
     });
 }

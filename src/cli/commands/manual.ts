@@ -4,7 +4,7 @@ import { manualPage } from "../manual_page.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Print the manual page, in the form that man reads")
+    .description("Print the manual page in man format")
     .addHelpText("after", "\nExample:\n  wherry manual | man -l -")
     .action(async () => {
       await cli.env.terminal.write(manualPage(cli.env.version));

@@ -18,20 +18,22 @@ const contentTypes = {
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Change fields of objects by a patch")
+    .description("Update fields of objects with a patch")
     .argument("[target...]", "TYPE NAME... or TYPE/NAME...")
-    .option("-p, --patch <text>", "the patch, in JSON or YAML")
-    .option("--patch-file <file>", "a file with the patch")
+    .option("-p, --patch <text>", "Patch in JSON or YAML")
+    .option("--patch-file <file>", "File that contains the patch")
     .addOption(
-      new Option("--type <type>", "how the patch is written")
+      new Option("--type <type>", "Patch type")
         .choices(["json", "merge", "strategic"] as const)
         .default("strategic" as const),
     )
-    .option("--subresource <name>", "patch status or scale of the object")
-    .option("--local", "change what the files say, and print it; no server is asked")
-    .option("-f, --filename <file>", "objects named in a file", collect)
-    .option("-R, --recursive", "folders with all that is below them")
-    .addOption(new Option("--field-manager <name>", "who owns what is changed").default("kubectl-patch"))
+    .option("--subresource <name>", "Patch this subresource: status or scale")
+    .option("--local", "Patch the objects from -f locally and print the result, without contacting the server")
+    .option("-f, --filename <file>", "Select the objects listed in this file", collect)
+    .option("-R, --recursive", "Read the directories given with -f recursively")
+    .addOption(
+      new Option("--field-manager <name>", "Field manager that owns the changed fields").default("kubectl-patch"),
+    )
     .addOption(outputOption)
     .addOption(dryRunOption)
     .addHelpText("after", `\nExample:\n  wherry patch deployment web -p '{"spec":{"replicas":3}}'`)
@@ -39,7 +41,7 @@ export function define(cli: Cli) {
       const patch = await patchOf(cli, flags);
       if (flags.local === true) {
         if (args.length > 0 || flags.filename === undefined)
-          throw new UsageError("cannot specify --local and server resources: name files by -f");
+          throw new UsageError("cannot specify --local and server resources: specify files with -f");
         if (flags.dryRun === "server")
           throw new UsageError("cannot specify --local and --dry-run=server - did you mean --dry-run=client?");
         const { patchLocally } = await import("../patch_locally.ts");

@@ -16,10 +16,10 @@ import { parsePodOwner } from "../resource_args.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Reach ports of a pod through ports of this machine, until Ctrl-C")
-    .argument("[target]", "a pod, or TYPE/NAME such as deployment/web or service/web")
-    .argument("[port...]", "LOCAL:REMOTE, PORT on both sides, or :REMOTE for any free one here")
-    .option("--address <addresses>", "where to listen (localhost)", collect)
+    .description("Forward local ports to a pod until you press Ctrl-C")
+    .argument("[target]", "Pod name, or TYPE/NAME such as deployment/web or service/web")
+    .argument("[port...]", "LOCAL:REMOTE, PORT for the same port on both sides, or :REMOTE for any free local port")
+    .option("--address <addresses>", "Addresses to listen on (default: localhost)", collect)
     .addHelpText("after", "\nExample:\n  wherry port-forward service/web 8080:80")
     .action(async (target, words, flags) => {
       if (target === undefined || words.length === 0)
@@ -50,7 +50,7 @@ export function define(cli: Cli) {
     });
 }
 
-/** On every address; "localhost" is IPv4's and, where there is one, IPv6's. */
+/** Listens on every given address. "localhost" means 127.0.0.1 and, if available, ::1. */
 async function listen(
   cli: Cli,
   ports: readonly ForwardedPort[],

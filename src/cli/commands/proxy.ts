@@ -1,26 +1,29 @@
-import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
+import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { apiGateway } from "../api_gateway.ts";
 import type { Cli } from "../cli.ts";
 import { wholeNumber } from "../flags.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Serve the API on a port of this machine, with the kubeconfig's rights and no sign-in, until Ctrl-C")
-    .option("-p, --port <port>", "the port; 0 for any free one", wholeNumber, 8001)
-    .option("--address <address>", "where to listen", "127.0.0.1")
-    .option("--accept-hosts <patterns>", "the names by which it may be called", patterns, [
-      /^localhost$/,
-      /^127\.0\.0\.1$/,
-      /^\[::1\]$/,
-    ])
-    .option("--accept-paths <patterns>", "the paths that it may be asked for", patterns, [/^.*/])
-    .option("--reject-paths <patterns>", "and those that it may not", patterns, [
-      /^\/api\/.*\/pods\/.*\/exec/,
-      /^\/api\/.*\/pods\/.*\/attach/,
-    ])
-    .option("--reject-methods <patterns>", "the methods that it may not be asked by", patterns, [/^$/])
-    .option("--disable-filter", "accept whatever asks: any page in a browser on this machine can")
-    .option("--api-prefix <path>", "what stands before the API's paths", "/")
+    .description(
+      "Serve the API on a local port until you press Ctrl-C. Clients are not authenticated: every request uses your kubeconfig's credentials",
+    )
+    .option("-p, --port <port>", "Port to listen on; 0 picks a free port", wholeNumber, 8001)
+    .option("--address <address>", "Address to listen on", "127.0.0.1")
+    .addOption(patternsOption("--accept-hosts", "hostnames to accept", [/^localhost$/, /^127\.0\.0\.1$/, /^\[::1\]$/]))
+    .addOption(patternsOption("--accept-paths", "paths to accept", [/^.*/]))
+    .addOption(
+      patternsOption("--reject-paths", "paths to reject", [
+        /^\/api\/.*\/pods\/.*\/exec/,
+        /^\/api\/.*\/pods\/.*\/attach/,
+      ]),
+    )
+    .addOption(patternsOption("--reject-methods", "HTTP methods to reject", [/^$/]))
+    .option(
+      "--disable-filter",
+      "Accept all requests. Insecure: any web page open in a browser on this host can then use the API",
+    )
+    .option("--api-prefix <path>", "Path prefix to serve the API under", "/")
     .addHelpText("after", "\nExample:\n  wherry proxy --port=8080")
     .action(async ({ port, address, disableFilter, apiPrefix, ...rules }) => {
       const { api } = await cli.session();
@@ -40,13 +43,21 @@ export function define(cli: Cli) {
     });
 }
 
+/** A flag that takes regular expressions. Help shows its default in the form that the flag accepts. */
+function patternsOption<Flag extends string>(flag: Flag, subject: string, defaults: RegExp[]) {
+  const shown = defaults.map(({ source }) => source.replaceAll("\\/", "/")).join(",");
+  return new Option(`${flag} <patterns>` as const, `Comma-separated regular expressions for the ${subject}`)
+    .argParser(patterns)
+    .default(defaults, shown);
+}
+
 /** Regular expressions, separated by commas. */
 function patterns(text: string): RegExp[] {
   return text.split(",").map((pattern) => {
     try {
       return new RegExp(pattern);
     } catch {
-      throw new InvalidArgumentError(`"${pattern}" is no regular expression.`);
+      throw new InvalidArgumentError(`"${pattern}" is not a valid regular expression.`);
     }
   });
 }

@@ -6,11 +6,9 @@ import { pushImage } from "../images/push_image.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description(
-      "Bring an image from this machine's Docker to the nodes, without a registry: only the layers that they lack",
-    )
-    .argument("<image>", "as docker image ls shows it")
-    .option("--to <server>", "USER@HOST, in place of all nodes; may be repeated", collect)
+    .description("Copy an image from the local Docker to the nodes, without a registry. Only missing layers are sent")
+    .argument("<image>", "Image name, as shown by docker image ls")
+    .option("--to <server>", "Target server as USER@HOST; may be repeated (default: all nodes)", collect)
     .addHelpText("after", "\nExample:\n  docker build -t shop:2 . && wherry push shop:2")
     .action(async (image, { to }) => {
       await pushImage(cli, image, await nodeEngines(cli, to));

@@ -20,21 +20,31 @@ import { type AnyObject, anyObject } from "../object.ts";
 import { printChange } from "../output.ts";
 import { gone } from "../until_object.ts";
 
-/** How long an object that makes room for its successor may take to end. */
-const patienceMs = 300_000;
+/** How long --force waits by default for the old object to be deleted. */
+const defaultTimeoutMs = 300_000;
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Put the objects of files in place of those that are there, whole")
-    .option("-f, --filename <file>", "a file, a folder, a URL or - (standard input)", collect)
-    .option("-R, --recursive", "folders with all that is below them")
-    .option("--force", "delete the object that is there, wait until it is gone, and create the new one")
-    .option("--grace-period <seconds>", "with --force: how long containers may take to end", wholeNumber, -1)
-    .option("--timeout <duration>", "with --force: how long to wait until the old one is gone (5m)", durationMs, 0)
+    .description("Replace existing objects completely with those in manifests")
+    .option("-f, --filename <file>", "Manifest file, directory or URL, or - for standard input", collect)
+    .option("-R, --recursive", "Read the directories given with -f recursively")
+    .option("--force", "Delete the existing object, wait until it is gone, then create the new one")
+    .addOption(
+      new Option("--grace-period <seconds>", "With --force, the time that containers get to shut down")
+        .argParser(wholeNumber)
+        .default(-1, "the pod's own grace period"),
+    )
+    .addOption(
+      new Option("--timeout <duration>", "With --force, how long to wait for the deletion")
+        .argParser(durationMs)
+        .default(0, "5m"),
+    )
     .addOption(cascadeOption)
-    .option("--save-config", "remember what was given, for apply")
-    .option("--subresource <name>", "replace status or scale of the object")
-    .addOption(new Option("--field-manager <name>", "who owns what is replaced").default("kubectl-replace"))
+    .option("--save-config", "Save the configuration in the object's annotation, for later use by apply")
+    .option("--subresource <name>", "Replace this subresource: status or scale")
+    .addOption(
+      new Option("--field-manager <name>", "Field manager that owns the replaced fields").default("kubectl-replace"),
+    )
     .addOption(validateOption)
     .addOption(kustomizeOption)
     .addOption(outputOption)
@@ -44,15 +54,15 @@ export function define(cli: Cli) {
       "\nExample:\n  wherry get pod web -o yaml | sed 's/nginx:1.26/nginx:1.27/' | wherry replace -f -",
     )
     .action(async ({ filename, recursive, force, dryRun = "none", output, ...flags }) => {
-      if (filename === undefined) throw new UsageError("wherry replace wants -f FILE (or - for standard input)");
+      if (filename === undefined) throw new UsageError("wherry replace requires -f FILE (or - for standard input)");
       if (force !== true && (flags.gracePeriod >= 0 || flags.timeout > 0))
-        throw new UsageError("--grace-period and --timeout are about the deletion by --force: say that too");
+        throw new UsageError("--grace-period and --timeout require --force");
       if (force === true && dryRun !== "none") throw new UsageError("--dry-run can not be used when --force is set");
       const written = { fieldManager: flags.fieldManager, fieldValidation: flags.validate ?? "Strict" };
       await eachManifest(cli, { filename, recursive }, errorWhen("replacing"), async (manifest) => {
         const object = flags.saveConfig === true ? withLastApplied(manifest.object) : keepLastApplied(manifest.object);
         if (force === true) {
-          await makeRoom(cli, manifest, flags);
+          await deleteExisting(cli, manifest, flags);
           await createObject(cli, manifest.kind, withoutVersion(object), { output }, { word: "replaced", ...written });
           return;
         }
@@ -89,11 +99,15 @@ interface DeletionFlags {
   readonly cascade?: Cascade | undefined;
 }
 
-async function makeRoom(cli: Cli, target: Manifest, { gracePeriod, timeout, cascade }: DeletionFlags): Promise<void> {
+async function deleteExisting(
+  cli: Cli,
+  target: Manifest,
+  { gracePeriod, timeout, cascade }: DeletionFlags,
+): Promise<void> {
   try {
     const uid = await deleteObject(cli, target, { grace: gracePeriod, cascade, dryRun: "none" });
     await tellDeleted(cli, target, { output: undefined, force: gracePeriod === 0, dryRun: "none" });
-    await gone(cli, target, uid, timeout || patienceMs);
+    await gone(cli, target, uid, timeout || defaultTimeoutMs);
   } catch (error) {
     if (!isNotFound(error)) throw error;
   }

@@ -1,4 +1,4 @@
-import { Command } from "@commander-js/extra-typings";
+import { Command, Option } from "@commander-js/extra-typings";
 import type { Cli } from "../cli.ts";
 import { podTemplateLines } from "../describe/pod_template.ts";
 import { alignTabs, describeStops } from "../elastic_tabs.ts";
@@ -11,7 +11,11 @@ export function define(cli: Cli) {
   return new Command()
     .description("List the revisions of a Deployment, DaemonSet or StatefulSet, or show one")
     .argument("<target...>", "TYPE NAME or TYPE/NAME")
-    .option("--revision <number>", "the pods of that revision", wholeNumber, 0)
+    .addOption(
+      new Option("--revision <number>", "Show the pod template of this revision")
+        .argParser(wholeNumber)
+        .default(0, "list all revisions"),
+    )
     .addHelpText("after", "\nExample:\n  wherry rollout history deployment/web --revision=2")
     .action(async (args, { revision }) => {
       const workload = await workloadOf(cli, args, "history");

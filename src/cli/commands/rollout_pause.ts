@@ -7,9 +7,9 @@ import { collect, dryRunOption, outputOption, selectorOption } from "../flags.ts
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Hold a rollout: changes of the template wait until it is resumed")
+    .description("Pause a rollout. Changes to the pod template take effect when you resume it")
     .argument("[target...]", "deployment NAME... or deployment/NAME...")
-    .option("-f, --filename <file>", "Deployments named in a file", collect)
+    .option("-f, --filename <file>", "Select the Deployments listed in this file", collect)
     .addOption(selectorOption)
     .addOption(outputOption)
     .addOption(dryRunOption)

@@ -5,14 +5,14 @@ import { changeEach } from "../changes.ts";
 import type { Cli } from "../cli.ts";
 import { collect, dryRunOption, outputOption, selectorOption } from "../flags.ts";
 
-/** Whose controllers replace pods when their template changes. */
+/** The kinds whose controllers replace pods when the pod template changes. */
 const restarted = new Set(["Deployment", "DaemonSet", "StatefulSet"]);
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Replace every pod of a Deployment, DaemonSet or StatefulSet by a new one")
+    .description("Restart a Deployment, DaemonSet or StatefulSet by replacing all of its pods")
     .argument("[target...]", "TYPE NAME... or TYPE/NAME...")
-    .option("-f, --filename <file>", "objects named in a file", collect)
+    .option("-f, --filename <file>", "Select the objects listed in this file", collect)
     .addOption(selectorOption)
     .addOption(outputOption)
     .addOption(dryRunOption)

@@ -7,9 +7,9 @@ import { collect, dryRunOption, outputOption, selectorOption } from "../flags.ts
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Let a held rollout go on")
+    .description("Resume a paused rollout")
     .argument("[target...]", "deployment NAME... or deployment/NAME...")
-    .option("-f, --filename <file>", "Deployments named in a file", collect)
+    .option("-f, --filename <file>", "Select the Deployments listed in this file", collect)
     .addOption(selectorOption)
     .addOption(outputOption)
     .addOption(dryRunOption)

@@ -8,16 +8,20 @@ import { untilObject } from "../until_object.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Wait until a rollout is done, telling how it goes")
+    .description("Show the progress of a rollout and wait until it completes")
     .argument("<target...>", "TYPE NAME or TYPE/NAME")
     .addOption(new Option("-w, --watch").hideHelp())
-    .option("--no-watch", "only say how it stands now")
-    .option("--timeout <duration>", "how long to wait (for ever)", durationMs, 0)
-    .option("--revision <number>", "fail when it is about another revision", wholeNumber, 0)
+    .option("--no-watch", "Print the current status without waiting")
+    .addOption(new Option("--timeout <duration>", "How long to wait").argParser(durationMs).default(0, "no limit"))
+    .addOption(
+      new Option("--revision <number>", "Fail if the Deployment is at a different revision")
+        .argParser(wholeNumber)
+        .default(0, "any revision"),
+    )
     .addHelpText("after", "\nExample:\n  wherry rollout status deployment/web --timeout=60s")
     .action(async (args, flags) => {
       let last = "";
-      /** Tells the state when it is another one; true when the rollout is done. */
+      /** Prints the state if it has changed. Returns true when the rollout is complete. */
       const tell = async (workload: Workload): Promise<boolean> => {
         const { metadata } = workload.object;
         const revision = Number(metadata.annotations?.[revisionAnnotation] ?? 0);

@@ -1,4 +1,4 @@
-import { Command } from "@commander-js/extra-typings";
+import { Command, Option } from "@commander-js/extra-typings";
 import { goJson } from "../../kinds/go_json.ts";
 import { query, resourcePath } from "../api_connection.ts";
 import type { Cli } from "../cli.ts";
@@ -11,9 +11,13 @@ import { type PastRevision, pastRevisions } from "../rollout_revisions.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Go back to the revision before, or to one by its number")
+    .description("Roll back to the previous revision, or to a given revision")
     .argument("<target...>", "TYPE NAME or TYPE/NAME")
-    .option("--to-revision <number>", "the revision (0: the one before)", wholeNumber, 0)
+    .addOption(
+      new Option("--to-revision <number>", "Revision to roll back to")
+        .argParser(wholeNumber)
+        .default(0, "the previous revision"),
+    )
     .addOption(outputOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry rollout undo deployment/web --to-revision=1")

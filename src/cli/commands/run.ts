@@ -15,34 +15,28 @@ import { usableTty } from "../usable_tty.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Start one pod with one container")
-    .argument("<name>")
-    .argument("[args...]", 'after "--": arguments of the image\'s program, or with --command the command')
-    .requiredOption("--image <image>", "the container's image")
-    .option("--port <port>", "the port that the container listens on", wholeNumber)
-    .option("--env <name=value>", "an environment variable; may be given more than once", collect)
-    .option("-l, --labels <labels>", "the pod's labels (run=NAME)")
-    .option("--annotations <key=value>", "an annotation; may be given more than once", collect)
-    .option("--command", "what stands after -- is the command, not its arguments")
+    .description("Run an image in a new pod")
+    .argument("<name>", "Name of the new object")
+    .argument("[args...]", 'After "--": arguments for the image\'s entrypoint, or the command itself with --command')
+    .requiredOption("--image <image>", "Container image to run")
+    .option("--port <port>", "Port that the container listens on", wholeNumber)
+    .option("--env <name=value>", "Set an environment variable; may be repeated", collect)
+    .option("-l, --labels <labels>", "Labels of the pod (default: run=NAME)")
+    .option("--annotations <key=value>", "Add an annotation; may be repeated", collect)
+    .option("--command", "Use the arguments after -- as the command, replacing the image's entrypoint")
     .addOption(
-      new Option("--restart <policy>", "Always, OnFailure or Never")
-        .choices(["Always", "OnFailure", "Never"])
-        .default("Always"),
+      new Option("--restart <policy>", "Restart policy").choices(["Always", "OnFailure", "Never"]).default("Always"),
     )
     .addOption(
-      new Option("--image-pull-policy <policy>", "Always, IfNotPresent or Never").choices([
-        "Always",
-        "IfNotPresent",
-        "Never",
-      ]),
+      new Option("--image-pull-policy <policy>", "Image pull policy").choices(["Always", "IfNotPresent", "Never"]),
     )
-    .option("--privileged", "a privileged container")
-    .option("--expose", "a ClusterIP Service for the pod; wants --port")
-    .option("-i, --stdin", "keep standard input open, and attach to the container")
-    .option("-t, --tty", "with a terminal")
-    .option("--attach", "attach to the container once it runs")
-    .option("--rm", "delete the pod when its container has ended; wants -i or --attach")
-    .option("-q, --quiet", "no word about what is done")
+    .option("--privileged", "Run the container in privileged mode")
+    .option("--expose", "Also create a ClusterIP Service for the pod; requires --port")
+    .option("-i, --stdin", "Keep standard input open and attach to the container")
+    .option("-t, --tty", "Allocate a terminal (TTY)")
+    .option("--attach", "Attach to the container once it is running")
+    .option("--rm", "Delete the pod after its container exits; requires -i or --attach")
+    .option("-q, --quiet", "Do not print progress messages")
     .addOption(outputOption)
     .addOption(dryRunOption)
     .addHelpText(
@@ -56,7 +50,7 @@ export function define(cli: Cli) {
         throw new UsageError("--port must be set when exposing a service");
       if (!/^\S+$/.test(flags.image))
         throw new UsageError(
-          `--image "${flags.image}" is not an image's name: write NAME, NAME:TAG or REGISTRY/NAME:TAG`,
+          `--image "${flags.image}" is not a valid image name: use NAME, NAME:TAG or REGISTRY/NAME:TAG`,
         );
       const labels = flags.labels === undefined ? { run: name } : labelPairs(flags.labels);
       const tty = flags.tty === true;
@@ -113,7 +107,7 @@ export function define(cli: Cli) {
     });
 }
 
-/** Resolves to the exit code of the pod's container, 0 when it is started again. */
+/** Resolves to the container's exit code, or 0 if the container will be restarted. */
 async function attach(cli: Cli, namespace: string, name: string, options: StreamOptions): Promise<number> {
   const ended = ({ status }: Observed<Pod>) => status.phase === "Succeeded" || status.phase === "Failed";
   const target = { namespace, pod: name, container: name, ended };

@@ -15,20 +15,20 @@ type Variable = DeepReadonly<EnvVar>;
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Change the environment of containers, or list it")
-    .argument("[word...]", "TYPE NAME or TYPE/NAME..., then NAME=VALUE, or NAME- to take it away")
-    .option("-e, --env <variable>", "NAME=VALUE", collect)
-    .option("--from <object>", "all keys of configmap/NAME or secret/NAME, by reference")
-    .option("--keys <keys>", "only these keys of --from", collect)
-    .option("--prefix <text>", "before each name that comes of --from", "")
-    .option("--list", "show what there is")
-    .option("--resolve", "with --list: the values that ConfigMaps, Secrets and fields have")
-    .option("-c, --containers <names>", 'which containers; "*" stands for any letters', "*")
-    .option("-f, --filename <file>", "objects named in a file", collect)
-    .option("-R, --recursive", "folders with all that is below them")
-    .option("--all", "every object of the type in the namespace")
+    .description("Set, remove or list the environment variables of containers")
+    .argument("[word...]", "TYPE NAME or TYPE/NAME..., then NAME=VALUE, or NAME- to remove a variable")
+    .option("-e, --env <variable>", "Set a variable, as NAME=VALUE; may be repeated", collect)
+    .option("--from <object>", "Add a variable that refers to each key of configmap/NAME or secret/NAME")
+    .option("--keys <keys>", "With --from, use only these keys", collect)
+    .addOption(new Option("--prefix <text>", "With --from, a prefix for each variable name").default("", "none"))
+    .option("--list", "List the current variables")
+    .option("--resolve", "With --list, show the values of references to ConfigMaps, Secrets and fields")
+    .option("-c, --containers <names>", 'Containers to change; "*" is a wildcard', "*")
+    .option("-f, --filename <file>", "Select the objects listed in this file", collect)
+    .option("-R, --recursive", "Read the directories given with -f recursively")
+    .option("--all", "Select all objects of this type in the namespace")
     .addOption(new Option("--overwrite").hideHelp())
-    .option("--no-overwrite", "a variable that is there is an error")
+    .option("--no-overwrite", "Fail if a variable is already set")
     .addOption(selectorOption)
     .addOption(outputOption)
     .addOption(dryRunOption)
@@ -91,18 +91,21 @@ function parseVariables(words: readonly string[]): { set: Variable[]; remove: Re
     const [name, value] = [word.slice(0, equals), word.slice(equals + 1)];
     if (equals > 0 && !/^[-._a-zA-Z][-._a-zA-Z0-9]*$/.test(name))
       throw new UsageError(
-        `"${name}" is not a valid key name: only letters, digits, '_', '-' and '.' may stand in it, and no digit first`,
+        `"${name}" is not a valid key name: it may contain only letters, digits, '_', '-' and '.', and must not start with a digit`,
       );
     if (equals > 0) set.set(name, { name, ...(value === "" ? {} : { value }) });
     else if (equals < 0 && word.length > 1 && word.endsWith("-")) remove.add(word.slice(0, -1));
-    else throw new UsageError(`"${word}" is no environment variable: write NAME=VALUE, or NAME- to take it away`);
+    else
+      throw new UsageError(
+        `"${word}" is not a valid environment variable: use NAME=VALUE, or NAME- to remove a variable`,
+      );
   }
   if ([...remove].some((name) => set.has(name)))
     throw new UsageError("can not both modify and remove the same environment variable in the same command");
   return { set: [...set.values()], remove };
 }
 
-/** A variable for each key of a ConfigMap or a Secret; the value stays there. */
+/** Returns one variable per key of a ConfigMap or Secret. The variables refer to the values and do not copy them. */
 async function referredTo(
   cli: Cli,
   {

@@ -8,14 +8,14 @@ import { collect, dryRunOption, outputOption, selectorOption } from "../flags.ts
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Change what containers ask for and may use")
+    .description("Set the resource requests and limits of containers")
     .argument("[target...]", "TYPE NAME or TYPE/NAME...")
-    .option("--limits <amounts>", "at most so much: cpu=200m,memory=512Mi")
-    .option("--requests <amounts>", "at least so much")
-    .option("-c, --containers <names>", 'which containers; "*" stands for any letters', "*")
-    .option("-f, --filename <file>", "objects named in a file", collect)
-    .option("-R, --recursive", "folders with all that is below them")
-    .option("--all", "every object of the type in the namespace")
+    .option("--limits <amounts>", "Resource limits, such as cpu=200m,memory=512Mi")
+    .option("--requests <amounts>", "Resource requests, in the same format as --limits")
+    .option("-c, --containers <names>", 'Containers to change; "*" is a wildcard', "*")
+    .option("-f, --filename <file>", "Select the objects listed in this file", collect)
+    .option("-R, --recursive", "Read the directories given with -f recursively")
+    .option("--all", "Select all objects of this type in the namespace")
     .addOption(selectorOption)
     .addOption(outputOption)
     .addOption(dryRunOption)
@@ -50,7 +50,7 @@ function amounts(text: string | undefined): Record<string, string> | undefined {
     if (resource === "" || amount === undefined || more.length > 0)
       throw new UsageError(`Invalid argument syntax ${pair}, expected <resource>=<value>`);
     if (tryParseQuantity(amount) === undefined)
-      throw new UsageError(`"${amount}" is no amount of ${resource}: write 200m, 2, 512Mi or the like`);
+      throw new UsageError(`"${amount}" is not a valid quantity for ${resource}: use a value such as 200m, 2 or 512Mi`);
     return [resource, amount] as const;
   });
   return Object.fromEntries(pairs);

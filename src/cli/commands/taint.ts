@@ -9,10 +9,12 @@ import { parseTaintChanges, taintChange } from "../taint_change.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Set taints of nodes (KEY=VALUE:EFFECT), which keep pods away, or take them away (KEY-, KEY:EFFECT-)")
+    .description(
+      "Add taints to nodes (KEY=VALUE:EFFECT) or remove them (KEY-, KEY:EFFECT-). A taint repels pods that do not tolerate it",
+    )
     .argument("<word...>", "node NAME..., then KEY=VALUE:EFFECT, KEY:EFFECT, KEY:EFFECT- or KEY-")
-    .option("--overwrite", "replace values that are there")
-    .option("--all", "every node")
+    .option("--overwrite", "Overwrite existing values")
+    .option("--all", "Select all nodes")
     .addOption(selectorOption)
     .addOption(outputOption)
     .addOption(dryRunOption)

@@ -4,10 +4,10 @@ import { showNodes, showPods, sinceOption, sortByOption } from "../top_tables.ts
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Processor and memory in use, now or in the last hours")
+    .description("Show the CPU and memory usage of nodes and pods, now or over a recent period")
     .addOption(sinceOption)
     .addOption(sortByOption)
-    .option("--no-headers", "without the lines of titles")
+    .option("--no-headers", "Do not print column headers")
     .addHelpText("after", "\nExample:\n  wherry top --since 1h")
     .action(async (flags) => {
       await showNodes(cli, flags);

@@ -5,13 +5,13 @@ import { showNodes, sinceOption, sortByOption } from "../top_tables.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Processor and memory in use on nodes")
-    .argument("[node]")
+    .description("Show the CPU and memory usage of nodes")
+    .argument("[node]", "Node name (default: all nodes)")
     .addOption(selectorOption)
     .addOption(sortByOption)
     .addOption(sinceOption)
-    .option("--show-capacity", "shares of what the node has, not of what pods may use")
-    .option("--no-headers", "without the line of titles")
+    .option("--show-capacity", "Show percentages of the node's capacity instead of its allocatable resources")
+    .option("--no-headers", "Do not print column headers")
     .addHelpText("after", "\nExample:\n  wherry top nodes")
     .action((name, flags) => showNodes(cli, { ...flags, name }));
 }

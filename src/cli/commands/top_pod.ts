@@ -5,16 +5,16 @@ import { showPods, sinceOption, sortByOption } from "../top_tables.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Processor and memory in use by pods")
-    .argument("[pod]")
+    .description("Show the CPU and memory usage of pods")
+    .argument("[pod]", "Pod name (default: all pods)")
     .addOption(allNamespacesOption)
     .addOption(selectorOption)
     .addOption(fieldSelectorOption)
-    .option("--containers", "each container on its own")
-    .option("--sum", "and all of it together")
+    .option("--containers", "Show each container separately")
+    .option("--sum", "Also show the total")
     .addOption(sortByOption)
     .addOption(sinceOption)
-    .option("--no-headers", "without the line of titles")
+    .option("--no-headers", "Do not print column headers")
     .addHelpText("after", "\nExample:\n  wherry top pods --sort-by=memory")
     .action((name, flags) => showPods(cli, { ...flags, name }));
 }

@@ -5,8 +5,8 @@ import { dryRunOption, selectorOption } from "../flags.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Let pods come to nodes again")
-    .argument("[node...]")
+    .description("Mark nodes as schedulable again")
+    .argument("[node...]", "Node names")
     .addOption(selectorOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry uncordon boat")

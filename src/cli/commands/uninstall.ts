@@ -7,12 +7,18 @@ import { lines } from "../watch.ts";
 export function define(cli: Cli) {
   return new Command()
     .description(
-      "Remove Wherry from this machine: the node's containers, networks, rules and data; and the program, where install.sh put it there",
+      "Remove Wherry from this host: the node's containers, networks, firewall rules and data, and the binary if install.sh installed it",
     )
-    .option("--keep-program", "only the node, as before it joins another cluster")
-    .option("--data-dir <dir>", "only the node with this data directory (WHERRY_DATA_DIR, else /var/lib/wherry)")
-    .option("--docker-host <url>", "the node's Docker Engine (WHERRY_DOCKER_HOST, DOCKER_HOST, else the local socket)")
-    .option("-y, --yes", "do not ask")
+    .option("--keep-program", "Remove the node but keep the binary, for example to join another cluster")
+    .option(
+      "--data-dir <dir>",
+      "Remove only the node with this data directory, and keep the binary (default: $WHERRY_DATA_DIR, or /var/lib/wherry)",
+    )
+    .option(
+      "--docker-host <url>",
+      "Docker daemon of the node (default: $WHERRY_DOCKER_HOST, $DOCKER_HOST, or the local socket)",
+    )
+    .option("-y, --yes", "Do not ask for confirmation")
     .addHelpText("after", "\nExample:\n  wherry uninstall --yes")
     .action(async ({ dataDir, dockerHost, yes, keepProgram }) => {
       const { uninstall, environment, terminal, workingDirectory } = cli.env;
@@ -27,9 +33,9 @@ export function define(cli: Cli) {
       if (found.length === 0) return cli.print(`There is no node in ${directory}: nothing to remove.`);
       if (yes !== true) {
         if (!terminal.inputIsTerminal)
-          throw new UsageError("wherry uninstall asks before it removes anything, and input is no terminal: say --yes");
-        await cli.print(`This removes for good:\n${found.map((line) => `  ${line}`).join("\n")}`);
-        await terminal.write("Go on? (yes/no) ");
+          throw new UsageError("cannot ask for confirmation because standard input is not a terminal: use --yes");
+        await cli.print(`This permanently removes:\n${found.map((line) => `  ${line}`).join("\n")}`);
+        await terminal.write("Continue? (yes/no) ");
         for await (const answer of lines(terminal.input())) {
           if (answer.trim() === "yes") break;
           return cli.print("Nothing was removed.");

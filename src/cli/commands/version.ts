@@ -6,9 +6,9 @@ import { isRecord } from "../object.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Versions of this executable and of the server")
-    .option("--client", "of this executable alone; asks no server")
-    .addOption(new Option("-o, --output <format>", "json or yaml").choices(["json", "yaml"] as const))
+    .description("Print the client and server versions")
+    .option("--client", "Print only the client version, without contacting the server")
+    .addOption(new Option("-o, --output <format>", "Output format").choices(["json", "yaml"] as const))
     .addHelpText("after", "\nExample:\n  wherry version")
     .action(async ({ client, output }) => {
       const { version } = cli.env;

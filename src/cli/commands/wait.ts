@@ -1,4 +1,4 @@
-import { Command } from "@commander-js/extra-typings";
+import { Command, Option } from "@commander-js/extra-typings";
 import { sleep } from "../../env/clock.ts";
 import { notFound } from "../../kinds/status_error.ts";
 import type { Cli } from "../cli.ts";
@@ -19,18 +19,23 @@ import { parseWaitCondition, type WaitCondition } from "../wait_condition.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Wait until objects are there, are gone, or say something")
+    .description("Wait until objects are created, are deleted, or meet a condition")
     .argument("[target...]", "TYPE NAME... or TYPE/NAME...")
-    .requiredOption("--for <condition>", "create, delete, condition=NAME[=VALUE] or jsonpath={PATH}[=VALUE]")
-    .option(
-      "--timeout <duration>",
-      "how long to wait for all of them; 0: look once, below 0: for ever",
-      (text) => (text.startsWith("-") ? Number.POSITIVE_INFINITY : durationMs(text)),
-      30_000,
+    .requiredOption(
+      "--for <condition>",
+      "What to wait for: create, delete, condition=NAME[=VALUE] or jsonpath={PATH}[=VALUE]",
     )
-    .option("-f, --filename <file>", "objects named in a file", collect)
-    .option("-R, --recursive", "folders with all that is below them")
-    .option("--all", "every object of the type in the namespace")
+    .addOption(
+      new Option(
+        "--timeout <duration>",
+        "How long to wait for all objects; 0 checks once, and a negative value waits forever",
+      )
+        .argParser((text) => (text.startsWith("-") ? Number.POSITIVE_INFINITY : durationMs(text)))
+        .default(30_000, "30s"),
+    )
+    .option("-f, --filename <file>", "Select the objects listed in this file", collect)
+    .option("-R, --recursive", "Read the directories given with -f recursively")
+    .option("--all", "Select all objects of this type in the namespace")
     .addOption(allNamespacesOption)
     .addOption(selectorOption)
     .addOption(fieldSelectorOption)
@@ -56,7 +61,7 @@ export function define(cli: Cli) {
     });
 }
 
-/** What is waited for to come may not be there yet under its labels. */
+/** Selects the objects. With --for=create, retries until an object matches the selector or the timeout expires. */
 async function chosenInTime(
   cli: Cli,
   args: readonly string[],

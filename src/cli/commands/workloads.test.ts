@@ -165,7 +165,9 @@ describe("set resources", () => {
   test("refuses what is no amount, and containers that are not there", async () => {
     expect((await set("resources", "deploy/web")).said).toContain("you must specify an update to requests or limits");
     expect((await set("resources", "deploy/web", "--limits=cpu")).said).toContain("expected <resource>=<value>");
-    expect((await set("resources", "deploy/web", "--limits=cpu=fast")).said).toContain('"fast" is no amount of cpu');
+    expect((await set("resources", "deploy/web", "--limits=cpu=fast")).said).toContain(
+      '"fast" is not a valid quantity for cpu',
+    );
     expect((await set("resources", "deploy/web", "--limits=cpu=1", "-c=db")).said).toContain(
       "unable to find container",
     );

@@ -1,7 +1,7 @@
 import type { AnyKind } from "../../kinds/kind.ts";
 import type { Describer } from "./subject.ts";
 
-/** Each kind's own describer is loaded when it is asked for; the others get the generic one. */
+/** Loads a kind's describer on demand. Kinds without one use the generic describer. */
 export async function describerOf(kind: AnyKind): Promise<Describer> {
   switch (`${kind.group}/${kind.kind}`) {
     case "/Pod":

@@ -9,11 +9,11 @@ interface About {
   readonly kind: string;
   readonly namespace: string | undefined;
   readonly name: string;
-  /** More than one for a node: events name it by its uid or by its name. */
+  /** A node has more than one, because events refer to it by UID or by name. */
   readonly uids: readonly string[];
 }
 
-/** The lines about what happened to an object, oldest first. */
+/** The lines for an object's events, oldest first. */
 export async function eventLines(api: ApiConnection, about: About, nowMs: number): Promise<string[]> {
   const found: Observed<Event>[] = [];
   for (const uid of about.uids) {
@@ -44,7 +44,7 @@ export function lastSeen(event: Observed<Event>): string {
   return event.series?.lastObservedTime ?? event.lastTimestamp ?? event.eventTime ?? event.metadata.creationTimestamp;
 }
 
-/** "5s", or for what came again "5s (x3 over 2m)". */
+/** "5s", or "5s (x3 over 2m)" for a repeated event. */
 export function eventAge(event: Observed<Event>, nowMs: number): string {
   const age = ageOf(lastSeen(event), nowMs);
   const count = event.series?.count ?? event.count ?? 1;

@@ -4,7 +4,7 @@ import { eventLines } from "./events.ts";
 import { annotationLines, pairLines } from "./lines.ts";
 import type { Subject } from "./subject.ts";
 
-/** Any kind: its metadata, then every field under a title made of its name. */
+/** Describes any kind: its metadata, then every field under a title derived from the field's name. */
 export async function describeGeneric({ api, kind, namespace, name, nowMs }: Subject): Promise<string[]> {
   const object = anyObject(await api.json({ method: "GET", path: resourcePath(kind, namespace, name) }));
   const { metadata = {}, ...rest } = object;

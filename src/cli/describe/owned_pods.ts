@@ -2,7 +2,7 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { readList } from "../object.ts";
 import type { Subject } from "./subject.ts";
 
-/** How many pods of a controller are in which phase. */
+/** Counts a controller's pods by phase. */
 export async function podStatusesLine(
   { api, namespace }: Subject,
   labelSelector: string,

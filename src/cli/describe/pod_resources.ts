@@ -2,7 +2,7 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { addQuantities, compareQuantities, milliValue, parseQuantity, type Quantity } from "../../kinds/quantity.ts";
 
-/** What all containers of a pod together ask for, or at most get; an init container counts where it alone asks for more. */
+/** The sum of the requests or limits of a pod's containers, or the amount of an init container if that is larger. */
 export function podAmount({ spec }: Observed<Pod>, resource: string, kind: "requests" | "limits"): Quantity {
   const of = (container: {
     readonly resources?: { readonly [K in typeof kind]?: Readonly<Record<string, string>> | undefined } | undefined;

@@ -16,7 +16,7 @@ export async function describeQuota({ api, namespace, name }: Subject): Promise<
   ];
 }
 
-/** A line for each resource: what is used, and how much may be. */
+/** One line per resource, with its usage and its hard limit. */
 export function amountsOf({ status }: Observed<ResourceQuota>): string[] {
   const { hard = {}, used } = status;
   return Object.keys(hard)

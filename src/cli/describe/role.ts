@@ -7,7 +7,7 @@ import { readObject } from "../object.ts";
 import { annotationLines, pairLines } from "./lines.ts";
 import type { Subject } from "./subject.ts";
 
-/** Of a Role or a ClusterRole. */
+/** Describes a Role or a ClusterRole. */
 export async function describeRole({ api, namespace, name }: Subject): Promise<string[]> {
   const { metadata, rules } = await (namespace === undefined
     ? readObject(api, clusterRoleKind, undefined, name)
@@ -23,7 +23,7 @@ export async function describeRole({ api, namespace, name }: Subject): Promise<s
   ];
 }
 
-/** Of a RoleBinding or a ClusterRoleBinding. */
+/** Describes a RoleBinding or a ClusterRoleBinding. */
 export async function describeBinding({ api, namespace, name }: Subject): Promise<string[]> {
   const { metadata, roleRef, subjects } = await (namespace === undefined
     ? readObject(api, clusterRoleBindingKind, undefined, name)

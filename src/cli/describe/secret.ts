@@ -3,7 +3,7 @@ import { readObject } from "../object.ts";
 import { annotationLines, pairLines } from "./lines.ts";
 import type { Subject } from "./subject.ts";
 
-/** Sizes, never contents. */
+/** Describes a Secret. Shows the size of each value, never its contents. */
 export async function describeSecret({ api, namespace, name }: Subject): Promise<string[]> {
   const { metadata, type, data = {} } = await readObject(api, secretKind, namespace, name);
   return [

@@ -7,7 +7,7 @@ import { eventLines } from "./events.ts";
 import { annotationLines, pairLines } from "./lines.ts";
 import type { Subject } from "./subject.ts";
 
-/** So many addresses are shown; the rest is counted. */
+/** The number of addresses to list. The rest are only counted. */
 const shownEndpoints = 3;
 
 export async function describeService({ api, namespace, name, nowMs }: Subject): Promise<string[]> {
@@ -43,7 +43,7 @@ export async function describeService({ api, namespace, name, nowMs }: Subject):
   return [...lines, ...(await eventLines(api, about, nowMs))];
 }
 
-/** Of a Service's port, by its name: the first ready addresses, and how many more there are. */
+/** The first ready addresses of a Service's named port, and the number of further addresses. */
 export async function endpointsOf(
   api: ApiConnection,
   namespace: string | undefined,

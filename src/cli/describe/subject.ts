@@ -1,7 +1,7 @@
 import type { AnyKind } from "../../kinds/kind.ts";
 import type { ApiConnection } from "../api_connection.ts";
 
-/** One object's story: lines whose cells are separated by tabs. Rejects with StatusError. */
+/** Describes one object as lines of tab-separated cells. Rejects with StatusError. */
 export type Describer = (subject: Subject) => Promise<string[]>;
 
 export interface Subject {

@@ -57,8 +57,8 @@ Finalizers:    [kubernetes.io/pvc-protection]
 Capacity:      5Gi
 Access Modes:  RWO
 VolumeMode:    Filesystem
-Data In:       ${path} on node boat
-Free There:    61.0Gi; 1 volume of this class asked for 5Gi
+Location:      ${path} on node boat
+Free Space:    61.0Gi; 1 volume of this class requested 5Gi
 Used By:       db-0
 Events:        <none>
 `);
@@ -80,8 +80,8 @@ Node Affinity:
   Required Terms:  
     Term 0:        kubernetes.io/hostname in [boat]
 Message:           
-Data In:           ${path} on node boat
-Free There:        61.0Gi; 1 volume of this class asked for 5Gi
+Location:          ${path} on node boat
+Free Space:        61.0Gi; 1 volume of this class requested 5Gi
 Source:
     Type:  LocalVolume (a persistent volume backed by local storage on a node)
     Path:  ${path}

@@ -67,7 +67,7 @@ export async function describeClaim({ api, namespace, name, nowMs }: Subject): P
           `  Kind:\t${dataSource.kind}`,
           `  Name:\t${dataSource.name}`,
         ]),
-    ...(volume === undefined ? [] : await placeLines(api, volume)),
+    ...(volume === undefined ? [] : await locationLines(api, volume)),
     ...(users.length === 0
       ? ["Used By:\t<none>"]
       : users.map((pod, at) => `${at === 0 ? "Used By:" : ""}\t${pod.metadata.name}`)),
@@ -113,7 +113,7 @@ export async function describeVolume({ api, name, nowMs }: Subject): Promise<str
     `Capacity:\t${spec.capacity?.storage ?? "0"}`,
     ...affinityLines(spec.nodeAffinity),
     `Message:\t${status.message ?? ""}`,
-    ...(await placeLines(api, volume)),
+    ...(await locationLines(api, volume)),
     "Source:",
     ...sourceLines(spec),
     ...(await eventLines(api, { kind: "PersistentVolume", namespace: undefined, name, uids: [metadata.uid] }, nowMs)),
@@ -135,7 +135,7 @@ function affinityLines(affinity: Observed<PersistentVolume>["spec"]["nodeAffinit
   ];
 }
 
-/** The source's type as kubectl words it, then its fields as they are named there. */
+/** The volume source's type and fields, under the names that kubectl uses. */
 function sourceLines(spec: Observed<PersistentVolume>["spec"]): string[] {
   const [[field, source] = ["", {}]] = Object.entries(volumeSourceOf(spec));
   const type = volumeWords[field] ?? field;
@@ -169,8 +169,8 @@ function sourceLines(spec: Observed<PersistentVolume>["spec"]): string[] {
   ];
 }
 
-/** Where the data lies, in one line; for a local volume also whether there is room for what was promised on that disk. */
-async function placeLines(api: ApiConnection, volume: Observed<PersistentVolume>): Promise<string[]> {
+/** The location of the data. For a local volume, also the disk's free space and the total requested on that disk. */
+async function locationLines(api: ApiConnection, volume: Observed<PersistentVolume>): Promise<string[]> {
   const { local, hostPath, nfs, csi } = volume.spec;
   const place = localPathPlace(volume);
   if (place === undefined) {
@@ -179,9 +179,9 @@ async function placeLines(api: ApiConnection, volume: Observed<PersistentVolume>
       hostPath?.path ??
       (nfs && `${nfs.server}:${nfs.path}`) ??
       (csi && `volume ${csi.volumeHandle} of driver ${csi.driver}`);
-    return text === undefined ? [] : [`Data In:\t${text}`];
+    return text === undefined ? [] : [`Location:\t${text}`];
   }
-  const lines = [`Data In:\t${place.path} on node ${place.nodeName}`];
+  const lines = [`Location:\t${place.path} on node ${place.nodeName}`];
   const className = classOf(volume);
   const rooms = await readIfAllowed(readList(api, csiStorageCapacityKind, "kube-system"));
   const room = rooms?.find(
@@ -200,14 +200,14 @@ async function placeLines(api: ApiConnection, volume: Observed<PersistentVolume>
   const count = `${there.length} volume${there.length === 1 ? "" : "s"}`;
   return [
     ...lines,
-    `Free There:\t${gibibytes(room.capacity)}; ${count} of this class asked for ${formatQuantity(promised)}`,
+    `Free Space:\t${gibibytes(room.capacity)}; ${count} of this class requested ${formatQuantity(promised)}`,
   ];
 }
 
 /** "61.3Gi" */
 const gibibytes = (quantity: string) => `${(integerValue(parseQuantity(quantity)) / 2 ** 30).toFixed(1)}Gi`;
 
-/** undefined where the reader's rights do not reach: what is left is told all the same. */
+/** Returns undefined if the read is forbidden or the resource is not found, so that the rest can still be shown. */
 async function readIfAllowed<T>(reading: Promise<T>): Promise<T | undefined> {
   try {
     return await reading;

@@ -7,7 +7,7 @@ import { readList } from "../object.ts";
 import { onServer, quoted, textOf } from "../server_shell.ts";
 import { readArchive } from "./layers.ts";
 
-/** The Docker Engine of a node, wherever that is. */
+/** The Docker daemon of a local or remote node. */
 export interface NodeEngine {
   readonly name: string;
   docker(words: readonly string[], input?: AsyncIterable<Uint8Array>): RunningProgram;
@@ -15,7 +15,10 @@ export interface NodeEngine {
   savedPaths(image: string): Promise<readonly string[]>;
 }
 
-/** `named`: servers by hand. Else all nodes of the cluster, by the user of `wherry connect`; the one on this machine directly. */
+/**
+ * Returns the Docker daemons of the `named` servers. Without names, returns the local daemon if a node runs on this
+ * host, and otherwise those of all ready nodes, over SSH as the user saved by `wherry connect`.
+ */
 export async function nodeEngines(cli: Cli, named: readonly string[] = []): Promise<NodeEngine[]> {
   const byShell = (name: string, target: string): NodeEngine => ({
     name,
@@ -30,22 +33,25 @@ export async function nodeEngines(cli: Cli, named: readonly string[] = []): Prom
   const { api } = await cli.session();
   const nodes = await readList(api, nodeKind, undefined);
   if (isHere) {
-    if (nodes.length > 1) await cli.warn("only this machine: --to USER@HOST names the others");
-    return [localEngine(cli, nodes.length === 1 ? (nodes[0]?.metadata.name ?? "") : "this machine")];
+    if (nodes.length > 1)
+      await cli.warn("warning: only this node is included. For the other nodes, use --to USER@HOST");
+    return [localEngine(cli, nodes.length === 1 ? (nodes[0]?.metadata.name ?? "") : "this host")];
   }
   const target = await sshTarget(cli);
   if (target === undefined)
     throw new UsageError(
-      "how are the servers reached? Say --to USER@HOST for each, or let wherry connect USER@HOST remember it",
+      "no SSH login is known for the servers: use --to USER@HOST for each server, or save a login with wherry connect USER@HOST",
     );
   const user = target.includes("@") ? target.slice(0, target.lastIndexOf("@") + 1) : "";
   const connected = new URL(api.server).hostname;
-  const isAway = ({ status }: (typeof nodes)[number]) =>
+  const isNotReady = ({ status }: (typeof nodes)[number]) =>
     status.conditions?.some((condition) => condition.type === "Ready" && condition.status !== "True") === true;
-  for (const node of nodes.filter(isAway))
-    await cli.warn(`${node.metadata.name} is not ready, and is left out: do the same again when it is back`);
+  for (const node of nodes.filter(isNotReady))
+    await cli.warn(
+      `warning: skipping ${node.metadata.name} because it is not ready. Run this command again when it is ready`,
+    );
   return nodes
-    .filter((node) => !isAway(node))
+    .filter((node) => !isNotReady(node))
     .map(({ metadata: { name }, status }) => {
       const address = status.addresses?.find(({ type }) => type === "InternalIP")?.address ?? name;
       // As it was typed: ssh's configuration may have more to say about that name.

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { readTar, tarEnd, tarHeader, tarPadding } from "../../env/tar.ts";
 
-/** manifest.json of what `docker save` writes. */
+/** The manifest.json of a `docker save` archive. */
 const Manifest = z.array(z.object({ Layers: z.array(z.string()) })).min(1);
 
 export interface Archive {
@@ -25,8 +25,8 @@ export async function readArchive(archive: AsyncIterable<Uint8Array>): Promise<A
 }
 
 /**
- * How many of an image's layers an Engine has already, from the lowest on: one that lies on others is only the same where those are too.
- * `present`: the layers of each of its images.
+ * Counts the layers of an image that a Docker daemon already has, from the base layer up. A layer matches only if all
+ * layers below it match too. `present` holds the layers of each of the daemon's images.
  */
 export function commonLayers(wanted: readonly string[], present: readonly (readonly string[])[]): number {
   const common = present.map((layers) => {
@@ -36,7 +36,7 @@ export function commonLayers(wanted: readonly string[], present: readonly (reado
   return Math.max(0, ...common);
 }
 
-/** The archive without some files; what is left is as it was. An Engine does not look for the content of layers that it has. */
+/** Copies the archive, omitting some files. Docker does not read the contents of layers that it already has. */
 export async function* withoutFiles(
   archive: AsyncIterable<Uint8Array>,
   left: ReadonlySet<string>,

@@ -1,4 +1,4 @@
-/** "nginx" and "docker.io/library/nginx:latest" are one. */
+/** Normalizes an image reference, so that "nginx" and "docker.io/library/nginx:latest" compare equal. */
 export function wholeName(image: string): string {
   const plain = image.replace(/^(?:index\.)?docker\.io\//, "").replace(/^library\//, "");
   const last = plain.slice(plain.lastIndexOf("/") + 1);

@@ -1,8 +1,8 @@
 import type { Cli } from "../cli.ts";
 
-const oftenMs = 200;
+const redrawIntervalMs = 200;
 
-/** Passes bytes on, and tells on a terminal how many, how fast, and how long it will take. */
+/** Passes the bytes through. On a terminal, shows the amount sent, the rate and the remaining time. */
 export async function* shown(
   cli: Cli,
   label: string,
@@ -12,13 +12,13 @@ export async function* shown(
   const { clock, terminal } = cli.env;
   const startMs = clock.monotonicMs();
   let sent = 0;
-  let toldMs = Number.NEGATIVE_INFINITY;
+  let drawnMs = Number.NEGATIVE_INFINITY;
   for await (const chunk of bytes) {
     yield chunk;
     sent += chunk.length;
     const nowMs = clock.monotonicMs();
-    if (!terminal.outputIsTerminal || nowMs - toldMs < oftenMs) continue;
-    toldMs = nowMs;
+    if (!terminal.outputIsTerminal || nowMs - drawnMs < redrawIntervalMs) continue;
+    drawnMs = nowMs;
     await terminal.writeError(`\r${progressText(label, sent, totalBytes, nowMs - startMs)}\u001b[K`);
   }
   if (terminal.outputIsTerminal) await terminal.writeError("\r\u001b[K");

@@ -15,20 +15,23 @@ export interface Pushed {
   readonly isNew: boolean;
 }
 
-/** From this machine's Docker to the nodes'. `isNew`: some node had another image of that name, or none. */
+/** Copies an image from the local Docker to the nodes. `isNew` is true if any node did not have this image ID. */
 export async function pushImage(cli: Cli, image: string, engines: readonly NodeEngine[]): Promise<Pushed> {
-  const here = localEngine(cli, "this machine");
+  const here = localEngine(cli, "this host");
   const [found] = await inspect(here, [image]).catch((error: unknown) => {
     if (/no such image/i.test(describeError(error))) return [];
     throw error;
   });
   if (found === undefined)
-    throw new Error(`there is no image ${image} in this machine's Docker: docker image ls shows which there are`);
+    throw new Error(`image ${image} not found in the local Docker: list the available images with docker image ls`);
   const save = () => here.docker(["image", "save", image]).output;
   let archive: Archive | undefined;
   let isNew = false;
   for (const engine of engines) {
-    const listed = await textOf(engine.docker(["image", "ls", "--quiet", "--no-trunc"]), `ask ${engine.name}`);
+    const listed = await textOf(
+      engine.docker(["image", "ls", "--quiet", "--no-trunc"]),
+      `list the images on ${engine.name}`,
+    );
     const there = await inspect(engine, [...new Set(listed.split("\n").filter((id) => id !== ""))]);
     isNew ||= !there.some(({ Id }) => Id === found.Id);
     const wanted = found.RootFS.Layers ?? [];
@@ -44,7 +47,7 @@ async function inspect({ name, docker }: NodeEngine, images: readonly string[]) 
   if (images.length === 0) return [];
   const text = await textOf(
     docker(["image", "inspect", ...images]),
-    `ask ${name} for ${images.length === 1 ? images[0] : "its images"}`,
+    `inspect ${images.length === 1 ? images[0] : "the images"} on ${name}`,
   );
   return Inspected.parse(JSON.parse(text));
 }
@@ -58,7 +61,7 @@ interface Sending {
 }
 
 async function usesContainerdStore({ name, docker }: NodeEngine): Promise<boolean> {
-  const status = await textOf(docker(["info", "--format", "{{json .DriverStatus}}"]), `ask ${name}`);
+  const status = await textOf(docker(["info", "--format", "{{json .DriverStatus}}"]), `query Docker on ${name}`);
   return status.includes("io.containerd.snapshotter");
 }
 
@@ -100,6 +103,6 @@ async function load(
   const total = [...sizes].reduce((sum, [path, size]) => (omitted.has(path) ? sum : sum + size), 0);
   const loading = docker(["image", "load", "--quiet"], shown(cli, name, total, withoutFiles(save(), omitted)));
   await textOf({ output: loading.output, ended: Promise.resolve({ code: 0, errors: "" }) }, "");
-  await succeeded(loading, `bring ${image} to ${name}`);
+  await succeeded(loading, `push ${image} to ${name}`);
   return total;
 }

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { wholeName } from "./names.ts";
 
-/** Of `docker image inspect`. */
+/** The fields used from the output of `docker image inspect`. */
 export const EngineImage = z.object({
   Id: z.string(),
   Size: z.number(),
@@ -23,7 +23,7 @@ export interface InUse {
   readonly names: readonly string[];
 }
 
-/** Images that nobody would miss: no container has them, no workload names them, and a registry gives them again. */
+/** Images that are safe to remove: no container uses them, no workload refers to them, and they can be pulled again. */
 export function unusedImages(images: readonly EngineImage[], { ids, names }: InUse): EngineImage[] {
   const named = new Set(names.map(wholeName));
   return images.filter(
