@@ -7,7 +7,9 @@ export interface CanaryRule extends CanarySettings {
 }
 
 /** A canary inherits every other annotation from the main Ingress. */
-const ownAnnotation = /^(?:canary|affinity|session-cookie-|load-balance$|upstream-hash-by$)/;
+const ownAnnotation = /^(?:canary|affinity-canary-behavior$|load-balance$|upstream-hash-by$)/;
+/** These are inherited unless affinity-canary-behavior is "legacy". */
+const affinityAnnotation = /^(?:affinity|session-cookie-)/;
 
 /** The rules of canary Ingresses, by the host and path of the main rule whose requests they share. */
 export class Canaries {
@@ -34,9 +36,10 @@ export class Canaries {
     if (canary === undefined) return undefined;
     this.#used.add(canary);
     const { annotations, report } = canary.parsed;
+    const isOwn = (name: string) => ownAnnotation.test(name) || (!canary.isSticky && affinityAnnotation.test(name));
     const overridden = annotations
       .names()
-      .filter((name) => !ownAnnotation.test(name) && annotations.peek(name) !== main.annotations.peek(name));
+      .filter((name) => !isOwn(name) && annotations.peek(name) !== main.annotations.peek(name));
     if (overridden.length > 0)
       report("AnnotationIgnored", `a canary inherits these from Ingress ${main.name}: ${overridden.join(", ")}`);
     return canary;

@@ -63,6 +63,14 @@ describe("a canary", () => {
     expect(events).toEqual(["AnnotationIgnored: a canary inherits these from Ingress shop/main: rewrite-target"]);
   });
 
+  test("has its own affinity only with the legacy behaviour", async () => {
+    const own = { ...all, affinity: "cookie" };
+    expect(await bench.apply(main(), canary(own))).toEqual([expect.stringMatching(/inherits .*: affinity$/)]);
+    expect(await setCookie()).toBeUndefined();
+    expect(await bench.apply(main(), canary({ ...own, "affinity-canary-behavior": "legacy" }))).toEqual([]);
+    expect(await setCookie()).toStartWith("INGRESSCOOKIE=");
+  });
+
   test("gets no requests if it has no pods or is closed", async () => {
     for (const unusable of [canary(all, "/", "empty"), canary({ ...all, "auth-type": "digest" })]) {
       await bench.apply(main(), unusable);

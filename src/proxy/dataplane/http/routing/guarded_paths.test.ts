@@ -26,6 +26,7 @@ const servers: Readonly<Record<string, (path: string) => string>> = {
   decoding: percentDecoded,
   urlStandard: (path) => percentDecoded(URL.parse(path, "http://backend")?.pathname ?? ""),
   fileServer: (path) => posix.normalize(percentDecoded(path)),
+  urlThenFile: (path) => posix.join(percentDecoded(URL.parse(path, "http://backend")?.pathname ?? "/open")),
   windows: (path) => posix.normalize(percentDecoded(path).replaceAll("\\", "/")),
   servlet: (path) => posix.normalize(percentDecoded(path.replace(/;[^/]*/g, ""))),
   secondProxy: (path) => posix.normalize(percentDecoded(percentDecoded(path))),
@@ -93,11 +94,17 @@ describe("beside a guarded /admin", () => {
     "/%2561dmin",
     "/admin%3F",
     "//x/admin",
+    "/.%2e\\admin%2F%2e%2E",
   ])("%s needs the password, and then arrives unchanged", async (target) => {
     expect(await status(target)).toBe(401);
     const { received } = await bench.send({ target, headers: credentials });
     expect(received?.target).toBe(target);
     expect(received?.headers.authorization).toBeUndefined();
+  });
+
+  test("a long path with many readings is rejected, and a long ordinary one is served", async () => {
+    const tail = "/%2Fa".repeat(1000);
+    expect([await status(`/q/..;x//b%2F..%252Fc${tail}`), await status(`/q${tail}`)]).toEqual([400, 200]);
   });
 
   test.each([
@@ -108,6 +115,7 @@ describe("beside a guarded /admin", () => {
     "/a/../b?next=/admin/../x",
     "/100%25/a%5Cb",
     "/administrator",
+    "/resize;w=80//https%3A%2F%2Fcdn.test%2Fa%252Fb.png%3Fv%3D1%3Bx%23top",
   ])("%s stays open, and arrives unchanged", async (target) => {
     expect((await bench.send(target)).received?.target).toBe(target);
   });

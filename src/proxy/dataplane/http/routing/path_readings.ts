@@ -2,10 +2,11 @@ import { percentDecoded } from "../request_path.ts";
 
 const ambiguous = /[%\\;]|\/\/|\/\./;
 /** Ordinary URLs have a handful of readings. The limits bound the work that one request can cause. */
-const maxReadings = 32;
-const maxLength = 8192;
+const maxReadings = 64;
+const maxTotalLength = 32_768;
 
 const withoutParameters = (path: string) => path.replace(/;[^/]*/g, "");
+const withSingleSlashes = (path: string) => path.replace(/\/{2,}/g, "/");
 /** Decodes the escapes that do not change the structure of a path: all except those of . / \ ; ? # and %. */
 const withTextDecoded = (path: string) => path.replace(/%(?!2[35ef]|3[bf]|5c)[0-9a-f]{2}/gi, percentDecoded);
 
@@ -20,8 +21,10 @@ const stages: readonly (readonly ((path: string) => string)[])[] = [
   [withoutParameters],
   // A server that parses the target as a URL reference reads "//name" as a host.
   [(path) => path.replace(/^\/{2,}[^/]*\/?/, "/")],
-  [(path) => path.replace(/\/{2,}/g, "/")],
+  [withSingleSlashes],
   [withoutDotSegments],
+  // An application decodes the path that its URL parser returns, and may then resolve it like a file name.
+  [percentDecoded, (path) => withoutDotSegments(withSingleSlashes(percentDecoded(path)))],
 ];
 
 /**
@@ -32,11 +35,10 @@ export function pathReadings(rawPath: string): Iterable<string> | undefined {
   if (!ambiguous.test(rawPath)) return [];
   const path = withTextDecoded(rawPath);
   if (!ambiguous.test(path)) return [];
-  if (path.length > maxLength) return undefined;
   const readings = new Set([path]);
   for (const steps of stages) {
     for (const reading of [...readings]) for (const step of steps) readings.add(step(reading));
-    if (readings.size > maxReadings) return undefined;
+    if (readings.size > maxReadings || readings.size * path.length > maxTotalLength) return undefined;
   }
   return readings;
 }
