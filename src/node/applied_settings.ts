@@ -1,5 +1,7 @@
 /** What a container was given at its creation and its status reports. Stored as a label, to outlive the kubelet. */
 import { z } from "zod";
+import type { PodStatus } from "../kinds/core/pod_status.ts";
+import type { DeepReadonly } from "../kinds/schema.ts";
 import type { ObservedContainer } from "./container_runtime.ts";
 
 const label = "io.wherry.applied";
@@ -19,4 +21,14 @@ export function appliedLabel(settings: AppliedSettings): Record<string, string> 
 export function appliedSettings(container: ObservedContainer | undefined): AppliedSettings | undefined {
   const text = container?.labels[label];
   return text === undefined ? undefined : AppliedSettings.safeParse(JSON.parse(text)).data;
+}
+
+/** The same from the pod's last status, for a container that was removed with its labels. */
+export function reportedSettings(status: DeepReadonly<PodStatus>, containerID: string): AppliedSettings | undefined {
+  const { containerStatuses = [], initContainerStatuses = [], ephemeralContainerStatuses = [] } = status;
+  const all = [...containerStatuses, ...initContainerStatuses, ...ephemeralContainerStatuses];
+  const { user, volumeMounts = [] } = all.find((one) => one.containerID === containerID) ?? {};
+  const recursive = volumeMounts.filter(({ recursiveReadOnly }) => recursiveReadOnly === "Enabled");
+  return AppliedSettings.safeParse({ user: user?.linux, recursiveReadOnly: recursive.map((one) => one.mountPath) })
+    .data;
 }

@@ -5,7 +5,7 @@ import type { ContainerState, ContainerStatus, PodCondition, PodStatus } from ".
 import { sameValue } from "../kinds/equality.ts";
 import { copyJson, equalJson, type Fields } from "../kinds/json_fields.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
-import { appliedSettings } from "./applied_settings.ts";
+import { appliedSettings, reportedSettings } from "./applied_settings.ts";
 import type { ObservedContainer } from "./container_runtime.ts";
 import {
   ephemeralContainers,
@@ -85,8 +85,12 @@ function amountsOf({ limits, requests }: Resources = {}): ResourceRequirements {
 }
 
 /** Mounts, user and stop signal, as the latest instance of the container has them. */
-function settingsOf(container: AnyContainer, latest: ObservedContainer | undefined): Partial<ContainerStatus> {
-  const applied = appliedSettings(latest);
+function settingsOf(
+  { pod }: StatusInput,
+  container: AnyContainer,
+  latest: ObservedContainer | undefined,
+): Partial<ContainerStatus> {
+  const applied = latest && (appliedSettings(latest) ?? reportedSettings(pod.status, containerId(latest)));
   const volumeMounts = (container.volumeMounts ?? []).map(({ name, mountPath, readOnly, recursiveReadOnly }) => {
     const isRecursive = latest
       ? applied?.recursiveReadOnly.some((path) => path === mountPath || path === `/${mountPath}`)
@@ -98,7 +102,7 @@ function settingsOf(container: AnyContainer, latest: ObservedContainer | undefin
     };
   });
   const { user } = applied ?? {};
-  const stopSignal = applied && container.lifecycle?.stopSignal;
+  const stopSignal = latest && container.lifecycle?.stopSignal;
   return {
     ...(volumeMounts.length === 0 ? {} : { volumeMounts }),
     ...(user ? { user: { linux: { ...user, supplementalGroups: [...user.supplementalGroups] } } } : {}),
@@ -121,7 +125,7 @@ function containerStatus(input: StatusInput, container: AnyContainer, init: bool
     ...(requests ? { allocatedResources: { ...requests } } : {}),
     resources: amountsOf(latest?.state === "running" ? input.given(latest) : container.resources),
     ...(latest ? { containerID: containerId(latest) } : {}),
-    ...settingsOf(container, latest),
+    ...settingsOf(input, container, latest),
   };
   const waits = input.waiting(container.name);
   if (latest?.state === "running") {
