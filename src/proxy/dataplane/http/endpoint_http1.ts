@@ -29,6 +29,7 @@ const usualSpellings = new Map(
     "X-Forwarded-Proto",
     "X-Forwarded-Scheme",
     "X-Original-Forwarded-For",
+    "X-Original-Forwarded-Host",
     "X-Real-IP",
     "X-Request-ID",
     "X-Scheme",

@@ -280,6 +280,8 @@ describe("a back end", () => {
       x_forwarded_for: "6.6.6.6",
       "x-forwarded-for": "6.6.6.6",
       "x-real-ip": "6.6.6.6",
+      "x-forwarded-host": "claimed",
+      "x-original-forwarded-host": "forged",
       "x-request-id": "mine",
       cookie: "a=b",
     };
@@ -290,6 +292,7 @@ describe("a back end", () => {
       "x-forwarded-for": address,
       "x-original-forwarded-for": "6.6.6.6",
       "x-forwarded-host": "shop.example",
+      "x-original-forwarded-host": "claimed",
       "x-forwarded-proto": "http",
       "x-request-id": "mine",
       cookie: "a=b",

@@ -1,7 +1,7 @@
 import { Buffer } from "node:buffer";
 import type { Client, ClientRequest } from "./parties.ts";
 
-/** What only we say: a client that sends one of these is not believed. */
+/** Only the proxy sets these: a client's own are removed. */
 const ours: ReadonlySet<string> = new Set([
   "x-request-id",
   "x-real-ip",
@@ -12,6 +12,7 @@ const ours: ReadonlySet<string> = new Set([
   "x-forwarded-scheme",
   "x-scheme",
   "x-original-forwarded-for",
+  "x-original-forwarded-host",
 ]);
 /** Many a back end takes "x_real_ip" for the same. */
 const isOurs = (name: string) => ours.has(name) || (name.includes("_") && ours.has(name.replaceAll("_", "-")));
@@ -23,12 +24,14 @@ export function forwardedHeaders(client: Client, request: ClientRequest, newId: 
   const sent: string[] = [];
   let id: string | undefined;
   let chain: string | undefined;
+  let claimedHost: string | undefined;
   for (let at = 0; at < headers.length; at += 2) {
     const name = headers[at] ?? "";
     const value = headers[at + 1] ?? "";
     // 120 is "x": a look at most names is enough.
     if (name.charCodeAt(0) !== 120 || !isOurs(name)) sent.push(name, value);
     else if (name === "x-request-id") id = value;
+    else if (name === "x-forwarded-host") claimedHost = value;
     else if (name === "x-forwarded-for") chain = chain === undefined ? value : `${chain}, ${value}`;
   }
   const address = client.address();
@@ -52,6 +55,7 @@ export function forwardedHeaders(client: Client, request: ClientRequest, newId: 
     scheme,
   );
   if (chain !== undefined) sent.push("x-original-forwarded-for", chain);
+  if (claimedHost !== undefined) sent.push("x-original-forwarded-host", claimedHost);
   return sent;
 }
 

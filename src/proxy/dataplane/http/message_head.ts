@@ -14,7 +14,7 @@ import {
 
 /** Parses the heads of HTTP/1.1 messages (RFC 9112). Anything that two servers could read differently is rejected. */
 
-export { type Headers, isValidField as isSafeHeader } from "./fields.ts";
+export type { Headers } from "./fields.ts";
 
 /** How long a body is: that many bytes, or as follows. */
 export const chunkedBody = -1;

@@ -1,7 +1,7 @@
 import { Buffer, isUtf8 } from "node:buffer";
 import { type AuthSubrequest, clientCertificateHeaders } from "../../../../ingress/http_access.ts";
 import type { HttpHeaderChange } from "../../../../ingress/http_state.ts";
-import { type Headers, isSafeHeader } from "../message_head.ts";
+import { type Headers, isValidField } from "../fields.ts";
 import type { ClientRequest } from "../parties.ts";
 import type { RequestVariables } from "./request_variables.ts";
 import type { SubrequestResponse } from "./subrequest.ts";
@@ -43,7 +43,7 @@ export function subrequestHeaders(
     if (!reserved.has(canonical) && !describesRequest.test(canonical)) headers.push(name, value);
   }
   for (const [name, value] of own)
-    if (name !== "host" && value !== "" && isSafeHeader(name, value)) headers.push(name, value);
+    if (name !== "host" && value !== "" && isValidField(name, value)) headers.push(name, value);
   return headers;
 }
 
