@@ -9,7 +9,7 @@ import { Glob } from "bun";
 
 const root = join(import.meta.dirname, "..");
 const [factor = "10", ...parts] = process.argv.slice(2);
-const files = [...new Glob("src/**/*.test.ts").scanSync(root)]
+const files = [...new Glob("{src,scripts}/**/*.test.ts").scanSync(root)]
   .filter((file) => readFileSync(join(root, file), "utf8").includes('from "fast-check"'))
   .filter((file) => parts.length === 0 || parts.some((part) => file.includes(part)))
   .sort();
