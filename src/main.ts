@@ -1,4 +1,4 @@
-/** Command line to command. Each is loaded only when it is asked for: a node carries no command line, a command no server. */
+/** Dispatches the command line. Modules load on demand, so that a node does not load the CLI, nor the CLI a server. */
 import type { Log, LogLevel } from "./env/log.ts";
 import { version } from "./server/version.ts";
 
@@ -26,7 +26,9 @@ async function run(): Promise<number> {
 /** Hidden: the data plane, started by `wherry up` and outliving it. */
 async function dataPlane([flag, directory]: readonly string[]): Promise<number> {
   if (flag !== "--directory" || directory === undefined) {
-    process.stderr.write("error: wherry data-plane wants --directory DIR; it is started by wherry up\n");
+    process.stderr.write(
+      "error: wherry data-plane requires --directory DIR; it is an internal command that wherry up starts\n",
+    );
     return 2;
   }
   const { runProxyProcess } = await import("./proxy/dataplane/process.ts");
@@ -46,10 +48,12 @@ async function dataPlane([flag, directory]: readonly string[]): Promise<number> 
   return 0;
 }
 
-/** Hidden: stands in a pod's network for `wherry up`, for as long as somebody forwards a port to its loopback address. */
+/** Hidden: a helper that runs in a pod's network namespace while a port is forwarded to the pod's loopback address. */
 async function innerDoor([path]: readonly string[]): Promise<number> {
   if (path === undefined) {
-    process.stderr.write("error: wherry inner-door wants the path of its socket; it is started by wherry up\n");
+    process.stderr.write(
+      "error: wherry inner-door requires a socket path; it is an internal command that wherry up starts\n",
+    );
     return 2;
   }
   const { runInnerDoor } = await import("./env/real/inner_door.ts");

@@ -6,7 +6,7 @@ import { findObject, isRecord } from "./object.ts";
 
 const path = resourcePath(configMapKind, alertsObject.namespace, alertsObject.name);
 
-/** What came of the alerts; undefined: nobody is to be told anything. */
+/** The state of alerting; undefined if alerts are not configured. */
 export async function findAlertReport(api: ApiConnection) {
   const found = await findObject(api, path);
   if (!isRecord(found?.data)) return undefined;
@@ -21,5 +21,5 @@ export async function alertsLine(
   if (report === undefined) return undefined;
   if (report.problem !== undefined) return { text: `FAILED, ${report.problem}`, isWell: false };
   const open = report.state?.alerts.filter(({ goneMs }) => goneMs === undefined).length ?? 0;
-  return { text: open === 0 ? "all is well" : `${open} told, and not over yet: wherry doctor`, isWell: true };
+  return { text: open === 0 ? "none firing" : `${open} firing; run wherry doctor for details`, isWell: true };
 }

@@ -1,7 +1,7 @@
 import type { RelayedAnswer, RelayedRequest, WebSocketClientConnection } from "../env/http.ts";
 import type { AnyKind } from "../kinds/kind.ts";
 
-/** What commands need of a server, beyond the typed client: Tables, streams, WebSockets, any path. */
+/** API access that commands need beyond the typed client: Tables, streams, WebSockets and arbitrary paths. */
 export interface ApiConnection {
   /** One request, one JSON answer. Rejects with StatusError, or ConnectionFailed when there is no answer. */
   json(request: ApiRequest, signal?: AbortSignal): Promise<unknown>;

@@ -3,7 +3,7 @@ import { splice, wantsUpgrade, withoutHopByHop } from "../env/http_hop.ts";
 import { describeError } from "../env/log.ts";
 import type { ApiConnection } from "./api_connection.ts";
 
-/** Who may ask what of the gateway, whose requests have the rights of the kubeconfig. */
+/** Access rules for the local API proxy, which forwards requests with the kubeconfig's credentials. */
 export interface GatewayRules {
   /** Whatever is false for these, is refused. Hosts are without their ports: the one that was called, and that of the page which calls. */
   acceptsHost(host: string): boolean;

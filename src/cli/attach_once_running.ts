@@ -13,7 +13,7 @@ export interface AttachTarget {
   readonly namespace: string;
   readonly pod: string;
   readonly container: string;
-  /** Whether it is over for good. */
+  /** Whether the container has terminated and will not restart. */
   ended(pod: Observed<Pod>): boolean;
 }
 

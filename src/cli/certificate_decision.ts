@@ -14,7 +14,7 @@ import { anyObject, readObject } from "./object.ts";
 import { printChange } from "./output.ts";
 import { chosenObjects } from "./selection.ts";
 
-/** Somebody else changed the request between our reading and our writing: so often it is tried again. */
+/** The maximum number of attempts if another client updates the CSR between the read and the write. */
 const attempts = 5;
 
 /** "certificate approve" and "certificate deny", which differ in their words alone. */
@@ -24,13 +24,13 @@ export function decisionCommand(cli: Cli, verb: "approve" | "deny") {
   return new Command()
     .description(
       verb === "approve"
-        ? "Approve requests for certificates: whoever holds such a key is that user then"
-        : "Deny requests for certificates",
+        ? "Approve certificate signing requests. The holder of an approved key can authenticate as the requested user"
+        : "Deny certificate signing requests",
     )
-    .argument("[name...]", "of the requests: wherry get csr lists them")
-    .option("-f, --filename <file>", "requests named in a file", collect)
-    .option("-R, --recursive", "folders with all that is below them")
-    .option("--force", `also when it is ${done} already`)
+    .argument("[name...]", 'Names of the requests, as listed by "wherry get csr"')
+    .option("-f, --filename <file>", "File that names the requests", collect)
+    .option("-R, --recursive", "Read the directories given with -f recursively")
+    .option("--force", `Update a request even if it is already ${done}`)
     .addOption(outputOption)
     .addHelpText("after", `\nExample:\n  wherry certificate ${verb} joe`)
     .action(async (names, { force, output, ...flags }) => {
@@ -39,7 +39,7 @@ export function decisionCommand(cli: Cli, verb: "approve" | "deny") {
       const targets = names.map((name) => (name.includes("/") ? name : `csr/${name}`));
       for (const { kind, name } of await chosenObjects(cli, targets, `certificate ${verb}`, flags)) {
         if (kind !== certificateSigningRequestKind)
-          throw new UsageError(`${kind.plural} "${name}" is no request for a certificate`);
+          throw new UsageError(`${kind.plural} "${name}" is not a CertificateSigningRequest`);
         await printChange(cli, anyObject(await decide(cli, name, { type, other, verb, force: force === true })), done, {
           output,
         });

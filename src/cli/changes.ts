@@ -10,7 +10,7 @@ import { type ChosenObject, chosenObjects, type SelectionFlags } from "./selecti
 export interface ChangeFlags extends SelectionFlags {
   readonly output?: string | undefined;
   readonly dryRun?: DryRun | undefined;
-  /** "scale": the change is about that part of the object. */
+  /** The subresource to change, such as "scale". */
   readonly subresource?: string | undefined;
 }
 

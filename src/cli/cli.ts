@@ -13,7 +13,7 @@ import type { Terminal } from "../env/terminal.ts";
 import type { KindRegistry } from "../kinds/registry.ts";
 import type { ApiConnection } from "./api_connection.ts";
 
-/** Every effect that a command may have; main.ts hands in the real ones, tests their own. */
+/** All I/O that a command can do. main.ts passes the real implementations, and tests pass fakes. */
 export interface CliEnv {
   readonly clock: Clock;
   readonly disk: Disk;

@@ -1,4 +1,4 @@
-/** A cluster on other machines in the kubeconfig of this one. */
+/** Adds a remote cluster to the user's kubeconfig, for `wherry connect`. */
 import { parse } from "yaml";
 import type { Cli } from "./cli.ts";
 import { UsageError } from "./failure.ts";
@@ -19,7 +19,7 @@ export async function ownKubeconfig({ env, flags }: Cli): Promise<OwnKubeconfig>
   const { KUBECONFIG, HOME } = env.environment;
   const named = flags.kubeconfig ?? KUBECONFIG?.split(":").find((path) => path !== "");
   if (named === undefined && !HOME)
-    throw new UsageError("where is the kubeconfig to be? HOME is not set: say --kubeconfig");
+    throw new UsageError("cannot locate the kubeconfig because HOME is not set: use --kubeconfig FILE");
   const path = absolutePath(env.workingDirectory, named ?? `${HOME}/.kube/config`);
   const text = (await env.disk.exists(path)) ? new TextDecoder().decode(await env.disk.readFile(path)) : "{}";
   return { path, content: parseKubeconfig(path, parse(text)) };
@@ -39,14 +39,14 @@ export function connectedKubeconfig(
   const theirs = parseKubeconfig(`of ${target}`, parse(said.slice(end + 1)));
   const [cluster, user] = [theirs.clusters[0], theirs.users[0]];
   if (address === undefined || cluster === undefined || user === undefined)
-    throw new Error(`${target} answers with no kubeconfig: does wherry up run there?`);
+    throw new Error(`${target} returned no kubeconfig: check that "wherry up" is running there`);
   const url = new URL(cluster.cluster.server);
   url.hostname = address.includes(":") ? `[${address}]` : address;
   const server = url.href.replace(/\/$/, "");
   const authority = "certificate-authority-data";
   const before = present.clusters.find((one) => one.name === name)?.cluster;
   if (before !== undefined && before[authority] !== cluster.cluster[authority])
-    throw new UsageError(`${path} has a cluster "${name}" that is another one: say --name OTHER`);
+    throw new UsageError(`${path} already has a different cluster named "${name}": choose another name with --name`);
   const others = <T extends { readonly name: string }>(list: readonly T[]) => list.filter((one) => one.name !== name);
   const old = present.contexts.find((one) => one.name === name)?.context;
   const context = {

@@ -6,7 +6,7 @@ import type { Change } from "./changes.ts";
 import type { AnyObject } from "./object.ts";
 import { podSpecOf } from "./pod_owner.ts";
 
-/** The containers of a pod, or of the pods that a workload makes, whose names match: "*" stands for any letters. */
+/** The containers of a pod or pod template whose names match; "*" is a wildcard. */
 export function chosenContainers(object: AnyObject, kind: AnyKind, names: string): readonly DeepReadonly<Container>[] {
   const spec = podSpecOf(object);
   if (spec === undefined)

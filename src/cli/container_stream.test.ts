@@ -109,7 +109,7 @@ describe("exec", () => {
     const { webSocket } = container([encode(1, "half")]);
     const { code, err } = await wherry(["exec", "web", "-c", "side", "--", "x"], { answer, webSocket });
     expect(code).toBe(1);
-    expect(err).toBe("error: the connection to the container broke: code 1006, gone\n");
+    expect(err).toBe("error: lost the connection to the container: code 1006, gone\n");
   });
 
   test("what the server could not do is told in its words", async () => {

@@ -4,7 +4,7 @@ import { readStatus } from "../kinds/read_status.ts";
 import type { Query } from "./api_connection.ts";
 import { isRecord } from "./object.ts";
 
-/** The only subprotocol spoken: it alone can half-close standard input. */
+/** The only supported subprotocol, because no other can half-close standard input. */
 export const channelProtocols = ["v5.channel.k8s.io"];
 
 const [stdin, stdout, stderr, outcome, resize, halfClose] = [0, 1, 2, 3, 4, 255];
@@ -78,7 +78,7 @@ export async function pump(
   }
   const { code, reason } = await connection.closed;
   if (code === 1000) return 0;
-  throw new Error(`the connection to the container broke: code ${code}${reason === "" ? "" : `, ${reason}`}`);
+  throw new Error(`lost the connection to the container: code ${code}${reason === "" ? "" : `, ${reason}`}`);
 }
 
 /** Out of the Status that ends a stream. */

@@ -9,7 +9,7 @@ export interface CordonFlags {
   readonly dryRun?: DryRun | undefined;
 }
 
-/** "boat dinghy" or "node/boat" as targets; none with -l. */
+/** Parses "node1 node2" or "node/node1" into targets. With -l there are none. */
 export function nodeTargets(names: readonly string[], { selector }: CordonFlags, verb: string): string[] {
   if (names.length === 0 && selector === undefined) throw new UsageError(`USAGE: ${verb} NODE [flags]`);
   return names.some((name) => name.includes("/")) ? [...names] : ["nodes", ...names];
@@ -25,7 +25,7 @@ export function setCordoned(
 ): Promise<void> {
   const word = cordoned ? "cordoned" : "uncordoned";
   return changeEach(cli, targets, verb, flags, "kubectl-cordon", ({ spec }, kind) => {
-    if (kind.kind !== "Node") throw new UsageError(`cannot ${verb} a ${kind.kind}: only nodes are ${word}`);
+    if (kind.kind !== "Node") throw new UsageError(`cannot ${verb} a ${kind.kind}: only nodes can be ${word}`);
     const already = (isRecord(spec) && spec.unschedulable === true) === cordoned;
     return {
       contentType: "application/strategic-merge-patch+json",

@@ -10,7 +10,7 @@ export interface CreateFlags {
   readonly dryRun?: DryRun | undefined;
 }
 
-/** Parts that kubectl's typed objects always have, empty: what --dry-run=client -o yaml prints is like kubectl's then. */
+/** Empty fields that kubectl's typed objects always have, added so that --dry-run=client -o yaml matches kubectl. */
 const emptyParts: Readonly<Record<string, AnyObject>> = {
   Pod: { status: {} },
   Deployment: { status: {} },

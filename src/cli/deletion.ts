@@ -14,7 +14,7 @@ const policies: Readonly<Record<Cascade, string>> = {
 
 export const cascadeOption = new Option(
   "--cascade [mode]",
-  "what happens to what it owns: background, foreground or orphan (background)",
+  "How to delete dependents: background, foreground or orphan (default: background)",
 )
   .preset("background")
   .argParser((mode: string): Cascade => {
@@ -23,7 +23,7 @@ export const cascadeOption = new Option(
   });
 
 export interface Deletion {
-  /** Seconds; negative: what the object says. */
+  /** In seconds; a negative value uses the object's own grace period. */
   readonly grace: number;
   readonly cascade: Cascade | undefined;
   readonly dryRun: DryRun;

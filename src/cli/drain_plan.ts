@@ -9,7 +9,7 @@ export interface DrainRules {
 
 export interface DrainPlan {
   readonly leaving: readonly Observed<Pod>[];
-  /** Why the node cannot be drained; nothing leaves then. */
+  /** Reasons why the node cannot be drained. If there are any, no pod is evicted. */
   readonly refusals: readonly string[];
   readonly warnings: readonly string[];
 }

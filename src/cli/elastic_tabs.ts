@@ -1,5 +1,5 @@
 export interface TabStops {
-  /** Least width of a column, padding included. */
+  /** The minimum width of a column, including padding. */
   readonly minWidth: number;
   readonly padding: number;
 }

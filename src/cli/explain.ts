@@ -1,6 +1,6 @@
 import { z } from "zod";
 
-/** As much of a schema in OpenAPI v3 as a person is told of. */
+/** The part of an OpenAPI v3 schema that `wherry explain` shows. */
 export interface Schema {
   readonly $ref?: string | undefined;
   readonly allOf?: readonly Schema[] | undefined;

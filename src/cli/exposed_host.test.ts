@@ -9,8 +9,8 @@ test("a host leads to the only TCP port, to that of HTTP, or to the one that is 
   expect(of([{ port: 80 }, { ...web, name: "http" }])).toBe(8080);
   expect(of([database, web], 8080)).toBe(8080);
   expect(() => of([database, web])).toThrow(
-    "Service web has the ports 5432, 8080: say by --port which is for browsers",
+    "Service web has several ports (5432, 8080): choose the HTTP port with --port",
   );
-  expect(() => of([database, web], 80)).toThrow("Service web has no TCP port 80: give --port with one of 5432, 8080");
+  expect(() => of([database, web], 80)).toThrow("Service web has no TCP port 80: set --port to one of 5432, 8080");
   expect(() => of([])).toThrow("has no TCP port");
 });

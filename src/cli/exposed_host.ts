@@ -9,7 +9,7 @@ import { type CreateFlags, createObject } from "./create_object.ts";
 import { UsageError } from "./failure.ts";
 import { type AnyObject, findObject, readList } from "./object.ts";
 
-/** "web" alone is the Service of that name, else the Deployment. */
+/** Resolves a bare name such as "web" to the Service of that name if it exists, otherwise to the Deployment. */
 export async function withType(
   api: ApiConnection,
   namespace: string | undefined,
@@ -36,15 +36,15 @@ interface Port {
 export function webPort(owner: string, ports: readonly Port[], wanted: number | undefined): number {
   const tcp = ports.filter(({ protocol = "TCP" }) => protocol === "TCP");
   const listed = tcp.map(({ port }) => port).join(", ");
-  if (tcp.length === 0) throw new UsageError(`${owner} has no TCP port to which a host could lead`);
+  if (tcp.length === 0) throw new UsageError(`${owner} has no TCP port, so an Ingress cannot route to it`);
   if (wanted !== undefined) {
     if (tcp.some(({ port }) => port === wanted)) return wanted;
-    throw new UsageError(`${owner} has no TCP port ${wanted}: give --port with one of ${listed}`);
+    throw new UsageError(`${owner} has no TCP port ${wanted}: set --port to one of ${listed}`);
   }
   const found =
     tcp.length === 1 ? tcp[0] : (tcp.find(({ name }) => name === "http") ?? tcp.find(({ port }) => port === 80));
   if (found === undefined)
-    throw new UsageError(`${owner} has the ports ${listed}: say by --port which is for browsers`);
+    throw new UsageError(`${owner} has several ports (${listed}): choose the HTTP port with --port`);
   return found.port;
 }
 
@@ -67,21 +67,21 @@ export async function exposeHost(cli: Cli, service: AnyObject, host: string, fla
     { word: "exposed", fieldManager: "kubectl-expose" },
   );
   if (flags.tls === undefined || (flags.dryRun ?? "none") !== "none") return;
-  const words = await firstWords(cli, ingress);
-  await cli.warn(words ?? `The certificate is still being made: see wherry describe ingress ${name}`);
+  const words = await firstCertificateEvent(cli, ingress);
+  await cli.warn(words ?? `The certificate has not been issued yet: see wherry describe ingress ${name}`);
   if (flags.tls === "internal")
     await cli.warn(
-      `To trust it, give this file to browsers and systems: wherry get configmap ${publishedAuthority.name} -n ${publishedAuthority.namespace} -o jsonpath='{.data.ca\\.crt}'`,
+      `To trust the certificate, install the cluster's CA in your browser or system. Print the CA with: wherry get configmap ${publishedAuthority.name} -n ${publishedAuthority.namespace} -o jsonpath='{.data.ca\\.crt}'`,
     );
 }
 
-const patienceMs = 60_000;
+const certificateTimeoutMs = 60_000;
 
 /** What the leader says first of the Ingress's certificate. */
-async function firstWords(cli: Cli, { metadata = {} }: AnyObject): Promise<string | undefined> {
+async function firstCertificateEvent(cli: Cli, { metadata = {} }: AnyObject): Promise<string | undefined> {
   const { api } = await cli.session();
   const { clock } = cli.env;
-  const giveUpMs = clock.monotonicMs() + patienceMs;
+  const giveUpMs = clock.monotonicMs() + certificateTimeoutMs;
   const fieldSelector = `involvedObject.uid=${metadata.uid}`;
   while (clock.monotonicMs() < giveUpMs) {
     const events = await readList(api, eventKind, metadata.namespace, { fieldSelector });

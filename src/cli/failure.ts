@@ -1,7 +1,7 @@
 import { describeError } from "../env/log.ts";
 import { StatusError } from "../kinds/status_error.ts";
 
-/** Wrong usage: exit code 2. The message says what, which value, why, and what to do. */
+/** Incorrect usage: exit code 2. The message gives the invalid value, the reason and the next step. */
 export class UsageError extends Error {
   override readonly name = "UsageError";
 }
@@ -25,9 +25,7 @@ export class ConnectionFailed extends Error {
 /** The time of --request-timeout was over before the answer was whole. */
 export class RequestTimedOut extends ConnectionFailed {
   constructor(server: string, timeoutMs: number) {
-    super(
-      `error: the server ${server} took longer than the ${timeoutMs / 1000}s that --request-timeout gives a request`,
-    );
+    super(`error: the server ${server} did not finish responding within ${timeoutMs / 1000}s (--request-timeout)`);
   }
 }
 
@@ -51,7 +49,7 @@ function statusText(error: StatusError, before: string): string {
   if (error.reason === "Invalid" && !error.details?.kind && !error.details?.name)
     return `The request is invalid: ${error.message}`;
   if (error.code === 401)
-    return `error: You must be logged in to the server (${error.message || "Unauthorized"}): it does not know the kubeconfig's credentials`;
+    return `error: You must be logged in to the server (${error.message || "Unauthorized"}): the server rejected the credentials in your kubeconfig`;
   const reason = error.reason === "" || error.reason === "Unknown" ? "" : ` (${error.reason})`;
   return `Error from server${reason}: ${before}${error.message}`;
 }

@@ -5,8 +5,8 @@ const yes = new Set(["true", "1", "t", "T", "TRUE", "True"]);
 const no = new Set(["false", "0", "f", "F", "FALSE", "False"]);
 
 /**
- * kubectl's way of writing flags in commander's: `--wait=false`, `-l=app=web`, and a flag whose value may be left out
- * (`--dry-run`) takes one only after "=". Words after "--" are not looked at.
+ * Rewrites kubectl's flag syntax for commander: `--wait=false`, `-l=app=web`, and optional values (`--dry-run`), which
+ * are accepted only after "=". Arguments after "--" are left unchanged.
  */
 export function normaliseFlags(argv: readonly string[], command: CommandUnknownOpts): string[] {
   const words: string[] = [];
@@ -67,7 +67,7 @@ export type DryRun = "none" | "client" | "server";
 
 export const dryRunOption = new Option(
   "--dry-run [mode]",
-  'none, client (print only) or server (submit without persisting); "--dry-run" alone is client',
+  "Make no changes: client only prints, server submits without persisting; --dry-run alone means client (default: none)",
 )
   .preset("client")
   .argParser((mode: string): DryRun => {
@@ -78,7 +78,7 @@ export const dryRunOption = new Option(
 /** What the server does with a field that the kind does not have. */
 export const validateOption = new Option(
   "--validate [mode]",
-  "a field that is not known is an error (strict, true), a warning (warn) or nothing (ignore, false)",
+  "Handling of unknown fields: strict or true rejects them, warn reports them, ignore or false drops them",
 )
   .preset("strict")
   .argParser((mode: string): string => {
@@ -88,21 +88,21 @@ export const validateOption = new Option(
     return chosen;
   });
 
-/** kubectl has Kustomize built in; what is refused says what to do. */
+/** kubectl has Kustomize built in. Wherry rejects the flag and suggests an alternative. */
 export const kustomizeOption = new Option("-k, --kustomize <dir>").hideHelp().argParser((directory: string): string => {
   throw new UsageError(
-    `wherry has no Kustomize: build ${directory} with kustomize or kubectl, and hand it in: kustomize build ${directory} | wherry apply -f -`,
+    `wherry does not include Kustomize. Build ${directory} with kustomize or kubectl and pipe the result: kustomize build ${directory} | wherry apply -f -`,
   );
 });
 
 export const outputOption = new Option(
   "-o, --output <format>",
-  "json, yaml, name, wide, jsonpath=TEMPLATE, jsonpath-as-json=TEMPLATE, custom-columns=SPEC, go-template=TEMPLATE; also jsonpath-file, custom-columns-file and go-template-file",
+  "Output format: json, yaml, name, wide, jsonpath=TEMPLATE, jsonpath-as-json=TEMPLATE, custom-columns=SPEC, go-template=TEMPLATE, jsonpath-file=FILE, custom-columns-file=FILE or go-template-file=FILE",
 );
 
-export const selectorOption = new Option(
-  "-l, --selector <query>",
-  "only objects with these labels: app=web,tier!=test",
+export const selectorOption = new Option("-l, --selector <query>", "Filter by label, such as app=web,tier!=test");
+export const fieldSelectorOption = new Option(
+  "--field-selector <query>",
+  "Filter by field, such as status.phase=Running",
 );
-export const fieldSelectorOption = new Option("--field-selector <query>", "only objects with these fields");
-export const allNamespacesOption = new Option("-A, --all-namespaces", "in every namespace");
+export const allNamespacesOption = new Option("-A, --all-namespaces", "Include all namespaces");

@@ -4,7 +4,7 @@ import type { Observed } from "../kinds/kind.ts";
 import { UsageError } from "./failure.ts";
 
 export interface ForwardedPort {
-  /** 0: any free one. */
+  /** 0 selects a free port. */
   readonly local: number;
   readonly remote: number;
 }

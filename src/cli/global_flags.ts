@@ -3,24 +3,31 @@ import type { GlobalFlags } from "./cli.ts";
 import { UsageError } from "./failure.ts";
 import { collect, durationMs } from "./flags.ts";
 
-/** What every command takes, unless it has a flag of that name itself. */
+/** The flags that every command accepts, unless it defines a flag of the same name. */
 export const globalOptions: readonly Option[] = [
-  new Option("-n, --namespace <name>", "the namespace to work in"),
-  new Option("--kubeconfig <file>", "how to reach the cluster (KUBECONFIG, else that of the node on this machine)"),
-  new Option("--context <name>", "the context of the kubeconfig"),
-  new Option("--cluster <name>", "the cluster of the kubeconfig"),
-  new Option("--user <name>", "the user of the kubeconfig"),
-  new Option("-s, --server <url>", "where the API answers"),
-  new Option("--token <token>", "sign in by it, to an https server"),
-  new Option("--request-timeout <duration>", "how long one request may take: 30s (for ever)").argParser(durationMs),
+  new Option("-n, --namespace <name>", "Namespace to use (default: the context's namespace)"),
+  new Option(
+    "--kubeconfig <file>",
+    "Kubeconfig to use (default: $KUBECONFIG, then that of the node on this host, then ~/.kube/config)",
+  ),
+  new Option("--context <name>", "Kubeconfig context to use (default: the current context)"),
+  new Option("--cluster <name>", "Kubeconfig cluster to use"),
+  new Option("--user <name>", "Kubeconfig user to use"),
+  new Option("-s, --server <url>", "URL of the API server"),
+  new Option("--token <token>", "Bearer token for authentication; sent only over HTTPS"),
+  new Option("--request-timeout <duration>", "Timeout for each request, such as 30s (default: no timeout)").argParser(
+    durationMs,
+  ),
   new Option(
     "--insecure-skip-tls-verify",
-    "take any server for the cluster's: whoever is between reads and changes all",
+    "Do not verify the server's certificate. Insecure: an attacker on the network can read and modify requests",
   ),
-  new Option("--as <user>", "speak as that user"),
-  new Option("--as-group <group>", "with --as: and as a member of that group").argParser(collect),
-  new Option("--as-uid <uid>", "with --as: and with that uid"),
-  new Option("--as-user-extra <key=value>", "with --as: and with that about the user").argParser(collect),
+  new Option("--as <user>", "User to impersonate"),
+  new Option("--as-group <group>", "Group to impersonate; requires --as; repeatable").argParser(collect),
+  new Option("--as-uid <uid>", "UID to impersonate; requires --as"),
+  new Option("--as-user-extra <key=value>", "Extra user attribute to impersonate; requires --as; repeatable").argParser(
+    collect,
+  ),
 ];
 
 const named = (takesValue: boolean): readonly string[] =>
@@ -43,7 +50,7 @@ export function readGlobalFlags(given: Readonly<Record<string, unknown>>): Globa
     texts(given.asUserExtra),
   ];
   if (user === undefined && (groups ?? uid ?? extra) !== undefined)
-    throw new UsageError("--as-group, --as-uid and --as-user-extra want the user too: --as USER");
+    throw new UsageError("--as-group, --as-uid and --as-user-extra require --as USER");
   return {
     namespace: text(given.namespace),
     kubeconfig: text(given.kubeconfig),
@@ -62,7 +69,7 @@ function extraOf(pairs: readonly string[]): Readonly<Record<string, readonly str
   const extra: Record<string, string[]> = {};
   for (const pair of pairs) {
     const equals = pair.indexOf("=");
-    if (equals < 1) throw new UsageError(`--as-user-extra wants KEY=VALUE; "${pair}" is none`);
+    if (equals < 1) throw new UsageError(`--as-user-extra must be KEY=VALUE, not "${pair}"`);
     const key = pair.slice(0, equals);
     extra[key] = [...(extra[key] ?? []), pair.slice(equals + 1)];
   }

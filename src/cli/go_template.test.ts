@@ -48,9 +48,9 @@ for (const [template, expected, value = pods] of examples)
 test("what cannot be read is told with the action and the reason", () => {
   expect(() => goTemplate("{{range .items}}x")).toThrow("the template has a {{range}} without {{end}}");
   expect(() => goTemplate("{{.a | shout}}")).toThrow(
-    'Cannot read {{.a | shout}} in the template: function "shout" not defined',
+    'cannot parse {{.a | shout}} in the template: function "shout" not defined',
   );
-  expect(() => goTemplate("{{end}}")).toThrow("nothing is open");
-  expect(() => goTemplate("{{.a")).toThrow('an open {{ at "{{.a"');
+  expect(() => goTemplate("{{end}}")).toThrow("there is no block to end");
+  expect(() => goTemplate("{{.a")).toThrow('an unclosed {{ at "{{.a"');
   expect(() => goTemplate("{{$x}}")({})).toThrow('undefined variable "$x"');
 });

@@ -1,7 +1,8 @@
 /**
- * Go's text/template as `kubectl -o go-template` has it: text with {{actions}}. Paths (.a.b, $.a, $item.a), variables, pipelines,
- * if, else if, with, range (also with $index, $item), break, continue, comments, trimming by {{- -}}, and the functions in
- * `go_template_functions.ts`. A key that is not there prints "<no value>". Throws UsageError with the action that it cannot read.
+ * Go's text/template, as used by `kubectl -o go-template`. Supports paths (.a.b, $.a, $item.a), variables, pipelines,
+ * if, else if, with, range (also with $index, $item), break, continue, comments, trimming with {{- -}}, and the
+ * functions in `go_template_functions.ts`. A missing key prints "<no value>". Throws a UsageError that names the action
+ * if it cannot be parsed.
  */
 import { UsageError } from "./failure.ts";
 import { callFunction, isFunction, isTrue } from "./go_template_functions.ts";
@@ -82,22 +83,23 @@ function parse(template: string): Node[] {
     if (word === "if" || word === "with" || word === "range") openBlock(word, rest, false);
     else if (word === "else") {
       const block = open.at(-1);
-      if (block === undefined) throw unreadable(action, "there is nothing to which it is the other case");
+      if (block === undefined) throw unreadable(action, "there is no matching if, with or range");
       into = block.node.otherwise;
       const next = /^(if|with)\b\s*([\s\S]*)$/.exec(rest);
       if (next !== null) openBlock(next[1] === "with" ? "with" : "if", next[2] ?? "", true);
     } else if (word === "end") {
       let block = open.pop();
-      if (block === undefined) throw unreadable(action, "nothing is open");
+      if (block === undefined) throw unreadable(action, "there is no block to end");
       while (block?.chained === true) block = open.pop();
       if (block !== undefined) into = block.outer;
     } else if (word === "break" || word === "continue") {
-      if (!open.some(({ node }) => node.type === "range")) throw unreadable(action, "it stands outside of a range");
+      if (!open.some(({ node }) => node.type === "range")) throw unreadable(action, "it is only valid inside a range");
       into.push({ type: word });
     } else into.push({ type: "print", binding: binding(action) });
   }
   const rest = template.slice(at);
-  if (rest.includes("{{")) throw new UsageError(`the template has an open {{ at "${rest.slice(rest.indexOf("{{"))}"`);
+  if (rest.includes("{{"))
+    throw new UsageError(`the template has an unclosed {{ at "${rest.slice(rest.indexOf("{{"))}"`);
   addText(rest, false);
   const unclosed = open[0];
   if (unclosed !== undefined) throw new UsageError(`the template has a {{${unclosed.node.type}}} without {{end}}`);
@@ -105,7 +107,7 @@ function parse(template: string): Node[] {
 }
 
 function unreadable(action: string, why: string): UsageError {
-  return new UsageError(`Cannot read {{${action}}} in the template: ${why}`);
+  return new UsageError(`cannot parse {{${action}}} in the template: ${why}`);
 }
 
 const tokenPattern =
@@ -117,7 +119,7 @@ function tokens(action: string): string[] {
   while (tokenPattern.lastIndex < action.length) {
     const from = tokenPattern.lastIndex;
     const [token] = tokenPattern.exec(action) ?? [];
-    if (token === undefined) throw unreadable(action, `"${action.slice(from)}" is nothing that Go's templates have`);
+    if (token === undefined) throw unreadable(action, `"${action.slice(from)}" is not valid Go template syntax`);
     found.push(/^\s/.test(token) ? " " : token);
   }
   return found;
@@ -129,7 +131,7 @@ function binding(action: string): Binding {
   const sign = all.findIndex((token) => token === ":=" || token === "=");
   const names = sign < 0 ? [] : all.slice(0, sign).filter((token) => token !== " " && token !== ",");
   if (names.length > 2 || names.some((name) => !/^\$\w+$/.test(name)))
-    throw unreadable(action, `before "${all[sign]}" stand one or two variables such as $item`);
+    throw unreadable(action, `expected one or two variables, such as $item, before "${all[sign]}"`);
   const rest = all.slice(sign + 1);
   const pipeline = readPipeline(rest, action);
   if (rest.length > 0) throw unreadable(action, `unexpected "${rest.join("")}"`);
@@ -241,7 +243,7 @@ function evaluate(pipeline: Pipeline, scope: Scope): unknown {
         callFunction(first.name, [...others.map((other) => () => resolve(other, scope)), ...piped.map((p) => () => p)]),
       ];
     else if (first === undefined || others.length > 0 || piped.length > 0)
-      throw new UsageError("the template gives arguments to what is not a function");
+      throw new UsageError("the template passes arguments to a value that is not a function");
     else piped = [resolve(first, scope)];
   }
   return piped[0];

@@ -3,7 +3,7 @@ import { UsageError } from "./failure.ts";
 import { goValue } from "./go_value.ts";
 import { isRecord } from "./object.ts";
 
-/** Arguments are evaluated when they are asked for: `and` and `or` stop early. */
+/** Arguments are evaluated lazily, so that `and` and `or` can short-circuit. */
 type Argument = () => unknown;
 
 /** What text/template takes for true: all but nothing, false, 0 and what is empty. */

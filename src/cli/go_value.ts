@@ -1,6 +1,6 @@
 import { isRecord } from "./object.ts";
 
-/** As Go prints values: maps and lists in brackets. */
+/** Formats a value as Go does, with maps and lists in brackets. */
 export function goValue(value: unknown, missing = "<nil>"): string {
   if (value === undefined || value === null) return missing;
   if (Array.isArray(value)) return `[${value.map((item) => goValue(item)).join(" ")}]`;

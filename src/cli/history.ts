@@ -4,7 +4,7 @@ import type { Observed } from "../kinds/kind.ts";
 import { type ApiConnection, query } from "./api_connection.ts";
 import { isRecord } from "./object.ts";
 
-/** What happened since then, the latest last, also what Kubernetes has forgotten. `namespace` undefined: everywhere. */
+/** Reads the event history, oldest first, including expired Events. An undefined `namespace` means all namespaces. */
 export async function readHistory(
   api: ApiConnection,
   namespace: string | undefined,

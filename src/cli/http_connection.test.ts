@@ -48,7 +48,7 @@ function aborted(signal: AbortSignal | null | undefined): Promise<never> {
 }
 
 const request = { method: "GET", path: "/api/v1/pods" } as const;
-const late = "error: the server https://boat:6443 took longer than the 2s that --request-timeout gives a request";
+const late = "error: the server https://boat:6443 did not finish responding within 2s (--request-timeout)";
 
 describe("--request-timeout", () => {
   test("ends a request that gets no answer, and forgets one that got it", async () => {

@@ -22,7 +22,7 @@ export interface HttpConnectionOptions {
   readonly httpClient: HttpClient;
   readonly webSocketClient: WebSocketClient;
   readonly httpRelay: HttpRelay;
-  /** "wherry/0.1.0": the server's default field manager is what stands before the slash. */
+  /** For example "wherry/0.1.0". The server uses the part before the slash as the default field manager. */
   readonly userAgent: string;
   /** Nobody else when undefined. */
   readonly as?: SpokenFor | undefined;
@@ -99,7 +99,7 @@ export function httpConnection({
       try {
         return parseJson(text);
       } catch (cause) {
-        throw new Error(`the server's answer to ${request.method} ${request.path} is not JSON`, { cause });
+        throw new Error(`the server's response to ${request.method} ${request.path} is not JSON`, { cause });
       }
     },
     stream: async (request, given) => {
@@ -169,7 +169,7 @@ function noAnswer(server: string, cause: unknown): ConnectionFailed {
   const code = isRecord(cause) ? String(cause.code ?? "") : "";
   if (/ConnectionRefused|ECONNREFUSED/.test(code) || /ECONNREFUSED|refused|Unable to connect/i.test(why))
     return new ConnectionFailed(
-      `The connection to the server ${host} was refused - did you specify the right host or port? Is its node up ("wherry up")?`,
+      `The connection to the server ${host} was refused - did you specify the right host or port? Is "wherry up" running there?`,
       { cause },
     );
   return new ConnectionFailed(`Unable to connect to the server ${host}: ${why}`, { cause });

@@ -6,7 +6,7 @@ import { readKubeconfig } from "./session.ts";
 export interface OpenKubeconfig {
   readonly path: string;
   readonly file: Kubeconfig;
-  /** Text of a file that it names. */
+  /** Reads a file that the kubeconfig refers to. */
   readText(path: string): Promise<string>;
 }
 

@@ -42,8 +42,10 @@ test("certificates and tokens may stand in files", async () => {
 });
 
 test("a context that is absent, or that names a cluster that is absent, is told with what there is", async () => {
-  expect(access("three")).rejects.toThrow('has no context "three"; it has "one", "two", "files"');
-  expect(access("two")).rejects.toThrow('names a cluster "gone" that is not in it');
+  expect(access("three")).rejects.toThrow(
+    'has no context "three"; choose one with --context (available: "one", "two", "files")',
+  );
+  expect(access("two")).rejects.toThrow('refers to the cluster "gone", which that file does not define');
 });
 
 test("a file of another form is refused with the place", async () => {
@@ -58,7 +60,7 @@ test("the command line may name another cluster or user, a server and a token", 
   });
   const { server, tls, token } = await access("files", { server: "https://other:1/", token: "mine" });
   expect([server, tls.certificatePem, token]).toEqual(["https://other:1", undefined, "mine"]);
-  expect(access("one", { cluster: "x" })).rejects.toThrow('has no cluster "x"; it has "c", "f"');
+  expect(access("one", { cluster: "x" })).rejects.toThrow('has no cluster "x" (available: "c", "f")');
   expect(access("one", { user: "x" })).rejects.toThrow('has no user "x"; it has "u", "f"');
 });
 

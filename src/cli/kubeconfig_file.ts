@@ -2,7 +2,7 @@ import { z } from "zod";
 import type { ClientTls } from "../env/http.ts";
 import { UsageError } from "./failure.ts";
 
-/** How to reach and trust a cluster, and as whom. */
+/** The address, CA and credentials for a cluster. */
 export interface ClusterAccess {
   /** Without a slash at the end. */
   readonly server: string;
@@ -84,30 +84,34 @@ export async function clusterAccess({ path, content, instead, readText }: Kubeco
   const chosen = file.contexts.find(({ name }) => name === contextName)?.context;
   if (chosen === undefined && contextName === "")
     throw new UsageError(
-      `the kubeconfig ${path} has no current-context; it has ${list(file.contexts)}: choose one by --context`,
+      `the kubeconfig ${path} has no current-context; choose one with --context (available: ${list(file.contexts)})`,
     );
   if (chosen === undefined)
     throw new UsageError(
-      `the kubeconfig ${path} has no context "${contextName}"; it has ${list(file.contexts)}: choose one by --context`,
+      `the kubeconfig ${path} has no context "${contextName}"; choose one with --context (available: ${list(file.contexts)})`,
     );
   const wanted = { cluster: instead.cluster ?? chosen.cluster, user: instead.user ?? chosen.user };
   const cluster = file.clusters.find(({ name }) => name === wanted.cluster)?.cluster;
   if (cluster === undefined && instead.cluster !== undefined)
-    throw new UsageError(`the kubeconfig ${path} has no cluster "${instead.cluster}"; it has ${list(file.clusters)}`);
+    throw new UsageError(
+      `the kubeconfig ${path} has no cluster "${instead.cluster}" (available: ${list(file.clusters)})`,
+    );
   if (cluster === undefined)
     throw new UsageError(
-      `the context "${contextName}" of ${path} names a cluster "${chosen.cluster}" that is not in it`,
+      `the context "${contextName}" of ${path} refers to the cluster "${chosen.cluster}", which that file does not define`,
     );
   const named = file.users.find(({ name }) => name === wanted.user);
   if (named === undefined && instead.user !== undefined)
-    throw new UsageError(`the kubeconfig ${path} has no user "${instead.user}"; it has ${list(file.users)}`);
+    throw new UsageError(`the kubeconfig ${path} has no user "${instead.user}" (available: ${list(file.users)})`);
   // Who says a token wants to be its bearer, whatever certificate the file has.
   const user = instead.token === undefined ? (named?.user ?? undefined) : { token: instead.token };
   const pem = async (what: string, data: string | undefined, file: string | undefined, form: RegExp) => {
     const text = data ? decodeBase64(data) : file ? await readText(file) : undefined;
     if (text === undefined || form.test(text)) return text;
     const where = !data ? `the file ${file} of its ${what}` : `its ${what}-data`;
-    throw new UsageError(`the kubeconfig ${path} cannot be used for context "${contextName}": ${where} holds no PEM`);
+    throw new UsageError(
+      `the kubeconfig ${path} cannot be used for context "${contextName}": ${where} contains no PEM data`,
+    );
   };
   const certificate = /-----BEGIN CERTIFICATE-----/;
   const key = /-----BEGIN (?:[A-Z]+ )*PRIVATE KEY-----/;

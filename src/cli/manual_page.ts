@@ -1,11 +1,10 @@
 import type { CommandEntry } from "./command_table/command_entry.ts";
 import { commandTable } from "./command_table.ts";
-import { globalOptions } from "./global_flags.ts";
-import { groups, otherCommands } from "./help.ts";
+import { globalFlagSection, groups, otherCommands } from "./help.ts";
 
 type Entry = Pick<CommandEntry, "name" | "summary" | "subcommands" | "example">;
 
-/** wherry(1), in the macros of man(7). What each command takes is in its own --help. */
+/** The wherry(1) manual page, in man(7) macros. It leaves the flags of each command to that command's --help. */
 export function manualPage(version: string): string {
   const commands = groups.flatMap(([group, title]) => [
     `.SS ${text(title)}`,
@@ -16,30 +15,30 @@ export function manualPage(version: string): string {
   return `${[
     `.TH WHERRY 1 "" "wherry ${version}" "Wherry"`,
     ".SH NAME",
-    "wherry \\- Kubernetes in a rowing boat",
+    "wherry \\- Kubernetes in one executable, for one to three small servers",
     ".SH SYNOPSIS",
     ".B wherry",
     ".I COMMAND",
     "[\\fIFLAGS\\fR]",
     ".SH DESCRIPTION",
-    "One executable that turns one to three small servers with Docker into a Kubernetes cluster, and its command line. Words, flags and output of the",
-    "commands that kubectl has too are kubectl's.",
+    "Wherry runs a Kubernetes cluster on one to three small servers with Docker. The same executable is the client.",
+    "Commands that kubectl also has use its flags and output.",
     ".SH COMMANDS",
-    "Each tells its flags and an example by",
+    "For the flags and examples of a command, run it with",
     ".BR \\-\\-help .",
     ...commands,
-    ".SH FLAGS OF EVERY COMMAND",
-    ...globalOptions.flatMap(({ flags, description }) => [".TP", `.B ${text(flags)}`, text(description)]),
+    ".SH GLOBAL FLAGS",
+    ...globalFlagSection.items.flatMap((flag) => entry(flag.term, flag.text)),
     ".SH FILES",
-    ...entry("/var/lib/wherry", "all that a node keeps: the cluster's objects, keys, certificates and the kubeconfig"),
-    ...entry("/etc/systemd/system/wherry.service", "what starts it with the machine"),
+    ...entry("/var/lib/wherry", "The node's data directory: cluster objects, keys, certificates and the kubeconfig"),
+    ...entry("/etc/systemd/system/wherry.service", "The systemd unit that starts Wherry at boot"),
     ".SH ENVIRONMENT",
-    ...entry("KUBECONFIG", "how to reach a cluster; without it the node on this machine is found"),
-    ...entry("WHERRY_DATA_DIR, WHERRY_...", "each flag of wherry up"),
+    ...entry("KUBECONFIG", "The kubeconfig to use (default: that of the node on this host, then ~/.kube/config)"),
+    ...entry("WHERRY_DATA_DIR, WHERRY_...", "One variable for each flag of wherry up and wherry witness"),
     ".SH EXIT STATUS",
-    ...entry("0", "done"),
-    ...entry("1", "failed, or something is not well"),
-    ...entry("2", "wrong usage"),
+    ...entry("0", "Success"),
+    ...entry("1", "The command failed, or found a problem"),
+    ...entry("2", "Incorrect usage"),
     ".SH EXAMPLES",
     ".nf",
     ...["wherry up", "wherry status", "wherry apply -f shop.yaml", "wherry why shop", "wherry doctor"].map(text),

@@ -29,7 +29,7 @@ test("who has a full disk is named with the directory that wants room", () => {
   const [a, b] = [member("a", "voter", true), member("b", "voter", true)];
   expect(fullDisksOf({ ...rest, members: [a, b] })).toBe("");
   expect(fullDisksOf({ ...rest, members: [a, { ...b, fullDisk: "/data/store" }] })).toStartWith(
-    "b (/data/store): make room there",
+    "b (/data/store): free up disk space",
   );
 });
 
@@ -37,6 +37,13 @@ test("servers with a full disk do not count as able to write", () => {
   const rest = { tolerates: 0, hasQuorum: true };
   const full = (name: string) => ({ ...member(name, "voter", true), fullDisk: "/data/store" });
   const [a, b] = [member("a", "voter", true), member("b", "voter", true)];
-  expect(toleranceOf({ ...rest, members: [a, b, full("c")] })).toContain("2 can write: the loss of one stops changes");
-  expect(toleranceOf({ ...rest, members: [a, full("b"), full("c")] })).toContain("1 can write: too few for changes");
+  expect(toleranceOf({ ...rest, members: [a, b, full("c")] })).toContain("2 can write: the next failure blocks writes");
+  expect(toleranceOf({ ...rest, members: [a, full("b"), full("c")] })).toContain(
+    "1 can write: too few to accept writes",
+  );
+});
+
+test("a single server is reported as having no failover", () => {
+  const members = [member("a", "voter", true)];
+  expect(toleranceOf({ tolerates: 0, hasQuorum: true, members })).toBe("single server: no failover");
 });

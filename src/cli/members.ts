@@ -22,7 +22,7 @@ const Members = z.object({
 });
 export type Members = z.infer<typeof Members>;
 
-/** The servers of the cluster, as the one that is asked sees them. */
+/** The members of the cluster, as seen by the server that handles the request. */
 export async function readMembers(api: ApiConnection): Promise<Members> {
   return Members.parse(await api.json({ method: "GET", path: "/wherry/v1/members" }));
 }
@@ -31,17 +31,18 @@ export async function readMembers(api: ApiConnection): Promise<Members> {
 export function toleranceOf({ members, tolerates, hasQuorum }: Members): string {
   const voting = members.filter(({ role }) => role !== "learner");
   const connected = voting.filter((member) => member.connected).length;
-  const servers = `${connected} of ${voting.length} ${voting.length === 1 ? "server" : "servers"} with a vote`;
-  if (!hasQuorum) return `${servers}: no quorum, nothing can be changed until another one is back`;
+  const servers = `${connected} of ${voting.length} voting ${voting.length === 1 ? "member" : "members"} connected`;
+  if (!hasQuorum) return `${servers}: no quorum; the API rejects writes until a majority is back`;
   const writable = voting.filter((member) => member.connected && member.fullDisk === undefined).length;
   const counted = writable === connected ? servers : `${servers}, ${writable} can write`;
-  if (writable <= voting.length / 2) return `${counted}: too few for changes; running pods are not affected`;
+  if (writable <= voting.length / 2) return `${counted}: too few to accept writes; running pods are not affected`;
+  if (voting.length === 1) return "single server: no failover";
   return tolerates === 0
-    ? `${counted}: the loss of one stops changes; what runs goes on`
+    ? `${counted}: the next failure blocks writes; running pods would not be affected`
     : `${counted}: tolerates the loss of ${tolerates} more`;
 }
 
-/** Who is not there, by name, and since when; "" when all are. A witness has no Node that would show it. */
+/** The unreachable members and their downtime; "" if there are none. Includes a witness, which has no Node. */
 export function lostOf({ members }: Members, nowMs: number): string {
   const lost = members.filter(({ connected }) => !connected);
   return lost
@@ -54,8 +55,8 @@ export function lostOf({ members }: Members, nowMs: number): string {
     .join(", ");
 }
 
-/** Whose disk is full, and where; "" when all have room. */
+/** The members whose disk is full, each with its directory; "" if there are none. */
 export function fullDisksOf({ members }: Members): string {
   const full = members.flatMap(({ name, fullDisk }) => (fullDisk === undefined ? [] : [`${name} (${fullDisk})`]));
-  return full.length === 0 ? "" : `${full.join(", ")}: make room there; writes go on by themselves then`;
+  return full.length === 0 ? "" : `${full.join(", ")}: free up disk space; writes then resume automatically`;
 }

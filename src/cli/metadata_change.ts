@@ -2,13 +2,13 @@ import type { Change } from "./changes.ts";
 import { UsageError } from "./failure.ts";
 import type { AnyObject } from "./object.ts";
 
-/** "app=web" sets, "app-" takes away. */
+/** "app=web" sets a key, and "app-" removes it. */
 export function parseMetadataChanges(words: readonly string[]): Map<string, string | null> {
   const changes = new Map<string, string | null>();
   for (const word of words) {
     const equals = word.indexOf("=");
     const key = equals < 0 ? word.slice(0, -1) : word.slice(0, equals);
-    if (key === "") throw new UsageError(`"${word}" has no key: write KEY=VALUE, or KEY- to take it away`);
+    if (key === "") throw new UsageError(`"${word}" has no key: write KEY=VALUE, or KEY- to remove it`);
     if (changes.has(key)) throw new UsageError(`"${key}" is given more than once`);
     changes.set(key, equals < 0 ? null : word.slice(equals + 1));
   }

@@ -1,6 +1,6 @@
 import { type Disk, DiskError } from "../env/disk.ts";
 
-/** A file that the user named. Rejects with its path and the reason in words. */
+/** Reads a file that the user named. Rejects with the path and a readable reason. */
 export async function readNamedFile(disk: Pick<Disk, "readFile">, path: string): Promise<Uint8Array> {
   try {
     return await disk.readFile(path);

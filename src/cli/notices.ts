@@ -1,2 +1,2 @@
-/** Licences of all that the executable is made of. The build writes them here; from source there are none to hand on. */
+/** The licences of the bundled software. The build fills this in; it is undefined when running from source. */
 export const notices: string | undefined = undefined;

@@ -61,7 +61,7 @@ export async function outputFormat(
   };
   const needed = (): string => {
     if (argument !== undefined && argument !== "") return argument;
-    throw new UsageError(`-o ${name} wants something after it: -o ${name}=...`);
+    throw new UsageError(`-o ${name} requires a value: -o ${name}=...`);
   };
   const fileText = async (): Promise<string> => {
     const path = absolutePath(cli.env.workingDirectory, needed());
@@ -113,7 +113,7 @@ function customColumns(spec: string, headers: boolean): (object: AnyObject) => s
   const columns = spec.split(",").map((column) => {
     const colon = column.indexOf(":");
     if (colon < 1)
-      throw new UsageError(`-o custom-columns wants TITLE:PATH, separated by commas; "${column}" has no colon`);
+      throw new UsageError(`-o custom-columns must be comma-separated TITLE:PATH pairs; "${column}" has no colon`);
     return { title: column.slice(0, colon), path: column.slice(colon + 1) };
   });
   return (object) => {

@@ -34,7 +34,7 @@ export async function valuesFrom(cli: Cli, sources: ValueSources): Promise<Map<s
   const add = (key: string, value: Uint8Array) => {
     if (values.has(key)) throw new UsageError(`cannot add key "${key}", another key by that name already exists`);
     if (!/^[-._a-zA-Z0-9]+$/.test(key))
-      throw new UsageError(`"${key}" is not a valid key: only letters, digits, '-', '_' and '.' may stand in it`);
+      throw new UsageError(`"${key}" is not a valid key: only letters, digits, '-', '_' and '.' are allowed`);
     values.set(key, value);
   };
   const encode = (text: string) => new TextEncoder().encode(text);

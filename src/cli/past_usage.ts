@@ -1,4 +1,4 @@
-/** What was used in the past: every node's server remembers a day, and is asked for it. */
+/** Past resource usage. Each node retains 24 hours of it and is queried separately. */
 import { nodeKind } from "../kinds/core/node.ts";
 import { type PastUsage, UsageHistoryReport, usageHistoryPath } from "../kinds/metrics/usage_report.ts";
 import { query, resourcePath } from "./api_connection.ts";
@@ -19,7 +19,7 @@ export interface PastNode extends UsageHistoryReport {
 export async function readPast(cli: Cli, since: string): Promise<PastNode[]> {
   const sinceMs = durationMs(since);
   if (sinceMs < minuteMs || sinceMs > longestMs)
-    throw new UsageError(`--since ${since} must be between 1m and 24h: so much is remembered`);
+    throw new UsageError(`--since ${since} must be between 1m and 24h: usage is retained for 24 hours`);
   const { api } = await cli.session();
   const search = query({ minutes: Math.ceil(sinceMs / minuteMs) });
   const nodes = await readList(api, nodeKind, undefined);
@@ -29,7 +29,9 @@ export async function readPast(cli: Cli, since: string): Promise<PastNode[]> {
       try {
         return [{ name, ...UsageHistoryReport.parse(await api.json({ method: "GET", path, query: search })) }];
       } catch (error) {
-        await cli.warn(`warning: node ${name} does not say: ${error instanceof Error ? error.message : error}`);
+        await cli.warn(
+          `warning: cannot read the usage history of node ${name}: ${error instanceof Error ? error.message : error}`,
+        );
         return [];
       }
     }),

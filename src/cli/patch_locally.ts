@@ -7,7 +7,7 @@ import { strategicMerge } from "../kinds/patch/strategic_merge.ts";
 import { UsageError } from "./failure.ts";
 import { type AnyObject, anyObject, isRecord } from "./object.ts";
 
-/** What the server would make of the object, but for defaults and checks. */
+/** Applies a patch as the server would, but without defaulting or validation. */
 export function patchLocally(
   kind: AnyKind,
   object: AnyObject,
@@ -20,7 +20,9 @@ export function patchLocally(
     if (!isRecord(patch)) throw new UsageError("the patch must be an object");
     if (type === "merge") return anyObject(mergePatch(present, patch));
     if (kind.custom)
-      throw new UsageError(`a ${kind.kind} is a custom resource: write the patch as --type=merge or --type=json`);
+      throw new UsageError(
+        `a ${kind.kind} is a custom resource: strategic merge is not supported, so use --type=merge or --type=json`,
+      );
     return anyObject(strategicMerge(kind.schema, present, patch));
   } catch (error) {
     throw error instanceof PatchError ? new Error(error.message, { cause: error }) : error;

@@ -1,4 +1,4 @@
-/** `path` as seen from the folder `from`. */
+/** Resolves `path` against the directory `from`. */
 export function absolutePath(from: string, path: string): string {
   const parts: string[] = [];
   for (const part of (path.startsWith("/") ? path : `${from}/${path}`).split("/")) {

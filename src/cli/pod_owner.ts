@@ -12,7 +12,7 @@ import { UsageError } from "./failure.ts";
 import { type AnyObject, anyObject, readList, readObject } from "./object.ts";
 import { parsePodOwner } from "./resource_args.ts";
 
-/** A pod's spec, or that of the pods that a workload makes. */
+/** The spec of a pod, or of a workload's pod template. */
 export function podSpecOf(object: AnyObject): DeepReadonly<PodSpec> | undefined {
   // Sound: objects of these kinds were checked by the server against the published types.
   if (object.kind === "Pod") return object.spec as DeepReadonly<PodSpec>;

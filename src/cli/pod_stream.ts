@@ -7,7 +7,7 @@ import { chooseContainer, findPod } from "./pod_owner.ts";
 import { usableTty } from "./usable_tty.ts";
 
 export interface StreamFlags {
-  /** Where it is not the session's. */
+  /** Overrides the session's namespace. */
   readonly namespace?: string | undefined;
   readonly container?: string | undefined;
   readonly stdin?: true | undefined;

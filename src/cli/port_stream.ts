@@ -1,6 +1,6 @@
 import type { RawConnection, WebSocketClientConnection } from "../env/http.ts";
 
-/** The second closes one direction alone; a server that has only the first learns of an end when all is closed. */
+/** Only v5 can half-close. With v4, the server sees the end of input only when the connection closes. */
 const [channels, halfClosing] = ["v4.channel.k8s.io", "v5.channel.k8s.io"];
 export const portProtocols = [halfClosing, channels];
 

@@ -1,4 +1,4 @@
-/** What `auth reconcile` makes of a role or binding, and says of it. Pure; the texts are kubectl's. */
+/** Computes the result and the report of `auth reconcile` for a role or binding. Pure; the messages are kubectl's. */
 import { checkMessage } from "../kinds/check.ts";
 import { equalJson } from "../kinds/json_fields.ts";
 import { ClusterRole } from "../kinds/rbac/cluster_role.ts";

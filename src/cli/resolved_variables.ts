@@ -8,7 +8,7 @@ import { resourcePath } from "./api_connection.ts";
 import type { Cli } from "./cli.ts";
 import { type AnyObject, anyObject, isRecord } from "./object.ts";
 
-/** Why a variable's value cannot be told, in kubectl's words. */
+/** A variable's value cannot be resolved. The message is kubectl's. */
 export class Unresolved extends Error {}
 
 /**

@@ -3,7 +3,7 @@ import type { KindRegistry } from "../kinds/registry.ts";
 import { UsageError } from "./failure.ts";
 import { didYouMean } from "./nearest.ts";
 
-/** What a person named: some objects of a kind, or (no names) all of it. */
+/** The objects that the user named: some of a kind, or all of that kind if there are no names. */
 export interface Target {
   readonly kind: AnyKind;
   readonly names: readonly string[];
@@ -27,13 +27,13 @@ export function kindOf(kinds: KindRegistry, word: string): AnyKind {
 export function parseTargets(kinds: KindRegistry, args: readonly string[], verb: string): Target[] {
   const [first, ...names] = args;
   if (first === undefined)
-    throw new UsageError(`you must say what to ${verb}: a resource type such as "pods", or TYPE/NAME`);
+    throw new UsageError(`you must specify what to ${verb}: a resource type such as "pods", or TYPE/NAME`);
   if (args.some((arg) => arg.includes("/"))) return parsePairs(kinds, args, verb);
   const targets: Target[] = [];
   for (const word of first.split(",").filter((part) => part !== "")) {
     const category = names.length === 0 ? inOrder(kinds.inCategory(word.toLowerCase())) : [];
     if (category.length > 0 && kinds.generation === 1)
-      throw new UnknownKind(`custom resources may be in "${word}" too`);
+      throw new UnknownKind(`the category "${word}" may include custom resources`);
     if (category.length > 0) for (const kind of category) targets.push({ kind, names: [] });
     else targets.push({ kind: kindOf(kinds, word), names });
   }
@@ -65,7 +65,7 @@ export function parseOne(
   const [target, ...others] = parseTargets(kinds, args, verb);
   const name = target?.names[0];
   if (target === undefined || name === undefined || others.length > 0 || target.names.length > 1)
-    throw new UsageError(`wherry ${verb} wants one object: TYPE NAME or TYPE/NAME`);
+    throw new UsageError(`wherry ${verb} requires exactly one object: TYPE NAME or TYPE/NAME`);
   return { kind: target.kind, name };
 }
 

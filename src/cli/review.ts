@@ -2,7 +2,7 @@ import type { Kind, KubeObject } from "../kinds/kind.ts";
 import { resourcePath } from "./api_connection.ts";
 import type { Cli } from "./cli.ts";
 
-/** Asks the server a question that is an object: its answer stands in the status. */
+/** Submits a review object, such as a SelfSubjectAccessReview. The result is in the response's status. */
 export async function review<T extends KubeObject>(
   cli: Cli,
   kind: Kind<T>,

@@ -12,7 +12,7 @@ import { parseOne } from "./resource_args.ts";
 export const revisionAnnotation = "deployment.kubernetes.io/revision";
 export const changeCauseAnnotation = "kubernetes.io/change-cause";
 
-/** What has a rollout. */
+/** The kinds that have rollouts. */
 export type Workload =
   | { readonly type: "Deployment"; readonly object: Observed<Deployment> }
   | { readonly type: "DaemonSet"; readonly object: Observed<DaemonSet> }
@@ -34,7 +34,7 @@ export async function workloadOf(cli: Cli, args: readonly string[], verb: string
       return { type: "StatefulSet", object: await readObject(api, statefulSetKind, namespace, name) };
     default:
       throw new UsageError(
-        `wherry rollout ${verb} knows Deployments, DaemonSets and StatefulSets: a ${kind.kind} has no rollout`,
+        `wherry rollout ${verb} supports only Deployments, DaemonSets and StatefulSets: a ${kind.kind} has no rollout`,
       );
   }
 }

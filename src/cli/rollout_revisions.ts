@@ -10,7 +10,7 @@ import type { Session } from "./cli.ts";
 import { readList } from "./object.ts";
 import { changeCauseAnnotation, revisionAnnotation, revisionsOf, type Workload } from "./rollout.ts";
 
-/** A version of a workload's pods that it can go back to. */
+/** A revision of a workload's pod template that it can be rolled back to. */
 export interface PastRevision {
   readonly number: number;
   readonly madeAt: string;

@@ -9,7 +9,7 @@ export interface RolloutState {
   readonly done: boolean;
 }
 
-/** Where a rollout stands, in kubectl's words. Throws when it will not get there, or when nobody rolls anything out. */
+/** A rollout's progress, in kubectl's words. Throws if it has failed, or if the strategy is not RollingUpdate. */
 export function rolloutState(workload: Workload): RolloutState {
   if (workload.type === "Deployment") return ofDeployment(workload.object);
   const { updateStrategy } = workload.object.spec;

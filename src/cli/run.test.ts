@@ -19,7 +19,7 @@ describe("the command line", () => {
   test("who types a command that only kubectl has is told so", async () => {
     const { code, err } = await wherry(["kustomize", "boat"]);
     expect(code).toBe(2);
-    expect(err).toContain('wherry has no "kustomize"; kubectl has');
+    expect(err).toContain('wherry has no "kustomize" command; use kubectl instead');
   });
 
   test("--version is the executable's, and asks no server", async () => {
@@ -111,9 +111,9 @@ describe("the command line", () => {
     const sent = ["user", "group", "uid", "extra-ship"].map((what) => requests[0]?.headers.get(`impersonate-${what}`));
     expect(sent).toEqual(["joe", headerOf(["a", "b"]), "7", "wherry"]);
     const nobody = await wherry(["--as-group", "a", "get", "pods"]);
-    expect(nobody).toMatchObject({ code: 2, err: expect.stringContaining("want the user too: --as USER") });
+    expect(nobody).toMatchObject({ code: 2, err: expect.stringContaining("require --as USER") });
     const extra = await wherry(["get", "pods", "--as=joe", "--as-user-extra=ship"]);
-    expect(extra.err).toContain('--as-user-extra wants KEY=VALUE; "ship" is none');
+    expect(extra.err).toContain('--as-user-extra must be KEY=VALUE, not "ship"');
   });
 
   test("the token of the kubeconfig and the name of the tool go with each request", async () => {
@@ -146,7 +146,7 @@ describe("the command line", () => {
     expect(await asked({ KUBECONFIG: "/srv/named/kubeconfig.yaml" }, "/srv/boat")).toBe("named");
     const { code, err } = await wherry(["get", "pods"], { environment: { HOME: "/home/me" } });
     expect(code).toBe(2);
-    expect(err).toContain("no kubeconfig at /var/lib/wherry/kubeconfig.yaml nor /home/me/.kube/config");
+    expect(err).toContain("no kubeconfig at /var/lib/wherry/kubeconfig.yaml or /home/me/.kube/config");
     expect(err).toContain("a node started with --data-dir DIR writes DIR/kubeconfig.yaml");
   });
 
@@ -154,11 +154,13 @@ describe("the command line", () => {
     const withKubeconfig = async (text: string) =>
       (await wherry(["get", "pods", "--kubeconfig", "k"], { files: { "/home/me/k": text } })).err;
     expect(await withKubeconfig("a: [b")).toMatch(/^error: the kubeconfig \/home\/me\/k is not YAML: [^\n]+\d\n$/);
-    expect(await withKubeconfig("apiVersion: v1")).toContain("has no current-context; it has none");
+    expect(await withKubeconfig("apiVersion: v1")).toContain(
+      "has no current-context; choose one with --context (available: none)",
+    );
     const cluster = (ca: string) =>
       `current-context: c\ncontexts: [{name: c, context: {cluster: c}}]\nclusters: [{name: c, cluster: {server: "https://x", certificate-authority-data: ${ca}}}]\n`;
     for (const ca of ["aGk=", "%%%"])
-      expect(await withKubeconfig(cluster(`"${ca}"`))).toContain("its certificate-authority-data holds no PEM");
+      expect(await withKubeconfig(cluster(`"${ca}"`))).toContain("its certificate-authority-data contains no PEM data");
   });
 
   test("a word too many is named; a group of commands shows an example", async () => {

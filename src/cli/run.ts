@@ -8,12 +8,14 @@ import { commandTable } from "./command_table.ts";
 import { ExitWith, failureText, UsageError } from "./failure.ts";
 import { normaliseFlags } from "./flags.ts";
 import { globalOptions, globalValueFlags, readGlobalFlags } from "./global_flags.ts";
-import { commandLines, helpText, otherCommands, subcommandHelp } from "./help.ts";
+import { commandPage, groupPage, otherCommands, rootPage } from "./help.ts";
+import { renderHelp } from "./help_page.ts";
 import { nearestWords } from "./nearest.ts";
 import { UnknownKind } from "./resource_args.ts";
 import { openSession } from "./session.ts";
+import { textWidth } from "./wrapped.ts";
 
-/** They know the table of commands, and so cannot stand in it. The scripts of `completion` call the first. */
+/** Commands that import the command table, and so cannot be in it. Completion scripts call `__complete`. */
 const aboutTheTable = [
   { name: "__complete", summary: "", load: () => import("./commands/complete.ts") },
   { name: "manual", summary: "", load: () => import("./commands/manual.ts") },
@@ -32,7 +34,7 @@ export async function runCommandLine(argv: readonly string[], env: CliEnv): Prom
   let path = "wherry";
   try {
     if (argv.length === 0 || (argv.length === 1 && ["help", "--help", "-h"].includes(argv[0] ?? ""))) {
-      await terminal.write(helpText());
+      await terminal.write(renderHelp(rootPage(), textWidth(terminal)));
       return 0;
     }
     const words =
@@ -40,7 +42,7 @@ export async function runCommandLine(argv: readonly string[], env: CliEnv): Prom
     const choice = choose(words);
     path = ["wherry", ...choice.path].join(" ");
     if (choice.entry.load === undefined) {
-      await terminal.write(subcommandHelp(path, choice.entry));
+      await terminal.write(renderHelp(groupPage(path, choice.entry), textWidth(terminal)));
       return choice.rest.some((word) => word === "--help" || word === "-h") ? 0 : 2;
     }
     const { define } = await choice.entry.load();
@@ -87,16 +89,8 @@ async function execute(
   const command = define(cli).name(path).exitOverride().showSuggestionAfterError();
   const own = new Set(command.options.map(({ long }) => long));
   for (const option of globalOptions) if (!own.has(option.long)) command.addOption(option);
-  const { subcommands } = choice.entry;
-  if (subcommands !== undefined) command.addHelpText("after", `\nCommands:\n${commandLines(subcommands).trimEnd()}`);
-  let help = "";
-  command.configureOutput({
-    writeOut: (text) => {
-      help += text;
-    },
-    writeErr: () => undefined,
-    getOutHelpWidth: () => terminal.size()?.columns ?? 100,
-  });
+  // Commander prints nothing: help is rendered below, and errors are printed by report().
+  command.configureOutput({ writeOut: () => undefined, writeErr: () => undefined });
   command.hook("preAction", (current) => {
     flags = readGlobalFlags(current.opts());
   });
@@ -109,12 +103,13 @@ async function execute(
     });
     await command.parseAsync(normaliseFlags(choice.rest, command), { from: "user" });
   } catch (error) {
+    if (error instanceof CommanderError && error.code === "commander.helpDisplayed")
+      return await terminal.write(renderHelp(commandPage(path, choice.entry, command), textWidth(terminal)));
     if (!(error instanceof UnknownKind) || kinds.generation > 1) throw error;
     const { learnKinds } = await import("./served_kinds.ts");
     await learnKinds(cli);
     throw new KindsLearned();
   } finally {
-    if (help !== "") await terminal.write(help);
     await Promise.all(warnings);
   }
 }
@@ -154,10 +149,10 @@ function choose(argv: readonly string[]): Choice {
 function finish(entry: Choice["entry"] | undefined, path: readonly string[], rest: readonly string[]): Choice {
   if (entry !== undefined) return { entry, path, rest };
   const flag = rest.find((word) => word.startsWith("-")) ?? "";
-  throw new UsageError(`no command before ${flag === "" ? "the end" : flag}: see wherry --help`);
+  throw new UsageError(`no command given${flag === "" ? "" : ` with ${flag}`}: see wherry --help`);
 }
 
-/** kubectl's commands that are not here: who types one has not mistyped it. */
+/** kubectl commands that Wherry lacks. They get an explanation instead of a spelling suggestion. */
 const onlyInKubectl: ReadonlySet<string> = new Set(["kustomize"]);
 
 function unknownCommand(
@@ -167,7 +162,7 @@ function unknownCommand(
 ): UsageError {
   if (path.length === 0 && onlyInKubectl.has(word))
     return new UsageError(
-      `wherry has no "${word}"; kubectl has, and finds the node on this machine by: export KUBECONFIG=$(wherry kubeconfig --path)`,
+      `wherry has no "${word}" command; use kubectl instead. To point kubectl at the node on this host, run: export KUBECONFIG=$(wherry kubeconfig --path)`,
     );
   const names = table.map(({ name }) => name).concat(path.length === 0 ? otherCommands.map(({ name }) => name) : []);
   const near = nearestWords(word, names);

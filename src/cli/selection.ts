@@ -22,7 +22,7 @@ export interface SelectionFlags {
   readonly compose?: ComposeOptions | undefined;
 }
 
-/** The objects that a changing command is about: named, in files, or (only when said) all or those with labels. */
+/** The objects that a mutating command acts on: by name, from files, or explicitly with --all or a label selector. */
 export async function chosenObjects(
   cli: Cli,
   args: readonly string[],
@@ -41,7 +41,7 @@ export async function chosenObjects(
     });
   }
   if (flags.all === true && flags.selector)
-    throw new UsageError(`--all and -l ${flags.selector} contradict each other: say one of them`);
+    throw new UsageError(`--all and -l ${flags.selector} cannot be used together`);
   const chosen: ChosenObject[] = [];
   const selecting = flags.all === true || flags.selector !== undefined || flags.fieldSelector !== undefined;
   for (const { kind, names } of targets) {
@@ -55,7 +55,7 @@ export async function chosenObjects(
     }
     if (!selecting)
       throw new UsageError(
-        `resource(s) were provided, but no name was specified: name them, or say --all or -l LABELS`,
+        `resource(s) were provided, but no name was specified: name them, or use --all or -l LABELS`,
       );
     const { items } = await readAnyList(api, kind, where, {
       labelSelector: flags.selector,

@@ -3,7 +3,7 @@ import { message } from "../kinds/schema.ts";
 import type { Cli } from "./cli.ts";
 import { discover } from "./discovery.ts";
 
-/** Nothing is known of their fields: the server checks them, and says what to print. */
+/** The CLI has no schema for custom resources: the server validates them and supplies the columns. */
 const unknownFields = message("custom", {});
 
 /**

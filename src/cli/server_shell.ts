@@ -2,7 +2,7 @@ import type { RunningProgram } from "../env/programs.ts";
 import type { Cli } from "./cli.ts";
 import { UsageError } from "./failure.ts";
 
-/** Where Docker and the node's files are root's, a user who may become root without a password is enough. */
+/** Docker and the node's files need root, so any other user must have passwordless sudo. */
 const asRoot = 'S=; [ "$(id -u)" = 0 ] || S="sudo -n"; ';
 
 /** Runs a line of shell on a server as root. `target`: "USER@HOST", or what ssh's configuration calls it. */
@@ -17,7 +17,7 @@ export function onServer(
 
 function checkedTarget(target: string): string {
   if (/^[^\s-]\S*$/.test(target)) return target;
-  throw new UsageError(`"${target}" is no server: want USER@HOST`);
+  throw new UsageError(`"${target}" is not a valid SSH target: use USER@HOST`);
 }
 
 /** All that a program prints. Rejects with its own words when it fails. */
@@ -31,7 +31,8 @@ export async function textOf(running: RunningProgram, doing: string): Promise<st
 
 export async function succeeded({ ended }: RunningProgram, doing: string): Promise<void> {
   const { code, errors } = await ended;
-  if (code !== 0) throw new Error(`cannot ${doing}: ${errors === "" ? `it ended with ${code}` : errors}`);
+  if (code !== 0)
+    throw new Error(`cannot ${doing}: ${errors === "" ? `the command exited with code ${code}` : errors}`);
 }
 
 /** As a shell takes it for one word. */

@@ -8,14 +8,14 @@ import { clusterAccess, type KubeconfigSource } from "./kubeconfig_file.ts";
 import { absolutePath, directoryOf } from "./path.ts";
 
 /**
- * The kubeconfig in force: --kubeconfig, then KUBECONFIG (the first file of its list that is there), then that of a
- * node on this machine, then ~/.kube/config.
+ * Finds the kubeconfig: --kubeconfig, then the first existing file in KUBECONFIG, then that of a node on this host,
+ * then ~/.kube/config.
  */
 export async function findKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<string> {
   if (flags.kubeconfig !== undefined) {
     const path = absolutePath(env.workingDirectory, flags.kubeconfig);
     if (await env.disk.exists(path)) return path;
-    throw new UsageError(`no kubeconfig at ${path}, which --kubeconfig names`);
+    throw new UsageError(`no kubeconfig at ${path} (set by --kubeconfig)`);
   }
   const listed = (env.environment.KUBECONFIG ?? "").split(":").filter((path) => path !== "");
   const home = env.environment.HOME;
@@ -25,7 +25,7 @@ export async function findKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<s
       : [...(await nodeKubeconfigs(env)), ...(home === undefined ? [] : [`${home}/.kube/config`])];
   for (const path of candidates) if (await env.disk.exists(path)) return path;
   throw new UsageError(
-    `no kubeconfig at ${candidates.join(" nor ")}: start a node by "wherry up", or name a file by --kubeconfig or KUBECONFIG (a node started with --data-dir DIR writes DIR/kubeconfig.yaml)`,
+    `no kubeconfig at ${candidates.join(" or ")}: start a node with "wherry up", or specify a file with --kubeconfig or KUBECONFIG (a node started with --data-dir DIR writes DIR/kubeconfig.yaml)`,
   );
 }
 

@@ -12,8 +12,8 @@ import { ExitWith, failureText, UsageError } from "./failure.ts";
 import { anyObject, readList } from "./object.ts";
 import { printable } from "./table.ts";
 
-/** How often it is asked whether anything has changed: one small answer. */
-const lookMs = 500;
+/** The interval of the small request that checks whether anything has changed. */
+const pollMs = 500;
 /** Ages, and servers that fall silent, change no object. */
 const redrawMs = 5000;
 
@@ -21,7 +21,7 @@ const redrawMs = 5000;
 export async function watchStatus(cli: Cli, status: (into: Cli) => Promise<unknown>): Promise<void> {
   const { terminal, clock } = cli.env;
   if (!terminal.outputIsTerminal)
-    throw new UsageError("--watch draws on a terminal, and output is none: ask again and again by wherry status");
+    throw new UsageError("--watch requires a terminal; in a script, run wherry status repeatedly instead");
   const ending = new AbortController();
   if (terminal.inputIsTerminal) void untilEnded(cli, ending);
   await terminal.write("\u001b[2J");
@@ -31,7 +31,7 @@ export async function watchStatus(cli: Cli, status: (into: Cli) => Promise<unkno
       const { columns, rows } = terminal.size() ?? { columns: 80, rows: 24 };
       await terminal.write(screenOf(await textOf(cli, status), columns, rows));
       const drawnMs = clock.monotonicMs();
-      do await sleep(clock, lookMs, ending.signal);
+      do await sleep(clock, pollMs, ending.signal);
       while (
         !ending.signal.aborted &&
         clock.monotonicMs() - drawnMs < redrawMs &&

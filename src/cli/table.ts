@@ -3,7 +3,7 @@ import { stringifyJson } from "../kinds/json_text.ts";
 import { alignTabs, tableStops } from "./elastic_tabs.ts";
 import { type AnyMeta, type AnyObject, anyObject, isRecord } from "./object.ts";
 
-/** meta.k8s.io/v1 Table: the server says what the columns are and what stands in them. */
+/** A meta.k8s.io/v1 Table: the server supplies the columns and the cells. */
 const Table = z.object({
   kind: z.literal("Table"),
   metadata: z

@@ -5,7 +5,7 @@ import { UsageError } from "./failure.ts";
 
 export interface TaintChanges {
   readonly set: readonly DeepReadonly<Taint>[];
-  /** Effect "": whatever it is. */
+  /** An empty effect matches any effect. */
   readonly remove: readonly { readonly key: string; readonly effect: string }[];
 }
 
@@ -20,7 +20,7 @@ export function parseTaintChanges(words: readonly string[]): TaintChanges {
       /^([^=:]+)(?:=([^:]*))?(?::([A-Za-z]+))?$/.exec(removes ? word.slice(0, -1) : word) ?? [];
     if (key === "" || (effect === "" && !removes))
       throw new UsageError(
-        `invalid taint spec: ${word}: write KEY=VALUE:EFFECT or KEY:EFFECT, and KEY:EFFECT- or KEY- to take it away`,
+        `invalid taint spec: ${word}: write KEY=VALUE:EFFECT or KEY:EFFECT, and KEY:EFFECT- or KEY- to remove it`,
       );
     if (effect !== "" && !taintEffects.includes(effect))
       throw new UsageError(

@@ -1,4 +1,4 @@
-/** What `top` prints: use now, or of the past. */
+/** The tables of `wherry top`: current or past usage. */
 import { Option } from "@commander-js/extra-typings";
 import { nodeKind } from "../kinds/core/node.ts";
 import { podKind } from "../kinds/core/pod.ts";
@@ -10,8 +10,11 @@ import { readList } from "./object.ts";
 import { pastCells, pastSorted, pastTitles, readPast } from "./past_usage.ts";
 import { cpuText, memoryText, readMetrics, type SortBy, sorted, usageTable } from "./usage.ts";
 
-export const sortByOption = new Option("--sort-by <what>", "the hungriest first").choices(["cpu", "memory"] as const);
-export const sinceOption = new Option("--since <duration>", "averages and peaks of the past, up to 24h");
+export const sortByOption = new Option("--sort-by <resource>", "Sort by cpu or memory, highest first").choices([
+  "cpu",
+  "memory",
+] as const);
+export const sinceOption = new Option("--since <duration>", "Show averages and peaks over this period, up to 24h");
 
 interface Common {
   readonly headers: boolean;

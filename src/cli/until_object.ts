@@ -7,8 +7,8 @@ import type { ChosenObject } from "./selection.ts";
 import { watchEvents } from "./watch.ts";
 
 /**
- * Calls `seen` with an object as it is now (undefined: it is not there) and after each change, until it answers true. Resolves to false when
- * `timeoutMs` are over before; Infinity: never. Rejects with what `seen` throws.
+ * Calls `seen` with the current object (undefined if it does not exist) and after each change, until `seen` returns
+ * true. Resolves to false if `timeoutMs` passes first; Infinity disables the timeout. Rejects if `seen` throws.
  */
 export async function untilObject(
   cli: Cli,

@@ -8,7 +8,7 @@ import { alignTabs, tableStops } from "./elastic_tabs.ts";
 
 const Usage = z.record(z.string(), z.string()).transform((texts): Quantities => quantitiesOf(texts));
 
-/** Of metrics.k8s.io/v1beta1, which an extension server such as metrics-server answers. */
+/** The response of metrics.k8s.io/v1beta1. */
 const Metrics = z.object({
   metadata: z.object({ name: z.string(), namespace: z.string().default("") }),
   /** A node's. */

@@ -2,7 +2,7 @@ import { jsonPathList } from "../kinds/jsonpath.ts";
 import { UsageError } from "./failure.ts";
 import { type AnyObject, isRecord } from "./object.ts";
 
-/** What `wait --for` waits for: that an object comes, that it goes, or that it says something. */
+/** The condition of `wait --for`: creation, deletion, a status condition or a JSONPath value. */
 export type WaitCondition =
   | { readonly type: "create" }
   | { readonly type: "delete" }
@@ -17,7 +17,7 @@ export function parseWaitCondition(text: string): WaitCondition {
   }
   if (text.startsWith("jsonpath=")) return { type: "state", met: jsonPathMet(text.slice("jsonpath=".length)) };
   throw new UsageError(
-    `unrecognized condition: "${text}": --for wants create, delete, condition=NAME[=VALUE] or jsonpath={PATH}[=VALUE]`,
+    `unrecognized condition: "${text}": --for must be create, delete, condition=NAME[=VALUE] or jsonpath={PATH}[=VALUE]`,
   );
 }
 

@@ -9,7 +9,7 @@ export interface WatchedEvent {
   readonly object: unknown;
 }
 
-/** Lines of a stream, without their ends; a last one without an end counts. */
+/** Yields the lines of a stream without their line endings, including an unterminated last line. */
 export async function* lines(stream: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
   const decoder = new TextDecoder();
   let rest = "";

@@ -1,4 +1,4 @@
-/** Text in lines of at most `width`; those after the first begin with `indent`. A word that is longer stays whole. */
+/** Wraps text at `width`. The first line starts with `start`, the others with `indent`. Words are never split. */
 export function wrapped(text: string, width: number, indent = "", start = ""): string[] {
   const lines: string[] = [];
   let line = start;

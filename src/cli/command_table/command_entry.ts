@@ -1,7 +1,7 @@
 import type { CommandUnknownOpts } from "@commander-js/extra-typings";
 import type { Cli } from "../cli.ts";
 
-/** Builds one command. Its file, and what that imports, is loaded only when the command is the one that was asked for. */
+/** Builds one command. Its module is loaded only when that command is run. */
 export type DefineCommand = (cli: Cli) => CommandUnknownOpts;
 
 export interface CommandEntry {

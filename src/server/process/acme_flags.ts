@@ -6,11 +6,17 @@ export const acmeFlags: readonly Setting[] = [
   {
     name: "acme-directory-url",
     value: "URL",
-    help: "ACME directory of the CA for Ingresses with wherry.io/tls: auto (default: Let's Encrypt)",
+    help: "ACME directory of the CA for Ingresses with wherry.io/tls: auto",
+    defaultDescription: "Let's Encrypt",
   },
-  { name: "acme-ca-file", value: "FILE", help: "CA bundle that verifies the ACME server, PEM (default: the system's)" },
-  { name: "acme-email", value: "ADDRESS", help: "contact address of the ACME account (default: none)" },
-  { name: "acme-eab-kid", value: "ID", help: "key ID for external account binding, if the CA requires it" },
+  {
+    name: "acme-ca-file",
+    value: "FILE",
+    help: "CA bundle that verifies the ACME server, in PEM format",
+    defaultDescription: "the system CAs",
+  },
+  { name: "acme-email", value: "ADDRESS", help: "Contact address of the ACME account" },
+  { name: "acme-eab-kid", value: "ID", help: "Key ID for external account binding, if the CA requires it" },
   { name: "acme-eab-hmac-key", value: "KEY", help: "HMAC key for external account binding, in base64url" },
 ];
 

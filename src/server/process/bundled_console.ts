@@ -1,4 +1,4 @@
-/** The console's application out of its sources: by the build, and by a server that runs from its sources on Bun. */
+/** Bundles the web console. Used by the build, and by a server that runs from source on Bun. */
 import { basename, join } from "node:path";
 import type { AppFiles } from "../../console/app_files.ts";
 
@@ -6,7 +6,9 @@ const folder = join(import.meta.dirname, "../../console/app");
 
 export async function bundleConsole(): Promise<AppFiles> {
   if (typeof Bun === "undefined")
-    throw new Error("From its sources the console runs on Bun only: build the executable by ./scripts/build.sh.");
+    throw new Error(
+      "running the console from source requires Bun; build the executable with ./scripts/build.sh instead",
+    );
   const { outputs } = await Bun.build({
     entrypoints: [join(folder, "main.tsx"), join(folder, "style.css")],
     target: "browser",

@@ -34,7 +34,7 @@ describe("readConfig", () => {
 
   test("an unknown flag gets the nearest word", () => {
     expect(() => read(["--data-dri", "/x"])).toThrow(
-      new ConfigError('unknown setting --data-dri; did you mean "data-dir"? (all of them: wherry up --help)'),
+      new ConfigError('unknown setting --data-dri; did you mean "data-dir"? (see wherry up --help)'),
     );
   });
 
@@ -67,7 +67,7 @@ describe("readConfig", () => {
     expect(() => read(["--etcd-port", "2380"])).toThrow("peer-port and etcd-port are both 2380");
     expect(() => read(["--peer-port", "6443"])).toThrow("https-listen-port and peer-port are both 6443");
     expect(() => read(["--https-listen-port", "30443"])).toThrow(
-      "https-listen-port 30443 is within service-node-port-range 30000-32767: a Service could take its place",
+      "https-listen-port 30443 is within service-node-port-range 30000-32767: a NodePort Service could take the port",
     );
     // Nothing listens on the peers' port where etcd is the store.
     const etcd = ["--datastore-endpoint", "https://192.0.2.1:2379"];
@@ -94,14 +94,14 @@ describe("readConfig", () => {
     refuses(["--datastore-endpoint", "etcd://192.0.2.1"], "must be URLs such as https://192.0.2.7:2379");
     refuses(["--datastore-endpoint", "https://192.0.2.1"], "must be URLs such as https://192.0.2.7:2379");
     refuses(["--datastore-endpoint", ","], "must name at least one URL");
-    refuses(["--datastore-endpoint", "http://a:1,https://b:1"], "all of one kind");
-    refuses(["--datastore-cafile", "/ca"], "--datastore-cafile is of use only with --datastore-endpoint");
-    refuses([...etcd, "--datastore-keyfile", "/key"], "only together");
-    refuses(["--datastore-endpoint", "http://a:1", "--datastore-cafile", "/ca"], "only with https");
-    refuses([...etcd, "--server", "https://192.0.2.1:6443"], "--server does not go together with --datastore-endpoint");
-    refuses([...etcd, "--etcd-port", "2379"], "--etcd-port does not go together with --datastore-endpoint");
-    refuses([...etcd, "--recover", "snapshot"], "--recover does not go together with --datastore-endpoint");
-    refuses([...etcd, "--store-reads", "lease"], "--store-reads does not go together with --datastore-endpoint");
+    refuses(["--datastore-endpoint", "http://a:1,https://b:1"], "use the same scheme for all");
+    refuses(["--datastore-cafile", "/ca"], "--datastore-cafile requires --datastore-endpoint");
+    refuses([...etcd, "--datastore-keyfile", "/key"], "must be set together");
+    refuses(["--datastore-endpoint", "http://a:1", "--datastore-cafile", "/ca"], "requires https");
+    refuses([...etcd, "--server", "https://192.0.2.1:6443"], "--server cannot be used with --datastore-endpoint");
+    refuses([...etcd, "--etcd-port", "2379"], "--etcd-port cannot be used with --datastore-endpoint");
+    refuses([...etcd, "--recover", "snapshot"], "--recover cannot be used with --datastore-endpoint");
+    refuses([...etcd, "--store-reads", "lease"], "--store-reads cannot be used with --datastore-endpoint");
   });
 
   test("there is no etcd port unless one is given", () => {
@@ -113,7 +113,7 @@ describe("readConfig", () => {
   test("--disable takes several names, at once and one by one", () => {
     expect(read(["--disable", "kubelet,proxy"]).disable).toEqual(["kubelet", "proxy"]);
     expect(read(["--disable", "kubelet", "--disable=proxy"]).disable).toEqual(["kubelet", "proxy"]);
-    expect(() => read(["--disable", "kublet"])).toThrow(/must be among/);
+    expect(() => read(["--disable", "kublet"])).toThrow(/must be one or more of/);
   });
 
   test("the DNS server has the tenth address of the Services' network, or another one of it", () => {
@@ -143,14 +143,14 @@ describe("readConfig", () => {
     expect(poolOf("--load-balancer-pool", parts.join(","))).toBe(parts.join(","));
     expect(poolOf(...parts.flatMap((part) => ["--load-balancer-pool", part]))).toBe(parts.join(","));
     expect(() => poolOf("--load-balancer-pool", "192.0.2.9-192.0.2.1")).toThrow("must be ranges or networks of IPv4");
-    expect(() => poolOf("--load-balancer-pool", "10.43.9.0/24")).toThrow("has addresses of service-cidr 10.43.0.0/16");
+    expect(() => poolOf("--load-balancer-pool", "10.43.9.0/24")).toThrow("overlaps service-cidr 10.43.0.0/16");
   });
 
   test("people sign in with an issuer that is told what the cluster is called there", () => {
     const flags = ["--oidc-issuer-url=https://id.example.com", "--oidc-client-id=wherry", "--oidc-groups-claim=groups"];
     expect(read(flags).oidc).toMatchObject({ usernameClaim: "sub", groupsClaim: "groups", groupsPrefix: "" });
     expect(read([]).oidc).toBeUndefined();
-    expect(() => read(flags.slice(0, 1))).toThrow("--oidc-issuer-url is of use only with --oidc-client-id");
+    expect(() => read(flags.slice(0, 1))).toThrow("--oidc-issuer-url requires --oidc-client-id");
     expect(() => read(["--oidc-issuer-url=http://id.example.com", "--oidc-client-id=a"])).toThrow(
       "must be an https URL",
     );

@@ -1,7 +1,10 @@
+/** The settings of `wherry up`: their help, their validation, and the resulting Config. */
 import { z } from "zod";
 import type { OidcSettings } from "../../api/authentication/oidc_users.ts";
 import type { NodeSettings } from "../../node/node_settings.ts";
 import { type AcmeSettings, acmeFlagShapes, acmeFlags, acmeSettingsOf } from "./acme_flags.ts";
+import { evictionFlags } from "./eviction_flags.ts";
+import { ingressFlags } from "./ingress_flags.ts";
 import { type NetworkSettings, networkFlagShapes, networkFlags, networkSettingsOf } from "./network_flags.ts";
 import { nodeFlagShapes, nodeFlags, nodeSettingsOf } from "./node_flags.ts";
 import { isReachable } from "./reachable_address.ts";
@@ -10,7 +13,6 @@ import {
   ConfigError,
   configSetting,
   dnsLabel,
-  flagLines,
   ipv4,
   listed,
   logSettings,
@@ -18,108 +20,208 @@ import {
   NoAddressYet,
   port,
   readSettings,
-  type Setting,
+  type ServerCommand,
   type SettingSources,
   serverSetting,
   validName,
 } from "./settings.ts";
 
-/** In the order in which `wherry up --help` shows them. */
-export const settings: readonly Setting[] = [
-  { name: "data-dir", value: "DIR", help: "where the node keeps everything (/var/lib/wherry)" },
-  configSetting,
-  { name: "node-name", value: "NAME", help: "the node's name (the host's name)" },
-  { name: "bind-address", value: "IP", help: "where the API listens (0.0.0.0)" },
-  { name: "https-listen-port", value: "PORT", help: "the API's port (6443)" },
-  { name: "node-ip", value: "IP", help: "the node's address (that of the default route's interface)" },
-  { name: "docker-host", value: "URL", help: "the Docker Engine (DOCKER_HOST, else unix:///var/run/docker.sock)" },
-  ...networkFlags,
-  {
-    name: "write-kubeconfig",
-    value: "FILE",
-    help: "the administrator's kubeconfig (DATA-DIR/kubeconfig.yaml, mode 0600)",
-  },
-  serverSetting,
-  {
-    name: "token",
-    value: "TOKEN",
-    help: "with --server: the token to join with; else the administrator's bearer token (made at the first start)",
-  },
-  { name: "peer-port", value: "PORT", help: "where servers of a cluster speak with each other (2380)" },
-  { name: "kubelet-port", value: "PORT", help: "where monitoring asks for the node's metrics (10250)" },
-  {
-    name: "etcd-port",
-    value: "PORT",
-    help: "where etcd v3 clients reach the store, with a certificate of DATA-DIR/pki/etcd (off)",
-  },
-  {
-    name: "datastore-endpoint",
-    value: "URLS",
-    help: "an etcd v3 (3.4 or later) in place of the embedded store: https://ADDRESS:2379, several separated by commas",
-  },
-  { name: "datastore-cafile", value: "FILE", help: "the authority of that etcd's certificates (the system's)" },
-  { name: "datastore-certfile", value: "FILE", help: "this server's certificate as that etcd's client" },
-  { name: "datastore-keyfile", value: "FILE", help: "the key of that certificate" },
-  {
-    name: "disable",
-    value: "NAMES",
-    help: "parts to leave out, separated by commas: scheduler, controllers, kubelet, proxy, dns, ingress, local-storage, load-balancer",
-  },
-  {
-    name: "default-local-storage-path",
-    value: "DIR",
-    help: "where volumes of the class local-path lie on this node (DATA-DIR/storage)",
-  },
-  {
-    name: "recover",
-    value: "HOW",
-    help: "snapshot: a damaged store, the only one of its cluster, goes on with what is whole; majority: a server whose others are gone for good goes on alone",
-  },
-  {
-    name: "store-reads",
-    value: "HOW",
-    help: "quorum: each fresh read asks the other servers; lease: the leader trusts its clock for a second (quorum)",
-  },
-  {
-    name: "encrypt-resources",
-    value: "NAMES",
-    help: "what is encrypted in the store, as in secrets,configmaps,widgets.example.com (secrets)",
-  },
-  {
-    name: "token-auth-file",
-    value: "FILE",
-    help: 'bearer tokens of more users, read at the start: lines of token,user,uid,"group1,group2"',
-  },
-  {
-    name: "oidc-issuer-url",
-    value: "URL",
-    help: "who signs people in: an OpenID Connect issuer whose ID tokens the API takes (nobody)",
-  },
-  { name: "oidc-client-id", value: "ID", help: "what the issuer calls this cluster: the tokens' audience" },
-  { name: "oidc-username-claim", value: "CLAIM", help: "the claim that is the user's name (sub)" },
-  {
-    name: "oidc-username-prefix",
-    value: "TEXT",
-    help: "what stands before it; - for nothing (the issuer's URL and #; for the claim email nothing)",
-  },
-  { name: "oidc-groups-claim", value: "CLAIM", help: "the claim that lists the user's groups (none)" },
-  { name: "oidc-groups-prefix", value: "TEXT", help: "what stands before each of them" },
-  { name: "oidc-ca-file", value: "FILE", help: "the authority of the issuer's certificate, PEM (the system's)" },
-  ...acmeFlags,
-  { name: "audit-policy-file", value: "FILE", help: "what is audited: a Policy of audit.k8s.io/v1 (nothing)" },
-  { name: "audit-log-path", value: "FILE", help: "where to: a line of JSON an event (DATA-DIR/audit/audit.log)" },
-  { name: "audit-log-maxage", value: "DAYS", help: "how long old files of it are kept (0: for ever)" },
-  { name: "audit-log-maxbackup", value: "N", help: "how many old files of it are kept (10; 0: all)" },
-  { name: "audit-log-maxsize", value: "MB", help: "how large a file of it becomes (100)" },
-  {
-    name: "history-maxage",
-    value: "DAYS",
-    help: "how long events and last words of containers are remembered (7; 0: events for an hour)",
-  },
-  { name: "history-maxsize", value: "MB", help: "how much room they may take in DATA-DIR/history (32)" },
-  ...nodeFlags,
-  ...logSettings,
-];
+export const upCommand: ServerCommand = {
+  name: "up",
+  usage: "wherry up [FLAGS]",
+  description:
+    "Run a node in the foreground. It prints one line on standard output when its API is serving and its Node is Ready.",
+  groups: [
+    {
+      title: "Node",
+      settings: [
+        configSetting,
+        { name: "data-dir", value: "DIR", help: "Directory for all of the node's state", default: "/var/lib/wherry" },
+        { name: "node-name", value: "NAME", help: "Name of this node", defaultDescription: "the hostname" },
+        {
+          name: "node-ip",
+          value: "IP",
+          help: "IP address of this node",
+          defaultDescription: "the address of the default route's interface",
+        },
+        {
+          name: "docker-host",
+          value: "URL",
+          help: "Docker Engine to use",
+          defaultDescription: "$DOCKER_HOST, or unix:///var/run/docker.sock",
+        },
+        {
+          name: "disable",
+          value: "NAMES",
+          help: "Components to disable, comma-separated: scheduler, controllers, kubelet, proxy, dns, ingress, local-storage, load-balancer",
+        },
+        {
+          name: "default-local-storage-path",
+          value: "DIR",
+          help: "Directory for this node's volumes of the local-path StorageClass",
+          default: "DATA-DIR/storage",
+        },
+        {
+          name: "write-kubeconfig",
+          value: "FILE",
+          help: "Path of the admin kubeconfig, which is written with mode 0600",
+          default: "DATA-DIR/kubeconfig.yaml",
+        },
+      ],
+    },
+    {
+      title: "Listeners",
+      settings: [
+        { name: "bind-address", value: "IP", help: "IP address on which the API server listens", default: "0.0.0.0" },
+        { name: "https-listen-port", value: "PORT", help: "Port of the API server", default: "6443" },
+        {
+          name: "peer-port",
+          value: "PORT",
+          help: "Port for traffic between the servers of a cluster",
+          default: "2380",
+        },
+        { name: "kubelet-port", value: "PORT", help: "Port of the kubelet's metrics endpoints", default: "10250" },
+        {
+          name: "etcd-port",
+          value: "PORT",
+          help: "Serve the etcd v3 API on this port, to clients with a certificate from DATA-DIR/pki/etcd",
+          defaultDescription: "off",
+        },
+      ],
+    },
+    {
+      title: "Joining and recovery",
+      settings: [
+        serverSetting,
+        {
+          name: "token",
+          value: "TOKEN",
+          help: "With --server, the join token; otherwise the admin bearer token",
+          defaultDescription: "generated at the first start",
+        },
+        {
+          name: "recover",
+          value: "MODE",
+          help: "Disaster recovery; may lose recent writes.\nsnapshot: start a single-server cluster from the intact part of a corrupt store\nmajority: continue as a one-server cluster after quorum is permanently lost",
+        },
+      ],
+    },
+    {
+      title: "Datastore",
+      settings: [
+        {
+          name: "store-reads",
+          value: "MODE",
+          help: "How consistent reads are confirmed: quorum asks the other servers each time; lease lets the leader rely on its clock for one second",
+          default: "quorum",
+        },
+        {
+          name: "encrypt-resources",
+          value: "NAMES",
+          help: "Resources to encrypt at rest, such as secrets,configmaps,widgets.example.com",
+          default: "secrets",
+        },
+        {
+          name: "datastore-endpoint",
+          value: "URLS",
+          help: "Use an external etcd (3.4 or later) at these comma-separated URLs, such as https://192.0.2.7:2379",
+          defaultDescription: "the embedded store",
+        },
+        {
+          name: "datastore-cafile",
+          value: "FILE",
+          help: "CA bundle that verifies the external etcd",
+          defaultDescription: "the system CAs",
+        },
+        { name: "datastore-certfile", value: "FILE", help: "Client certificate for the external etcd" },
+        { name: "datastore-keyfile", value: "FILE", help: "Private key of --datastore-certfile" },
+      ],
+    },
+    { title: "Networking and DNS", settings: networkFlags },
+    { title: "Ingress proxy", settings: ingressFlags },
+    { title: "ACME certificates", settings: acmeFlags },
+    {
+      title: "Authentication",
+      settings: [
+        {
+          name: "token-auth-file",
+          value: "FILE",
+          help: 'Static bearer tokens, read at startup; each line is token,user,uid,"group1,group2"',
+        },
+        { name: "oidc-issuer-url", value: "URL", help: "OpenID Connect issuer whose ID tokens the API server accepts" },
+        {
+          name: "oidc-client-id",
+          value: "ID",
+          help: "Client ID of this cluster at the issuer, which must be the tokens' audience",
+        },
+        { name: "oidc-username-claim", value: "CLAIM", help: "Claim to use as the username", default: "sub" },
+        {
+          name: "oidc-username-prefix",
+          value: "TEXT",
+          help: 'Prefix for usernames, or "-" for none',
+          defaultDescription: 'the issuer URL and "#"; none for the email claim',
+        },
+        { name: "oidc-groups-claim", value: "CLAIM", help: "Claim that lists the user's groups" },
+        { name: "oidc-groups-prefix", value: "TEXT", help: "Prefix for group names" },
+        {
+          name: "oidc-ca-file",
+          value: "FILE",
+          help: "CA bundle that verifies the issuer, in PEM format",
+          defaultDescription: "the system CAs",
+        },
+      ],
+    },
+    { title: "Pods", settings: nodeFlags },
+    { title: "Eviction and image garbage collection", settings: evictionFlags },
+    {
+      title: "Audit log",
+      settings: [
+        {
+          name: "audit-policy-file",
+          value: "FILE",
+          help: "Enable the audit log with this audit.k8s.io/v1 Policy",
+          defaultDescription: "off",
+        },
+        {
+          name: "audit-log-path",
+          value: "FILE",
+          help: "Path of the audit log, which has one JSON event per line",
+          default: "DATA-DIR/audit/audit.log",
+        },
+        {
+          name: "audit-log-maxage",
+          value: "DAYS",
+          help: "Days to retain rotated audit logs; 0 means no limit",
+          default: "0",
+        },
+        {
+          name: "audit-log-maxbackup",
+          value: "N",
+          help: "Number of rotated audit logs to retain; 0 means no limit",
+          default: "10",
+        },
+        { name: "audit-log-maxsize", value: "MB", help: "Size at which the audit log is rotated", default: "100" },
+      ],
+    },
+    {
+      title: "Logging and history",
+      settings: [
+        ...logSettings,
+        {
+          name: "history-maxage",
+          value: "DAYS",
+          help: "Days to retain events and the last log lines of containers; with 0, only events are retained, for one hour",
+          default: "7",
+        },
+        { name: "history-maxsize", value: "MB", help: "Maximum size of DATA-DIR/history", default: "32" },
+      ],
+    },
+  ],
+  notes: [
+    "Exit codes: 0 after SIGTERM or SIGINT; 2 if restarting with the same settings cannot help (invalid flags, or a server that was removed from its cluster); 1 for any other failure.",
+  ],
+  example: "wherry up --data-dir /srv/wherry --node-name server1",
+};
 
 const parts = [
   "scheduler",
@@ -156,14 +258,19 @@ const Settings = z.strictObject({
   "datastore-cafile": absolutePath.optional(),
   "datastore-certfile": absolutePath.optional(),
   "datastore-keyfile": absolutePath.optional(),
-  disable: listed.pipe(z.array(z.enum(parts, { error: `must be among ${parts.join(", ")}` }))).default([]),
+  disable: listed.pipe(z.array(z.enum(parts, { error: `must be one or more of ${parts.join(", ")}` }))).default([]),
   "default-local-storage-path": absolutePath.optional(),
   recover: z.enum(["snapshot", "majority"], { error: "must be snapshot or majority" }).optional(),
   "store-reads": z.enum(["quorum", "lease"], { error: "must be quorum or lease" }).optional(),
   "encrypt-resources": listed
     .pipe(
       z.array(
-        z.string().regex(/^[a-z][a-z0-9]*(\.[a-z0-9.-]+)?$/, "must be plurals such as secrets or widgets.example.com"),
+        z
+          .string()
+          .regex(
+            /^[a-z][a-z0-9]*(\.[a-z0-9.-]+)?$/,
+            "must be plural resource names such as secrets or widgets.example.com",
+          ),
       ),
     )
     .default(["secrets"]),
@@ -222,10 +329,10 @@ export interface Config extends NetworkSettings {
   readonly storeReads: "quorum" | "lease";
   /** What becomes of a store that is damaged and alone, or of one whose majority is lost; absent: the start is refused, or waits. */
   readonly recover?: "snapshot" | "majority" | undefined;
-  /** Encrypted in the store. */
   readonly tokenAuthFile: string | undefined;
   /** People who sign in elsewhere: see api/authentication/oidc_users.ts. */
   readonly oidc: (Omit<OidcSettings, "caPem"> & { readonly caFile: string | undefined }) | undefined;
+  /** Encrypted in the store. */
   readonly encryptResources: readonly { readonly group: string; readonly plural: string }[];
   /** Who certifies the hosts of Ingresses that ask for it. */
   readonly acme: AcmeSettings;
@@ -257,7 +364,7 @@ function oidcOf(values: z.infer<typeof Settings>, sourceOf: (name: string) => st
   if (issuerUrl === undefined && clientId === undefined) return undefined;
   if (issuerUrl === undefined || clientId === undefined) {
     const [given, missing] = issuerUrl ? ["oidc-issuer-url", "oidc-client-id"] : ["oidc-client-id", "oidc-issuer-url"];
-    throw new ConfigError(`${sourceOf(given)} is of use only with --${missing}: an issuer signs people in for many`);
+    throw new ConfigError(`${sourceOf(given)} requires --${missing}: OIDC needs both the issuer and the client ID`);
   }
   return {
     issuerUrl,
@@ -275,17 +382,15 @@ function oidcOf(values: z.infer<typeof Settings>, sourceOf: (name: string) => st
  * the machine's network is not there.
  */
 export function readConfig(sources: ConfigSources): Config {
-  const { values, sourceOf } = readSettings({ command: "up", settings }, Settings, sources);
+  const { values, sourceOf } = readSettings(upCommand, Settings, sources);
   const given = values["node-ip"];
   if (given !== undefined && !isReachable(given))
     throw new ConfigError(
       `${sourceOf("node-ip")} ${given}: pods reach the API server at this address, so it cannot be loopback, link-local, multicast or 0.0.0.0; ` +
-        "give an address of one of this machine's interfaces (ip -4 address lists them), as in --node-ip 192.0.2.7",
+        'use the address of one of this host\'s interfaces (see "ip -4 address"), such as --node-ip 192.0.2.7',
     );
   if (values["audit-log-path"] !== undefined && values["audit-policy-file"] === undefined)
-    throw new ConfigError(
-      `${sourceOf("audit-log-path")} is of use only with --audit-policy-file, which says what is audited`,
-    );
+    throw new ConfigError(`${sourceOf("audit-log-path")} requires --audit-policy-file, which defines what is audited`);
   const datastore = datastoreOf(values, sourceOf);
   const listened = [
     "https-listen-port",
@@ -296,12 +401,12 @@ export function readConfig(sources: ConfigSources): Config {
     const port = values[one];
     if (port !== undefined && port >= nodePorts.from && port <= nodePorts.to)
       throw new ConfigError(
-        `${one} ${port} is within service-node-port-range ${nodePorts.from}-${nodePorts.to}: a Service could take its place; choose a port outside`,
+        `${one} ${port} is within service-node-port-range ${nodePorts.from}-${nodePorts.to}: a NodePort Service could take the port; choose a port outside that range`,
       );
     for (const other of listened.slice(index + 1))
       if (values[one] === values[other])
         throw new ConfigError(
-          `${one} and ${other} are both ${values[one]}: each listens by itself; choose ports apart`,
+          `${one} and ${other} are both ${values[one]}: two listeners cannot share a port; choose different ports`,
         );
   }
   const networks = networkSettingsOf(values, sourceOf);
@@ -365,43 +470,26 @@ function datastoreOf(
   if (endpoints === undefined) {
     const stray = files.find((name) => values[name] !== undefined);
     if (stray === undefined) return undefined;
-    throw new ConfigError(`${sourceOf(stray)} is of use only with --datastore-endpoint`);
+    throw new ConfigError(`${sourceOf(stray)} requires --datastore-endpoint`);
   }
   const given = sourceOf("datastore-endpoint");
   if (new Set(endpoints.map((url) => new URL(url).protocol)).size > 1)
-    throw new ConfigError(`${given} has http and https URLs: want all of one kind`);
-  // They are of the embedded store.
+    throw new ConfigError(`${given} mixes http and https URLs: use the same scheme for all`);
+  // These settings apply only to the embedded store.
   const clashes = {
-    server: "servers join one by being started with the same --datastore-endpoint",
-    "etcd-port": "etcd has a port of its own",
-    recover: "an etcd is restored by etcdctl snapshot restore",
-    "store-reads": "an etcd asks its own members",
+    server: "to add a server, start it with the same --datastore-endpoint",
+    "etcd-port": "connect etcd clients to the external etcd directly",
+    recover: "restore an external etcd with etcdctl snapshot restore",
+    "store-reads": "an external etcd confirms reads itself",
   };
   for (const name of ["server", "etcd-port", "recover", "store-reads"] as const)
     if (values[name] !== undefined)
-      throw new ConfigError(`${sourceOf(name)} does not go together with ${given}: ${clashes[name]}`);
+      throw new ConfigError(`${sourceOf(name)} cannot be used with ${given}: ${clashes[name]}`);
   const [caFile, certFile, keyFile] = files.map((name) => values[name]);
   if ((certFile === undefined) !== (keyFile === undefined))
-    throw new ConfigError("--datastore-certfile and --datastore-keyfile are of use only together");
+    throw new ConfigError("--datastore-certfile and --datastore-keyfile must be set together");
   const hasFile = files.find((name) => values[name] !== undefined);
   if (hasFile !== undefined && endpoints.some((url) => url.startsWith("http:")))
-    throw new ConfigError(`${sourceOf(hasFile)} is of use only with https URLs in ${given}`);
+    throw new ConfigError(`${sourceOf(hasFile)} requires https URLs in ${given}`);
   return { endpoints, caFile, certFile, keyFile };
-}
-
-export function upHelp(): string {
-  return [
-    "Usage: wherry up [FLAGS]",
-    "",
-    "Runs a node in the foreground. Prints one line on standard output when its API answers and its Node is Ready.",
-    "",
-    "Flags; each also an environment variable (WHERRY_DATA_DIR) and a key of the configuration file (data-dir):",
-    ...flagLines(settings),
-    "",
-    "Ends with 0 when it is told to end, 2 when starting it again in the same way does not help (wrong flags, a server that was",
-    "removed from its cluster), 1 otherwise.",
-    "",
-    "Example: wherry up --data-dir /srv/wherry --node-name boat",
-    "",
-  ].join("\n");
 }

@@ -1,4 +1,4 @@
-/** What the node does when it runs short: the kubelet's flags, and those settings of its file that have none. */
+/** The flags of `wherry up` for eviction and image garbage collection, named after the kubelet's settings. */
 import { z } from "zod";
 import { describeError } from "../../env/log.ts";
 import { defaultThresholdFlags, type EvictionSettings, periodMs } from "../../node/eviction/eviction_settings.ts";
@@ -9,33 +9,55 @@ export const evictionFlags: readonly Setting[] = [
   {
     name: "eviction-hard",
     value: "SIGNALS",
-    help: "below these pods are evicted at once (memory.available<100Mi, nodefs.available<10%, imagefs.available<15%, inodes 5%)",
+    help: "Evict pods immediately below these thresholds",
+    default: defaultThresholdFlags.hard,
   },
   {
     name: "eviction-soft",
     value: "SIGNALS",
-    help: "below these they are after a while, as in memory.available<300Mi (none)",
+    help: "Evict pods after a grace period below these thresholds, such as memory.available<300Mi",
   },
-  { name: "eviction-soft-grace-period", value: "TIMES", help: "after which, as in memory.available=1m30s" },
-  { name: "eviction-max-pod-grace-period", value: "SECONDS", help: "what pods get then to end (0)" },
+  {
+    name: "eviction-soft-grace-period",
+    value: "TIMES",
+    help: "Grace period of each soft threshold, such as memory.available=1m30s",
+  },
+  {
+    name: "eviction-max-pod-grace-period",
+    value: "SECONDS",
+    help: "Time that a pod gets to terminate in a soft eviction",
+    default: "0",
+  },
   {
     name: "eviction-minimum-reclaim",
     value: "AMOUNTS",
-    help: "so much more must be free again, as in nodefs.available=1Gi",
+    help: "Amount to free beyond the threshold, such as nodefs.available=1Gi",
   },
   {
     name: "eviction-pressure-transition-period",
     value: "TIME",
-    help: "how long the Node says so after it was short last (5m)",
+    help: "Time that the Node keeps a pressure condition after the shortage ends",
+    default: "5m",
   },
   {
     name: "image-gc-high-threshold",
     value: "PERCENT",
-    help: "from here on images that pods brought and none uses go (85)",
+    help: "Disk usage at which unused images that were pulled for pods are removed",
+    default: "85",
   },
-  { name: "image-gc-low-threshold", value: "PERCENT", help: "until the disk is down to this (80)" },
-  { name: "minimum-image-ttl-duration", value: "TIME", help: "none goes sooner (2m)" },
-  { name: "image-maximum-gc-age", value: "TIME", help: "unused for so long, one goes in any case (never)" },
+  { name: "image-gc-low-threshold", value: "PERCENT", help: "Disk usage at which image removal stops", default: "80" },
+  {
+    name: "minimum-image-ttl-duration",
+    value: "TIME",
+    help: "Minimum age of an image before it can be removed",
+    default: "2m",
+  },
+  {
+    name: "image-maximum-gc-age",
+    value: "TIME",
+    help: "Remove an image that has been unused for this long, regardless of disk usage; 0s disables this",
+    default: "0s",
+  },
 ];
 
 export const period = z.string().transform((text, context) => {

@@ -10,38 +10,62 @@ export const ingressFlags: readonly Setting[] = [
   {
     name: "ingress-trusted-proxies",
     value: "CIDRS",
-    help: "trust X-Forwarded-For, -Proto, -Port and -Host from these proxies or tunnels (default: none)",
+    help: "Trust X-Forwarded-For, -Proto, -Port and -Host from these proxies or tunnels",
   },
   {
     name: "ingress-proxy-protocol-from",
     value: "CIDRS",
-    help: "require a PROXY protocol header from these load balancers (default: none)",
+    help: "Require a PROXY protocol header from these load balancers",
   },
-  { name: "ingress-idle-timeout", value: "TIME", help: "close a connection without a request (default: 75s)" },
+  {
+    name: "ingress-idle-timeout",
+    value: "TIME",
+    help: "Close a connection that has no request for this long",
+    default: "75s",
+  },
   {
     name: "ingress-header-timeout",
     value: "TIME",
-    help: "time allowed for the TLS handshake, and for request headers (default: 60s)",
+    help: "Time allowed for the TLS handshake, and for request headers",
+    default: "60s",
   },
   {
     name: "ingress-body-timeout",
     value: "TIME",
-    help: "close a connection whose client stops sending its request or reading the response (default: 60s)",
+    help: "Close a connection whose client stops sending its request or reading the response",
+    default: "60s",
   },
   {
     name: "ingress-backend-timeout",
     value: "TIME",
-    help: "respond 504 if a backend stops reading the request or does not respond (default: 1h)",
+    help: "Respond 504 if a backend stops reading the request or does not respond",
+    default: "1h",
   },
   {
     name: "ingress-stream-timeout",
     value: "TIME",
-    help: "close a WebSocket, gRPC call or streamed response that has no traffic (default: 24h)",
+    help: "Close a WebSocket, gRPC call or streamed response that has no traffic",
+    default: "24h",
   },
-  { name: "ingress-max-connections", value: "N", help: "client connections on this node (default: 10000)" },
-  { name: "ingress-max-connections-per-client", value: "N", help: "the same for one client address (default: 2000)" },
-  { name: "ingress-max-buffer", value: "SIZE", help: "memory for data in transit on this node (default: 256Mi)" },
-  { name: "ingress-max-buffer-per-client", value: "SIZE", help: "the same for one client address (default: 96Mi)" },
+  { name: "ingress-max-connections", value: "N", help: "Maximum client connections on this node", default: "10000" },
+  {
+    name: "ingress-max-connections-per-client",
+    value: "N",
+    help: "Maximum connections from one client address",
+    default: "2000",
+  },
+  {
+    name: "ingress-max-buffer",
+    value: "SIZE",
+    help: "Maximum memory for data in transit on this node",
+    default: "256Mi",
+  },
+  {
+    name: "ingress-max-buffer-per-client",
+    value: "SIZE",
+    help: "Maximum memory for data in transit for one client address",
+    default: "96Mi",
+  },
 ];
 
 const cidrs = listed

@@ -1,4 +1,4 @@
-/** What only the real machine knows, read once at the start; and the lock on a data directory. Composition for up.ts. */
+/** Reads the host's name and address, and locks the data directory and the network namespace. */
 import { readFileSync } from "node:fs";
 import { mkdir, readdir, readFile, readlink, rename, rm, stat, symlink } from "node:fs/promises";
 import { connect, createServer } from "node:net";
@@ -39,7 +39,7 @@ export async function onceThereIsAnAddress<T>(read: () => T, clock: Clock, say: 
       return read();
     } catch (error) {
       if (!(error instanceof NoAddressYet)) throw error;
-      if (!told) say(`waiting for the network: ${error.message} (ip -4 address lists them)`);
+      if (!told) say(`waiting for the network: ${error.message} (check with "ip -4 address")`);
       await sleep(clock, addressCheckMs);
     }
   }
@@ -112,12 +112,14 @@ export async function lockDataDirectory(dataDir: string): Promise<() => Promise<
     const running = pid === "" ? undefined : await startOf(Number(pid));
     if (running !== undefined && running === start && pid !== String(process.pid)) {
       throw new DataDirectoryInUse(
-        `Cannot use the data directory ${dataDir}: process ${pid} uses it; stop that one, or choose another with --data-dir`,
+        `cannot use the data directory ${dataDir}: process ${pid} is using it; stop that process, or choose another directory with --data-dir`,
       );
     }
     await removeStale(path, holder);
   }
-  throw new DataDirectoryInUse(`Cannot lock the data directory ${dataDir}: others keep taking it; try again`);
+  throw new DataDirectoryInUse(
+    `cannot lock the data directory ${dataDir}: other processes are competing for the lock; try again`,
+  );
 }
 
 function hasCode(error: unknown, code: string): boolean {
@@ -166,8 +168,10 @@ export async function lockNetwork(dataDir: string, name = networkLock): Promise<
   });
   if (taken) {
     const holder = (await greetingOf(name, 1000)) || "another process";
-    const advice = "stop that one, start this one in a network namespace of its own, or add --disable kubelet,proxy";
-    throw new NetworkInUse(`Cannot run a second node in this network namespace: ${holder} is one; ${advice}`);
+    const advice = "stop that node, start this one in a separate network namespace, or add --disable kubelet,proxy";
+    throw new NetworkInUse(
+      `cannot run a second node in this network namespace: ${holder} is already running one; ${advice}`,
+    );
   }
   // It alone keeps no process alive.
   server.unref();

@@ -1,4 +1,4 @@
-/** The flags of `wherry up` that are about the cluster's networks: pods', Services', names. */
+/** The flags of `wherry up` for the pod network, Services and DNS. */
 import { z } from "zod";
 import { AddressPool } from "../../control/services/load_balancer_pool.ts";
 import type { ForwardedZone } from "../../dns/cluster_names.ts";
@@ -6,35 +6,37 @@ import { forwardedServer } from "../../dns/forwarded_server.ts";
 import type { HttpSettings } from "../../ingress/http_settings.ts";
 import { dnsSubdomainProblems } from "../../kinds/names.ts";
 import { type PodNetworkMode, podNetworkModes } from "../../node/pod_network_mode.ts";
-import { ingressFlagShapes, ingressFlags, ingressSettingsOf } from "./ingress_flags.ts";
+import { ingressFlagShapes, ingressSettingsOf } from "./ingress_flags.ts";
 import { ConfigError, dnsLabel, ipv4, listed, type Setting } from "./settings.ts";
 
 export const networkFlags: readonly Setting[] = [
-  { name: "cluster-cidr", value: "CIDR", help: "addresses of pods (10.42.0.0/16)" },
-  { name: "service-cidr", value: "CIDR", help: "virtual addresses of Services (10.43.0.0/16)" },
-  { name: "service-node-port-range", value: "A-B", help: "ports that NodePorts are taken from (30000-32767)" },
+  { name: "cluster-cidr", value: "CIDR", help: "IP range for pods", default: "10.42.0.0/16" },
+  { name: "service-cidr", value: "CIDR", help: "IP range for the ClusterIPs of Services", default: "10.43.0.0/16" },
+  { name: "service-node-port-range", value: "A-B", help: "Port range for NodePort Services", default: "30000-32767" },
   {
     name: "cluster-dns",
     value: "IP",
-    help: "where the cluster's DNS server answers (the tenth address of service-cidr)",
+    help: "ClusterIP of the cluster's DNS server",
+    defaultDescription: "the tenth address of --service-cidr",
   },
+  { name: "cluster-domain", value: "NAME", help: "DNS domain of the cluster", default: "cluster.local" },
   {
     name: "dns-forward",
     value: "ZONE=IP",
-    help: "names below ZONE are asked of the DNS server there, as in corp.example=192.0.2.53:5353; may be repeated",
+    help: "Forward DNS queries for ZONE to this server, such as corp.example=192.0.2.53:5353",
   },
   {
     name: "pod-network",
-    value: "HOW",
-    help: "how pods reach those of other servers: auto (a route where servers share a network, else VXLAN), routes, vxlan, wireguard (auto)",
+    value: "MODE",
+    help: "Transport for pod traffic between nodes: auto, routes, vxlan or wireguard; auto uses routes between nodes on the same network, and VXLAN otherwise",
+    default: "auto",
   },
   {
     name: "load-balancer-pool",
     value: "RANGES",
-    help: "addresses for Services of type LoadBalancer, as in 192.0.2.100-192.0.2.120,192.0.2.128/28 (the nodes' own); the same on every server",
+    help: "IPs for LoadBalancer Services, such as 192.0.2.100-192.0.2.120,192.0.2.128/28; must be the same on every server",
+    defaultDescription: "the node IPs",
   },
-  { name: "cluster-domain", value: "NAME", help: "the cluster's DNS domain (cluster.local)" },
-  ...ingressFlags,
 ];
 
 /** An IPv4 network whose host bits are zero. `bits` bounds the prefix length. */
@@ -83,7 +85,7 @@ export const networkFlagShapes = {
       const [from = 0, to = 0] = text.split("-").map(Number);
       return { from, to };
     })
-    .refine(({ from, to }) => from >= 1 && to <= 65535 && from < to, "must grow, within 1 to 65535")
+    .refine(({ from, to }) => from >= 1 && to <= 65535 && from < to, "must be an ascending range within 1-65535")
     .default({ from: 30000, to: 32767 }),
   "cluster-dns": ipv4.optional(),
   "dns-forward": listed.pipe(z.array(forwardedZone)).default([]),
@@ -115,7 +117,9 @@ export function networkSettingsOf(values: z.infer<typeof Values>, sourceOf: (nam
   const [clusterCidr, serviceCidr] = [values["cluster-cidr"], values["service-cidr"]];
   if (overlap(clusterCidr, serviceCidr)) {
     const both = `cluster-cidr ${clusterCidr} and service-cidr ${serviceCidr}`;
-    throw new ConfigError(`${both} overlap: a pod and a Service could have the same address; choose networks apart`);
+    throw new ConfigError(
+      `${both} overlap: a pod and a Service could have the same address; choose ranges that do not overlap`,
+    );
   }
   return {
     clusterCidr,
@@ -147,7 +151,7 @@ function clusterDnsOf(values: z.infer<typeof Values>, sourceOf: (name: string) =
   if (given === undefined) return network.replace(/\d+$/, "10");
   if (!overlap(cidr, `${given}/32`) || given === network || given === network.replace(/\d+$/, "1"))
     throw new ConfigError(
-      `${sourceOf("cluster-dns")} ${given} cannot be the DNS server's address: choose one of service-cidr ${cidr}, but not its first two, which are taken`,
+      `${sourceOf("cluster-dns")} ${given} cannot be the DNS server's address: choose an address in service-cidr ${cidr} other than the first two, which are reserved`,
     );
   return given;
 }
@@ -160,8 +164,8 @@ function loadBalancerPoolOf(
   for (const name of ["cluster-cidr", "service-cidr"] as const)
     if (pool?.meets(values[name]))
       throw new ConfigError(
-        `${sourceOf("load-balancer-pool")} ${pool} has addresses of ${name} ${values[name]}, which lead nowhere outside of the cluster: ` +
-          "choose free ones of the network that the nodes are on",
+        `${sourceOf("load-balancer-pool")} ${pool} overlaps ${name} ${values[name]}, which is not reachable from outside the cluster: ` +
+          "choose unused addresses on the nodes' network",
       );
   return pool;
 }

@@ -1,36 +1,38 @@
-/** The flags of `wherry up` that are about this node's pods; their names are the kubelet's. */
+/** The flags of `wherry up` for this node's pods. They have the same names as the kubelet's. */
 import { z } from "zod";
 import type { NodeSettings } from "../../node/node_settings.ts";
-import { evictionFlagShapes, evictionFlags, evictionSettingsOf, period } from "./eviction_flags.ts";
+import { evictionFlagShapes, evictionSettingsOf, period } from "./eviction_flags.ts";
 import { absolutePath, listed, type Setting } from "./settings.ts";
 
 export const nodeFlags: readonly Setting[] = [
   {
     name: "allowed-unsafe-sysctls",
     value: "NAMES",
-    help: "kernel settings that pods may make beside the safe ones, as in kernel.msg*,net.core.somaxconn (none)",
+    help: "Unsafe sysctls that pods may set, such as kernel.msg*,net.core.somaxconn",
   },
   {
     name: "seccomp-default",
     value: "",
-    help: "containers that name no seccomp profile get the engine's own (they are unconfined)",
+    help: "Use Docker's default seccomp profile for containers that specify none, instead of running them unconfined",
+    default: "false",
   },
   {
     name: "pod-manifest-path",
     value: "DIR",
-    help: "a folder of files with pods that this node runs by itself, also without the API (none)",
+    help: "Directory of static pod manifests, which this node runs even without the API",
   },
   {
     name: "shutdown-grace-period",
     value: "TIME",
-    help: "how long the machine waits for its pods when it is shut down, where systemd runs (0s: not at all)",
+    help: "Time by which a host shutdown is delayed so that pods can terminate; requires systemd; 0s disables this",
+    default: "0s",
   },
   {
     name: "shutdown-grace-period-critical-pods",
     value: "TIME",
-    help: "the last part of that, which is for critical pods alone (0s)",
+    help: "Final part of --shutdown-grace-period, reserved for critical pods",
+    default: "0s",
   },
-  ...evictionFlags,
 ];
 
 const sysctlPattern = /^(net|kernel|fs)[./][a-z0-9._/-]+\*?$/;

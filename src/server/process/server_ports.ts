@@ -1,6 +1,6 @@
 import type { Config } from "./config.ts";
 
-/** Where a server itself listens, TCP. */
+/** The TCP ports on which the server itself listens. */
 export const serverPortsOf = (
   { peerPort, kubeletPort, etcdPort, httpsListenPort }: Config,
   apiPort = httpsListenPort,

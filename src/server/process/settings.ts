@@ -1,32 +1,44 @@
-/** How a command's settings are read: flags, variables, a file. What each of them means is the command's affair. */
+/** Reads the settings of `wherry up` and `wherry witness` from flags, environment variables and a file. */
 import { z } from "zod";
+import { renderHelp, withDefault } from "../../cli/help_page.ts";
 import { didYouMean } from "../../cli/nearest.ts";
+import { textWidth } from "../../cli/wrapped.ts";
 
-/** One setting of a command that runs: a flag, an environment variable WHERRY_NAME and a key of the configuration file. */
+/** A setting is a flag, an environment variable (WHERRY_NAME) and a key of the configuration file. */
 export interface Setting {
   readonly name: string;
-  /** What stands behind it in the help; "": a switch, which needs nothing behind it. */
+  /** The placeholder for its value in the help; "" for a boolean flag. */
   readonly value: string;
   readonly help: string;
+  /** The default as a user would type it; DATA-DIR is the data directory. A test compares it with the schema. */
+  readonly default?: string;
+  /** Describes a default that is not a fixed value. */
+  readonly defaultDescription?: string;
 }
 
-interface SettingsOf {
-  readonly command: string;
-  /** In the order in which `--help` shows them. */
-  readonly settings: readonly Setting[];
+/** A long-running command. Its `--help` and docs/reference/configuration.md are generated from this. */
+export interface ServerCommand {
+  readonly name: string;
+  readonly usage: string;
+  readonly description: string;
+  readonly groups: readonly { readonly title: string; readonly settings: readonly Setting[] }[];
+  readonly notes: readonly string[];
+  readonly example: string;
 }
 
-/** A mistake in a flag, a variable or the file; the command exits with 2. */
+export const settingsOf = ({ groups }: ServerCommand): Setting[] => groups.flatMap(({ settings }) => settings);
+
+/** An invalid flag, variable or configuration file; the command exits with 2. */
 export class ConfigError extends Error {
   override readonly name = "ConfigError";
 }
 
-/** All is right but the machine's network, which comes by itself: whoever starts the command waits. */
+/** The settings are valid, but the host's network is not up yet. The caller waits and retries. */
 export class NoAddressYet extends Error {
   override readonly name = "NoAddressYet";
 
   constructor() {
-    super("this machine has no IPv4 address yet that others can reach");
+    super("this host has no reachable IPv4 address yet");
   }
 }
 
@@ -62,8 +74,8 @@ export const token = z.string().min(16, "must have at least 16 characters");
 export const logLevel = z.enum(["debug", "info", "warn", "error"]).default("info");
 export const logFormat = z.enum(["text", "json"]).default("text");
 export const logSettings: readonly Setting[] = [
-  { name: "log-level", value: "LEVEL", help: "debug, info, warn or error (info)" },
-  { name: "log-format", value: "FORMAT", help: "text or json (text)" },
+  { name: "log-level", value: "LEVEL", help: "Minimum level to log: debug, info, warn or error", default: "info" },
+  { name: "log-format", value: "FORMAT", help: "Log format: text or json", default: "text" },
 ];
 
 /** Several, in one text with commas between them, or as a list of the file. */
@@ -75,12 +87,12 @@ export const listed = z.union([
 export const configSetting: Setting = {
   name: "config",
   value: "FILE",
-  help: "YAML with the same keys as these flags",
+  help: "YAML configuration file, with flag names as keys",
 };
 export const serverSetting: Setting = {
   name: "server",
   value: "URL",
-  help: "a server of the cluster to join, https://ADDRESS:6443; later starts look there for servers that have moved",
+  help: "Join the cluster of the server at https://ADDRESS:6443; on later starts, also used to find servers whose address has changed",
 };
 
 /** Of every member of the cluster, with data or without. */
@@ -101,13 +113,13 @@ export interface SettingSources {
   readonly readYaml: (path: string) => unknown;
 }
 
-function variableOf(name: string): string {
+export function variableOf(name: string): string {
   return `WHERRY_${name.toUpperCase().replaceAll("-", "_")}`;
 }
 
-function unknownSetting({ command, settings }: SettingsOf, given: string, shown: string): ConfigError {
-  const names = settings.map(({ name }) => name);
-  return new ConfigError(`unknown setting ${shown}${didYouMean(given, names)} (all of them: wherry ${command} --help)`);
+function unknownSetting(of: ServerCommand, given: string, shown: string): ConfigError {
+  const names = settingsOf(of).map(({ name }) => name);
+  return new ConfigError(`unknown setting ${shown}${didYouMean(given, names)} (see wherry ${of.name} --help)`);
 }
 
 const repeatable: ReadonlySet<string> = new Set([
@@ -118,39 +130,36 @@ const repeatable: ReadonlySet<string> = new Set([
   "ingress-proxy-protocol-from",
 ]);
 
-function fromFlags(of: SettingsOf, argv: readonly string[]): Record<string, unknown> {
+function fromFlags(of: ServerCommand, argv: readonly string[]): Record<string, unknown> {
   const values: Record<string, unknown> = {};
   for (let at = 0; at < argv.length; at++) {
     const word = argv[at] ?? "";
     const match = /^--([^=]+)(?:=([\s\S]*))?$/.exec(word);
     if (!match)
       throw new ConfigError(
-        `unexpected argument "${word}": wherry ${of.command} takes only flags; see wherry ${of.command} --help`,
+        `unexpected argument "${word}": wherry ${of.name} takes only flags; see wherry ${of.name} --help`,
       );
     const name = match[1] ?? "";
-    const setting = of.settings.find((one) => one.name === name);
+    const setting = settingsOf(of).find((one) => one.name === name);
     if (setting === undefined) throw unknownSetting(of, name, `--${name}`);
     const value = match[2] ?? (setting.value === "" ? "true" : argv[++at]);
-    if (value === undefined) throw new ConfigError(`--${name} needs a value; see wherry ${of.command} --help`);
+    if (value === undefined) throw new ConfigError(`--${name} needs a value; see wherry ${of.name} --help`);
     // Some may be given several times; of other flags the last one counts.
     values[name] = repeatable.has(name) && typeof values[name] === "string" ? `${values[name]},${value}` : value;
   }
   return values;
 }
 
-function fromEnvironment(
-  { settings }: SettingsOf,
-  environment: SettingSources["environment"],
-): Record<string, unknown> {
+function fromEnvironment(of: ServerCommand, environment: SettingSources["environment"]): Record<string, unknown> {
   const values: Record<string, unknown> = {};
-  for (const { name } of settings) {
+  for (const { name } of settingsOf(of)) {
     const value = environment[variableOf(name)];
     if (value !== undefined && value !== "") values[name] = value;
   }
   return values;
 }
 
-function fromFile(of: SettingsOf, path: string, readYaml: SettingSources["readYaml"]): Record<string, unknown> {
+function fromFile(of: ServerCommand, path: string, readYaml: SettingSources["readYaml"]): Record<string, unknown> {
   let content: unknown;
   try {
     content = readYaml(path);
@@ -160,15 +169,16 @@ function fromFile(of: SettingsOf, path: string, readYaml: SettingSources["readYa
   }
   if (content === null || content === undefined) return {};
   const record = z.record(z.string(), z.unknown()).safeParse(content);
-  if (!record.success) throw new ConfigError(`the configuration file ${path} must hold keys and values`);
+  if (!record.success) throw new ConfigError(`the configuration file ${path} must be a YAML mapping of keys to values`);
   for (const name of Object.keys(record.data))
-    if (!of.settings.some((setting) => setting.name === name)) throw unknownSetting(of, name, `"${name}" in ${path}`);
+    if (!settingsOf(of).some((setting) => setting.name === name))
+      throw unknownSetting(of, name, `"${name}" in ${path}`);
   return record.data;
 }
 
 /** A flag wins over a variable, a variable over the file, the file over the default. Throws ConfigError. */
 export function readSettings<T>(
-  of: SettingsOf,
+  of: ServerCommand,
   schema: z.ZodType<T>,
   sources: SettingSources,
 ): { readonly values: T; readonly sourceOf: (name: string) => string } {
@@ -190,7 +200,25 @@ export function readSettings<T>(
   throw new ConfigError(texts.join("; "));
 }
 
-export function flagLines(settings: readonly Setting[]): string[] {
-  const width = Math.max(...settings.map(({ name, value }) => name.length + value.length)) + 5;
-  return settings.map(({ name, value, help }) => `  ${`--${name} ${value}`.padEnd(width)} ${help}`);
+export function flagTerm({ name, value }: Setting): string {
+  return `--${name} ${value}`.trimEnd();
+}
+
+export function settingHelp({ name, help }: Setting): string {
+  return repeatable.has(name) ? `${help}; repeatable` : help;
+}
+
+/** `columns` is the width of the terminal, or undefined if the output is not a terminal. */
+export function serverHelp(command: ServerCommand, columns: number | undefined): string {
+  const { usage, description, groups, notes, example } = command;
+  const item = (setting: Setting) => ({
+    term: flagTerm(setting),
+    text: withDefault(settingHelp(setting), setting.default ?? setting.defaultDescription),
+  });
+  const sources =
+    "Each flag is also an environment variable (--data-dir is WHERRY_DATA_DIR) and a key in the --config file " +
+    "(data-dir). Flags override variables, and variables override the file.";
+  const sections = groups.map(({ title, settings }) => ({ title, items: settings.map(item) }));
+  const width = textWidth({ size: () => (columns ? { columns } : undefined) });
+  return renderHelp({ usage, description, sections, notes: [sources, ...notes], examples: [example] }, width);
 }

@@ -1,4 +1,4 @@
-/** `wherry up`: flags and machine to a running node. Everything real is made here and handed to startServer. */
+/** `wherry up`: reads the settings, creates the real I/O implementations and passes them to startServer. */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -33,7 +33,7 @@ import { bootedPath } from "../../proxy/dataplane/scope.ts";
 import { connectProxy } from "../../proxy/dataplane/spawn.ts";
 import { alsoElsewhere } from "../members/other_places.ts";
 import { type Server, startServer } from "../server.ts";
-import { type Config, readConfig, upHelp } from "./config.ts";
+import { type Config, readConfig, upCommand } from "./config.ts";
 import {
   DataDirectoryInUse,
   hostAddress,
@@ -44,7 +44,7 @@ import {
   onceThereIsAnAddress,
   untilAddressIsOther,
 } from "./machine.ts";
-import { ConfigError } from "./settings.ts";
+import { ConfigError, serverHelp } from "./settings.ts";
 
 /**
  * Runs a node until SIGTERM or SIGINT. Resolves with the exit code: 0, 1 (could not start or go on), 2 (wrong usage, also of a data directory:
@@ -53,7 +53,7 @@ import { ConfigError } from "./settings.ts";
 export async function up(argv: readonly string[], version: string): Promise<number> {
   const say = (line: string) => void process.stderr.write(`${line}\n`);
   if (argv.includes("--help") || argv.includes("-h")) {
-    process.stdout.write(upHelp());
+    process.stdout.write(serverHelp(upCommand, process.stdout.columns));
     return 0;
   }
   compileLaterAtStart(realClock);
@@ -101,7 +101,9 @@ export async function up(argv: readonly string[], version: string): Promise<numb
   process.on("SIGHUP", () => {});
   for (const output of [process.stdout, process.stderr]) output.on("error", () => {});
   process.on("unhandledRejection", (error) => {
-    env.log.error("A failure that nobody handled: this is a bug", { error: describeError(error) });
+    env.log.error("unhandled promise rejection, shutting down; this is a bug in Wherry", {
+      error: describeError(error),
+    });
     ended.resolve(1);
   });
 
@@ -159,7 +161,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
           log: env.log.with({ area: "proxy" }),
         }),
       failed: (error) => {
-        env.log.error("The node cannot go on", { error: describeError(error) });
+        env.log.error("fatal error, shutting down the node", { error: describeError(error) });
         ended.resolve(codeOf(error));
       },
     });
@@ -175,14 +177,14 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       server = first;
       first.ready.then(
         () => process.stdout.write(`ready ${first.url} node=${present.nodeName}\n`),
-        (error) => env.log.debug("The node did not become ready", { error: describeError(error) }),
+        (error) => env.log.debug("the node did not become ready", { error: describeError(error) }),
       );
       const moved = config.isNodeIpGiven
         ? ended.promise
         : untilAddressIsOther(present.nodeIp, env.clock, recentInterfaces);
       const next = await Promise.race([ended.promise, moved]);
       if (typeof next === "number") return next;
-      env.log.warn("this machine has another address: the server starts anew with it", {
+      env.log.warn("the host's IP address has changed; restarting the server with the new address", {
         before: present.nodeIp,
         now: next,
       });

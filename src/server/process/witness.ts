@@ -1,4 +1,4 @@
-/** `wherry witness`: a member of the store's cluster that votes and holds no data (store/witness.ts), as a process. */
+/** `wherry witness`: runs a member that votes but stores no cluster data (store/witness.ts). */
 import { readFileSync } from "node:fs";
 import { parse as parseYaml } from "yaml";
 import { type Applicant, PlaceGrant } from "../../api/cluster_desk.ts";
@@ -14,14 +14,14 @@ import { askToJoin, JoinError, placeOf } from "../members/join.ts";
 import { alsoElsewhere } from "../members/other_places.ts";
 import { untilRemoved, witnessRemoved } from "../members/removal.ts";
 import { DataDirectoryInUse, hostAddress, hostName, lockDataDirectory, onceThereIsAnAddress } from "./machine.ts";
-import { ConfigError } from "./settings.ts";
-import { readWitnessConfig, type WitnessConfig, witnessHelp } from "./witness_config.ts";
+import { ConfigError, serverHelp } from "./settings.ts";
+import { readWitnessConfig, type WitnessConfig, witnessCommand } from "./witness_config.ts";
 
 /** Runs a witness until SIGTERM or SIGINT. Resolves with the exit code, as `up` does. */
 export async function witness(argv: readonly string[], version: string): Promise<number> {
   const say = (line: string) => void process.stderr.write(`${line}\n`);
   if (argv.includes("--help") || argv.includes("-h")) {
-    process.stdout.write(witnessHelp());
+    process.stdout.write(serverHelp(witnessCommand, process.stdout.columns));
     return 0;
   }
   let config: WitnessConfig;
@@ -118,8 +118,8 @@ async function join(
 ): Promise<Place> {
   if (server === undefined)
     throw new JoinError(
-      "The witness has not joined a cluster yet: give it --server, https://ADDRESS:6443 of one of the servers, and --token, " +
-        "which wherry token create prints there",
+      "this witness has not joined a cluster yet: start it with --server https://ADDRESS:6443 and --token TOKEN. " +
+        'To get a token, run "wherry token create" on that server',
     );
   return placeOf(await askToJoin({ server, token, applicant, answer: PlaceGrant }, env, signal));
 }

@@ -1,33 +1,55 @@
+/** The settings of `wherry witness`. */
 import { z } from "zod";
 import {
   absolutePath,
   ConfigError,
   configSetting,
   dnsLabel,
-  flagLines,
   ipv4,
   logSettings,
   memberShapes,
   NoAddressYet,
   readSettings,
-  type Setting,
+  type ServerCommand,
   type SettingSources,
   serverSetting,
   validName,
 } from "./settings.ts";
 
-/** In the order in which `wherry witness --help` shows them. */
-const settings: readonly Setting[] = [
-  serverSetting,
-  { name: "token", value: "TOKEN", help: "the token to join with: wherry token create prints one" },
-  { name: "data-dir", value: "DIR", help: "where its key and its record are (/var/lib/wherry-witness)" },
-  configSetting,
-  { name: "name", value: "NAME", help: "its name among the members (the host's name)" },
-  { name: "bind-address", value: "IP", help: "where it listens for the servers (0.0.0.0)" },
-  { name: "peer-port", value: "PORT", help: "the port of that (2380)" },
-  { name: "address", value: "IP", help: "where the servers reach it (that of the default route's interface)" },
-  ...logSettings,
-];
+export const witnessCommand: ServerCommand = {
+  name: "witness",
+  usage: "wherry witness --server URL --token TOKEN [FLAGS]",
+  description:
+    "Run a witness in the foreground. A witness votes but stores no cluster data. Run it on a third host, so that a two-server cluster tolerates the failure of any one of the three. It prints one line on standard output when it is ready.",
+  groups: [
+    {
+      title: "Flags",
+      settings: [
+        serverSetting,
+        { name: "token", value: "TOKEN", help: 'Join token, from "wherry token create"' },
+        configSetting,
+        {
+          name: "data-dir",
+          value: "DIR",
+          help: "Directory for the witness's key and voting state",
+          default: "/var/lib/wherry-witness",
+        },
+        { name: "name", value: "NAME", help: "Member name of this witness", defaultDescription: "the hostname" },
+        { name: "bind-address", value: "IP", help: "IP address on which the witness listens", default: "0.0.0.0" },
+        { name: "peer-port", value: "PORT", help: "Port on which the witness listens", default: "2380" },
+        {
+          name: "address",
+          value: "IP",
+          help: "IP address at which the servers reach the witness",
+          defaultDescription: "the address of the default route's interface",
+        },
+        ...logSettings,
+      ],
+    },
+  ],
+  notes: [],
+  example: "wherry witness --server https://192.0.2.7:6443 --token TOKEN",
+};
 
 const Settings = z.strictObject({
   ...memberShapes,
@@ -53,9 +75,11 @@ export interface WitnessConfig {
 export function readWitnessConfig(
   sources: SettingSources & { readonly hostName: () => string; readonly hostAddress: () => string | undefined },
 ): WitnessConfig {
-  const { values } = readSettings({ command: "witness", settings }, Settings, sources);
+  const { values } = readSettings(witnessCommand, Settings, sources);
   if (values.server !== undefined && values.token === undefined)
-    throw new ConfigError("--server needs a --token: wherry token create, on a server of the cluster, prints one");
+    throw new ConfigError(
+      '--server requires --token: to get one, run "wherry token create" on a server of the cluster',
+    );
   const address = values.address ?? sources.hostAddress();
   if (address === undefined) throw new NoAddressYet();
   return {
@@ -69,19 +93,4 @@ export function readWitnessConfig(
     logLevel: values["log-level"],
     logFormat: values["log-format"],
   };
-}
-
-export function witnessHelp(): string {
-  return [
-    "Usage: wherry witness --server URL --token TOKEN [FLAGS]",
-    "",
-    "Runs a witness in the foreground: a member of a cluster of two servers that votes and holds no data, so that the cluster survives the",
-    "loss of any one of the three. It belongs on a third machine. Prints one line on standard output when it answers.",
-    "",
-    "Flags; each also an environment variable (WHERRY_DATA_DIR) and a key of the configuration file (data-dir):",
-    ...flagLines(settings),
-    "",
-    "Example: wherry witness --server https://192.0.2.7:6443 --token TOKEN",
-    "",
-  ].join("\n");
 }

@@ -1,0 +1,210 @@
+/** Generates the CLI and configuration references in docs/reference from the help: `bun scripts/reference_docs.ts`. */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Cli } from "../src/cli/cli.ts";
+import type { CommandEntry } from "../src/cli/command_table/command_entry.ts";
+import { commandTable } from "../src/cli/command_table.ts";
+import { commandPage, globalFlagSection, globalFlagsNote, groupPage, groups, otherCommands } from "../src/cli/help.ts";
+import type { HelpPage, HelpSection } from "../src/cli/help_page.ts";
+import { wrapped } from "../src/cli/wrapped.ts";
+import { upCommand } from "../src/server/process/config.ts";
+import { flagTerm, type ServerCommand, type Setting, settingHelp, variableOf } from "../src/server/process/settings.ts";
+import { witnessCommand } from "../src/server/process/witness_config.ts";
+
+export const cliPath = join(import.meta.dirname, "../docs/reference/cli.md");
+export const configurationPath = join(import.meta.dirname, "../docs/reference/configuration.md");
+
+type Entry = Omit<CommandEntry, "group">;
+
+export interface DocumentedCommand {
+  /** "wherry backup now" */
+  readonly path: string;
+  readonly aliases: readonly string[];
+  readonly page: HelpPage;
+}
+
+const generated = "<!-- Generated from the help texts by `bun scripts/reference_docs.ts`. Do not edit. -->";
+const serverCommands = [upCommand, witnessCommand];
+const manualEntry: Entry = { name: "manual", summary: "", load: () => import("../src/cli/commands/manual.ts") };
+
+function unavailable(): never {
+  throw new Error("a command must not use the CLI's environment until it runs");
+}
+
+const idleCli: Cli = {
+  get env() {
+    return unavailable();
+  },
+  get kinds() {
+    return unavailable();
+  },
+  flags: {},
+  afterDash: undefined,
+  session: unavailable,
+  print: unavailable,
+  warn: unavailable,
+};
+
+/** The given commands and all of their subcommands, depth first. */
+export async function documented(entries: readonly Entry[], parent = "wherry"): Promise<DocumentedCommand[]> {
+  const commands: DocumentedCommand[] = [];
+  for (const entry of entries) {
+    const path = `${parent} ${entry.name}`;
+    const command = (await entry.load?.())?.define(idleCli);
+    const page = command === undefined ? groupPage(path, entry) : commandPage(path, entry, command);
+    commands.push({ path, aliases: entry.aliases ?? [], page }, ...(await documented(entry.subcommands ?? [], path)));
+  }
+  return commands;
+}
+
+/** Plain text as Markdown: flags, and words that Markdown would misread, become code. */
+function markdown(text: string): string {
+  return text.replace(/(?<=^|[\s(])(?:--?[A-Za-z]\S*?|[^\s(]*[<*_$~\\]\S*?)(?=[.,;:)]*(?:\s|$))/g, "`$&`");
+}
+
+const prose = (text: string) => wrapped(markdown(text).replaceAll("\n", " "), 120).join("\n");
+const code = (text: string) => `\`${text}\``;
+const fenced = (language: string, lines: readonly string[]) => `\`\`\`${language}\n${lines.join("\n")}\n\`\`\``;
+const anchor = (path: string) => `#${path.replaceAll(" ", "-")}`;
+
+function table(titles: readonly string[], rows: readonly (readonly string[])[]): string {
+  const cell = (text: string) => text.replaceAll("|", "\\|").replaceAll("\n", "<br>");
+  const line = (cells: readonly string[]) => `| ${cells.map(cell).join(" | ")} |`;
+  return [line(titles), `|${"---|".repeat(titles.length)}`, ...rows.map(line)].join("\n");
+}
+
+function sectionTable({ title, items }: HelpSection, path: string): string {
+  const name = (term: string) => (title === "Commands" ? `[${code(term)}](${anchor(`${path} ${term}`)})` : code(term));
+  const rows = items.map(({ term, text }) => [name(term), markdown(text)]);
+  return table([title.replace(/s$/, ""), "Description"], rows);
+}
+
+function commandBlocks({ path, aliases, page }: DocumentedCommand): string[] {
+  return [
+    `### ${path}`,
+    prose(page.description),
+    fenced("text", [page.usage]),
+    ...(aliases.length === 0 ? [] : [`Aliases: ${aliases.map(code).join(", ")}`]),
+    ...page.sections.filter(({ items }) => items.length > 0).map((section) => sectionTable(section, path)),
+    ...page.notes.filter((note) => note !== globalFlagsNote).map(prose),
+    ...(page.examples.length === 0 ? [] : [fenced("sh", page.examples)]),
+  ];
+}
+
+function serverBlocks({ name, description, usage }: ServerCommand): string[] {
+  const link = `The flags are in the [configuration reference](configuration.md#wherry-${name}).`;
+  return [`### wherry ${name}`, prose(description), fenced("text", [usage]), link];
+}
+
+export async function cliReference(): Promise<string> {
+  const blocks: string[] = [];
+  for (const [group, title] of groups) {
+    const entries = commandTable.filter((entry) => entry.group === group);
+    const isFirst = group === "node";
+    const items = [...(isFirst ? otherCommands : []), ...entries].map(({ name, summary }) => ({
+      term: name,
+      text: summary,
+    }));
+    blocks.push(
+      `## ${title}`,
+      sectionTable({ title: "Commands", items }, "wherry"),
+      ...(isFirst ? serverCommands.flatMap(serverBlocks) : []),
+      ...(await documented(isFirst ? [manualEntry, ...entries] : entries)).flatMap(commandBlocks),
+    );
+  }
+  return `# CLI reference
+
+${generated}
+
+This page lists every \`wherry\` command. \`wherry COMMAND --help\` prints the same text. Commands that kubectl also has use
+its flags and output.
+
+${groups.map(([, title]) => `- [${title}](${anchor(title.toLowerCase())})`).join("\n")}
+
+## Global flags
+
+Every command except \`up\` and \`witness\` accepts these flags, unless it has its own flag of the same name.
+
+${sectionTable(globalFlagSection, "wherry")}
+
+## Exit codes
+
+| Code | Meaning |
+|---|---|
+| 0 | Success |
+| 1 | The command failed, or found a problem |
+| 2 | Incorrect usage, such as an unknown flag |
+
+A command that runs a process in a container, such as \`exec\`, exits with the code of that process.
+
+${blocks.join("\n\n")}
+`;
+}
+
+function settingRow(setting: Setting): string[] {
+  const { name, default: value, defaultDescription = "none" } = setting;
+  return [
+    code(flagTerm(setting)),
+    code(variableOf(name)),
+    // A configuration file cannot include another one.
+    name === "config" ? "none" : code(name),
+    value === undefined ? markdown(defaultDescription) : code(value),
+    markdown(settingHelp(setting)),
+  ];
+}
+
+function settingBlocks({ name, description, groups, notes, example }: ServerCommand): string[] {
+  const titles = ["Flag", "Environment variable", "Config key", "Default", "Description"];
+  return [
+    `## wherry ${name}`,
+    prose(description),
+    fenced("sh", [example]),
+    ...notes.map(prose),
+    ...groups.flatMap(({ title, settings }) => [
+      ...(groups.length === 1 ? [] : [`### ${title}`]),
+      table(titles, settings.map(settingRow)),
+    ]),
+  ];
+}
+
+export const exampleFile = `data-dir: /srv/wherry
+https-listen-port: 7443
+disable: [ingress, load-balancer]
+seccomp-default: true`;
+
+export function configurationReference(): string {
+  return `# Configuration reference
+
+${generated}
+
+This page lists every setting of [\`wherry up\`](#wherry-up) and [\`wherry witness\`](#wherry-witness). The other commands
+are in the [CLI reference](cli.md).
+
+## Sources and precedence
+
+Settings are read at startup. The first of these sources that has a setting wins:
+
+1. A flag: \`--data-dir /srv/wherry\` or \`--data-dir=/srv/wherry\`.
+2. An environment variable: \`WHERRY_DATA_DIR=/srv/wherry\`. An empty variable is ignored.
+3. A key in the YAML file that \`--config\` or \`WHERRY_CONFIG\` names. No file is read by default.
+
+${fenced("yaml", [exampleFile])}
+
+An unknown flag, an unknown key or an invalid value stops the command with exit code 2.
+
+## Value formats
+
+- **Paths** must be absolute, except for \`--config\`. \`DATA-DIR\` in a default is the value of \`--data-dir\`.
+- **Durations** (\`TIME\`) have a unit: \`90s\`, \`5m\`, \`1h30m\`.
+- **Sizes** (\`SIZE\`) are Kubernetes quantities: \`256Mi\`, \`1Gi\`.
+- **Lists** are comma-separated. In the file they can also be YAML lists, except for the \`eviction-*\` settings.
+- **Repeated flags** add to the list if the flag is marked "repeatable". Otherwise the last one wins.
+
+${serverCommands.flatMap(settingBlocks).join("\n\n")}
+`;
+}
+
+if (import.meta.main) {
+  writeFileSync(cliPath, await cliReference());
+  writeFileSync(configurationPath, configurationReference());
+}
