@@ -61,7 +61,7 @@ test("the command line may name another cluster or user, a server and a token", 
   const { server, tls, token } = await access("files", { server: "https://other:1/", token: "mine" });
   expect([server, tls.certificatePem, token]).toEqual(["https://other:1", undefined, "mine"]);
   expect(access("one", { cluster: "x" })).rejects.toThrow('has no cluster "x" (available: "c", "f")');
-  expect(access("one", { user: "x" })).rejects.toThrow('has no user "x"; it has "u", "f"');
+  expect(access("one", { user: "x" })).rejects.toThrow('has no user "x" (available: "u", "f")');
 });
 
 test("a token is never sent in the clear", async () => {
