@@ -158,7 +158,7 @@ export function toJson(value: Value): unknown {
   const map = (value: MapValue): unknown => {
     const entries: [string, unknown][] = [];
     for (const key of value.keys()) {
-      if (typeof key !== "string") return new CelError("a JSON object has no keys but strings");
+      if (typeof key !== "string") return new CelError("the keys of a JSON object must be strings");
       const item = visit(value.get(key) ?? null);
       if (item instanceof CelError) return item;
       entries.push([key, item]);

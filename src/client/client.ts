@@ -235,7 +235,7 @@ export class Client {
       body: { apiVersion: "authentication.k8s.io/v1", kind: "TokenRequest", spec },
     });
     const { status } = checkMessage(TokenRequest, answer).object;
-    if (status === undefined) throw new Error("the API answered a TokenRequest without a token");
+    if (status === undefined) throw new Error("the API server's response to a TokenRequest has no token");
     return status;
   }
 

@@ -48,9 +48,10 @@ export async function runController(options: ControllerOptions, signal: AbortSig
       } catch (error) {
         if (isNotFound(error)) queue.forget(key);
         else {
-          if (isConflict(error)) log.debug("Reconciling met a newer version; trying again", { key });
-          else if (isNamespaceTerminating(error)) log.debug("Nothing more is made in a namespace that ends", { key });
-          else if (!signal.aborted) log.warn("Reconciling failed; trying again", { key, error: describeError(error) });
+          if (isConflict(error)) log.debug("reconcile conflicted with a newer version; retrying", { key });
+          else if (isNamespaceTerminating(error))
+            log.debug("cannot create objects in a terminating namespace", { key });
+          else if (!signal.aborted) log.warn("reconcile failed; retrying", { key, error: describeError(error) });
           queue.addRateLimited(key);
         }
       } finally {

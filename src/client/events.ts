@@ -83,7 +83,7 @@ export class EventRecorder {
     const atMs = this.#options.clock.now();
     this.#last = this.#last.then(() =>
       this.#write(involvedObject, type, reason, message, atMs).catch((error: unknown) =>
-        this.#options.log.debug("An event was not written", { reason, error: describeError(error) }),
+        this.#options.log.debug("cannot write an event", { reason, error: describeError(error) }),
       ),
     );
   }

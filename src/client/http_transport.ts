@@ -148,7 +148,13 @@ function parse(text: string, server: string): unknown {
     return value;
   } catch (cause) {
     const start = JSON.stringify(text.slice(0, 100));
-    throw new StatusError(500, "InternalError", `${server} answered with what is not JSON: ${start}`, undefined, cause);
+    throw new StatusError(
+      500,
+      "InternalError",
+      `${server} returned a response that is not JSON: ${start}`,
+      undefined,
+      cause,
+    );
   }
 }
 
@@ -162,7 +168,11 @@ export function statusErrorOf(code: number, body: string): StatusError {
   }
   if (!isRecord(status) || status.kind !== "Status") {
     const text = code === 404 ? "the server could not find the requested resource" : body.trim();
-    return new StatusError(code, code === 404 ? "NotFound" : "", text === "" ? `the server answered ${code}` : text);
+    return new StatusError(
+      code,
+      code === 404 ? "NotFound" : "",
+      text === "" ? `the server responded with HTTP status ${code}` : text,
+    );
   }
   const word = (value: unknown): string => (typeof value === "string" ? value : "");
   return new StatusError(

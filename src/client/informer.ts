@@ -109,7 +109,7 @@ export class Informer<T extends KubeObject> {
         await this.#listAndWatch(signal);
       } catch (error) {
         if (signal.aborted) return;
-        this.#log.warn("Following the server failed; listing again", { error: describeError(error) });
+        this.#log.warn("list or watch failed; listing again", { error: describeError(error) });
       }
       failures = clock.monotonicMs() - startedMs > healthyAfterMs ? 0 : failures + 1;
       const pauseMs = Math.min(firstPauseMs * 2 ** Math.min(failures, 20), longestPauseMs);
@@ -138,7 +138,7 @@ export class Informer<T extends KubeObject> {
       } catch (error) {
         if (signal.aborted) return;
         if (error instanceof StatusError && (error.code === 410 || error.code < 500)) throw error;
-        this.#log.debug("A watch broke; watching on", { error: describeError(error) });
+        this.#log.debug("watch interrupted; resuming", { error: describeError(error) });
       }
       // A server that ends every watch at once must not be asked without pause.
       const quick = events === 0 && clock.monotonicMs() - startedMs < 1000;

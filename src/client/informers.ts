@@ -47,7 +47,8 @@ export class Informers {
 
   /** Starts all informers; those that are asked for later start then. */
   start(signal: AbortSignal): void {
-    if (this.#signal !== undefined) throw new Error("Informers are started once: make others for another signal");
+    if (this.#signal !== undefined)
+      throw new Error("Informers can be started only once: create a new instance for another signal");
     this.#signal = signal;
     for (const name of this.#informers.keys()) this.#run(name, signal);
   }

@@ -392,7 +392,7 @@ function labelBytes(label: string): number[] {
 
 function addressBytes(address: string): number[] {
   const parsed = parseIp(address);
-  if (parsed === undefined) throw new Error(`${JSON.stringify(address)} is no IP address`);
+  if (parsed === undefined) throw new Error(`${JSON.stringify(address)} is not an IP address`);
   const count = ipFamily(address) === "IPv4" ? 4 : 16;
   return Array.from({ length: count }, (_, index) => Number((parsed.value >> BigInt(8 * (count - 1 - index))) & 255n));
 }

@@ -233,7 +233,7 @@ export class WebSocketRefused extends Error {
   readonly body: string;
 
   constructor(url: string, status: number, body: string) {
-    super(`Cannot open a WebSocket to ${url}: the server answered ${status}`);
+    super(`Cannot open a WebSocket to ${url}: the server responded with HTTP status ${status}`);
     this.status = status;
     this.body = body;
   }
@@ -264,7 +264,7 @@ export async function textOf(body: ReadableStream<Uint8Array> | null, maxBytes: 
   let [text, bytes] = ["", 0];
   for await (const chunk of bodyChunks(body)) {
     bytes += chunk.length;
-    if (bytes > maxBytes) throw new AnswerTooLong(`the answer is longer than ${maxBytes} bytes`);
+    if (bytes > maxBytes) throw new AnswerTooLong(`the response is longer than ${maxBytes} bytes`);
     text += decoder.decode(chunk, { stream: true });
   }
   return text + decoder.decode();

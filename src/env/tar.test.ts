@@ -58,7 +58,7 @@ test("an archive that is cut off, or none, is an error", async () => {
     for await (const _ of readTar(inPieces(archive, 100)));
   };
   await expect(read(archiveOf([file("a", "x".repeat(2000))]).subarray(0, 1500))).rejects.toThrow("ends in the middle");
-  await expect(read(bytes("no archive at all ".repeat(100)))).rejects.toThrow("no tar archive");
+  await expect(read(bytes("no archive at all ".repeat(100)))).rejects.toThrow("not a tar archive");
 });
 
 test("the system's tar reads it", async () => {

@@ -151,11 +151,11 @@ export async function* readTar(archive: AsyncIterable<Uint8Array>): AsyncGenerat
       return Number.parseInt(text(offset, length).trim() || "0", 8);
     };
     const size = number(124, 12);
-    if (!Number.isSafeInteger(size)) throw new Error("this is no tar archive: an entry's size is no number");
+    if (!Number.isSafeInteger(size)) throw new Error("not a tar archive: an entry's size is not a number");
     const flag = text(156, 1);
     const padding = tarPadding(size).length;
     if (flag === "L" || flag === "K" || flag === "x") {
-      if (size > 1 << 20) throw new Error("a name in the archive is longer than a mebibyte");
+      if (size > 1 << 20) throw new Error("a name in the archive is longer than 1 MiB");
       const said = decoder.decode(await all(size)).replace(/\0+$/, "");
       await all(padding);
       if (flag === "L") longPath = said;

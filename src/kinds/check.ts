@@ -56,7 +56,7 @@ export function checkObject<T extends KubeObject>(kind: Kind<T>, value: unknown,
       `the API version in the data (${apiVersion}) does not match the expected API version (${kind.apiVersion})`,
     );
   if (said !== undefined && said !== "" && said !== kind.kind)
-    throw cannot(`the kind in the data is ${said}, the request is for ${kind.plural}`);
+    throw cannot(`the kind in the data is ${said}, but the request is for ${kind.plural}`);
   if (apiVersion !== kind.apiVersion || said !== kind.kind)
     object = { ...object, apiVersion: kind.apiVersion, kind: kind.kind };
   return { object, problems: checked.problems };

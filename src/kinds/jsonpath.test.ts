@@ -82,7 +82,7 @@ describe("kubectl's JSONPath", () => {
 test.each(["{.a)}", "{.a ]}", "{.a=}", "{range .a}{.b!}{end}"])(
   "%s is refused: its path ends where nothing can follow",
   (template) => {
-    expect(() => jsonPath(template)).toThrow("wants a path");
+    expect(() => jsonPath(template)).toThrow("needs a path");
   },
 );
 

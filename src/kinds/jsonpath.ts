@@ -124,12 +124,12 @@ class Parser {
         continue;
       }
       while (!this.#eat("}")) {
-        if (this.#at >= this.#text.length) this.#fail("has an open {");
+        if (this.#at >= this.#text.length) this.#fail("has an unclosed {");
         const [quote, start] = [this.#text[this.#at], this.#at];
         if (quote === '"' || quote === "'") nodes.push({ type: "text", text: this.#quoted() });
         else nodes.push({ type: "path", steps: this.#path().steps });
         // A path may end at ")", which stands for nothing here.
-        if (this.#at === start) this.#fail("wants a path");
+        if (this.#at === start) this.#fail("needs a path");
         this.#skipSpaces();
       }
     }
@@ -139,7 +139,7 @@ class Parser {
 
   #close(): void {
     this.#skipSpaces();
-    if (!this.#eat("}")) this.#fail("wants a }");
+    if (!this.#eat("}")) this.#fail("needs a }");
   }
 
   #quoted(): string {
@@ -147,7 +147,7 @@ class Parser {
     let value = "";
     for (;;) {
       const char = this.#text[this.#at++];
-      if (char === undefined) this.#fail("has an open quotation mark");
+      if (char === undefined) this.#fail("has an unclosed quotation mark");
       if (char === quote) return value;
       if (char !== "\\") value += char;
       else {
@@ -175,7 +175,7 @@ class Parser {
       } else if (this.#eat("[")) steps.push(this.#bracket());
       else break;
     }
-    if (steps.length === 0 && this.#text[this.#at] !== "}" && !this.#atEnd()) this.#fail("wants a path");
+    if (steps.length === 0 && this.#text[this.#at] !== "}" && !this.#atEnd()) this.#fail("needs a path");
     return { root, steps };
   }
 
@@ -196,7 +196,7 @@ class Parser {
         this.#at++;
       }
     }
-    if (name === "") this.#fail("wants a field's name");
+    if (name === "") this.#fail("needs a field name");
     return name;
   }
 
@@ -205,7 +205,7 @@ class Parser {
     if (this.#eat("?(")) {
       const filter = this.#filter();
       this.#skipSpaces();
-      if (!this.#eat(")")) this.#fail("wants a ) after the filter");
+      if (!this.#eat(")")) this.#fail("needs a ) after the filter");
       this.#closeBracket();
       return filter;
     }
@@ -226,7 +226,7 @@ class Parser {
       return { type: "field", names };
     }
     const close = this.#text.indexOf("]", this.#at);
-    if (close < 0) this.#fail("has an open [");
+    if (close < 0) this.#fail("has an unclosed [");
     const inside = this.#text.slice(this.#at, close).trim();
     const slice = /^(-?\d*)\s*:\s*(-?\d*)(?:\s*:\s*(-?\d*))?$/.exec(inside);
     const list = /^-?\d+(\s*,\s*-?\d+)*$/.exec(inside);
@@ -239,7 +239,7 @@ class Parser {
 
   #closeBracket(): void {
     this.#skipSpaces();
-    if (!this.#eat("]")) this.#fail("wants a ]");
+    if (!this.#eat("]")) this.#fail("needs a ]");
   }
 
   #filter(): Step {
@@ -256,12 +256,12 @@ class Parser {
     if (char === '"' || char === "'") return { type: "value", value: this.#quoted() };
     if (char === "@" || char === "$" || char === ".") return { type: "path", ...this.#path() };
     const word = /^[-\w.]+/.exec(this.#text.slice(this.#at))?.[0];
-    if (word === undefined) this.#fail("wants a value or a path");
+    if (word === undefined) this.#fail("needs a value or a path");
     this.#at += word.length;
     if (word === "true" || word === "false") return { type: "value", value: word === "true" };
     if (/^-?\d+$/.test(word)) return { type: "value", value: exact(BigInt(word)) };
     if (!Number.isNaN(Number(word))) return { type: "value", value: Number(word) };
-    return this.#fail(`has ${word}, which is no number: quote it`);
+    return this.#fail(`has ${word}, which is not a number: quote it`);
   }
 }
 

@@ -22,9 +22,9 @@ test("the one that ends an exec is known without its kind", () => {
 });
 
 test("what is no Status is shown with its code, in part when it is long", () => {
-  const answered = "the server answered with HTTP status 502: ";
+  const answered = "the server responded with HTTP status 502: ";
   expect(read(502, "<h1>Bad gateway</h1>\n")).toEqual([502, "", `${answered}<h1>Bad gateway</h1>`]);
-  expect(read(502, "")).toEqual([502, "", `${answered}the server did not say why`]);
+  expect(read(502, "")).toEqual([502, "", `${answered}the server gave no reason`]);
   for (const body of ["null", "7", '"text"', "[]", '{"kind":"Pod"}']) expect(read(502, body)[2]).toBe(answered + body);
   expect(String(read(502, "x".repeat(5000))[2]).length).toBe(answered.length + 1024);
 });

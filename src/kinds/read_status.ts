@@ -20,8 +20,8 @@ export function readStatus(code: number, body: string): StatusError {
   // The Status that ends an exec comes without its kind.
   if (status !== undefined && (status.kind === "Status" || status.status === "Failure"))
     return new StatusError(status.code ?? code, status.reason ?? "", status.message ?? "", detailsOf(status.details));
-  const words = body.trim() === "" ? "the server did not say why" : body.trim().slice(0, 1024);
-  return new StatusError(code, "", `the server answered with HTTP status ${code}: ${words}`);
+  const words = body.trim() === "" ? "the server gave no reason" : body.trim().slice(0, 1024);
+  return new StatusError(code, "", `the server responded with HTTP status ${code}: ${words}`);
 }
 
 function detailsOf(details: Readonly<Record<string, unknown>> | undefined): StatusDetails | undefined {

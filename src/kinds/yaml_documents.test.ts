@@ -12,9 +12,9 @@ const causes: readonly [string, string, string][] = [
   [
     "a no-break space after a key",
     "kind: ConfigMap\ndata:\n  a:\u00a0b\n",
-    'line 3: after "a:" stands a no-break space',
+    'line 3: "a:" is followed by a no-break space',
   ],
-  ["one after the first key", "kind:\u00a0ConfigMap\ndata: {}\n", 'line 1: after "kind:" stands a no-break space'],
+  ["one after the first key", "kind:\u00a0ConfigMap\ndata: {}\n", 'line 1: "kind:" is followed by a no-break space'],
 ];
 test.each(causes)("%s is named as the cause", async (_, text, cause) => {
   expect(await yamlDocuments(text)).toEqual([{ problem: expect.stringContaining(cause) }]);

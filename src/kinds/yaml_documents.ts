@@ -32,13 +32,14 @@ export async function yamlDocuments(text: string): Promise<YamlDocument[]> {
 function fence(text: string): string | undefined {
   const before = /^\s*(```|~~~).*$/m.exec(text);
   if (before === null || text.slice(0, before.index).trim() !== "") return undefined;
-  return `line 1 is a Markdown fence (${before[1]}), not YAML: take it away, and the closing one too`;
+  return `line 1 is a Markdown fence (${before[1]}), not YAML: remove it and the closing fence`;
 }
 
 /** A key whose colon is followed by a space that only looks like one: YAML takes all of it for a text. */
 function oddSpace(source: string, line: number): string | undefined {
   const key = /^([\w./-]+):[\u00a0\u2007\u202f\u3000]/.exec(source)?.[1];
   return (
-    key && `line ${line}: after "${key}:" stands a no-break space, which YAML does not take for a space: type it again`
+    key &&
+    `line ${line}: "${key}:" is followed by a no-break space, which YAML does not treat as a space: replace it with a normal space`
   );
 }

@@ -95,9 +95,7 @@ describe("NetworkPolicies on a node", () => {
     });
     await world.clock.advance(20_000);
     expect(isGuarded).toBe(false);
-    expect((await world.policies.restore(false)).problems).toEqual([
-      "NetworkPolicies are not carried out: nft says no",
-    ]);
+    expect((await world.policies.restore(false)).problems).toEqual(["NetworkPolicies are not enforced: nft says no"]);
     world.kernel.trouble = undefined;
     await world.clock.advance(6000);
     await guarded;

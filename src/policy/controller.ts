@@ -91,7 +91,7 @@ export class PolicyController {
       } catch (error) {
         const text = describeError(error);
         if (text !== this.#problem)
-          log.error("NetworkPolicies are not carried out, and pods that start have no network yet; trying again", {
+          log.error("cannot enforce NetworkPolicies, so new pods have no network yet; retrying", {
             error: text,
           });
         this.#problem = text;
@@ -129,7 +129,7 @@ export class PolicyController {
   /** Puts back what others have removed, if `look` says that they may have. */
   async restore(look: boolean): Promise<Findings> {
     const restored = look ? await this.#inTurn(() => this.#options.link.restore()) : [];
-    const problems = this.#problem === undefined ? [] : [`NetworkPolicies are not carried out: ${this.#problem}`];
+    const problems = this.#problem === undefined ? [] : [`NetworkPolicies are not enforced: ${this.#problem}`];
     return { restored, problems };
   }
 

@@ -14,7 +14,8 @@ const masked = "0x4000";
 /** The first address of each node's network is the node's own, also the far end of a tunnel: no pod has it. */
 function gateways({ podCidr, clusterCidr }: NodePlace): { readonly own: string; readonly any: string } {
   const [pods, cluster] = [parseCidr(podCidr), parseCidr(clusterCidr)];
-  if (pods === undefined || cluster === undefined) throw new Error(`No networks: "${podCidr}" in "${clusterCidr}"`);
+  if (pods === undefined || cluster === undefined)
+    throw new Error(`Invalid pod CIDR "${podCidr}" or cluster CIDR "${clusterCidr}"`);
   const text = (value: bigint) => formatIp({ family: "IPv4", value });
   const host = 2n ** BigInt(32 - pods.length) - 1n;
   const mask = (2n ** 32n - 2n ** BigInt(32 - cluster.length)) | host;

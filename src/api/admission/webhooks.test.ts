@@ -196,7 +196,7 @@ describe("a webhook that fails", () => {
     [
       "is too long",
       () => new Response("x".repeat(4 << 20)),
-      "failed to call webhook: the answer is longer than 3145728 bytes",
+      "failed to call webhook: the response is longer than 3145728 bytes",
     ],
     ["is no JSON", () => new Response("hello"), "failed to call webhook: couldn't get version/kind; json parse error"],
     [

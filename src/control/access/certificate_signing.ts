@@ -55,7 +55,9 @@ export function runCertificateSigning(context: CertificateSigningContext, signal
     const pem = atob(spec.request);
     const names = await authority.readRequest(pem).catch(() => undefined);
     const problem =
-      names === undefined ? "the request cannot be read" : signerProblem(signer, names, spec.usages ?? []);
+      names === undefined
+        ? "the certificate request cannot be parsed"
+        : signerProblem(signer, names, spec.usages ?? []);
     const changed = editable(request);
     if (is("Approved")) {
       if (problem === undefined) changed.status.certificate = btoa(await authority.certify(pem, certificationOf(spec)));
@@ -101,7 +103,7 @@ export function signerProblem(signer: string, names: RequestedNames, usages: rea
   const wanted = signer === builtInSigners.kubeletServing ? "server auth" : "client auth";
   const allowed = ["digital signature", "key encipherment", wanted];
   if (!usages.includes(wanted) || usages.some((usage) => !allowed.includes(usage)))
-    return `invalid usages for ${signer}: ${wanted} is needed, and no more than ${allowed.join(", ")}`;
+    return `invalid usages for ${signer}: ${wanted} is required, and only these are allowed: ${allowed.join(", ")}`;
   if (signer === builtInSigners.client)
     return names.organizations.includes("system:masters")
       ? `use of ${signer} signer with system:masters group is not allowed`

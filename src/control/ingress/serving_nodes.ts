@@ -29,6 +29,6 @@ export function shadowedPorts(services: readonly Observed<Service>[], addresses:
     if (!status.loadBalancer?.ingress?.some(({ ip }) => ip !== undefined && addresses.includes(ip))) return [];
     const ports = (spec.ports ?? []).flatMap(({ port }) => (port === 80 || port === 443 ? port : []));
     const name = `${metadata.namespace}/${metadata.name}`;
-    return ports.map((port) => `port ${port} of the nodes leads to Service ${name} of type LoadBalancer`);
+    return ports.map((port) => `port ${port} of the nodes is forwarded to Service ${name} of type LoadBalancer`);
   });
 }

@@ -48,7 +48,9 @@ export function runNodeIpamController(
     const podCIDR = given.get(name) ?? freePodCidr(clusterCidr, taken);
     if (podCIDR === undefined) {
       events.report(node, "Normal", "CIDRNotAvailable", `Node ${name} status is now: CIDRNotAvailable`);
-      throw new Error(`Cannot give node "${name}" a pod network: every /${nodePrefix} of ${clusterCidr} is taken`);
+      throw new Error(
+        `Cannot allocate a pod CIDR for node "${name}": every /${nodePrefix} of ${clusterCidr} is in use`,
+      );
     }
     given.set(name, podCIDR);
     await client.patch(nodeKind, { name }, "application/merge-patch+json", {

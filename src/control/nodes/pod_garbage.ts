@@ -73,7 +73,7 @@ export async function runPodGarbageCollector(context: ControlContext, signal: Ab
         await disruptPod(context, pod, lost ? nodeGone : undefined, { gracePeriodSeconds: 0, failed: true });
       } catch (error) {
         if (!signal.aborted)
-          log.warn("A pod of a lost node was not removed", { pod: pod.metadata.name, error: describeError(error) });
+          log.warn("cannot delete a pod of a lost node", { pod: pod.metadata.name, error: describeError(error) });
       }
     }
   }

@@ -38,7 +38,7 @@ export class ClaimsToBind {
         result();
       };
       const fail = (message: string) => end(() => reject(new Error(message)));
-      const aborted = () => fail("the scheduler ends");
+      const aborted = () => fail("the scheduler is shutting down");
       const look = () => {
         let isDone = true;
         for (const written of claims) {

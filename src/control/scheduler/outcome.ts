@@ -38,7 +38,11 @@ export function outcomes(context: ControlContext, signal: AbortSignal) {
     } catch (error) {
       for (const { reservation } of [...reserved].reverse()) reservation.release();
       if (isNotFound(error) || signal.aborted) return false;
-      log.warn("Binding failed; trying again", { pod: keyOf(pod), node: nodeName, error: describeError(error) });
+      log.warn("cannot bind a pod to its node; retrying", {
+        pod: keyOf(pod),
+        node: nodeName,
+        error: describeError(error),
+      });
       events.report(pod, "Warning", "FailedScheduling", `${step}: ${describeError(error)}`);
       return false;
     }
@@ -73,7 +77,7 @@ export function outcomes(context: ControlContext, signal: AbortSignal) {
       });
     } catch (error) {
       if (!isNotFound(error) && !isConflict(error) && !signal.aborted)
-        log.warn("The state of a pod without node was not written", { pod: keyOf(pod), error: describeError(error) });
+        log.warn("cannot update the status of an unscheduled pod", { pod: keyOf(pod), error: describeError(error) });
     }
   };
 
@@ -91,7 +95,7 @@ export function outcomes(context: ControlContext, signal: AbortSignal) {
     );
     const failed = results.find((result) => result.status === "rejected");
     if (failed !== undefined && !signal.aborted)
-      log.warn("A pod was not ended for a more important one; trying again", {
+      log.warn("cannot preempt a lower-priority pod; retrying", {
         pod: keyOf(pod),
         error: describeError(failed.reason),
       });

@@ -99,7 +99,7 @@ describe("without a pool", () => {
     const holder = service("second", { has: "192.0.2.11" });
     expect(plan([first, holder])[0]).toStartWith("first PortTaken");
     expect(plan([service("api", { ports: [6443] })])).toEqual([
-      "api PortTaken: port 6443/TCP of the nodes is taken by the server itself",
+      "api PortTaken: port 6443/TCP of the nodes is taken by the Wherry server",
     ]);
     const outer = service("outer", { spec: { type: "NodePort", ports: [{ port: 1, nodePort: 30080 }] } });
     expect(plan([outer, service("web", { ports: [30080] })])[0]).toContain("the node port of Service shop/outer");
@@ -127,7 +127,7 @@ describe("without a pool", () => {
     const selector = { app: "git" };
     const git = (has?: string) =>
       service("git", { ...(has ? { has } : {}), spec: { selector, ports: [{ port: 22 }] } });
-    const why = "git PortTaken: its ports are taken by a program on a (22/TCP), a program on b (22/TCP)";
+    const why = "git PortTaken: its ports are taken by a process on a (22/TCP), a process on b (22/TCP)";
     expect(plan([git()])).toEqual([why]);
     const inside = hostPortPod("a", 0, selector);
     const pod = { ...inside, spec: { ...inside.spec, hostNetwork: true } };
@@ -141,7 +141,7 @@ describe("without a pool", () => {
   test("with externalTrafficPolicy Local only nodes with a ready pod count", () => {
     const local = service("web", { spec: { externalTrafficPolicy: "Local", ports: [{ port: 80 }] } });
     expect(plan([local], { nodesWithEndpoints: () => new Set(["b"]) })).toEqual(["web 192.0.2.12"]);
-    expect(plan([local])[0]).toStartWith("web NoNode: no ready node has a ready pod of it");
+    expect(plan([local])[0]).toStartWith("web NoNode: no ready node runs a ready pod of this Service");
   });
 });
 
@@ -176,7 +176,7 @@ describe("with a pool", () => {
     });
     const late = service("late", { annotations: ip });
     expect(plan([late, elsewhere, service("holder", { has: "192.0.2.102" })], { pool })).toEqual([
-      "far 192.0.2.100 AddressRefused: 198.51.100.1 is not in the pool 192.0.2.100-192.0.2.102: ask for one that is, or add it to --load-balancer-pool",
+      "far 192.0.2.100 AddressRefused: 198.51.100.1 is not in the pool 192.0.2.100-192.0.2.102: request an address from the pool, or add this one to --load-balancer-pool",
       "holder 192.0.2.102",
       "late AddressRefused: Service shop/holder has 192.0.2.102; to share it, both need the same value of the annotation metallb.io/allow-shared-ip",
     ]);

@@ -67,7 +67,7 @@ function planNodeAddresses(ours: readonly ObservedService[], view: LoadBalancerV
   const ready = usable.filter(isReady);
   // A cluster that is just waking up tells nobody that his shop has no address.
   const nodes = ready.length > 0 ? ready : usable;
-  const taken = new Map<string, string>(view.serverPorts.map((port) => [`${port}/TCP`, "the server itself"]));
+  const taken = new Map<string, string>(view.serverPorts.map((port) => [`${port}/TCP`, "the Wherry server"]));
   const nodePorts = nodePortsOf(view.services);
   return ours.map((service): Verdict => {
     const ports = portsOf(service);
@@ -93,7 +93,7 @@ function planNodeAddresses(ours: readonly ObservedService[], view: LoadBalancerV
       const port = ports.find((one) => report?.ports.includes(one));
       // One of the Service's own pods may be that program.
       const isTaken = port !== undefined && !pods.some((one) => one.spec.hostNetwork && selects(service, one));
-      if (isTaken) conflicts.push(`a program on ${name} (${port})`);
+      if (isTaken) conflicts.push(`a process on ${name} (${port})`);
       return report !== undefined && !isTaken;
     });
     const addresses = [...new Set(free.flatMap((node) => nodeAddress(node) ?? []))].sort();
@@ -105,7 +105,7 @@ function planNodeAddresses(ours: readonly ObservedService[], view: LoadBalancerV
     const why =
       near === undefined
         ? "no node is ready"
-        : "no ready node has a ready pod of it, and externalTrafficPolicy is Local";
+        : "no ready node runs a ready pod of this Service, and externalTrafficPolicy is Local";
     return refused(service, "NoNode", why);
   });
 }
@@ -169,9 +169,9 @@ function planPool(ours: readonly ObservedService[], view: LoadBalancerView, pool
   /** Why the Service cannot have it; undefined: it can. */
   const obstacle = (service: ObservedService, address: string): string | undefined => {
     if (!pool.has(address))
-      return `${address} is not in the pool ${pool}: ask for one that is, or add it to --load-balancer-pool`;
+      return `${address} is not in the pool ${pool}: request an address from the pool, or add this one to --load-balancer-pool`;
     const node = ofNodes.get(address);
-    if (node !== undefined) return `${address} is node ${node}'s own`;
+    if (node !== undefined) return `${address} is the address of node ${node}`;
     const other = given.get(address)?.find((one) => !mayShare(one, service));
     return other && `Service ${nameOf(other)} has ${address}${sharingAdvice(other, service)}`;
   };
@@ -247,6 +247,6 @@ function sharingAdvice(one: ObservedService, other: ObservedService): string {
     return `; to share it, both need the same value of the annotation ${sharingAnnotations[0]}`;
   const port = portsOf(one).find((each) => portsOf(other).includes(each));
   return port === undefined
-    ? "; with externalTrafficPolicy Local only Services of the same pods share one"
+    ? "; with externalTrafficPolicy Local, only Services that select the same pods can share an address"
     : ` with port ${port}`;
 }

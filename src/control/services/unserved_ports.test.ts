@@ -22,7 +22,7 @@ test("a Service says which of its ports lead nowhere, for as long as they do", (
     const told = () => services.get("default", "phone")?.status.conditions?.[0];
     await clock.runUntil(() => told() !== undefined, 5000, "the condition");
     expect(told()).toMatchObject({ type: "PortsServed", status: "False", reason: "UnsupportedProtocol" });
-    expect(told()?.message).toStartWith("Port 5060/SCTP leads nowhere: Wherry carries TCP and UDP.");
+    expect(told()?.message).toStartWith("Port 5060/SCTP is not forwarded: Wherry supports only TCP and UDP.");
     await clock.advance(1000);
     const events = await client.listAll(eventKind);
     expect(events.items.map(({ reason, type }) => [reason, type])).toEqual([["UnsupportedProtocol", "Warning"]]);

@@ -10,13 +10,13 @@ import { type ControlContext, eventRecorder } from "../context.ts";
 const conditionType = "PortsServed";
 const reason = "UnsupportedProtocol";
 
-/** Undefined: every port is served. Names lead to pods whatever the protocol, so Services without an address of their own are none of it. */
+/** Returns undefined if every port is served. Services without a ClusterIP use only DNS, so any protocol works. */
 export function unservedPorts({ spec }: Observed<Service>): string | undefined {
   if (spec.type === "ExternalName" || spec.clusterIP === "None") return undefined;
   const ports = (spec.ports ?? []).filter(({ protocol }) => protocol === "SCTP").map(({ port }) => `${port}/SCTP`);
   if (ports.length === 0) return undefined;
-  const subject = ports.length === 1 ? `Port ${ports[0]} leads` : `Ports ${ports.join(", ")} lead`;
-  return `${subject} nowhere: Wherry carries TCP and UDP. Call the pods themselves, by the names that a headless Service (clusterIP: None) gives them`;
+  const subject = ports.length === 1 ? `Port ${ports[0]} is` : `Ports ${ports.join(", ")} are`;
+  return `${subject} not forwarded: Wherry supports only TCP and UDP. Connect to the pods directly, using the DNS names of a headless Service (clusterIP: None)`;
 }
 
 /** Says so, in an event and in the status, where a Service asks for a protocol that the proxy does not carry. */

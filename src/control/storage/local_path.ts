@@ -95,7 +95,7 @@ export function runLocalPathController(context: ControlContext, signal: AbortSig
     if (place === undefined || nodes.get(undefined, place.nodeName) !== undefined) return;
     const isWanted = volume.status.phase === "Released" && volume.spec.persistentVolumeReclaimPolicy === "Delete";
     if (volume.metadata.deletionTimestamp === undefined) {
-      const message = `node "${place.nodeName}" is no longer in the cluster: ${place.path} is left there; delete this PersistentVolume to forget it`;
+      const message = `node "${place.nodeName}" is no longer in the cluster: ${place.path} remains on that host; delete this PersistentVolume to stop tracking it`;
       if (isWanted) events.report(volume, "Warning", "VolumeFailedDelete", message);
       return;
     }

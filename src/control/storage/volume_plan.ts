@@ -40,7 +40,7 @@ function planReleased(volume: StoredVolume): VolumePlan {
     return {
       action: "fail",
       reason: "VolumeFailedRecycle",
-      message: "the reclaim policy Recycle is not supported: what the volume holds is kept",
+      message: "the reclaim policy Recycle is not supported: the volume's data is retained",
     };
   const isOthers = !provisioner.startsWith("kubernetes.io/") || passingPath(volume) !== undefined;
   if (policy !== "Delete" || isOthers) return { action: "phase", phase: "Released" };

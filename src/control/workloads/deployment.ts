@@ -118,7 +118,7 @@ export function runDeploymentController(context: ControlContext, signal: AbortSi
           collisionCount: (deployment.status.collisionCount ?? 0) + 1,
         });
         throw new Error(
-          `Cannot create replicaset "${name}" for deployment "${deployment.metadata.name}": the name is taken by another; trying the next one`,
+          `Cannot create replicaset "${name}" for deployment "${deployment.metadata.name}": the name is already in use; retrying with another name`,
           {
             cause: error,
           },

@@ -222,14 +222,14 @@ test.each<[string, Uint8Array, number, string]>([
       frame(headers, 5, 1, okTrailers),
     ]),
     grpcCodes.internal,
-    "ends within a message",
+    "ends in the middle of a message",
   ],
   ["data first", frame(data, 0, 1, prefixed(bytes("x"))), grpcCodes.internal, "has no headers"],
   [
     "another content type",
     frame(headers, 4, 1, Uint8Array.of(0x88)),
     grpcCodes.unknown,
-    "not gRPC's: HTTP status 200, content type none",
+    "not gRPC: HTTP status 200, content type none",
   ],
   [
     "a compressed message",
@@ -327,7 +327,7 @@ test("a TLS server that does not speak HTTP/2 is no server", async () => {
   const channel = open({ endpoints: [`https://127.0.0.1:${address.port}`], tls: client });
   const error = await failure(channel.unary("/t.T/Echo", bytes("")));
   expect(error).toMatchObject({ code: grpcCodes.unavailable, sent: false });
-  expect(error.message).toContain("does not speak HTTP/2");
+  expect(error.message).toContain("does not support HTTP/2");
 });
 
 test("a stream may be used before there is a connection, and hears of its end once", async () => {

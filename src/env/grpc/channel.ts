@@ -96,7 +96,7 @@ class Channel implements GrpcChannel {
 
   leave(): void {
     if (this.#endpoints.length < 2 || this.#link === undefined) return;
-    this.#link.http2.leave("another server is asked");
+    this.#link.http2.leave("switching to another server");
     this.#link = undefined;
     this.#next++;
     if (this.#waiting.length > 0) this.#seek();
@@ -108,7 +108,7 @@ class Channel implements GrpcChannel {
     this.#timer?.cancel();
     this.#stopAttempt?.();
     this.#failWaiting(unavailable("The channel was closed", undefined));
-    for (const link of [...this.#links]) link.end("the client is done");
+    for (const link of [...this.#links]) link.end("the client closed the connection");
     this.deadlines.close();
   }
 
@@ -209,7 +209,7 @@ class Channel implements GrpcChannel {
         });
         this.#stopAttempt = () => {
           limit?.cancel();
-          link.end("the client is done");
+          link.end("the client closed the connection");
         };
         limit = clock.schedule(connectTimeoutMs, () => link.end(`no SETTINGS within ${connectTimeoutMs} ms`));
         bytes.feed(link.http2);
@@ -285,7 +285,11 @@ class Link implements Http2ConnectionOwner {
 
   ended(reason: string, isFault: boolean): void {
     this.#keepAlive?.cancel();
-    if (isFault) this.channel.options.log.warn("a connection was ended", { endpoint: this.#endpoint.url, reason });
+    if (isFault)
+      this.channel.options.log.warn("closed a gRPC connection after an error", {
+        endpoint: this.#endpoint.url,
+        reason,
+      });
     if (this.#hasGreeted) this.channel.ended(this);
     else this.#told.refused(reason);
   }
@@ -366,7 +370,7 @@ abstract class AnswerReader implements Call, StreamOwner {
     if (isEnd) {
       if (headers === this.link.knownTrailers) this.#finish(undefined);
       else this.#trailers(headers);
-    } else if (this.#hasHeaders) this.#broken("it has headers twice");
+    } else if (this.#hasHeaders) this.#broken("it has duplicate headers");
     else if (headers === this.link.knownHeaders) this.#hasHeaders = true;
     else this.#firstHeaders(headers);
   }
@@ -396,7 +400,7 @@ abstract class AnswerReader implements Call, StreamOwner {
       this.abandon(
         error instanceof GrpcError
           ? error
-          : new GrpcError(grpcCodes.internal, "A message cannot be taken", { cause: error }),
+          : new GrpcError(grpcCodes.internal, "Cannot process a message", { cause: error }),
       );
       return;
     }
@@ -435,14 +439,14 @@ abstract class AnswerReader implements Call, StreamOwner {
       this.over(error);
     } catch (thrown) {
       const { log } = this.channel.options;
-      log.error("the end of a call failed in an unexpected way", { path: this.path, error: describeError(thrown) });
+      log.error("unexpected error while finishing a gRPC call", { path: this.path, error: describeError(thrown) });
     }
   }
 
   /** The server has ended the stream, perhaps before we have. */
   #finish(error: GrpcError | undefined): void {
     if (error === undefined && this.#reader?.isWithin === true) {
-      this.#broken("it ends within a message");
+      this.#broken("it ends in the middle of a message");
       return;
     }
     const { link, stream } = this;
@@ -451,7 +455,7 @@ abstract class AnswerReader implements Call, StreamOwner {
   }
 
   #broken(what: string): void {
-    this.abandon(new GrpcError(grpcCodes.internal, `The server's answer to ${this.path} is broken: ${what}`));
+    this.abandon(new GrpcError(grpcCodes.internal, `The server's response to ${this.path} is malformed: ${what}`));
   }
 
   #firstHeaders(headers: HeaderList): void {
@@ -491,7 +495,7 @@ function find(headers: HeaderList, name: string): string | undefined {
 function noGrpc(path: string, status = "none", type = "none"): GrpcError {
   return new GrpcCallError(
     codeOfHttpStatus(status),
-    `The server's answer to ${path} is not gRPC's: HTTP status ${status}, content type ${type}`,
+    `The server's response to ${path} is not gRPC: HTTP status ${status}, content type ${type}`,
     { sent: true },
   );
 }
@@ -528,11 +532,11 @@ class UnaryCall extends AnswerReader implements Expiring {
   }
 
   expired(): void {
-    this.abandon(new GrpcError(grpcCodes.deadlineExceeded, `No answer to ${this.path} within ${this.#timeoutMs} ms`));
+    this.abandon(new GrpcError(grpcCodes.deadlineExceeded, `No response to ${this.path} within ${this.#timeoutMs} ms`));
   }
 
   protected override message(message: Uint8Array): void {
-    if (this.#answer !== undefined) throw new GrpcError(grpcCodes.internal, "The answer has more than one message");
+    if (this.#answer !== undefined) throw new GrpcError(grpcCodes.internal, "The response has more than one message");
     this.#answer = message;
   }
 
@@ -544,7 +548,7 @@ class UnaryCall extends AnswerReader implements Expiring {
   protected override over(error: GrpcError | undefined): void {
     if (error !== undefined) this.#reject(error);
     else if (this.#answer !== undefined) this.#resolve(this.#answer);
-    else this.#reject(new GrpcCallError(grpcCodes.internal, `The answer to ${this.path} is empty`, { sent: true }));
+    else this.#reject(new GrpcCallError(grpcCodes.internal, `The response to ${this.path} is empty`, { sent: true }));
   }
 }
 

@@ -508,7 +508,7 @@ test("random frames harm nobody but their own connection", async () => {
     }),
     { numRuns: 150 },
   );
-  expect(log.filter((line) => line.includes("unexpected") || line.includes("of our own"))).toEqual([]);
+  expect(log.filter((line) => line.includes("unexpected") || line.includes("internal error"))).toEqual([]);
   expect(text(await open().unary("/t.T/Echo", bytes("well")))).toBe("well");
 });
 
@@ -522,7 +522,7 @@ describe("close", () => {
     await until(() => held.length === 1 && streams.length === 1, "the calls");
     const closing = server.close(5000);
     await until(() => heard.ends > 0, "the stream's end");
-    expect(heard.error).toMatchObject({ code: grpcCodes.unavailable, message: "The server stops" });
+    expect(heard.error).toMatchObject({ code: grpcCodes.unavailable, message: "The server is shutting down" });
     expect(lines).toEqual(["stream cancelled"]);
     expect(await failure(open({ endpoints: [url] }).unary("/t.T/Echo", bytes("")))).toMatchObject({
       code: grpcCodes.unavailable,

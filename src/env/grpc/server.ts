@@ -104,7 +104,8 @@ class Server implements GrpcServer {
     this.#listener.stop();
     for (const connection of [...this.#connections]) connection.leave();
     const limit = clock.schedule(graceMs, () => {
-      for (const connection of [...this.#connections]) connection.http2.end(errorCode.noError, "the server stops");
+      for (const connection of [...this.#connections])
+        connection.http2.end(errorCode.noError, "the server is shutting down");
       this.#listener.destroyAll();
     });
     await this.#listener.empty();
@@ -191,11 +192,11 @@ class ServerConnection implements Http2ConnectionOwner {
 
   ended(reason: string, isFault: boolean): void {
     this.#ended();
-    if (isFault) this.shared.options.log.warn("a client's connection was ended", { reason });
+    if (isFault) this.shared.options.log.warn("closed a gRPC client's connection after an error", { reason });
   }
 
   leave(): void {
-    this.http2.leave("the server stops");
+    this.http2.leave("the server is shutting down");
     for (const call of [...this.calls]) call.stop();
   }
 
@@ -230,7 +231,7 @@ class ServerConnection implements Http2ConnectionOwner {
         if (timeoutMs === undefined)
           return {
             ...malformed,
-            refusal: errorAnswer(new GrpcError(grpcCodes.internal, `"${value}" is no grpc-timeout`)),
+            refusal: errorAnswer(new GrpcError(grpcCodes.internal, `"${value}" is not a valid grpc-timeout`)),
           };
       }
     }
@@ -309,7 +310,8 @@ abstract class ServerCall implements StreamOwner, Expiring {
         });
       }
       if (!isEnd || this.isOver) return;
-      if (this.#reader?.isWithin) throw new GrpcError(grpcCodes.internal, "The request ends within a message");
+      if (this.#reader?.isWithin)
+        throw new GrpcError(grpcCodes.internal, "The request ends in the middle of a message");
       this.halfClosed();
     } catch (error) {
       this.failUnexpected(error);
@@ -330,7 +332,7 @@ abstract class ServerCall implements StreamOwner, Expiring {
 
   expired(): void {
     if (this.isOver) return;
-    this.fail(new GrpcError(grpcCodes.deadlineExceeded, "The call's time is over"));
+    this.fail(new GrpcError(grpcCodes.deadlineExceeded, "The call's deadline was exceeded"));
     this.tellCancelled();
   }
 
@@ -339,7 +341,7 @@ abstract class ServerCall implements StreamOwner, Expiring {
       this.fail(error);
       return;
     }
-    this.connection.shared.options.log.error("a call failed in an unexpected way", {
+    this.connection.shared.options.log.error("unexpected error in a gRPC call", {
       path: this.path,
       error: describeError(error),
     });
@@ -362,7 +364,7 @@ abstract class ServerCall implements StreamOwner, Expiring {
     try {
       this.cancelled();
     } catch (error) {
-      this.connection.shared.options.log.error("the end of a call failed in an unexpected way", {
+      this.connection.shared.options.log.error("unexpected error while finishing a gRPC call", {
         path: this.path,
         error: describeError(error),
       });
@@ -456,7 +458,7 @@ class StreamCall extends ServerCall implements ServerStream {
   /** The server leaves. */
   stop(): void {
     if (this.isOver) return;
-    const { stopText = "The server stops" } = this.connection.shared.options;
+    const { stopText = "The server is shutting down" } = this.connection.shared.options;
     this.fail(new GrpcError(grpcCodes.unavailable, stopText));
     this.tellCancelled();
   }

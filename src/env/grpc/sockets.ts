@@ -92,7 +92,7 @@ export class Listener {
   }
 
   setTls(tls: GrpcServerTls): void {
-    if (this.#setContext === undefined) throw new Error("Cannot set a certificate: this listener speaks plain text");
+    if (this.#setContext === undefined) throw new Error("Cannot set a certificate: this listener does not use TLS");
     this.#setContext(tls);
   }
 
@@ -156,7 +156,10 @@ export class Listener {
     this.#remember(socket);
     if (socket.destroyed) return;
     if (!socket.authorized) {
-      this.#options.log.warn("refused a client", { address: socket.remoteAddress, reason: "no certificate of ours" });
+      this.#options.log.warn("rejected a client", {
+        address: socket.remoteAddress,
+        reason: "no trusted client certificate",
+      });
       socket.destroy();
     } else if (socket.alpnProtocol === "h2") this.#http2(socket, undefined);
     else if (socket.alpnProtocol === "http/1.1") this.#useHttp1(socket, undefined);
@@ -299,11 +302,11 @@ export function connectSocket(
     failed(reason);
   };
   const broken = (error: Error) => fail(error.message);
-  const closed = () => fail("closed in the handshake");
-  const limit = clock.schedule(limitMs, () => fail(`no answer within ${limitMs} ms`));
+  const closed = () => fail("connection closed during the handshake");
+  const limit = clock.schedule(limitMs, () => fail(`no response within ${limitMs} ms`));
   const ready = () => {
     if (socket instanceof TLSSocket && socket.alpnProtocol !== "h2") {
-      fail("it does not speak HTTP/2");
+      fail("the server does not support HTTP/2");
       return;
     }
     settle();

@@ -84,7 +84,7 @@ export class HpackDecoder {
         this.#insert(name, value);
         sink.header(name, value);
       } else if (byte >= 0x20) {
-        if (!mayResize) throw new HpackError("A table's size is changed within a header block");
+        if (!mayResize) throw new HpackError("A table size update is not at the start of a header block");
         this.#resize(this.#integer(0x1f));
         continue;
       } else {
@@ -100,7 +100,7 @@ export class HpackDecoder {
     let value = (this.#bytes[this.#at++] ?? 0) & prefix;
     if (value < prefix) return value;
     for (let factor = 1; factor <= 0x20_0000; factor *= 0x80) {
-      if (this.#at >= this.#end) throw new HpackError("A header block ends within a number");
+      if (this.#at >= this.#end) throw new HpackError("A header block ends in the middle of a number");
       const byte = this.#bytes[this.#at++] ?? 0;
       value += (byte & 0x7f) * factor;
       if (byte < 0x80) return value;
@@ -124,7 +124,7 @@ export class HpackDecoder {
     this.#at = to;
     if (!isHuffman) return Buffer.prototype.latin1Slice.call(this.#bytes, from, to);
     const text = decodeHuffman(this.#bytes, from, to);
-    if (text === undefined) throw new HpackError("A string's Huffman code is broken");
+    if (text === undefined) throw new HpackError("A string's Huffman code is invalid");
     return text;
   }
 
@@ -141,7 +141,9 @@ export class HpackDecoder {
   #slot(index: number): number {
     const age = index - firstDynamic;
     if (age < 0 || age >= this.#count)
-      throw new HpackError(`A header block names entry ${index}, and ${firstDynamic - 1 + this.#count} are there`);
+      throw new HpackError(
+        `A header block refers to entry ${index}, but the table has ${firstDynamic - 1 + this.#count} entries`,
+      );
     return (this.#newest + this.#capacity - age) % this.#capacity;
   }
 
@@ -160,7 +162,7 @@ export class HpackDecoder {
 
   #resize(limit: number): void {
     if (limit > this.#maxTableBytes)
-      throw new HpackError(`A header table of ${limit} bytes is wanted, and ${this.#maxTableBytes} are allowed`);
+      throw new HpackError(`A header table of ${limit} bytes was requested; the limit is ${this.#maxTableBytes}`);
     this.#changes++;
     this.#tableLimit = limit;
     this.#evict(limit);

@@ -770,7 +770,7 @@ describe("any bytes", () => {
           turns.run();
           expect(wire.bytesWritten).toBeLessThan(1000 + 4 * bytes.length + 40 * frames.length);
           expect(owner.endings.length).toBe(connection.isOver ? 1 : 0);
-          for (const ending of owner.endings) expect(ending).not.toContain("an error of our own");
+          for (const ending of owner.endings) expect(ending).not.toContain("internal error:");
           connection.lost("the end");
           expect(connection.size).toBe(0);
         },
@@ -806,7 +806,7 @@ describe("any bytes", () => {
         connection.receive(frame(settings, 0, 0));
         for (const bytes of frames) connection.receive(bytes);
         turns.run();
-        for (const ending of endings) expect(ending).not.toContain("an error of our own");
+        for (const ending of endings) expect(ending).not.toContain("internal error:");
         connection.lost("the end");
         expect(endings).toHaveLength(1);
       }),

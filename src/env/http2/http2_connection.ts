@@ -315,7 +315,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     } catch (error) {
       if (error instanceof Http2Error) this.#fail(error.code, error.message);
       else if (error instanceof HpackError) this.#fail(errorCode.compressionError, error.message);
-      else this.#fail(errorCode.internalError, `an error of our own: ${String(error)}`);
+      else this.#fail(errorCode.internalError, `internal error: ${String(error)}`);
     }
     if (!this.#isServer || this.#isPaused || this.#isOver || this.#bytes.bufferedAmount < pauseBytes) return;
     this.#isPaused = true;
@@ -796,7 +796,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     let at = 0;
     while (this.#prefaceBytes < preface.length && at < chunk.length)
       if (chunk[at++] !== preface[this.#prefaceBytes++])
-        throw new Http2Error(errorCode.protocolError, "this is no HTTP/2");
+        throw new Http2Error(errorCode.protocolError, "invalid HTTP/2 connection preface");
     return at;
   }
 
@@ -814,7 +814,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     else if (type === frameType.settings) this.#settings(flags, streamId, bytes, from, to);
     else if (type === frameType.goaway) this.#goneAway(streamId, bytes, from, to);
     else if (type === frameType.pushPromise)
-      throw new Http2Error(errorCode.protocolError, "PUSH_PROMISE, which is off");
+      throw new Http2Error(errorCode.protocolError, "PUSH_PROMISE, but push is disabled");
     else if (type === frameType.priority) this.#priority(streamId, bytes, from, to);
     // Unknown frame types are ignored (RFC 9113, 4.1).
     else this.#nuisance();
@@ -822,7 +822,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   #nuisance(): void {
-    if (!this.#nuisances.take()) throw new Http2Error(errorCode.enhanceYourCalm, "too many frames that serve nothing");
+    if (!this.#nuisances.take()) throw new Http2Error(errorCode.enhanceYourCalm, "too many control or empty frames");
   }
 
   /** Where the payload ends without its padding. The pad's length is the first byte. */
@@ -853,7 +853,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
       return;
     }
     if (stream.remoteEnded) {
-      this.#breakStream(stream, errorCode.streamClosed, "DATA after the end");
+      this.#breakStream(stream, errorCode.streamClosed, "DATA after END_STREAM");
       return;
     }
     stream.receiveWindow -= length;
@@ -954,7 +954,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     const headers = this.#decode(bytes, from, to);
     const stream = this.#streams.get(streamId);
     if (stream !== undefined) {
-      if (stream.remoteEnded) this.#breakStream(stream, errorCode.streamClosed, "HEADERS after the end");
+      if (stream.remoteEnded) this.#breakStream(stream, errorCode.streamClosed, "HEADERS after END_STREAM");
       else if (this.#isServer && (!isEnd || headers === oversizedHeaders || hasPseudoHeader(headers)))
         this.#breakStream(stream, errorCode.protocolError, "malformed or oversized request trailers");
       else if (this.#fitsContentLength(stream, 0, isEnd)) {
@@ -1019,7 +1019,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   #windowUpdate(streamId: number, bytes: Uint8Array, from: number, to: number): void {
-    if (to - from !== 4) throw new Http2Error(errorCode.frameSizeError, "WINDOW_UPDATE of another length than 4");
+    if (to - from !== 4) throw new Http2Error(errorCode.frameSizeError, "WINDOW_UPDATE with a length other than 4");
     const increment = readUint32(bytes, from) & maxWindowBytes;
     this.#nuisance();
     if (streamId === 0) {
@@ -1046,20 +1046,20 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   #rstStream(streamId: number, bytes: Uint8Array, from: number, to: number): void {
-    if (to - from !== 4) throw new Http2Error(errorCode.frameSizeError, "RST_STREAM of another length than 4");
+    if (to - from !== 4) throw new Http2Error(errorCode.frameSizeError, "RST_STREAM with a length other than 4");
     const stream = this.#streams.get(streamId);
     if (stream === undefined) {
       this.#isKnown(streamId, "RST_STREAM");
       return;
     }
     if (this.#isServer && !this.#resets.take())
-      throw new Http2Error(errorCode.enhanceYourCalm, "too many requests that are taken back");
+      throw new Http2Error(errorCode.enhanceYourCalm, "too many cancelled requests");
     const code = readUint32(bytes, from);
     this.#cutOff(stream, code, `${errorName(code)} from the peer`, code !== errorCode.refusedStream);
   }
 
   #ping(flags: number, streamId: number, bytes: Uint8Array, from: number, to: number): void {
-    if (to - from !== 8) throw new Http2Error(errorCode.frameSizeError, "PING of another length than 8");
+    if (to - from !== 8) throw new Http2Error(errorCode.frameSizeError, "PING with a length other than 8");
     if (streamId !== 0) throw new Http2Error(errorCode.protocolError, "PING on a stream");
     this.#nuisance();
     if ((flags & flag.ack) !== 0) return;
@@ -1122,7 +1122,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#isLeaving = true;
     if (!this.#isServer) {
       const unseen = this.#streams.list().filter(({ id }) => id > last);
-      const reason = `the server leaves (${errorName(code)}${text === "" ? "" : `: ${text}`})`;
+      const reason = `the server sent GOAWAY (${errorName(code)}${text === "" ? "" : `: ${text}`})`;
       for (const stream of unseen) this.#cutOff(stream, errorCode.refusedStream, reason, false);
     }
     if (this.#isOver) return;

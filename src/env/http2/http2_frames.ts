@@ -171,7 +171,7 @@ export class FrameReader {
     if (length > this.#maxFrameBytes)
       throw new Http2Error(
         errorCode.frameSizeError,
-        `A frame has ${length} bytes, and ${this.#maxFrameBytes} are allowed`,
+        `A frame has ${length} bytes; the limit is ${this.#maxFrameBytes}`,
       );
     return length;
   }

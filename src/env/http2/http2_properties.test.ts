@@ -175,7 +175,7 @@ describe("a server that receives any frames", () => {
     turns.run();
     expect(connection.bufferedBytes).toBe(0);
     expect(wire.bytesWritten).toBeLessThan(500 + 3 * bytes.length);
-    expect(owner.endings.join()).not.toContain("an error of our own");
+    expect(owner.endings.join()).not.toContain("internal error:");
     return { frames: wire.frames, lines: owner.lines, heads: owner.headers, bodies: bodies.digest("hex") };
   }
 

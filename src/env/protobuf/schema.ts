@@ -429,7 +429,7 @@ function writeItems(writer: WireWriter, given: unknown, codec: ValueCodec, tag: 
 }
 
 function wrongWire(name: string, member: string, wire: number): MalformedMessage {
-  return new MalformedMessage(`${name}.${member} comes with the wrong wire type ${wire}`);
+  return new MalformedMessage(`${name}.${member} has the wrong wire type ${wire}`);
 }
 
 /** A field's name in the .proto file and in JSON. */

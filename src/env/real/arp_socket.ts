@@ -52,7 +52,7 @@ export class ArpSocket {
     const libc = await loadLibc();
     const inNetworkOrder = ((arpProtocol & 255) << 8) | (arpProtocol >> 8);
     const fd = libc.socket(packetFamily, datagram | closeOnExec, inNetworkOrder);
-    if (fd < 0) throw new Error("Cannot open a packet socket for ARP: it takes root's rights, CAP_NET_RAW");
+    if (fd < 0) throw new Error("Cannot open a packet socket for ARP: this requires root or CAP_NET_RAW");
     return new ArpSocket(libc, fd);
   }
 

@@ -165,7 +165,7 @@ function subjectOf({ subjectName }: x509.Pkcs10CertificateRequest): x509.Name {
     .flatMap((part) => Object.values(part).flat())
     .find((value) => value.startsWith("#"));
   if (odd !== undefined)
-    throw new Error(`the request's subject has a value that is no plain text: ${odd.slice(0, 64)}`);
+    throw new Error(`the request's subject has a value that is not plain text: ${odd.slice(0, 64)}`);
   return subjectName;
 }
 

@@ -154,7 +154,7 @@ export const realDisk: Disk = {
   },
 
   makeDirectory: async (path) => {
-    await call<string>("create folder", path, (done) =>
+    await call<string>("create directory", path, (done) =>
       fs.mkdir(path, { recursive: true, mode: 0o700 }, (error) => done(error)),
     );
   },
@@ -172,12 +172,12 @@ export const realDisk: Disk = {
   },
 
   syncDirectory: async (path) => {
-    const fd = await call<number>("open folder", path, (done) => fs.open(path, fs.constants.O_RDONLY, done));
-    if (fd === undefined) throw new DiskError("open folder", path, "EUNKNOWN");
+    const fd = await call<number>("open directory", path, (done) => fs.open(path, fs.constants.O_RDONLY, done));
+    if (fd === undefined) throw new DiskError("open directory", path, "EUNKNOWN");
     try {
-      await call<void>("sync folder", path, (done) => fs.fsync(fd, done));
+      await call<void>("sync directory", path, (done) => fs.fsync(fd, done));
     } finally {
-      await call<void>("close folder", path, (done) => fs.close(fd, done));
+      await call<void>("close directory", path, (done) => fs.close(fd, done));
     }
   },
 

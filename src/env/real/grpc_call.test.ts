@@ -48,7 +48,7 @@ test("a call's message goes there and back, and what a server says of a failure 
 });
 
 test("an answer that does not end is cut off", async () => {
-  expect(await call("/endless")).toMatchObject({ code: 8, message: "the answer is longer than 65536 bytes" });
+  expect(await call("/endless")).toMatchObject({ code: 8, message: "the response is longer than 65536 bytes" });
 });
 
 test("a call ends with its signal, and at once where nobody listens", async () => {

@@ -59,7 +59,7 @@ export function callGrpc(
       leave();
       resolve({
         code: resourceExhausted,
-        message: `the answer is longer than ${longestAnswer} bytes`,
+        message: `the response is longer than ${longestAnswer} bytes`,
         body: new Uint8Array(),
       });
     });

@@ -98,7 +98,7 @@ export class HeldAddresses {
     } catch (error) {
       this.#isDeaf = true;
       this.#log.warn(
-        "the network cannot be asked who has a load balancer's address, nor be told: it follows within a minute",
+        "cannot use ARP to probe or announce load balancer addresses; other hosts may take up to a minute to notice that an address has moved",
         {
           error: describeError(error),
         },
@@ -129,7 +129,11 @@ export class HeldAddresses {
         stdio: ["pipe", "ignore", "ignore"],
         detached: true,
       });
-      guard.on("error", (error) => this.#log.warn("nobody watches over addresses", { error: describeError(error) }));
+      guard.on("error", (error) =>
+        this.#log.warn("cannot start the process that removes load balancer addresses if Wherry crashes", {
+          error: describeError(error),
+        }),
+      );
       guard.stdin.on("error", () => undefined);
       guard.unref();
       this.#guard = guard;

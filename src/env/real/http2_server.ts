@@ -85,7 +85,7 @@ export class Http2Session implements Http2ConnectionOwner {
   changed(): void {}
 
   ended(reason: string, isFault: boolean): void {
-    if (isFault) this.options.log.debug("a client's connection was ended", { reason });
+    if (isFault) this.options.log.debug("closed a client's connection after an error", { reason });
   }
 }
 
@@ -128,7 +128,7 @@ class Exchange implements StreamOwner {
       log.warn("a response was cut off", { path: loggedPath(this.#head.path), error: describeError(error) });
       this.#http2.reset(this.#stream, errorCode.internalError);
     } finally {
-      this.#body.end("The request was answered before its body was read");
+      this.#body.end("The response was sent before the request body was read");
       count(-1);
     }
   }
@@ -198,14 +198,14 @@ class Exchange implements StreamOwner {
     if (said === null || Number(said) === this.#body.size) this.#body.end();
     else {
       // RFC 9113, 8.1.1: of a request that others would cut differently nothing may be believed.
-      this.#body.end(`The body has ${this.#body.size} bytes, and its Content-Length says ${said}`);
+      this.#body.end(`The body has ${this.#body.size} bytes, but its Content-Length is ${said}`);
       this.#http2.reset(this.#stream, errorCode.protocolError);
       this.closed();
     }
   }
 
   closed(): void {
-    this.#body.end("The client is gone");
+    this.#body.end("The client disconnected");
     this.#gone.abort();
     this.writable();
   }

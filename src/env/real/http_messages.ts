@@ -33,7 +33,7 @@ export function loggedPath(path = ""): string {
 
 /** Only path and query matter further on; the host is what the client called us. Throws for a path that would change the host. */
 export function urlOf(host: string | undefined, path: string): string {
-  if (!path.startsWith("/")) throw new Error("a request's path begins with /");
+  if (!path.startsWith("/")) throw new Error("the request path must begin with /");
   return `https://${host !== undefined && /^[\w.:[\]-]+$/.test(host) ? host : "localhost"}${path}`;
 }
 
@@ -44,7 +44,7 @@ export function answerTo(toRequest: () => Request, handler: HttpHandler, peer: P
     request = toRequest();
   } catch {
     const headers = { "content-type": "text/plain", "content-length": "33" };
-    return Promise.resolve(new Response("the request's URL cannot be read\n", { status: 400, headers }));
+    return Promise.resolve(new Response("the request URL is invalid\n", { status: 400, headers }));
   }
   return handler.fetch(request, peer);
 }

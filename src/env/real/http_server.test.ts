@@ -137,8 +137,8 @@ test("several groups to speak for stay several, and one with a comma stays one, 
       headers: { "impersonate-group": one },
       tls,
     });
-  await expect(open("cn=night, o=shop")).rejects.toThrow("the server answered 200");
-  await expect(open(headerOf(groups))).rejects.toThrow("the server answered 200");
+  await expect(open("cn=night, o=shop")).rejects.toThrow("the server responded with HTTP status 200");
+  await expect(open(headerOf(groups))).rejects.toThrow("the server responded with HTTP status 200");
   const session = connectHttp2(url, { ca: authority.certificatePem });
   const stream = session.request({ ":path": "/", "impersonate-group": groups });
   await new Promise((resolve) => stream.once("response", resolve));
@@ -490,7 +490,7 @@ test("who reads a body that does not end is let go once the request was answered
   await new Promise((resolve) => socket.once("data", resolve));
   socket.destroy();
   await until(() => ended.length > 0, "the end of the reading");
-  expect(ended).toEqual(["the request was answered before its body had come"]);
+  expect(ended).toEqual(["the response was sent before the request body had arrived"]);
 });
 
 test("who sends more than is read has to wait, over HTTP/1.1 too, and the connection goes on, read or not", async () => {

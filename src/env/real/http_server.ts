@@ -152,13 +152,13 @@ async function listen(options: ListenOptions, handler: HttpHandler, log: Log, si
   return {
     port,
     renew(tls) {
-      if (!secure || !options.tls) throw new Error("Cannot renew the certificate: this listener speaks plain HTTP");
+      if (!secure || !options.tls) throw new Error("Cannot renew the certificate: this listener does not use TLS");
       secure.setSecureContext({ cert: tls.certificatePem, key: tls.privateKeyPem, ca: options.tls.clientCaPem });
     },
     async close(graceMs) {
       clearInterval(sweeping);
       const stopped = new Promise<void>((resolve) => server.close(() => resolve()));
-      for (const { session } of connections.values()) session?.leave("the server stops");
+      for (const { session } of connections.values()) session?.leave("the server is shutting down");
       if (active > 0) {
         await new Promise<void>((resolve) => {
           idle = resolve;
@@ -281,7 +281,7 @@ class RequestBody {
   answered(): void {
     if (this.#controller === undefined || this.#incoming.readableEnded) return;
     this.#drop();
-    this.#controller.error(new Error("the request was answered before its body had come"));
+    this.#controller.error(new Error("the response was sent before the request body had arrived"));
   }
 
   /** What is left is thrown away, so that the connection can carry the answer and the next request. */

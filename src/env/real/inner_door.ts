@@ -69,10 +69,10 @@ export class InnerDoors {
       const over = (why: string) => {
         this.#doors.delete(namespace);
         void rm(folder, { recursive: true, force: true });
-        reject(new Error(`Cannot reach the network of the process ${pid}: ${why}`));
+        reject(new Error(`Cannot enter the network namespace of process ${pid}: ${why}`));
       };
       child.once("error", (error) => over(`nsenter: ${error.message}`));
-      child.once("exit", (code) => over(`its door ended with ${code}`));
+      child.once("exit", (code) => over(`the helper process exited with code ${code}`));
     });
     closed.catch(() => undefined);
     await Promise.race([once(child.stdout, "data"), closed]);

@@ -33,5 +33,5 @@ function openInput(text: string): number {
       failures.push(error);
     }
   }
-  throw new AggregateError(failures, `Cannot write a program's input to any of ${folders.join(", ")}`);
+  throw new AggregateError(failures, `Cannot write a command's input file to any of ${folders.join(", ")}`);
 }

@@ -60,5 +60,5 @@ async function load(): Promise<Libc> {
     } catch (error) {
       failures.push(error);
     }
-  throw new AggregateError(failures, `Cannot load the C library, of ${libcNames.join(", ")}`);
+  throw new AggregateError(failures, `Cannot load the C library; tried ${libcNames.join(", ")}`);
 }

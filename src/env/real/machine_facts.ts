@@ -78,11 +78,11 @@ function dockerFacts(host: string): Promise<MachineFacts["docker"]> {
           };
           resolve(facts);
         } catch {
-          resolve({ problem: `${host} answers what is not Docker's` });
+          resolve({ problem: `${host} did not return a valid Docker API response` });
         }
       });
     });
-    asked.on("timeout", () => asked.destroy(new Error(`no answer within ${patienceMs / 1000} s`)));
+    asked.on("timeout", () => asked.destroy(new Error(`no response within ${patienceMs / 1000} s`)));
     asked.on("error", fail);
     asked.end();
   });

@@ -73,7 +73,7 @@ export function createMachinePower({
           if (/BOOLEAN true/.test(bytes.toString())) resolve();
         });
         monitor.once("error", reject);
-        monitor.once("exit", (code) => reject(new Error(`busctl monitor ended with ${code}`)));
+        monitor.once("exit", (code) => reject(new Error(`busctl monitor exited with code ${code}`)));
       });
     } finally {
       signal.removeEventListener("abort", stop);
@@ -87,11 +87,13 @@ export function createMachinePower({
       signal: AbortSignal,
     ): Promise<{ readonly seconds: number; release(): void } | undefined> {
       if (!existsSync(bootedPath)) {
-        log.warn("nothing tells of the machine's end, for systemd does not run: pods will not end gracefully then");
+        log.warn(
+          "cannot detect a host shutdown because systemd is not running; pods will not be terminated gracefully at shutdown",
+        );
         return undefined;
       }
       while (!signal.aborted) {
-        const why = "Pods end first";
+        const why = "Wherry needs time to terminate pods";
         const words = ["--what=shutdown", "--mode=delay", "--who=wherry", `--why=${why}`, "cat"];
         // It holds the delay for as long as its input is open.
         const lock = spawn("systemd-inhibit", words, { stdio: ["pipe", "ignore", "ignore"] });
@@ -106,7 +108,7 @@ export function createMachinePower({
         } catch (error) {
           lock.stdin.end();
           if (signal.aborted) break;
-          log.warn("the machine's end cannot be followed; trying again", { error: describeError(error) });
+          log.warn("cannot watch for a host shutdown; retrying", { error: describeError(error) });
           await sleep(clock, retryMs, signal);
         }
       }

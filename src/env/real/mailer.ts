@@ -27,7 +27,7 @@ export const realMailer: Mailer = {
     try {
       const sent = connected.then(() => transport.sendMail({ from, to: [...to], subject, text }));
       const { rejected } = await Promise.race([sent, failed.promise]);
-      if (rejected.length > 0) throw new Error(`${host} takes no mail for ${rejected.join(", ")}`);
+      if (rejected.length > 0) throw new Error(`${host} rejected mail for ${rejected.join(", ")}`);
     } catch (cause) {
       const why = cause instanceof Error ? cause.message : String(cause);
       throw new Error(why.includes(host) ? why : `${host}: ${why}`, { cause });

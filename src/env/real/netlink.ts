@@ -62,7 +62,7 @@ export async function openNetlink(): Promise<Netlink | undefined> {
       send(message);
       for (;;) {
         const some = receive(0);
-        if (some.length === 0) throw new Error("The kernel did not finish a list within 2 s");
+        if (some.length === 0) throw new Error("The kernel did not finish a netlink dump within 2 s");
         const end = some.findIndex(({ type }) => type === messageDone || type === messageError);
         yield end === -1 ? some : some.slice(0, end);
         if (end !== -1) return;

@@ -50,7 +50,7 @@ export function readAnswer(packet: Uint8Array, id: number, sequence: number): "a
 export async function measurePathMtu(address: string, linkMtu: number): Promise<number | undefined> {
   const libc = await loadLibc();
   const fd = libc.socket(ipv4, raw | closeOnExec, icmp);
-  if (fd < 0) throw new Error("Cannot open a socket for ICMP: it takes root's rights, CAP_NET_RAW");
+  if (fd < 0) throw new Error("Cannot open a socket for ICMP: this requires root or CAP_NET_RAW");
   try {
     libc.setsockopt(fd, 0, mtuDiscover, Uint8Array.from([probe, 0, 0, 0]), 4);
     const arrives = (size: number) => isCarried(libc, fd, address, size);

@@ -83,10 +83,8 @@ describe("the real link", () => {
     const [a, b] = [await open(low, [high.publicKeySha256]), await open(high, [low.publicKeySha256])];
     a.network.setPeers([{ publicKey: b.key, addresses: [addressOf(b)], name: "boat" }]);
     await connected(a, b);
-    expect(a.log.filter((line) => line.includes("a peer is connected"))).toEqual([
-      expect.stringContaining("peer=boat"),
-    ]);
-    expect(b.log.filter((line) => line.includes("a peer is connected"))).toEqual([expect.stringContaining(a.key)]);
+    expect(a.log.filter((line) => line.includes("peer connected"))).toEqual([expect.stringContaining("peer=boat")]);
+    expect(b.log.filter((line) => line.includes("peer connected"))).toEqual([expect.stringContaining(a.key)]);
   });
 
   test("no clock locks a member out: certificates that are over or have not begun count as any", async () => {
@@ -133,7 +131,7 @@ describe("the real link", () => {
         [message.bye, "not admitted"],
       ]);
     }
-    expect(a.log.filter((line) => line.includes("refused a peer")).length).toBe(2);
+    expect(a.log.filter((line) => line.includes("rejected a peer")).length).toBe(2);
     expect(a.events).toEqual([]);
   });
 
@@ -143,7 +141,10 @@ describe("the real link", () => {
       { publicKey: low.publicKeySha256, addresses: [addressOf(a)] },
       { publicKey: high.publicKeySha256, addresses: [addressOf(a)] },
     ]);
-    await until(() => a.log.some((line) => line.includes("another key answers there")), "the refusal");
+    await until(
+      () => a.log.some((line) => line.includes("the peer at this address has a different key")),
+      "the refusal",
+    );
     expect(a.network.status().map(({ publicKey }) => publicKey)).toEqual([high.publicKeySha256]);
     expect(a.events).toEqual([]);
   });
@@ -209,8 +210,8 @@ describe("the real link", () => {
     newer.write(encodeMessage(message.hello, encodeHello(hello)));
     await until(() => newer.isClosed, "the end of the connection");
     const said = Buffer.from(newer.messages.find(({ type }) => type === message.bye)?.payload ?? []).toString();
-    expect(said).toBe("it speaks version 2 of the peers' protocol, not 1");
-    expect(a.log.some((line) => line.includes("refused a peer") && line.includes("version 2"))).toBe(true);
+    expect(said).toBe("it uses version 2 of the peer protocol, not 1");
+    expect(a.log.some((line) => line.includes("rejected a peer") && line.includes("version 2"))).toBe(true);
   });
 
   test("a peer that reads nothing costs others nothing, and us no more than its queue", async () => {
@@ -364,9 +365,11 @@ describe("the real link", () => {
 
   test("an identity that is none is an error, and no key is ever in the log", async () => {
     await expect(openNode({ ...low, privateKeyPem: high.privateKeyPem }, [])).rejects.toThrow(
-      "Cannot use the own identity among peers: the key is not the certificate's",
+      "Cannot use this server's peer certificate: the private key does not match the certificate",
     );
-    await expect(openNode({ ...low, privateKeyPem: "torn" }, [])).rejects.toThrow("Cannot use the own identity");
+    await expect(openNode({ ...low, privateKeyPem: "torn" }, [])).rejects.toThrow(
+      "Cannot use this server's peer certificate",
+    );
     const a = await open(low, [high.publicKeySha256]);
     const b = await open(high, [low.publicKeySha256]);
     seek(a, b);

@@ -202,7 +202,11 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
         }
         socket.on("error", () => undefined);
         socket.destroy();
-        dialer.failed(address, found === key ? "it is not admitted here" : "another key answers there", true);
+        dialer.failed(
+          address,
+          found === key ? "the peer is not admitted by this server" : "the peer at this address has a different key",
+          true,
+        );
       },
     });
     this.#dialers.set(key, dialer);
@@ -231,7 +235,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
       this.#meet(new PeerConnection(socket, key, from, false, this));
       return;
     }
-    if (key === undefined) this.#refused("", from, "it shows no certificate");
+    if (key === undefined) this.#refused("", from, "it presented no certificate");
     else if (key !== this.#publicKey) this.#refused(key, from, notAdmitted);
     socket.on("error", () => undefined);
     socket.resume();
@@ -244,7 +248,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     if (this.#refusals.get(key) === reason) return;
     if (this.#refusals.size >= 100) this.#refusals.clear();
     this.#refusals.set(key, reason);
-    this.#effects.log.warn("refused a peer", { peer: this.#nameOf(key), address, reason });
+    this.#effects.log.warn("rejected a peer", { peer: this.#nameOf(key), address, reason });
   }
 
   #meet(connection: PeerConnection): void {
@@ -283,7 +287,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     const { publicKey, address } = connection;
     const [ours, theirs] = [this.#options.clusterId(), connection.hello?.clusterId];
     if (ours !== undefined && theirs !== undefined && ours !== theirs) {
-      const reason = `it is of cluster ${theirs}, this is ${ours}`;
+      const reason = `it belongs to cluster ${theirs}, but this is cluster ${ours}`;
       if (!connection.isDialled) this.#refused(publicKey, address, reason);
       connection.end(`this is cluster ${ours}, not ${theirs}`);
       this.gone(connection, reason);
@@ -301,7 +305,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
         connection.use(decides);
         const { address, hello } = connection;
         const build = hello?.build === "" ? undefined : hello?.build;
-        this.#effects.log.info("a peer is connected", { peer: this.#nameOf(key), address, build });
+        this.#effects.log.info("peer connected", { peer: this.#nameOf(key), address, build });
         this.#refusals.delete(key);
         this.#dialers.get(key)?.succeeded();
         this.#handler.connected?.(key);
@@ -348,7 +352,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
 
   #tellLost(key: string, reason: string): void {
     if (this.#isClosed) return;
-    this.#effects.log.info("a peer is gone", { peer: this.#nameOf(key), reason });
+    this.#effects.log.info("peer disconnected", { peer: this.#nameOf(key), reason });
     this.#handler.disconnected?.(key);
   }
 
@@ -389,10 +393,10 @@ function ownKey(certificatePem: string, privateKeyPem: string): string {
   try {
     const certificate = new X509Certificate(certificatePem);
     if (!certificate.publicKey.equals(createPublicKey(createPrivateKey(privateKeyPem))))
-      throw new Error("the key is not the certificate's");
+      throw new Error("the private key does not match the certificate");
     return publicKeySha256(certificate);
   } catch (cause) {
-    throw new Error(`Cannot use the own identity among peers: ${describeError(cause)}`, { cause });
+    throw new Error(`Cannot use this server's peer certificate: ${describeError(cause)}`, { cause });
   }
 }
 

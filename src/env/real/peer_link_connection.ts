@@ -218,12 +218,12 @@ export class PeerConnection {
       if (this.#state !== "up") throw new ProtocolError("a frame over a connection that is not in use");
       this.#owner.received(this, payload);
     } else if (type === message.ping) {
-      if (payload.length !== 8) throw new ProtocolError("a ping that is none");
+      if (payload.length !== 8) throw new ProtocolError("a malformed ping");
       this.#say(message.pong, payload);
     } else if (type === message.pong) this.#ponged(payload);
     else if (type === message.hello) this.#greeted(payload);
     else if (type === message.use) {
-      if (this.#state !== "waiting") throw new ProtocolError("a decision that was not awaited");
+      if (this.#state !== "waiting") throw new ProtocolError("an unexpected message to use this connection");
       this.#owner.chosen(this);
     } else if (type === message.bye) this.#lose(Buffer.from(payload).toString("utf8", 0, 200));
     else throw new ProtocolError(`a message of the unknown type ${type}`);
@@ -231,9 +231,9 @@ export class PeerConnection {
 
   #greeted(payload: Uint8Array): void {
     const hello = decodeHello(payload);
-    if (this.#state !== "greeting" || hello === undefined) throw new ProtocolError("a hello that is none");
+    if (this.#state !== "greeting" || hello === undefined) throw new ProtocolError("a malformed or unexpected hello");
     if (hello.version !== protocolVersion) {
-      this.#abandon(`it speaks version ${hello.version} of the peers' protocol, not ${protocolVersion}`);
+      this.#abandon(`it uses version ${hello.version} of the peer protocol, not ${protocolVersion}`);
       return;
     }
     this.#hello = hello;
@@ -243,7 +243,7 @@ export class PeerConnection {
   }
 
   #ponged(payload: Uint8Array): void {
-    if (payload.length !== 8) throw new ProtocolError("a pong that is none");
+    if (payload.length !== 8) throw new ProtocolError("a malformed pong");
     const token = Buffer.from(payload).readDoubleBE(0);
     this.#roundTripMs = this.#owner.monotonicMs() - token;
     if (token !== this.#probe) return;

@@ -108,10 +108,10 @@ export class Dialer {
       rejectUnauthorized: false,
       minVersion: "TLSv1.3",
     });
-    const ended = (error?: Error) => fail(error?.message ?? "closed in the TLS handshake");
+    const ended = (error?: Error) => fail(error?.message ?? "connection closed during the TLS handshake");
     const reached = () => {
       limit.cancel();
-      limit = clock.schedule(handshakeLimitMs, () => fail("no TLS handshake"));
+      limit = clock.schedule(handshakeLimitMs, () => fail("TLS handshake timed out"));
     };
     const secured = () => {
       over();
@@ -133,7 +133,7 @@ export class Dialer {
       drop();
       this.failed(address, reason, false);
     };
-    let limit = clock.schedule(connectLimitMs, () => fail("no answer"));
+    let limit = clock.schedule(connectLimitMs, () => fail("connection timed out"));
     this.#stopAttempt = drop;
     socket.on("connect", reached).on("secureConnect", secured).on("error", ended).on("close", closed);
   }

@@ -78,7 +78,7 @@ test("a stream that does not begin with a hello, or claims an impossible length,
     return bytes;
   };
   expect(() => readAll([Buffer.from("GET / HTTP/1.1\r\n\r\n")])).toThrow(ProtocolError);
-  expect(() => readAll([encodeMessage(message.data, new Uint8Array(3))])).toThrow("it began with no hello");
+  expect(() => readAll([encodeMessage(message.data, new Uint8Array(3))])).toThrow("the first message is not a hello");
   expect(() => readAll([header(1_000_000, message.hello)])).toThrow(ProtocolError);
   for (const length of [0, maxFrameBytes + 2, 0xffff_ffff])
     expect(() => readAll([helloMessage, header(length, message.data)])).toThrow(ProtocolError);

@@ -124,7 +124,7 @@ export class MessageReader {
     if (!this.#isGreeted) {
       // A refusal may come in its place.
       const isKnown = type === message.hello || type === message.bye;
-      if (!isKnown || length < 0 || length > maxHelloBytes) throw new ProtocolError("it began with no hello");
+      if (!isKnown || length < 0 || length > maxHelloBytes) throw new ProtocolError("the first message is not a hello");
       this.#isGreeted = true;
     } else if (length < 0 || length > maxFrameBytes) throw new ProtocolError(`a message of ${length} bytes`);
     return { type, length };

@@ -32,7 +32,7 @@ test("a connection that gives no sign of life is replaced by the one that waits,
   ours.tick();
   expect(said).toEqual(["use c1", "probe c1"]);
   ours.tick();
-  expect(said.slice(2)).toEqual(["drop c1: the peer has connected anew", "use c2"]);
+  expect(said.slice(2)).toEqual(["drop c1: the peer reconnected", "use c2"]);
 });
 
 test("the one that waits takes over at once when the one in use ends", () => {
@@ -49,14 +49,14 @@ test("of two that wait the newer one stays", () => {
   ours.greeted(make("c1"));
   ours.greeted(make("c2"));
   ours.greeted(make("c3"));
-  expect(said).toEqual(["use c1", "probe c1", "drop c2: another connection came", "probe c1"]);
+  expect(said).toEqual(["use c1", "probe c1", "drop c2: replaced by a newer connection", "probe c1"]);
 });
 
 test("a process that has started anew needs no proof that its old connection is dead", () => {
   const { said, make, pair: ours } = pair(true);
   ours.greeted(make("c1"));
   ours.greeted(make("c2", "i2"));
-  expect(said).toEqual(["use c1", "drop c1: the peer has connected anew", "use c2"]);
+  expect(said).toEqual(["use c1", "drop c1: the peer reconnected", "use c2"]);
 });
 
 test("the other side uses what was chosen, and nothing before", () => {
@@ -75,7 +75,7 @@ test("the other side uses what was chosen, and nothing before", () => {
   const three = make("c3");
   theirs.greeted(three);
   theirs.chosen(three);
-  expect(said.slice(1)).toEqual(["drop c2: the peer has connected anew", "use c3"]);
+  expect(said.slice(1)).toEqual(["drop c2: the peer reconnected", "use c3"]);
   theirs.gone(two);
   expect(theirs.inUse).toBe(three);
   theirs.gone(three);

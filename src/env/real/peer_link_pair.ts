@@ -46,7 +46,7 @@ export class Pair<C extends Candidate> {
   greeted(connection: C): void {
     if (!this.#decides) this.#waiting.add(connection);
     else if (this.#inUse?.instance === connection.instance) {
-      for (const older of this.#waiting) this.#actions.drop(older, "another connection came");
+      for (const older of this.#waiting) this.#actions.drop(older, "replaced by a newer connection");
       this.#waiting.clear();
       this.#waiting.add(connection);
       this.#probeTicks = 0;
@@ -88,7 +88,7 @@ export class Pair<C extends Candidate> {
     const before = this.#inUse;
     this.#waiting.delete(connection);
     this.#inUse = connection;
-    if (before !== undefined) this.#actions.drop(before, "the peer has connected anew");
+    if (before !== undefined) this.#actions.drop(before, "the peer reconnected");
     this.#actions.use(connection);
   }
 }

@@ -118,8 +118,8 @@ test.each([
   const name = [{ O: [organization] }, { CN: ["eve"] }];
   const request = await x509.Pkcs10CertificateRequestGenerator.create({ name, keys, signingAlgorithm: algorithm });
   const pem = request.toString("pem");
-  expect(pki.readRequest(pem)).rejects.toThrow("no plain text");
+  expect(pki.readRequest(pem)).rejects.toThrow("not plain text");
   const authority = await pki.createAuthority("wherry-ca", 10);
   const wish = { usages: ["client" as const], keyEncipherment: false, validSeconds: 600 };
-  expect(pki.certify(authority, pem, wish)).rejects.toThrow("no plain text");
+  expect(pki.certify(authority, pem, wish)).rejects.toThrow("not plain text");
 });

@@ -32,7 +32,7 @@ export function createPluginSockets({ clock, log }: { readonly clock: Clock; rea
       try {
         const watcher = watch(folder, changed);
         // The folder is looked through now and then in any case.
-        watcher.on("error", (error) => log.debug("a folder is not watched", { folder, error: error.message }));
+        watcher.on("error", (error) => log.debug("cannot watch a directory", { folder, error: error.message }));
         return () => watcher.close();
       } catch {
         return () => undefined;

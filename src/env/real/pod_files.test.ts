@@ -53,7 +53,9 @@ test("a folder that would hide what is mounted in it is not shared", async () =>
   expect(spawnSync("mount", ["--make-private", top]).status).toBe(0);
   expect(spawnSync("mount", ["-t", "tmpfs", "tmpfs", inner]).status).toBe(0);
   try {
-    await expect(realPodFiles.shareMounts(join(top, "kubelet"))).rejects.toThrow("something is mounted in it");
+    await expect(realPodFiles.shareMounts(join(top, "kubelet"))).rejects.toThrow(
+      "something is already mounted below it",
+    );
   } finally {
     for (const path of [inner, top]) spawnSync("umount", [path]);
     rmSync(top, { recursive: true });

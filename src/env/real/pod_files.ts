@@ -189,7 +189,7 @@ export const realPodFiles = {
     if (await handsMountsOn(path)) return;
     // What is mounted below would be hidden, and could not be unmounted any more.
     if ((await mountsBelow(path)).length > 0)
-      throw new Error(`${path} does not hand mounts on to containers, and something is mounted in it`);
+      throw new Error(`Cannot enable shared mount propagation on ${path}: something is already mounted below it`);
     await mount(["--bind", path], path);
     await mount(["--make-shared"], path);
   },

@@ -5,7 +5,7 @@ import { must, run } from "./run_tool.ts";
 test("a tool that hangs is ended, and that is said", async () => {
   expect(await run("sleep", ["3600"], "", 50)).toMatchObject({
     code: -1,
-    stderr: "ended by SIGKILL; it may take 0.05 s at most",
+    stderr: "killed by SIGKILL (the timeout is 0.05 s)",
   });
 });
 
@@ -25,6 +25,6 @@ test.skipIf(!existsSync("/sbin/ldconfig"))("a tool is found in sbin, which the P
 });
 
 test("a failure tells a short input, and leaves out a long one", async () => {
-  await expect(must("false", [], "add rule")).rejects.toThrow("of:\nadd rule\n: it ended with 1");
-  await expect(must("false", [], "add rule\n".repeat(1000))).rejects.toThrow('Cannot finish "false": it ended with 1');
+  await expect(must("false", [], "add rule")).rejects.toThrow("with input:\nadd rule\n failed with exit code 1");
+  await expect(must("false", [], "add rule\n".repeat(1000))).rejects.toThrow('Command "false" failed with exit code 1');
 });

@@ -37,7 +37,7 @@ export function run(command: string, args: readonly string[], input = "", timeou
       reject(new Error(`Cannot run ${command}: install it (packages iproute2, nftables, util-linux)`, { cause })),
     );
     child.on("close", (code, signal) => {
-      const ended = code === null ? `ended by ${signal}; it may take ${timeout / 1000} s at most` : "";
+      const ended = code === null ? `killed by ${signal} (the timeout is ${timeout / 1000} s)` : "";
       resolve({ code: code ?? -1, stdout, stderr: stderr + ended });
     });
   });
@@ -49,9 +49,9 @@ export async function must(command: string, args: readonly string[], input = "")
   if (ran.code === 0) return ran.stdout;
   const shown = [command, ...args].join(" ");
   // The rules of thousands of Services are no message; nft names the line that it refuses.
-  const of = input === "" || input.length > longestShown ? "" : ` of:\n${input.trim()}\n`;
+  const of = input === "" || input.length > longestShown ? "" : ` with input:\n${input.trim()}\n`;
   throw new Error(
-    `Cannot finish "${shown}"${of}: it ended with ${ran.code}: ${ran.stderr.trim().slice(0, longestShown)}`,
+    `Command "${shown}"${of} failed with exit code ${ran.code}: ${ran.stderr.trim().slice(0, longestShown)}`,
   );
 }
 

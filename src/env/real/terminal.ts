@@ -4,7 +4,8 @@ function write(stream: NodeJS.WriteStream, text: string | Uint8Array): Promise<v
   return new Promise((resolve, reject) => {
     stream.write(text, (error) => {
       if (!error) resolve();
-      else if ("code" in error && error.code === "EPIPE") reject(new BrokenPipe("nobody reads the output any more"));
+      else if ("code" in error && error.code === "EPIPE")
+        reject(new BrokenPipe("broken pipe: the reader closed the output"));
       else reject(error);
     });
   });

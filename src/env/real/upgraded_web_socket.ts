@@ -45,7 +45,9 @@ export async function upgradedWebSocket(
     .digest("base64");
   if (answer.headers.get("sec-websocket-accept") !== expected) {
     switched.close();
-    throw new Error(`Cannot open a WebSocket to ${url}: its server answers another request`);
+    throw new Error(
+      `Cannot open a WebSocket to ${url}: the server's Sec-WebSocket-Accept header does not match the request`,
+    );
   }
   return connectionOver(switched, answer.headers.get("sec-websocket-protocol") ?? "");
 }

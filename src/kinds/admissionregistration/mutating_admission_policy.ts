@@ -52,7 +52,7 @@ export const mutatingAdmissionPolicyKind = defineKind<typeof MutatingAdmissionPo
     {
       name: "Mutations",
       type: "integer",
-      description: "How many changes it makes.",
+      description: "The number of mutations.",
       cell: ({ spec }) => (spec.mutations ?? []).length,
     },
     {

@@ -38,7 +38,7 @@ export const mutatingAdmissionPolicyBindingKind = defineKind<typeof MutatingAdmi
     {
       name: "PolicyName",
       type: "string",
-      description: "The policy that it puts to use.",
+      description: "The policy that is bound.",
       cell: ({ spec }) => spec.policyName ?? "",
     },
     {

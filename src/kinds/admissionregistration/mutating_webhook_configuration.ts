@@ -36,7 +36,7 @@ export const mutatingWebhookConfigurationKind = defineKind<typeof MutatingWebhoo
     {
       name: "Webhooks",
       type: "integer",
-      description: "How many webhooks it names.",
+      description: "The number of webhooks.",
       cell: ({ webhooks = [] }) => webhooks.length,
     },
     ageColumn,

@@ -78,7 +78,7 @@ export const validatingAdmissionPolicyKind = defineKind<typeof ValidatingAdmissi
     {
       name: "Validations",
       type: "integer",
-      description: "How many expressions must hold.",
+      description: "The number of validations.",
       cell: ({ spec }) => (spec.validations ?? []).length,
     },
     {

@@ -46,7 +46,7 @@ export const validatingAdmissionPolicyBindingKind = defineKind<typeof Validating
     {
       name: "PolicyName",
       type: "string",
-      description: "The policy that it puts to use.",
+      description: "The policy that is bound.",
       cell: ({ spec }) => spec.policyName ?? "",
     },
     {

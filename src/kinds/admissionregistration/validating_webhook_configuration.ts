@@ -36,7 +36,7 @@ export const validatingWebhookConfigurationKind = defineKind<typeof ValidatingWe
     {
       name: "Webhooks",
       type: "integer",
-      description: "How many webhooks it names.",
+      description: "The number of webhooks.",
       cell: ({ webhooks = [] }) => webhooks.length,
     },
     ageColumn,

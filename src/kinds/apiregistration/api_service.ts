@@ -68,13 +68,13 @@ export const apiServiceKind = defineKind<typeof APIService>({
     {
       name: "Service",
       type: "string",
-      description: "The Service that leads to the server; Local: this one.",
+      description: "The Service of the extension API server, or Local if this server serves the API.",
       cell: ({ spec: { service } }) => (service ? `${service.namespace}/${service.name}` : "Local"),
     },
     {
       name: "Available",
       type: "string",
-      description: "Whether the server answers, and why not.",
+      description: "Whether the API is available, and the reason if it is not.",
       cell({ status }) {
         const condition = status.conditions?.find(({ type }) => type === "Available");
         if (!condition) return "Unknown";

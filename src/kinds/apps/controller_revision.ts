@@ -28,7 +28,7 @@ export const controllerRevisionKind = defineKind<typeof ControllerRevision>({
     {
       name: "Controller",
       type: "string",
-      description: "What it is a revision of.",
+      description: "The controller that owns the revision.",
       cell({ metadata }) {
         const owner = metadata.ownerReferences?.find(({ controller }) => controller === true);
         if (owner === undefined) return "<none>";
@@ -40,7 +40,7 @@ export const controllerRevisionKind = defineKind<typeof ControllerRevision>({
     {
       name: "Revision",
       type: "string",
-      description: "Its number: the highest is the newest.",
+      description: "The revision number; the highest is the latest.",
       cell: ({ revision }) => revision,
     },
     ageColumn,

@@ -166,20 +166,20 @@ export const deploymentKind = defineKind<typeof Deployment>({
     {
       name: "Ready",
       type: "string",
-      description: "How many pods are ready, of those that there shall be.",
+      description: "Ready pods, out of the desired number.",
       cell: ({ spec, status }) => `${status.readyReplicas ?? 0}/${spec.replicas ?? 0}`,
     },
     {
       name: "Up-to-date",
       // Numbers, but Kubernetes calls this column and the next one so.
       type: "string",
-      description: "How many pods are of the newest template.",
+      description: "The number of pods with the latest template.",
       cell: ({ status }) => status.updatedReplicas ?? 0,
     },
     {
       name: "Available",
       type: "string",
-      description: "How many pods have been ready for long enough.",
+      description: "The number of pods that have been ready for minReadySeconds.",
       cell: ({ status }) => status.availableReplicas ?? 0,
     },
     ageColumn,

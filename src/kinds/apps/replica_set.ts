@@ -77,7 +77,7 @@ export const replicaSetKind = defineKind<typeof ReplicaSet>({
     {
       name: "Desired",
       type: "integer",
-      description: "How many pods there shall be.",
+      description: "The desired number of pods.",
       cell: ({ spec }) => spec.replicas ?? 0,
     },
     {
@@ -89,7 +89,7 @@ export const replicaSetKind = defineKind<typeof ReplicaSet>({
     {
       name: "Ready",
       type: "integer",
-      description: "How many of them are ready.",
+      description: "The number of ready pods.",
       cell: ({ status }) => status.readyReplicas ?? 0,
     },
     ageColumn,

@@ -234,7 +234,7 @@ export const statefulSetKind = defineKind<typeof StatefulSet>({
     {
       name: "Ready",
       type: "string",
-      description: "How many pods are ready, of those that there shall be.",
+      description: "Ready pods, out of the desired number.",
       cell: ({ spec, status }) => `${status.readyReplicas ?? 0}/${spec.replicas ?? 0}`,
     },
     ageColumn,

@@ -28,13 +28,13 @@ export const scaleColumns: readonly Column<Scale>[] = [
   {
     name: "Desired",
     type: "integer",
-    description: "How many instances are wanted.",
+    description: "The desired number of replicas.",
     cell: ({ spec }) => spec.replicas ?? 0,
   },
   {
     name: "Available",
     type: "integer",
-    description: "How many instances were last seen.",
+    description: "The observed number of replicas.",
     cell: ({ status }) => status.replicas,
   },
   ageColumn,

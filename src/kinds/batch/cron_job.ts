@@ -116,7 +116,7 @@ export const cronJobKind = defineKind<typeof CronJob>({
     {
       name: "Schedule",
       type: "string",
-      description: "When it runs, as cron writes it.",
+      description: "The schedule, in cron format.",
       cell: ({ spec }) => spec.schedule,
     },
     {
@@ -128,19 +128,19 @@ export const cronJobKind = defineKind<typeof CronJob>({
     {
       name: "Suspend",
       type: "boolean",
-      description: "Whether it waits for better times.",
+      description: "Whether the CronJob is suspended.",
       cell: ({ spec }) => (spec.suspend === undefined ? "<unset>" : spec.suspend ? "True" : "False"),
     },
     {
       name: "Active",
       type: "integer",
-      description: "How many of its Jobs run.",
+      description: "The number of active Jobs.",
       cell: ({ status }) => status.active?.length ?? 0,
     },
     {
       name: "Last Schedule",
       type: "string",
-      description: "How long ago a Job was made.",
+      description: "The time since a Job was last scheduled.",
       cell: ({ status }, nowMs) =>
         status.lastScheduleTime === undefined ? "<none>" : ageOf(status.lastScheduleTime, nowMs),
     },

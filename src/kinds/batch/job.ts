@@ -102,17 +102,17 @@ export const jobKind = defineKind<typeof Job>({
     "child pods are preserved by default when jobs are deleted; set propagationPolicy=Background to remove them or set propagationPolicy=Orphan to suppress this warning",
   columns: [
     nameColumn,
-    { name: "Status", type: "string", description: "Whether it runs, and how it ended.", cell: stateOf },
+    { name: "Status", type: "string", description: "The state of the Job.", cell: stateOf },
     {
       name: "Completions",
       type: "string",
-      description: "How many pods succeeded, of those that must.",
+      description: "Succeeded pods, out of the required completions.",
       cell: completionsOf,
     },
     {
       name: "Duration",
       type: "string",
-      description: "How long it took, or takes already.",
+      description: "How long the Job ran, or has been running.",
       cell({ status: { startTime, completionTime } }, nowMs) {
         if (startTime === undefined) return "";
         return humanDuration(

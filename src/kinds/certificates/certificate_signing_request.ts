@@ -189,19 +189,24 @@ export const certificateSigningRequestKind = defineKind<typeof CertificateSignin
   columns: [
     nameColumn,
     ageColumn,
-    { name: "SignerName", type: "string", description: "Who shall sign it.", cell: ({ spec }) => spec.signerName },
-    { name: "Requestor", type: "string", description: "Who asks.", cell: ({ spec }) => spec.username ?? "" },
+    { name: "SignerName", type: "string", description: "The requested signer.", cell: ({ spec }) => spec.signerName },
+    {
+      name: "Requestor",
+      type: "string",
+      description: "The user who created the request.",
+      cell: ({ spec }) => spec.username ?? "",
+    },
     {
       name: "RequestedDuration",
       type: "string",
-      description: "For how long it shall be valid; the signer may give less.",
+      description: "The requested validity period; the signer may issue a shorter one.",
       cell: ({ spec: { expirationSeconds } }) =>
         expirationSeconds === undefined ? "<none>" : humanDuration(expirationSeconds * 1000),
     },
     {
       name: "Condition",
       type: "string",
-      description: "What became of it.",
+      description: "The state of the request.",
       cell: ({ status }) => conditionText(status),
     },
   ],

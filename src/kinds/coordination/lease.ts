@@ -46,7 +46,7 @@ export const leaseKind = defineKind<typeof Lease>({
     {
       name: "Holder",
       type: "string",
-      description: "Who holds the lease.",
+      description: "The holder of the lease.",
       cell: ({ spec }) => spec.holderIdentity ?? "",
     },
     ageColumn,

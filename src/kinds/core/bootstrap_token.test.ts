@@ -32,14 +32,14 @@ test("a token lets in only with its secret, before its end, and for joining", ()
   const secret = "0123456789abcdef";
   const valid = stored("abc123", secret, "2026-01-02T00:00:00Z");
   expect(refuseJoin(valid, secret, nowMs)).toBeUndefined();
-  expect(refuseJoin(valid, "0123456789abcdee", nowMs)).toContain("not known");
-  expect(refuseJoin(undefined, secret, nowMs)).toContain("not known");
-  expect(refuseJoin(undefined, "", nowMs)).toContain("not known");
+  expect(refuseJoin(valid, "0123456789abcdee", nowMs)).toContain("is unknown");
+  expect(refuseJoin(undefined, secret, nowMs)).toContain("is unknown");
+  expect(refuseJoin(undefined, "", nowMs)).toContain("is unknown");
   expect(refuseJoin(stored("abc123", secret, "2026-01-01T00:00:00Z"), secret, nowMs)).toContain("expired");
   expect(refuseJoin(stored("abc123", secret, "soon"), secret, nowMs)).toContain("expired");
-  expect(refuseJoin(stored("abc123", secret, "", { type: "Opaque" }), secret, nowMs)).toContain("not known");
+  expect(refuseJoin(stored("abc123", secret, "", { type: "Opaque" }), secret, nowMs)).toContain("is unknown");
   const { "usage-bootstrap-wherry-join": _, ...data } = valid.data ?? {};
-  expect(refuseJoin({ ...valid, data }, secret, nowMs)).toContain("not meant");
+  expect(refuseJoin({ ...valid, data }, secret, nowMs)).toContain("not a join token");
 });
 
 test("token characters are drawn evenly from the alphabet", () => {

@@ -80,9 +80,9 @@ export function refuseJoin(
   };
   const hash = (secret: string) => createHash("sha256").update(secret).digest();
   if (!timingSafeEqual(hash(text("token-secret")), hash(presented)) || stored?.type !== bootstrapTokenType)
-    return "the token is not known: it was mistyped, deleted, or is of another cluster";
+    return "the token is unknown: it was mistyped, was deleted, or belongs to another cluster";
   const expires = Date.parse(text("expiration"));
   if (text("expiration") !== "" && !(expires > nowMs)) return "the token has expired";
-  if (text(joinUsage) !== "true") return "the token is not meant for joining";
+  if (text(joinUsage) !== "true") return "the token is not a join token";
   return undefined;
 }

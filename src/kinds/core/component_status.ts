@@ -53,13 +53,13 @@ export const componentStatusKind = defineKind<typeof ComponentStatus>({
     {
       name: "Message",
       type: "string",
-      description: "What it says of itself.",
+      description: "The component's health message.",
       cell: (component) => healthy(component)?.message ?? "",
     },
     {
       name: "Error",
       type: "string",
-      description: "What is wrong with it.",
+      description: "The component's error, if any.",
       cell: (component) => healthy(component)?.error ?? "",
     },
   ],

@@ -30,7 +30,7 @@ export const configMapKind = defineKind<typeof ConfigMap>({
     {
       name: "Data",
       type: "integer",
-      description: "How many keys there are, of text and of bytes.",
+      description: "The number of keys in data and binaryData.",
       cell: ({ data = {}, binaryData = {} }) => Object.keys(data).length + Object.keys(binaryData).length,
     },
     ageColumn,

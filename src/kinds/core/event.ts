@@ -62,26 +62,26 @@ export const eventKind = defineKind<typeof Event>({
     {
       name: "Object",
       type: "string",
-      description: "What it happened to.",
+      description: "The object that the event is about.",
       cell: ({ involvedObject: { kind = "", name } }) => (name ? `${kind.toLowerCase()}/${name}` : kind.toLowerCase()),
     },
     wide({
       name: "Subobject",
       type: "string",
-      description: "The part that it happened to.",
+      description: "The part of the object that the event is about.",
       cell: ({ involvedObject }) => involvedObject.fieldPath ?? "",
     }),
     wide({
       name: "Source",
       type: "string",
-      description: "Who says so.",
+      description: "The component that reported the event.",
       cell: ({ source, reportingComponent, reportingInstance }) =>
         [source?.component || reportingComponent, source?.host || reportingInstance].filter(Boolean).join(", "),
     }),
     {
       name: "Message",
       type: "string",
-      description: "What happened, for people.",
+      description: "A human-readable description of the event.",
       cell: ({ message: text = "" }) => text.trim(),
     },
     wide({

@@ -255,11 +255,11 @@ export const nodeKind = defineKind<typeof Node>({
   subresources: [{ name: "proxy", group: "", version: "v1", kind: "NodeProxyOptions", verbs: connectVerbs }],
   columns: [
     nameColumn,
-    { name: "Status", type: "string", description: "Whether the node takes pods.", cell: statusText },
+    { name: "Status", type: "string", description: "Whether the node is ready and schedulable.", cell: statusText },
     {
       name: "Roles",
       type: "string",
-      description: "What the node's labels say it is for.",
+      description: "The node's roles, from its labels.",
       cell: ({ metadata }) => rolesOf(metadata.labels ?? {}),
     },
     ageColumn,
@@ -278,7 +278,7 @@ export const nodeKind = defineKind<typeof Node>({
     wide({
       name: "External-IP",
       type: "string",
-      description: "The node's address outside.",
+      description: "The node's external address.",
       cell: (node) => addressOf(node, "ExternalIP"),
     }),
     wide({
@@ -296,7 +296,7 @@ export const nodeKind = defineKind<typeof Node>({
     wide({
       name: "Container-Runtime",
       type: "string",
-      description: "What runs the containers.",
+      description: "The container runtime and its version.",
       cell: ({ status }) => status.nodeInfo?.containerRuntimeVersion || "<unknown>",
     }),
   ],

@@ -72,19 +72,19 @@ export const persistentVolumeKind = defineKind<typeof PersistentVolume>({
     {
       name: "Capacity",
       type: "string",
-      description: "How much it holds.",
+      description: "The volume's capacity.",
       cell: ({ spec }) => spec.capacity?.storage ?? "0",
     },
     {
       name: "Access Modes",
       type: "string",
-      description: "How it may be mounted.",
+      description: "The access modes.",
       cell: ({ spec }) => accessModesText(spec.accessModes),
     },
     {
       name: "Reclaim Policy",
       type: "string",
-      description: "What becomes of it when its claim is gone.",
+      description: "What happens to the volume when its claim is deleted.",
       cell: ({ spec }) => spec.persistentVolumeReclaimPolicy ?? "",
     },
     {
@@ -96,25 +96,25 @@ export const persistentVolumeKind = defineKind<typeof PersistentVolume>({
     {
       name: "Claim",
       type: "string",
-      description: "The claim that it serves.",
+      description: "The claim that is bound to the volume.",
       cell: ({ spec: { claimRef } }) => (claimRef ? `${claimRef.namespace ?? ""}/${claimRef.name ?? ""}` : ""),
     },
     {
       name: "StorageClass",
       type: "string",
-      description: "Its class.",
+      description: "The StorageClass.",
       cell: ({ metadata, spec }) => metadata.annotations?.[storageClassAnnotation] ?? spec.storageClassName ?? "",
     },
     {
       name: "VolumeAttributesClass",
       type: "string",
-      description: "Its class of attributes.",
+      description: "The VolumeAttributesClass.",
       cell: ({ spec }) => spec.volumeAttributesClassName ?? "<unset>",
     },
     {
       name: "Reason",
       type: "string",
-      description: "Why its status is what it is, in one word.",
+      description: "A one-word reason for the status.",
       cell: ({ status }) => status.reason ?? "",
     },
     ageColumn,

@@ -117,7 +117,7 @@ export const podColumns: readonly Column<PodView>[] = [
   {
     name: "Ready",
     type: "string",
-    description: "Containers that are ready, of those that shall run.",
+    description: "Ready containers, out of the total.",
     cell(pod) {
       const { ready, total } = podSummary(pod);
       return `${ready}/${total}`;
@@ -126,7 +126,7 @@ export const podColumns: readonly Column<PodView>[] = [
   {
     name: "Status",
     type: "string",
-    description: "The phase, or the most telling reason that a container gives.",
+    description: "The pod's phase, or the most relevant container reason.",
     cell: (pod) => podSummary(pod).status,
   },
   {
@@ -156,13 +156,13 @@ export const podColumns: readonly Column<PodView>[] = [
   wide({
     name: "Nominated Node",
     type: "string",
-    description: "The node on which others are being moved out of the pod's way.",
+    description: "The node on which other pods are being preempted for this pod.",
     cell: ({ status }) => status.nominatedNodeName || "<none>",
   }),
   wide({
     name: "Readiness Gates",
     type: "string",
-    description: "Conditions of others that hold, of those that must.",
+    description: "Satisfied readiness gates, out of the total.",
     cell: ({ spec, status }) => readinessGates(spec, status),
   }),
 ];

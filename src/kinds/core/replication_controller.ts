@@ -127,7 +127,7 @@ export const replicationControllerKind = defineKind<typeof ReplicationController
     {
       name: "Desired",
       type: "integer",
-      description: "How many pods there shall be.",
+      description: "The desired number of pods.",
       cell: ({ spec }) => spec.replicas ?? 0,
     },
     {
@@ -139,7 +139,7 @@ export const replicationControllerKind = defineKind<typeof ReplicationController
     {
       name: "Ready",
       type: "integer",
-      description: "How many of them are ready.",
+      description: "The number of ready pods.",
       cell: ({ status }) => status.readyReplicas ?? 0,
     },
     ageColumn,

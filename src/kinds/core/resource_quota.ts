@@ -30,13 +30,13 @@ export const resourceQuotaKind = defineKind<typeof ResourceQuota>({
     {
       name: "Request",
       type: "string",
-      description: "What is used of what may be requested, and how many objects there are.",
+      description: "Used and hard amounts of resource requests and object counts.",
       cell: (quota) => usageText(quota, false),
     },
     {
       name: "Limit",
       type: "string",
-      description: "What is used of what limits may add up to.",
+      description: "Used and hard amounts of resource limits.",
       cell: (quota) => usageText(quota, true),
     },
     ageColumn,

@@ -81,7 +81,7 @@ export const secretKind = defineKind<typeof Secret>({
   schema: Secret,
   columns: [
     nameColumn,
-    { name: "Type", type: "string", description: "What the secret is for.", cell: ({ type }) => type ?? "" },
+    { name: "Type", type: "string", description: "The type of the Secret.", cell: ({ type }) => type ?? "" },
     {
       name: "Data",
       type: "integer",

@@ -64,7 +64,7 @@ export const serviceColumns: readonly Column<ServiceView>[] = [
   wide({
     name: "Selector",
     type: "string",
-    description: "The labels of the pods that answer.",
+    description: "The selector of the Service's pods.",
     cell: ({ spec }) => labelsText(spec.selector),
   }),
 ];

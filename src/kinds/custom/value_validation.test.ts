@@ -165,5 +165,5 @@ test("a schema that would take hours with a large object is given up", () => {
     { list: Array.from({ length: 1_000 }, () => ({ x: "a" })) },
     { workLimit: 10_000 },
   );
-  expect(error?.message).toContain("too large to be compared");
+  expect(error?.message).toContain("too large to validate");
 });

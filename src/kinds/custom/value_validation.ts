@@ -60,7 +60,7 @@ class ValueRun {
         invalidValue(
           path || "<nil>",
           "",
-          "the object and its schema are too large to be compared: make either smaller",
+          "the object and its schema are too large to validate: make one of them smaller",
         ),
       );
     }

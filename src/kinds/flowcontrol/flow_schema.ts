@@ -124,13 +124,13 @@ export const flowSchemaKind = defineKind<typeof FlowSchema>({
     {
       name: "MatchingPrecedence",
       type: "integer",
-      description: "Of the schemas that match a request, the one with the lowest number counts.",
+      description: "If several schemas match a request, the one with the lowest number applies.",
       cell: ({ spec }) => spec.matchingPrecedence ?? 0,
     },
     {
       name: "DistinguisherMethod",
       type: "string",
-      description: "What tells one flow from another: ByUser or ByNamespace.",
+      description: "How flows are distinguished: ByUser or ByNamespace.",
       cell: ({ spec }) => spec.distinguisherMethod?.type ?? "<none>",
     },
     ageColumn,

@@ -91,25 +91,25 @@ export const priorityLevelConfigurationKind = defineKind<typeof PriorityLevelCon
     {
       name: "Type",
       type: "string",
-      description: "Exempt: served at once; Limited: a share of the server's seats.",
+      description: "Exempt: never queued. Limited: gets a share of the server's concurrency limit.",
       cell: ({ spec }) => spec.type,
     },
     {
       name: "NominalConcurrencyShares",
       type: "string",
-      description: "Its share of the server's seats, against those of the other levels.",
+      description: "The level's share of the server's concurrency limit, relative to other levels.",
       cell: ({ spec }) => spec.limited?.nominalConcurrencyShares ?? none,
     },
     {
       name: "Queues",
       type: "string",
-      description: "Over how many queues its flows are spread.",
+      description: "The number of queues.",
       cell: ({ spec }) => spec.limited?.limitResponse?.queuing?.queues ?? none,
     },
     {
       name: "HandSize",
       type: "string",
-      description: "Of how many queues a flow may use the shortest.",
+      description: "The number of queues from which a flow picks the shortest.",
       cell: ({ spec }) => spec.limited?.limitResponse?.queuing?.handSize ?? none,
     },
     {

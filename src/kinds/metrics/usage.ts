@@ -67,9 +67,9 @@ function columnsOf<T extends Looked>(usagesOf: (object: T) => readonly Usage[]) 
     cell,
   });
   return [
-    column("cpu", "quantity", "Processor time a second.", (object) => sumOf(usagesOf(object), "cpu")),
+    column("cpu", "quantity", "CPU time used per second.", (object) => sumOf(usagesOf(object), "cpu")),
     column("memory", "quantity", "Memory in use.", (object) => sumOf(usagesOf(object), "memory")),
-    column("Window", "duration", "Over how long the processor was looked at.", ({ window }) => window),
+    column("Window", "duration", "The interval over which CPU usage was measured.", ({ window }) => window),
   ];
 }
 

@@ -211,7 +211,7 @@ export const ingressKind = defineKind<typeof Ingress>({
     {
       name: "Class",
       type: "string",
-      description: "The IngressClass, which says who serves the Ingress.",
+      description: "The IngressClass, which selects the ingress controller.",
       cell: ({ spec }) => spec.ingressClassName ?? "<none>",
     },
     {
@@ -223,7 +223,7 @@ export const ingressKind = defineKind<typeof Ingress>({
     {
       name: "Address",
       type: "string",
-      description: "Where the load balancer answers.",
+      description: "The load balancer's addresses.",
       cell: ({ status }) =>
         [...new Set((status.loadBalancer?.ingress ?? []).map(({ ip, hostname }) => ip || hostname || ""))]
           .filter((address) => address !== "")

@@ -60,7 +60,7 @@ export const ingressClassKind = defineKind<typeof IngressClass>({
     {
       name: "Controller",
       type: "string",
-      description: "Who serves Ingresses of this class.",
+      description: "The controller that serves Ingresses of this class.",
       cell: ({ spec }) => spec.controller ?? "",
     },
     {

@@ -42,7 +42,7 @@ export const ipAddressKind = defineKind<typeof IPAddress>({
     {
       name: "ParentRef",
       type: "string",
-      description: "Whose address it is.",
+      description: "The object that the address is allocated to.",
       cell({ spec: { parentRef } }) {
         if (parentRef === undefined) return "<none>";
         const { group = "", resource, namespace = "", name } = parentRef;

@@ -73,7 +73,7 @@ export const serviceCidrKind = defineKind<typeof ServiceCIDR>({
     {
       name: "CIDRs",
       type: "string",
-      description: "The networks that Services have their addresses from.",
+      description: "The CIDRs from which Service IPs are allocated.",
       cell: ({ spec }) => (spec.cidrs ?? []).join(","),
     },
     ageColumn,

@@ -43,7 +43,7 @@ export const runtimeClassKind = defineKind<typeof RuntimeClass>({
     {
       name: "Handler",
       type: "string",
-      description: "What the node's container runtime calls it.",
+      description: "The name of the container runtime's handler.",
       cell: ({ handler }) => handler,
     },
     ageColumn,

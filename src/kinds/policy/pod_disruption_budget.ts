@@ -83,13 +83,13 @@ export const podDisruptionBudgetKind = defineKind<typeof PodDisruptionBudget>({
     {
       name: "Min Available",
       type: "string",
-      description: "How many pods must stay, or which part of them.",
+      description: "The minimum number or percentage of available pods.",
       cell: ({ spec }) => String(spec.minAvailable ?? "N/A"),
     },
     {
       name: "Max Unavailable",
       type: "string",
-      description: "How many pods may be away at once, or which part of them.",
+      description: "The maximum number or percentage of unavailable pods.",
       cell: ({ spec }) => String(spec.maxUnavailable ?? "N/A"),
     },
     {

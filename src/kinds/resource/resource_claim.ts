@@ -225,7 +225,7 @@ export const resourceClaimKind = defineKind<typeof ResourceClaim>({
     {
       name: "State",
       type: "string",
-      description: "Whether the claim has its devices, and whether somebody uses them.",
+      description: "Whether the claim is allocated, and whether it is reserved.",
       cell({ metadata: { deletionTimestamp }, status: { allocation, reservedFor = [] } }) {
         const states = deletionTimestamp === undefined ? [] : ["deleted"];
         if (allocation !== undefined) states.push("allocated", ...(reservedFor.length > 0 ? ["reserved"] : []));

@@ -28,10 +28,15 @@ export const resourceSliceKind = defineKind<typeof ResourceSlice>({
     {
       name: "Node",
       type: "string",
-      description: "The node that the devices are on, where they are on one.",
+      description: "The node that provides the devices, if any.",
       cell: ({ spec }) => spec.nodeName ?? "",
     },
-    { name: "Driver", type: "string", description: "Who serves the devices.", cell: ({ spec }) => spec.driver },
+    {
+      name: "Driver",
+      type: "string",
+      description: "The driver that provides the devices.",
+      cell: ({ spec }) => spec.driver,
+    },
     {
       name: "Pool",
       type: "string",

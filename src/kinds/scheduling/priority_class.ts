@@ -76,14 +76,14 @@ export const priorityClassKind = defineKind<typeof PriorityClass>({
     {
       name: "Global-Default",
       type: "boolean",
-      description: "Whether pods that name no class have this one.",
+      description: "Whether this is the default class for pods without a priorityClassName.",
       cell: ({ globalDefault }) => globalDefault ?? false,
     },
     ageColumn,
     {
       name: "PreemptionPolicy",
       type: "string",
-      description: "Whether such pods may push others from a node.",
+      description: "Whether pods of this class may preempt other pods.",
       cell: ({ preemptionPolicy }) => preemptionPolicy ?? "",
     },
   ],

@@ -107,7 +107,7 @@ export const csiDriverKind = defineKind<typeof CSIDriver>({
     {
       name: "StorageCapacity",
       type: "boolean",
-      description: "Whether pods wait for a node with enough room.",
+      description: "Whether the scheduler considers the driver's storage capacity.",
       cell: ({ spec }) => spec.storageCapacity ?? false,
     },
     {
@@ -119,13 +119,13 @@ export const csiDriverKind = defineKind<typeof CSIDriver>({
     {
       name: "RequiresRepublish",
       type: "boolean",
-      description: "Whether the driver is called again and again for a mounted volume.",
+      description: "Whether mounted volumes are republished periodically.",
       cell: ({ spec }) => spec.requiresRepublish ?? false,
     },
     {
       name: "Modes",
       type: "string",
-      description: "Volumes that outlive a pod, or that live as long as it.",
+      description: "The supported volume lifecycle modes: Persistent or Ephemeral.",
       cell: ({ spec }) => (spec.volumeLifecycleModes ?? []).join(",") || "<none>",
     },
     ageColumn,

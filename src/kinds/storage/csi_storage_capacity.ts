@@ -30,13 +30,13 @@ export const csiStorageCapacityKind = defineKind<typeof CSIStorageCapacity>({
     {
       name: "StorageClassName",
       type: "string",
-      description: "The StorageClass that the room is for.",
+      description: "The StorageClass that the capacity applies to.",
       cell: ({ storageClassName }) => storageClassName,
     },
     {
       name: "Capacity",
       type: "string",
-      description: "How much room there is.",
+      description: "The available capacity.",
       cell: ({ capacity }) => capacity ?? "",
     },
   ],

@@ -11,7 +11,7 @@ export class AccountKey {
   constructor(privateKeyPem: string) {
     this.#key = createPrivateKey(privateKeyPem);
     const { crv, kty, x, y } = createPublicKey(this.#key).export({ format: "jwk" });
-    if (crv !== "P-256" || !kty || !x || !y) throw new Error("the account's key is not one of ECDSA P-256");
+    if (crv !== "P-256" || !kty || !x || !y) throw new Error("the ACME account key is not an ECDSA P-256 key");
     this.#jwk = { crv, kty, x, y };
   }
 
