@@ -22,7 +22,7 @@ import {
 import { argumentsText, general, Unification } from "./unification.ts";
 import { Uint, type Value } from "./values.ts";
 
-/** A message that `Name{field: value}` makes. */
+/** A message type that `Name{field: value}` constructs. */
 export interface StructType {
   readonly type: Type;
   /** undefined where there is no such field. */

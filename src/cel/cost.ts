@@ -1,8 +1,8 @@
 import { costSize, ListValue, MapValue, type Value } from "./values.ts";
 
 /**
- * Kubernetes' cost of expressions (cel-go's model): one unit is about 50 ns. An estimate says what the worst input would
- * cost, given how large each value may get; rules of CustomResourceDefinitions are refused by it.
+ * Kubernetes' cost model for expressions, from cel-go. One unit is about 50 ns. An estimate is the cost of the worst
+ * input, given the maximum size of each value. CRD rules are rejected if their estimate is too high.
  */
 export interface Range {
   readonly min: number;

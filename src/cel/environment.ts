@@ -20,7 +20,7 @@ import { SyntaxProblem } from "./syntax.ts";
 import type { Type } from "./types.ts";
 import { noSuchOverload, type Value } from "./values.ts";
 
-/** What one expression may cost; about a tenth of a second. */
+/** The cost limit of one expression; about a tenth of a second. */
 export const maxCallCost = 1_000_000;
 /** What all rules together may cost for one object, or all validations of a policy for one request; about a second. */
 export const maxRequestCost = 10_000_000;

@@ -5,8 +5,8 @@ import { optionalValue, type Type } from "./types.ts";
 import { Uint } from "./values.ts";
 
 /**
- * How large the value at a path of the input may get, by its schema: ["self", "spec", "names", "@items"]. "@keys",
- * "@values" and "@indices" name a map's and a list's others.
+ * Returns the size range that the schema allows for the value at a path, such as ["self", "spec", "names", "@items"].
+ * "@keys", "@values" and "@indices" refer to the other parts of maps and lists.
  */
 export type Sizes = (path: readonly string[]) => SizeEstimate | undefined;
 

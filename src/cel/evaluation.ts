@@ -1,7 +1,7 @@
 import type { AccessDecision, CheckLedger, Run } from "./functions.ts";
 import type { Value } from "./values.ts";
 
-/** Thrown through an evaluation that has cost too much; nothing in the expression can catch it. */
+/** Thrown when an evaluation exceeds its cost limit. The expression cannot catch it. */
 export class CostExceeded extends Error {
   override readonly name = "CostExceeded";
   constructor() {

@@ -15,7 +15,7 @@ import {
   type Value,
 } from "./values.ts";
 
-/** One signature of a function, with what it does and costs. */
+/** One overload of a function, with its implementation and cost. */
 export interface Overload {
   readonly name: string;
   /** Called as `target.name(...)`; the target is the first of `params`. */

@@ -16,8 +16,8 @@ import {
 } from "./values.ts";
 
 /**
- * JSON as CEL sees it, by its declared type; without one (`dyn`) whole numbers are ints. Lists and objects are views: they
- * convert what is asked for, when it is asked for, and never change what they look at.
+ * Converts JSON to a CEL value of the declared type. With `dyn`, integers become ints. Lists and objects are lazy views
+ * that never modify the underlying data.
  */
 export function fromJson(data: unknown, type: Type = dyn): Value {
   if (data === null || data === undefined) return null;

@@ -11,7 +11,7 @@ const call = (text: string, at: number, ...args: Expr[]): Expr => ({
 });
 const list = (at: number, ...items: Expr[]): Expr => ({ op: "list", at, items, optional: new Set() });
 
-/** A call that is a macro, expanded; any other comes back as it is. Throws SyntaxProblem. */
+/** Expands a macro call, and returns any other call unchanged. Throws SyntaxProblem. */
 export function expand(written: Call): Expr {
   const { target, args, at } = written;
   const [first, second, third, fourth] = args;

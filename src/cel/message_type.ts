@@ -14,7 +14,10 @@ import {
   timestamp,
 } from "./types.ts";
 
-/** A kind's descriptors as a type, for finding mistakes in what is said of its objects. Made field by field, when one is asked for. */
+/**
+ * Converts a kind's descriptors to a CEL type, for type-checking expressions about its objects. Fields are converted
+ * lazily.
+ */
 export function messageType(message: Message): Type {
   const fields = new Map<string, ObjectField>();
   for (const [name, field] of Object.entries(message.fields)) {

@@ -7,7 +7,7 @@ export const intOf = (value: bigint): bigint | CelError => (fitsInt(value) ? val
 export const uintOf = (value: bigint): Uint | CelError =>
   value < 0n || value > maxUint ? uintOverflow : new Uint(value);
 
-/** strconv.ParseFloat, less its hexadecimal form; undefined for what is no number. */
+/** Go's strconv.ParseFloat without the hexadecimal form. Returns undefined if the text is not a number. */
 export function parseDouble(text: string): number | undefined {
   if (/^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?$/.test(text)) {
     const value = Number(text);

@@ -2,7 +2,7 @@ import { beyondInt, type Token, tokens } from "./lexer.ts";
 import { expand } from "./macros.ts";
 import { children, type Expr, type MapEntry, type Struct, SyntaxProblem } from "./syntax.ts";
 
-/** Code points, and levels of nesting: cel-go's numbers. */
+/** The limits on length (in code points) and nesting depth, as in cel-go. */
 const maxLength = 100_000;
 const maxDepth = 250;
 

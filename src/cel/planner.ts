@@ -20,7 +20,7 @@ import {
   type Value,
 } from "./values.ts";
 
-/** An expression turned into one function; an error is a value that it returns. */
+/** An expression compiled to one function. Errors are returned as values. */
 export type Step = (run: Evaluation) => Value;
 
 export function plan(checked: Checked): Step {

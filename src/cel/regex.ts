@@ -4,8 +4,8 @@ import { Library } from "./functions.ts";
 import { CelError, type Meter, PlainList } from "./values.ts";
 
 /**
- * RE2's patterns: matching takes time in proportion to the text, whatever the pattern, where JavaScript's own may take for
- * ever. Compiled ones are kept, the most recent last.
+ * A cache of compiled RE2 patterns, most recently used last. RE2 matches in time linear in the input for any pattern,
+ * whereas JavaScript's engine can take exponential time.
  */
 const compiled = new Map<string, RE2JS>();
 const kept = 200;

@@ -18,7 +18,7 @@ import {
   valuesOf,
 } from "./schema_type.ts";
 
-/** What a rule may cost at most for an object of any allowed size, and what all rules of a version may cost together. */
+/** The cost limits for one rule on an object of the maximum size, and for all rules of a version together. */
 const maxRuleCost = 10_000_000;
 const maxSchemaCost = 100_000_000;
 const reasons = ["FieldValueDuplicate", "FieldValueForbidden", "FieldValueInvalid", "FieldValueRequired"];

@@ -7,11 +7,11 @@ import { itemsOf, type RuleSchema, type SchemaRule, type SchemaType, schemaType,
 import { Optional, type Value } from "./values.ts";
 
 /**
- * x-kubernetes-validations: rules that a CustomResourceDefinition's schema puts on objects.
+ * x-kubernetes-validations: the rules that a CRD's schema imposes on objects.
  *
- * When a definition is written, `ruleProblems(schema, path)` (schema_rule_check.ts) says what is wrong with its rules. When it is
- * served, `compileRules(schema)` once for each version; then `rules.validate(object, old)` for each write, after defaults and the
- * schema's other validation passed. All of it is synchronous and bounded.
+ * When a CRD is written, `ruleProblems(schema, path)` (schema_rule_check.ts) validates its rules. When it is served,
+ * call `compileRules(schema)` once for each version. Then call `rules.validate(object, old)` for each write, after
+ * defaulting and after the schema's other validation has passed. All of these are synchronous and take bounded time.
  */
 export interface SchemaRules {
   /**

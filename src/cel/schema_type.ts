@@ -2,7 +2,7 @@ import type { SizeEstimate } from "./cost.ts";
 import type { Sizes } from "./estimate.ts";
 import { bool, bytes, double, duration, dyn, int, type ObjectField, string, type Type, timestamp } from "./types.ts";
 
-/** As much of a structural schema (JSONSchemaProps) as expressions see. */
+/** The part of a structural schema (JSONSchemaProps) that is relevant to expressions. */
 export interface RuleSchema {
   readonly type?: string;
   readonly format?: string;

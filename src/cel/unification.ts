@@ -1,8 +1,8 @@
 import { dyn, type Type, typeText } from "./types.ts";
 
 /**
- * What the parameters of signatures stand for, found by matching: in `[1].indexOf(x)`, A of `list(A).indexOf(A)` is int.
- * Each call of a function gets parameters of its own.
+ * Infers the type parameters of signatures by matching. In `[1].indexOf(x)`, the A of `list(A).indexOf(A)` is int. Each
+ * function call gets fresh parameters.
  */
 export class Unification {
   readonly #bound = new Map<string, Type>();

@@ -1,6 +1,6 @@
 /**
- * CEL's values. int is a bigint and double a number, so that nothing is lost; lists and maps are views, often of JSON that
- * belongs to somebody else and is never copied or changed.
+ * CEL values. An int is a bigint and a double is a number, so no precision is lost. Lists and maps are views, often of
+ * the caller's JSON, which is never copied or modified.
  */
 export type Value =
   | null

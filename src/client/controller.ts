@@ -5,7 +5,7 @@ import type { ControllerMeters } from "./controller_meters.ts";
 import type { WorkQueue } from "./workqueue.ts";
 
 export interface ReconcileResult {
-  /** Look at the key again after this time, though nothing went wrong. */
+  /** Reconcile the key again after this delay, even though there was no error. */
   readonly requeueAfterMs?: number | undefined;
 }
 

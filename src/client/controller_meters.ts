@@ -1,4 +1,4 @@
-/** How much work controllers have, for Prometheus, under the names that Kubernetes has for its queues. */
+/** Prometheus metrics for the controllers' work queues, with the names that Kubernetes uses. */
 import type { Clock } from "../env/clock.ts";
 import type { Family } from "../env/exposition.ts";
 import { Counter, Histogram } from "../env/meters.ts";

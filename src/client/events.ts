@@ -10,7 +10,7 @@ export interface EventOptions {
   readonly client: Client;
   readonly clock: Clock;
   readonly log: Log;
-  /** Who reports: "default-scheduler", "kubelet", "deployment-controller". */
+  /** The reporting component: "default-scheduler", "kubelet", "deployment-controller". */
   readonly component: string;
   /** The node, for a kubelet. */
   readonly host?: string;

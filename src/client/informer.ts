@@ -7,14 +7,15 @@ import type { Client, SelectOptions } from "./client.ts";
 import { type AnyObserved, anyObserved, keyOf } from "./object.ts";
 
 /**
- * A cache of one kind that follows the server. What a consumer may assume:
- * - The cache is some state that the server had; it lags, and skips states in between, but never goes back in time.
- * - Handlers are called one after the other, after the cache holds the change. Each object's events come in order.
- *   After a gap (the server forgot the history) the differences come as add, update and delete; a `delete` then carries the
- *   last state that was known.
- * - `synced` resolves when the first whole list is in the cache and its `add`s have been delivered.
- * - Objects are shared: read them, never change them.
- * A consumer may not assume that it sees its own writes, nor an order between informers of different kinds.
+ * A cache of one kind, kept up to date by list and watch. It guarantees:
+ * - The cache holds a state that the server once had. It lags and may skip states, but never goes back in time.
+ * - Handlers are called one at a time, after the cache has been updated. Each object's events arrive in order. If the
+ *   server has compacted the history, the differences are delivered as add, update and delete; a `delete` then carries
+ *   the last known state.
+ * - `synced` resolves when the first complete list is in the cache and its `add` events have been delivered.
+ *
+ * Objects are shared, so never modify them. A consumer may not see its own writes yet, and informers of different kinds
+ * are not ordered relative to each other.
  */
 export class Informer<T extends KubeObject> {
   readonly kind: Kind<T>;

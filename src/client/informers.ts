@@ -3,8 +3,8 @@ import type { Kind, KubeObject } from "../kinds/kind.ts";
 import { Informer, type InformerOptions } from "./informer.ts";
 
 /**
- * One informer a kind, shared by all who ask. What a consumer may assume: `of` the same kind gives the same informer; one that is
- * asked for after `start` starts at once; all of them end with the signal given to `start`.
+ * One shared informer per kind. `of` returns the same informer for the same kind. An informer that is requested after
+ * `start` starts immediately. All informers stop when the signal passed to `start` is aborted.
  */
 export class Informers {
   readonly #options: InformerOptions;

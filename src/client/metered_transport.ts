@@ -1,4 +1,4 @@
-/** Requests of this process's own parts, counted as client-go counts them. */
+/** Metrics for the API requests of this process's components, counted as client-go counts them. */
 import type { Clock } from "../env/clock.ts";
 import type { Family } from "../env/exposition.ts";
 import { Counter, Histogram } from "../env/meters.ts";

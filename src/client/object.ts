@@ -1,6 +1,6 @@
 import type { KubeObject, Observed } from "../kinds/kind.ts";
 
-/** What every object from the API has, whatever its kind. */
+/** The fields that every API object has, whatever its kind. */
 export type AnyObserved = Observed<KubeObject>;
 
 /**

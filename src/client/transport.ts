@@ -1,7 +1,7 @@
 /**
- * What a client needs of a server, declared by the consumer. In process it is the API server's own registry, identity,
- * admission and authorization included, without serialising;
- * over the wire it is HTTPS (http_transport.ts).
+ * The interface between a client and the API server. In process, it calls the server's registry directly, with
+ * authentication, authorization and admission but without serialization. Over the network it is HTTPS
+ * (http_transport.ts).
  */
 export interface Transport {
   /**

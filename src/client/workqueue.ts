@@ -1,6 +1,6 @@
 import type { Clock, Timer } from "../env/clock.ts";
 
-/** Told of each key on its way. */
+/** Is notified as each key moves through the queue. */
 export interface QueueObserver {
   added(key: string): void;
   taken(key: string): void;

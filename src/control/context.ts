@@ -6,7 +6,7 @@ import type { Clock } from "../env/clock.ts";
 import type { Log } from "../env/log.ts";
 import type { Random } from "../env/random.ts";
 
-/** What every controller is given. The informers are shared by all of them. */
+/** The dependencies that every controller receives. All controllers share the informers. */
 export interface ControlContext {
   readonly client: Client;
   readonly informers: Informers;

@@ -57,7 +57,7 @@ export interface ControllersOptions {
   readonly random: Random;
   readonly log: Log;
   readonly meters?: ControllerMeters;
-  /** "10.42.0.0/16": nodes get a /24 of it each. */
+  /** The pod network, such as "10.42.0.0/16". Each node gets a /24 of it. */
   readonly clusterCidr: string;
   /** "10.43.0.10": the Service kube-dns has this address. Absent: there is none. */
   readonly clusterDns?: string | undefined;

@@ -9,7 +9,7 @@ export interface OwnerEvents<Owner extends KubeObject, Owned extends KubeObject>
   readonly kind: Kind<Owner>;
   readonly owners: Informer<Owner>;
   readonly owned: Informer<Owned>;
-  /** Whether the owner would take an object that nobody manages. */
+  /** Whether the owner would adopt an object that has no controller. */
   mayAdopt(owner: Observed<Owner>, object: Observed<Owned>): boolean;
   /** Changes of what it owns wait so long for further ones. Absent: they do not. */
   readonly batchMs?: number;

@@ -3,9 +3,9 @@ import { type AnyObserved, anyObserved } from "../client/object.ts";
 import type { KubeObject } from "../kinds/kind.ts";
 
 /**
- * What a controller did and its cache does not show yet, so that it does not do it twice (Kubernetes calls them
- * expectations). Exact instead of counted: an object created counts as seen when the cache holds it or stands at a later
- * version, one deleted when the cache shows its deletion. Nothing here needs a time-out.
+ * Tracks a controller's writes that its cache does not show yet, so that it does not repeat them. Kubernetes calls
+ * these expectations. They are tracked per object rather than counted: a create is observed when the cache holds the
+ * object or has reached a later resourceVersion, and a delete when the cache shows it. No timeout is needed.
  */
 export class Pending<T extends KubeObject> {
   readonly #informer: Informer<T>;

@@ -13,7 +13,7 @@ import { controllerReference } from "./ownership.ts";
 import type { Pending } from "./pending.ts";
 import type { ObservedPod } from "./pod_state.ts";
 
-/** Beyond it the API server cuts a name that it generates. */
+/** The API server truncates generated names to this length. */
 const longestName = 63;
 
 /**

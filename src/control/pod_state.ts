@@ -13,7 +13,7 @@ export function isPodReady(pod: ObservedPod): boolean {
   return podCondition(pod, "Ready")?.status === "True";
 }
 
-/** It has ended for good. */
+/** Whether the pod has terminated and will not run again. */
 export function isPodTerminal(pod: ObservedPod): boolean {
   return pod.status.phase === "Succeeded" || pod.status.phase === "Failed";
 }

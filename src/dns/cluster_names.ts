@@ -1,6 +1,6 @@
 /**
- * What has a name in the cluster, in the compact form that the data plane keeps. Pure: Services, EndpointSlices and namespaces in, names
- * out, the same for the same input.
+ * Computes the cluster's DNS records from Services, EndpointSlices and namespaces, in the compact form that the data
+ * plane stores. Pure and deterministic.
  */
 import type { Namespace } from "../kinds/core/namespace.ts";
 import type { Service } from "../kinds/core/service.ts";

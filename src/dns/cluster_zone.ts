@@ -4,7 +4,7 @@ import { isInZone } from "./domain_name.ts";
 import { type Reply, type ResourceRecord, recordType, responseCode, typeCode } from "./message.ts";
 import { addressOfReverse } from "./reverse_name.ts";
 
-/** Short, because pods come and go: whoever keeps an answer for so long is not led astray for longer. */
+/** The TTL is short because pods change often. It bounds how long a client can use a stale answer. */
 const ttl = 5;
 /** The version of Kubernetes' DNS specification that is kept. */
 const schemaVersion = "1.1.0";

@@ -1,7 +1,10 @@
 import { ipFamily } from "../kinds/ip.ts";
 import type { ServerAddress } from "./forwarder.ts";
 
-/** "192.0.2.53", "192.0.2.53:5353", "[2001:db8::53]:53" or "dns://..." as an address with a port; undefined: none of them. */
+/**
+ * Normalizes "192.0.2.53", "192.0.2.53:5353", "[2001:db8::53]:53" or "dns://..." to an address with a port. Returns
+ * undefined for anything else.
+ */
 export function forwardedServer(text: string): ServerAddress | undefined {
   const plain = text.replace(/^dns:\/\//, "");
   if (ipFamily(plain) !== undefined) return `${plain}:53`;

@@ -1,6 +1,6 @@
 /**
- * DNS messages in bytes (RFC 1035; RFC 6891 for EDNS): reads what clients ask, writes what they are told. Only what a server for the
- * IN class needs; the data plane does nothing else as often, so there is no object for what nobody looks at.
+ * The DNS wire format (RFC 1035; RFC 6891 for EDNS): parses queries and writes responses. It covers only what a server
+ * for the IN class needs. This is the data plane's hottest path, so unused parts of a message are not decoded.
  */
 import { ipFamily, parseIp } from "../kinds/ip.ts";
 import { labelsOf, maxNameBytes } from "./domain_name.ts";

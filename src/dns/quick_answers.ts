@@ -3,7 +3,7 @@ import { at, headerBytes, recordType, uint16 } from "./message.ts";
 interface Answer {
   readonly query: Uint8Array;
   readonly reply: Uint8Array;
-  /** Of equal addresses, which take turns in the first place: where they begin, how long each is, where they end. */
+  /** The address records that are rotated round robin: their start offset, the length of each, and their end offset. */
   readonly turn: { readonly start: number; readonly size: number; readonly end: number } | undefined;
   readonly untilMs: number;
 }

@@ -1,6 +1,6 @@
 import type { UpstreamReply } from "./upstream_reply.ts";
 
-/** Nobody wants an address of last week, whatever its owner says of it. */
+/** The maximum time to cache a response, whatever its TTL. */
 const longestSeconds = 86_400;
 /** A response over TCP can have 64 KiB, so the number of entries is not enough of a limit. */
 const maxBytes = 2 << 20;

@@ -23,7 +23,7 @@ import { decodeUpstreamReply, type UpstreamReply, writeForwarded } from "./upstr
 export interface ResolverOptions {
   readonly clock: Clock;
   readonly forwarder: Forwarder;
-  /** The machine's own servers, as they are now. */
+  /** Returns the host's current DNS servers. */
   readonly servers: () => readonly ServerAddress[];
 }
 

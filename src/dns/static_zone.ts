@@ -4,7 +4,7 @@ import type { ServerAddress } from "./forwarder.ts";
 import { type Reply, type ResourceRecord, responseCode, typeCode } from "./message.ts";
 import { reverseName } from "./reverse_name.ts";
 
-/** These change when people change them: soon enough for who tries it out. */
+/** These records change only when a user edits them. The TTL is short enough for testing an edit. */
 const ttl = 30;
 
 /** Configured host entries and forwarded zones. */

@@ -1,6 +1,6 @@
 /**
- * What another server answered, kept as its bytes: nothing of it is understood but where records end and how long they hold, so that types that came
- * into the world after us pass too.
+ * An upstream server's response, kept as bytes. Only record boundaries and TTLs are parsed, so unknown record types
+ * pass through.
  */
 import {
   at,

@@ -1,6 +1,7 @@
 /**
- * A controller that is aborted with `signal` at the latest. For what lasts, in place of `AbortSignal.any`: on Bun such a signal keeps all
- * that listens to it in memory until it is aborted, which a simulated process that was killed never does.
+ * Returns a controller that is also aborted when `signal` is. Use it instead of `AbortSignal.any` for long-lived
+ * signals. On Bun, such a signal retains all its listeners until it is aborted, which never happens in a simulated
+ * process that was killed.
  */
 export function abortedWith(signal: AbortSignal): AbortController {
   const own = new AbortController();

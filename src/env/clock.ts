@@ -1,4 +1,4 @@
-/** A timer that was asked for; cancelling one that has fired is harmless. */
+/** A scheduled timer. Cancelling a timer that has already fired does nothing. */
 export interface Timer {
   cancel(): void;
 }

@@ -1,4 +1,4 @@
-/** A program that shows how files differ, as an effect, for the command line. */
+/** An external diff tool as an effect, for the CLI. */
 export interface Comparer {
   /**
    * Writes two folders of files, runs `command` (a line for the shell, to which both folders' paths are added) with our standard output, and

@@ -1,7 +1,8 @@
 /**
- * The disk as an effect. Paths are absolute. Every failure is a DiskError that keeps the operating system's code
- * (ENOENT, EEXIST, ENOSPC, EIO ...) and its cause. What is written is durable only after sync() of the file and, for a
- * name that is new, renamed or removed, syncDirectory() of its folder: the simulated disk loses or tears the rest.
+ * The disk as an effect. Paths are absolute. Every failure is a DiskError with the operating system's error code
+ * (ENOENT, EEXIST, ENOSPC, EIO ...) and its cause. Written data is durable only after the file's sync(). A created,
+ * renamed or removed name is durable only after syncDirectory() of its directory. The simulated disk loses or tears
+ * everything else.
  */
 export interface Disk {
   /** Opens for reading and writing. `create: "new"` fails with EEXIST, `true` creates when absent (mode 0600). */

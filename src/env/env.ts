@@ -7,7 +7,9 @@ import type { PeerLink } from "./peer_link.ts";
 import type { Pki } from "./pki.ts";
 import type { Random } from "./random.ts";
 
-/** Every effect that the control plane may have. env/real makes the true one, sim/ the simulated one. */
+/**
+ * All effects that the control plane may use. env/real provides the real implementation, and sim/ the simulated one.
+ */
 export interface Env {
   readonly clock: Clock;
   readonly random: Random;

@@ -1,4 +1,4 @@
-/** Who is on the other end of a connection, as far as the transport can tell. */
+/** The client's identity, as far as the transport knows it. */
 export interface Peer {
   readonly address: string;
   /** Subject of a client certificate that OUR authority signed; absent otherwise. Never an unverified one. */

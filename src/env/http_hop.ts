@@ -1,4 +1,4 @@
-/** What proxies need, whoever they stand between: pure. */
+/** Hop-by-hop handling that all HTTP proxies share. Pure. */
 import type { RawConnection } from "./http.ts";
 
 /** Of one connection only (RFC 9110, 7.6.1). */

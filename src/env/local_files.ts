@@ -1,6 +1,9 @@
 import type { TarHeader } from "./tar.ts";
 
-/** A person's own files as an effect, for the command line's cp: with modes, folders and links, and never the whole of one in memory. */
+/**
+ * The user's local files as an effect, for `wherry cp`. Supports modes, directories and links, and streams file
+ * contents instead of holding them in memory.
+ */
 export interface LocalFiles {
   /** What is there; a symlink is what it leads to. */
   kindOf(path: string): Promise<"file" | "directory" | undefined>;

@@ -1,4 +1,4 @@
-/** What a person would look at on a machine on which something is wrong, as an effect. */
+/** Diagnostic information about the host, as an effect. */
 export interface MachineInspector {
   inspect(where: {
     /** Of the node, whether or not it runs. */

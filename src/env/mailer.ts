@@ -1,5 +1,5 @@
 export interface Mail {
-  /** "smtp://mail.example.com:587", which begins in the clear, or "smtps://mail.example.com:465". */
+  /** "smtp://mail.example.com:587", which starts unencrypted, or "smtps://mail.example.com:465". */
   readonly server: string;
   readonly from: string;
   readonly to: readonly string[];

@@ -1,4 +1,4 @@
-/** What a program counts while it works, for Prometheus. */
+/** Counters and histograms for Prometheus. */
 import type { Family, Labels, Sample } from "./exposition.ts";
 
 interface About {

@@ -1,6 +1,6 @@
 import type { KeyPair } from "./pki.ts";
 
-/** What a link says to who calls and is not admitted. */
+/** The reason sent to a peer that connects but is not admitted. */
 export const notAdmitted = "not admitted";
 /** Longest frame; a snapshot travels in chunks far below it. */
 export const maxFrameBytes = 8 << 20;

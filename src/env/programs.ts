@@ -1,4 +1,4 @@
-/** Other programs as an effect, for commands that work through them: docker, ssh. */
+/** External commands as an effect, for CLI commands that run docker or ssh. */
 export interface Programs {
   /** What asks for a password asks the terminal itself. */
   start(program: string, args: readonly string[], input?: AsyncIterable<Uint8Array>): RunningProgram;

@@ -1,4 +1,4 @@
-/** Tar archives in POSIX' ustar form with GNU's long names, which every tar reads and writes. */
+/** Tar archives in the POSIX ustar format with GNU long names, which every tar implementation supports. */
 
 export interface TarHeader {
   readonly path: string;

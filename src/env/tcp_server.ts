@@ -1,6 +1,6 @@
 import type { RawConnection } from "./http.ts";
 
-/** Plain TCP on this machine, for the command line's port-forward. */
+/** A plain TCP listener on this host, for `wherry port-forward`. */
 export interface TcpServer {
   /** Port 0 picks a free one. Rejects with the operating system's reason: "listen tcp 127.0.0.1:80: EACCES". */
   listen(

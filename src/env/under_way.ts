@@ -1,7 +1,8 @@
 /**
- * What is under way, by numbers of which a new one is as a rule the highest. It stands where a Map would be given and relieved of something thousands of times a second:
- * JavaScriptCore's Maps and Sets hold on to what went through them until the next full collection of garbage, and so to all that a request
- * has made. Collections in between then free next to nothing, and take longer each time.
+ * A map of in-flight operations, keyed by numbers that usually increase. Use it instead of a Map that has thousands of
+ * insertions and deletions per second. JavaScriptCore's Map and Set retain deleted entries, and thus everything that a
+ * request allocated, until the next full garbage collection. Minor collections then free almost nothing and get slower
+ * each time.
  */
 export class UnderWay<Item> {
   #numbers: number[] = [];

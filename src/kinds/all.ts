@@ -68,7 +68,7 @@ import { storageClassKind } from "./storage/storage_class.ts";
 import { volumeAttachmentKind } from "./storage/volume_attachment.ts";
 import { volumeAttributesClassKind } from "./storage/volume_attributes_class.ts";
 
-/** Every kind that the server serves. A new kind is its file and its line here. */
+/** All kinds that the server serves. To add a kind, create its file and list it here. */
 export const allKinds: readonly AnyKind[] = [
   podKind,
   nodeKind,

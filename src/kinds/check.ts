@@ -7,7 +7,7 @@ import { fieldType, type Infer, type Message, type Type } from "./schema.ts";
 import { badRequest } from "./status_error.ts";
 import { canonicalMicroTime, canonicalTime, durationMs, TimeError } from "./timestamp.ts";
 
-/** The value does not fit; `message` is what follows "cannot be handled as a Pod: ". */
+/** A value has the wrong type. `message` is the text that follows "cannot be handled as a Pod: ". */
 export class TypeMismatch extends Error {
   override readonly name = "TypeMismatch";
 }

@@ -16,7 +16,7 @@ export const ageColumn: Column<KubeObject> = {
   cell: (object, nowMs) => ageOf(object.metadata.creationTimestamp, nowMs),
 };
 
-/** For kinds that have no columns of their own. */
+/** The column for kinds that define no columns. */
 export const creationColumn: Column<KubeObject> = {
   name: "Created At",
   type: "date",

@@ -8,7 +8,7 @@ const reason = "[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?";
 const longestReason = 1024;
 const longestMessage = 32 * 1024;
 
-/** metav1.Condition, where a kind's rules ask for it: types are names, each once; a reason is one word. */
+/** Validates metav1.Condition lists: each type is a unique name, and each reason is one word. */
 export function validateConditions(conditions: readonly DeepReadonly<Condition>[], path: string): Errors {
   const errors: Errors = [];
   const types = new Set<string>();

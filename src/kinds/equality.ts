@@ -1,6 +1,6 @@
 /**
- * Equality of JSON as Kubernetes means it: what is absent, null or empty (list or map) is the same. Strings, numbers and
- * booleans are compared as they are; quantities and times are canonical already.
+ * Semantic equality of JSON, as in Kubernetes: absent, null and empty (list or map) are equal. Strings, numbers and
+ * booleans are compared directly, because quantities and times are already canonical.
  */
 export function sameValue(a: unknown, b: unknown): boolean {
   return a === b || firstDifference(a, b, "") === undefined;

@@ -1,8 +1,8 @@
 import type { Field, Message, Type } from "./schema.ts";
 
 /**
- * What Kubernetes' messages call a field's type: they show the names of Go types, and users search the web for them.
- * Strings that have a type of their own in Go are listed; everything else follows from the descriptor.
+ * The Go type names that Kubernetes' error messages show, and that users search for. String fields with a named Go type
+ * are listed here. All other names are derived from the descriptor.
  */
 const named: Readonly<Record<string, string>> = {
   "ObjectMeta.uid": "types.UID",

@@ -2,8 +2,8 @@ import { doubleText } from "./go_number.ts";
 import { numberOf } from "./yaml_numbers.ts";
 
 /**
- * YAML as kubectl writes it, byte for byte: go-yaml's order of keys, its choice among plain, quoted and literal text, and its folding of long
- * lines. Tried by comparison with kubectl 1.35.
+ * Writes YAML byte for byte as kubectl does: go-yaml's key order, its choice between plain, quoted and literal strings,
+ * and its folding of long lines. Verified against kubectl 1.35.
  */
 export function goYaml(value: unknown): string {
   const writer = new Writer();

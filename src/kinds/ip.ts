@@ -1,4 +1,7 @@
-/** IP addresses and networks as text. Octets with leading zeros are refused: programs disagree on what they mean. */
+/**
+ * Parses and formats IP addresses and CIDRs. Octets with leading zeros are rejected, because parsers disagree on their
+ * meaning.
+ */
 export type IpFamily = "IPv4" | "IPv6";
 
 export function ipFamily(text: string): IpFamily | undefined {

@@ -1,4 +1,7 @@
-/** JSON objects whose fields are not known: copies, comparisons, and names such as `__proto__` that a client may give to a field. */
+/**
+ * Copies and compares JSON objects with unknown fields. Safe for field names such as `__proto__`, which a client may
+ * send.
+ */
 import { stringifyJson } from "./json_text.ts";
 
 /** A JSON object whose fields are not known. */

@@ -1,7 +1,8 @@
 /**
- * JSON whose integers stay what they are. JSON.parse makes a double of every number, which is exact up to 2^53: a custom resource's id, or its
- * time in nanoseconds, would come back as another one. Beyond that, as far as Go's int64 reaches, they are bigints here, which `stringifyJson`
- * writes as they were. JSON.stringify throws on them: what may hold a value that somebody sent is written by `stringifyJson`.
+ * JSON with exact integers. JSON.parse turns every number into a double, which is exact only up to 2^53, so an ID or a
+ * nanosecond timestamp in a custom resource would change. Larger integers within Go's int64 range are parsed as
+ * bigints, which `stringifyJson` writes back unchanged. JSON.stringify throws on a bigint, so use `stringifyJson` for
+ * any value that may come from a client.
  */
 
 // What the language has since 2025, and the compiler's library does not say yet.

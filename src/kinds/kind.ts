@@ -4,7 +4,7 @@ import type { NameRule } from "./names.ts";
 import type { DeepReadonly, Infer, Message } from "./schema.ts";
 import type { FieldError } from "./status_error.ts";
 
-/** What every stored object has. */
+/** The fields that every stored object has. */
 export interface KubeObject {
   apiVersion?: string | undefined;
   kind?: string | undefined;

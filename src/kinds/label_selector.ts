@@ -4,7 +4,7 @@ import type { DeepReadonly } from "./schema.ts";
 
 type Labels = Readonly<Record<string, string>> | undefined;
 
-/** One term of a selector. "in" with one value and "=" are different texts for the same thing. */
+/** One term of a selector. "in" with one value is equivalent to "=". */
 export interface LabelRequirement {
   readonly key: string;
   readonly operator: "=" | "==" | "!=" | "in" | "notin" | "exists" | "!" | ">" | "<";

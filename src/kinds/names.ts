@@ -1,8 +1,8 @@
 import { strictIpProblems } from "./ip.ts";
 
 /**
- * What names may be. Each function returns the texts of what is wrong, none when the value is right; the texts are
- * Kubernetes' own, because users know them and search for them.
+ * Validates a name. Each function returns the error messages, or none if the value is valid. The messages match
+ * Kubernetes, because users know them and search for them.
  */
 export type NameCheck = (value: string) => string[];
 

@@ -1,6 +1,7 @@
 /**
- * What only Go's types tell of Kubernetes 1.35: a typed client puts every field that is no pointer on the wire, also an empty one, and its
- * JSON would leave that out; behind a pointer, 0, false and "" say something. `scripts/wire_facts` prints these tables from k8s.io/client-go.
+ * Which zero values Kubernetes 1.35 omits; only its Go types record this. A typed client sends every non-pointer field,
+ * even if it is empty, whereas its JSON would omit the field. In a pointer field, 0, false and "" are meaningful.
+ * `scripts/wire_facts` generates these tables from k8s.io/client-go.
  */
 
 /** Optional numbers and booleans that are no pointers. */

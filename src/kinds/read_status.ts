@@ -4,7 +4,7 @@ import { type StatusDetails, StatusError } from "./status_error.ts";
 const text = z.string().optional().catch(undefined);
 const number = z.number().optional().catch(undefined);
 
-/** A Status as whoever answers writes it; what has another form counts as absent. */
+/** A Status response from any server. A field of an unexpected type is treated as absent. */
 const StatusBody = z.object({
   kind: text,
   status: text,

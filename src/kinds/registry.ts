@@ -2,8 +2,8 @@ import { type AnyKind, isStoredVersion } from "./kind.ts";
 import { qualifiedResource } from "./status_error.ts";
 
 /**
- * Finds kinds by what a URL, an object or a person says. The built-in kinds are always there; those of custom resources come and go with their
- * definitions (`setCustom`). A built-in kind is found as fast as if there were no others.
+ * Looks up kinds by URL, by object, or by a name that a user types. Built-in kinds are always present. Custom kinds are
+ * added and removed with their CRDs (`setCustom`), and do not slow down lookups of built-in kinds.
  */
 export class KindRegistry {
   readonly #builtIn: readonly AnyKind[];

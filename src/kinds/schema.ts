@@ -1,7 +1,7 @@
 /**
- * What a field is: its JSON type, its protobuf number and how patches merge it. Descriptors are compact on purpose
- * (735 definitions as zod objects were measured at 24 to 44 MB) and everything else is derived from them: validation
- * of types and unknown fields, protobuf decoding, strategic merge, field ownership, OpenAPI, TypeScript types.
+ * Field descriptors: a field's JSON type, protobuf number and patch strategy. They are deliberately compact; the 735
+ * definitions took 24 to 44 MB as zod objects. Everything else is derived from them: validation of types and unknown
+ * fields, protobuf decoding, strategic merge, field ownership, OpenAPI and TypeScript types.
  */
 export type ScalarName =
   | "string"

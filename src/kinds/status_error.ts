@@ -1,7 +1,10 @@
 import { stringifyJson } from "./json_text.ts";
 import type { Status } from "./meta.ts";
 
-/** Why a field is refused; the words and forms are Kubernetes' (apimachinery field.Error), clients show them verbatim. */
+/**
+ * Why a field is rejected. The wording and format match Kubernetes (apimachinery field.Error), because clients show
+ * them verbatim.
+ */
 export interface FieldError {
   readonly reason:
     | "FieldValueRequired"

@@ -22,7 +22,7 @@ import {
   tooLongValue,
 } from "./status_error.ts";
 
-/** Rules that many kinds share. Each returns what is wrong with the value at `path`. */
+/** Validation rules that many kinds share. Each returns the errors of the value at `path`. */
 export type Errors = FieldError[];
 
 export function checkName(check: NameCheck, value: string, path: string): Errors {

@@ -1,7 +1,7 @@
 import type { Column, Converted, KubeObject, Observed, Versions } from "./kind.ts";
 import type { DeepReadonly } from "./schema.ts";
 
-/** How objects of one version become those of the stored version, and come back. Nothing may get lost on the way there and back. */
+/** Converts objects of one version to and from the storage version. A round trip must be lossless. */
 export interface Conversion<T extends KubeObject, Stored extends KubeObject> {
   toStored(object: DeepReadonly<T>): DeepReadonly<Stored>;
   fromStored(object: DeepReadonly<Stored>): DeepReadonly<T>;

@@ -5,7 +5,7 @@ import { withLineFeeds } from "./yaml_text.ts";
 
 export type YamlDocument = { readonly value: unknown } | { readonly problem: string };
 
-/** The documents of a text in YAML, or in JSON, which is YAML, as kubectl reads them. The first broken one is the last. */
+/** Parses the documents of a YAML or JSON text, as kubectl does. Parsing stops at the first invalid document. */
 export async function yamlDocuments(text: string): Promise<YamlDocument[]> {
   const { LineCounter, parseAllDocuments, visit } = await import("yaml");
   const lines = new LineCounter();

@@ -2,8 +2,8 @@ import type { ScalarTag, Tags } from "yaml";
 import { exact } from "./json_text.ts";
 
 /**
- * For the library's readers of YAML 1.1: its words (`yes`, `0755`) as Kubernetes reads them. Dates, times and 1:30 are texts in every Kubernetes
- * object. Of numbers the library has another idea: to it `.` and `e5` are some.
+ * Tags that make the yaml package read YAML 1.1 scalars (`yes`, `0755`) as Kubernetes does. Dates, times and 1:30 are
+ * strings in every Kubernetes object. The package's own number syntax also differs: it accepts `.` and `e5`.
  */
 export function kubernetesTags(tags: Tags): Tags {
   const kept = tags.filter((tag) => typeof tag === "string" || !replaced.has(tag.tag) || isInfinite(tag));

@@ -1,4 +1,4 @@
-/** What the yaml package says is wrong, and where, without its picture of the place. */
+/** The yaml package's error message and position, without its source excerpt. */
 export function yamlProblem(message: string): string {
   return (message.split("\n")[0] ?? "").replace(/:$/, "");
 }

@@ -1,4 +1,6 @@
-/** The text with one kind of line end. A lone CR ends a line too, says YAML; old editors and some exports write nothing else. */
+/**
+ * Normalizes line endings. YAML also treats a lone CR as a line break, and some old editors and exports use only CR.
+ */
 export function withLineFeeds(text: string): string {
   return text.includes("\r") ? text.replace(/\r\n?/g, "\n") : text;
 }

@@ -1,6 +1,6 @@
 /**
- * Keeps this node's kernel at what NetworkPolicies say. While there are none it follows nothing but them; the first one makes it follow all pods and
- * namespaces too.
+ * Applies NetworkPolicies to this node's kernel. While no policy exists, only NetworkPolicies are watched. The first
+ * policy also starts watches on all pods and namespaces.
  */
 import { Informer } from "../client/informer.ts";
 import { sleep } from "../env/clock.ts";

@@ -1,4 +1,7 @@
-/** A PolicyView as text for nft: whole, or what turns one into another. Pure; kernel_policies.ts carries it out. */
+/**
+ * Renders a PolicyView as an nft script: either the complete table, or the difference between two views. Pure;
+ * kernel_policies.ts runs the script.
+ */
 import { formatIp, parseCidr } from "../kinds/ip.ts";
 import type { NodePlace, PolicySet, PolicyView } from "./policy_view.ts";
 

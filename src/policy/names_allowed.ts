@@ -1,5 +1,6 @@
 /**
- * The cluster's names come from each node itself. Policies are written for clusters where pods in kube-system answer, and mean the same here. Pure.
+ * Decides which pods may use the cluster DNS. Each node serves DNS itself, but policies are written for DNS pods in
+ * kube-system, and have the same effect here. Pure.
  */
 
 import { parseIp } from "../kinds/ip.ts";

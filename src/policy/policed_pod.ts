@@ -3,7 +3,8 @@ import type { Observed } from "../kinds/kind.ts";
 import type { PolicedPod } from "./policy_plan.ts";
 
 /**
- * Undefined: policies see nothing of it, for it has no address of its own, or has ended. `address`: the one that its node has given it, which the API hears of later.
+ * Returns undefined if policies do not apply to the pod, because it has no address of its own or has terminated.
+ * `address` is the address that the node has assigned, which reaches the API later.
  */
 export function policedPod(pod: Observed<Pod>, nodeName: string, address = pod.status.podIP): PolicedPod | undefined {
   const { metadata, spec, status } = pod;

@@ -1,4 +1,4 @@
-/** NetworkPolicies, pods and namespaces to what this node's kernel is to do. Pure. DESIGN.md explains the table. */
+/** Computes this node's kernel rules from NetworkPolicies, pods and namespaces. Pure. DESIGN.md describes the table. */
 import { labelMatcher, requirementsOf } from "../kinds/label_selector.ts";
 import type { LabelSelector } from "../kinds/meta.ts";
 import type { NetworkPolicy, NetworkPolicyPeer, NetworkPolicySpec } from "../kinds/networking/network_policy.ts";

@@ -1,6 +1,6 @@
 /**
- * What the kernel is to do about NetworkPolicies: sets and maps that follow pods, and chains that follow policies. Chains and most sets are named by what is in them
- * or what they stand for, so that two views differ in names and elements only.
+ * The desired kernel state for NetworkPolicies: sets and maps that depend on pods, and chains that depend on policies.
+ * Chains and most sets are named after their content or selector, so two views differ only in names and elements.
  */
 export interface PolicyView {
   readonly node: NodePlace;

@@ -1,4 +1,4 @@
-/** Ranges of numbers: addresses and ports, both ends included. nft refuses a set whose ranges overlap. Pure. */
+/** Inclusive ranges of addresses and ports. nft rejects a set whose ranges overlap. Pure. */
 export interface Range {
   readonly from: bigint;
   readonly to: bigint;

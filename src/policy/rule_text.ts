@@ -1,4 +1,4 @@
-/** One rule of a NetworkPolicy as rules of nft. Pure. */
+/** Translates one NetworkPolicy rule to nft rules. Pure. */
 import { createHash } from "node:crypto";
 import { formatIp, type IpFamily, parseCidr } from "../kinds/ip.ts";
 import { selectorString } from "../kinds/label_selector.ts";

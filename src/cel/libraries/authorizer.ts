@@ -2,7 +2,7 @@ import { fixed } from "../cost.ts";
 import { type AccessDecision, Library, type Run } from "../functions.ts";
 import { CelError, ObjectValue } from "../values.ts";
 
-/** What an expression asks: in the words of RBAC, or about a URL's path. */
+/** An authorization check that an expression requests, for an RBAC resource or a URL path. */
 export interface AccessQuestion {
   readonly verb: string;
   /** "namespace:name" of a service account in place of who made the request. */

@@ -13,7 +13,7 @@ import { parseTimestamp } from "../time.ts";
 import { ObjectValue, Optional, PlainList, type Value } from "../values.ts";
 import { UrlValue, urlOf } from "./urls.ts";
 
-/** Named formats: format.dns1123Label().validate(x) is the list of what is wrong with x, or nothing. */
+/** Named formats: format.dns1123Label().validate(x) returns the list of errors in x, or none. */
 class FormatValue extends ObjectValue {
   readonly typeName = "kubernetes.NamedFormat";
   readonly name: string;

@@ -2,7 +2,7 @@ import { costs, unknownSize, walk } from "../cost.ts";
 import { Library } from "../functions.ts";
 import { CelError, type Meter, ObjectValue, PlainList, PlainMap, type Value } from "../values.ts";
 
-/** An absolute URL or an absolute path, as Go's url.ParseRequestURI takes it: nothing is made canonical. */
+/** An absolute URL or an absolute path, as Go's url.ParseRequestURI accepts it. It is not normalized. */
 export class UrlValue extends ObjectValue {
   readonly typeName = "kubernetes.URL";
   readonly scheme: string;

@@ -12,7 +12,7 @@ import {
 import { editable, type Observed } from "../../kinds/kind.ts";
 import type { ControlContext } from "../context.ts";
 
-/** The cluster's authority, for who may ask it. See Pki. */
+/** Signs certificates with the cluster CA. See Pki. */
 export interface CertificateAuthority {
   readRequest(requestPem: string): Promise<RequestedNames>;
   certify(requestPem: string, certification: Certification): Promise<string>;

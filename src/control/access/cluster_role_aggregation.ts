@@ -8,7 +8,7 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { ControlContext } from "../context.ts";
 import { same } from "../same.ts";
 
-/** Writes into each ClusterRole with an aggregationRule the rules of those that it selects. */
+/** Fills each ClusterRole that has an aggregationRule with the rules of the ClusterRoles that it selects. */
 export function runClusterRoleAggregation(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;
   const roles = informers.of(clusterRoleKind);

@@ -11,8 +11,8 @@ import type { ControlContext } from "../context.ts";
 export const rootCaName = "kube-root-ca.crt";
 
 /**
- * Gives every namespace its ServiceAccount "default" and, when the cluster's authority is given, the ConfigMap that pods check
- * the API server's certificate with; both come back when they are deleted.
+ * Creates the ServiceAccount "default" in every namespace. If the cluster CA is given, also creates the ConfigMap that
+ * pods use to verify the API server's certificate. Both are re-created if they are deleted.
  */
 export function runServiceAccountController(
   context: ControlContext & { readonly clusterCaPem?: string | undefined },

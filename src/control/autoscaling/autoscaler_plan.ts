@@ -14,7 +14,7 @@ import { limitReplicas, type ScalingHistory } from "./scaling_limits.ts";
 
 export interface AutoscalerView {
   readonly autoscaler: Observed<HorizontalPodAutoscaler>;
-  /** How many pods the target wants now. */
+  /** The target's current desired replica count. */
   readonly current: number;
   /** What its metrics say, in their order. Not looked at where the bounds decide. */
   readonly proposals: readonly Proposal[];

@@ -28,8 +28,8 @@ import { remember, type ScalingHistory } from "./scaling_limits.ts";
 const lookEveryMs = 15_000;
 
 /**
- * Gives whatever has a scale, custom resources too, as many pods as its load asks for. autoscaler_plan.ts decides; this asks the
- * metrics, and carries it out.
+ * Scales any resource with a scale subresource, including custom resources, to match its load. autoscaler_plan.ts makes
+ * the decision; this loop fetches the metrics and applies the result.
  */
 export function runAutoscalerController(
   context: ControlContext & Omit<MetricsContext, "client">,

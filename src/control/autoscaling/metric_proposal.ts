@@ -10,7 +10,7 @@ import { isWithin, replicasByPods, replicasByRatio, type Tolerance } from "./pod
 
 export interface ScaledPods {
   readonly namespace: string;
-  /** As the target's scale has it. */
+  /** The label selector from the target's scale subresource. */
   readonly selector: string;
   readonly pods: readonly ObservedPod[];
   /** How many there shall be, and how many there are. */

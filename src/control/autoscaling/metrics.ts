@@ -11,8 +11,8 @@ import { durationMs, timeMs } from "../../kinds/timestamp.ts";
 import type { Reading, Readings } from "./pod_load.ts";
 
 /**
- * GET of a path of the API that another server answers; undefined when none is registered for its group and version. Rejects with
- * StatusError.
+ * GETs an API path that an extension API server serves. Resolves to undefined if no server is registered for the group
+ * and version. Rejects with StatusError.
  */
 export type ReadExtension = (path: string) => Promise<unknown>;
 

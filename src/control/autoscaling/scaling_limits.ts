@@ -1,7 +1,7 @@
 import type { HorizontalPodAutoscalerSpec, HPAScalingRules } from "../../kinds/autoscaling/autoscaler.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 
-/** What an autoscaler has thought and done of late. A new leader starts with the size that it finds. */
+/** An autoscaler's recent recommendations and scaling actions. A new leader starts from the current replica count. */
 export interface ScalingHistory {
   readonly proposals: readonly { readonly atMs: number; readonly replicas: number }[];
   readonly changes: readonly { readonly atMs: number; readonly by: number }[];

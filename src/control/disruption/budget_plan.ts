@@ -10,7 +10,7 @@ export type Budget = Observed<PodDisruptionBudget>;
 
 export interface BudgetPlan {
   readonly status: DeepReadonly<PodDisruptionBudgetStatus>;
-  /** Were to be evicted and are still there: they count again. */
+  /** Pods that were due to be evicted but still exist. They count as healthy again. */
   readonly spared: readonly ObservedPod[];
   /** When an evicted pod that is still there counts again, from now. */
   readonly againAfterMs: number | undefined;

@@ -12,8 +12,9 @@ export interface DisruptionCause {
 }
 
 /**
- * Deletes a pod for a reason that is not its own, and has it say so first. With `failed` nobody will tell how it ended any more: it counts as
- * failed. Without a cause nobody is disturbed by its end. A pod that is gone, or another of its name, is left alone.
+ * Deletes a pod for an external reason, after recording the cause in its DisruptionTarget condition. With `failed`, the
+ * pod is also marked as failed, because no kubelet will report its final status. Without a cause, no condition is set.
+ * Does nothing if the pod is gone or has been replaced by another of the same name.
  */
 export async function disruptPod(
   { client, clock }: Pick<ControlContext, "client" | "clock">,

@@ -16,7 +16,7 @@ import { same } from "../same.ts";
 import { type Budget, countsByWorkload, planBudget } from "./budget_plan.ts";
 import { workloadSize } from "./workload_size.ts";
 
-/** A workload that could not be asked for its size is asked again. */
+/** The delay before retrying a workload whose size could not be read. */
 const retryMs = 300_000;
 
 /**

@@ -11,8 +11,9 @@ import { isPodActive, type ObservedPod, podCondition } from "../pod_state.ts";
 const staleMs = 120_000;
 
 /**
- * How long until a pod that said it would be ended, and was not, no longer says so; undefined: it says nothing of the kind. A kubelet's
- * word stands: it ends pods by itself, and may take long.
+ * The time until the DisruptionTarget condition of a pod that was not deleted is cleared, or undefined if there is
+ * nothing to clear. A condition set by a kubelet is never cleared, because the kubelet terminates the pod itself and
+ * may take a long time.
  */
 export function untilStaleMs(pod: ObservedPod, nowMs: number): number | undefined {
   const { status, reason, lastTransitionTime } = podCondition(pod, "DisruptionTarget") ?? {};

@@ -9,7 +9,7 @@ import { controllerOf } from "../ownership.ts";
 import type { ObservedPod } from "../pod_state.ts";
 
 export interface WorkloadSize {
-  /** Pods that the workloads want, all together. */
+  /** The total desired replica count of the workloads. */
   readonly wanted: number;
   /** Pods that no workload manages: nobody knows how many of them there should be. */
   readonly unmanaged: readonly string[];

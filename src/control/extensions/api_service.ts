@@ -9,7 +9,7 @@ import type { ControlContext } from "../context.ts";
 
 export interface ApiServiceContext extends ControlContext {
   readonly kinds: KindRegistry;
-  /** Asks the server behind a Service whether it answers for its version. */
+  /** Checks that the extension API server behind a Service responds for its version. */
   readonly checkExtension: (
     apiService: Observed<APIService>,
   ) => Promise<{ readonly status: "True" | "False"; readonly reason: string; readonly message: string }>;

@@ -19,8 +19,8 @@ type Definition = Observed<CustomResourceDefinition>;
 const checkAgainMs = 1_000;
 
 /**
- * Decides which definitions of custom resources are served (conditions and acceptedNames), and deletes the objects of a definition that is going before
- * it goes.
+ * Decides which CRDs are served (conditions and acceptedNames), and deletes a terminating CRD's objects before the CRD
+ * is removed.
  */
 export function runCustomResourceDefinitions(
   context: ControlContext & { readonly kinds: KindRegistry },

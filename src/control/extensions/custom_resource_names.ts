@@ -18,8 +18,8 @@ export interface Naming {
 }
 
 /**
- * Which of the names that a definition asks for it gets, when `others` are the definitions there are: a name belongs to the one that has it
- * accepted. A definition that has been established stays so. Texts and reasons are Kubernetes'.
+ * Decides which of a CRD's requested names are accepted, given the other CRDs in `others`. A name belongs to the CRD
+ * that has it in acceptedNames. An established CRD stays established. Messages and reasons match Kubernetes.
  */
 export function nameDefinition(
   definition: Definition,

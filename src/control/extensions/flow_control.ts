@@ -8,7 +8,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { isAlreadyExists } from "../../kinds/status_error.ts";
 import type { ControlContext } from "../context.ts";
 
-/** No FlowSchema has this name: it stands for the default objects. */
+/** The queue key for the default objects. No FlowSchema can have this name. */
 const defaults = "";
 
 /** Keeps the default FlowSchemas and levels there, and says of each schema whether its level exists. */

@@ -9,7 +9,7 @@ import { isAlreadyExists, isNotFound } from "../../kinds/status_error.ts";
 import { controllerReference } from "../ownership.ts";
 import { same } from "../same.ts";
 
-/** As MetalLB has it; the pool understands it. */
+/** MetalLB's annotation for requesting an address, which the load balancer pool also honours. */
 const wantedAddress = "metallb.io/loadBalancerIPs";
 
 /** From the pool to the nodes, where the proxy listens on the Service's node ports. */

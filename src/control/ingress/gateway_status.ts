@@ -10,7 +10,9 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 
 type Conditions = readonly DeepReadonly<Condition>[];
 
-/** With the time since when each holds. Conditions of other types are somebody else's and stay. */
+/**
+ * Builds conditions with their lastTransitionTime. Conditions of other types belong to other controllers and are kept.
+ */
 function conditionsOf(
   findings: readonly Finding[],
   before: Conditions,

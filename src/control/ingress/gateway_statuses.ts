@@ -9,7 +9,7 @@ import type { ControlContext } from "../context.ts";
 import { same } from "../same.ts";
 import { classStatus, gatewayStatus, routeStatus } from "./gateway_status.ts";
 
-/** Says in each object of the Gateway API what became of it. Rejects when one cannot be written: the next look tries again. */
+/** Writes the status of each Gateway API object. Rejects if a write fails; the next reconcile retries it. */
 export async function tellGateways(
   { client, clock }: Pick<ControlContext, "client" | "clock">,
   { classes, gateways, routes }: GatewayRoutes,

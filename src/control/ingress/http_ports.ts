@@ -1,6 +1,6 @@
 /**
- * The ports of the nodes that Ingresses and Gateways use now. Services of type LoadBalancer would take them away, for the kernel asks them first: so a new
- * one does not get an address there.
+ * The host ports that Ingresses and Gateways currently use. The kernel matches LoadBalancer Services first, so they
+ * would take over these ports. A new Service therefore gets no address on them.
  */
 export class HttpPorts {
   readonly known: Promise<void>;

@@ -16,7 +16,7 @@ import { IngressStatuses } from "./ingress_statuses.ts";
 import { ensureClasses } from "./own_classes.ts";
 import { servingAddresses, shadowedPorts } from "./serving_nodes.ts";
 
-/** All objects are looked at together: each may have what another wants. */
+/** The only queue key. All objects are reconciled together, because they can conflict with each other. */
 const everything = "all";
 /** Several objects are mostly written at once. */
 const coalesceMs = 100;

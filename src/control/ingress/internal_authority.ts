@@ -9,7 +9,7 @@ const authorityAt = { namespace: "kube-system", name: "wherry-internal-authority
 const authorityDays = 3650;
 const certificateDays = 90;
 
-/** A certificate of the cluster's own authority, which is made with the first one and kept in a Secret. */
+/** Issues a certificate from the cluster's internal CA. The CA is created on first use and stored in a Secret. */
 export async function issueInternally(
   client: Client,
   pki: Pick<Pki, "createAuthority" | "issue">,

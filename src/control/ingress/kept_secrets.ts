@@ -17,7 +17,7 @@ export async function readSecret(client: Client, place: SecretPlace): Promise<Ob
   });
 }
 
-/** Texts into a Secret's data, beside what is there; null takes one away. It is made when it is missing. */
+/** Merges values into a Secret's data; null removes a key. Creates the Secret if it does not exist. */
 export async function keepInSecret(
   client: Client,
   place: SecretPlace,

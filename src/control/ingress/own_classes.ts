@@ -7,7 +7,7 @@ import { type IngressClass, ingressClassKind } from "../../kinds/networking/ingr
 import { isAlreadyExists } from "../../kinds/status_error.ts";
 import type { ControlContext } from "../context.ts";
 
-/** On the namespace kube-system: a class was made once. Who deletes it does not want it back. */
+/** Markers on the kube-system namespace that each class was created once. A class that you delete is not re-created. */
 const made = { ingress: "wherry.io/ingress-class", gateway: "wherry.io/gateway-class" };
 const system = { name: "kube-system" };
 

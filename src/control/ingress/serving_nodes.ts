@@ -3,7 +3,7 @@ import type { Node } from "../../kinds/core/node.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 
-/** Kubernetes' word for nodes that take no calls from outside. */
+/** Kubernetes' label for nodes that receive no external traffic. */
 const excludedLabel = "node.kubernetes.io/exclude-from-external-load-balancers";
 
 /** Where people reach what the nodes serve, sorted: of each that serves its address outside, if it has one, else that on its network. */

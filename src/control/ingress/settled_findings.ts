@@ -1,6 +1,9 @@
 import type { IngressFinding } from "../../ingress/ingress_routes.ts";
 
-/** What is wrong for so long is told: a Service or a Secret often comes a moment after the Ingress that names it. */
+/**
+ * A problem is reported only after it has lasted this long, because a Service or Secret is often created just after the
+ * Ingress that refers to it.
+ */
 const settleMs = 5_000;
 
 /** Each finding once, as long as it stays so. */

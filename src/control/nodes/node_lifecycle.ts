@@ -12,7 +12,7 @@ import { type ControlContext, eventRecorder } from "../context.ts";
 import { isPodReady } from "../pod_state.ts";
 import { same } from "../same.ts";
 
-/** A node whose Lease was not renewed for this long is not heard of. */
+/** A node is considered unreachable if its Lease has not been renewed for this long. */
 const graceMs = 50_000;
 /** A server whose connection to its peers is gone, though its machine answers: it is being started anew, most often, and its pods work. */
 const lostGraceMs = 7_000;

@@ -8,7 +8,7 @@ import { type DisruptionCause, disruptPod } from "../disruption/disrupt_pod.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
 
 const intervalMs = 20_000;
-/** A node that is gone must stay gone this long, in case it registers again. */
+/** A deleted node must stay absent for this long, in case it registers again. */
 const quarantineMs = 40_000;
 const keepTerminated = 12_500;
 const outOfService = "node.kubernetes.io/out-of-service";

@@ -10,7 +10,9 @@ import { type ControlContext, eventRecorder } from "../context.ts";
 import { disruptPod } from "../disruption/disrupt_pod.ts";
 import { isPodActive, isPodTerminal, type ObservedPod } from "../pod_state.ts";
 
-/** These say that a node is lost; they evict nobody while no node at all is ready, since the fault is elsewhere then. */
+/**
+ * The taints that mark a node as lost. They evict no pods while no node is ready, because the fault is then elsewhere.
+ */
 const lossKeys: ReadonlySet<string> = new Set(["node.kubernetes.io/unreachable", "node.kubernetes.io/not-ready"]);
 
 /**

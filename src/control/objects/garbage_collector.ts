@@ -12,7 +12,7 @@ const foreground = "foregroundDeletion";
 const orphan = "orphan";
 const byOwnerUid = "ownerUid";
 
-/** How an object stands to the owners it names. */
+/** The state of an object's owners. */
 export type OwnerState =
   /** There, and not waiting for this object. */
   | "solid"

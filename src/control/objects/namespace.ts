@@ -13,7 +13,7 @@ import { same } from "../same.ts";
 
 const finalizer = "kubernetes";
 
-/** What was found of one kind in a namespace that is going, after everything was told to go. */
+/** The objects of one kind that remain in a terminating namespace after all were deleted. */
 export interface Remainder {
   /** "pods." or "deployments.apps". */
   readonly resource: string;

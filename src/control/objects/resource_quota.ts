@@ -11,7 +11,7 @@ import type { ControlContext } from "../context.ts";
 import type { ObservedPod } from "../pod_state.ts";
 import { same } from "../same.ts";
 
-/** Should a count ever be wrong, it is right again after this time. */
+/** The interval of a full recount, which corrects any wrong usage. */
 const recountMs = 300_000;
 /** Pods go in bursts; one count is enough for them. */
 const settleMs = 1000;

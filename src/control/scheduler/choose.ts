@@ -2,7 +2,7 @@ import type { ObservedPod } from "../pod_state.ts";
 import { type NodeView, withPod } from "./node_view.ts";
 import type { Misfit, NodeCheck, SchedulerPlugin } from "./plugin.ts";
 
-/** Why there is no node for a pod now. */
+/** Why a pod is currently unschedulable. */
 export interface Refusal {
   /** Kubernetes' words: "0/3 nodes are available: 1 Insufficient cpu, 2 node(s) were unschedulable." */
   readonly message: string;

@@ -4,7 +4,7 @@ import type { PersistentVolumeClaim } from "../../kinds/core/persistent_volume_c
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { type Claim, has } from "../storage/volume_match.ts";
 
-/** As long as Kubernetes' scheduler waits. */
+/** The same binding timeout as in kube-scheduler. */
 const limitMs = 600_000;
 
 export interface ClaimsToBindOptions {

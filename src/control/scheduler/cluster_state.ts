@@ -4,8 +4,8 @@ import type { ObservedPod } from "../pod_state.ts";
 import { type NodeView, nodeView, withoutPods, withPod } from "./node_view.ts";
 
 /**
- * Nodes with their pods, kept up to date change by change: to look at all of them costs nothing. A pod may be put on a node before that
- * is known, or after it is gone.
+ * Nodes and their pods, updated incrementally so that reading them is cheap. A pod may be assigned to a node that is
+ * not known yet, or that has been deleted.
  */
 export class ClusterState {
   readonly #views = new Map<string, NodeView>();

@@ -2,7 +2,7 @@ import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { composeServiceOf, imageVolumeOf, isClaimed, isSameService } from "../../kinds/storage/image_volumes.ts";
 import type { PluginHost, SchedulerPlugin } from "./plugin.ts";
 
-/** A pod of a Compose service goes to a node where a predecessor has left its image volumes, if there is one. */
+/** Schedules a pod of a Compose service to the node where a previous pod left its image volumes, if there is one. */
 export function imageVolumes(host: PluginHost): SchedulerPlugin {
   const volumes = host.informers.of(persistentVolumeKind);
   const retry = (volume: Parameters<typeof imageVolumeOf>[0]) => {

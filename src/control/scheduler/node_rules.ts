@@ -12,7 +12,7 @@ type NodeFacts = Observed<Node>;
 
 const unschedulableTaint = { key: "node.kubernetes.io/unschedulable", effect: "NoSchedule" };
 
-/** A rule about the node alone: other pods neither help nor hinder. */
+/** Creates a filter that depends only on the node, not on the pods that run there. */
 function aboutNode(
   name: string,
   reason: string,

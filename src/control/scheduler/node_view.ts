@@ -3,7 +3,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { ObservedPod } from "../pod_state.ts";
 import { type Amounts, add, amountsOf, podLoad, podRequests } from "./requests.ts";
 
-/** Pods that are the same to others: of one namespace, with the same labels and the same wishes about their neighbours. */
+/** Pods that are equivalent for scheduling: same namespace, labels and pod affinity terms. */
 export interface AlikePods {
   readonly one: ObservedPod;
   readonly count: number;

@@ -2,7 +2,7 @@ import type { ObservedPod } from "../pod_state.ts";
 import type { Nominated } from "./choose.ts";
 import { type NodeView, withPod } from "./node_view.ts";
 
-/** Nodes that are kept for pods while others end there to make room for them. */
+/** Nodes that are reserved for pods while their preemption victims terminate. */
 export class Nominations {
   /** By the pod's uid. */
   readonly #kept = new Map<string, { readonly pod: ObservedPod; readonly nodeName: string }>();

@@ -16,7 +16,7 @@ export interface Reserved {
   readonly reservation: Reservation;
 }
 
-/** Carries out what was decided about pods, and tells people. None of it rejects. */
+/** Applies scheduling decisions and reports them. None of these functions rejects. */
 export function outcomes(context: ControlContext, signal: AbortSignal) {
   const { client, clock } = context;
   const log = context.log.with({ area: "scheduler" });

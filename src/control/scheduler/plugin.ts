@@ -5,7 +5,7 @@ import type { ObservedPod } from "../pod_state.ts";
 import type { NodeView } from "./node_view.ts";
 
 export interface Misfit {
-  /** Kubernetes' own words, counted in the message that people read. */
+  /** Kubernetes' reason texts, which are counted in the message that users see. */
   readonly reasons: readonly string[];
   /** Removing pods from the node could help. */
   readonly resolvable: boolean;

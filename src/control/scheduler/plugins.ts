@@ -12,7 +12,7 @@ const ready =
   () =>
     rule;
 
-/** Every rule, in the order in which they are asked, which is Kubernetes': the first that refuses a node is named. */
+/** All plugins, in Kubernetes' order. The first plugin that rejects a node provides the reason. */
 export const plugins: readonly MakePlugin[] = [
   ...nodeRules.map(ready),
   volumeRestrictions,

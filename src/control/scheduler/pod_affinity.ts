@@ -9,7 +9,7 @@ import { changesDomain, domainOf } from "./topology_spread.ts";
 
 type Term = DeepReadonly<PodAffinityTerm>;
 
-/** Labels of a namespace, for terms that choose by them. */
+/** Returns a namespace's labels, for terms with a namespaceSelector. */
 export type NamespaceLabels = (name: string) => Readonly<Record<string, string>> | undefined;
 
 const notBeside: Misfit = { reasons: ["node(s) didn't match pod affinity rules"], resolvable: false };

@@ -8,7 +8,7 @@ import type { SchedulerPlugin } from "./plugin.ts";
 
 export interface Preemption {
   readonly nodeName: string;
-  /** Pods that must end there for the pod to fit, the most important first. */
+  /** The pods to preempt so that the pod fits, highest priority first. */
   readonly victims: readonly ObservedPod[];
 }
 

@@ -5,7 +5,7 @@ interface Entry {
   readonly uid: string;
   priority: number;
   attempts: number;
-  /** Not to be tried before. */
+  /** The earliest time of the next attempt. */
   notBeforeMs: number;
   /** The rules that refused it last. */
   refusedBy: ReadonlySet<string>;

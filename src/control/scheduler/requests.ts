@@ -3,7 +3,7 @@ import { integerValue, milliValue, tryParseQuantity } from "../../kinds/quantity
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { type ObservedPod, podCondition } from "../pod_state.ts";
 
-/** Amounts by resource: thousandths of a processor for "cpu", whole units (bytes) for all else. */
+/** Amounts by resource: millicores for "cpu", and whole units (bytes) for all others. */
 export type Amounts = ReadonlyMap<string, number>;
 
 export function amountsOf(quantities: Readonly<Record<string, string>> | undefined): Map<string, number> {

@@ -22,7 +22,7 @@ import { planPreemption, refusalText } from "./preemption.ts";
 import { SchedulingQueue } from "./queue.ts";
 import { bestNode } from "./score.ts";
 
-/** After so many pods in a row others have a turn: the API is served by the same thread. */
+/** Yield to the event loop after this many pods, because the same thread serves the API. */
 const podsInARow = 16;
 const bindAgainMs = 1000;
 

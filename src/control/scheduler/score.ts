@@ -9,8 +9,8 @@ import { podLoad } from "./requests.ts";
 import { unevenness } from "./topology_spread.ts";
 
 /**
- * The best node for the pod, of nodes that it fits on. Wishes count as much as in Kubernetes: taints 3, affinities and spreading 2, room and
- * images 1. Equal nodes are told apart by name. undefined: no node.
+ * Returns the best of the feasible nodes, or undefined if there is none. The weights match Kubernetes: 3 for taints, 2
+ * for affinity and spreading, and 1 for free resources and image locality. Ties are broken by name.
  */
 export function bestNode(
   pod: ObservedPod,

@@ -4,7 +4,7 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 
 type Labels = Readonly<Record<string, string>> | undefined;
 
-/** By selector, which is read once: each is asked of every pod, for every pod that comes. */
+/** Caches parsed selectors, because every selector is tested against every pod for each new pod. */
 const known = new WeakMap<DeepReadonly<LabelSelector>, LabelRequirements>();
 
 /** As `matchesSelector`, for a selector of an observed object. */

@@ -8,7 +8,7 @@ import type { StorageClass } from "../../kinds/storage/storage_class.ts";
 import { type Claim, requestOf } from "../storage/volume_match.ts";
 import type { NodeView } from "./node_view.ts";
 
-/** What storage drivers say of the room that they have left, where they say it (`storageCapacity` of a CSIDriver). */
+/** The free capacity that CSI drivers report, if their CSIDriver sets `storageCapacity`. */
 export class StorageCapacity {
   readonly #informers: Informers;
 

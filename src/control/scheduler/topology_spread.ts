@@ -15,7 +15,7 @@ const noDomain: Misfit = {
 };
 const uneven: Misfit = { reasons: ["node(s) didn't match pod topology spread constraints"], resolvable: true };
 
-/** Pods of a kind are spread evenly over domains of nodes, such as zones or the nodes themselves. */
+/** Spreads matching pods evenly over topology domains, such as zones or nodes. */
 export const topologySpread: SchedulerPlugin = {
   name: "PodTopologySpread",
   prepare(pod, nodes) {

@@ -16,7 +16,7 @@ import type { NodeView } from "./node_view.ts";
 import type { Misfit, PluginHost, Reservation, SchedulerPlugin } from "./plugin.ts";
 import { StorageCapacity } from "./storage_capacity.ts";
 
-/** What the pod's claims without a volume get when it runs on one node. */
+/** How the pod's unbound claims would be satisfied on one node. */
 interface Plan {
   readonly bind: readonly { readonly claim: Claim; readonly volume: StoredVolume }[];
   readonly provision: readonly Claim[];

@@ -9,7 +9,10 @@ import { claimsOf } from "../storage/pod_claims.ts";
 import { classOf } from "../storage/volume_match.ts";
 import type { PluginHost, SchedulerPlugin } from "./plugin.ts";
 
-/** A storage driver may say how many of its volumes a node can have (`allocatable` in CSINode): those attached count, and those of pods. */
+/**
+ * Enforces a CSI driver's limit of volumes per node (`allocatable` in CSINode). Both attached volumes and the volumes
+ * of the node's pods count.
+ */
 export function volumeLimits({ informers, retry }: PluginHost): SchedulerPlugin {
   const claims = informers.of(persistentVolumeClaimKind);
   const volumes = informers.of(persistentVolumeKind);

@@ -3,7 +3,7 @@ import { isPodTerminal } from "../pod_state.ts";
 import { claimsOf } from "../storage/pod_claims.ts";
 import type { PluginHost, SchedulerPlugin } from "./plugin.ts";
 
-/** Of a claim that one pod alone may use (ReadWriteOncePod), a second pod waits for the end of the first. */
+/** If a ReadWriteOncePod claim is in use, a second pod waits until the first has terminated. */
 export function volumeRestrictions({ informers }: PluginHost): SchedulerPlugin {
   const claims = informers.of(persistentVolumeClaimKind);
   return {

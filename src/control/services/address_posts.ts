@@ -21,7 +21,7 @@ import type { AddressPool } from "./load_balancer_pool.ts";
 import { watchLoadBalancers } from "./load_balancer_watch.ts";
 
 export interface PostsView {
-  /** The addresses that Services have, each with the nodes that are to answer for it; undefined: any. */
+  /** The addresses assigned to Services, each with the nodes that may announce it; undefined means any node. */
   readonly addresses: ReadonlyMap<string, ReadonlySet<string> | undefined>;
   /** Nodes that are heard of, sorted by name, and the networks that they are on; undefined: they have not said yet. */
   readonly nodes: readonly { readonly name: string; readonly networks: readonly string[] | undefined }[];

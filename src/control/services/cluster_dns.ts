@@ -12,7 +12,7 @@ import { hasManagedEndpoints, type ObservedService } from "./service_pods.ts";
 
 const namespace = "kube-system";
 const name = "kube-dns";
-/** Who deletes the Service to give its address to another has so long to make that one. */
+/** If you delete the Service to give its address to another Service, you have this long to create the new one. */
 const absentMs = 60_000;
 const ports = [
   { name: "dns", port: 53, protocol: "UDP" },

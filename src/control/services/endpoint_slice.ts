@@ -19,7 +19,7 @@ import {
 } from "./endpoint_slice_plan.ts";
 import { hasManagedEndpoints, type ObservedService, podsOf, queueServicesOfPods } from "./service_pods.ts";
 
-/** Keeps the EndpointSlices of Services with a selector. The decisions are in endpoint_slice_plan.ts. */
+/** Reconciles the EndpointSlices of Services with a selector. The decisions are in endpoint_slice_plan.ts. */
 export function runEndpointSliceController(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;
   const services = informers.of(serviceKind);

@@ -25,8 +25,8 @@ const managedBy = "endpointslicemirroring-controller.k8s.io";
 const skipLabel = "endpointslice.kubernetes.io/skip-mirror";
 
 /**
- * Who keeps the endpoints of a Service without a selector by the older kind is heard too: its Endpoints are copied into
- * EndpointSlices, from which alone the proxies learn.
+ * Mirrors the Endpoints of Services without a selector into EndpointSlices, because the proxies read only
+ * EndpointSlices.
  */
 export function runEndpointSliceMirroring(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;

@@ -18,7 +18,7 @@ const maxEndpointsPerSlice = 100;
 
 export interface EndpointSliceView {
   readonly service: ObservedService;
-  /** That its selector matches. */
+  /** The pods that match the Service's selector. */
   readonly pods: readonly ObservedPod[];
   /** Of this Service and managed by this controller. */
   readonly slices: readonly Observed<EndpointSlice>[];

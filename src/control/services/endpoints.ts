@@ -30,7 +30,7 @@ import {
 const managedByLabel = "endpoints.kubernetes.io/managed-by";
 const managedBy = "endpoint-controller";
 
-/** What the older Endpoints object of a Service shall hold: pods grouped by the set of ports they offer. */
+/** The desired content of a Service's legacy Endpoints object: pods grouped by their set of ports. */
 export function endpointsOf(service: ObservedService, pods: readonly ObservedPod[]): Endpoints {
   const everyone = service.spec.publishNotReadyAddresses === true;
   const groups = new Map<string, { readonly ports: EndpointPort[]; readonly pods: ObservedPod[] }>();

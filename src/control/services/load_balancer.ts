@@ -14,7 +14,7 @@ import { watchLoadBalancers } from "./load_balancer_watch.ts";
 import type { ObservedService } from "./service_pods.ts";
 
 export interface LoadBalancerOptions {
-  /** Absent: Services have the nodes' own addresses. */
+  /** Without a pool, Services get the nodes' addresses. */
   readonly pool?: AddressPool | undefined;
   /** TCP, where every server listens itself. */
   readonly serverPorts: readonly number[];

@@ -1,4 +1,7 @@
-/** Which addresses Services of type LoadBalancer have. Pure: who has one keeps it, whatever comes later. DESIGN.md has the rules. */
+/**
+ * Assigns addresses to LoadBalancer Services. A Service never loses its address to a later one. Pure. DESIGN.md has the
+ * rules.
+ */
 import { machineReportOf } from "../../kinds/core/machine_report.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import type { Observed } from "../../kinds/kind.ts";

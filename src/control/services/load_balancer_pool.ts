@@ -1,4 +1,4 @@
-/** Addresses that Services of type LoadBalancer are given, as `--load-balancer-pool` names them. IPv4. Pure. */
+/** The IPv4 addresses of `--load-balancer-pool`, which are assigned to LoadBalancer Services. Pure. */
 import { cidrFamily, formatIp, ipFamily, parseCidr, parseIp } from "../../kinds/ip.ts";
 
 interface AddressRange {

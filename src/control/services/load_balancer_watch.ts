@@ -10,7 +10,7 @@ export interface LoadBalancerWatch {
   readonly nodes: Informer<Node>;
   readonly endpointNodes: EndpointNodes;
   readonly synced: readonly Promise<unknown>[];
-  /** Has one key: addresses are looked at all together, by one worker, for what one Service has no other can have. */
+  /** Has a single key. One worker plans all Services together, because they compete for addresses and ports. */
   readonly queue: WorkQueue;
   /** Puts it there, as each change of the above does. */
   look(): void;

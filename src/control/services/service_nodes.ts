@@ -5,7 +5,7 @@ import type { ObservedService } from "./service_pods.ts";
 
 export interface EndpointNodes {
   readonly synced: Promise<unknown>;
-  /** Where the Service has a ready endpoint. */
+  /** The nodes on which the Service has a ready endpoint. */
   of(service: ObservedService): ReadonlySet<string>;
   /** Calls back whenever an answer of `of` may be another one. */
   changed(listener: () => void): void;

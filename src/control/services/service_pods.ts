@@ -10,7 +10,7 @@ import type { ObservedPod } from "../pod_state.ts";
 
 export type ObservedService = Observed<Service>;
 
-/** Whether the cluster keeps the endpoints of this Service; without a selector its owner does. */
+/** Whether the controllers manage this Service's endpoints. Without a selector, the user manages them. */
 export function hasManagedEndpoints(service: ObservedService): boolean {
   return service.spec.type !== "ExternalName" && Object.keys(service.spec.selector ?? {}).length > 0;
 }

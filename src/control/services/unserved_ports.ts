@@ -6,7 +6,7 @@ import { editable, type Observed } from "../../kinds/kind.ts";
 import { isConflict, isNotFound } from "../../kinds/status_error.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 
-/** In a Service's status for as long as one of its ports leads nowhere. */
+/** The condition that a Service has while one of its ports is not forwarded. */
 const conditionType = "PortsServed";
 const reason = "UnsupportedProtocol";
 

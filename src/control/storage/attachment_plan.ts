@@ -1,4 +1,4 @@
-/** What is to be attached to one node, and what is to leave it. Pure. */
+/** Decides which volumes to attach to one node, and which to detach. Pure. */
 import type { Node } from "../../kinds/core/node.ts";
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";

@@ -18,7 +18,7 @@ import { byClaim, claimKeysOf, claimsOf } from "./pod_claims.ts";
 
 const byNode = "node";
 const byVolume = "volume";
-/** Others may make attachments of their own. */
+/** Matches the attachments that this controller creates. Other clients may create their own. */
 const ourName = /^csi-[0-9a-f]{64}$/;
 /** So long a driver's side-car may take before the pods say that nobody attaches their volume. */
 const attachLimitMs = 120_000;

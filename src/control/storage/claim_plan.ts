@@ -1,4 +1,4 @@
-/** What is to be done for a claim, from what is there. Pure; volume_binder.ts carries it out. */
+/** Decides the next action for a claim. Pure; volume_binder.ts executes it. */
 
 import type { Observed } from "../../kinds/kind.ts";
 import { isDefaultClass, type StorageClass } from "../../kinds/storage/storage_class.ts";

@@ -9,7 +9,7 @@ import { controllerReference } from "../ownership.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
 import { byClaim, claimKeysOf, claimOf } from "./pod_claims.ts";
 
-/** Makes the claims of volumes that live as long as their pod. They are the pod's, and go with it. */
+/** Creates the claims of generic ephemeral volumes. The pod owns them, so they are deleted with it. */
 export function runEphemeralVolumes(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;
   const pods = informers.of(podKind);

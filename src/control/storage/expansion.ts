@@ -8,7 +8,7 @@ import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { type Claim, requestOf } from "./volume_match.ts";
 
-/** Says of claims that ask for more than they have that somebody else lets their volumes grow: whoever made them. */
+/** Reports that a claim that requests more than its capacity is waiting for its provisioner to expand the volume. */
 export function runExpansionController(context: ControlContext, signal: AbortSignal): Promise<void> {
   const claims = context.informers.of(persistentVolumeClaimKind);
   const events = eventRecorder(context, "volume_expand");

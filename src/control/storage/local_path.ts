@@ -18,7 +18,9 @@ import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { type Claim, classOf, type StoredVolume } from "./volume_match.ts";
 
-/** On the namespace kube-system: the class was made once. Who deletes it does not want it back. */
+/**
+ * A marker on the kube-system namespace that the class was created once. If you delete the class, it is not re-created.
+ */
 const classMade = "wherry.io/local-path-class";
 const system = { name: "kube-system" };
 /** No claim or volume has this name: it stands for the class. */

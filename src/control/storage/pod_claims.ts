@@ -2,7 +2,10 @@ import type { Volume } from "../../kinds/core/volume.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { ObservedPod } from "../pod_state.ts";
 
-/** The claim of one of a pod's volumes; one that is made for the pod alone is named after both. undefined: it has none. */
+/**
+ * The name of the claim behind a pod's volume, or undefined if there is none. The claim of an ephemeral volume is named
+ * after the pod and the volume.
+ */
 export function claimOf(pod: string, volume: DeepReadonly<Volume>): string | undefined {
   const { name, persistentVolumeClaim, ephemeral } = volume;
   return persistentVolumeClaim?.claimName ?? (ephemeral === undefined ? undefined : `${pod}-${name}`);

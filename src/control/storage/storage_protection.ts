@@ -12,7 +12,10 @@ import { byClaim, claimKeysOf, claimsOf } from "./pod_claims.ts";
 const claimProtection = "kubernetes.io/pvc-protection";
 const volumeProtection = "kubernetes.io/pv-protection";
 
-/** Lets deleted claims go when no pod on a node uses them, and deleted volumes when no claim is bound to them. */
+/**
+ * Removes the protection finalizer from a deleted claim when no scheduled pod uses it, and from a deleted volume when
+ * no claim is bound to it.
+ */
 export function runStorageProtectionController(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;
   const claims = informers.of(persistentVolumeClaimKind);

@@ -16,7 +16,7 @@ import { byClaim, claimKeysOf, claimsOf } from "./pod_claims.ts";
 import { type Claim, has, isFor, type StoredVolume } from "./volume_match.ts";
 import { planVolume } from "./volume_plan.ts";
 
-/** A claim that waits says so again, for events are forgotten after an hour. */
+/** A pending claim's event is repeated at this interval, because events expire after an hour. */
 const repeatMs = 600_000;
 const byClaimRef = "claimRef";
 

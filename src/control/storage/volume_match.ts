@@ -1,4 +1,4 @@
-/** Which PersistentVolume serves a claim: Kubernetes' rules, for the controller that binds and for the scheduler. Pure. */
+/** Matches a claim to a PersistentVolume by Kubernetes' rules, for the binder and the scheduler. Pure. */
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import { type PersistentVolumeClaim, storageClassAnnotation } from "../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../kinds/kind.ts";

@@ -1,4 +1,6 @@
-/** What is to be done for a PersistentVolume, from the claim that it names. Pure; volume_binder.ts carries it out. */
+/**
+ * Decides the next action for a PersistentVolume from the claim that it refers to. Pure; volume_binder.ts executes it.
+ */
 import { passingPath } from "../../kinds/storage/local_path.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { type Claim, has, type StoredVolume, sameMode } from "./volume_match.ts";

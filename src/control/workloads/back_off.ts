@@ -1,4 +1,4 @@
-/** Pauses that double each time the same thing happens again soon; forgotten after a quiet time of twice the longest pause. */
+/** Exponential back-off per key. It resets after twice the maximum delay without a repeat. */
 export class BackOff {
   readonly #baseMs: number;
   readonly #maxMs: number;

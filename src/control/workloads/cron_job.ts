@@ -11,7 +11,7 @@ import { byControllerUid, controllerOf, controllerUids } from "../ownership.ts";
 import { same } from "../same.ts";
 import { planCronJob, withStarted } from "./cron_job_plan.ts";
 
-/** Starts Jobs when their time has come, and removes old ones. The decisions are in cron_job_plan.ts. */
+/** Starts Jobs on schedule, and deletes old ones. The decisions are in cron_job_plan.ts. */
 export function runCronJobController(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;
   const cronJobs = informers.of(cronJobKind);

@@ -8,7 +8,7 @@ import { controllerReference } from "../ownership.ts";
 import { lastTime, nextTime, zonedTime } from "./cron_times.ts";
 import { isFinished, trueCondition } from "./job_conditions.ts";
 
-/** Clocks of several machines differ a little: a Job is started so much after its time. */
+/** A Job is started this long after its scheduled time, to allow for clock skew between servers. */
 const lateMs = 100;
 /** The wall clock may jump, and timers do not notice. */
 const longestWaitMs = 60_000;

@@ -4,9 +4,9 @@ const minuteMs = 60_000;
 const dayMs = 24 * 60 * minuteMs;
 
 /**
- * The first time after `afterMs` that the schedule names, in milliseconds since the epoch; undefined when it comes in no year
- * from now to the fifth, like the 31st of February. Where the clocks are put forward, a time that they skip does not
- * come on that day; where they are put back, a time that they show twice comes twice. So it is with robfig/cron too.
+ * The first scheduled time after `afterMs`, in milliseconds since the epoch. Returns undefined if there is none within
+ * five years, as for 31 February. As in robfig/cron, a time that daylight saving skips does not occur on that day, and
+ * a time that it repeats occurs twice.
  */
 export function nextTime(times: Schedule["times"], afterMs: number, timeZone: string): number | undefined {
   if ("everyMs" in times) return Math.floor(afterMs / 1000) * 1000 + times.everyMs;

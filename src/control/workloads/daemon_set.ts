@@ -19,7 +19,7 @@ import { daemonPod, type ObservedDaemonSet } from "./daemon_set_nodes.ts";
 import { type DaemonSetPlan, planDaemonSet } from "./daemon_set_plan.ts";
 import { beyondLimit, planRevision, type Revision, revisionHashLabel, settleRevision } from "./revisions.ts";
 
-/** Keeps a DaemonSet's pod on each node that it is meant for. The decisions are in daemon_set_plan.ts. */
+/** Runs a DaemonSet's pod on each eligible node. The decisions are in daemon_set_plan.ts. */
 export function runDaemonSetController(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;
   const sets = informers.of(daemonSetKind);

@@ -9,7 +9,10 @@ import { podFromTemplate } from "../pod_control.ts";
 import type { ObservedPod } from "../pod_state.ts";
 import { revisionHashLabel } from "./revisions.ts";
 
-/** Where a DaemonSet's pods belong, and how they get there: the scheduler binds each to the one node that its affinity names. */
+/**
+ * Decides which nodes are eligible for a DaemonSet. Each pod gets a node affinity for one node, and the scheduler binds
+ * it there.
+ */
 
 export type ObservedDaemonSet = Observed<DaemonSet>;
 

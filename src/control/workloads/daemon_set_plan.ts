@@ -10,7 +10,7 @@ import { revisionHashLabel } from "./revisions.ts";
 export interface DaemonSetView {
   readonly set: ObservedDaemonSet;
   readonly nodes: readonly Observed<Node>[];
-  /** Managed by it. */
+  /** The pods that the DaemonSet controls. */
   readonly pods: readonly ObservedPod[];
   /** Of the present template. */
   readonly hash: string;

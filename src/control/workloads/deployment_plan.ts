@@ -31,7 +31,7 @@ import { sameTemplate, templateHash, templateHashLabel } from "./template_hash.t
 export const revisionAnnotation = "deployment.kubernetes.io/revision";
 const revisionHistoryAnnotation = "deployment.kubernetes.io/revision-history";
 
-/** Annotations that a ReplicaSet does not take over from its Deployment. */
+/** Annotations that a ReplicaSet does not inherit from its Deployment. */
 const ownAnnotations: ReadonlySet<string> = new Set([
   "kubectl.kubernetes.io/last-applied-configuration",
   revisionAnnotation,

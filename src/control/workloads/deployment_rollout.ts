@@ -3,8 +3,8 @@ import type { ReplicaSet } from "../../kinds/apps/replica_set.ts";
 import type { Observed } from "../../kinds/kind.ts";
 
 /**
- * The arithmetic of rolling updates, scaling and recreation: pure functions from what is observed to how many replicas each
- * ReplicaSet shall have. Names and rules are those of Kubernetes' deployment controller.
+ * The arithmetic of rolling updates, scaling and recreation: pure functions from the observed state to each
+ * ReplicaSet's replica count. Names and rules follow Kubernetes' deployment controller.
  */
 
 export const desiredReplicasAnnotation = "deployment.kubernetes.io/desired-replicas";

@@ -4,7 +4,7 @@ import { editable, type Observed } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/timestamp.ts";
 import { type Draft, type Drafts, fenceposts, totalReplicas, wantedReplicas } from "./deployment_rollout.ts";
 
-/** A deadline of this many seconds is none. */
+/** This value of progressDeadlineSeconds means that there is no deadline. */
 const noDeadline = 2 ** 31 - 1;
 
 export function hasProgressDeadline(deployment: Observed<Deployment>): boolean {

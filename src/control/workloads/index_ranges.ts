@@ -1,4 +1,4 @@
-/** Indexes of a Job as its status has them, "1,3-5,7": ranges in order, with a gap between each and the next. */
+/** Job indexes in the format of the status, "1,3-5,7": sorted ranges that neither overlap nor touch. */
 export type IndexRanges = readonly (readonly [first: number, last: number])[];
 
 /** What is no range is left out, and so is what lies beyond the completions. */

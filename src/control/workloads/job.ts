@@ -21,7 +21,7 @@ import { isTracked, trackingFinalizer } from "./job_pod.ts";
 import { recordJob } from "./job_record.ts";
 import { track, untrack } from "./job_tracking.ts";
 
-/** What a pod did is looked at together with what other pods do in this time. Milliseconds. */
+/** Pod changes within this many milliseconds are reconciled together. */
 const batchMs = 50;
 
 /** Runs pods until enough of them have succeeded. job_plan.ts decides what to do, job_record.ts keeps count. */

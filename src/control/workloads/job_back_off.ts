@@ -5,7 +5,7 @@ import { endedMs, hasFailed, isTracked } from "./job_pod.ts";
 
 const firstPauseMs = 10_000;
 const longestPauseMs = 600_000;
-/** More failures make no longer pause. */
+/** More failures than this do not increase the back-off. */
 const mattering = 8;
 
 export interface PodFailure {

@@ -3,7 +3,7 @@ import type { JobCondition } from "../../kinds/batch/job_status.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 
-/** How a Job ends. From then on no pod is started, and those that run are ended. */
+/** A Job's outcome. Once it is decided, no pod is started and running pods are deleted. */
 export interface Verdict {
   readonly succeeded: boolean;
   readonly reason: string;

@@ -13,7 +13,10 @@ import { isFinished } from "./job_conditions.ts";
 import { isTracked } from "./job_pod.ts";
 import { untrack } from "./job_tracking.ts";
 
-/** Lets go of pods that no Job will count any more, because theirs is gone or has ended, or because they left it. */
+/**
+ * Removes the tracking finalizer from pods that no Job will count, because their Job is deleted or finished, or no
+ * longer owns them.
+ */
 export function runJobOrphans(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;
   const jobs = informers.of(jobKind);

@@ -19,7 +19,7 @@ import { judgeJob, untilDeadlineMs } from "./job_verdict.ts";
 import { burstReplicas, deletionOrder } from "./replica_set_plan.ts";
 
 export interface JobView {
-  /** Read after the pods: what was taken off these pods is in its counts. */
+  /** Read after the pods, so its counts include every pod whose finalizer has been removed. */
   readonly job: Observed<Job>;
   /** Managed by it, with all that was done to them. */
   readonly pods: readonly ObservedPod[];

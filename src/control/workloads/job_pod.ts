@@ -7,7 +7,7 @@ import { podFromTemplate } from "../pod_control.ts";
 import { type ObservedPod, podCondition } from "../pod_state.ts";
 import { judgeFailure } from "./job_failure_policy.ts";
 
-/** A pod that has it is not yet in its Job's counts; only the Job controller takes it off. */
+/** A pod with this finalizer is not yet in its Job's counts. Only the Job controller removes it. */
 export const trackingFinalizer = "batch.kubernetes.io/job-tracking";
 const indexKey = "batch.kubernetes.io/job-completion-index";
 const failuresKey = "batch.kubernetes.io/job-index-failure-count";

@@ -11,7 +11,7 @@ import { isEnding } from "./job_plan.ts";
 import { completionIndex, hasFailed, isIndexed, isTracked } from "./job_pod.ts";
 import { tallyJob } from "./job_tally.ts";
 
-/** So many pods are noted at once, which keeps the status small. */
+/** The maximum number of uncounted pods to record at once, which keeps the status small. */
 const notedAtOnce = 500;
 
 export interface JobOutcome {

@@ -6,7 +6,7 @@ import { standingVerdict } from "./job_conditions.ts";
 import { judgeFailure } from "./job_failure_policy.ts";
 import { completionIndex, earlierFailures, endedMs, hasFailed, isIndexed, isTracked } from "./job_pod.ts";
 
-/** Where a Job stands: what its status has counted, and what its pods add to that. */
+/** A Job's current counts: those in its status, plus the pods that are not counted yet. */
 export interface JobTally {
   readonly active: readonly ObservedPod[];
   readonly succeeded: number;

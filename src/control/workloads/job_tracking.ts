@@ -3,7 +3,7 @@ import { podKind } from "../../kinds/core/pod.ts";
 import type { ObservedPod } from "../pod_state.ts";
 import { trackingFinalizer, withTracking } from "./job_pod.ts";
 
-/** From now on the pod stays until its Job has counted it; 409 when it has changed meanwhile. */
+/** Adds the finalizer that keeps the pod until its Job has counted it. Rejects with 409 if the pod has changed. */
 export async function track(client: Client, pod: ObservedPod): Promise<void> {
   await setFinalizers(client, pod, withTracking(pod.metadata.finalizers));
 }

@@ -8,7 +8,10 @@ import { judgeFailure } from "./job_failure_policy.ts";
 import { hasFailed } from "./job_pod.ts";
 import type { JobTally } from "./job_tally.ts";
 
-/** For a Job that has none yet; undefined: it goes on. Failures come before successes, in the order that Kubernetes has for those that hold at once. */
+/**
+ * Decides the outcome of a Job that has none yet, or returns undefined if the Job continues. Failures take precedence
+ * over successes, in the same order as in Kubernetes.
+ */
 export function judgeJob(
   job: Observed<Job>,
   pods: readonly ObservedPod[],

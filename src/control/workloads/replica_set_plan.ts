@@ -13,7 +13,7 @@ import {
 } from "../pod_state.ts";
 import { nonZero } from "./deployment_status.ts";
 
-/** So many pods are created or deleted in one go. */
+/** The maximum number of pods to create or delete in one reconcile. */
 export const burstReplicas = 500;
 
 export interface ReplicaSetView {

@@ -16,7 +16,7 @@ import { isPodActive } from "../pod_state.ts";
 import { same } from "../same.ts";
 import { type Failure, planReplicaSet, replicaSetStatus, untilNextAvailableMs } from "./replica_set_plan.ts";
 
-/** A kind whose objects keep a number of equal pods. */
+/** A kind that maintains a number of identical pods. */
 export interface ReplicaKind<T extends KubeObject> {
   readonly kind: Kind<T>;
   /** Who reports events. */

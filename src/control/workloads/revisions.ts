@@ -9,8 +9,8 @@ import { controllerOf, controllerReference } from "../ownership.ts";
 import { sameTemplate, templateHash } from "./template_hash.ts";
 
 /**
- * The history of a StatefulSet's or DaemonSet's pod template: a ControllerRevision for each version, the newest with the highest
- * number. Its data is a patch of the set, which `kubectl rollout undo` sends as it is.
+ * The history of a StatefulSet's or DaemonSet's pod template is one ControllerRevision per version, and the latest has
+ * the highest number. Its data is a patch for the set, which `kubectl rollout undo` sends unchanged.
  */
 export type Revision = Observed<ControllerRevision>;
 

@@ -20,7 +20,7 @@ import { claimOwners, claimsOf, isLeftOver, type ObservedSet } from "./stateful_
 import { planStatefulSet, type StatefulSetPlan } from "./stateful_set_plan.ts";
 import { memberOf, ordinalOf } from "./stateful_set_pod.ts";
 
-/** Keeps the numbered pods of StatefulSets, with their claims and history. The decisions are in stateful_set_plan.ts. */
+/** Reconciles the pods, claims and revision history of StatefulSets. The decisions are in stateful_set_plan.ts. */
 export function runStatefulSetController(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;
   const sets = informers.of(statefulSetKind);

@@ -15,7 +15,7 @@ export function claimName(set: ObservedSet, template: ClaimTemplate, ordinal: nu
   return `${template.metadata?.name}-${set.metadata.name}-${ordinal}`;
 }
 
-/** The claims that the pod of this number needs, as they are when they are made. */
+/** The claims to create for the pod with this ordinal. */
 export function claimsOf(
   set: ObservedSet,
   ordinal: number,

@@ -7,8 +7,9 @@ import type { ObservedSet } from "./stateful_set_claims.ts";
 import { missingIdentity, ordinalOf } from "./stateful_set_pod.ts";
 
 /**
- * What a StatefulSet does next. A pod of a number is made only when the API has none of that name any more; and a pod object goes only
- * when its node has said that the containers ended, or when a person forces it. So no number lives twice.
+ * Plans a StatefulSet's next actions. A pod is created only if the API has no pod of that name, and a pod object is
+ * removed only after its node reports that the containers have exited, or if a user forces it. At most one pod
+ * therefore runs for each ordinal.
  */
 
 export interface StatefulSetView {

@@ -4,7 +4,7 @@ import type { ObservedPod } from "../pod_state.ts";
 import { type Revision, revisionHashLabel, templateOf } from "./revisions.ts";
 import { claimName, type ObservedSet } from "./stateful_set_claims.ts";
 
-/** What a StatefulSet's pod is, whoever runs it: its name, number, host name and claims. */
+/** The stable identity of a StatefulSet's pod: its name, ordinal, hostname and claims. */
 
 const podNameLabel = "statefulset.kubernetes.io/pod-name";
 const podIndexLabel = "apps.kubernetes.io/pod-index";

@@ -8,8 +8,8 @@ export const templateHashLabel = "pod-template-hash";
 const alphabet = "bcdfghjklmnpqrstvwxz2456789";
 
 /**
- * The short name of a pod template: FNV-1a (32 bits) of its JSON with sorted keys, without its hash label, spelled in Kubernetes'
- * alphabet. `collisionCount` is mixed in, to get away from a name that is taken.
+ * The hash of a pod template: 32-bit FNV-1a of its JSON with sorted keys and without the hash label, encoded in
+ * Kubernetes' alphabet. `collisionCount` is included, to produce a different name if one is already in use.
  */
 export function templateHash(template: DeepReadonly<PodTemplateSpec>, collisionCount: number | undefined): string {
   let hash = 0x811c9dc5;

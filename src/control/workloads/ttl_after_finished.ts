@@ -7,7 +7,7 @@ import { timeMs } from "../../kinds/timestamp.ts";
 import type { ControlContext } from "../context.ts";
 import { trueCondition } from "./job_conditions.ts";
 
-/** Deletes Jobs, with their pods, so long after their end as they ask for. */
+/** Deletes finished Jobs and their pods after ttlSecondsAfterFinished. */
 export function runTtlAfterFinished(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;
   const jobs = informers.of(jobKind);

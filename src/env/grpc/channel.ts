@@ -30,7 +30,7 @@ import { Deadlines, type Expiring, formatTimeout } from "./timeouts.ts";
 const defaultConnectTimeoutMs = 5000;
 const defaultKeepAliveMs = 10_000;
 const defaultMaxAnswerBytes = 256 << 20;
-/** For answers of all calls that have come in part, beside the largest. */
+/** The buffer budget for the partially received responses of all calls, in addition to the largest one. */
 const partialAnswerBytes = 256 << 20;
 /** An answer that claims to be as long is believed. */
 const trustedAnswerBytes = 16 << 20;

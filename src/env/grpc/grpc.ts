@@ -3,8 +3,9 @@ import type { Clock } from "../clock.ts";
 import type { Log } from "../log.ts";
 
 /**
- * gRPC over HTTP/2 (grpc/doc/PROTOCOL-HTTP2.md) as etcd's faces and the kubelet need it: messages are bytes here, and names of methods are
- * paths ("/etcdserverpb.KV/Range"). `server.ts` serves it, `channel.ts` calls it; both over `http2_connection.ts`.
+ * gRPC over HTTP/2 (grpc/doc/PROTOCOL-HTTP2.md), as far as the etcd API and the kubelet need it. Messages are bytes,
+ * and method names are paths ("/etcdserverpb.KV/Range"). `server.ts` is the server and `channel.ts` the client. Both
+ * use `http2_connection.ts`.
  */
 
 /** grpc/doc/statuscodes.md. */

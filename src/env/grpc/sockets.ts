@@ -8,7 +8,7 @@ import { describeError, type Log } from "../log.ts";
 import type { GrpcServerTls, OpenChannelOptions, ServeGrpcOptions } from "./grpc.ts";
 import { connectUnix } from "./unix_socket.ts";
 
-/** Sockets under connections: all of this room's real I/O. */
+/** The TCP and TLS sockets underneath gRPC connections. This file does real I/O. */
 
 /** Until TLS is done and the first bytes are there. */
 const greetingLimitMs = 10_000;

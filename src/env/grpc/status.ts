@@ -3,7 +3,7 @@ import { encodeHeaders } from "../http2/hpack.ts";
 import { errorCode } from "../http2/http2_frames.ts";
 import { type GrpcCode, type GrpcError, grpcCodes } from "./grpc.ts";
 
-/** How a call's end is written and read (PROTOCOL-HTTP2.md, "Responses" and "Errors"). */
+/** Encodes and decodes a call's status (PROTOCOL-HTTP2.md, "Responses" and "Errors"). */
 
 export const contentType = "application/grpc";
 

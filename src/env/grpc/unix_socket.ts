@@ -2,7 +2,7 @@ import { closeSync, openSync } from "node:fs";
 import { connect, Socket } from "node:net";
 import { basename, dirname } from "node:path";
 
-/** What the kernel takes for a socket's path (sun_path), its ending zero aside. */
+/** The kernel's limit for a socket path (sun_path), without the terminating zero. */
 const longestPathBytes = 107;
 
 /** Connects to a Unix socket whose path may be longer than the kernel takes: it is named by its folder, held open, then. */

@@ -1,6 +1,6 @@
 import { Buffer } from "node:buffer";
 
-/** The header grpc-message, which says in words how a call has ended (grpc/doc/PROTOCOL-HTTP2.md, "Responses"). */
+/** The grpc-message header, which holds a call's status message (grpc/doc/PROTOCOL-HTTP2.md, "Responses"). */
 
 /** A message that is longer is cut: it must fit into a client's limit for headers. */
 const maxMessageBytes = 4096;

@@ -149,10 +149,10 @@ test("the table evicts its oldest entries, and what it lost is unknown", () => {
   for (const letter of ["a", "b", "c"]) decode(decoder, entry(letter));
   // 34 bytes each: two fit.
   expect(decode(decoder, hex("bebf"))).toEqual(["c: c", "b: b"]);
-  expect(() => decode(decoder, hex("c0"))).toThrow("names entry 64, and 63 are there");
+  expect(() => decode(decoder, hex("c0"))).toThrow("refers to entry 64, but the table has 63 entries");
   for (let at = 0; at < 300; at++) decode(decoder, entry(at % 2 === 0 ? "a" : "b"));
   expect(decode(decoder, hex("bebf"))).toEqual(["b: b", "a: a"]);
-  expect(() => decode(decoder, hex("c0"))).toThrow("names entry 64, and 63 are there");
+  expect(() => decode(decoder, hex("c0"))).toThrow("refers to entry 64, but the table has 63 entries");
   // An entry larger than the table empties it.
   const large = Buffer.concat([hex("4001"), Buffer.from("d"), hex("64"), Buffer.alloc(100, "x")]);
   expect(decode(decoder, large)).toHaveLength(1);

@@ -1,7 +1,7 @@
 import { Buffer } from "node:buffer";
 import { decodeHuffman } from "./huffman.ts";
 
-/** Header compression (RFC 7541). Names and values are strings of one character a byte. */
+/** Header compression (RFC 7541). Names and values are strings with one character per byte. */
 
 /** RFC 7541, Appendix A. */
 // biome-ignore format: a table

@@ -1,6 +1,9 @@
 import { Buffer } from "node:buffer";
 
-/** Lengths of the code in bits, by symbol; 256 is the end of string (RFC 7541, Appendix B). The code is canonical, so they are all of it. */
+/**
+ * Code lengths in bits, by symbol; 256 is end-of-string (RFC 7541, Appendix B). The code is canonical, so the lengths
+ * define it completely.
+ */
 // biome-ignore format: a table
 const lengths = [
   13, 23, 28, 28, 28, 28, 28, 28, 28, 24, 30, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 28,

@@ -1,6 +1,6 @@
 import type { HeaderList } from "./hpack.ts";
 
-/** What a request asks for (RFC 9113, 8.3.1). */
+/** A request's control data (RFC 9113, 8.3.1). */
 export interface RequestHead {
   readonly method: string;
   readonly path: string;

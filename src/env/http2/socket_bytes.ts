@@ -2,7 +2,7 @@ import type { Duplex } from "node:stream";
 import type { Clock } from "../clock.ts";
 import type { ByteDuplex } from "./http2_connection.ts";
 
-/** How long the last bytes may take. */
+/** How long a closing socket may take to flush its last bytes. */
 const lingerMs = 1000;
 
 /** What is told of a socket's bytes. */

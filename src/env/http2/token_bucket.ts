@@ -1,4 +1,4 @@
-/** So many at once, and so many a second: what is taken beyond that is refused. */
+/** A rate limiter with a burst size and a rate per second. */
 export class TokenBucket {
   readonly #burst: number;
   readonly #perSecond: number;

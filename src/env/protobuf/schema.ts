@@ -1,8 +1,8 @@
 import { MalformedMessage, WireReader, WireWriter, wireType } from "./wire.ts";
 
 /**
- * What a protobuf message is: a table of its fields, from which its bytes, its JSON and its TypeScript type follow. Members that
- * are absent have proto3's default: decoded they are there, but for messages and for members of a oneof, which are undefined.
+ * A protobuf message type: a table of fields from which its wire format, JSON and TypeScript type are derived. Absent
+ * fields decode to their proto3 default, except for messages and oneof members, which are undefined.
  */
 export interface Message<T = unknown, Input = unknown> {
   readonly name: string;

@@ -1,6 +1,6 @@
 import { Buffer } from "node:buffer";
 
-/** A protobuf message that cannot be read: cut off, a wrong wire type, nested too deep. */
+/** A protobuf message that cannot be decoded: it is truncated, has a wrong wire type, or is nested too deeply. */
 export class MalformedMessage extends Error {
   override readonly name = "MalformedMessage";
 }

@@ -1,4 +1,4 @@
-/** ARP by the kernel's packet socket, RFC 826, RFC 5227. */
+/** ARP over a packet socket (RFC 826, RFC 5227). */
 import { closeOnExec, dontWait, type Libc, loadLibc } from "./libc.ts";
 
 const [packetFamily, datagram] = [17, 2];

@@ -15,7 +15,7 @@ import {
 import { dirname, join, relative } from "node:path";
 
 export interface FolderFile {
-  /** Relative to the folder. */
+  /** Relative to the directory. */
   readonly path: string;
   readonly content: Uint8Array;
   readonly mode: number;

@@ -4,7 +4,7 @@ import type { CertificateRequest, KeyPair, Pki } from "../pki.ts";
 import type { Random } from "../random.ts";
 
 const dayMs = 86_400_000;
-/** Certificates start a little in the past: clocks of nodes and clients are not equal. */
+/** Certificates are backdated by this much, to allow for clock skew between nodes and clients. */
 const skewMs = 5 * 60_000;
 const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 

@@ -24,7 +24,7 @@ export const realComparer: Comparer = {
   },
 };
 
-/** For its owner alone: what is compared may be a Secret. */
+/** Writes the files with owner-only permissions, because they may contain a Secret. */
 async function writeFolder(name: string, texts: FileTexts): Promise<string> {
   const folder = await mkdtemp(join(tmpdir(), name));
   for (const [file, text] of texts) await writeFile(join(folder, file), text, { mode: 0o600 });

@@ -1,4 +1,4 @@
-/** TCP connections into pods. Has the shape that node/machine_link.ts asks for. */
+/** TCP connections to pods. Implements the interface in node/machine_link.ts. */
 import { connect } from "node:net";
 import type { RawConnection } from "../http.ts";
 import { rawConnection } from "./raw_connection.ts";

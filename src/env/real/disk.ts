@@ -3,8 +3,8 @@ import { dirname } from "node:path";
 import { type Disk, DiskError, type DiskFile } from "../disk.ts";
 
 /**
- * Writes up to this size go to the page cache by a synchronous call: it takes a few microseconds, where a turn through the
- * thread pool takes a hundred. What waits for the device (fdatasync, large writes) always leaves the event loop.
+ * Writes up to this size go to the page cache synchronously, which takes a few microseconds instead of a hundred
+ * through the thread pool. Operations that wait for the device (fdatasync, large writes) always run off the event loop.
  */
 const smallWriteBytes = 64 * 1024;
 /** The kernel keeps a file in pieces as large as its first writes, and counts a whole piece as written whenever a byte of it is. */

@@ -1,4 +1,4 @@
-/** How full disks are, and with what. Has the shape that node/metrics/disk_figures.ts asks for. */
+/** Disk usage statistics. Implements the interface in node/metrics/disk_figures.ts. */
 import { spawn } from "node:child_process";
 import { statfs } from "node:fs/promises";
 

@@ -1,4 +1,4 @@
-/** The machine's own DNS servers, as programs on it would ask them. */
+/** The DNS servers that processes on this host use. */
 import { readFileSync, statSync } from "node:fs";
 import type { Clock } from "../clock.ts";
 

@@ -16,7 +16,7 @@ export interface RealEnvOptions {
   readonly logFormat: "text" | "json";
 }
 
-/** The true effects: this machine's clock, disk, network and randomness. Logs go to standard error. */
+/** The real effects: this host's clock, disk, network and randomness. Logs go to standard error. */
 export function realEnv(options: RealEnvOptions): Env {
   const log = createLog({
     level: options.logLevel,

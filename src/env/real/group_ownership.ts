@@ -3,7 +3,7 @@ import { join } from "node:path";
 
 const setGroupId = 0o2000;
 const groupOfFile = 0o660;
-/** New files in a folder get its group by that bit. */
+/** With the setgid bit, new files inherit the directory's group. */
 const groupOfFolder = setGroupId | 0o770;
 
 /**

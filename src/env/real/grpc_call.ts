@@ -8,7 +8,7 @@ interface GrpcAnswer {
   readonly body: Uint8Array;
 }
 
-/** Of an answer that is no gRPC. */
+/** The status code for a response that is not gRPC. */
 const unknownCode = 2;
 const resourceExhausted = 8;
 /** Whoever answers is a program in a pod, which may say what it likes for as long as it may take. */

@@ -1,4 +1,7 @@
-/** Addresses that this machine answers for beside its own, in the kernel. Has the shape that node/address_link.ts asks for. */
+/**
+ * Load balancer addresses that this host holds in addition to its own. Implements the interface in
+ * node/address_link.ts.
+ */
 import { type ChildProcess, spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { networkInterfaces } from "node:os";

@@ -1,4 +1,4 @@
-/** What the machine says of itself. Has the shape that node/machine_link.ts asks for. */
+/** Reads information about the host. Implements the interface in node/machine_link.ts. */
 import { mkdir, readFile, statfs } from "node:fs/promises";
 import { arch, cpus, hostname, release, totalmem } from "node:os";
 

@@ -1,4 +1,4 @@
-/** Requests over HTTP/2, on connections of our own (env/http2): node:http2 takes several times as long for each. */
+/** Serves requests with Wherry's HTTP/2 implementation, because node:http2 takes several times as long per request. */
 import type { Duplex } from "node:stream";
 import { addHeader, canBeCutOff, type HttpHandler, type Peer, wasWritten } from "../http.ts";
 import { encodeHeaders } from "../http2/hpack.ts";

@@ -1,4 +1,4 @@
-/** What HTTP/1.1 and HTTP/2 make of requests and responses alike. */
+/** Request and response handling that HTTP/1.1 and HTTP/2 share. */
 import type { HttpHandler, Peer } from "../http.ts";
 
 /**

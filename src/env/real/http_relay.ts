@@ -8,7 +8,7 @@ import { rawConnection } from "./raw_connection.ts";
 import { streamOf } from "./readable_stream.ts";
 import { trustIn } from "./trust.ts";
 
-/** How long a server may take to accept a connection; what it answers may take as long as it likes. */
+/** The connect timeout. The response has no timeout. */
 const dialLimitMs = 10_000;
 
 /** On node:http, which takes a request as it is; fetch would follow, decompress and refuse to upgrade. */

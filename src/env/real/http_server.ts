@@ -21,7 +21,7 @@ import { realKernelFiles } from "./kernel_files.ts";
 import { rawConnection } from "./raw_connection.ts";
 import { acceptWebSocket } from "./web_socket_server.ts";
 
-/** How long a kept connection may be silent before the kernel asks whether its peer is still there. */
+/** The idle time after which the kernel starts sending TCP keep-alive probes. */
 const keepAliveMs = 30_000;
 
 /**

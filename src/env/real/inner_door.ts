@@ -1,6 +1,7 @@
 /**
- * Connections to what listens on the loopback addresses of another network namespace. A process cannot visit one, so a small one of our own
- * stands there, the door: it listens on a Unix socket, which belongs to no network, and goes when nobody has used it for a while.
+ * Connects to loopback listeners in another network namespace. This process cannot enter a namespace temporarily, so a
+ * small helper process runs there. The helper listens on a Unix socket, which is independent of network namespaces, and
+ * exits after it has been idle for a while.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";

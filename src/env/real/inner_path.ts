@@ -1,4 +1,7 @@
-/** A path below a folder that somebody else may change meanwhile: what is found stays inside, whatever links they make. */
+/**
+ * Resolves a path below a directory that another process may modify concurrently. The result is always inside the
+ * directory, whatever symbolic links that process creates.
+ */
 import { chmod, chown, type FileHandle, mkdir, open, readlink } from "node:fs/promises";
 
 /** Linux: a handle to a place, not to its content; and never through a link. */

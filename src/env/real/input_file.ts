@@ -1,7 +1,7 @@
 import { closeSync, openSync, unlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 
-/** In memory first: a node also starts on a full disk. */
+/** A memory-backed directory comes first, so that a node can start on a full disk. */
 const folders = ["/dev/shm", "/run", tmpdir()];
 let made = 0;
 

@@ -3,7 +3,7 @@ import { realKernelFiles } from "./kernel_files.ts";
 
 type Interfaces = ReturnType<typeof networkInterfaces>;
 
-/** A cable that was pulled changes no address. */
+/** The maximum age of the cached list. Unplugging a cable changes no address. */
 const freshMs = 60_000;
 
 let last: { readonly addresses: string; readonly atMs: number; readonly interfaces: Interfaces } | undefined;

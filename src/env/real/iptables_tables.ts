@@ -1,7 +1,10 @@
 import { readFile } from "node:fs/promises";
 import { batch, must, run } from "./run_tool.ts";
 
-/** iptables speaks to nftables today; rules that were made by its older form, or by a program that brings it, lie in tables of their own. */
+/**
+ * Current iptables uses the nftables backend. Rules created by iptables-legacy, or by software that bundles it, are in
+ * separate tables.
+ */
 export type IptablesTool = "iptables" | "iptables-legacy" | "ip6tables" | "ip6tables-legacy";
 
 /** Whether the kernel filters by those older tables too. */

@@ -1,4 +1,4 @@
-/** Reads /proc and /sys. Has the shape that node/metrics/kernel_files.ts asks for. */
+/** Reads /proc and /sys. Implements the interface in node/metrics/kernel_files.ts. */
 import { closeSync, openSync, readdirSync, readSync } from "node:fs";
 
 /** Shared by all reads: they end before another begins. */

@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 
-/** The kernel's IPv4 routes, without a process that asks for them. */
+/** Reads the kernel's IPv4 routes without starting a process. */
 export function readKernelRoutes(): ReadonlySet<string> {
   return kernelRoutes(readFileSync("/proc/net/route", "utf8"));
 }

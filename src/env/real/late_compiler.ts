@@ -1,6 +1,6 @@
 import type { Clock } from "../clock.ts";
 
-/** A start with its pods takes a fraction of a second; on a slow machine more. */
+/** Startup, including pods, takes a fraction of a second, or longer on a slow host. */
 const startMs = 3000;
 /** So many times as often as usual must code run before it is compiled: hardly anything of a start does. */
 const patience = 20;

@@ -1,4 +1,4 @@
-/** The C library, for what the kernel offers and neither Bun nor Deno has a module for: packet and raw sockets. */
+/** Bindings to the C library for packet sockets and raw sockets, which neither Bun nor Deno provides. */
 
 /** As C declares them: numbers, and bytes where it wants a pointer. Below 0: it failed. */
 export interface Libc {

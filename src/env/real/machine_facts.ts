@@ -136,7 +136,10 @@ function unitFacts(): MachineFacts["units"] {
   return { wherry: state("wherry"), docker: state("docker") };
 }
 
-/** Who listens where, and how many inotify instances the busiest user has: both stand in the processes' open files. */
+/**
+ * Finds the listening processes, and the highest number of inotify instances of any user. Both come from the processes'
+ * open files.
+ */
 async function socketFacts(): Promise<Pick<MachineFacts, "listening" | "inotify">> {
   const owners = new Map<string, string>();
   const instances = new Map<string, number>();

@@ -1,4 +1,7 @@
-/** The ports on which programs of this machine are reached, by the kernel's tables. Has the shape that proxy/rules.ts asks for. */
+/**
+ * The ports on which this host's processes listen, from the kernel's socket tables. Implements the interface in
+ * proxy/rules.ts.
+ */
 import { readFile } from "node:fs/promises";
 
 interface MachinePort {

@@ -1,4 +1,7 @@
-/** The machine's end as systemd's logind tells it, and the delay that it grants. Has the shape that node/machine_link.ts asks for. */
+/**
+ * Detects a host shutdown through systemd-logind, and delays it with an inhibitor lock. Implements the interface in
+ * node/machine_link.ts.
+ */
 import { execFile, spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import { mkdir, rm, writeFile } from "node:fs/promises";

@@ -1,4 +1,4 @@
-/** Mail by SMTP. Its library is loaded when there is something to send. */
+/** Sends mail over SMTP. The library is loaded on first use. */
 import { connect } from "node:net";
 import type { Mailer } from "../mailer.ts";
 import { trustIn } from "./trust.ts";

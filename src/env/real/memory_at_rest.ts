@@ -1,6 +1,6 @@
 import { type Clock, untilBeatMs } from "../clock.ts";
 
-/** What this process has used, and how it gives back what it holds without need. */
+/** Reports this process's resource use, and releases memory that it no longer needs. */
 export interface ProcessMemory {
   /** Processor time since the start, of all threads. */
   processorMs(): number;

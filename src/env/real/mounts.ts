@@ -1,4 +1,4 @@
-/** What is mounted on this machine, and by whom it is done. */
+/** Lists, mounts and unmounts file systems on this host. */
 import { spawn } from "node:child_process";
 import { readFile, realpath } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";

@@ -1,6 +1,7 @@
 /**
- * The kernel's packet filter and connection tracking without a process: messages over a netlink socket (libmnl's layout, <linux/netfilter/nfnetlink.h>). Calls are
- * synchronous, as the kernel's answers are: tens of microseconds where `nft` takes ten milliseconds.
+ * Accesses netfilter and connection tracking over a netlink socket, without starting a process (libmnl's layout,
+ * <linux/netfilter/nfnetlink.h>). Calls are synchronous, like the kernel's responses. They take tens of microseconds,
+ * whereas `nft` takes ten milliseconds.
  */
 
 export interface Netlink {

@@ -1,4 +1,7 @@
-/** Netlink's layout of messages and attributes (RFC 3549, <linux/netlink.h>), for subsystems of the packet filter. Pure. Numbers of the headers are the processor's: little-endian. */
+/**
+ * The layout of netlink messages and attributes (RFC 3549, <linux/netlink.h>) for netfilter subsystems. Header fields
+ * use the CPU's byte order, little-endian. Pure.
+ */
 
 /** One attribute: a number and bytes, or further attributes. */
 export type Attribute = readonly [type: number, value: Uint8Array | readonly Attribute[]];

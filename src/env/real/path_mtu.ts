@@ -1,6 +1,7 @@
 /**
- * How large a packet may be on its way to another machine: the links in between may take less than one's own, and a router that should say so may be
- * silent. So whole packets are sent that nobody may cut (RFC 8899 in spirit), as `ping -M do` does.
+ * Measures the path MTU to another host. Links on the path may have a smaller MTU than the local one, and a router may
+ * fail to report that. Probes are therefore sent with the Don't Fragment bit, as `ping -M do` does (similar to RFC
+ * 8899).
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { closeOnExec, dontWait, type Libc, loadLibc } from "./libc.ts";

@@ -1,7 +1,7 @@
 /**
- * Connections between members over TLS 1.3. Each side shows a self-signed certificate, and TLS proves that it holds the key in it
- * (RFC 8446, 4.4.3: CertificateVerify); that key's hash is all that is looked at. So `rejectUnauthorized` is off on both sides:
- * authorities, names and dates do not count here, and `admits` is asked before the first byte is said.
+ * Connections between members over TLS 1.3. Each side presents a self-signed certificate, and TLS proves that it holds
+ * the private key (RFC 8446, 4.4.3: CertificateVerify). Only the hash of the public key is checked. Issuers, names and
+ * dates are irrelevant, so `rejectUnauthorized` is off on both sides, and `admits` is called before any data is sent.
  */
 import { createPrivateKey, createPublicKey, X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";

@@ -4,7 +4,7 @@ import type { Log } from "../log.ts";
 import type { KeyPair } from "../pki.ts";
 import type { Random } from "../random.ts";
 
-/** Until TCP has connected: a lost SYN is sent anew by the next attempt, sooner than the kernel would. */
+/** The TCP connect timeout. If a SYN is lost, the next attempt resends it sooner than the kernel would. */
 const connectLimitMs = 1000;
 /** Until TLS has. */
 const handshakeLimitMs = 5000;

@@ -1,6 +1,7 @@
 /**
- * What two peers say over their connection, TLS underneath: u32 length, u8 type, payload; the length counts type and payload.
- * The first message each way is the hello, which carries the protocol's version; everything after it has that version's form.
+ * The wire format between two peers, inside TLS: u32 length, u8 type, payload. The length includes the type and the
+ * payload. The first message in each direction is the hello, whose protocol version defines the format of all later
+ * messages.
  */
 import { maxFrameBytes } from "../peer_link.ts";
 

@@ -1,4 +1,4 @@
-/** What a pair asks of a connection. */
+/** The part of a connection that a pair uses. */
 export interface Candidate {
   /** Another one means that the peer's process has started anew. */
   readonly instance: string;

@@ -4,8 +4,8 @@ import type { CertificateFacts, KeyPair, Pki } from "../pki.ts";
 import type { Random } from "../random.ts";
 
 /**
- * ECDSA P-256 certificates. What makes them is loaded when the first one is made: it costs 10 MB of memory, which a
- * node whose certificates are there does not need.
+ * ECDSA P-256 certificates. The library that creates them is loaded on first use, because it takes 10 MB of memory and
+ * a node that already has its certificates does not need it.
  */
 export function realPki(clock: Clock, random: Random): Pki {
   const maker = async () => {

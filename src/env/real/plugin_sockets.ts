@@ -1,4 +1,4 @@
-/** Sockets of storage drivers. Has the shape that node/csi/plugin_link.ts asks for. */
+/** The Unix sockets of CSI drivers. Implements the interface in node/csi/plugin_link.ts. */
 import { watch } from "node:fs";
 import { lstat, readdir } from "node:fs/promises";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-/** Files that pods mount. Has the shape that node/machine_link.ts asks for. */
+/** Files that pods mount. Implements the interface in node/machine_link.ts. */
 import {
   chmod,
   chown,

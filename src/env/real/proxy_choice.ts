@@ -1,8 +1,8 @@
 import { BlockList, isIP } from "node:net";
 
 /**
- * The proxy that HTTP_PROXY, HTTPS_PROXY and NO_PROXY name for a URL, by the rules of Go's programs, kubectl among them. Undefined: none. This machine
- * itself is never asked for through one.
+ * Returns the proxy for a URL from HTTP_PROXY, HTTPS_PROXY and NO_PROXY, by the same rules as Go and kubectl, or
+ * undefined for a direct connection. Requests to localhost never use a proxy.
  */
 export function proxyFor(url: string, environment: Readonly<Record<string, string | undefined>>): string | undefined {
   const { protocol, hostname, port } = new URL(url);

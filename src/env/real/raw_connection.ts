@@ -1,7 +1,7 @@
 import type { Duplex } from "node:stream";
 import type { RawConnection } from "../http.ts";
 
-/** A socket as bytes both ways. `head`: what came with the answer that led here. */
+/** Wraps a socket as a bidirectional byte stream. `head` holds the bytes that were read along with the upgrade. */
 export function rawConnection(socket: Duplex, head?: Uint8Array): RawConnection {
   return {
     input: received(socket, head),

@@ -1,4 +1,4 @@
-/** The networks in a text of /proc/net/route, without the default route and those of Wherry's bridge. */
+/** Parses the networks in /proc/net/route, except for the default route and the routes of Wherry's bridge. */
 export function parseRoutes(table: string): string[] {
   const networks = table.split("\n").flatMap((row) => {
     const [device = "", destination = "", , , , , , mask = ""] = row.trim().split(/\s+/);

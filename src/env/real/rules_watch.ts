@@ -2,8 +2,8 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { toolEnvironment } from "./run_tool.ts";
 
 /**
- * Whether anything has changed nftables' rules, without asking for them again and again: one `nft monitor` sleeps until the kernel tells it. What
- * iptables does today is seen too, what its older form does is not.
+ * Detects changes to nftables rules without polling, by running one `nft monitor`. It also sees changes made by
+ * iptables with the nftables backend, but not those made by iptables-legacy.
  */
 export class RulesWatch {
   #child: ChildProcess | undefined;

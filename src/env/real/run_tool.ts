@@ -2,7 +2,7 @@ import { spawn } from "node:child_process";
 import { withInputFile } from "./input_file.ts";
 
 export interface Ran {
-  /** -1: it was ended. */
+  /** The exit code, or -1 if the process was killed by a signal. */
   readonly code: number;
   readonly stdout: string;
   readonly stderr: string;

@@ -1,4 +1,4 @@
-/** Folders of local volumes. Has the shape that node/local_path/storage_folders.ts asks for. */
+/** The directories of local volumes. Implements the interface in node/local_path/storage_folders.ts. */
 import { chmod, mkdir, open, readdir, rmdir, stat, statfs } from "node:fs/promises";
 import { dirname } from "node:path";
 

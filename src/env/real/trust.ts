@@ -2,8 +2,8 @@ import type { ConnectionOptions } from "node:tls";
 import type { ClientTls } from "../http.ts";
 
 /**
- * Whom a connection trusts by a bundle: as in Go's programs, whatever certificate is in it, an authority's or the server's very own. Operators put
- * either into the caBundle of their webhooks.
+ * TLS options that trust a CA bundle. As in Go, any certificate in the bundle is trusted, whether it is a CA's or the
+ * server's own. Operators put both kinds in the caBundle of their webhooks.
  */
 export function trustIn(caPem: string | undefined): { ca?: string; allowPartialTrustChain?: boolean } {
   return caPem === undefined ? {} : { ca: caPem, allowPartialTrustChain: true };

@@ -3,7 +3,7 @@ import { sentHeader, type WebSocketClient, type WebSocketClientConnection, WebSo
 import { proxyFor } from "./proxy_choice.ts";
 import { trustIn } from "./trust.ts";
 
-/** Bytes that may wait in the socket before send() holds its caller back, and of what has come before the peer is held back. */
+/** The number of buffered bytes above which backpressure applies, for both sending and receiving. */
 const bufferedLimit = 1 << 20;
 
 /** A WebSocket client on the ws package, which takes PEM and headers on Bun and on Deno. */

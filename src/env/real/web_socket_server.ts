@@ -3,7 +3,7 @@ import type { Duplex } from "node:stream";
 import { type RawData, type WebSocket, WebSocketServer } from "ws";
 import type { WebSocketAccept, WebSocketConnection } from "../http.ts";
 
-/** A single message of a stream is a terminal's worth of bytes; kubectl sends at most 32 KiB. */
+/** Stream messages are small: kubectl sends at most 32 KiB in one. */
 const maxMessageBytes = 4 * 1024 * 1024;
 /** Beyond this many unread bytes the connection is paused, so that a slow process slows its client down. */
 const highWaterBytes = 256 * 1024;

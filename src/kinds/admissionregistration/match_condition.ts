@@ -2,7 +2,7 @@ import { type DeepReadonly, type Infer, message, required, string } from "../sch
 import { duplicateValue, requiredValue } from "../status_error.ts";
 import { checkQualifiedName, type Errors, tooMany } from "../validation.ts";
 
-/** A CEL expression that must be true for a webhook to be asked, or for a policy to judge. */
+/** A CEL expression that must be true for a webhook to be called or a policy to be evaluated. */
 export const MatchCondition = message("io.k8s.api.admissionregistration.v1.MatchCondition", {
   expression: required(2, string),
   name: required(1, string),

@@ -6,7 +6,10 @@ import { type MatchCondition, validateMatchConditions } from "./match_condition.
 import type { MatchResources, NamedRuleWithOperations, ParamKind, ParamRef, Variable } from "./policy_messages.ts";
 import { defaultRule, validateRule } from "./rule.ts";
 
-/** Rules of both kinds of policies. Expressions are compiled by admission (src/api/admission/expression_check.ts). */
+/**
+ * Validation shared by both kinds of policies. Admission compiles the expressions
+ * (src/api/admission/expression_check.ts).
+ */
 export interface PolicySpec {
   readonly failurePolicy?: string | undefined;
   readonly paramKind?: ParamKind | undefined;

@@ -2,7 +2,7 @@ import { type DeepReadonly, type Infer, list, message, optional, string } from "
 import { invalidValue, notSupportedValue, requiredValue } from "../status_error.ts";
 import type { Errors } from "../validation.ts";
 
-/** Which requests a webhook is asked about, or a policy judges. */
+/** The requests that a webhook or policy applies to. */
 export const RuleWithOperations = message("io.k8s.api.admissionregistration.v1.RuleWithOperations", {
   apiGroups: optional([2, 1], list(string), { listType: "atomic" }),
   apiVersions: optional([2, 2], list(string), { listType: "atomic" }),

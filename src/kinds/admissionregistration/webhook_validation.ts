@@ -8,7 +8,7 @@ import type { MutatingWebhook, ServiceReference, ValidatingWebhook, WebhookClien
 
 type Webhook = DeepReadonly<MutatingWebhook | ValidatingWebhook>;
 
-/** What the versions of AdmissionReview are that a webhook may be asked in. */
+/** The supported versions of AdmissionReview. */
 const reviewVersions = ["v1", "v1beta1"];
 const sideEffects = ["None", "NoneOnDryRun"];
 

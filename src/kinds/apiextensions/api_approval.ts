@@ -9,7 +9,10 @@ export interface ApiApproval {
   readonly message: string;
 }
 
-/** Groups of the Kubernetes community want an annotation that says who approved them; undefined for all other groups. */
+/**
+ * Kubernetes community groups require an annotation that records their approval. Returns undefined for all other
+ * groups.
+ */
 export function apiApproval(group: string, metadata: DeepReadonly<ObjectMeta>): ApiApproval | undefined {
   if (!/(^|\.)(k8s|kubernetes)\.io$/.test(group)) return undefined;
   const annotation = metadata.annotations?.[approvalAnnotation] ?? "";

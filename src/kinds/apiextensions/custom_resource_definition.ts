@@ -6,7 +6,7 @@ import { CustomResourceDefinition, type CustomResourceDefinitionCondition } from
 import { validateDefinition, validateStatus } from "./definition_validation.ts";
 import { checkNested, type JsonSchema } from "./json_schema.ts";
 
-/** Holds a definition until its last object is gone. */
+/** Holds a CRD until its last object has been deleted. */
 export const cleanupFinalizer = "customresourcecleanup.apiextensions.k8s.io";
 
 type Version = Observed<CustomResourceDefinition>["spec"]["versions"][number];

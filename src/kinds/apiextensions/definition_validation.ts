@@ -23,8 +23,9 @@ type Definition = DeepReadonly<CustomResourceDefinition>;
 type Version = Definition["spec"]["versions"][number];
 
 /**
- * What Kubernetes refuses in a definition, in its words. Where all versions say the same (also when there is but one), it speaks of fields that its
- * internal form has: "spec.validation.openAPIV3Schema", "spec.subresources". `old` is absent on create. With `engine` patterns and rules are looked at too.
+ * Validates a CRD with Kubernetes' rules and messages. If all versions are equal, or there is only one, errors use the
+ * field paths of Kubernetes' internal type: "spec.validation.openAPIV3Schema", "spec.subresources". `old` is absent on
+ * create. With `engine`, patterns and CEL rules are validated too.
  */
 export function validateDefinition(
   definition: Definition,

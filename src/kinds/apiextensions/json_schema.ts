@@ -31,7 +31,7 @@ export const ValidationRule = message(`${published}.ValidationRule`, {
 });
 export type ValidationRule = Infer<typeof ValidationRule>;
 
-/** `json` stands where a schema may be something else too: a boolean, a list. See `checkNested`. */
+/** `json` is used where a schema may also be a boolean or a list. See `checkNested`. */
 export const JsonSchemaProps: Message = message(`${published}.JSONSchemaProps`, {
   $ref: optional(3, string),
   $schema: optional(2, string),

@@ -51,7 +51,7 @@ export const APIService = message("io.k8s.kube-aggregator.pkg.apis.apiregistrati
 });
 export type APIService = Infer<typeof APIService>;
 
-/** Which server answers for a version of a group: this one ("Local"), or one behind a Service. */
+/** Specifies which server serves a group version: this one ("Local"), or one behind a Service. */
 export const apiServiceKind = defineKind<typeof APIService>({
   group: "apiregistration.k8s.io",
   version: "v1",

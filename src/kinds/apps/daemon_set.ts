@@ -78,7 +78,7 @@ export const DaemonSet = message("io.k8s.api.apps.v1.DaemonSet", {
 });
 export type DaemonSet = Infer<typeof DaemonSet>;
 
-/** Counts the versions of the template. Kubernetes keeps the number in this annotation since it left the API. */
+/** The template's generation. Kubernetes has kept it in this annotation since the field was removed from the API. */
 const templateGeneration = "deprecated.daemonset.template.generation";
 
 function setTemplateGeneration(set: DaemonSet, value: string): void {

@@ -8,7 +8,7 @@ import type { DeepReadonly } from "../schema.ts";
 import { forbiddenValue, invalidValue, notSupportedValue, requiredValue } from "../status_error.ts";
 import { checkName, checkNotNegative, type Errors, validateLabelSelector } from "../validation.ts";
 
-/** A selector that chooses something, and a template whose pods it chooses and that are to run for ever. */
+/** Requires a non-empty selector, and a template that matches it and whose pods always restart. */
 export function validateSelectorAndTemplate(
   selector: DeepReadonly<LabelSelector> | undefined,
   template: DeepReadonly<PodTemplateSpec>,

@@ -176,5 +176,5 @@ export const HorizontalPodAutoscaler = message("io.k8s.api.autoscaling.v2.Horizo
 });
 export type HorizontalPodAutoscaler = Infer<typeof HorizontalPodAutoscaler>;
 
-/** Percent of what is requested, where nobody says what to scale by. */
+/** The target, as a percentage of the CPU request, if no metrics are specified. */
 export const defaultCpuUtilization = 80;

@@ -150,7 +150,7 @@ export function statusInV1(status: DeepReadonly<MetricStatus>): unknown {
   };
 }
 
-/** The behavior is written under the names of Go's fields, which begin with a capital. */
+/** The behavior annotation uses Go's field names, which start with a capital letter. */
 export function renamed(value: unknown, rename: (key: string) => string): unknown {
   if (Array.isArray(value)) return value.map((item) => renamed(item, rename));
   if (typeof value !== "object" || value === null) return value;

@@ -28,7 +28,9 @@ function validateReference({ apiVersion = "", kind, name }: Reference, path: str
   return errors;
 }
 
-/** What is scaled is in a group, but for ReplicationControllers; one that was stored without may stay so. */
+/**
+ * A scale target must have an API group, except for ReplicationControllers. A stored target without one stays valid.
+ */
 function lacksGroup({ apiVersion = "", kind }: Reference, old: Reference | undefined): boolean {
   return !apiVersion.includes("/") && kind !== "ReplicationController" && (old?.apiVersion ?? "/").includes("/");
 }

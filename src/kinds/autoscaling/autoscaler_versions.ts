@@ -59,7 +59,7 @@ export const HorizontalPodAutoscalerV1 = message("io.k8s.api.autoscaling.v1.Hori
 });
 export type HorizontalPodAutoscalerV1 = Infer<typeof HorizontalPodAutoscalerV1>;
 
-/** What v1 has no fields for travels in these annotations, as JSON in the forms of v1's Go types. */
+/** Fields that v1 lacks are carried in these annotations, as JSON in the format of v1's Go types. */
 const carried = {
   metrics: "autoscaling.alpha.kubernetes.io/metrics",
   behavior: "autoscaling.alpha.kubernetes.io/behavior",

@@ -48,7 +48,7 @@ export const CronJob = message("io.k8s.api.batch.v1.CronJob", {
 });
 export type CronJob = Infer<typeof CronJob>;
 
-/** A Job's name is the CronJob's and 11 characters more. */
+/** A Job's name is the CronJob's name plus 11 characters. */
 const longestName = 63 - 11;
 
 function checkSchedule(schedule: string, timeZone: string | undefined, old: string | undefined): Errors {

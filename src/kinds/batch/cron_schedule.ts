@@ -24,7 +24,7 @@ const descriptors: ReadonlyMap<string, string> = new Map([
   ["@hourly", "0 * * * *"],
 ]);
 
-/** When the wall clock of a time zone shows this. */
+/** A schedule of wall-clock times in a time zone. */
 export interface CalendarSchedule {
   readonly minutes: ReadonlySet<number>;
   readonly hours: ReadonlySet<number>;

@@ -41,7 +41,10 @@ function defaultJob(job: Job): void {
   takeTemplateLabels(job);
 }
 
-/** A Job without labels shows those of its pods: the very map, by which `prepareForCreate` knows that they are not its own. */
+/**
+ * A Job without labels uses its template's labels. The map object is shared, which tells `prepareForCreate` that the
+ * labels were inherited.
+ */
 function takeTemplateLabels(job: Job): void {
   const labels = job.spec?.template.metadata?.labels;
   if (labels === undefined || Object.keys(job.metadata?.labels ?? {}).length > 0) return;

@@ -1,4 +1,4 @@
-/** "1,3-5,7" of an indexed Job: how many indexes that is, or what is wrong with it. Kubernetes' words. */
+/** Parses the "1,3-5,7" of an indexed Job to the number of indexes, or to Kubernetes' error message. */
 export type Indexes =
   | { readonly total: number; readonly intervals: readonly (readonly [first: number, last: number])[] }
   | { readonly problem: string };

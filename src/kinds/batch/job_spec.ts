@@ -67,7 +67,7 @@ export type JobSpec = Infer<typeof JobSpec>;
 
 export const controllerUidLabel = "batch.kubernetes.io/controller-uid";
 
-/** What ties pods to one Job: labels with the prefix, and without it as older clients know them. */
+/** The labels that tie pods to a Job: with the prefix, and without it for older clients. */
 export function generatedLabels(name: string, uid: string): Record<string, string> {
   return {
     [controllerUidLabel]: uid,

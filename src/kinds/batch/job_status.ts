@@ -45,8 +45,9 @@ function holds({ conditions = [] }: DeepReadonly<JobStatus>, type: string): bool
 }
 
 /**
- * What clients rely on, whoever controls the Job. Only what this write breaks is told: a status that was wrong before, or that a new spec
- * made wrong, can be mended step by step.
+ * Validates the invariants that clients rely on, whichever controller manages the Job. Only violations that this write
+ * introduces are reported, so a status that was already invalid, or that a new spec made invalid, can be fixed step by
+ * step.
  */
 export function validateJobStatus(job: JobLike, old: JobLike): Errors {
   const before = new Set(problemsOf(old).map(({ field, message }) => `${field} ${message}`));

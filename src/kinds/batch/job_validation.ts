@@ -35,7 +35,7 @@ const highCompletions = 100_000;
 const limitForHighCompletions = 10_000;
 const actions = ["Count", "FailIndex", "FailJob", "Ignore"];
 
-/** What a Job's spec and the one in a CronJob's template have in common. Defaults are filled in already. */
+/** Validation shared by a Job's spec and a CronJob's template. Defaults have already been applied. */
 export function validateJobTemplate(spec: DeepReadonly<JobSpec>, path: string): Errors {
   const errors = (
     [

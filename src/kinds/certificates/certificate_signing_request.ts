@@ -61,7 +61,7 @@ export type CertificateSigningRequest = Infer<typeof CertificateSigningRequest>;
 
 export const approvalTypes: readonly string[] = ["Approved", "Denied"];
 
-/** kubernetes.io/legacy-unknown, which v1 does not take any more, is none of them. */
+/** Does not include kubernetes.io/legacy-unknown, which v1 no longer accepts. */
 export const builtInSigners = {
   client: "kubernetes.io/kube-apiserver-client",
   kubeletClient: "kubernetes.io/kube-apiserver-client-kubelet",

@@ -1,6 +1,7 @@
 /**
- * Who answers for an address of `--load-balancer-pool` stands in a Lease of kube-system: its holder, and who takes over when the holder falls silent. The
- * leader writes it (control/services/address_posts.ts), nodes follow it (node/address_announcer.ts).
+ * A Lease in kube-system records which node announces an address of `--load-balancer-pool`: the holder, and the standby
+ * that takes over if the holder stops responding. The leader writes it (control/services/address_posts.ts), and nodes
+ * watch it (node/address_announcer.ts).
  */
 import { ipFamily } from "../ip.ts";
 import type { Observed } from "../kind.ts";

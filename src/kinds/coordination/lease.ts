@@ -24,7 +24,7 @@ export const Lease = message("io.k8s.api.coordination.v1.Lease", {
 });
 export type Lease = Infer<typeof Lease>;
 
-/** How the holder is chosen: Kubernetes' own way, or one that is named after a domain. */
+/** The strategy for choosing the holder must be Kubernetes' built-in one, or have a domain prefix. */
 function checkStrategy(strategy: string): Errors {
   // Twice "strategy" is Kubernetes' own.
   const at = "spec.strategy.strategy";

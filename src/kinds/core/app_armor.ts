@@ -1,4 +1,7 @@
-/** AppArmor profiles were annotations before they were fields. An annotation is still taken, and becomes the field. */
+/**
+ * AppArmor profiles were annotations before they became fields. An annotation is still accepted, and is copied to the
+ * field.
+ */
 import type { DeepReadonly } from "../schema.ts";
 import { type FieldError, forbiddenValue, invalidValue } from "../status_error.ts";
 import type { AppArmorProfile } from "./container.ts";

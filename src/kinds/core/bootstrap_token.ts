@@ -1,7 +1,7 @@
 /**
- * Tokens by which a server joins: Secrets of the type that Kubernetes has for it (bootstrap.kubernetes.io/token, in kube-system), and
- * the text that a person carries over. The text holds the hash of the cluster's authority too, so that the new server knows whom it
- * talks to before it says anything.
+ * Join tokens: Secrets of type bootstrap.kubernetes.io/token in kube-system, and the string that a user copies to the
+ * new server. The string also contains the hash of the cluster CA, so the new server can verify the cluster before it
+ * sends anything.
  */
 import { createHash, timingSafeEqual } from "node:crypto";
 import type { DeepReadonly } from "../schema.ts";

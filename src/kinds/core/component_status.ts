@@ -26,7 +26,7 @@ export type ComponentStatus = Infer<typeof ComponentStatus>;
 
 const healthy = ({ conditions = [] }: Observed<ComponentStatus>) => conditions.find(({ type }) => type === "Healthy");
 
-/** The health of the control plane's parts, looked at when somebody asks. Deprecated, and yet what `kubectl get cs` shows. */
+/** The health of control plane components, checked on request. Deprecated, but `kubectl get cs` still shows it. */
 export const componentStatusKind = defineKind<typeof ComponentStatus>({
   group: "",
   version: "v1",

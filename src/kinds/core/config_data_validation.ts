@@ -3,7 +3,7 @@ import { byteLength, configKeyProblems } from "../names.ts";
 import { forbiddenValue, invalidValue, tooLongValue } from "../status_error.ts";
 import { checkName, type Errors } from "../validation.ts";
 
-/** ConfigMaps and Secrets hold at most so many bytes. */
+/** The maximum size of a ConfigMap or Secret, in bytes. */
 const limit = 1024 * 1024;
 
 type Texts = Readonly<Record<string, string>>;

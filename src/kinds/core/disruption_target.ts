@@ -1,7 +1,9 @@
 import type { DeepReadonly } from "../schema.ts";
 import type { PodCondition } from "./pod.ts";
 
-/** Who disturbs a pod, as programs read it: a Job's failure policy does not count such ends, for example. */
+/**
+ * The machine-readable cause of a pod's disruption. For example, a Job's failure policy can ignore such terminations.
+ */
 export type Disruption =
   | "EvictionByEvictionAPI"
   | "PreemptionByScheduler"

@@ -16,7 +16,10 @@ function lastSeen(event: When): string | undefined {
   return event.series?.lastObservedTime || event.lastTimestamp || firstSeen(event);
 }
 
-/** An event of the newer form, which has an eventTime, says who reports and what was done. `reporter`: what the version calls it. */
+/**
+ * An event in the newer format, which has an eventTime, must name its reporter and action. `reporter` is the field's
+ * name in this version.
+ */
 export function validateEvent(event: DeepReadonly<Event>, reporter: string): Errors {
   const errors: Errors = [];
   const namespace = event.metadata.namespace ?? "";

@@ -42,7 +42,7 @@ export const EventsEventSeries = message("io.k8s.api.events.v1.EventSeries", {
 });
 export type EventsEventSeries = Infer<typeof EventsEventSeries>;
 
-/** An Event as the group events.k8s.io has it: the same, under better names. */
+/** An Event in the group events.k8s.io: the same data with different field names. */
 export const EventsEvent = message("io.k8s.api.events.v1.Event", {
   action: optional(6, string),
   apiVersion: optional([], string),

@@ -3,8 +3,8 @@ import type { PodAffinityTerm } from "./node_selector.ts";
 import type { PodSpec } from "./pod_spec.ts";
 
 /**
- * A term may be about pods with the same value of a label as the pod itself, or another one: the value is written into its selector when
- * the pod is made, so that whoever reads the pod later needs no more.
+ * A term can match pods that have the same or a different value of a label than the pod itself. That value is written
+ * into the term's selector when the pod is created, so later readers need only the selector.
  */
 export function settleLabelKeys(spec: PodSpec, labels: Readonly<Record<string, string>> = {}): void {
   const { podAffinity, podAntiAffinity } = spec.affinity ?? {};

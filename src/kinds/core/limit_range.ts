@@ -29,7 +29,10 @@ export const limitRangeKind = defineKind<typeof LimitRange>({
   validate: ({ spec }) => validateLimits(spec?.limits ?? [], "spec.limits"),
 });
 
-/** A container that says nothing gets the most that is allowed, and asks for what it gets, or else for the least. */
+/**
+ * The default limit falls back to the maximum. The default request falls back to the default limit, and then to the
+ * minimum.
+ */
 function defaultContainerLimits(item: LimitRangeItem): void {
   const limits = { ...item.max, ...item.default };
   const requests = { ...item.min, ...limits, ...item.defaultRequest };

@@ -48,7 +48,7 @@ function validateItem(item: Item, path: string): Errors {
   return errors;
 }
 
-/** What must not be more than what, and how it is said: the value that is shown, and the words. */
+/** Pairs of fields where the first must not exceed the second, with the value to show and the error message. */
 const orders: readonly (readonly [less: Field, more: Field, blamed: Field, shown: Field, text: string])[] = [
   ["min", "max", "min", "min", "min value % is greater than max value %"],
   ["min", "defaultRequest", "defaultRequest", "defaultRequest", "min value % is greater than default request value %"],

@@ -1,4 +1,7 @@
-/** What a node says of its machine, in annotations, so that load balancers' addresses go where they can be reached. node/machine_report.ts writes it. */
+/**
+ * Annotations in which a node describes its host, so that load balancer addresses are assigned to nodes where they are
+ * reachable. node/machine_report.ts writes them.
+ */
 import type { Observed } from "../kind.ts";
 import type { Node } from "./node.ts";
 

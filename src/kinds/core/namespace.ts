@@ -39,7 +39,7 @@ export const Namespace = message("io.k8s.api.core.v1.Namespace", {
 });
 export type Namespace = Infer<typeof Namespace>;
 
-/** Selectors over namespaces can name one by a label that is always there. */
+/** Adds the label that lets a namespace selector match a namespace by name. */
 function labelWithName(namespace: Namespace): void {
   const name = namespace.metadata?.name;
   if (namespace.metadata === undefined || !name) return;

@@ -228,7 +228,7 @@ function validateNode({ spec, status }: Node): Errors {
   return errors;
 }
 
-/** A node's network and its machine are given to it once. */
+/** A node's pod CIDRs and provider ID can be set only once. */
 function validateNodeUpdate({ spec }: Node, old: Observed<Node>): Errors {
   const errors: Errors = [];
   const once = (field: "podCIDRs" | "providerID", what: string) => {

@@ -1,4 +1,7 @@
-/** Does a node suit a pod? What the scheduler asks before it binds one, and the node itself of one that comes past the scheduler. */
+/**
+ * Checks whether a pod fits a node. The scheduler uses this before binding, and the kubelet for pods that bypass the
+ * scheduler.
+ */
 import type { Observed } from "../kind.ts";
 import type { DeepReadonly } from "../schema.ts";
 import type { Node, Taint } from "./node.ts";

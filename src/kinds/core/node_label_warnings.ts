@@ -1,7 +1,7 @@
 import type { DeepReadonly } from "../schema.ts";
 import type { NodeSelectorTerm } from "./node_selector.ts";
 
-/** Labels of nodes that have newer names, and what Kubernetes says of them. */
+/** Deprecated node labels, with Kubernetes' warning for each. */
 const deprecated: Readonly<Record<string, string>> = {
   "beta.kubernetes.io/arch": 'deprecated since v1.14; use "kubernetes.io/arch" instead',
   "beta.kubernetes.io/os": 'deprecated since v1.14; use "kubernetes.io/os" instead',

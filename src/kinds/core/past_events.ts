@@ -1,4 +1,7 @@
-/** What a server answers of the last days, longer than Events live: a list of Events, some of which are of containers that ended. */
+/**
+ * The endpoint for the history of the last days, which outlasts Events. It returns a list of Events, some of which
+ * describe terminated containers.
+ */
 
 /** GET, with `namespace` (absent: every one) and `since` (RFC 3339). */
 export const historyPath = "/wherry/v1/history";

@@ -69,7 +69,7 @@ export const PersistentVolumeClaim = message("io.k8s.api.core.v1.PersistentVolum
 });
 export type PersistentVolumeClaim = Infer<typeof PersistentVolumeClaim>;
 
-/** Where the class stood before there was a field for it; it still wins. */
+/** The annotation that held the class before the field existed. It still takes precedence. */
 export const storageClassAnnotation = "volume.beta.kubernetes.io/storage-class";
 
 export const accessModes: readonly string[] = ["ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod"];

@@ -199,7 +199,7 @@ const settings = new Set([
   "volumeMode",
 ]);
 
-/** The storage itself, which a volume has once and for ever: `{ hostPath: ... }`. */
+/** The volume's immutable source, such as `{ hostPath: ... }`. */
 export function volumeSourceOf(spec: DeepReadonly<PersistentVolumeSpec>): Record<string, unknown> {
   return Object.fromEntries(
     Object.entries(spec).filter(([field, value]) => value !== undefined && !settings.has(field)),

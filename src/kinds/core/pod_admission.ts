@@ -18,7 +18,7 @@ interface NewPod {
   status?: PodStatus | undefined;
 }
 
-/** Whether it only shows a pod that its node runs by itself, from a file: nothing may be added to it. */
+/** Whether the pod mirrors a static pod. Nothing may be added to a mirror pod. */
 export function isMirrorPod({ metadata }: Pick<NewPod, "metadata">): boolean {
   return metadata?.annotations?.["kubernetes.io/config.mirror"] !== undefined;
 }

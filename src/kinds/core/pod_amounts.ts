@@ -3,8 +3,8 @@ import type { DeepReadonly } from "../schema.ts";
 import type { PodSpec } from "./pod_spec.ts";
 
 /**
- * What a pod asks for, or at most gets: the sum of its containers and sidecars, or what its most demanding init container needs
- * beside the sidecars before it, whichever is more. What is said for the pod as a whole stands above that.
+ * A pod's effective requests or limits. This is the sum over its containers and sidecars or, if larger, the largest
+ * init container plus the sidecars that start before it. Pod-level resources take precedence.
  */
 export function podAmounts(spec: DeepReadonly<PodSpec>, part: "requests" | "limits"): Quantities {
   let total: Quantities = new Map();

@@ -5,7 +5,7 @@ import type { PodSpec, PodTemplateSpec } from "./pod_spec.ts";
 import type { ObjectFieldSelector } from "./reference.ts";
 import { defaultVolume } from "./volume_defaults.ts";
 
-/** What Kubernetes writes into a pod and not into a template, besides all that it writes into both. */
+/** Applies the defaults that pods and templates share, and those that Kubernetes applies only to pods. */
 export function defaultPod(pod: { spec?: PodSpec | undefined }): void {
   pod.spec ??= { containers: [] };
   const { spec } = pod;

@@ -20,7 +20,7 @@ const mayChange = [
 
 const maxInt32 = 2 ** 31 - 1;
 
-/** What of a running pod may be changed: images, a shorter deadline, more tolerations, fewer scheduling gates. */
+/** Allows only these updates to a pod's spec: images, a shorter deadline, more tolerations, fewer scheduling gates. */
 export function validatePodSpecUpdate(spec: Spec, old: Spec): Errors {
   const errors: Errors = [];
   for (const field of ["containers", "initContainers"] as const) {

@@ -26,7 +26,7 @@ import { validateVolumes } from "./volume_validation.ts";
 
 const maxInt32 = 2 ** 31 - 1;
 
-/** `isPod`: the spec is a pod's own, not a template's. Defaults are filled in already. */
+/** `isPod` is true for a pod's spec and false for a template's. Defaults have already been applied. */
 export function validatePodSpec(spec: DeepReadonly<PodSpec>, path: string, isPod: boolean): Errors {
   const initContainers = spec.initContainers ?? [];
   const around: ContainerSurroundings = {

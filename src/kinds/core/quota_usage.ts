@@ -17,7 +17,9 @@ import type {
 } from "./resource_quota_spec.ts";
 import type { ServiceSpec } from "./service_spec.ts";
 
-/** What objects take of quotas. The API charges by it, the quota controller counts by it: both must agree to the last unit. */
+/**
+ * Computes the quota usage of objects. Admission and the quota controller both use it, because they must agree exactly.
+ */
 
 /** An object as the API has it, checked against its schema. */
 export type CountedObject = { readonly [field: string]: unknown };

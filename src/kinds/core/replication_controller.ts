@@ -100,7 +100,7 @@ function validateReplicationControllerStatus(status: ReplicationControllerStatus
   return errors;
 }
 
-/** What ReplicaSets were before there were Deployments. */
+/** The predecessor of ReplicaSets. */
 export const replicationControllerKind = defineKind<typeof ReplicationController>({
   group: "",
   version: "v1",

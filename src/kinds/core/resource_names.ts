@@ -1,7 +1,7 @@
 import { invalidValue } from "../status_error.ts";
 import { checkQualifiedName, type Errors } from "../validation.ts";
 
-/** What a ResourceQuota can limit without a domain before the name. */
+/** The resources without a domain prefix that a ResourceQuota can limit. */
 const quotaResources: ReadonlySet<string> = new Set([
   "cpu",
   "memory",

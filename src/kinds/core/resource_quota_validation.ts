@@ -10,7 +10,7 @@ type Spec = DeepReadonly<ResourceQuotaSpec>;
 
 const compute = ["cpu", "memory", "limits.cpu", "limits.memory", "requests.cpu", "requests.memory"];
 const ofPods = ["pods", ...compute];
-/** What a quota of each scope may limit, where the name says it. */
+/** The standard resources that a quota of each scope may limit. */
 const scopes: ReadonlyMap<string, readonly string[]> = new Map([
   ["Terminating", ofPods],
   ["NotTerminating", ofPods],

@@ -6,7 +6,7 @@ import { checkQualifiedName, type Errors } from "../validation.ts";
 import type { ResourceRequirements } from "./container.ts";
 
 const standard = new Set(["cpu", "memory", "ephemeral-storage"]);
-/** What a node can give out twice over; everything else is had whole or not at all. */
+/** The resources that a node can overcommit. All others are allocated exclusively. */
 const overcommitted = new Set(["cpu", "memory", "ephemeral-storage"]);
 
 function isHugePages(name: string): boolean {

@@ -82,7 +82,7 @@ function checkWeight(weight: number, path: string): Errors {
   return weight < 1 || weight > 100 ? [invalidValue(`${path}.weight`, weight, "must be in the range 1-100")] : [];
 }
 
-/** `strict`: label values are checked too; where a preference names an impossible one, it is only never met. */
+/** With `strict`, label values are validated too. A preference with an invalid value is allowed; it never matches. */
 function validateNodeTerm(term: DeepReadonly<NodeSelectorTerm>, path: string, strict: boolean): Errors {
   const errors: Errors = [];
   for (const [index, requirement] of (term.matchExpressions ?? []).entries())

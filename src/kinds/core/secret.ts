@@ -17,7 +17,7 @@ export const Secret = message("io.k8s.api.core.v1.Secret", {
 });
 export type Secret = Infer<typeof Secret>;
 
-/** Text that a user may write instead of base64; it wins, and is never stored or read back. */
+/** Merges stringData into data. stringData takes precedence, and is never stored or returned. */
 function foldStringData(secret: Secret): void {
   if (secret.stringData === undefined) return;
   const { stringData } = secret;

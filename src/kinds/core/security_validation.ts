@@ -49,7 +49,7 @@ function validateAppArmor(profile: DeepReadonly<AppArmorProfile> | undefined, pa
   return errors;
 }
 
-/** `hostUsers`: the pod has the machine's users, as pods have that say nothing of it. */
+/** `hostUsers` is true if the pod uses the host's user namespace, which is the default. */
 export function validateContainerSecurity(
   security: DeepReadonly<SecurityContext> | undefined,
   hostUsers: boolean,

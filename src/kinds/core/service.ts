@@ -19,7 +19,7 @@ export type Service = Infer<typeof Service>;
 
 const topologyHints = "service.kubernetes.io/topology-aware-hints";
 
-/** Fields that a Service of this sort does not heed. */
+/** Warns about fields that are ignored for this type of Service. */
 function serviceWarnings({ metadata, spec = {} }: Service): string[] {
   const { type, clusterIP, externalName = "", externalIPs = [], loadBalancerIP = "", sessionAffinity } = spec;
   const warnings: string[] = [];

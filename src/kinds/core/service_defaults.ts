@@ -34,7 +34,7 @@ function isReachedFromOutside(spec: Spec): boolean {
   return spec.type === "ClusterIP" && (spec.externalIPs ?? []).length > 0;
 }
 
-/** Before addresses are allocated: clusterIP and clusterIPs say the same, and the address family is decided. */
+/** Runs before IP allocation: makes clusterIP and clusterIPs consistent, and chooses the IP family. */
 export function prepareServiceForCreate(service: ServiceParts): void {
   service.status = { loadBalancer: {} };
   const spec = service.spec;

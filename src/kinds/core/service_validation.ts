@@ -155,7 +155,7 @@ function validateAddresses(spec: Spec): Errors {
   return errors;
 }
 
-/** Addresses that mean a machine itself, or none. */
+/** Rejects special addresses, such as loopback and unspecified ones. */
 export function checkOrdinaryIp(address: string, path: string): Errors {
   const wrong = (detail: string): Errors => [invalidValue(path, address, detail)];
   const lower = address.toLowerCase();

@@ -1,4 +1,4 @@
-/** The dotted name of one that may be written with slashes: "net/ipv4/conf/eth0.1/mtu" is "net.ipv4.conf.eth0/1.mtu". */
+/** Converts a sysctl name with slashes to dots: "net/ipv4/conf/eth0.1/mtu" becomes "net.ipv4.conf.eth0/1.mtu". */
 export function dottedSysctl(name: string): string {
   const separator = /[./]/.exec(name)?.[0];
   return separator === "/" ? name.replace(/[./]/g, (one) => (one === "/" ? "." : "/")) : name;

@@ -3,7 +3,7 @@ import type { Column, Observed } from "../kind.ts";
 import type { DeepReadonly } from "../schema.ts";
 import type { Container } from "./container.ts";
 
-/** "Containers" and "Images" of what runs pods from a template, as `-o wide` shows them. */
+/** The "Containers" and "Images" columns that `-o wide` shows for workloads with a pod template. */
 export function templateColumns<T>(
   containers: (object: Observed<T>) => readonly DeepReadonly<Container>[] | undefined,
 ): Column<T>[] {

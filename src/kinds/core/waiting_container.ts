@@ -1,4 +1,7 @@
-/** Why a container has no log and takes no commands yet, in the kubelet's words. `reason`: of its state `waiting`. */
+/**
+ * The kubelet's message for a container that has no logs and cannot run commands yet. `reason` is from its `waiting`
+ * state.
+ */
 export function waitingText(container: string, pod: string, reason: string): string {
   const why =
     reason === "ErrImagePull"

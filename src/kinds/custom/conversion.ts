@@ -6,7 +6,7 @@ import { prune } from "./prune.ts";
 
 type Shared = DeepReadonly<KubeObject>;
 
-/** Somebody who knows what the versions have to do with each other (strategy Webhook). Answers in the same order. */
+/** Converts objects between versions (strategy Webhook). Returns them in the same order. */
 export type Converter = (objects: readonly Shared[], apiVersion: string) => Promise<Converted>;
 
 export interface VersionsOptions {

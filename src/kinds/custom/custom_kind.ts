@@ -26,8 +26,8 @@ type Definition = Observed<CustomResourceDefinition>;
 type Version = Definition["spec"]["versions"][number];
 
 /**
- * The kinds that a definition makes: one for each version that is served; none before its names are accepted. Of a definition that is going
- * the stored version is always served, so that its objects can go.
+ * Creates one kind for each served version of a CRD, or none before its names are accepted. The storage version of a
+ * terminating CRD is always served, so that its objects can be deleted.
  */
 export function customKinds(definition: Definition, serving: Serving = {}): readonly AnyKind[] {
   if (!isConditionTrue(definition, "NamesAccepted") && !isConditionTrue(definition, "Established")) return [];

@@ -3,8 +3,8 @@ import { isObject, type JsonObject, own, put } from "./json_value.ts";
 import { itemsOf, valuesOf } from "./prune.ts";
 
 /**
- * Fills in the defaults of a structural schema, in place, and takes out nulls that the schema does not allow. Idempotent. A default that is an
- * object is given its own defaults in turn. Returns whether anything changed.
+ * Applies the defaults of a structural schema in place, and removes nulls that the schema does not allow. Idempotent. A
+ * default that is an object is defaulted recursively. Returns whether anything changed.
  */
 export function setDefaults(schema: JsonSchema | undefined, value: unknown): boolean {
   if (schema === undefined) return false;

@@ -20,8 +20,8 @@ import {
 import { itemsOf, valuesOf } from "./prune.ts";
 
 /**
- * A structural schema as descriptors, which is how server-side apply knows who owns what. Only the outer level is made at once, the rest when
- * somebody looks at it.
+ * Converts a structural schema to descriptors, which server-side apply uses to track field ownership. Nested levels are
+ * converted lazily.
  */
 export function rootDescriptor(name: string, schema: JsonSchema): Message {
   const fields = fieldsOf(name, schema);

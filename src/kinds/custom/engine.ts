@@ -2,8 +2,8 @@ import type { JsonSchema } from "../apiextensions/json_schema.ts";
 import type { FieldError } from "../status_error.ts";
 
 /**
- * What a schema needs that is too heavy for every process: patterns in linear time, and rules in CEL. Whoever serves custom resources hands it in
- * (api/schema_engine.ts loads it with the first schema that has either); a client does without.
+ * The schema features that are too large to load in every process: linear-time patterns and CEL rules. The API server
+ * injects this (api/schema_engine.ts loads it with the first schema that uses either). Clients work without it.
  */
 export interface SchemaEngine {
   /** Throws an Error that says what is wrong with the pattern. */

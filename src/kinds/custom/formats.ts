@@ -12,7 +12,7 @@ const matches =
   (text) =>
     pattern.test(text);
 
-/** The formats of strings that Kubernetes checks in custom resources; any other is a remark. */
+/** The string formats that Kubernetes validates in custom resources. Other formats are ignored. */
 const formats: Readonly<Record<string, Format>> = {
   bsonobjectid: matches(/^[0-9a-f]{24}$/i),
   uri: (text) => !/[\s\p{Cc}]/u.test(text) && (text.startsWith("/") || URL.canParse(text)),

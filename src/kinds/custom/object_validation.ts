@@ -9,7 +9,7 @@ import { isObject, type JsonObject, own } from "./json_value.ts";
 import { itemsOf, valuesOf } from "./prune.ts";
 import { validateListTypes, validateValue } from "./value_validation.ts";
 
-/** After these nobody can tell what the rules would have said. */
+/** After errors of these types, the CEL rules cannot be evaluated reliably. */
 const blocking: readonly FieldError["reason"][] = [
   "FieldValueNotSupported",
   "FieldValueRequired",

@@ -13,7 +13,7 @@ const age: CustomResourceColumnDefinition = {
   jsonPath: ".metadata.creationTimestamp",
 };
 
-/** The name, then what the definition says; of a definition that says nothing, the age. */
+/** The name column, followed by the CRD's columns, or by the age if the CRD defines none. */
 export function printerColumns(
   definitions: DeepReadonly<CustomResourceColumnDefinition[]> = [],
 ): readonly Column<KubeObject>[] {

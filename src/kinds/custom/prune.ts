@@ -5,7 +5,7 @@ import { ObjectMeta } from "../meta.ts";
 import { isObject, type JsonObject, own, put } from "./json_value.ts";
 
 const problemLimit = 100;
-/** Fields that every object has, whatever its schema says. */
+/** Fields that every object has, regardless of its schema. */
 const typeFields: readonly string[] = ["apiVersion", "kind"];
 
 /**

@@ -4,8 +4,8 @@ import { itemsOf } from "./prune.ts";
 type Json = Readonly<Record<string, unknown>>;
 
 /**
- * What OpenAPI says of a custom resource: the definition's schema, with what every object has (`objectFields`: apiVersion, kind and
- * metadata). Version 2 has fewer words.
+ * The OpenAPI schema of a custom resource: the CRD's schema plus the fields that every object has (`objectFields`:
+ * apiVersion, kind and metadata). OpenAPI v2 supports fewer keywords.
  */
 export function publishedSchema(
   schema: JsonSchema,

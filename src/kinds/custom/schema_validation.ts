@@ -11,7 +11,7 @@ import { validateListTypes, validateValue } from "./value_validation.ts";
 const types: readonly string[] = ["array", "boolean", "integer", "number", "object", "string"];
 const resourceFields: readonly string[] = ["apiVersion", "kind", "metadata"];
 
-/** Keywords of the root that go with a status subresource, in Kubernetes' order and spelling. */
+/** The keywords that are allowed at the root if there is a status subresource, in Kubernetes' order and spelling. */
 const rootKeywords =
   "Description Type Format Title Maximum ExclusiveMaximum Minimum ExclusiveMinimum MaxLength MinLength Pattern MaxItems MinItems UniqueItems MultipleOf Required Items Properties ExternalDocs Example XPreserveUnknownFields XValidations";
 const allowedAtRoot = new Set([

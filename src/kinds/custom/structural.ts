@@ -10,8 +10,9 @@ const intOrString: readonly JsonSchema[] = [{ type: "integer" }, { type: "string
 const metadataFields: readonly string[] = ["name", "generateName"];
 
 /**
- * What keeps a schema from being structural: every field has a type outside of anyOf and its like, which only judge values. Rules and texts are
- * Kubernetes' (KEP "Vanilla OpenAPI Subset: Structural Schema").
+ * Returns the reasons why a schema is not structural. Every field must have a type outside of anyOf and similar
+ * keywords, which only validate values. Rules and messages match Kubernetes (KEP "Vanilla OpenAPI Subset: Structural
+ * Schema").
  */
 export function structuralProblems(schema: JsonSchema, path: string): FieldError[] {
   const errors = [...invariants(schema, "root", path), ...completeness(schema, schema, path, path)];

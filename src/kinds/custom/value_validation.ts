@@ -10,7 +10,7 @@ import { isObject, type JsonObject, own } from "./json_value.ts";
 import { itemsOf, valuesOf } from "./prune.ts";
 
 const errorLimit = 100;
-/** Values looked at, and characters and instructions of patterns: a second or two at most. */
+/** The limit on values visited, plus pattern characters and instructions. It amounts to a second or two. */
 const usualWorkLimit = 1_000_000;
 
 export interface ValueCheck {

@@ -102,7 +102,7 @@ function validateSlice({ addressType, endpoints, ports = [] }: EndpointSlice): E
   return errors;
 }
 
-/** Ends in a dot or not; a name without a domain is none. */
+/** Requires a fully qualified name. The trailing dot is optional. */
 function checkDomainName(text: string, path: string): Errors {
   const name = text.replace(/\.$/, "");
   if (name === "") return [requiredValue(path)];

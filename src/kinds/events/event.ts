@@ -6,7 +6,7 @@ import { invalidValue, requiredValue } from "../status_error.ts";
 import { checkImmutable, type Errors } from "../validation.ts";
 import { columnsThrough } from "../versions.ts";
 
-/** What this group asks of an event beyond what core/v1 does. Paths are those of core/v1, as Kubernetes has it. */
+/** The validation that this group adds to core/v1's. As in Kubernetes, errors use core/v1's field paths. */
 function validateStrictly(event: DeepReadonly<EventsEvent>, old: Observed<EventsEvent> | undefined): Errors {
   const stored = eventConversion.toStored(event);
   const errors = validateEvent(stored, "reportingController");

@@ -1,4 +1,7 @@
-/** What every cluster has from the start, as in Kubernetes 1.35: four levels for the system's own work, three for everybody else's. */
+/**
+ * The default objects of every cluster, as in Kubernetes 1.35: four priority levels for system components, and three
+ * for other clients.
+ */
 import type { FlowSchema, PolicyRulesWithSubjects, ResourcePolicyRule, Subject } from "./flow_schema.ts";
 import type { PriorityLevelConfiguration } from "./priority_level_configuration.ts";
 

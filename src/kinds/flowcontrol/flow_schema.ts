@@ -102,7 +102,7 @@ export type FlowSchema = Infer<typeof FlowSchema>;
 
 const emptySpec: FlowSchemaSpec = { priorityLevelConfiguration: { name: "" } };
 
-/** Which requests belong to which priority level, and what makes a flow among them. */
+/** Assigns requests to a priority level, and specifies how they are divided into flows. */
 export const flowSchemaKind = defineKind<typeof FlowSchema>({
   group: "flowcontrol.apiserver.k8s.io",
   version: "v1",

@@ -75,7 +75,7 @@ export type PriorityLevelConfiguration = Infer<typeof PriorityLevelConfiguration
 
 const none = "<none>";
 
-/** How many requests of a kind are served at a time, and how many wait in which queues. */
+/** Specifies the concurrency limit and the queues of a priority level. */
 export const priorityLevelConfigurationKind = defineKind<typeof PriorityLevelConfiguration>({
   group: "flowcontrol.apiserver.k8s.io",
   version: "v1",

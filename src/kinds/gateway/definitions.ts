@@ -5,9 +5,10 @@ import type { Observed } from "../kind.ts";
 type Definition = Observed<CustomResourceDefinition>;
 
 /**
- * The Gateway API's own definitions, which are served until somebody installs them: so its kinds are there from the start, and `kubectl apply -f
- * standard-install.yaml` and charts that bring them find nothing in their way. They lie compressed in the executable (definitions.json, which says
- * whose they are; scripts/gateway_definitions.ts makes it).
+ * Loads the built-in Gateway API CRDs, which are served until a user installs their own. The kinds are therefore
+ * available from the start, and neither `kubectl apply -f standard-install.yaml` nor a chart that includes them
+ * conflicts. They are stored compressed in the executable: scripts/gateway_definitions.ts generates definitions.json,
+ * which records their origin.
  */
 export async function loadGatewayDefinitions(): Promise<readonly Definition[]> {
   const { default: packed } = await import("./definitions.json", { with: { type: "json" } });

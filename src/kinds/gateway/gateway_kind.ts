@@ -4,8 +4,8 @@ import { message } from "../schema.ts";
 export const gatewayGroup = "gateway.networking.k8s.io";
 
 /**
- * By what clients in this process ask for objects of the Gateway API. Their schemas, defaults and columns are the definitions' (definitions.ts, or
- * those that somebody has installed).
+ * Creates the kind that in-process clients use to request Gateway API objects. Schemas, defaults and columns come from
+ * the CRDs: the built-in ones (definitions.ts), or those that a user has installed.
  */
 export function gatewayKindOf<T extends KubeObject>(
   names: Pick<Kind, "version" | "kind" | "plural" | "namespaced">,

@@ -8,7 +8,7 @@ export interface ReferenceGrant extends KubeObject {
   };
 }
 
-/** In the version that every release of the Gateway API has. */
+/** Uses the version that every release of the Gateway API serves. */
 export const referenceGrantKind = gatewayKindOf<ReferenceGrant>({
   version: "v1beta1",
   kind: "ReferenceGrant",

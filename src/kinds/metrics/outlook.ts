@@ -1,4 +1,4 @@
-/** What is going to run out, and what an app did over a day: what a node's server says, and what the API makes of all of them. */
+/** Resource forecasts, and an application's time series over a day: each node's report, and the API's aggregate. */
 import type { UsageCourse } from "./usage_report.ts";
 
 /** Of the API, and of each kubelet's. */

@@ -1,4 +1,4 @@
-/** Who calls whom in the cluster: what a node's server says, and what the API makes of all of them. */
+/** Traffic between workloads in the cluster: each node's report, and the API's aggregate. */
 import { z } from "zod";
 
 /** What one node saw in the last two minutes. */

@@ -1,4 +1,4 @@
-/** Resource use as metrics.k8s.io has it: looked at when somebody asks, never stored. */
+/** Resource usage in metrics.k8s.io. It is measured on request and never stored. */
 import { nameColumn } from "../columns.ts";
 import { defineKind, type Observed } from "../kind.ts";
 import { ObjectMeta } from "../meta.ts";

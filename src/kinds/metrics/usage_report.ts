@@ -1,4 +1,4 @@
-/** What a node's server says of the resources in use there, for metrics.k8s.io on whichever server is asked. */
+/** A node's report of its resource usage, from which any server can serve metrics.k8s.io. */
 import { z } from "zod";
 
 const Share = z.object({

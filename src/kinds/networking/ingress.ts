@@ -111,7 +111,7 @@ function checkHost(host: string, path: string): Errors {
 const notAnAddress = (value: string, path: string): Errors =>
   ipFamily(value) === undefined ? [] : [invalidValue(path, value, "must be a DNS name, not an IP address")];
 
-/** A reference to any object of the namespace: its name is another kind's affair. */
+/** Validates a reference to any object in the namespace. The rules for its name depend on its kind. */
 export function checkLocalReference(
   reference: { readonly apiGroup?: string | undefined; readonly kind: string; readonly name: string },
   path: string,

@@ -66,7 +66,7 @@ export const NetworkPolicy = message("io.k8s.api.networking.v1.NetworkPolicy", {
 export type NetworkPolicy = Infer<typeof NetworkPolicy>;
 
 const policyTypes: readonly string[] = ["Ingress", "Egress"];
-/** In the order in which Kubernetes names them here. */
+/** In the order in which Kubernetes' error message lists them. */
 const policyProtocols: readonly string[] = ["TCP", "UDP", "SCTP"];
 
 function validatePort({ protocol, port, endPort }: DeepReadonly<NetworkPolicyPort>, path: string): Errors {

@@ -49,7 +49,7 @@ function validateRanges(cidrs: readonly string[], spec: unknown): Errors {
   return errors;
 }
 
-/** All that a range may become is a pair of them: one of each family. */
+/** The only allowed change is from one CIDR to two, one of each IP family. */
 function validateChange(cidrs: readonly string[], old: readonly string[]): Errors {
   const grows = old.length === 1 && cidrs.length === 2;
   if (!grows && old.length !== cidrs.length) return [invalidValue("spec.cidrs", cidrs, immutable)];

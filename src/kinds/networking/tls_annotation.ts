@@ -1,4 +1,6 @@
-/** On an Ingress: who certifies its hosts. "auto": a public authority, by ACME. "internal": the cluster's own. */
+/**
+ * Selects the CA for an Ingress's hosts: "auto" for a public CA via ACME, or "internal" for the cluster's internal CA.
+ */
 export const tlsAnnotation = "wherry.io/tls";
 export const tlsModes = ["auto", "internal"] as const;
 export type TlsMode = (typeof tlsModes)[number];

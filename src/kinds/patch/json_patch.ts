@@ -3,7 +3,7 @@ import { stringifyJson } from "../json_text.ts";
 import { StatusError } from "../status_error.ts";
 import { PatchError } from "./patch_error.ts";
 
-/** As Kubernetes has them: so many operations, and so many bytes that copies may add. */
+/** Kubernetes' limits on the number of operations, and on the bytes that copy operations may add. */
 const operationLimit = 10_000;
 const copiedBytesLimit = 3 << 20;
 /** Items of lists that make room for one that is put before them, or close a gap, in all operations together. */

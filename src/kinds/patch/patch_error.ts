@@ -1,4 +1,7 @@
-/** A patch that cannot be applied; `malformed`: whatever the object, else only to this one. */
+/**
+ * A patch that cannot be applied. If `malformed` is true, the patch itself is invalid; otherwise it does not apply to
+ * this object.
+ */
 export class PatchError extends Error {
   override readonly name = "PatchError";
   readonly malformed: boolean;

@@ -11,7 +11,7 @@ type Labelled = {
 };
 type Protecting = Labelled & { readonly spec: { readonly selector?: DeepReadonly<LabelSelector> | undefined } };
 
-/** An empty selector protects the whole namespace, none (or one that makes no sense) nobody. */
+/** An empty selector matches every pod in the namespace. A missing or invalid selector matches none. */
 export function protects({ metadata, spec }: Protecting, pod: Labelled): boolean {
   if (metadata.namespace !== pod.metadata.namespace) return false;
   try {

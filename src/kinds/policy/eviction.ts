@@ -1,7 +1,7 @@
 import { DeleteOptions, ObjectMeta } from "../meta.ts";
 import { type Infer, message, optional, string } from "../schema.ts";
 
-/** What is sent to pods/NAME/eviction. It is no kind of its own: nothing is stored under its name. */
+/** The request body of pods/NAME/eviction. It is not a separate kind, because it is never stored. */
 export const Eviction = message("io.k8s.api.policy.v1.Eviction", {
   apiVersion: optional([], string),
   deleteOptions: optional(2, DeleteOptions),

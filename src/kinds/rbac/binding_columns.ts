@@ -8,7 +8,7 @@ interface BindingObject extends KubeObject {
   subjects?: Subject[] | undefined;
 }
 
-/** Of a RoleBinding and of a ClusterRoleBinding. */
+/** The columns of RoleBindings and ClusterRoleBindings. */
 export const bindingColumns: readonly Column<BindingObject>[] = [
   nameColumn,
   {

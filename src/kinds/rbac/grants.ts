@@ -1,4 +1,7 @@
-/** What rules give, one verb on one thing at a time, and whether some rules give all that others do. */
+/**
+ * Expands RBAC rules to single permissions (one verb on one target), and checks whether one set of rules covers
+ * another.
+ */
 import type { DeepReadonly } from "../schema.ts";
 import type { PolicyRule } from "./policy_rule.ts";
 

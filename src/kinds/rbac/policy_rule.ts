@@ -11,7 +11,7 @@ export const PolicyRule = message("io.k8s.api.rbac.v1.PolicyRule", {
 });
 export type PolicyRule = Infer<typeof PolicyRule>;
 
-/** A rule is about resources or about paths, never both; a namespace has no paths. */
+/** A rule applies to resources or to non-resource URLs, never both. A namespaced rule cannot have URLs. */
 export function validateRules(rules: DeepReadonly<PolicyRule[]> = [], namespaced: boolean): Errors {
   return rules.flatMap((rule, at) => validateRule(rule, namespaced, `rules[${at}]`));
 }

@@ -27,7 +27,7 @@ export const DeviceClass = message("io.k8s.api.resource.v1.DeviceClass", {
 });
 export type DeviceClass = Infer<typeof DeviceClass>;
 
-/** A resource that pods may name in requests and limits beside cpu and memory: "example.com/gpu". */
+/** Whether pods may use this name in requests and limits as an extended resource, such as "example.com/gpu". */
 function isExtendedResource(name: string): boolean {
   return (
     name.includes("/") &&

@@ -22,7 +22,7 @@ import type {
   OpaqueDeviceConfiguration,
 } from "./device_request.ts";
 
-/** Most requests, constraints, configurations or selectors in one list. */
+/** The maximum number of requests, constraints, configurations or selectors in one list. */
 export const mostDeviceItems = 32;
 const mostAlternatives = 8;
 /** Bytes, also of opaque parameters. */

@@ -49,7 +49,7 @@ export const resourceSliceKind = defineKind<typeof ResourceSlice>({
     "spec.nodeName": ({ spec }) => spec.nodeName ?? "",
     "spec.driver": ({ spec }) => spec.driver,
   },
-  /** A taint that does not say since when is new. */
+  /** Sets timeAdded to now on taints that have none. */
   prepareForCreate({ spec, metadata }) {
     for (const { taints = [] } of spec.devices ?? [])
       for (const taint of taints) taint.timeAdded ??= metadata?.creationTimestamp;

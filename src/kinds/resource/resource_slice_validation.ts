@@ -31,7 +31,7 @@ import type {
 type Spec = DeepReadonly<ResourceSliceSpec>;
 
 const mostDevices = 128;
-/** Where devices have taints or consume counters, which make them large. */
+/** The limit if devices have taints or consume counters, which make them large. */
 const mostLargeDevices = 64;
 const mostCounterSets = 8;
 const mostCounters = 32;

@@ -19,7 +19,7 @@ export type PriorityClass = Infer<typeof PriorityClass>;
 const highestOfUsers = 1_000_000_000;
 const systemPrefix = "system-";
 
-/** What every cluster has, for pods that it cannot do without. */
+/** The built-in classes for critical system pods. */
 export const systemPriorityClasses: Readonly<Record<string, { readonly value: number; readonly description: string }>> =
   {
     "system-cluster-critical": {

@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 
-/** Names that the kubelet, the controllers and drivers' side-cars must form alike. */
+/** Names that the kubelet, the controllers and the CSI sidecars must all compute identically. */
 
 const sha256 = (text: string) => createHash("sha256").update(text).digest("hex");
 

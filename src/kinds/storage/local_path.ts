@@ -1,4 +1,4 @@
-/** Volumes that are folders on a node's disk: what the controllers and the nodes must agree on. */
+/** Volumes that are directories on a node's disk: the definitions that the controllers and the nodes share. */
 import type { PersistentVolume } from "../core/persistent_volume.ts";
 import type { PersistentVolumeClaim } from "../core/persistent_volume_claim.ts";
 import type { Observed } from "../kind.ts";

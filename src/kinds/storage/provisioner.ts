@@ -10,7 +10,7 @@ export function checkProvisioner(provisioner: string, path: string): Errors {
   return checkQualifiedName(provisioner.toLowerCase(), path);
 }
 
-/** What is handed to a provisioner as it is: only its size is ours to limit. */
+/** Parameters are passed to the provisioner unchanged, so only their size is validated. */
 export function checkParameters(parameters: Readonly<Record<string, string>>, path: string): Errors {
   const entries = Object.entries(parameters);
   if (entries.length > mostParameters) return [tooLongValue(path, mostParameters)];

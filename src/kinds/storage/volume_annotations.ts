@@ -1,4 +1,7 @@
-/** Annotations by which binder, scheduler, provisioners and kubelets understand each other, also those of others. */
+/**
+ * Annotations through which the binder, the scheduler, provisioners and kubelets coordinate, including third-party
+ * ones.
+ */
 export const volumeAnnotations = {
   /** The claim was bound once: without its volume it is lost. */
   bindCompleted: "pv.kubernetes.io/bind-completed",
