@@ -1,10 +1,10 @@
-/** Generates docs/ingress-annotations.md from the table of annotations: `bun scripts/annotation_docs.ts`. */
+/** Generates docs/reference/ingress-annotations.md from the table of annotations: `bun scripts/annotation_docs.ts`. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type CatalogRow, type CatalogSection, catalog } from "../src/ingress/annotations/catalog.ts";
 import { harmlessDirectives, snippetRisk } from "../src/ingress/annotations/snippets.ts";
 
-export const pagePath = join(import.meta.dirname, "../docs/ingress-annotations.md");
+export const pagePath = join(import.meta.dirname, "../docs/reference/ingress-annotations.md");
 
 const code = (names: readonly string[]) => names.map((name) => `\`${name}\``).join(", ");
 const wrapped = (text: string) => text.replace(/(.{1,120})(?: |$)/g, "$1\n").trimEnd();
@@ -39,7 +39,7 @@ export function annotationPage(): string {
 
 <!-- Generated from src/ingress/annotations/catalog.ts by \`bun scripts/annotation_docs.ts\`. Do not edit. -->
 
-Wherry serves [Ingresses](ingress.md) that were written for other controllers. Each of their annotations has a class:
+Wherry serves [Ingresses](../guides/ingress.md) that were written for other controllers. Each of their annotations has a class:
 
 | Class | What Wherry does |
 |---|---|

@@ -6,7 +6,7 @@ import { installNode, until, untilReady } from "./machine/node_on_machine.ts";
 
 const usage = `Usage: bun run power-cut [--cuts N] [--release NAME] [--directory DIR]
 
-Emulates a Debian server with systemd and Docker, installs dist/wherry there as docs/install.md says, and cuts its power while ConfigMaps are
+Emulates a Debian server with systemd and Docker, installs dist/wherry there as docs/guides/install.md says, and cuts its power while ConfigMaps are
 written. After each cut what was acknowledged must be there, and the page must be served again, by itself. About ten minutes, and
 five for each cut. Wants qemu-system-x86, debootstrap and openssh-client, and root.
   --cuts N          how often (2)

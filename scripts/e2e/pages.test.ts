@@ -7,7 +7,7 @@
  */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdir, readFile, writeFile } from "node:fs/promises";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { installMissing } from "../engine.ts";
 import { EngineInNamespace } from "./engine_in_namespace.ts";
 import { root } from "./node_under_test.ts";
@@ -17,12 +17,13 @@ setDefaultTimeout(900_000);
 
 /** With what each takes for granted that its reader has. */
 const pages: Readonly<Record<string, string>> = {
-  "first-application": "",
-  compose: "",
-  tls: "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=shop -addext subjectAltName=DNS:shop.example.org -keyout shop.key -out shop.crt",
-  volumes: "",
-  "open-the-console": "",
-  moving: `docker run --rm --network none -v wiki_pages:/pages busybox:1.36 sh -c 'echo the old wiki > /pages/index.html'
+  "tutorials/first-application": "",
+  "guides/compose": "",
+  "guides/tls":
+    "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=shop -addext subjectAltName=DNS:shop.example.org -keyout shop.key -out shop.crt",
+  "tutorials/persistent-volumes": "",
+  "tutorials/open-the-console": "",
+  "guides/migration": `docker run --rm --network none -v wiki_pages:/pages busybox:1.36 sh -c 'echo the old wiki > /pages/index.html'
     echo row together > motto.txt; mkdir old-album; echo the old album > old-album/index.html`,
 };
 
@@ -62,7 +63,7 @@ afterAll(() => machine?.destroy(), 400_000);
 
 for (const [name, given] of Object.entries(pages))
   test.concurrent(`docs/${name}.md can be followed`, async () => {
-    const cwd = join(machine.directory, "pages", name);
+    const cwd = join(machine.directory, "pages", basename(name));
     await mkdir(cwd, { recursive: true });
     await operator.run(given, { cwd });
     const steps = stepsOf(await readFile(join(root, "docs", `${name}.md`), "utf8"));

@@ -1,4 +1,4 @@
-/** Timeouts and limits of every HTTP listener of a node, and the proxies in front of it. See docs/ingress-proxy.md. */
+/** Timeouts and limits of every HTTP listener of a node, and the proxies in front of it. See docs/reference/ingress-proxy.md. */
 export interface HttpSettings {
   /** CIDRs of the peers whose `X-Forwarded-*` headers are trusted. */
   readonly trustedProxies: readonly string[];

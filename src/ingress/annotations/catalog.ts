@@ -1,6 +1,6 @@
 /**
  * Every documented annotation of ingress-nginx, Traefik and F5's NGINX Ingress Controller, and what leaving it out
- * means. docs/ingress-annotations.md is generated from this table: run `bun scripts/annotation_docs.ts` after a change.
+ * means. docs/reference/ingress-annotations.md is generated from this table: run `bun scripts/annotation_docs.ts` after a change.
  */
 import { nginxPrefix, traefikPrefix } from "../ingress_classes.ts";
 import { isSecurityHeader, snippetRisk } from "./snippets.ts";
