@@ -1,4 +1,7 @@
-/** Alerts by the built executable: an API alone, and a webhook, an ntfy server, a mail server and a watcher, all on this machine's loopback. */
+/**
+ * Tests alerts with the built executable: a server without a kubelet, plus a webhook, an ntfy server, a mail server and
+ * a heartbeat monitor, all on loopback.
+ */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -57,8 +60,9 @@ beforeAll(async () => {
         ca: authority.certificatePem,
       },
     ],
-    alive: { url: `${web.url}alive`, every: "30s" },
-    wait: "5s",
+    heartbeat: { url: `${web.url}alive`, every: "30s" },
+    for: "5s",
+    // The earlier name of minInterval.
     pause: "1s",
     ignore: ["NoBackup"],
   };
@@ -84,8 +88,8 @@ const apply = (file: string) =>
     `--from-file=alerts.yaml=${file}`,
   ]);
 
-test("a trial message reaches everybody", async () => {
-  expect((await node.wherry(["alerts", "test"])).stderr).toContain("nobody is told yet when something is wrong");
+test("a test message reaches every target", async () => {
+  expect((await node.wherry(["alerts", "test"])).stderr).toContain("alerts are not configured");
   await apply(join(node.directory, "alerts.yaml"));
   const out = await node.mustWherry(["alerts", "test"]);
   expect(out.match(/^Sent: /gm)).toHaveLength(3);
@@ -102,22 +106,25 @@ test("a trial message reaches everybody", async () => {
   });
 });
 
-test("an application that does not run is told to all three, once, and so is its end; the cluster says that it lives", async () => {
+test("an outage and its resolution are each sent once to all three targets, and the heartbeat is sent", async () => {
   await node.mustWherry(["create", "deployment", "shop", "--image=nginx"]);
   await eventually("mail of it", () => mail.mails.length > 1, 120_000);
-  expect(mail.mails[1]?.text).toContain("Subject: harbour: default/shop does not run");
+  expect(mail.mails[1]?.text).toContain("Subject: harbour: default/shop is down");
   expect(mail.mails[1]?.text).toContain("wherry why deployment/shop -n default");
   await eventually("the other messages", () => at("/hook").length > 1 && at("/").length > 1);
   const [, told] = at("/hook");
-  expect(told?.body).toMatchObject({ status: "firing", alerts: [{ key: "AppDown default/shop", gravity: "high" }] });
-  expect(at("/")[1]?.body).toMatchObject({ topic: "night", priority: 5, title: "harbour: default/shop does not run" });
+  expect(told?.body).toMatchObject({
+    status: "firing",
+    alerts: [{ key: "AppDown default/shop", severity: "high", gravity: "high" }],
+  });
+  expect(at("/")[1]?.body).toMatchObject({ topic: "night", priority: 5, title: "harbour: default/shop is down" });
   expect(await node.mustWherry(["get", "configmap", "wherry-alerts", "-n", "kube-system", "-o", "yaml"])).not.toContain(
     "tk_night",
   );
   await node.mustWherry(["scale", "deployment/shop", "--replicas=0"]);
   const all = () => [mail.mails.length, at("/hook").length, at("/").length];
   await eventually("its end", () => all().join() === "3,3,3", 120_000);
-  expect(at("/hook")[2]?.body).toMatchObject({ status: "resolved", title: "harbour: over: default/shop does not run" });
+  expect(at("/hook")[2]?.body).toMatchObject({ status: "resolved", title: "harbour: resolved: default/shop is down" });
   expect(at("/alive").length).toBeGreaterThanOrEqual(2);
   // No more than these.
   expect(all()).toEqual([3, 3, 3]);

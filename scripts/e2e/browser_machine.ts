@@ -1,6 +1,6 @@
 /**
- * A machine of its own for a browser, on the servers' network. Beside a node it would lose its requests whenever a pod starts or
- * ends, for Chromium ends all of them when its machine's addresses change.
+ * A separate network namespace for the browser, on the servers' network. Chromium aborts all requests when its host's
+ * addresses change, so on a node it would lose them whenever a pod starts or stops.
  */
 import { chmod, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";

@@ -1,6 +1,6 @@
 /**
- * The console in a real browser against three servers, as people use it: at a desk, on a phone, by keyboard, without rights, and while
- * servers die. With CONSOLE_PICTURES=FOLDER it leaves a screenshot of every view there.
+ * Tests the console in a real browser against three servers: on a desktop, on a phone, by keyboard, without
+ * permissions, and while servers fail. With CONSOLE_PICTURES=DIR it saves a screenshot of every view there.
  */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test as testWith } from "bun:test";
 import { type ChildProcess, spawn } from "node:child_process";
@@ -18,7 +18,7 @@ import { EngineInNamespace, Wharf } from "./engine_in_namespace.ts";
 import { stockKubectl } from "./node_under_test.ts";
 
 setDefaultTimeout(600_000);
-const patienceMs = 150_000;
+const timeoutMs = 150_000;
 
 const installed = Bun.which("chromium");
 if (installed === null) console.warn("skipped: the console in a browser (apt-get install chromium)");
@@ -32,7 +32,7 @@ let latest: Page | undefined;
 
 async function newPage(of = browser): Promise<Page> {
   const made = await (await of.newContext({ ignoreHTTPSErrors: true })).newPage();
-  made.setDefaultTimeout(patienceMs);
+  made.setDefaultTimeout(timeoutMs);
   made.on("console", (message) => {
     note(`console: ${message.text()}`);
     if (/Content.Security.Policy/i.test(message.text())) faults.push(message.text());
@@ -67,7 +67,8 @@ async function told(steps: () => Promise<void>): Promise<void> {
   }
 }
 
-const test = (name: string, steps: () => Promise<void>) => testWith.skipIf(installed === null)(name, () => told(steps));
+const test = (name: string, steps: () => Promise<void>) =>
+  testWith.skipIf(installed === null)(`${name} (needs chromium)`, () => told(steps));
 
 const home = "https://192.0.2.11:6443/console/";
 const servers: EngineInNamespace[] = [];
@@ -80,7 +81,7 @@ let browser: Browser;
 let page: Page;
 
 async function kubectl(args: readonly string[], input?: object): Promise<string> {
-  const options = { input: input === undefined ? "" : JSON.stringify(input), timeoutMs: 2 * patienceMs };
+  const options = { input: input === undefined ? "" : JSON.stringify(input), timeoutMs: 2 * timeoutMs };
   const { code, stdout, stderr } = await first.client(await stockKubectl(), args, options);
   if (code !== 0) throw new Error(`kubectl ${args.join(" ")} ended with ${code}: ${stderr}`);
   return stdout.trim();
@@ -88,7 +89,7 @@ async function kubectl(args: readonly string[], input?: object): Promise<string>
 const apply = (...items: readonly object[]) => kubectl(["apply", "-f", "-"], { apiVersion: "v1", kind: "List", items });
 const field = (what: string, path: string) => kubectl(["get", what, "-o", `jsonpath={${path}}`]);
 const until = (what: string, condition: () => Promise<boolean>) =>
-  eventually(what, () => Bun.sleep(200).then(condition), patienceMs);
+  eventually(what, () => Bun.sleep(200).then(condition), timeoutMs);
 const rolledOut = (app: string) =>
   until(app, async () => (await first.kubectl(["rollout", "status", app, "--timeout=30s"])).code === 0);
 const link = async () => (await first.wherry("console")).stdout.trim();
@@ -188,7 +189,7 @@ test("a browser whose network changes loses answers, and signs in all the same",
   expect([...lost]).toEqual(expect.arrayContaining(["/console/app.js", "/console/session", "/api/v1/nodes"]));
 });
 
-test("can I go home: losses tolerated, certificates' days, each disk, bytes written", async () => {
+test("the overview shows failures tolerated, certificate expiry, each disk, bytes written", async () => {
   const authority = await realPki(realClock, realRandom).createAuthority("shop.test", 10);
   const stringData = { "tls.crt": authority.certificatePem, "tls.key": authority.privateKeyPem };
   await apply({
@@ -200,12 +201,12 @@ test("can I go home: losses tolerated, certificates' days, each disk, bytes writ
   });
   await page.reload();
   const facts = page.locator(".fact");
-  await shows(facts, /Servers that may fail now1$/);
-  await shows(facts, /First certificate ends in(9|10) days/);
-  await shows(page.locator(".finding"), "the certificate in the Secret default/shop-tls ends on");
-  await shows(facts, /Wherry wrote, in \d+ minutes?[\d.]+ .?B/);
+  await shows(facts, /Server failures tolerated1$/);
+  await shows(facts, /Next certificate expiry(9|10) days/);
+  await shows(page.locator(".finding"), "the certificate in the Secret default/shop-tls expires on");
+  await shows(facts, /Wherry's writes in \d+ minutes?[\d.]+ .?B/);
   for (const { name } of servers)
-    await shows(page.locator(".disks tr"), new RegExp(`${name}.* of .*(not known yet|not at this pace|day|year)`));
+    await shows(page.locator(".disks tr"), new RegExp(`${name}.* of .*(not known yet|not growing|day|year)`));
 });
 
 test("an app has its volumes and configuration, and who changed what", async () => {
@@ -217,7 +218,7 @@ test("an app has its volumes and configuration, and who changed what", async () 
   await shows(rows, /web-keys.*\$KEY/);
   expect(await (await secrets).json()).toMatchObject({ kind: "PartialObjectMetadataList" });
   await kubectl(["patch", "configmap", "web-settings", "--field-manager=ada", "-p", '{"data":{"TONE":"loud"}}']);
-  await shows(card("Who changed what").locator("tr"), /ConfigMap web-settings.*ada.*data\.TONE/);
+  await shows(card("Recent changes").locator("tr"), /ConfigMap web-settings.*ada.*data\.TONE/);
 });
 
 test("logs hold what a dead container wrote, and the last lines of a pod that is gone", async () => {
@@ -235,12 +236,12 @@ test("logs hold what a dead container wrote, and the last lines of a pod that is
   await kubectl(["scale", "deployment/flaky", "--replicas=0"]);
   await until("no pod", async () => (await kubectl(["get", "pods", "-l", "app=flaky", "-o", "name"])) === "");
   await page.reload();
-  await shows(lines, /\(gone\) first life/);
+  await shows(lines, /\(deleted\) first life/);
 });
 
 test("requests and restarts are counted and plotted, with deploys marked", async () => {
   const course = async (): Promise<Course> =>
-    JSON.parse(await kubectl(["get", "--raw", "/wherry/v1/course?namespace=default"]));
+    JSON.parse(await kubectl(["get", "--raw", "/wherry/v1/timeseries?namespace=default"]));
   const sum = async (what: "requests" | "restarts", name: string) =>
     (await course()).nodes
       .flatMap((node) => node[what].filter((one) => one.name === name))
@@ -286,7 +287,7 @@ for (const [word, name] of [
     await page.getByLabel("To", { exact: true }).selectOption("2");
     await shows(page.locator(".difference .added"), "value: two");
     await shows(card("Revisions"), `kubectl rollout undo ${word}/${name} --to-revision=1 -n default`);
-    await button("Go back to revision 1").click();
+    await button("Roll back to revision 1").click();
     await until("the first", async () => !(await field(`${word}/${name}`, ".spec.template")).includes("STEP"));
     await rolledOut(`${word}/${name}`);
   });
@@ -304,7 +305,7 @@ test("YAML is checked and explained while it is typed, by an editor that is load
   const loaded = page.waitForResponse(
     async (answer) => answer.url().endsWith(".js") && (await answer.text()).includes("cm-scroller"),
   );
-  await button("Change").click();
+  await button("Edit").click();
   await loaded;
   const problems = page.locator(".problems");
   // Near the top: the editor draws only lines that are about to be seen.
@@ -312,7 +313,7 @@ test("YAML is checked and explained while it is typed, by an editor that is load
   await page.keyboard.press("End");
   await page.keyboard.press("Enter");
   await retype("  minReadySecond: 1");
-  await shows(problems, /Line \d+: There is no field "minReadySecond" here. Did you mean "minReadySeconds"\?/);
+  await shows(problems, /Line \d+: Unknown field "minReadySecond". Did you mean "minReadySeconds"\?/);
   expect(await button("Apply").isDisabled()).toBe(true);
   await retype("minReadySeconds: soon");
   await shows(problems, "must be of type integer, not string");
@@ -327,7 +328,7 @@ test("YAML is checked and explained while it is typed, by an editor that is load
   await retype("minRea");
   await page.getByRole("option", { name: /minReadySeconds/ }).click();
   await page.keyboard.type("1");
-  await shows(problems, "The server would take this.");
+  await shows(problems, "The manifest is valid.");
   expect(await field("deployment/web", ".spec.minReadySeconds")).toBe("");
   // What somebody else does to other fields meanwhile stays.
   await kubectl(["label", "deployment/web", "tier=front"]);
@@ -335,12 +336,12 @@ test("YAML is checked and explained while it is typed, by an editor that is load
   await page.getByText("Applied.").waitFor();
   expect(await field("deployment/web", ".spec.minReadySeconds} {.metadata.labels.tier")).toBe("1 front");
   await open("app/default/deployment/web");
-  await shows(card("Who changed what").locator("tr"), /wherry-admin \(console\).*minReadySeconds/);
+  await shows(card("Recent changes").locator("tr"), /wherry-admin \(console\).*minReadySeconds/);
 });
 
 test("a custom kind has a live table, filters, and bulk actions whose commands kubectl takes", async () => {
   await open("browse/example.com%2Fv1/boats");
-  await page.getByText("There are none.").waitFor();
+  await page.getByText("No objects found.").waitFor();
   await apply(boat("skiff", "red"), boat("punt", "red"), boat("gig", markup));
   const names = page.locator("tbody a");
   const listed = (...wanted: string[]) =>
@@ -349,36 +350,36 @@ test("a custom kind has a live table, filters, and bulk actions whose commands k
   await page.getByRole("cell", { name: markup }).waitFor();
   await page.getByLabel("Filter").fill("red");
   await listed("punt", "skiff");
-  await page.getByLabel("Choose all 2").check();
+  await page.getByLabel("Select all 2").check();
   await button("Label").click();
   await page.getByLabel("key=value").fill("oars=2");
   await shows(page.locator(".bulk code"), "kubectl label boats.example.com");
   await picture("bulk");
   await button("Label 2 objects").click();
-  await page.getByText("Done for 2 of 2.").waitFor();
+  await page.getByText("Completed 2 of 2.").waitFor();
   await page.getByLabel("Filter").fill("");
   await listed("gig", "punt", "skiff");
   await page.getByLabel("Labels").fill("oars=2");
   await page.keyboard.press("Enter");
   await listed("punt", "skiff");
-  await page.getByLabel("Choose punt").check();
+  await page.getByLabel("Select punt").check();
   await button("Delete").click();
   await kubectl(`${await page.locator(".bulk code").textContent()}`.split(" ").slice(1));
   await listed("skiff");
-  await page.getByLabel("Choose skiff").check();
+  await page.getByLabel("Select skiff").check();
   await button("Delete 1 object").click();
   await listed();
   expect(await kubectl(["get", "boats", "-o", "name"])).toBe("boat.example.com/gig");
   await open("object/example.com%2Fv1/boats/default/gig");
-  await button("Change").click();
+  await button("Edit").click();
   await page.locator(".cm-line", { hasText: /^ {2}colour:/ }).click();
   await shows(page.locator(".explanation"), "What the hull is painted in.");
 });
 
 const views = {
-  home: "Wherry wrote",
+  home: "Written by Wherry",
   apps: "busybox:1.36",
-  "app/default/deployment/web": "The last ",
+  "app/default/deployment/web": "Metrics for the last ",
   "browse/v1/pods": "Running",
   "object/apps%2Fv1/deployments/default/web": "kind: Deployment",
   "shell/default/box-0/box": "# ",
@@ -406,8 +407,8 @@ for (const [name, [width, height]] of Object.entries({ phone: [390, 800], desk: 
       await shows(page.locator("main"), text);
       await look(view);
       if (!view.startsWith("object")) continue;
-      await button("Change").click();
-      await page.getByText("The server would take this.").waitFor();
+      await button("Edit").click();
+      await page.getByText("The manifest is valid.").waitFor();
       await look("editor");
     }
   });
@@ -483,7 +484,7 @@ test("by keyboard alone: signing in, to an app, scaling it, into a shell and the
   await follow("web");
   await follow("Manifest");
   await shows(typist.locator(".manifest"), "kind: Deployment");
-  await reach(typist.getByRole("button", { name: "Change" }));
+  await reach(typist.getByRole("button", { name: "Edit" }));
   await keyboard.press("Enter");
   await typist.waitForSelector(".cm-focused");
   await keyboard.press("Escape");
@@ -496,18 +497,18 @@ test("who has no rights is told so, and a stranger sees nothing", async () => {
   await stranger.goto(home);
   await stranger.getByLabel("Token").fill("wrong");
   await stranger.keyboard.press("Enter");
-  await stranger.getByText("The cluster does not know this token").waitFor();
+  await stranger.getByText("The cluster rejected this token").waitFor();
   await picture("sign in", stranger);
   expect(await stranger.textContent("body")).not.toContain(first.name);
   await stranger.getByLabel("Token").fill(token);
   await stranger.keyboard.press("Enter");
-  await stranger.getByText("You may not see enough of the cluster to tell.").waitFor();
+  await stranger.getByText("You do not have permission to view the cluster's health.").waitFor();
   for (const view of ["servers", "browse/v1/secrets", "object/v1/secrets/default/web-settings"]) {
     await open(view, stranger);
     await shows(stranger.getByRole("alert"), "forbidden");
     expect(await stranger.textContent("body")).not.toMatch(/wherry-c\d|web-keys/);
   }
-  for (const path of ["outlook", "course?namespace=default"])
+  for (const path of ["forecast", "timeseries?namespace=default", "outlook", "course?namespace=default"])
     expect((await first.kubectl(["get", "--raw", `/wherry/v1/${path}`, "--token", token])).stderr).toContain(
       "Forbidden",
     );
@@ -533,10 +534,10 @@ test("somebody signs in at the issuer of OpenID Connect, and has the rights of h
   try {
     const ada = await newPage(beside);
     await ada.goto(home);
-    const begin = () => ada.getByRole("link", { name: "Sign in at 127.0.0.1:9443" }).click();
+    const begin = () => ada.getByRole("link", { name: "Sign in with 127.0.0.1:9443" }).click();
     await begin();
     await ada.getByRole("link", { name: "Deny" }).click();
-    await ada.getByText("The issuer has not let you in.").waitFor();
+    await ada.getByText("The OIDC issuer denied access.").waitFor();
     await begin();
     await ada.getByText("openid email groups").waitFor();
     await ada.getByRole("link", { name: "I am Ada" }).click();
@@ -573,19 +574,19 @@ test("its own server is killed while it is open: it says so, names the others, a
 test("another server is killed, and then the majority is gone: all can still be read, by who comes only now too", async () => {
   await open("home");
   await servers[2]?.stopNode("SIGKILL");
-  await shows(page.locator(".finding"), "wherry-c3 is away from the cluster");
-  await shows(page.locator(".fact"), /Servers that may fail now0$/);
-  await shows(page.locator(".verdict"), "Not yet.");
+  await shows(page.locator(".finding"), "wherry-c3 is unreachable");
+  await shows(page.locator(".fact"), /Server failures tolerated0$/);
+  await shows(page.locator(".verdict"), "The cluster needs attention.");
   await servers[1]?.stopNode("SIGKILL");
-  await page.getByText("The servers have no majority").waitFor();
+  await page.getByText("The cluster has lost quorum").waitFor();
   const late = await newPage();
   await late.goto(await link());
-  await shows(late.locator(".finding"), "nothing can be changed until another server is back");
+  await shows(late.locator(".finding"), "writes are rejected until another server is back");
   await shows(late.locator(".disks tr"), first.name);
   await shows(late.locator(".fact"), "Nodes ready1/3");
   expect(await late.locator(".findings").textContent()).not.toContain("clock");
   await picture("no majority", late);
-  for (const [view, text] of Object.entries({ ...views, servers: "Store: away" })) {
+  for (const [view, text] of Object.entries({ ...views, servers: "Store: unreachable" })) {
     if (view.startsWith("shell")) continue;
     await open(view, late);
     await shows(late.locator("main"), text);

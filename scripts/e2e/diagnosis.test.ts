@@ -1,6 +1,6 @@
 /**
- * `wherry why` before applications that are really broken, and `wherry doctor` before faults that are really there. Two servers with Engines, and a
- * witness. WHERRY_SHOW=1 prints what both say.
+ * Tests `wherry why` and `wherry doctor` against real faults, on two servers with Docker and a witness. WHERRY_SHOW=1
+ * prints their output.
  */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
@@ -72,33 +72,33 @@ async function found(finding: string): Promise<void> {
 describe("why names the cause", () => {
   const cases = [
     ["wrong-image", "The image 127.0.0.1:5000/shop:typo of the container main does not exist", "wherry set image"],
-    ["no-secret", "The Secret database, which the container main wants, does not exist", "--from-literal=password="],
-    ["hungry", "The container main wants more memory than its limit of 16Mi", "--limits=memory=32Mi"],
-    ["unwell", "The readiness probe of the container main \\(GET /healthz on port 80\\) fails", "wherry edit"],
-    ["full", "The container main finds no room in its volume scratch", "wherry edit deployment/full"],
-    ["unclaimed", "The claim data wants storage of the class fast, which does not exist", "wherry delete pvc data"],
+    ["no-secret", "The Secret database, which the container main needs, does not exist", "--from-literal=password="],
+    ["hungry", "The container main exceeded its memory limit of 16Mi", "--limits=memory=32Mi"],
+    ["unwell", "The readiness probe of the container main \\(GET /healthz on port 80\\) is failing", "wherry edit"],
+    ["full", "The container main has no space left in its volume scratch", "wherry edit deployment/full"],
+    ["unclaimed", "The PVC data requests the StorageClass fast, which does not exist", "wherry delete pvc data"],
   ] as const;
   for (const [name, cause, remedy] of cases) test(name, async () => expect(await why(name, cause)).toContain(remedy));
 
-  const mended = [
-    ["service/nobody", "The Service nobody leads to no pod"],
-    ["service/deaf", "The Service deaf leads to port 8080, at which its pods do not listen"],
-    ["crowd -n small", "The quota few is used up"],
+  const fixable = [
+    ["service/nobody", "The Service nobody has no endpoints"],
+    ["service/deaf", "The Service deaf targets port 8080, but its pods do not listen on that port"],
+    ["crowd -n small", "The quota few is exhausted"],
   ] as const;
-  for (const [words, cause] of mended)
-    test(`${words}, and its command mends it`, async () => {
+  for (const [words, cause] of fixable)
+    test(`${words}, and its command fixes it`, async () => {
       await operator.run(await why(words, cause));
-      await operator.until(`wherry why ${words}`, "Nothing is wrong with it.");
+      await operator.until(`wherry why ${words}`, "No problems found.");
     });
 });
 
 describe("doctor finds", () => {
   test("a cluster without backups, and one that the loss of either server would stop", async () => {
     await found("the cluster is not backed up");
-    await found("2 servers have a vote");
+    await found("the cluster has an even number of voting members \\(2\\)");
     const witness = [executable, "witness", "--data-dir", join(third.directory, "data"), ...joining];
     await beside.listening(await Operator.at(third), 2380, witness);
-    await operator.until("wherry doctor", /^(?![\s\S]*servers have a vote)[\s\S]*Looked at/);
+    await operator.until("wherry doctor", /^(?![\s\S]*even\s+number\s+of\s+voting)[\s\S]*Checked the cluster/);
   });
 
   test("a certificate that ends, a port that is taken, a disk that is nearly full", async () => {
@@ -115,17 +115,17 @@ describe("doctor finds", () => {
       wherry expose deployment deaf --name wanted --type LoadBalancer --port 8099 --target-port 80
       fallocate -l $(( $(df -B1 --output=avail data | tail -1) - 50000000 )) data/ballast
       mkdir data/crumbs; seq $(( $(df --output=iavail data | tail -1) - 400 )) | (cd data/crumbs; xargs touch)`);
-    await found("the certificate in the Secret default/soon ends on");
-    await found("httpd has the port 8099");
+    await found("the certificate in the Secret default/soon expires on");
+    await found("httpd is listening on port 8099");
     await found("the disk of \\S+ is 8\\d % full");
-    await found("the disk of \\S+ can hold only \\d+ more files");
+    await found("the disk of \\S+ has only \\d+ free inodes");
     show((await operator.try("wherry doctor")).stdout);
     await operator.run("rm -r data/ballast data/crumbs; docker rm --force squatter");
   });
 
-  test("a node that takes no pods; --fix asks first, and the command mends it", async () => {
+  test("a node that takes no pods; --fix asks first, and the command fixes it", async () => {
     await operator.run("wherry cordon wherry-d2");
-    await found("the node wherry-d2 takes no new pods");
+    await found("the node wherry-d2 is cordoned");
     const { stdout } = await operator.answering("wherry doctor --fix", "no\n".repeat(8));
     expect(stdout).toMatch(/wherry uncordon wherry-d2\s+Run it\?/);
     expect(await operator.run("wherry uncordon wherry-d2")).toContain("wherry-d2 uncordoned");
@@ -164,10 +164,10 @@ test("how an application ended, and its last lines, are told when it is deleted,
 test("a server that is lost: why names it for its application, and doctor finds it", async () => {
   await operator.run("wherry rollout status deployment/far");
   await wharf.cable(second.name, "down");
-  await why("far", "The node wherry-d2 is lost");
+  await why("far", "The node wherry-d2 is unreachable");
   expect(await operator.run("wherry why far")).not.toContain("main: ready");
-  await why("node/wherry-d2", "The node wherry-d2 is lost");
-  await found("wherry-d2 is away from the cluster");
+  await why("node/wherry-d2", "The node wherry-d2 is unreachable");
+  await found("wherry-d2 is unreachable");
   await found("the node wherry-d2 is not ready");
   show((await operator.try("wherry doctor")).stdout);
 });
@@ -177,8 +177,8 @@ test("doctor finds Docker away, and the API away", async () => {
   await operator.run("docker ps --quiet | xargs docker kill || true");
   await first.stopEngine();
   operator = operator.with({ WHERRY_DATA_DIR: join(first.directory, "data") });
-  await found("Docker does not answer");
-  await found("the API does not answer");
+  await found("Docker is not responding");
+  await found("the API server is not responding");
   show((await operator.try("wherry doctor")).stdout);
   await first.startEngine();
 });

@@ -26,12 +26,19 @@ afterAll(() => {
   server.close();
 });
 
-const message: Sent = { cluster: "c", status: "test", isGrave: false, title: "Title", body: "one\n\ntwo", alerts: [] };
+const message: Sent = {
+  cluster: "c",
+  status: "test",
+  isHighSeverity: false,
+  title: "Title",
+  body: "one\n\ntwo",
+  alerts: [],
+};
 
-function send(path: string, form: WebhookTarget["form"] = "slack"): Promise<void> {
+function send(path: string, format: WebhookTarget["format"] = "slack"): Promise<void> {
   const webhook = `http://127.0.0.1:${(server.address() as AddressInfo).port}${path}`;
   const mailer = { send: async () => undefined };
-  return deliver({ webhook, form, headers: {} }, message, { clock: realClock, httpClient: realHttpClient, mailer });
+  return deliver({ webhook, format, headers: {} }, message, { clock: realClock, httpClient: realHttpClient, mailer });
 }
 
 test.each([301, 302, 303])("the redirect %d would drop the message, and is a failure", async (status) => {

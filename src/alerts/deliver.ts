@@ -13,12 +13,15 @@ export interface Means {
   readonly mailer: Mailer;
 }
 
-/** What a message says, for programs too. */
+/** A message as text and as data. */
 export interface Sent extends MessageText {
   readonly cluster: string;
   readonly status: "firing" | "resolved" | "test";
-  readonly isGrave: boolean;
-  readonly alerts: readonly (Pick<Alert, "key" | "gravity" | "finding" | "risk" | "command"> & {
+  readonly isHighSeverity: boolean;
+  readonly alerts: readonly (Pick<Alert, "key" | "finding" | "risk" | "command"> & {
+    readonly severity: Alert["gravity"];
+    /** The earlier name of `severity`, which existing webhook receivers read. */
+    readonly gravity: Alert["gravity"];
     readonly status: "firing" | "resolved";
     /** RFC 3339. */
     readonly since: string;
@@ -70,8 +73,8 @@ export async function deliver(target: Target, message: Sent, means: Means): Prom
   });
 }
 
-/** The URL that is called while all is well. */
-export async function sayAlive(url: string, means: Pick<Means, "clock" | "httpClient">): Promise<void> {
+/** Calls the heartbeat URL (a dead man's switch). */
+export async function sendHeartbeat(url: string, means: Pick<Means, "clock" | "httpClient">): Promise<void> {
   await call(means, url, { method: "GET" });
 }
 
@@ -107,23 +110,23 @@ type Request = readonly [url: string, headers: Readonly<Record<string, string>>,
 
 function ntfyRequest(
   { ntfy, token, user, password = "" }: NtfyTarget,
-  { title, body, status, isGrave }: Sent,
+  { title, body, status, isHighSeverity }: Sent,
 ): Request {
   const { origin, pathname } = new URL(ntfy);
   const basic = user === undefined ? undefined : `Basic ${Buffer.from(`${user}:${password}`).toString("base64")}`;
   const authorization = token === undefined ? basic : `Bearer ${token}`;
   const [priority, tag] =
-    status === "firing" ? (isGrave ? [5, "rotating_light"] : [3, "warning"]) : [2, "white_check_mark"];
+    status === "firing" ? (isHighSeverity ? [5, "rotating_light"] : [3, "warning"]) : [2, "white_check_mark"];
   const sent = { topic: pathname.slice(1), title, message: cut(body, ntfyMost), priority, tags: [tag] };
   return [origin, authorization === undefined ? {} : { authorization }, sent];
 }
 
-function webhookRequest({ webhook, form, headers }: WebhookTarget, message: Sent): Request {
+function webhookRequest({ webhook, format, headers }: WebhookTarget, message: Sent): Request {
   const text = `${message.title}\n\n${message.body}`;
-  if (form === "slack") return [webhook, headers, { text }];
-  if (form === "discord") return [webhook, headers, { content: cut(text, discordMost) }];
-  if (form === "teams") return [webhook, headers, teamsCard(message)];
-  const { isGrave: _, ...all } = message;
+  if (format === "slack") return [webhook, headers, { text }];
+  if (format === "discord") return [webhook, headers, { content: cut(text, discordMost) }];
+  if (format === "teams") return [webhook, headers, teamsCard(message)];
+  const { isHighSeverity: _, ...all } = message;
   return [webhook, headers, { version: 1, ...all, text }];
 }
 

@@ -1,4 +1,4 @@
-/** For somebody who is woken by it. */
+/** The text of an alert message. It must make sense to a reader who has just been woken up. */
 import { humanDuration } from "../kinds/human_duration.ts";
 import type { Message } from "./plan.ts";
 import type { Alert } from "./state.ts";
@@ -15,7 +15,7 @@ export interface Telling {
   readonly timeZone: string;
 }
 
-/** The rest is counted: who has more than that looks at the cluster. */
+/** Alerts beyond this number are only counted. */
 const most = 8;
 
 const sentence = (text: string) => text.slice(0, 1).toUpperCase() + text.slice(1);
@@ -26,9 +26,9 @@ export function messageText(message: Message, telling: Telling): MessageText {
   const wrong = [...begun, ...lasting];
   const body = [
     ...wrong.slice(0, most).map((alert) => wrongText(alert, lasting.includes(alert), telling)),
-    ...(wrong.length > most ? [`And ${wrong.length - most} more: wherry doctor`] : []),
+    ...(wrong.length > most ? [`And ${wrong.length - most} more: run wherry doctor`] : []),
     ...over.slice(0, most).map((alert) => overText(alert, telling)),
-    ...(over.length > most ? [`And ${over.length - most} more are over.`] : []),
+    ...(over.length > most ? [`And ${over.length - most} more are resolved.`] : []),
   ].join("\n\n");
   return { title: `${cluster}: ${titleOf(wrong, over)}`, body };
 }
@@ -38,7 +38,7 @@ function titleOf(wrong: readonly Alert[], over: readonly Alert[]): string {
   if (first !== undefined)
     return wrong.length === 1 ? shortened(first.finding) : `${shortened(first.finding)}, and ${wrong.length - 1} more`;
   const [ended] = over;
-  return over.length === 1 && ended ? `over: ${shortened(ended.finding)}` : `${over.length} problems are over`;
+  return over.length === 1 && ended ? `resolved: ${shortened(ended.finding)}` : `${over.length} problems resolved`;
 }
 
 /** Of a title: what stands before the details. */
@@ -50,15 +50,15 @@ function shortened(text: string): string {
 function wrongText({ finding, risk, command, sinceMs }: Alert, lasts: boolean, telling: Telling): string {
   return [
     `${sentence(finding)}.`,
-    `${lasts ? "Still so, since" : "Since"} ${when(sinceMs, telling)}.`,
-    `What it means: ${risk}.`,
-    `What to do, on a server: ${command}`,
+    `${lasts ? "Ongoing since" : "Since"} ${when(sinceMs, telling)}.`,
+    `Impact: ${risk}.`,
+    `Run on a server: ${command}`,
   ].join("\n");
 }
 
 function overText({ finding, sinceMs, goneMs = sinceMs }: Alert, telling: Telling): string {
   const lasted = humanDuration(Math.max(0, goneMs - sinceMs));
-  return `Over: ${finding}.\nIt lasted ${lasted}, until ${when(goneMs, telling)}.`;
+  return `Resolved: ${finding}.\nIt lasted ${lasted}, until ${when(goneMs, telling)}.`;
 }
 
 /** "03:12 on Sunday, 20 December (Europe/Berlin)" */

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { Finding, Gravity } from "../diagnosis/finding.ts";
+import type { Finding, Severity } from "../diagnosis/finding.ts";
 import { delivered, isWithin, messageFor, observed, withTargets } from "./plan.ts";
 import { AlertSettings } from "./settings.ts";
 import { type AlertState, noAlerts } from "./state.ts";
@@ -7,15 +7,15 @@ import { type AlertState, noAlerts } from "./state.ts";
 const minuteMs = 60_000;
 const startMs = Date.parse("2026-12-19T03:00:00Z");
 
-function finding(id: string, about?: string, gravity: Gravity = "high"): Finding {
+function finding(id: string, about?: string, severity: Severity = "high"): Finding {
   return {
     id,
     ...(about ? { about } : {}),
-    gravity,
+    severity,
     finding: `${id} is so`,
     risk: "loss",
     command: "mend",
-    mends: false,
+    autoFixable: false,
   };
 }
 

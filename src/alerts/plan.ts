@@ -1,5 +1,5 @@
-/** What is said to whom, and when. Pure: DESIGN.md says what is guaranteed. */
-import { type Finding, type Gravity, gravities } from "../diagnosis/finding.ts";
+/** Decides which alerts to send to which target, and when. Pure. DESIGN.md lists the guarantees. */
+import { type Finding, type Severity, severities } from "../diagnosis/finding.ts";
 import type { AlertSettings } from "./settings.ts";
 import type { Alert, AlertState } from "./state.ts";
 
@@ -13,15 +13,15 @@ export interface Message {
 /** What is younger may pass, and is not said even beside what is. */
 const youngMs = 30_000;
 
-const graver = (one: Gravity, other: Gravity) => gravities.indexOf(one) < gravities.indexOf(other);
+const isMoreSevere = (one: Severity, other: Severity) => severities.indexOf(one) < severities.indexOf(other);
 
 /** What was in the future was written by a clock that has been set since: it is long ago. */
 const passedMs = (fromMs: number, nowMs: number) => (fromMs > nowMs ? Number.POSITIVE_INFINITY : nowMs - fromMs);
 
 export const keyOf = ({ id, about }: Finding) => (about === undefined ? id : `${id} ${about}`);
 
-function isWanted(finding: Finding, { least, ignore }: AlertSettings): boolean {
-  if (graver(least, finding.gravity)) return false;
+function isWanted(finding: Finding, { minSeverity, ignore }: AlertSettings): boolean {
+  if (isMoreSevere(minSeverity, finding.severity)) return false;
   const key = keyOf(finding);
   return !ignore.some(
     (one) => one === finding.id || one === key || (one.endsWith("*") && key.startsWith(one.slice(0, -1))),
@@ -41,15 +41,15 @@ export function observed(
     found.delete(alert.key);
     if (finding !== undefined) {
       const { goneMs: _, ...rest } = alert;
-      const { gravity, finding: text, risk, command } = finding;
-      return [{ ...rest, gravity, finding: text, risk, command }];
+      const { severity, finding: text, risk, command } = finding;
+      return [{ ...rest, gravity: severity, finding: text, risk, command }];
     }
     // Nobody was told: it came and went.
     if (Object.keys(alert.told).length === 0) return [];
     return [{ ...alert, goneMs: alert.goneMs ?? nowMs }];
   });
-  const fresh = [...found].map(([key, { gravity, finding, risk, command }]): Alert => {
-    return { key, gravity, finding, risk, command, sinceMs: nowMs, told: {} };
+  const fresh = [...found].map(([key, { severity, finding, risk, command }]): Alert => {
+    return { key, gravity: severity, finding, risk, command, sinceMs: nowMs, told: {} };
   });
   return { ...state, alerts: [...present, ...fresh] };
 }
@@ -61,15 +61,15 @@ export function messageFor(
   settings: AlertSettings,
   now: { readonly ms: number; readonly isQuiet: boolean },
 ): Message | undefined {
-  if (passedMs(lastMs[target] ?? 0, now.ms) < settings.pause) return undefined;
+  if (passedMs(lastMs[target] ?? 0, now.ms) < settings.minInterval) return undefined;
   const heard = alerts.filter(({ gravity }) => !now.isQuiet || gravity === "high");
   const isNew = ({ told, gravity, goneMs }: Alert) => {
     const before = told[target];
-    return goneMs === undefined && (before === undefined || graver(gravity, before.gravity));
+    return goneMs === undefined && (before === undefined || isMoreSevere(gravity, before.gravity));
   };
-  const begun = heard.filter((alert) => isNew(alert) && passedMs(alert.sinceMs, now.ms) >= settings.wait);
+  const begun = heard.filter((alert) => isNew(alert) && passedMs(alert.sinceMs, now.ms) >= settings.for);
   const over = heard.filter(
-    ({ told, goneMs }) => told[target] && goneMs !== undefined && passedMs(goneMs, now.ms) >= settings.wait,
+    ({ told, goneMs }) => told[target] && goneMs !== undefined && passedMs(goneMs, now.ms) >= settings.for,
   );
   const lasting = heard.filter(({ told, goneMs, gravity }) => {
     const before = told[target];
@@ -80,11 +80,11 @@ export function messageFor(
   const along = heard.filter(
     (alert) => isNew(alert) && !begun.includes(alert) && passedMs(alert.sinceMs, now.ms) >= youngMs,
   );
-  return { begun: graveFirst([...begun, ...along]), lasting: lasting.filter((one) => !begun.includes(one)), over };
+  return { begun: bySeverity([...begun, ...along]), lasting: lasting.filter((one) => !begun.includes(one)), over };
 }
 
-const graveFirst = (alerts: readonly Alert[]) =>
-  gravities.flatMap((gravity) => alerts.filter((alert) => alert.gravity === gravity));
+const bySeverity = (alerts: readonly Alert[]) =>
+  severities.flatMap((severity) => alerts.filter((alert) => alert.gravity === severity));
 
 /** Records that the target received the message. */
 export function delivered(state: AlertState, target: string, message: Message, nowMs: number): AlertState {

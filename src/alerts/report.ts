@@ -1,4 +1,4 @@
-/** What came of the alerts: the data of the ConfigMap wherry-alerts, for the next leader, for `wherry status` and for people. */
+/** The data of the ConfigMap wherry-alerts: delivery state for the next leader, `wherry status` and operators. */
 import { z } from "zod";
 import { AlertState } from "./state.ts";
 

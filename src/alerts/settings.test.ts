@@ -4,34 +4,41 @@ import { nameOf, readSettings } from "./settings.ts";
 const read = (text: string) => readSettings({ "alerts.yaml": btoa(text) });
 
 test("settings are read as people write them", () => {
-  const { to, alive, wait, quiet } = read(`
+  const {
+    to,
+    heartbeat,
+    for: forMs,
+    quiet,
+  } = read(`
 name: harbour
 to:
   - ntfy: https://ntfy.sh/harbour-7f3a
     token: tk_secret
   - webhook: https://hooks.example.com/services/T0/secret
-    form: slack
+    format: slack
   - mail: ops@example.com
     from: wherry@example.com
     server: smtp://mail.example.com:587
     user: wherry
     password: secret
-alive: {url: https://hc-ping.com/secret, every: 10m}
+heartbeat: {url: https://hc-ping.com/secret, every: 10m}
 quiet: 22:00-07:00
 `);
   expect(to.map(nameOf)).toEqual(["ntfy at ntfy.sh", "webhook at hooks.example.com", "mail to ops@example.com"]);
-  expect([alive?.every, wait, quiet]).toEqual([600_000, 180_000, "22:00-07:00"]);
+  expect([heartbeat?.every, forMs, quiet]).toEqual([600_000, 180_000, "22:00-07:00"]);
   expect(read("").to).toEqual([]);
 });
 
 const wrong: readonly (readonly [text: string, says: string])[] = [
   ["to:\n  - ntfy: https://secret.example\n", "to[0].ntfy: must end with the topic, as in https://ntfy.sh/TOPIC"],
-  ["to:\n  - {mail: secret, from: a@example.com, server: smtp://mail}", "to[0].mail[0]: must be an address"],
+  ["to:\n  - {mail: secret, from: a@example.com, server: smtp://mail}", "to[0].mail[0]: must be an email address"],
   ["to:\n  - {mail: a@example.com, from: a@example.com, server: secret}", "to[0].server: must be smtp://HOST:587"],
-  ["to:\n  - {webhok: https://example.com/secret}", "to[0]: must have ntfy, webhook or mail"],
-  ["to:\n  - {webhook: https://example.com/secret, pasword: secret}", "to[0]: knows no pasword"],
+  ["to:\n  - {webhok: https://example.com/secret}", "to[0]: must have one of the keys ntfy, webhook or mail"],
+  ["to:\n  - {webhook: https://example.com/secret, pasword: secret}", "to[0]: unknown key pasword"],
+  ["for: secret", "for: must be a duration"],
+  ["wait: secret", "wait: must be a duration"],
   ["repeat: secret", "repeat: must be a duration such as 5m, 24h or 7d"],
-  ["name: x\nto: [secret", "alerts.yaml is no YAML from line 2 on"],
+  ["name: x\nto: [secret", "alerts.yaml is not valid YAML (line 2)"],
 ];
 
 test("a mistake is named by its place, and what stands there is kept secret", () => {
@@ -39,7 +46,7 @@ test("a mistake is named by its place, and what stands there is kept secret", ()
     expect(() => read(text)).toThrow(says);
     expect(() => read(text)).not.toThrow("secret");
   }
-  expect(() => readSettings({})).toThrow("the Secret has no alerts.yaml");
+  expect(() => readSettings({})).toThrow("the Secret has no key alerts.yaml");
 });
 
 test("lines may end as on any system", () => {
@@ -47,4 +54,34 @@ test("lines may end as on any system", () => {
     const text = ["name: harbour # ours", "to:", "  - ntfy: https://ntfy.example/topic"].join(end);
     expect(readSettings({ "alerts.yaml": btoa(text) }).to).toHaveLength(1);
   }
+});
+
+const renamedKeys = [
+  ["minSeverity", "least", "low", "high"],
+  ["for", "wait", "10s", "1h"],
+  ["minInterval", "pause", "10s", "1h"],
+  ["heartbeat", "alive", "{url: https://a.example/secret}", "{url: https://b.example/secret}"],
+] as const;
+
+for (const [key, oldKey, value, other] of renamedKeys)
+  test(`${key} is also accepted as ${oldKey}, but not with a different value`, () => {
+    const expected = read(`${key}: ${value}`);
+    expect(expected[key]).not.toEqual(read("")[key]);
+    expect(read(`${oldKey}: ${value}`)).toEqual(expected);
+    expect(read(`${key}: ${value}\n${oldKey}: ${value}`)).toEqual(expected);
+    expect(() => read(`${key}: ${value}\n${oldKey}: ${other}`)).toThrow(
+      new RegExp(`^${key}: conflicts with "${oldKey}", the earlier name of this key; remove "${oldKey}"$`),
+    );
+  });
+
+test("a webhook's format is also accepted as form, but not with a different value", () => {
+  const targetWith = (keys: string) => read(`to: [{webhook: https://example.com, ${keys}}]`).to[0];
+  expect(targetWith("")).toMatchObject({ format: "json" });
+  for (const keys of ["format: teams", "form: teams", "format: teams, form: teams"])
+    expect(targetWith(keys)).toEqual({ webhook: "https://example.com", format: "teams", headers: {} });
+  expect(() => targetWith("format: teams, form: slack")).toThrow('to[0].format: conflicts with "form"');
+});
+
+test("two spellings of one duration do not conflict", () => {
+  expect(read("for: 1m\nwait: 60s").for).toBe(60_000);
 });

@@ -1,4 +1,4 @@
-/** Who is told what is wrong: the Secret wherry-alerts in kube-system, as people write it. */
+/** The alert configuration: alerts.yaml in the Secret wherry-alerts in kube-system. */
 import { parse } from "yaml";
 import { z } from "zod";
 
@@ -12,7 +12,7 @@ const duration = z
   .regex(/^[1-9]\d{0,5}[smhd]$/, "must be a duration such as 5m, 24h or 7d")
   .transform((text) => Number(text.slice(0, -1)) * (unitsMs[text.slice(-1)] ?? 0));
 const url = z.url({ protocol: /^https?$/, error: "must be a URL that begins with https:// or http://" });
-const address = z.email({ error: "must be an address such as ops@example.com" });
+const address = z.email({ error: "must be an email address such as ops@example.com" });
 const signIn = { user: z.string().optional(), password: z.string().optional() };
 
 const Ntfy = z.strictObject({
@@ -24,20 +24,39 @@ const Ntfy = z.strictObject({
   token: z.string().optional(),
   ...signIn,
 });
-const Webhook = z.strictObject({
-  webhook: url,
-  /** What the other side understands. */
-  form: z
-    .enum(["json", "slack", "discord", "teams"], { error: "must be json, slack, discord or teams" })
-    .default("json"),
-  headers: z.record(z.string().regex(/^[\w-]+$/), z.string().regex(/^[\x20-\x7e]*$/)).default({}),
-});
+type Spelling<T> = readonly [key: string, value: T | undefined];
+
+/** The value of a key that is also accepted under its earlier name. It is an error if the two values differ. */
+function eitherKey<T>(context: z.RefinementCtx, [key, value]: Spelling<T>, [oldKey, oldValue]: Spelling<T>) {
+  if (value !== undefined && oldValue !== undefined && JSON.stringify(value) !== JSON.stringify(oldValue)) {
+    const message = `conflicts with "${oldKey}", the earlier name of this key; remove "${oldKey}"`;
+    context.addIssue({ code: "custom", path: [key], message });
+  }
+  return value ?? oldValue;
+}
+
+const webhookFormat = z.enum(["json", "slack", "discord", "teams"], { error: "must be json, slack, discord or teams" });
+
+const Webhook = z
+  .strictObject({
+    webhook: url,
+    /** The payload that the receiver expects. */
+    format: webhookFormat.optional(),
+    /** The earlier name of `format`. */
+    form: webhookFormat.optional(),
+    headers: z.record(z.string().regex(/^[\w-]+$/), z.string().regex(/^[\x20-\x7e]*$/)).default({}),
+  })
+  .transform(({ format, form, ...rest }, context) => ({
+    ...rest,
+    format: eitherKey(context, ["format", format], ["form", form]) ?? "json",
+  }));
+
 const Mail = z.strictObject({
   mail: z.preprocess((given) => (Array.isArray(given) ? given : [given]), z.array(address).min(1)),
   from: address,
   server: z.url({
     protocol: /^smtps?$/,
-    error: "must be smtp://HOST:587 (TLS by STARTTLS) or smtps://HOST:465 (TLS from the start)",
+    error: "must be smtp://HOST:587 (STARTTLS) or smtps://HOST:465 (implicit TLS)",
   }),
   ...signIn,
   /** The authority of the server's certificate, PEM; absent: the system's. */
@@ -52,14 +71,16 @@ export type Target = NtfyTarget | WebhookTarget | MailTarget;
 
 /** Quotes nothing but names of keys. */
 const faultOf = (issue: z.core.$ZodIssue) =>
-  issue.code === "unrecognized_keys" ? `knows no ${issue.keys.join(", ")}` : issue.message;
+  issue.code === "unrecognized_keys"
+    ? `unknown key${issue.keys.length === 1 ? "" : "s"} ${issue.keys.join(", ")}`
+    : issue.message;
 
 const shapes = { ntfy: Ntfy, webhook: Webhook, mail: Mail };
 /** Its first word says what it is, so that a mistake is told of that one. */
 const TargetOf = z.record(z.string(), z.unknown()).transform((value, context): Target => {
   const kind = (["ntfy", "webhook", "mail"] as const).find((name) => name in value);
   if (kind === undefined) {
-    context.addIssue("must have ntfy, webhook or mail");
+    context.addIssue("must have one of the keys ntfy, webhook or mail");
     return z.NEVER;
   }
   const parsed = shapes[kind].safeParse(value);
@@ -71,30 +92,46 @@ const TargetOf = z.record(z.string(), z.unknown()).transform((value, context): T
 
 const time = "([01]\\d|2[0-3]):[0-5]\\d";
 
-export const AlertSettings = z.strictObject({
-  /** What messages call the cluster. */
+const Heartbeat = z.strictObject({ url, every: duration.default(300_000) });
+const severity = z.enum(["high", "medium", "low"], { error: "must be high, medium or low" });
+
+const AlertsFile = z.strictObject({
+  /** The cluster's name in messages. */
   name: z.string().min(1).max(60).default("Wherry"),
   to: z.array(TargetOf).max(20).default([]),
-  /** A URL that is called while the cluster lives: who watches there notices its silence. */
-  alive: z.strictObject({ url, every: duration.default(300_000) }).optional(),
-  least: z.enum(["high", "medium", "low"], { error: "must be high, medium or low" }).default("medium"),
-  /** So long something is wrong, or well again, before it is said. */
-  wait: duration.default(180_000),
-  /** Between two messages to one target: what comes meanwhile is said in the next. */
-  pause: duration.default(300_000),
-  /** What is grave and lasts is said again. */
+  /** A URL that is called periodically, so that an external monitor notices when the cluster is down. */
+  heartbeat: Heartbeat.optional(),
+  minSeverity: severity.optional(),
+  /** How long a problem, or its resolution, must last before it is reported. */
+  for: duration.optional(),
+  /** The minimum time between two messages to one target. Changes in between go into the next message. */
+  minInterval: duration.optional(),
+  /** How often an ongoing high-severity alert is repeated. */
   repeat: duration.default(86_400_000),
-  /** In the server's time: only what is grave is said then. */
+  /** Quiet hours, in the server's time zone. Only high-severity alerts are sent during them. */
   quiet: z
     .string()
-    .regex(new RegExp(`^${time}-${time}$`), "must be a span of the day such as 22:00-07:00")
+    .regex(new RegExp(`^${time}-${time}$`), "must be a time range such as 22:00-07:00")
     .optional(),
   /** "NoBackup", "AppDown test/*". */
   ignore: z.array(z.string()).default([]),
+  // The earlier names of heartbeat, minSeverity, for and minInterval.
+  alive: Heartbeat.optional(),
+  least: severity.optional(),
+  wait: duration.optional(),
+  pause: duration.optional(),
 });
+
+export const AlertSettings = AlertsFile.transform(({ alive, least, wait, pause, ...file }, context) => ({
+  ...file,
+  heartbeat: eitherKey(context, ["heartbeat", file.heartbeat], ["alive", alive]),
+  minSeverity: eitherKey(context, ["minSeverity", file.minSeverity], ["least", least]) ?? "medium",
+  for: eitherKey(context, ["for", file.for], ["wait", wait]) ?? 180_000,
+  minInterval: eitherKey(context, ["minInterval", file.minInterval], ["pause", pause]) ?? 300_000,
+}));
 export type AlertSettings = z.infer<typeof AlertSettings>;
 
-/** Names the place of a mistake, and never what stands there: it may be secret. */
+/** Names the invalid key, but never its value, which may be secret. */
 export class WrongSettings extends Error {
   override readonly name = "WrongSettings";
 }
@@ -102,7 +139,7 @@ export class WrongSettings extends Error {
 /** Of the Secret's data, in base64. Throws WrongSettings. */
 export function readSettings(data: Readonly<Record<string, string>> | undefined): AlertSettings {
   const encoded = data?.[settingsKey];
-  if (encoded === undefined) throw new WrongSettings(`the Secret has no ${settingsKey}`);
+  if (encoded === undefined) throw new WrongSettings(`the Secret has no key ${settingsKey}`);
   // Lines that end in a carriage return alone would all be part of the first comment.
   const text = Buffer.from(encoded, "base64").toString().replaceAll(/\r\n?/g, "\n");
   let value: unknown;
@@ -111,7 +148,7 @@ export function readSettings(data: Readonly<Record<string, string>> | undefined)
   } catch (error) {
     const at = (error as { readonly pos?: readonly number[] }).pos?.[0];
     const line = text.slice(0, at ?? 0).split("\n").length;
-    throw new WrongSettings(`${settingsKey} is no YAML${at === undefined ? "" : ` from line ${line} on`}`);
+    throw new WrongSettings(`${settingsKey} is not valid YAML${at === undefined ? "" : ` (line ${line})`}`);
   }
   const parsed = AlertSettings.safeParse(value ?? {});
   if (parsed.success) return parsed.data;

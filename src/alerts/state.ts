@@ -1,9 +1,10 @@
 import { z } from "zod";
 
-/** Something that is wrong, from when it was seen until everybody who was told of it has heard that it is over. */
+/** A problem, tracked from its detection until every target that was notified of it has been sent its resolution. */
 export const Alert = z.object({
   /** "NodeNotReady n2" */
   key: z.string(),
+  /** The severity. The stored key keeps this name so that a leader on an earlier release can read the state. */
   gravity: z.enum(["high", "medium", "low"]),
   finding: z.string(),
   risk: z.string(),

@@ -1,4 +1,4 @@
-/** The console's page and its sign-in, before the API's own handler. DESIGN.md says what is guaranteed. */
+/** Serves the console's page and sign-in, in front of the API handler. DESIGN.md lists the guarantees. */
 import { z } from "zod";
 import type { HttpHandler, Peer } from "../env/http.ts";
 import type { AppFiles } from "./app_files.ts";
@@ -130,30 +130,33 @@ class Desk {
     if (token === undefined)
       return said(
         400,
-        "The console needs a token, and this kubeconfig has none: make one by `wherry create token NAME`.",
+        "The console needs a token, and this kubeconfig has none. Create one with `wherry create token NAME`.",
       );
-    if (!(await this.#options.isKnown(token))) return said(401, "The cluster does not know this token.");
+    if (!(await this.#options.isKnown(token))) return said(401, "The cluster rejected this token.");
     return Response.json({ code: this.#codes.make(token), address: this.#options.address });
   }
 
   async #signIn(request: Request): Promise<Response> {
-    if (!isFromHere(request)) return said(403, "Sign in on the console's own page.");
+    if (!isFromHere(request)) return said(403, "Cross-origin sign-in is not allowed. Sign in on the console's page.");
     const text = await request.text();
     const asked = SignIn.safeParse(text.length > longestBody ? undefined : jsonOf(text));
-    if (!asked.success) return said(400, "Signing in takes a token, or the code of `wherry console`.");
+    if (!asked.success) return said(400, "Signing in requires a token or a code from `wherry console`.");
     const token = "code" in asked.data ? this.#codes.take(asked.data.code, asked.data.page) : asked.data.token;
     if (token === undefined)
-      return said(401, "This link has been used, or is too old: `wherry console` prints another one.");
+      return said(401, "This link was already used or has expired. Run `wherry console` to get a new one.");
     if (!(await this.#options.isKnown(token)))
-      return said(401, "The cluster does not know this token: it is mistyped, has ended, or is another cluster's.");
+      return said(401, "The cluster rejected this token. It is mistyped, has expired, or belongs to another cluster.");
     const cookie = this.#cookie.make({ token });
     if (!fitsBrowsers(cookie))
-      return said(400, `This token has ${token.length} characters, more than a browser keeps: take one of under 2900.`);
+      return said(
+        400,
+        `This token has ${token.length} characters, which is too long for a browser cookie. Use a token of fewer than 2900 characters.`,
+      );
     return said(200, "Signed in.", { "set-cookie": cookie });
   }
 }
 
-const missing = (path: string) => said(404, `The console has no ${path}.`);
+const missing = (path: string) => said(404, `Not found in the console: ${path}`);
 
 function said(status: number, message: string, headers: Readonly<Record<string, string>> = {}): Response {
   return Response.json({ message }, { status, headers: { ...headers, "cache-control": "no-store" } });

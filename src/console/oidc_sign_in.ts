@@ -1,6 +1,6 @@
 /**
- * Signing in at an issuer of OpenID Connect: the authorization code flow (OpenID Connect Core 1.0, 3.1) of a public client, with PKCE (RFC 7636).
- * The server redeems the code, so no script ever sees a token.
+ * OpenID Connect sign-in: the authorization code flow (OpenID Connect Core 1.0, 3.1) for a public client, with PKCE
+ * (RFC 7636). The server redeems the code, so scripts never see a token.
  */
 import { createHash } from "node:crypto";
 import { z } from "zod";
@@ -112,7 +112,10 @@ export class OidcSignIn {
     const { clock, issuer } = this.#options;
     const atMs = clock.monotonicMs();
     if (this.#discovery === undefined || atMs - this.#discovery.atMs > discoveryLastsMs) {
-      const own = Discovery.refine((told) => told.issuer === issuer.issuerUrl, "it calls itself by another name");
+      const own = Discovery.refine(
+        (told) => told.issuer === issuer.issuerUrl,
+        "the discovery document's issuer does not match --oidc-issuer-url",
+      );
       const url = `${issuer.issuerUrl.replace(/\/$/, "")}/.well-known/openid-configuration`;
       this.#discovery = { atMs, found: this.#ask(url, own) };
     }
@@ -129,7 +132,7 @@ export class OidcSignIn {
       if (!answer.ok) throw new Error(`HTTP status ${answer.status}: ${text.slice(0, 300)}`);
       return form.parse(JSON.parse(text));
     } catch (error) {
-      log.warn("Somebody cannot sign in to the console by the OIDC issuer", { url, error: describeError(error) });
+      log.warn("console sign-in through the OIDC issuer failed", { url, error: describeError(error) });
       return undefined;
     }
   }

@@ -1,6 +1,8 @@
 import { words } from "./app/words.ts";
 
-/** A browser whose network changes loses what it loads just then, and would leave the page empty. */
+/**
+ * Reloads the page if a script fails to load, for example after a network change. The page would stay empty otherwise.
+ */
 const reloader = `addEventListener("error", ({ target }) => target === window || setTimeout(() => location.reload(), 1000), true)`;
 
 export interface PageFacts {
@@ -37,7 +39,7 @@ export const page = ({ nonce, issuerHost, hasSession, parts, style }: PageFacts)
 ${parts.map((part) => `<link rel="modulepreload" href="/console/${part}">`).join("\n")}
 <style nonce="${nonce}">${style}</style>
 </head>
-<body>${hasSession ? frame : ""}<noscript>The console needs JavaScript. On a terminal, \`wherry status\` and \`wherry get pods\` tell the same.</noscript></body>
+<body>${hasSession ? frame : ""}<noscript>The console needs JavaScript. In a terminal, \`wherry status\` and \`wherry get pods\` show the same information.</noscript></body>
 </html>
 `;
 

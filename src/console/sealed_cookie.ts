@@ -1,4 +1,4 @@
-/** A cookie that scripts cannot read, and that only the cluster's servers can open or make. */
+/** An encrypted cookie that scripts cannot read, and that only the cluster's servers can decrypt or create. */
 import { createCipheriv, createDecipheriv, hkdfSync } from "node:crypto";
 import { z } from "zod";
 import type { Clock } from "../env/clock.ts";

@@ -1,4 +1,4 @@
-/** The application's files as browsers take them: compressed, and sent again only when they are others. */
+/** Serves the app's files compressed, and sends a file again only if it has changed. */
 import { promisify } from "node:util";
 import { gzip } from "node:zlib";
 import { sha256 } from "@noble/hashes/sha2.js";

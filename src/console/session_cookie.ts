@@ -1,4 +1,4 @@
-/** Who signed in. */
+/** The session of a signed-in user. */
 import { z } from "zod";
 import { SealedCookie, type SealOptions } from "./sealed_cookie.ts";
 

@@ -2,7 +2,7 @@ import type { Clock } from "../env/clock.ts";
 import type { Random } from "../env/random.ts";
 
 const lastsMs = 120_000;
-/** Nobody signs in more often; each is a few hundred bytes. */
+/** A limit well above normal use. Each code takes a few hundred bytes. */
 const most = 1000;
 
 interface Given {

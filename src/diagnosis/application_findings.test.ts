@@ -35,11 +35,11 @@ function found(given: object) {
 test("an application is one finding, however many of its pods fail", () => {
   const deployments = [deployment("web", 2), deployment("db", 3, 2), deployment("well", 1, 1), deployment("off", 0)];
   const findings = found({ deployments, pods: [waiting, waiting] });
-  expect(findings.map(({ id, about, gravity }) => [id, about, gravity])).toEqual([
+  expect(findings.map(({ id, about, severity }) => [id, about, severity])).toEqual([
     ["AppDown", "shop/web", "high"],
     ["AppDegraded", "shop/db", "medium"],
   ]);
-  expect(findings[0]?.finding).toBe("shop/web does not run: 0 of 2 pods ready: CrashLoopBackOff");
+  expect(findings[0]?.finding).toBe("shop/web is down: 0 of 2 pods ready: CrashLoopBackOff");
   expect(findings[0]?.command).toBe("wherry why deployment/web -n shop");
 });
 

@@ -26,7 +26,7 @@ interface Running {
   readonly ready: number;
 }
 
-/** Applications, where others name pods: those come and go, and a fault of one application is one finding. */
+/** Reports each failing application once, rather than each of its pods, because pods come and go. */
 export function applicationFindings(all: Applications): Finding[] {
   const running: Running[] = [
     ...all.deployments.map(({ metadata, spec, status }) => ({
@@ -53,7 +53,7 @@ export function applicationFindings(all: Applications): Finding[] {
   ];
   return [
     ...running.flatMap((one) => runningFindings(one, all.pods)),
-    ...all.pods.flatMap(lonelyPodFindings),
+    ...all.pods.flatMap(unmanagedPodFindings),
     ...jobFindings(all.jobs),
   ];
 }
@@ -73,11 +73,11 @@ function runningFindings(
     {
       id: isDown ? "AppDown" : "AppDegraded",
       about: `${namespace}/${name}`,
-      gravity: isDown ? "high" : "medium",
-      finding: `${namespace}/${name} ${isDown ? "does not run" : "runs with fewer pods than it should"}: ${ready} of ${wanted} pods ready${why}`,
-      risk: isDown ? "nobody reaches what it serves" : "it still answers, more slowly, and the next fault may end that",
+      severity: isDown ? "high" : "medium",
+      finding: `${namespace}/${name} ${isDown ? "is down" : "is degraded"}: ${ready} of ${wanted} pods ready${why}`,
+      risk: isDown ? "clients cannot reach the app" : "the app has less capacity, and another failure may take it down",
       command: command(["why", `${word}/${name}`], namespace),
-      mends: false,
+      autoFixable: false,
     },
   ];
 }
@@ -87,8 +87,8 @@ function carries({ metadata }: Observed<Pod>, labels: Running["labels"]): boolea
   return wanted.length > 0 && wanted.every(([key, value]) => metadata.labels?.[key] === value);
 }
 
-/** Those that nobody would make anew. */
-function lonelyPodFindings(pod: Observed<Pod>): Finding[] {
+/** Pods that no controller would re-create. */
+function unmanagedPodFindings(pod: Observed<Pod>): Finding[] {
   const { namespace = "default", name, ownerReferences = [] } = pod.metadata;
   const isOwned = ownerReferences.some(({ controller, kind }) => controller === true && kind !== "Node");
   if (isOwned || isDone(pod) || isReady(pod)) return [];
@@ -96,11 +96,11 @@ function lonelyPodFindings(pod: Observed<Pod>): Finding[] {
     {
       id: "PodDown",
       about: `${namespace}/${name}`,
-      gravity: "medium",
-      finding: `the pod ${namespace}/${name} does not run: ${podSummary(pod).status}`,
-      risk: "what it serves is away",
+      severity: "medium",
+      finding: `the pod ${namespace}/${name} is down: ${podSummary(pod).status}`,
+      risk: "the app is down",
       command: command(["why", `pod/${name}`], namespace),
-      mends: false,
+      autoFixable: false,
     },
   ];
 }
@@ -122,11 +122,11 @@ function jobFindings(jobs: readonly Observed<Job>[]): Finding[] {
       {
         id: "JobFailed",
         about,
-        gravity: "medium",
-        finding: `the job ${about} failed: ${failure.message || failure.reason || "nobody says why"}`,
-        risk: "what it should have done is not done",
+        severity: "medium",
+        finding: `the job ${about} failed: ${failure.message || failure.reason || "cause unknown"}`,
+        risk: "the job's work was not completed",
         command: command(["why", `job/${name}`], namespace),
-        mends: false,
+        autoFixable: false,
       },
     ];
   });

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { certificateFindings, isRenewedAutomatically } from "./certificate_findings.ts";
+import { certificateFindings, clusterCaName, isRenewedAutomatically } from "./certificate_findings.ts";
 
 const dayMs = 86_400_000;
 
@@ -19,6 +19,13 @@ test.each([1, 6, 45, 64, 90])("a %d-day certificate is reported only once its re
 test("a certificate that a person renews is reported between 7 and 21 days before it expires", () => {
   expect([ids(365, 22, false), ids(45, 15, false)]).toEqual([[], []]);
   expect([ids(365, 20, false), ids(6, 6, false)]).toEqual([["CertificateEnds"], ["CertificateEnds"]]);
+});
+
+test("the cluster's CA keeps the name that its alert key is made of", () => {
+  const certificate = { name: clusterCaName, notBeforeMs: 0, notAfterMs: dayMs, command: "" };
+  expect(certificateFindings(certificate, 2 * dayMs)).toMatchObject([
+    { about: "the authority of the cluster", finding: "the cluster's CA certificate expired on 1970-01-02" },
+  ]);
 });
 
 test("Secrets of Wherry and cert-manager count as renewed automatically", () => {

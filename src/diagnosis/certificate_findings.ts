@@ -22,6 +22,12 @@ export function isRenewedAutomatically(metadata: {
   return (metadata.labels?.[tlsAnnotation] ?? metadata.annotations?.["cert-manager.io/certificate-name"]) !== undefined;
 }
 
+/** A certificate's name is part of its alert's key, which is stored and which `ignore` matches, so it cannot change. */
+export const clusterCaName = "the authority of the cluster";
+
+/** The text to show for a certificate's name. */
+export const certificateLabel = (name: string) => (name === clusterCaName ? "the cluster's CA certificate" : name);
+
 const hourMs = 3_600_000;
 const dayMs = 24 * hourMs;
 
@@ -35,14 +41,20 @@ function warningPeriodMs({ notBeforeMs, notAfterMs, isRenewedAutomatically }: Ce
 
 export function certificateFindings(certificate: CertificateView, nowMs: number): Finding[] {
   const { name, notAfterMs, notBeforeMs, command } = certificate;
-  const common = { about: name, risk: "clients refuse the connection", command, mends: false };
-  const invalid = (finding: string): Finding[] => [{ id: "CertificateInvalid", gravity: "high", finding, ...common }];
+  const common = {
+    about: name,
+    risk: "clients cannot connect with an invalid certificate",
+    command,
+    autoFixable: false,
+  };
+  const invalid = (finding: string): Finding[] => [{ id: "CertificateInvalid", severity: "high", finding, ...common }];
   const date = new Date(notAfterMs).toISOString().slice(0, 10);
+  const label = certificateLabel(name);
   const leftMs = notAfterMs - nowMs;
-  if (leftMs <= 0) return invalid(`${name} ended on ${date}`);
-  if (notBeforeMs > nowMs) return invalid(`${name} is not valid yet: this machine's clock may be wrong`);
+  if (leftMs <= 0) return invalid(`${label} expired on ${date}`);
+  if (notBeforeMs > nowMs) return invalid(`${label} is not valid yet: this host's clock may be wrong`);
   if (leftMs >= warningPeriodMs(certificate)) return [];
   const [count, unit] = leftMs < dayMs ? [Math.floor(leftMs / hourMs), "hour"] : [Math.floor(leftMs / dayMs), "day"];
-  const finding = `${name} ends on ${date}, in ${count} ${unit}${count === 1 ? "" : "s"}`;
-  return [{ id: "CertificateEnds", gravity: "medium", finding, ...common }];
+  const finding = `${label} expires on ${date}, in ${count} ${unit}${count === 1 ? "" : "s"}`;
+  return [{ id: "CertificateEnds", severity: "medium", finding, ...common }];
 }

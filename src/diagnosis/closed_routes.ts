@@ -14,11 +14,11 @@ export function closedRouteFindings(routes: readonly ClosedRoute[]): Finding[] {
         : {
             id: "RouteClosed",
             about,
-            gravity: "high",
+            severity: "high",
             finding: `Ingress ${about} is closed: ${[first, ...more].map(({ message }) => message).join("; ")}`,
             risk: "clients cannot reach the application through this Ingress",
             command: editCommand(first),
-            mends: false,
+            autoFixable: false,
           },
   );
 }

@@ -11,7 +11,7 @@ import { command, quoted } from "./command_text.ts";
 import type { Finding } from "./finding.ts";
 import { inTrouble, isDone, isReady } from "./pod_view.ts";
 
-/** What a check of the cluster is made of; what could not be read is undefined or empty. */
+/** The input of the cluster checks. Data that could not be read is undefined or empty. */
 export interface ClusterFacts {
   readonly nowMs: number;
   readonly servers:
@@ -75,24 +75,24 @@ function memberFindings({ servers }: ClusterFacts): Finding[] {
     return [
       {
         id: "MemberLost",
-        gravity: "high",
-        finding: `${lost.join(" and ")} ${lost.length === 1 ? "is" : "are"} away from the cluster`,
+        severity: "high",
+        finding: `${lost.join(" and ")} ${lost.length === 1 ? "is" : "are"} unreachable`,
         risk: servers.hasQuorum
-          ? "the loss of another server may stop all changes"
-          : "nothing can be changed until another server is back; what runs goes on",
-        command: `wherry member list   # start ${lost[0]}; if it is gone for good: wherry member remove ${lost[0]}`,
-        mends: false,
+          ? "if another server fails, the cluster may lose quorum"
+          : "quorum is lost: writes are rejected until another server is back; running pods are not affected",
+        command: `wherry member list   # start ${lost[0]}; if it is permanently lost: wherry member remove ${lost[0]}`,
+        autoFixable: false,
       },
     ];
   if (voting.length % 2 === 1) return [];
   return [
     {
       id: "EvenMembers",
-      gravity: "medium",
-      finding: `${voting.length} servers have a vote, an even number`,
-      risk: `the loss of ${voting.length === 2 ? "either one" : "half of them"} stops all changes`,
-      command: "wherry token create   # and on a third machine: wherry witness --server URL --token TOKEN",
-      mends: false,
+      severity: "medium",
+      finding: `the cluster has an even number of voting members (${voting.length})`,
+      risk: `if ${voting.length === 2 ? "either member fails" : "half of the members fail"}, the cluster loses quorum and rejects writes`,
+      command: "wherry token create   # then, on another host: wherry witness --server URL --token TOKEN",
+      autoFixable: false,
     },
   ];
 }
@@ -105,9 +105,9 @@ function fullStoreFindings({ servers }: ClusterFacts): Finding[] {
   const spare = writable - (Math.floor(voting.length / 2) + 1);
   const effect =
     spare < 0
-      ? "nothing can be changed"
+      ? "all writes are rejected"
       : spare === 0
-        ? "the loss of one more stops all changes"
+        ? "one more failure would stop all writes"
         : `${spare} more may fail`;
   return members.flatMap(({ name, fullDisk }): Finding[] =>
     fullDisk === undefined
@@ -116,11 +116,11 @@ function fullStoreFindings({ servers }: ClusterFacts): Finding[] {
           {
             id: "MemberDiskFull",
             about: name,
-            gravity: "high",
+            severity: "high",
             finding: `the server ${name} cannot write: the disk of ${fullDisk} is full`,
             risk: `${writable} of ${voting.length} voting servers can write, so ${effect}`,
             command: `df -h ${quoted(fullDisk)}   # on ${name}: free some space; writes resume automatically`,
-            mends: false,
+            autoFixable: false,
           },
         ],
   );
@@ -131,45 +131,45 @@ function nodeFindings({ metadata: { name }, status, spec }: Observed<Node>): Fin
   const ready = condition("Ready");
   const findings: Finding[] = [];
   const add = (id: string, finding: string, risk: string, line: string) =>
-    findings.push({ id, about: name, gravity: "high", finding, risk, command: line, mends: false });
+    findings.push({ id, about: name, severity: "high", finding, risk, command: line, autoFixable: false });
   if (ready?.status !== "True")
     add(
       "NodeNotReady",
       `the node ${name} is not ready${ready?.message ? `: ${ready.message}` : ""}`,
-      "its pods are away, or will be made elsewhere",
+      "its pods are unavailable, or will be re-created on other nodes",
       command(["why", `node/${name}`]),
     );
   const network = condition("NetworkProblem");
   if (network?.status === "True")
     add(
       "PodsCutOff",
-      `the network of ${name} keeps pods apart: ${network.message}`,
-      "pods do not reach each other, Services, or the world",
+      `a network problem on ${name} blocks pod traffic: ${network.message}`,
+      "pods cannot reach each other, Services or external hosts",
       /firewall-cmd .*$/m.exec(network.message ?? "")?.[0] ?? "nft list ruleset",
     );
   if (condition("DiskPressure")?.status === "True")
     add(
       "DiskPressure",
-      `the disk of the node ${name} is too full for pods`,
-      "its pods are ended, and it gets no more",
+      `the disk of the node ${name} is too full for pods (DiskPressure)`,
+      "its pods are evicted, and no new pods are scheduled on it",
       command(["why", `node/${name}`]),
     );
   if (condition("MemoryPressure")?.status === "True")
     add(
       "MemoryPressure",
-      `the node ${name} is short of memory`,
-      "its pods are ended, and it gets no more",
+      `the node ${name} is low on memory`,
+      "its pods are evicted, and no new pods are scheduled on it",
       command(["top", "pods", "-A", "--sort-by=memory"]),
     );
   if (spec.unschedulable === true)
     findings.push({
       id: "NodeCordoned",
       about: name,
-      gravity: "low",
-      finding: `the node ${name} takes no new pods: somebody has cordoned it`,
-      risk: "pods wait, or crowd on the others",
+      severity: "low",
+      finding: `the node ${name} is cordoned: no new pods are scheduled on it`,
+      risk: "new pods stay pending or overload the other nodes",
       command: command(["uncordon", name]),
-      mends: true,
+      autoFixable: true,
     });
   return findings;
 }
@@ -189,11 +189,11 @@ function clockFindings({ leases, nodes, nowMs }: ClusterFacts): Finding[] {
       {
         id: "ClockOff",
         about: name,
-        gravity: "high",
-        finding: `the clock of ${name} is ${Math.round(Math.abs(off) / 1000)} s ${off > 0 ? "ahead of" : "behind"} this machine's`,
-        risk: "certificates and logins are refused, and CronJobs run at wrong times",
-        command: "timedatectl set-ntp true   # on both machines",
-        mends: false,
+        severity: "high",
+        finding: `the clock of ${name} is ${Math.round(Math.abs(off) / 1000)} s ${off > 0 ? "ahead of" : "behind"} this host's`,
+        risk: "certificates and logins are rejected, and CronJobs run at the wrong time",
+        command: "timedatectl set-ntp true   # on both hosts",
+        autoFixable: false,
       },
     ];
   });
@@ -205,22 +205,22 @@ function backupFindings({ backups, servers }: ClusterFacts): Finding[] {
     return [
       {
         id: "NoBackup",
-        gravity: (servers?.members.length ?? 1) > 1 ? "medium" : "high",
+        severity: (servers?.members.length ?? 1) > 1 ? "medium" : "high",
         finding: "the cluster is not backed up",
-        risk: "a disk that fails, or a wrong command, takes all that was set up here",
+        risk: "a disk failure or a wrong command can destroy everything in the cluster",
         command: 'wherry backup schedule "0 3 * * *" --to /mnt/backups',
-        mends: false,
+        autoFixable: false,
       },
     ];
   if (backups.problem === undefined) return [];
   return [
     {
       id: "BackupFailed",
-      gravity: "high",
+      severity: "high",
       finding: `the backup ${backups.problem}`,
-      risk: "what changed since the last good one is lost with the cluster",
+      risk: "changes since the last successful backup cannot be restored",
       command: "wherry backup schedule",
-      mends: false,
+      autoFixable: false,
     },
   ];
 }
@@ -233,25 +233,25 @@ function podFindings({ pods, nowMs }: ClusterFacts): Finding[] {
   const findings = failing.slice(0, most).map((pod): Finding => {
     const { status, restarts } = podSummary(pod);
     const { namespace, name } = pod.metadata;
-    const how = status !== "Running" ? status : isReady(pod) ? "it was started again" : "it is not ready";
+    const how = status !== "Running" ? status : isReady(pod) ? "restarted recently" : "not ready";
     return {
       id: "PodFails",
       about: `${namespace}/${name}`,
-      gravity: "medium",
-      finding: `the pod ${namespace}/${name} fails: ${how}${restarts > 0 ? `, ${restarts} restarts` : ""}`,
-      risk: "what it serves is away",
+      severity: "medium",
+      finding: `the pod ${namespace}/${name} is failing: ${how}${restarts > 0 ? `, ${restarts} restarts` : ""}`,
+      risk: "the app is down or degraded",
       command: command(["why", `pod/${name}`], namespace),
-      mends: false,
+      autoFixable: false,
     };
   });
   if (failing.length > most)
     findings.push({
       id: "PodsFail",
-      gravity: "medium",
-      finding: `${failing.length - most} more pods fail`,
-      risk: "what they serve is away",
+      severity: "medium",
+      finding: `${failing.length - most} more ${failing.length - most === 1 ? "pod is" : "pods are"} failing`,
+      risk: "their apps are down or degraded",
       command: command(["status", "--watch"]),
-      mends: false,
+      autoFixable: false,
     });
   return findings;
 }
@@ -275,11 +275,11 @@ function claimFindings({ claims, pods, nowMs }: ClusterFacts): Finding[] {
         {
           id: "ClaimUnbound",
           about: `${namespace}/${name}`,
-          gravity: "medium",
-          finding: `the claim ${namespace}/${name} has no volume`,
-          risk: "pods that keep their data there do not start",
+          severity: "medium",
+          finding: `the PVC ${namespace}/${name} is not bound to a volume`,
+          risk: "pods that use this PVC cannot start",
           command: command(["describe", "pvc", name], namespace),
-          mends: false,
+          autoFixable: false,
         },
       ];
     });

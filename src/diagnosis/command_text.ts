@@ -1,6 +1,6 @@
 import type { Subject } from "./observation.ts";
 
-/** A command that can be copied into a shell as it is. */
+/** Builds a wherry command line, quoted so that it can be pasted into a shell. */
 export function command(words: readonly string[], namespace?: string | undefined): string {
   const all = namespace === undefined ? words : [...words, "-n", namespace];
   return ["wherry", ...all].map(quoted).join(" ");

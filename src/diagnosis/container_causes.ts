@@ -9,7 +9,7 @@ import type { Observation } from "./observation.ts";
 import { crashed, eventsOf, inTrouble, isDone, isTroubled, lastEnding, type Status, statusesOf } from "./pod_view.ts";
 import { probeCause } from "./probe_cause.ts";
 
-/** Why the containers of pods that have a node do not run. One cause a container: the same pods have the same. */
+/** Explains why containers of scheduled pods are not running. Replicas with the same cause are reported once. */
 export function containerCauses(observation: Observation): Cause[] {
   const found = new Map<string, Cause>();
   for (const pod of observation.pods) {
@@ -53,11 +53,11 @@ function evicted({ status, spec }: Observed<Pod>): Cause {
   const disk = /ephemeral-storage|inodes|local ephemeral/.test(message);
   return {
     id: disk ? "DiskFull" : "OutOfMemory",
-    summary: `the node ${spec.nodeName} ran short of ${disk ? "disk" : "memory"}, and ended the pod`,
+    summary: `the node ${spec.nodeName} ran low on ${disk ? "disk space" : "memory"} and evicted the pod`,
     evidence: message,
     remedy: disk
-      ? { text: "Remove images that nobody uses", command: command(["images", "prune"]) }
-      : { text: "See who uses it", command: command(["top", "pods", "-A", "--sort-by=memory"]) },
+      ? { text: "Remove unused images", command: command(["images", "prune"]) }
+      : { text: "Find the pods that use the most memory", command: command(["top", "pods", "-A", "--sort-by=memory"]) },
   };
 }
 
@@ -66,7 +66,7 @@ function goBack({ workload }: Observation, differs: (image: string | undefined) 
   const before = workload?.revisions.at(-2)?.template.containers.find((one) => one.name === name)?.image;
   if (workload === undefined || before === undefined || !differs(before)) return undefined;
   return {
-    text: `Go back to ${before}, which was there before`,
+    text: `Roll back to the previous image, ${before}`,
     command: command(["rollout", "undo", target(workload)], workload.namespace),
   };
 }
@@ -83,26 +83,26 @@ function imageCause(observation: Observation, pod: Observed<Pod>, { name }: Stat
   if (/no such host|dial tcp|i\/o timeout|connection refused|network is unreachable/i.test(said))
     return {
       id: "RegistryAway",
-      summary: `the image ${image} is not on the node, and its registry does not answer`,
+      summary: `the image ${image} is not on the node, and its registry is unreachable`,
       evidence: said,
       remedy: {
-        text: "See whether the node has a way out; an image that you have can be brought in from your own machine",
+        text: "Check the node's outbound network access. If you have the image, you can push it from here",
         command: command(["push", image ?? ""]),
       },
     };
   const other = pullProblem(pod, image ?? "", said);
   if (other !== undefined) return other;
   const state = /unauthorized|denied|forbidden|authentication required|no basic auth/i.test(said)
-    ? "does not exist, or wants a login"
+    ? "does not exist, or requires registry credentials"
     : /manifest unknown|not found/i.test(said)
       ? "does not exist"
-      : "cannot be had";
+      : "cannot be pulled";
   return {
     id: "WrongImage",
     summary: `the image ${image} of the container ${name} ${state}`,
     evidence: said,
     remedy: goBack(observation, (before) => before !== image, name) ?? {
-      text: "Name an image that exists in place of NAME:TAG",
+      text: "Set an image that exists (replace NAME:TAG)",
       command: command(["set", "image", target(owner), `${name}=NAME:TAG`], owner.namespace),
     },
   };
@@ -175,18 +175,21 @@ function memoryCause(observation: Observation, pod: Observed<Pod>, status: Statu
   if (limit === undefined)
     return {
       id: "OutOfMemory",
-      summary: `the node ${pod.spec.nodeName} ran out of memory, and ended the container ${status.name}`,
-      remedy: { text: "See who uses it", command: command(["top", "pods", "-A", "--sort-by=memory"]) },
+      summary: `the node ${pod.spec.nodeName} ran out of memory and killed the container ${status.name}`,
+      remedy: {
+        text: "Find the pods that use the most memory",
+        command: command(["top", "pods", "-A", "--sort-by=memory"]),
+      },
     };
   const quantity = parseQuantity(limit);
   const twice = formatQuantity(addQuantities(quantity, quantity));
   const raise = ["-c", status.name, `--limits=memory=${twice}`];
   return {
     id: "OutOfMemory",
-    summary: `the container ${status.name} wants more memory than its limit of ${limit}`,
+    summary: `the container ${status.name} exceeded its memory limit of ${limit}`,
     evidence: `it was killed ${times(Math.max(1, status.restartCount))} (${endingText(ending)})`,
     remedy: {
-      text: "Give it twice as much",
+      text: "Double the memory limit",
       command: command(["set", "resources", target(workload ?? podSubject(pod)), ...raise], pod.metadata.namespace),
     },
   };
@@ -197,13 +200,13 @@ const times = (count: number) => (count === 1 ? "once" : `${count} times`);
 
 function fullDisk(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
   if (!crashed(status)) return undefined;
-  const words = observation.lastWords.find((one) => one.pod === pod.metadata.name && one.container === status.name);
+  const words = observation.lastLogLines.find((one) => one.pod === pod.metadata.name && one.container === status.name);
   const line = words?.lines.findLast((text) => /no space left on device|ENOSPC|disk (is )?full/i.test(text));
   if (line === undefined) return undefined;
   const volume = volumeIn(line, pod, status.name);
   return {
     id: "DiskFull",
-    summary: `the container ${status.name} finds no room ${volume === undefined ? "on its disk" : `in its volume ${volume.name}`}`,
+    summary: `the container ${status.name} has no space left ${volume === undefined ? "on its disk" : `in its volume ${volume.name}`}`,
     evidence: line.trim(),
     remedy: roomFor(volume, pod, target(observation.workload ?? podSubject(pod))),
   };
@@ -225,10 +228,14 @@ function volumeIn(line: string, { spec }: Observed<Pod>, container: string): Vol
 function roomFor(volume: Volume | undefined, pod: Observed<Pod>, owner: string): Remedy {
   const { emptyDir, persistentVolumeClaim: claim, hostPath } = volume ?? {};
   if (emptyDir?.sizeLimit !== undefined)
-    return see(pod, ["edit", owner], `Raise its sizeLimit of ${emptyDir.sizeLimit}`);
+    return see(pod, ["edit", owner], `Raise the volume's sizeLimit (now ${emptyDir.sizeLimit})`);
   if (claim !== undefined)
-    return see(pod, ["describe", "pvc", claim.claimName], "See where it lies, and what is free there");
-  const text = `See what the disk of ${pod.spec.nodeName} is full of, on it`;
+    return see(
+      pod,
+      ["describe", "pvc", claim.claimName],
+      "Find where the volume is stored, and check the free space there",
+    );
+  const text = `On ${pod.spec.nodeName}, check what is using the disk space`;
   return { text, command: hostPath === undefined ? "docker system df" : `df -h ${hostPath.path}` };
 }
 
@@ -241,7 +248,7 @@ function crashCause(observation: Observation, pod: Observed<Pod>, status: Status
       id: "Crash",
       summary: `the container ${status.name} cannot be started`,
       evidence: message,
-      remedy: see(pod, ["describe", `pod/${pod.metadata.name}`], "See how it is described"),
+      remedy: see(pod, ["describe", `pod/${pod.metadata.name}`], "Check the pod's settings and events"),
     };
   }
   const { workload } = observation;
@@ -249,7 +256,7 @@ function crashCause(observation: Observation, pod: Observed<Pod>, status: Status
   const undo: Remedy | undefined =
     workload !== undefined && before !== undefined && now !== undefined
       ? {
-          text: "It ran before the last change: go back",
+          text: "If the last change caused this, roll back",
           command: command(["rollout", "undo", target(workload)], workload.namespace),
         }
       : undefined;
@@ -257,9 +264,9 @@ function crashCause(observation: Observation, pod: Observed<Pod>, status: Status
   const logs = ["logs", `pod/${pod.metadata.name}`, "-c", status.name, ...previous];
   return {
     id: "Crash",
-    summary: `the program in the container ${status.name} ends: ${endingText(ending)}`,
+    summary: `the process in the container ${status.name} exited: ${endingText(ending)}`,
     evidence: ending.message,
-    remedy: undo ?? see(pod, logs, "Read all that it said"),
+    remedy: undo ?? see(pod, logs, "Read the container's full log"),
   };
 }
 

@@ -6,7 +6,7 @@ import { endingText } from "./exit_code.ts";
 import type { Observation } from "./observation.ts";
 import { lastEnding, statusesOf } from "./pod_view.ts";
 
-/** A line for each container of a pod: how it is, its limits against what it uses. */
+/** One line for each container of a pod: its state, and its resource usage compared with its limits. */
 export function containerLines({ usage }: Observation, pod: Observed<Pod>): string[] {
   const all = [...(pod.spec.initContainers ?? []), ...pod.spec.containers];
   return statusesOf(pod).map((status) => {
@@ -18,7 +18,7 @@ export function containerLines({ usage }: Observation, pod: Observed<Pod>): stri
         ? "ready"
         : status.state?.running
           ? "running, not ready"
-          : (status.state?.waiting?.reason ?? "ended"),
+          : (status.state?.waiting?.reason ?? "terminated"),
       ending === undefined ? undefined : endingText(ending),
       status.restartCount === 0 ? undefined : `${status.restartCount} restart${status.restartCount === 1 ? "" : "s"}`,
       against("memory", used && `${megabytes(used.memoryBytes)}Mi`, limits?.memory, (text) => {

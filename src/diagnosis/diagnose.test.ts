@@ -62,7 +62,7 @@ function shop({ container, spec, status, containerStatus, events = [], observati
     claims: [],
     storageClasses: [],
     settings: [],
-    lastWords: [],
+    lastLogLines: [],
     deafPorts: [],
     usage: [],
     past: [],
@@ -157,7 +157,7 @@ const broken: readonly (readonly [name: string, given: Given, id: string, comman
     "a full disk",
     {
       containerStatus: crashing({ exitCode: 1 }),
-      observation: { lastWords: [{ pod: "shop-1", container: "app", lines: ["write: No space left on device"] }] },
+      observation: { lastLogLines: [{ pod: "shop-1", container: "app", lines: ["write: No space left on device"] }] },
     },
     "DiskFull",
     "docker system df",
@@ -246,7 +246,7 @@ test("a container that was restarted a short while ago is not well, though it is
   expect(diagnose(given).causes[0]?.id).toBe("OutOfMemory");
 });
 
-test("the story has what was changed, in order, and says once what happened often", () => {
+test("the timeline has what was changed, in order, and says once what happened often", () => {
   const template = (image: string) => ({ containers: [{ name: "app", image }] });
   const base = shop({ containerStatus: crashing({}) });
   const revisions = [
@@ -258,13 +258,26 @@ test("the story has what was changed, in order, and says once what happened ofte
     workload: base.workload && { ...base.workload, revisions },
     settings: [{ kind: "Secret", name: "login", createdMs: nowMs - 90 * 60_000, changedMs: nowMs - 3 * 60_000 }],
   });
-  expect(found.story.map(({ text, count }) => [text, count])).toEqual([
-    ["revision 1 was made, of shop:1", 1],
+  expect(found.timeline.map(({ text, count }) => [text, count])).toEqual([
+    ["revision 1 was created with shop:1", 1],
     ["revision 2 changed the image of app from shop:1 to shop:2", 1],
     ["the Secret login was changed", 1],
     ["the container app ended: exit code 1", 4],
   ]);
   expect(found.causes[0]?.remedy.command).toBe("wherry rollout undo deployment/shop -n default");
+});
+
+test("a crash that an earlier release recorded in other words appears once in the timeline", () => {
+  const recorded = {
+    metadata: { name: "shop-1", creationTimestamp: at(1) },
+    involvedObject: { kind: "Pod", name: "shop-1" },
+    reason: "ContainerCrashed",
+    message: "the container app ended: exit code 143, it was told to end",
+  };
+  const found = diagnose(shop({ containerStatus: crashing({ exitCode: 143 }), observation: { past: [recorded] } }));
+  expect(found.timeline.map(({ text }) => text)).toEqual([
+    "the container app ended: exit code 143, it received SIGTERM",
+  ]);
 });
 
 test("an application that runs again tells what happened days ago, and what it wrote then", () => {
@@ -278,8 +291,8 @@ test("an application that runs again tells what happened days ago, and what it w
   const past = [crash("shop-7d8c7dc949-lcp6p"), crash("shop-front-7d8c7dc949-lcp6p"), crash("shop-window")];
   const found = diagnose(shop({ observation: { past } }));
   expect(found.healthy).toBe(true);
-  expect(found.story.map(({ text }) => text)).toEqual(["the container app ended: exit code 21"]);
-  expect(found.lastWords).toEqual([
+  expect(found.timeline.map(({ text }) => text)).toEqual(["the container app ended: exit code 21"]);
+  expect(found.lastLogLines).toEqual([
     { pod: "shop-7d8c7dc949-lcp6p", container: "app", lines: ["no database"], endedMs: nowMs - 3000 * 60_000 },
   ]);
   // What failed then says nothing of the cause of today.

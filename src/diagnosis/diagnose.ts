@@ -7,18 +7,18 @@ import { containerLines, podLine } from "./containers.ts";
 import type { Cause, Diagnosis } from "./diagnosis.ts";
 import { nodeCauses } from "./node_causes.ts";
 import type { Observation } from "./observation.ts";
-import { pastWords } from "./past.ts";
+import { pastLogLines } from "./past.ts";
 import { creationCauses, placementCauses } from "./placement_causes.ts";
 import { inTrouble, isDone, isReady } from "./pod_view.ts";
 import { serviceCauses } from "./service_causes.ts";
-import { storyOf } from "./story.ts";
+import { timelineOf } from "./story.ts";
 
 /**
- * What is wrong with an application, a pod or a node, out of what the API has. Pure: the command line and the console show the same. The causes
- * stand in the order in which one leads to the other: a lost node before its pods, pods before the Service in front of them.
+ * Diagnoses an application, a pod or a node from API objects. Pure, so the CLI and the console show the same result.
+ * Root causes come first: a lost node before its pods, and pods before their Service.
  */
 export function diagnose(observation: Observation): Diagnosis {
-  const { subject, workload, pods, lastWords, nowMs } = observation;
+  const { subject, workload, pods, lastLogLines, nowMs } = observation;
   const waited = pods.filter((pod) => !isDone(pod));
   const worst = waited.find((pod) => inTrouble(pod, nowMs));
   const found =
@@ -33,7 +33,7 @@ export function diagnose(observation: Observation): Diagnosis {
           ...serviceCauses(observation),
           ...closedRouteCauses(observation.closedRoutes ?? []),
         ];
-  const words = lastWords.filter(({ pod }) => pod === worst?.metadata.name);
+  const words = lastLogLines.filter(({ pod }) => pod === worst?.metadata.name);
   const wanted = workload?.replicas ?? waited.length;
   const ready = waited.filter(isReady).length;
   const healthy = found.length === 0 && worst === undefined && ready >= wanted;
@@ -43,12 +43,12 @@ export function diagnose(observation: Observation): Diagnosis {
     state: subject.kind === "Node" ? nodeState(observation, ready, waited) : `${ready} of ${wanted} pods ready`,
     healthy,
     causes: healthy || found.length > 0 ? found : [unknown(observation, worst)],
-    story: storyOf(observation),
+    timeline: timelineOf(observation),
     containers:
       worst === undefined || subject.kind === "Node" || isUnheard(observation, worst)
         ? []
         : [podLine(worst), ...containerLines(observation, worst)],
-    lastWords: subject.kind === "Node" ? [] : [...words, ...pastWords(observation, words)],
+    lastLogLines: subject.kind === "Node" ? [] : [...words, ...pastLogLines(observation, words)],
   };
 }
 
@@ -76,10 +76,10 @@ function failingPods({ pods, nowMs }: Observation): Cause[] {
   return [
     {
       id: "FailingPods",
-      summary: `${failing.length} of its ${podCount(pods.length)} ${failing.length === 1 ? "fails" : "fail"}`,
+      summary: `${failing.length} of its ${podCount(pods.length)} ${failing.length === 1 ? "is" : "are"} failing`,
       evidence: names.join(", "),
       remedy: {
-        text: "Ask about each, such as",
+        text: "Diagnose each pod, for example",
         command: command(["why", `pod/${first.metadata.name}`], first.metadata.namespace),
       },
     },
@@ -92,11 +92,9 @@ function unknown({ subject, workload }: Observation, worst: Observed<Pod> | unde
   const starting = worst !== undefined;
   return {
     id: "Unknown",
-    summary: starting
-      ? `the pod ${name} is not ready yet, and nothing says that it cannot be`
-      : "its pods are not made yet",
+    summary: starting ? `the pod ${name} is not ready; cause unknown` : "its pods have not been created yet",
     remedy: {
-      text: "Watch it for a while",
+      text: "Watch for changes",
       command: command(["get", "pods", ...(name === undefined ? [] : [name]), "-w"], (workload ?? subject).namespace),
     },
   };

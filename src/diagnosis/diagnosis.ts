@@ -1,19 +1,19 @@
-import type { LastWords } from "./observation.ts";
+import type { LastLogLines } from "./observation.ts";
 
-/** Why something does not run, for a person who has to mend it. */
+/** Why an application, a pod or a node is failing, and how to fix it. */
 export interface Diagnosis {
   readonly subject: string;
   readonly namespace: string | undefined;
   /** "0 of 2 pods ready". */
   readonly state: string;
   readonly healthy: boolean;
-  /** The gravest first; what follows may be a consequence of it. */
+  /** The root cause is first. Later causes may be its consequences. */
   readonly causes: readonly Cause[];
   /** What happened, the oldest first. */
-  readonly story: readonly Step[];
+  readonly timeline: readonly Step[];
   /** Containers of the pods that are worst off, with their limits and what they use. */
   readonly containers: readonly string[];
-  readonly lastWords: readonly LastWords[];
+  readonly lastLogLines: readonly LastLogLines[];
 }
 
 export type CauseId =

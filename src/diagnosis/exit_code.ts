@@ -10,7 +10,7 @@ const meanings: ReadonlyMap<number, string> = new Map([
   [134, "it aborted"],
   [137, "it was killed"],
   [139, "it crashed: segmentation fault"],
-  [143, "it was told to end"],
+  [143, "it received SIGTERM"],
 ]);
 
 /** "exit code 137, killed for lack of memory". */

@@ -1,20 +1,20 @@
-/** high: something is lost or stands still, or soon will. medium: one more mishap, and it does. low: worth knowing. */
-export type Gravity = "high" | "medium" | "low";
+/** high: data loss or an outage, now or soon. medium: one more failure would cause that. low: informational. */
+export type Severity = "high" | "medium" | "low";
 
-export const gravities: readonly Gravity[] = ["high", "medium", "low"];
+export const severities: readonly Severity[] = ["high", "medium", "low"];
 
 export interface Finding {
-  /** Stable, for programs: "DiskFull". */
+  /** Stable, for scripts: "DiskFull". */
   readonly id: string;
-  /** What it is about, where there may be several such: "n2", "shop/web". */
+  /** The affected object, if several can have this finding: "n2", "shop/web". */
   readonly about?: string;
-  readonly gravity: Gravity;
-  /** What is so. */
+  readonly severity: Severity;
+  /** The problem. */
   readonly finding: string;
-  /** What may come of it. */
+  /** Its possible impact. */
   readonly risk: string;
-  /** What mends it, or shows how to. */
+  /** A command that fixes the problem or helps to investigate it. */
   readonly command: string;
-  /** The command does it all by itself, here, and takes nothing away that somebody may need. */
-  readonly mends: boolean;
+  /** True if running the command on this host fixes the problem and deletes nothing that may be needed. */
+  readonly autoFixable: boolean;
 }

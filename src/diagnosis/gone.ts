@@ -1,10 +1,10 @@
 import { command } from "./command_text.ts";
 import type { Diagnosis } from "./diagnosis.ts";
 import type { Observation } from "./observation.ts";
-import { concerns, pastWords } from "./past.ts";
-import { storyOf } from "./story.ts";
+import { concerns, pastLogLines } from "./past.ts";
+import { timelineOf } from "./story.ts";
 
-/** Of what is not there any more, by a name that people know; undefined: nothing is remembered of it. */
+/** Diagnoses a deleted object from the event history. Returns undefined if the history does not mention it. */
 export function diagnoseGone(
   name: string,
   namespace: string,
@@ -18,7 +18,7 @@ export function diagnoseGone(
     subject: { kind: "", word: "", name, namespace },
     workload: undefined,
     past,
-    lastWords: [],
+    lastLogLines: [],
     deafPorts: [],
     usage: [],
   };
@@ -27,17 +27,17 @@ export function diagnoseGone(
   return {
     subject: name,
     namespace,
-    state: "it is not there any more",
+    state: "no longer exists",
     healthy: false,
     causes: [
       {
         id: "Gone",
-        summary: "somebody or something has removed it; this is what is remembered",
-        remedy: { text: "See what runs there now", command: command(["get", "pods"], namespace) },
+        summary: "it was deleted; the following is from the event history",
+        remedy: { text: "List the pods that exist now", command: command(["get", "pods"], namespace) },
       },
     ],
-    story: storyOf(observation),
+    timeline: timelineOf(observation),
     containers: [],
-    lastWords: pastWords(observation, []),
+    lastLogLines: pastLogLines(observation, []),
   };
 }

@@ -1,8 +1,8 @@
 import type { DiskFacts, MachineFacts } from "../env/machine_facts.ts";
 import { parseCidr } from "../kinds/ip.ts";
-import type { Finding, Gravity } from "./finding.ts";
+import type { Finding, Severity } from "./finding.ts";
 
-/** What is wrong with one machine. `sharedPorts`: those that Services and pods want on it. */
+/** Checks one host. `sharedPorts` are the host ports that Services and pods use. */
 export function machineFindings(facts: MachineFacts, sharedPorts: readonly number[] = []): Finding[] {
   return [
     ...facts.disks.flatMap(diskFindings),
@@ -30,11 +30,11 @@ export function beforeInstallFindings(facts: MachineFacts): Finding[] {
     return [
       {
         id: "AddressesTaken",
-        gravity: "high",
-        finding: `this machine reaches the network ${route}, whose addresses ${what} would get (${range})`,
-        risk: `${what} and machines of that network do not find each other`,
-        command: `wherry up ${flag} ${other}   # or any range that is free here`,
-        mends: false,
+        severity: "high",
+        finding: `this host has a route to ${route}, which overlaps the address range for ${what} (${range})`,
+        risk: `${what} and hosts on that network cannot reach each other`,
+        command: `wherry up ${flag} ${other}   # or any other unused range`,
+        autoFixable: false,
       },
     ];
   });
@@ -44,11 +44,11 @@ export function beforeInstallFindings(facts: MachineFacts): Finding[] {
     ...taken,
     {
       id: "FirewallActive",
-      gravity: "low",
-      finding: `${facts.firewall} is active here`,
-      risk: "other servers and clients do not reach this one; pods are let through by Wherry itself",
+      severity: "low",
+      finding: `${facts.firewall} is active on this host`,
+      risk: "the firewall may block other servers and clients; Wherry allows pod traffic automatically",
       command: ["6443/tcp", "2380/tcp"].map((port) => open + port).join(" && "),
-      mends: false,
+      autoFixable: false,
     },
   ];
 }
@@ -63,7 +63,7 @@ function overlap(one: string, other: string): boolean {
 const share = (part: number, whole: number) => Math.round((100 * part) / whole);
 const gigabytes = (bytes: number) => (bytes < 1e8 ? `${Math.round(bytes / 1e6)} MB` : `${(bytes / 1e9).toFixed(1)} GB`);
 
-function grave(free: number, high: number, medium: number): Gravity | undefined {
+function severityOf(free: number, high: number, medium: number): Severity | undefined {
   return free < high ? "high" : free < medium ? "medium" : undefined;
 }
 
@@ -71,19 +71,20 @@ function grave(free: number, high: number, medium: number): Gravity | undefined 
 export function diskFindings({ path, sizeBytes, availableBytes, inodes, freeInodes }: DiskFacts): Finding[] {
   // What people built and brought here themselves `docker image prune` would take too.
   const clear = (counting: string) => ({
-    command: `wherry images prune   # and see: du ${counting} --max-depth=2 ${path} | sort -h | tail`,
-    mends: false,
+    command: `wherry images prune   # then check: du ${counting} --max-depth=2 ${path} | sort -h | tail`,
+    autoFixable: false,
   });
-  const room = grave(availableBytes / sizeBytes, 0.1, 0.2);
-  const files = inodes === 0 ? undefined : grave(freeInodes / inodes, 0.05, 0.1);
-  const risk = "pods are ended, images cannot be pulled, and when nothing is left the cluster stands still";
+  const room = severityOf(availableBytes / sizeBytes, 0.1, 0.2);
+  const files = inodes === 0 ? undefined : severityOf(freeInodes / inodes, 0.05, 0.1);
+  const risk =
+    "pods are evicted and images cannot be pulled; on a completely full disk, the cluster cannot store changes";
   return [
     ...(room === undefined
       ? []
       : [
           {
             id: "DiskFull",
-            gravity: room,
+            severity: room,
             finding: `the disk of ${path} is ${100 - share(availableBytes, sizeBytes)} % full: ${gigabytes(availableBytes)} left`,
             risk,
             ...clear("-xh"),
@@ -94,8 +95,8 @@ export function diskFindings({ path, sizeBytes, availableBytes, inodes, freeInod
       : [
           {
             id: "NoInodes",
-            gravity: files,
-            finding: `the disk of ${path} can hold only ${freeInodes} more files, whatever their size`,
+            severity: files,
+            finding: `the disk of ${path} has only ${freeInodes} free inodes`,
             risk,
             ...clear("-x --inodes"),
           },
@@ -105,15 +106,15 @@ export function diskFindings({ path, sizeBytes, availableBytes, inodes, freeInod
 
 function memoryFindings({ memory }: MachineFacts): Finding[] {
   if (memory === undefined) return [];
-  const gravity = grave(memory.availableBytes / memory.totalBytes, 0.05, 0.1);
-  const command = { command: "wherry top pods -A --sort-by=memory", mends: false };
-  if (gravity !== undefined)
+  const severity = severityOf(memory.availableBytes / memory.totalBytes, 0.05, 0.1);
+  const command = { command: "wherry top pods -A --sort-by=memory", autoFixable: false };
+  if (severity !== undefined)
     return [
       {
         id: "MemoryShort",
-        gravity,
-        finding: `${share(memory.availableBytes, memory.totalBytes)} % of ${gigabytes(memory.totalBytes)} of memory are left`,
-        risk: "the kernel ends programs, the hungriest first",
+        severity,
+        finding: `memory is low: ${share(memory.availableBytes, memory.totalBytes)} % of ${gigabytes(memory.totalBytes)} is available`,
+        risk: "the kernel's OOM killer terminates processes, starting with the largest",
         ...command,
       },
     ];
@@ -121,9 +122,9 @@ function memoryFindings({ memory }: MachineFacts): Finding[] {
   return [
     {
       id: "SwapFull",
-      gravity: "medium",
-      finding: `${share(memory.swapBytes - memory.freeSwapBytes, memory.swapBytes)} % of the swap are in use`,
-      risk: "all becomes slow, and next the kernel ends programs",
+      severity: "medium",
+      finding: `${share(memory.swapBytes - memory.freeSwapBytes, memory.swapBytes)} % of swap is in use`,
+      risk: "the host slows down, and then the kernel's OOM killer terminates processes",
       ...command,
     },
   ];
@@ -134,11 +135,11 @@ function clockFindings({ clockSynchronised }: MachineFacts): Finding[] {
   return [
     {
       id: "ClockFree",
-      gravity: "medium",
-      finding: "nothing keeps this machine's clock right",
-      risk: "certificates and logins are refused once it is wrong, and CronJobs run at wrong times",
+      severity: "medium",
+      finding: "this host's clock is not synchronized (NTP)",
+      risk: "if the clock drifts, certificates and logins are rejected, and CronJobs run at the wrong time",
       command: "timedatectl set-ntp true",
-      mends: true,
+      autoFixable: true,
     },
   ];
 }
@@ -150,12 +151,12 @@ function dockerFindings({ docker, dockerSettings, units }: MachineFacts): Findin
     return [
       {
         id: "DockerAway",
-        gravity: "high",
-        finding: `Docker does not answer: ${docker.problem}`,
-        risk: "no pod can start here",
+        severity: "high",
+        finding: `Docker is not responding: ${docker.problem}`,
+        risk: "no pod can start on this host",
         command:
           units === undefined ? "dockerd" : units.docker === "absent" ? installDocker : "systemctl restart docker",
-        mends: units !== undefined,
+        autoFixable: units !== undefined,
       },
     ];
   const [major = 0, minor = 0] = docker.version.split(".").map((part) => Number.parseInt(part, 10));
@@ -163,11 +164,11 @@ function dockerFindings({ docker, dockerSettings, units }: MachineFacts): Findin
     return [
       {
         id: "DockerOld",
-        gravity: "high",
-        finding: `Docker ${docker.version} is too old: Wherry wants 20.10 or newer`,
+        severity: "high",
+        finding: `Docker ${docker.version} is too old: Wherry requires 20.10 or later`,
         risk: "pods do not start",
         command: installDocker,
-        mends: false,
+        autoFixable: false,
       },
     ];
   if (docker.liveRestore) return [];
@@ -176,15 +177,15 @@ function dockerFindings({ docker, dockerSettings, units }: MachineFacts): Findin
   return [
     {
       id: "NoLiveRestore",
-      gravity: "medium",
+      severity: "medium",
       finding: "Docker runs without live-restore",
-      risk: "each restart or update of Docker ends every pod on this machine",
+      risk: "restarting or upgrading Docker stops every pod on this host",
       command:
         settings === undefined
           ? `\${EDITOR:-vi} /etc/docker/daemon.json && ${reload}   # "live-restore": true`
           : `mkdir -p /etc/docker && printf '%s\\n' '${settings}' > /etc/docker/daemon.json && ${reload}`,
       // Without systemd nobody knows whether that file is the one that this Docker reads.
-      mends: settings !== undefined && units !== undefined,
+      autoFixable: settings !== undefined && units !== undefined,
     },
   ];
 }
@@ -207,11 +208,11 @@ function bootFindings({ units }: MachineFacts): Finding[] {
     return [
       {
         id: "NotAtBoot",
-        gravity: "high",
-        finding: `${unit} does not start with the machine`,
-        risk: "after a power cut nothing comes back by itself",
+        severity: "high",
+        finding: `${unit} is not enabled to start at boot`,
+        risk: "pods do not start again after a reboot or power failure",
         command: `systemctl enable ${unit}`,
-        mends: true,
+        autoFixable: true,
       },
     ];
   });
@@ -222,12 +223,12 @@ function inotifyFindings({ inotify }: MachineFacts): Finding[] {
   return [
     {
       id: "InotifyShort",
-      gravity: inotify.used >= 0.95 * inotify.limit ? "high" : "medium",
+      severity: inotify.used >= 0.95 * inotify.limit ? "high" : "medium",
       finding: `${inotify.used} of ${inotify.limit} inotify instances are in use`,
-      risk: 'programs that watch files fail with "too many open files", in pods too',
+      risk: 'processes that watch files, including those in pods, fail with "too many open files"',
       command:
         "printf 'fs.inotify.max_user_instances=8192\\nfs.inotify.max_user_watches=524288\\n' > /etc/sysctl.d/60-wherry.conf && sysctl -p /etc/sysctl.d/60-wherry.conf",
-      mends: true,
+      autoFixable: true,
     },
   ];
 }
@@ -235,7 +236,7 @@ function inotifyFindings({ inotify }: MachineFacts): Finding[] {
 /** Those that `wherry up` opens, and for what. */
 const ownPorts: readonly (readonly [port: number, what: string])[] = [
   [6443, "the API"],
-  [2380, "the other servers"],
+  [2380, "traffic between servers"],
   [10250, "metrics and logs"],
 ];
 /** As the kernel names Wherry's processes, and the program by which the sources are run. */
@@ -243,17 +244,17 @@ const ownPrograms = /wherry|^bun/;
 
 function portFindings({ listening }: MachineFacts, sharedPorts: readonly number[]): Finding[] {
   const others = listening.filter(({ protocol, program }) => protocol === "TCP" && !ownPrograms.test(program ?? ""));
-  return others.flatMap(({ port, program = "another program" }): Finding[] => {
+  return others.flatMap(({ port, program = "another process" }): Finding[] => {
     const own = ownPorts.find(([wanted]) => wanted === port)?.[1];
     if (own === undefined && !sharedPorts.includes(port)) return [];
     return [
       {
         id: "PortTaken",
-        gravity: own === undefined ? "medium" : "high",
-        finding: `${program} has the port ${port}, which ${own === undefined ? "a Service or a pod wants too" : `Wherry needs for ${own}`}`,
-        risk: own === undefined ? `who asks for it here is answered by ${program}` : "wherry up cannot start",
+        severity: own === undefined ? "medium" : "high",
+        finding: `${program} is listening on port ${port}, which ${own === undefined ? "a Service or a pod also uses" : `Wherry needs for ${own}`}`,
+        risk: own === undefined ? `connections to this port on this host go to ${program}` : "wherry up cannot start",
         command: `ss -ltnp 'sport = :${port}'`,
-        mends: false,
+        autoFixable: false,
       },
     ];
   });
@@ -264,10 +265,10 @@ const packages: Readonly<Record<string, string>> = { nft: "nftables", ip: "iprou
 function missingProgram(program: string): Finding {
   return {
     id: "ProgramMissing",
-    gravity: "high",
-    finding: `the program ${program} is not installed`,
-    risk: "pods get no network",
+    severity: "high",
+    finding: `the required command ${program} is not installed`,
+    risk: "pod networking does not work",
     command: `apt-get install -y ${packages[program] ?? program}`,
-    mends: true,
+    autoFixable: true,
   };
 }

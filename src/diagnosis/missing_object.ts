@@ -8,7 +8,7 @@ import { eventsOf, type Status } from "./pod_view.ts";
 interface Missing {
   readonly kind: "secret" | "configmap";
   readonly name: string;
-  /** Undefined: the whole object. */
+  /** Undefined if the whole object is missing. */
   readonly key: string | undefined;
 }
 
@@ -26,19 +26,19 @@ export function missingObject(observation: Observation, pod: Observed<Pod>, stat
   if (key !== undefined)
     return {
       id: "MissingObject",
-      summary: `the ${what} ${name} has no key ${key}, which the container ${status.name} wants`,
+      summary: `the ${what} ${name} has no key ${key}, which the container ${status.name} needs`,
       evidence: said,
-      remedy: { text: "Add it", command: command(["edit", kind, name], namespace) },
+      remedy: { text: "Add the key", command: command(["edit", kind, name], namespace) },
     };
   const keys = wantedKeys(pod, missing);
   const content = keys.length > 0 ? keys.map((one) => `--from-literal=${one}=VALUE`) : ["--from-file=FILE"];
   const create = kind === "secret" ? ["create", "secret", "generic", name] : ["create", "configmap", name];
   return {
     id: "MissingObject",
-    summary: `the ${what} ${name}, which the container ${status.name} wants, does not exist`,
+    summary: `the ${what} ${name}, which the container ${status.name} needs, does not exist`,
     evidence: said,
     remedy: {
-      text: `Make it, with what belongs there in place of ${keys.length > 0 ? "VALUE" : "FILE"}`,
+      text: `Create the ${what} (replace ${keys.length > 0 ? "VALUE" : "FILE"})`,
       command: command([...create, ...content], namespace),
     },
   };

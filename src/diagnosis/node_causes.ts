@@ -5,7 +5,7 @@ import type { Cause } from "./diagnosis.ts";
 import type { Observation } from "./observation.ts";
 import { isDone, isReady } from "./pod_view.ts";
 
-/** Of the subject where it is a node, else of the nodes on which its pods are. */
+/** Problems of the subject if it is a node, otherwise of the nodes that run its pods. */
 export function nodeCauses(observation: Observation): Cause[] {
   const { subject, pods, nodes } = observation;
   const waiting = pods.filter((pod) => !isReady(pod) && !isDone(pod));
@@ -18,7 +18,7 @@ export function nodeCauses(observation: Observation): Cause[] {
       (name): Cause => ({
         id: "NodeLost",
         summary: `the node ${name} is no longer part of the cluster`,
-        remedy: { text: "See which nodes there are", command: command(["get", "nodes"]) },
+        remedy: { text: "List the nodes", command: command(["get", "nodes"]) },
       }),
     );
   return [...gone, ...concerned.flatMap((node) => [...lost(node), ...full(node)])];
@@ -35,23 +35,25 @@ function lost(node: Observed<Node>): Cause[] {
     return [
       {
         id: "NodeLost",
-        summary: `the network of the node ${name} keeps pods apart`,
+        summary: `the node ${name} has a network problem that blocks pod traffic`,
         evidence: network.message,
-        remedy: { text: `Look at the machine ${name}, on it`, command: command(["doctor"]) },
+        remedy: { text: `Check the host. On ${name}, run`, command: command(["doctor"]) },
       },
     ];
   }
-  // Only a node that nobody hears of has the status Unknown; one that speaks says itself what it lacks.
+  // The status is Unknown only without heartbeats. A reachable node reports its own problem.
   const silent = ready === undefined || ready.status === "Unknown";
   return [
     {
       id: "NodeLost",
-      summary: silent ? `the node ${name} is lost: nobody hears of it` : `the node ${name} is not ready`,
+      summary: silent
+        ? `the node ${name} is unreachable: it has stopped sending heartbeats`
+        : `the node ${name} is not ready`,
       evidence: ready?.message,
       remedy: {
         text: silent
-          ? `See whether ${name} has power and network; its pods come back with it. On it`
-          : `Look at the machine ${name}, on it`,
+          ? `Check that ${name} has power and network; its pods recover when it does. On ${name}, run`
+          : `Check the host. On ${name}, run`,
         command: silent ? "systemctl restart wherry" : command(["doctor"]),
       },
     },
@@ -65,9 +67,9 @@ function full(node: Observed<Node>): Cause[] {
   return [
     {
       id: "DiskFull",
-      summary: `the disk of the node ${name} is full: it takes no pods, and ends some`,
+      summary: `the disk of the node ${name} is full: the node rejects new pods and evicts running pods`,
       evidence: pressure.message,
-      remedy: { text: "Remove images that nobody uses", command: command(["images", "prune"]) },
+      remedy: { text: "Remove unused images", command: command(["images", "prune"]) },
     },
   ];
 }

@@ -8,7 +8,7 @@ import type { Observed } from "../kinds/kind.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 import type { StorageClass } from "../kinds/storage/storage_class.ts";
 
-/** All that a diagnosis is made of, as the API tells it. What may not be read, or is not there, is an empty list. */
+/** The input of a diagnosis, as read from the API. A list is empty if the user may not read it. */
 export interface Observation {
   readonly nowMs: number;
   readonly subject: Subject;
@@ -29,7 +29,7 @@ export interface Observation {
   /** ConfigMaps and Secrets that the pods name and that are there. */
   readonly settings: readonly Setting[];
   /** What the containers wrote last before they ended. */
-  readonly lastWords: readonly LastWords[];
+  readonly lastLogLines: readonly LastLogLines[];
   /** Ports of pods at which nobody listens, though a Service leads there. */
   readonly deafPorts: readonly PodPort[];
   /** What containers use at this moment. */
@@ -77,7 +77,7 @@ export interface PodPort {
   readonly port: number;
 }
 
-export interface LastWords {
+export interface LastLogLines {
   readonly pod: string;
   readonly container: string;
   readonly lines: readonly string[];

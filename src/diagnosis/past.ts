@@ -1,8 +1,8 @@
-/** What is remembered of an application whose pods are gone. */
+/** Finds an application's events in the history, including those of deleted pods. */
 import type { Event } from "../kinds/core/event_versions.ts";
 import { crashReason, lastLinesAnnotation } from "../kinds/core/past_events.ts";
 import type { Observed } from "../kinds/kind.ts";
-import type { LastWords, Observation } from "./observation.ts";
+import type { LastLogLines, Observation } from "./observation.ts";
 import { lastSeenMs } from "./pod_view.ts";
 
 type Concerned = Pick<Observation, "subject" | "workload" | "pods" | "claims">;
@@ -29,12 +29,12 @@ export const isCrash = ({ reason }: Observed<Event>) => reason === crashReason;
 const mostWords = 2;
 
 /** Last lines of containers that ended long ago, the latest first. */
-export function pastWords(observation: Observation, told: readonly LastWords[]): LastWords[] {
+export function pastLogLines(observation: Observation, told: readonly LastLogLines[]): LastLogLines[] {
   const isOwn = concerns(observation);
   return observation.past
     .filter((event) => isCrash(event) && isOwn(event.involvedObject.name ?? ""))
     .sort((a, b) => lastSeenMs(b) - lastSeenMs(a))
-    .flatMap((event): LastWords[] => {
+    .flatMap((event): LastLogLines[] => {
       const lines = event.metadata.annotations?.[lastLinesAnnotation];
       const pod = event.involvedObject.name ?? "";
       const container = /\{(.*)\}/.exec(event.involvedObject.fieldPath ?? "")?.[1] ?? "";

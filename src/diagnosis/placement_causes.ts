@@ -4,7 +4,7 @@ import type { Cause } from "./diagnosis.ts";
 import type { Observation } from "./observation.ts";
 import { eventsOf, isDone, isReady } from "./pod_view.ts";
 
-/** Why pods are not made. */
+/** Explains why a workload's pods are not created. */
 export function creationCauses(observation: Observation): Cause[] {
   const { workload, pods } = observation;
   if (workload === undefined) return [];
@@ -23,10 +23,10 @@ export function creationCauses(observation: Observation): Cause[] {
     return [
       {
         id: "Quota",
-        summary: `the quota ${name} is used up: it allows ${limited}`,
-        evidence: `in use: ${used}; one more pod wants ${requested}`,
+        summary: `the quota ${name} is exhausted: it allows ${limited}`,
+        evidence: `in use: ${used}; one more pod requests ${requested}`,
         remedy: {
-          text: "Allow one more",
+          text: "Raise the quota to fit one more pod",
           command: command(["patch", "quota", name, "--type=merge", "-p", hard], workload.namespace),
         },
       },
@@ -35,10 +35,10 @@ export function creationCauses(observation: Observation): Cause[] {
   return [
     {
       id: "NotAdmitted",
-      summary: "the API refuses its pods",
+      summary: "the API server rejects its pods",
       evidence: message,
       remedy: {
-        text: "Change what it objects to",
+        text: "Fix the rejected settings in the pod template",
         command: command(["edit", `${workload.word}/${workload.name}`], workload.namespace),
       },
     },
@@ -74,17 +74,20 @@ export function placementCauses(observation: Observation): Cause[] {
   const owner = workload ?? subject;
   const remedy =
     closed !== undefined && /unschedulable/.test(message)
-      ? { text: `Let pods come to ${closed} again`, command: command(["uncordon", closed]) }
+      ? { text: `Allow scheduling on ${closed} again`, command: command(["uncordon", closed]) }
       : lacking !== undefined
         ? {
-            text: "See what the nodes have left, and let the pods ask for less",
+            text: "Check the nodes' free capacity, and lower the pods' resource requests",
             command: command(["describe", "nodes"]),
           }
         : {
-            text: "Change what the pods want of a node",
+            text: "Change the pods' scheduling constraints",
             command: command(["edit", `${owner.word}/${owner.name}`], owner.namespace),
           };
-  const what = lacking === undefined ? "no node takes its pods" : `no node has enough ${lacking} left for its pods`;
+  const what =
+    lacking === undefined
+      ? "its pods cannot be scheduled on any node"
+      : `no node has enough ${lacking} left for its pods`;
   return [{ id: "Unschedulable", summary: what, evidence: message, remedy }];
 }
 
@@ -102,9 +105,9 @@ function claimCauses(observation: Observation): Cause[] {
       return [
         {
           id: "UnboundClaim",
-          summary: `the claim ${name}, on which its data should lie, does not exist`,
+          summary: `the PVC ${name} does not exist`,
           remedy: {
-            text: "Make it: apply the file that has the PersistentVolumeClaim, or see which there are",
+            text: "Apply the manifest that defines the PersistentVolumeClaim, or list the existing PVCs",
             command: command(["get", "pvc"], subject.namespace),
           },
         },
@@ -120,11 +123,11 @@ function claimCauses(observation: Observation): Cause[] {
       {
         id: "UnboundClaim",
         summary: unknown
-          ? `the claim ${name} wants storage of the class ${wanted}, which does not exist`
-          : `the claim ${name} has no volume`,
+          ? `the PVC ${name} requests the StorageClass ${wanted}, which does not exist`
+          : `the PVC ${name} is not bound to a volume`,
         evidence: problem?.message,
         remedy: {
-          text: `The classes here: ${classes.join(", ") || "none"}. The claim is empty: delete it, and make it again with one of them`,
+          text: `Available StorageClasses: ${classes.join(", ") || "none"}. The PVC holds no data: delete it, then re-create it with an available class`,
           command: command(["delete", "pvc", name], subject.namespace),
         },
       },

@@ -12,7 +12,7 @@ export function isReady({ status }: Observed<Pod>): boolean {
   return status.conditions?.some((condition) => condition.type === "Ready" && condition.status === "True") === true;
 }
 
-/** Ended as it was meant to, or on its way out: nobody waits for it. */
+/** True if the pod has succeeded or is being deleted, so it is not expected to become ready. */
 export function isDone({ status, metadata }: Observed<Pod>): boolean {
   return status.phase === "Succeeded" || metadata.deletionTimestamp !== undefined;
 }

@@ -9,7 +9,7 @@ import { eventsOf, type Status } from "./pod_view.ts";
 
 const probes = { Liveness: "livenessProbe", Readiness: "readinessProbe", Startup: "startupProbe" } as const;
 
-/** A probe whose answer keeps a container from being ready, or has it restarted. */
+/** Finds a failing probe that keeps a container unready or causes it to restart. */
 export function probeCause(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
   const container = [...(pod.spec.initContainers ?? []), ...pod.spec.containers].find(
     ({ name }) => name === status.name,
@@ -37,11 +37,11 @@ export function probeCause(observation: Observation, pod: Observed<Pod>, status:
     id: wrongPort === undefined ? "FailingProbe" : "WrongPort",
     summary:
       wrongPort === undefined
-        ? `the ${which.toLowerCase()} probe of the container ${status.name}${text} fails`
-        : `the ${which.toLowerCase()} probe of the container ${status.name} asks the port ${wrongPort}, and nobody listens there`,
+        ? `the ${which.toLowerCase()} probe of the container ${status.name}${text} is failing`
+        : `the ${which.toLowerCase()} probe of the container ${status.name} uses port ${wrongPort}, but nothing is listening on that port`,
     evidence: answer.trim(),
     remedy: {
-      text: `Set ${probes[which]} to what the program answers, or give it more time`,
+      text: `Change ${probes[which]} to match what the app serves, or allow the app more time`,
       command: command(["edit", target(owner)], pod.metadata.namespace),
     },
   };

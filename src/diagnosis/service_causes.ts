@@ -5,7 +5,7 @@ import type { Cause } from "./diagnosis.ts";
 import type { Observation } from "./observation.ts";
 import { isDone, isReady } from "./pod_view.ts";
 
-/** Why nobody reaches pods that run. */
+/** Explains why running pods cannot be reached through their Service. */
 export function serviceCauses(observation: Observation): Cause[] {
   return observation.services.flatMap((service) => [
     ...selection(observation, service),
@@ -32,13 +32,13 @@ function selection({ pods, workload }: Observation, service: Observed<Service>):
   return [
     {
       id: "NoEndpoints",
-      summary: `the Service ${name} leads to no pod: none has its labels ${pairs(selector)}`,
-      evidence: wanted === undefined ? undefined : `the pods of ${workload?.name} have ${pairs(wanted)}`,
+      summary: `the Service ${name} has no endpoints: no pod matches its selector ${pairs(selector)}`,
+      evidence: wanted === undefined ? undefined : `the pods of ${workload?.name} have the labels ${pairs(wanted)}`,
       remedy:
         wanted === undefined
-          ? { text: "See which labels the pods have", command: command(["get", "pods", "--show-labels"], namespace) }
+          ? { text: "List the pods' labels", command: command(["get", "pods", "--show-labels"], namespace) }
           : {
-              text: `Let it lead to the pods of ${workload?.name}`,
+              text: `Change the selector to match the pods of ${workload?.name}`,
               command: command(
                 ["patch", "service", name, "-p", JSON.stringify({ spec: { selector: { ...dropped, ...wanted } } })],
                 namespace,
@@ -71,16 +71,16 @@ function ports({ pods, deafPorts }: Observation, service: Observed<Service>): Ca
         id: "WrongPort",
         summary:
           typeof to === "string"
-            ? `the Service ${name} leads to the port named ${to}, and its pods have none of that name`
-            : `the Service ${name} leads to port ${to}, at which its pods do not listen`,
+            ? `the Service ${name} targets the port named ${to}, but its pods have no port with that name`
+            : `the Service ${name} targets port ${to}, but its pods do not listen on that port`,
         remedy:
           better === undefined
             ? {
-                text: "Set targetPort to the port at which the program listens",
+                text: "Set targetPort to the port that the app listens on",
                 command: command(["edit", "service", name], namespace),
               }
             : {
-                text: `Its pods listen at ${better.containerPort}: lead there`,
+                text: `The pods listen on ${better.containerPort}. Set targetPort to ${better.containerPort}`,
                 command: command(["patch", "service", name, "--type=json", "-p", JSON.stringify(patch)], namespace),
               },
       },

@@ -8,7 +8,7 @@ import type { Observation } from "./observation.ts";
 import { concerns } from "./past.ts";
 import { lastSeenMs, statusesOf } from "./pod_view.ts";
 
-/** Events that tell what another step or the cause tells better, or that say that all goes well. */
+/** Event reasons left out of the timeline, because they report normal progress or repeat another step or the cause. */
 const quiet = new Set([
   "BackOff",
   "Created",
@@ -28,7 +28,7 @@ const quiet = new Set([
 ]);
 
 /** What happened to the subject and to what it needs, the oldest first; what came again stands where it came last. */
-export function storyOf(observation: Observation): Step[] {
+export function timelineOf(observation: Observation): Step[] {
   const steps = [
     ...changes(observation),
     ...(observation.subject.kind === "Node" ? [] : observation.pods.flatMap(endings)),
@@ -58,7 +58,7 @@ function changes({ workload, settings }: Observation): Step[] {
     const images = revision.template.containers.map(({ image }) => image).join(", ");
     const text =
       before === undefined
-        ? `revision ${revision.number} was made, of ${images}`
+        ? `revision ${revision.number} was created with ${images}`
         : changeText(before.template, revision);
     steps.push({ atMs: revision.atMs, text, count: 1 });
   }
@@ -66,7 +66,7 @@ function changes({ workload, settings }: Observation): Step[] {
   for (const { kind, name, createdMs, changedMs } of settings)
     if (changedMs !== undefined && changedMs > createdMs + 1000)
       steps.push({ atMs: changedMs, text: `the ${kind} ${name} was changed`, count: 1 });
-    else steps.push({ atMs: createdMs, text: `the ${kind} ${name} was made`, count: 1 });
+    else steps.push({ atMs: createdMs, text: `the ${kind} ${name} was created`, count: 1 });
   return steps;
 }
 
@@ -119,13 +119,16 @@ function told(observation: Observation): Step[] {
   return (past.length === 0 ? events : past)
     .filter(({ involvedObject, reason }) => isOwn(involvedObject.name ?? "") && !quiet.has(reason ?? ""))
     .filter(({ message = "" }) => !/^Error: (ErrImagePull|ImagePullBackOff)/.test(message))
-    .filter(({ involvedObject, message }) => !ended.has(`${involvedObject.name} ${message}`))
+    .filter(({ involvedObject, message = "" }) => !ended.has(`${involvedObject.name} ${inCurrentWording(message)}`))
     .map((event) => ({
       atMs: lastSeenMs(event),
       text: shortened(event.message || event.reason || ""),
       count: event.series?.count ?? event.count ?? 1,
     }));
 }
+
+/** The history may hold crashes that an earlier release recorded with other words for exit code 143. */
+const inCurrentWording = (message: string) => message.replace(/(?<=exit code 143), .*/, ", it received SIGTERM");
 
 const longest = 160;
 

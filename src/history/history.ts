@@ -1,4 +1,4 @@
-/** What happened in the cluster, for days: this server's own account of it. DESIGN.md says what is guaranteed. */
+/** This server's copy of the cluster's event history. DESIGN.md lists the guarantees. */
 import { sleep } from "../env/clock.ts";
 import type { Env } from "../env/env.ts";
 import { describeError } from "../env/log.ts";
@@ -48,7 +48,7 @@ export class History {
         failure = "";
       } catch (error) {
         const why = describeError(error);
-        if (why !== failure) log.warn("the history is not written now; it is tried again", { error: why });
+        if (why !== failure) log.warn("cannot write the event history; retrying", { error: why });
         failure = why;
       }
       await sleep(clock, lookEveryMs, signal);

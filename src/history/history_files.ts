@@ -1,4 +1,4 @@
-/** The history on a server's disk: files that are written whole, never changed, and dropped when they are old. */
+/** The event history on disk: immutable files that are written atomically and deleted when they are old. */
 import { gunzipSync, gzipSync } from "node:zlib";
 import type { Disk } from "../env/disk.ts";
 import { describeError, type Log } from "../env/log.ts";
@@ -102,7 +102,7 @@ export class HistoryFiles {
       const text = new TextDecoder().decode(gunzipSync(packed, { maxOutputLength: unpackedBytes }));
       return text.split("\n").flatMap((line) => (line === "" ? [] : [PastEvent.parse(JSON.parse(line))]));
     } catch (error) {
-      log.warn("a piece of the history cannot be read", { file, error: describeError(error) });
+      log.warn("cannot read an event history file", { file, error: describeError(error) });
       return [];
     }
   }

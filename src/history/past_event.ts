@@ -4,7 +4,7 @@ import { changeReason, lastLinesAnnotation } from "../kinds/core/past_events.ts"
 import type { Observed } from "../kinds/kind.ts";
 import { timeMs } from "../kinds/timestamp.ts";
 
-/** What happened to an object, once or often: a line of the history. */
+/** One line of the history: an event on an object, with the number of its occurrences. */
 export const PastEvent = z.object({
   namespace: z.string(),
   /** What it is about: "Pod", "web-0", "spec.containers{web}". */

@@ -1,6 +1,7 @@
 import { type Context, Hono } from "hono";
 import type { HttpHandler, Peer, ProtocolSwitch, WebSocketAccept } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
+import { forecastPath, legacyForecastPath, legacyTimeSeriesPath, timeSeriesPath } from "../../kinds/metrics/outlook.ts";
 import { badRequest, StatusError } from "../../kinds/status_error.ts";
 import { authorize } from "../authorization.ts";
 import type { Identity } from "../core.ts";
@@ -154,12 +155,14 @@ export function createHttpHandler(given: HttpOptions): HttpHandler {
     "/wherry/v1/traffic",
     signedIn((_, identity) => serveTraffic(options, identity)),
   );
-  app.get(
-    "/wherry/v1/outlook",
+  app.on(
+    "GET",
+    [forecastPath, legacyForecastPath],
     signedIn((_, identity) => serveOutlook(options, identity)),
   );
-  app.get(
-    "/wherry/v1/course",
+  app.on(
+    "GET",
+    [timeSeriesPath, legacyTimeSeriesPath],
     signedIn(({ env }, identity) => serveCourse(options, identity, env.url)),
   );
 

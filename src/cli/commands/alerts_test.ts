@@ -17,7 +17,7 @@ const texts = (data: unknown) =>
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Send a trial message to everybody who is to hear of it when something is wrong")
+    .description("Send a test message to every alert target")
     .addHelpText("after", "\nExample:\n  wherry alerts test")
     .action(async () => {
       const { api } = await cli.session();
@@ -26,15 +26,16 @@ export function define(cli: Cli) {
       const secret = await findObject(api, path);
       if (secret === undefined)
         throw new Error(
-          `nobody is told yet when something is wrong: there is no Secret ${name} in ${namespace}. Make alerts.yaml, such as\n\n` +
-            `  to:\n    - ntfy: https://ntfy.sh/A-TOPIC-OF-YOURS\n\nand then: wherry create secret generic ${name} -n ${namespace} --from-file=alerts.yaml`,
+          `alerts are not configured: there is no Secret ${name} in ${namespace}. Create alerts.yaml, for example:\n\n` +
+            `  to:\n    - ntfy: https://ntfy.sh/YOUR-TOPIC\n\nThen run: wherry create secret generic ${name} -n ${namespace} --from-file=alerts.yaml`,
         );
       const { to } = readSettings(texts(secret.data));
-      if (to.length === 0) throw new Error(`the Secret ${name} names nobody to write to: say so under "to"`);
+      if (to.length === 0)
+        throw new Error(`the Secret ${name} has no alert targets: add one under "to" in alerts.yaml`);
       const asked = new Date(clock.now()).toISOString();
       const body = { metadata: { annotations: { [trialAnnotation]: asked } } };
       await api.json({ method: "PATCH", path, contentType: "application/merge-patch+json", body });
-      // The server that leads sends it, as it does when something is wrong.
+      // The leader sends the test message, as it does real alerts.
       for (const sinceMs = clock.monotonicMs(); clock.monotonicMs() - sinceMs < limitMs; ) {
         await sleep(clock, askEveryMs);
         const trial = (await findAlertReport(api))?.trial;
@@ -44,6 +45,6 @@ export function define(cli: Cli) {
         if (trial.results.some(({ problem }) => problem !== undefined)) throw new ExitWith(1);
         return;
       }
-      throw new Error("the server that leads the cluster did not send it within a minute: see wherry status");
+      throw new Error('the leader did not send the test message within a minute: check "wherry status"');
     });
 }

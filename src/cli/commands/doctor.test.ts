@@ -179,7 +179,7 @@ describe("doctor finds", () => {
 
 test("doctor finds nothing where all is well", async () => {
   const { code, out } = await wherry(["doctor"], situation({}));
-  expect([code, out]).toEqual([0, "Looked at the cluster and this machine: all is well.\n"]);
+  expect([code, out]).toEqual([0, "Checked the cluster and this host: no problems found.\n"]);
 });
 
 test("doctor looks at the machine also while the API is away", async () => {
@@ -188,8 +188,8 @@ test("doctor looks at the machine also while the API is away", async () => {
   };
   const { code, out } = await wherry(["doctor"], situation({ machine: { clockSynchronised: false } }, { answer }));
   expect(code).toBe(1);
-  expect(out).toMatch(/^HIGH {4}the API does not answer/);
-  expect(out).toContain("MEDIUM  nothing keeps this machine's clock right\n");
+  expect(out).toMatch(/^HIGH {4}the API server is not responding/);
+  expect(out).toContain("MEDIUM  this host's clock is not synchronized (NTP)\n");
 });
 
 test("doctor --fix asks for each, runs what was agreed to, and counts what is left", async () => {
@@ -204,7 +204,7 @@ test("doctor --fix asks for each, runs what was agreed to, and counts what is le
   };
   const asked = await wherry(["doctor", "--fix"], situation(fault, { machine, terminal: true, input: "no\nyes\n" }));
   expect([ran, asked.code]).toEqual([["timedatectl set-ntp true"], 1]);
-  expect((await wherry(["doctor", "--fix"], situation(fault, { machine }))).err).toContain("say --yes");
+  expect((await wherry(["doctor", "--fix"], situation(fault, { machine }))).err).toContain("add --yes");
   expect(ran.length).toBe(1);
   expect((await wherry(["doctor", "--fix", "--yes"], situation(fault, { machine }))).code).toBe(0);
   expect(ran.length).toBe(3);
@@ -255,6 +255,15 @@ test("doctor finds certificates that end soon, or have ended, the node's and tho
   };
   const files = { "/var/lib/wherry": "", "/var/lib/wherry/pki/apiserver.crt": await valid(-3) };
   const { out } = await wherry(["doctor"], situation({ lists: { secrets: [tls] } }, { files }));
-  expect(out).toContain("HIGH    the certificate of the API ended on 2026-11-20\n");
-  expect(out).toContain("MEDIUM  the certificate in the Secret shop/tls ends on 2026-11-28, in 5 days\n");
+  expect(out).toContain("HIGH    the certificate of the API expired on 2026-11-20\n");
+  expect(out).toContain("MEDIUM  the certificate in the Secret shop/tls expires on 2026-11-28, in 5 days\n");
+});
+
+test("doctor -o json has severity and autoFixable under their current and earlier names", async () => {
+  const fault: Fault = { machine: { clockSynchronised: false }, backup: { problem: "disk full" } };
+  const { out } = await wherry(["doctor", "-o", "json"], situation(fault));
+  expect(JSON.parse(out)).toMatchObject([
+    { id: "BackupFailed", severity: "high", gravity: "high", autoFixable: false, mends: false },
+    { id: "ClockFree", severity: "medium", gravity: "medium", autoFixable: true, mends: true },
+  ]);
 });

@@ -1,7 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { closedRouteFindings } from "../../diagnosis/closed_routes.ts";
 import { type ClusterFacts, clusterFindings, sharedPorts } from "../../diagnosis/cluster_findings.ts";
-import { type Finding, gravities } from "../../diagnosis/finding.ts";
+import { type Finding, severities } from "../../diagnosis/finding.ts";
 import { beforeInstallFindings, machineFindings } from "../../diagnosis/machine_findings.ts";
 import type { MachineFacts } from "../../env/machine_facts.ts";
 import type { Cli } from "../cli.ts";
@@ -16,30 +16,33 @@ import { textWidth, wrapped } from "../wrapped.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("What endangers the cluster and this machine, the worst first, each with the command that mends it")
-    .option("--fix", "run the commands that mend by themselves, after asking for each")
-    .option("-y, --yes", "with --fix: do not ask")
-    .option("--bundle <file>", "write what was found, and how all is, into a file without secrets, to show somebody")
-    .option("--before-install", "only this machine, and what matters before Wherry is on it")
-    .option("--data-dir <dir>", "the node's data directory (that of the node that runs, else /var/lib/wherry)")
-    .option("--docker-host <url>", "the node's Docker Engine (WHERRY_DOCKER_HOST, DOCKER_HOST, else the local socket)")
-    .addOption(new Option("-o, --output <format>", "json: for programs").choices(["json"]))
+    .description("Check the cluster and this host for problems, and suggest fixes")
+    .option("--fix", "Apply the automatic fixes, asking for confirmation of each")
+    .option("-y, --yes", "With --fix: do not ask for confirmation")
+    .option("--bundle <file>", "Write a support bundle (findings and cluster state, without secrets) to a file")
+    .option("--before-install", "Check only whether this host is ready for installing Wherry")
+    .option("--data-dir <dir>", "The node's data directory (default: that of the running node, or /var/lib/wherry)")
+    .option(
+      "--docker-host <url>",
+      "The node's Docker Engine (default: WHERRY_DOCKER_HOST, DOCKER_HOST or the local socket)",
+    )
+    .addOption(new Option("-o, --output <format>", "Output format").choices(["json"]))
     .addHelpText(
       "after",
-      "\nEnds with 1 while something of high or medium risk is found.\n\nExamples:\n  wherry doctor\n  wherry doctor --fix\n  wherry doctor --bundle report.txt",
+      "\nLists the most severe problems first. Exits with status 1 if a problem of high or medium severity remains.\n\nExamples:\n  wherry doctor\n  wherry doctor --fix\n  wherry doctor --bundle report.txt",
     )
     .action(async ({ fix, yes, bundle, output, beforeInstall, ...flags }) => {
-      if (yes === true && fix !== true) throw new UsageError("--yes goes with --fix");
+      if (yes === true && fix !== true) throw new UsageError("--yes requires --fix");
       const dataDir = await dataDirectory(cli, flags.dataDir);
       if (beforeInstall === true) return checkBeforeInstall(cli, dataDir, flags.dockerHost);
       const machine = await machineFacts(cli, dataDir, flags.dockerHost);
       const cluster = await readClusterFacts(cli).catch((error: unknown) => failureText(error));
       const canList = typeof cluster !== "string" && cluster.servers?.hasQuorum !== false;
-      const findings = byGravity([
+      const findings = bySeverity([
         ...allFindings(machine, cluster, await nodeCertificates(cli, dataDir)),
         ...closedRouteFindings(canList ? await readClosedRoutes(cli) : []),
       ]);
-      if (output === "json") await cli.print(JSON.stringify(findings, null, 4));
+      if (output === "json") await cli.print(JSON.stringify(findings.map(withEarlierNames), null, 4));
       else {
         const width = textWidth(cli.env.terminal);
         for (const finding of findings) await cli.print(`${findingText(finding, width)}\n`);
@@ -48,18 +51,18 @@ export function define(cli: Cli) {
       if (bundle !== undefined)
         await writeBundle(cli, absolutePath(cli.env.workingDirectory, bundle), { findings, machine, cluster });
       const left = fix === true ? await mendAll(cli, findings, yes === true) : findings;
-      if (left.some(({ gravity }) => gravity !== "low")) throw new ExitWith(1);
+      if (left.some(({ severity }) => severity !== "low")) throw new ExitWith(1);
     });
 }
 
-/** Ends with 1 for what keeps Wherry from running; the rest can be mended later. */
+/** Exits with status 1 only for problems that prevent Wherry from running. */
 async function checkBeforeInstall(cli: Cli, dataDir: string, dockerHost: string | undefined): Promise<void> {
   const facts = await inspect(cli, dataDir, dockerHost);
   const isThere = await cli.env.disk.exists(dataDir);
-  const found = byGravity([...machineFindings(facts), ...(isThere ? [] : beforeInstallFindings(facts))]);
+  const found = bySeverity([...machineFindings(facts), ...(isThere ? [] : beforeInstallFindings(facts))]);
   for (const finding of found) await cli.print(`\n${findingText(finding, textWidth(cli.env.terminal))}`);
-  if (found.some(({ gravity }) => gravity === "high")) throw new ExitWith(1);
-  await cli.print(`${found.length === 0 ? "" : "\n"}Wherry can run here.`);
+  if (found.some(({ severity }) => severity === "high")) throw new ExitWith(1);
+  await cli.print(`${found.length === 0 ? "" : "\n"}Wherry can run on this host.`);
 }
 
 /** Undefined: there is no node on this machine, whose state then matters to nobody. */
@@ -93,29 +96,33 @@ function allFindings(
   ];
 }
 
-function byGravity(found: readonly Finding[]): Finding[] {
-  return gravities.flatMap((gravity) => found.filter((finding) => finding.gravity === gravity));
+/** Existing scripts read two fields under their earlier names. */
+function withEarlierNames(finding: Finding) {
+  return { ...finding, gravity: finding.severity, mends: finding.autoFixable };
+}
+
+function bySeverity(found: readonly Finding[]): Finding[] {
+  return severities.flatMap((severity) => found.filter((finding) => finding.severity === severity));
 }
 
 function unreachable(why: string, machine: MachineFacts | undefined): Finding {
   return {
     id: "ApiAway",
-    gravity: "high",
-    finding: `the API does not answer: ${why.replace(/^error: /, "")}`,
-    risk: "nothing can be changed or repaired; pods that run go on",
+    severity: "high",
+    finding: `the API server is not responding: ${why.replace(/^error: /, "")}`,
+    risk: "the cluster cannot be changed and cannot replace failed pods; running pods are not affected",
     command: machine?.units === undefined ? "wherry up" : "journalctl -u wherry -n 30; systemctl restart wherry",
-    mends: false,
+    autoFixable: false,
   };
 }
 
 function summary(findings: readonly Finding[], machine: MachineFacts | undefined): string {
-  const where =
-    machine === undefined ? "the cluster (there is no node on this machine)" : "the cluster and this machine";
-  if (findings.length === 0) return `Looked at ${where}: all is well.`;
-  const count = (wanted: Finding["gravity"]) => findings.filter(({ gravity }) => gravity === wanted).length;
-  const parts = gravities.flatMap((gravity) => (count(gravity) === 0 ? [] : [`${count(gravity)} ${gravity}`]));
-  const mends = findings.filter((finding) => finding.mends).length;
+  const where = machine === undefined ? "the cluster (there is no node on this host)" : "the cluster and this host";
+  if (findings.length === 0) return `Checked ${where}: no problems found.`;
+  const count = (wanted: Finding["severity"]) => findings.filter(({ severity }) => severity === wanted).length;
+  const parts = severities.flatMap((severity) => (count(severity) === 0 ? [] : [`${count(severity)} ${severity}`]));
+  const fixable = findings.filter((finding) => finding.autoFixable).length;
   const hint =
-    mends === 0 ? "" : `; wherry doctor --fix mends ${mends === findings.length ? "them" : `${mends} of them`}`;
-  return `Looked at ${where}. Risks: ${parts.join(", ")}${hint}.`;
+    fixable === 0 ? "" : `; wherry doctor --fix can fix ${fixable === findings.length ? "them" : `${fixable} of them`}`;
+  return `Checked ${where}. Problems: ${parts.join(", ")}${hint}.`;
 }

@@ -91,7 +91,7 @@ test("why finds an application by its name, and tells its end, its last lines an
   const { code, out, err, requests } = await wherry(["why", "shop"], { answer });
   expect([code, err]).toEqual([0, ""]);
   expect(out).toStartWith(
-    "deployment/shop in default: 0 of 1 pods ready\n\nWhy: The program in the container app ends:",
+    "deployment/shop in default: 0 of 1 pods ready\n\nWhy: The process in the container app exited:",
   );
   expect(out).toContain("exit code 127, its command was not found");
   expect(out).toContain("  starting\n  [2Jsh: shopd: not found\n");
@@ -108,6 +108,13 @@ test("why finds a pod by the start of its name, and answers programs in JSON", a
   expect(JSON.parse(out)).toMatchObject({ subject: "pod/shop-7-x", healthy: false, causes: [{ id: "Crash" }] });
 });
 
+test("why -o json has the timeline and the log lines under their current and earlier names", async () => {
+  const found = JSON.parse((await wherry(["why", "shop", "-o", "json"], { answer })).out);
+  expect(found.timeline).not.toBeEmpty();
+  expect(found.lastLogLines).not.toBeEmpty();
+  expect([found.story, found.lastWords]).toEqual([found.timeline, found.lastLogLines]);
+});
+
 test("why says where it looked for what is not there, and what it can be asked about", async () => {
   expect(await wherry(["why"])).toMatchObject({ code: 2, err: expect.stringContaining("wherry why APP, POD or NODE") });
   const { code, err } = await wherry(["why", "ship"], { answer });
@@ -121,8 +128,8 @@ test("why says where it looked for what is not there, and what it can be asked a
 test("why tells of an application that is gone what is remembered of it", async () => {
   const { code, out } = await wherry(["why", "till"], { answer });
   expect(code).toBe(0);
-  expect(out).toStartWith("till in default: it is not there any more");
+  expect(out).toStartWith("till in default: no longer exists");
   expect(out).toContain("2d ago  the container app ended: exit code 2 (9 times)");
-  expect(out).toContain("which ended 2d ago\n  panic: no database\n");
+  expect(out).toContain("which exited 2d ago\n  panic: no database\n");
   expect(out).not.toContain("another application's");
 });

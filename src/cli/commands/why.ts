@@ -11,14 +11,12 @@ import { textWidth } from "../wrapped.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description(
-      "Why an application, a pod or a node does not do what it should: what happened in the last days, the cause, what to do",
-    )
-    .argument("[target...]", "its name, or TYPE/NAME such as deployment/web or node/n1")
-    .addOption(new Option("-o, --output <format>", "json: all that is known, for programs").choices(["json"]))
+    .description("Explain why an application, pod or node is failing: the cause, recent events and a fix")
+    .argument("[target...]", "A name, or TYPE/NAME such as deployment/web or node/n1")
+    .addOption(new Option("-o, --output <format>", "Output format; json includes the full timeline").choices(["json"]))
     .addHelpText("after", "\nExamples:\n  wherry why web\n  wherry why pod/web-0 -n shop\n  wherry why node/n1")
     .action(async (args, { output }) => {
-      if (args.length === 0) throw new UsageError("say what to ask about: wherry why APP, POD or NODE");
+      if (args.length === 0) throw new UsageError("specify what to diagnose: wherry why APP, POD or NODE");
       const found = await findSubject(cli, args).then(
         async (subject) => diagnose(await observe(cli, subject)),
         async (absent: unknown) => {
@@ -31,7 +29,9 @@ export function define(cli: Cli) {
           return gone;
         },
       );
-      if (output === "json") return cli.print(JSON.stringify(found, null, 4));
+      // Existing scripts read two fields under their earlier names.
+      const earlierNames = { story: found.timeline, lastWords: found.lastLogLines };
+      if (output === "json") return cli.print(JSON.stringify({ ...found, ...earlierNames }, null, 4));
       await cli.print(whyText(found, cli.env.clock.now(), textWidth(cli.env.terminal)));
     });
 }

@@ -1,5 +1,5 @@
 import { backupProblem } from "../../backup/backup_problem.ts";
-import { isRenewedAutomatically } from "../../diagnosis/certificate_findings.ts";
+import { clusterCaName, isRenewedAutomatically } from "../../diagnosis/certificate_findings.ts";
 import type { CertificateView, ClusterFacts } from "../../diagnosis/cluster_findings.ts";
 import { leaseKind } from "../../kinds/coordination/lease.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
@@ -14,7 +14,7 @@ import { readList } from "../object.ts";
 
 const nothing = { nodes: [], leases: [], pods: [], claims: [], services: [], backups: undefined, certificates: [] };
 
-/** Rejects when the API does not answer. What one may not see is left out. */
+/** Rejects if the API is unreachable. Omits objects that the user may not read. */
 export async function readClusterFacts(cli: Cli): Promise<ClusterFacts> {
   const { api } = await cli.session();
   await api.json({ method: "GET", path: "/version" });
@@ -76,7 +76,7 @@ export async function nodeCertificates({ env }: Cli, dataDir: string): Promise<C
   };
   const files = [
     ["apiserver", "the certificate of the API"],
-    ["ca", "the authority of the cluster"],
+    ["ca", clusterCaName],
   ] as const;
   return (await Promise.all(files.map(read))).flat();
 }

@@ -4,11 +4,11 @@ import { wrapped } from "../wrapped.ts";
 
 const titles = { high: "HIGH", medium: "MEDIUM", low: "LOW" } as const;
 
-/** Three lines each: what is so, what may come of it, what mends it. */
-export function findingText({ gravity, finding, risk, command }: Finding, width: number): string {
+/** Formats a finding as three lines: the problem, the risk and the command that fixes it. */
+export function findingText({ severity, finding, risk, command }: Finding, width: number): string {
   const indent = " ".repeat(8);
   return [
-    ...wrapped(printable(finding), width, indent, titles[gravity].padEnd(8)),
+    ...wrapped(printable(finding), width, indent, titles[severity].padEnd(8)),
     ...wrapped(`Risk: ${risk}`, width, indent, indent),
     // Never broken into lines: it is there to be copied.
     `${indent}${command}`,

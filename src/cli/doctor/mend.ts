@@ -3,18 +3,20 @@ import type { Cli } from "../cli.ts";
 import { UsageError } from "../failure.ts";
 import { lines } from "../watch.ts";
 
-/** Runs what mends by itself, each after a yes. Resolves to what is left. */
+/** Runs the automatic fixes, asking for confirmation of each. Resolves to the findings that remain. */
 export async function mendAll(cli: Cli, findings: readonly Finding[], yes: boolean): Promise<readonly Finding[]> {
   const { terminal, machine } = cli.env;
-  const able = findings.filter(({ mends }) => mends);
+  const able = findings.filter(({ autoFixable }) => autoFixable);
   if (able.length === 0) {
-    if (findings.length > 0) await cli.print("None of these mends by a command alone.");
+    if (findings.length > 0) await cli.print("None of these problems can be fixed automatically.");
     return findings;
   }
   if (!yes && !terminal.inputIsTerminal)
-    throw new UsageError("--fix asks before it changes anything, and input is no terminal: say --yes");
+    throw new UsageError(
+      "--fix asks for confirmation, but stdin is not a terminal: add --yes to apply the fixes without asking",
+    );
   const answers = yes ? undefined : lines(terminal.input());
-  const mended = new Set<Finding>();
+  const fixed = new Set<Finding>();
   for (const finding of able) {
     await cli.print(`\n${finding.finding}\n  ${finding.command}`);
     if (answers !== undefined) {
@@ -23,8 +25,8 @@ export async function mendAll(cli: Cli, findings: readonly Finding[], yes: boole
       if (!/^y(es)?$/i.test(String(value ?? "").trim())) continue;
     }
     const code = await machine.run(finding.command);
-    if (code === 0) mended.add(finding);
-    await cli.print(code === 0 ? "Done." : `It ended with ${code}; nothing else was changed.`);
+    if (code === 0) fixed.add(finding);
+    await cli.print(code === 0 ? "Done." : `The command failed with exit code ${code}; nothing else was changed.`);
   }
-  return findings.filter((finding) => !mended.has(finding));
+  return findings.filter((finding) => !fixed.has(finding));
 }

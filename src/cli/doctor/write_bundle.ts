@@ -10,7 +10,7 @@ import { readList } from "../object.ts";
 interface Found {
   readonly findings: readonly Finding[];
   readonly machine: MachineFacts | undefined;
-  /** A text: why it cannot be read. */
+  /** A string is the reason why the cluster could not be read. */
   readonly cluster: ClusterFacts | string;
 }
 
@@ -25,15 +25,21 @@ export async function writeBundle(cli: Cli, path: string, { findings, machine, c
   const report = {
     madeAt: rfc3339(clock.now()),
     wherry: version,
-    findings: findings.map(({ id, gravity, finding }) => ({ id, gravity, finding: withoutSecrets(finding) })),
-    machine: machine === undefined ? "there is no node on it" : facts,
+    // `gravity` is the earlier name of `severity`.
+    findings: findings.map(({ id, severity, finding }) => ({
+      id,
+      severity,
+      gravity: severity,
+      finding: withoutSecrets(finding),
+    })),
+    machine: machine === undefined ? "no node on this host" : facts,
     ...(typeof cluster === "string" ? { cluster: withoutSecrets(cluster) } : clusterReport(cluster)),
     events: typeof cluster === "string" ? [] : await events(cli),
   };
   const text = stringify(JSON.parse(JSON.stringify(report)), { lineWidth: 0, aliasDuplicateObjects: false });
   await disk.writeFileAtomic(path, new TextEncoder().encode(text), { mode: 0o600 });
   await cli.warn(
-    `Wrote ${path}, ${Math.ceil(text.length / 1024)} kB: it has no Secrets and no logs; read it before you send it.`,
+    `Wrote ${path}, ${Math.ceil(text.length / 1024)} kB. It contains no Secrets or logs. Review it before you share it.`,
   );
 }
 
@@ -95,7 +101,9 @@ async function events(cli: Cli) {
       at: rfc3339(lastSeenMs(event)),
       about: `${event.involvedObject.kind} ${event.involvedObject.namespace ?? ""}/${event.involvedObject.name}`,
       reason: event.reason,
-      message: quoting.test(event.reason ?? "") ? "(it quotes the container)" : withoutSecrets(event.message ?? ""),
+      message: quoting.test(event.reason ?? "")
+        ? "(omitted: may contain a container's command or output)"
+        : withoutSecrets(event.message ?? ""),
     }));
 }
 

@@ -1,4 +1,4 @@
-import type { LastWords, Observation, PodPort, Setting, WorkloadView } from "../../diagnosis/observation.ts";
+import type { LastLogLines, Observation, PodPort, Setting, WorkloadView } from "../../diagnosis/observation.ts";
 import { inTrouble, isReady, lastEnding, statusesOf } from "../../diagnosis/pod_view.ts";
 import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
 import { cronJobKind } from "../../kinds/batch/cron_job.ts";
@@ -30,7 +30,10 @@ import { isDeaf } from "./port_test.ts";
 import type { Found } from "./subject.ts";
 import { ownersOf, workloadView } from "./workload.ts";
 
-/** Reads all that a diagnosis needs. What may not be read is left out: who may see an application may ask why it fails. */
+/**
+ * Reads the input of a diagnosis. Skips what the user may not read, so that permission to view an application is enough
+ * to diagnose it.
+ */
 export async function observe(cli: Cli, { kind, object }: Found): Promise<Observation> {
   const session = await cli.session();
   const { api } = session;
@@ -65,7 +68,7 @@ export async function observe(cli: Cli, { kind, object }: Found): Promise<Observ
         : services.filter(
             ({ metadata, spec }) => metadata.name === name || pods.some((pod) => leadsTo(spec.selector ?? {}, pod)),
           );
-  const [settings, lastWords, deafPorts, metrics, closedRoutes] = await Promise.all([
+  const [settings, lastLogLines, deafPorts, metrics, closedRoutes] = await Promise.all([
     isNode ? [] : settingsOf(session, pods),
     wordsOf(session, pods.filter((pod) => inTrouble(pod, cli.env.clock.now())).slice(0, 3)),
     deafOnes(cli, session, pods, concerned),
@@ -89,7 +92,7 @@ export async function observe(cli: Cli, { kind, object }: Found): Promise<Observ
     ),
     storageClasses,
     settings,
-    lastWords,
+    lastLogLines,
     deafPorts,
     usage: metrics.flatMap(({ metadata, containers = [] }) =>
       containers.map((container) => ({
@@ -184,13 +187,13 @@ async function settingsOf({ api, namespace }: Session, pods: readonly Observed<P
 
 const wordCount = 10;
 
-async function wordsOf({ api }: Session, pods: readonly Observed<Pod>[]): Promise<LastWords[]> {
+async function wordsOf({ api }: Session, pods: readonly Observed<Pod>[]): Promise<LastLogLines[]> {
   const ended = pods.flatMap((pod) =>
     statusesOf(pod)
       .filter((status) => lastEnding(status) !== undefined)
       .map((status) => ({ pod: pod.metadata, status })),
   );
-  const read = async ({ pod, status }: (typeof ended)[number]): Promise<LastWords[]> => {
+  const read = async ({ pod, status }: (typeof ended)[number]): Promise<LastLogLines[]> => {
     const previous = status.state?.terminated === undefined;
     const said: string[] = [];
     try {

@@ -3,11 +3,11 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { type ApiConnection, resourcePath } from "../api_connection.ts";
 import { portProtocols } from "../port_stream.ts";
 
-/** Who listens takes a connection at once; who has not refused it by then does. */
-const patienceMs = 500;
+/** A closed port refuses the connection at once, so a port that has not refused it within this time is open. */
+const timeoutMs = 500;
 const errors = 1;
 
-/** Whether nobody listens at a port inside a pod. Connects, says nothing, and goes. */
+/** True if nothing listens on a port of a pod. Connects and disconnects without sending data. */
 export async function isDeaf(
   { api, clock }: { readonly api: ApiConnection; readonly clock: Clock },
   pod: { readonly namespace?: string | undefined; readonly name: string },
@@ -15,7 +15,7 @@ export async function isDeaf(
 ): Promise<boolean> {
   const path = resourcePath(podKind, pod.namespace, pod.name, "portforward");
   const connection = await api.webSocket(path, [["ports", String(port)]], portProtocols);
-  const timer = clock.schedule(patienceMs, () => connection.close(1000));
+  const timer = clock.schedule(timeoutMs, () => connection.close(1000));
   try {
     let said = "";
     for await (const message of connection.messages)

@@ -16,7 +16,7 @@ import { UsageError } from "../failure.ts";
 import { type AnyObject, findObject, readAnyList } from "../object.ts";
 import { parseOne } from "../resource_args.ts";
 
-/** What has pods of its own, what people mean first before what they mean last. */
+/** The kinds that own pods, in the order in which a bare name is resolved. */
 const makers: readonly AnyKind[] = [
   deploymentKind,
   statefulSetKind,
@@ -48,7 +48,7 @@ export async function findSubject(cli: Cli, args: readonly string[]): Promise<Fo
   if (args.length > 1 || word.includes("/")) {
     const { kind, name } = parseOne(cli.kinds, args, "why");
     if (!askedFor.includes(kind))
-      throw new UsageError(`wherry why knows applications, pods, Services and nodes: a ${kind.kind} has no pods`);
+      throw new UsageError(`cannot diagnose a ${kind.kind}: wherry why supports workloads, pods, Services and nodes`);
     const found = await read(kind, name);
     if (found !== undefined) return found;
     throw new Error(`there is no ${kind.singular} "${name}"${kind.namespaced ? ` in the namespace ${namespace}` : ""}`);
@@ -62,5 +62,5 @@ export async function findSubject(cli: Cli, args: readonly string[]): Promise<Fo
   const pod = items.find(({ metadata }) => metadata?.name?.startsWith(word));
   if (pod !== undefined) return { kind: podKind, object: pod };
   const where = `there is no application, pod or node "${word}" in the namespace ${namespace}`;
-  throw new Error(`${where}: see what runs by wherry get pods -A, and name its namespace by -n`);
+  throw new Error(`${where}. List all pods with "wherry get pods -A", and select a namespace with -n`);
 }

@@ -3,7 +3,7 @@ import { humanDuration } from "../../kinds/human_duration.ts";
 import { printable } from "../table.ts";
 import { wrapped } from "../wrapped.ts";
 
-/** How much of a long story is told; all of it is in -o json. */
+/** The number of timeline steps to print. `-o json` has all of them. */
 const stepsShown = 12;
 
 /** For a person: what is wrong first, what to do last, where the eye is when the command ends. */
@@ -11,17 +11,17 @@ export function whyText(found: Diagnosis, nowMs: number, width: number): string 
   const where = found.namespace === undefined ? "" : ` in ${found.namespace}`;
   const text = [`${found.subject}${where}: ${found.state}`];
   const [first, ...others] = found.causes;
-  if (first === undefined) text.push("", "Nothing is wrong with it.");
+  if (first === undefined) text.push("", "No problems found.");
   else {
     text.push("", ...wrapped(`Why: ${sentence(first.summary)}`, width, "     "));
     if (first.evidence !== undefined && first.evidence !== "")
       text.push(...wrapped(printable(first.evidence.replaceAll("\n", " ")), width, "     ", "     "));
-    for (const { summary } of others) text.push(...wrapped(`And: ${sentence(summary)}`, width, "     "));
+    for (const { summary } of others) text.push(...wrapped(`Also: ${sentence(summary)}`, width, "     "));
   }
-  if (found.story.length > 0) {
-    const shown = found.story.slice(-stepsShown);
-    const left = found.story.length - shown.length;
-    text.push("", `What happened${left === 0 ? "" : ` (${left} earlier steps: -o json)`}`);
+  if (found.timeline.length > 0) {
+    const shown = found.timeline.slice(-stepsShown);
+    const left = found.timeline.length - shown.length;
+    text.push("", `What happened${left === 0 ? "" : ` (${left} earlier steps are in -o json)`}`);
     const age = (step: Step) => `${humanDuration(Math.max(0, nowMs - step.atMs))} ago`;
     const column = Math.max(...shown.map((step) => age(step).length)) + 4;
     for (const step of shown) {
@@ -35,10 +35,10 @@ export function whyText(found: Diagnosis, nowMs: number, width: number): string 
     text.push("", `Pod ${pod}`);
     for (const line of containers) text.push(...wrapped(line, width, "    ", "  "));
   }
-  for (const { pod: of, container, lines, endedMs } of found.lastWords)
+  for (const { pod: of, container, lines, endedMs } of found.lastLogLines)
     text.push(
       "",
-      `Last lines of ${container} ${endedMs === undefined ? "before it ended" : `in ${of}, which ended ${humanDuration(Math.max(0, nowMs - endedMs))} ago`}`,
+      `Last log lines of ${container} ${endedMs === undefined ? "before it exited" : `in ${of}, which exited ${humanDuration(Math.max(0, nowMs - endedMs))} ago`}`,
       ...lines.map((line) => `  ${printable(line)}`),
     );
   // Never broken into lines: it is there to be copied.

@@ -21,7 +21,7 @@ interface Owned {
   readonly ownerReferences?: readonly (Owner & { readonly controller?: boolean | undefined })[] | undefined;
 }
 
-/** Who made what: a pod's ReplicaSet and that one's Deployment, a Job's CronJob. */
+/** Resolves ownership: a pod's ReplicaSet and its Deployment, or a Job's CronJob. */
 export function ownersOf(parts: readonly AnyObject[]) {
   const byUid = new Map(parts.map((part) => [part.metadata?.uid ?? "", part]));
   const above = (metadata: Owned): Owner[] => {

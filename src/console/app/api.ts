@@ -1,4 +1,4 @@
-/** Requests to the server that the page came from, as whoever signed in. */
+/** Requests to the server that served the page, as the signed-in user. */
 import type { Change } from "./model/actions.ts";
 import { withQuery } from "./model/paths.ts";
 

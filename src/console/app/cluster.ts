@@ -1,4 +1,4 @@
-/** What several views are made of, followed once for all of them. */
+/** Watches the objects that several views share. */
 
 import { useMemo } from "preact/hooks";
 import type { DaemonSet } from "../../kinds/apps/daemon_set.ts";

@@ -4,7 +4,7 @@ import { type Form, type LiveObject, type LiveState, liveObjects } from "./live_
 
 const nothing: LiveState<never> = { items: [], columns: [], loaded: false, failure: undefined };
 
-/** The objects at a path as they are now; undefined: none are wanted. */
+/** Watches the objects at a path. With an undefined path, nothing is watched. */
 export function useLive<T extends LiveObject>(path: string | undefined, form: Form = "objects"): LiveState<T> {
   const [, redraw] = useState(0);
   useLayoutEffect(() => {

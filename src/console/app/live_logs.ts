@@ -1,4 +1,4 @@
-/** The logs of containers, followed through their restarts and through a server's absence; no line comes twice. */
+/** Follows container logs across container restarts and server outages, without duplicate lines. */
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { call } from "./api.ts";

@@ -1,4 +1,4 @@
-/** Lists of the API that follow it while somebody looks. */
+/** API lists that a watch keeps up to date while a view uses them. */
 import { ApiFailure, call, read } from "./api.ts";
 import { anyState, withQuery } from "./model/paths.ts";
 import { type Column, keyOfRow } from "./model/table.ts";

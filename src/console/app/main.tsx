@@ -1,4 +1,4 @@
-/** The console: who signed in, which view, and what of the cluster it shows. */
+/** The console's entry point: session, routing and namespace selection. */
 import { render } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 import { type ApiFailure, call, steadily, whenSignedOut, whoAmI } from "./api.ts";

@@ -1,6 +1,7 @@
 /**
- * The terminal makes style elements of its own, which the page's content-security policy allows only with the page's nonce: it is given to each that a script
- * makes, since markup of others never becomes an element here.
+ * Adds the page's nonce to every style element that a script creates. The terminal creates such elements, and the
+ * content security policy blocks them without the nonce. This is safe because untrusted markup never becomes an
+ * element.
  */
 export function allowOwnStyles(): void {
   const nonce = document.querySelector<HTMLScriptElement>("script[nonce]")?.nonce ?? "";

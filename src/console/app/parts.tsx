@@ -5,7 +5,7 @@ import type { ApiFailure } from "./api.ts";
 import type { AppHealth } from "./model/apps.ts";
 import { words } from "./words.ts";
 
-/** A colour is never the only sign. */
+/** Shows health as text as well as colour. */
 export function Health({ health }: { readonly health: AppHealth }) {
   return <span class={`health ${health}`}>{words.health[health]}</span>;
 }

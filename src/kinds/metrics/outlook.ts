@@ -1,8 +1,17 @@
-/** Resource forecasts, and an application's time series over a day: each node's report, and the API's aggregate. */
+/**
+ * Disk and certificate forecasts, and an application's time series: what each node reports, and what the API returns.
+ */
 import type { UsageCourse } from "./usage_report.ts";
 
-/** Of the API, and of each kubelet's. */
-export const outlookPath = "/wherry/v1/outlook";
+/** The API's documented paths. */
+export const forecastPath = "/wherry/v1/forecast";
+export const timeSeriesPath = "/wherry/v1/timeseries";
+
+/**
+ * The earlier name of `forecastPath`, served by the API and by each kubelet. Servers and the console request this path,
+ * because a server on an earlier release knows no other.
+ */
+export const legacyForecastPath = "/wherry/v1/outlook";
 
 export interface DiskOutlook {
   /** One of those that Wherry uses on it. */
@@ -44,8 +53,8 @@ export interface Outlook {
   }[];
 }
 
-/** Of the API, and of each kubelet's; with the query of `usageCoursePath`. */
-export const coursePath = "/wherry/v1/course";
+/** The earlier name of `timeSeriesPath`, used like `legacyForecastPath`. It takes the query of `usageCoursePath`. */
+export const legacyTimeSeriesPath = "/wherry/v1/course";
 
 export interface CourseWish {
   readonly namespace: string;

@@ -1,4 +1,4 @@
-/** All that the leader can know of the cluster's faults: what `wherry doctor` says of it, applications, and every node's disk. */
+/** The findings available to the leader: the cluster checks of `wherry doctor`, applications, and each node's disk. */
 
 import { z } from "zod";
 import type { KubeletDirectory } from "../../api/kubelet_link.ts";
@@ -6,7 +6,7 @@ import { backupProblem } from "../../backup/backup_problem.ts";
 import { BackupState, scheduleObject } from "../../backup/schedule.ts";
 import type { Client } from "../../client/client.ts";
 import { applicationFindings } from "../../diagnosis/application_findings.ts";
-import { isRenewedAutomatically } from "../../diagnosis/certificate_findings.ts";
+import { clusterCaName, isRenewedAutomatically } from "../../diagnosis/certificate_findings.ts";
 import { type CertificateView, type ClusterFacts, clusterFindings } from "../../diagnosis/cluster_findings.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
 import { diskFindings } from "../../diagnosis/machine_findings.ts";
@@ -90,7 +90,7 @@ async function backupState(client: Client, nowMs: number): Promise<ClusterFacts[
   }
 }
 
-interface CertificatesWish {
+interface CertificateQuery {
   readonly resourceVersion?: string;
   /** Whose Secrets count; default: those of all namespaces. */
   readonly isSeen?: (namespace: string) => boolean;
@@ -99,7 +99,7 @@ interface CertificatesWish {
 /** The cluster's authority, and those in Secrets. */
 export async function servedCertificates(
   { client, pki, authorityPem }: Pick<FindingSources, "client" | "pki" | "authorityPem">,
-  { isSeen = () => true, ...from }: CertificatesWish = {},
+  { isSeen = () => true, ...from }: CertificateQuery = {},
 ): Promise<CertificateView[]> {
   const secrets = await client.list(secretKind, { ...from, fieldSelector: "type=kubernetes.io/tls" });
   const items = secrets.items.filter(({ metadata }) => isSeen(metadata.namespace ?? ""));
@@ -119,7 +119,7 @@ export async function servedCertificates(
   };
   const authority = await pki.inspect(authorityPem);
   const own = {
-    name: "the authority of the cluster",
+    name: clusterCaName,
     notBeforeMs: authority.notBefore,
     notAfterMs: authority.notAfter,
     command: "wherry doctor",

@@ -24,11 +24,11 @@ alive: {url: https://alive.example.com/secret, every: 5m}
 const lost: Finding = {
   id: "NodeNotReady",
   about: "n2",
-  gravity: "high",
+  severity: "high",
   finding: "the node n2 is not ready",
-  risk: "its pods are away",
+  risk: "its pods are unavailable",
   command: "wherry why node/n2",
-  mends: false,
+  autoFixable: false,
 };
 
 class World {
@@ -39,6 +39,7 @@ class World {
   /** Hosts that respond as the function says. */
   readonly responses = new Map<string, () => Promise<Response>>();
   readonly called: string[] = [];
+  readonly payloads: unknown[] = [];
   readonly mails: Mail[] = [];
 
   constructor(cluster: TestCluster) {
@@ -53,7 +54,9 @@ class World {
       fetch: async (url: string, init?: { readonly body?: unknown }) => {
         const { host } = new URL(url);
         if (this.away.has(host)) throw new Error(`cannot reach ${url}`);
-        const { title = "" } = JSON.parse(String(init?.body ?? "{}"));
+        const payload = JSON.parse(String(init?.body ?? "{}"));
+        const { title = "" } = payload;
+        if (init?.body !== undefined) this.payloads.push(payload);
         this.called.push(`${host} ${title}`.trim());
         return this.responses.get(host)?.() ?? new Response("ok");
       },
@@ -103,9 +106,22 @@ test("a fault is told everybody once, whoever leads, and so is its end", () =>
     expect(world.told("hooks")).toHaveLength(2);
     expect(world.mails.map(({ subject }) => subject)).toEqual([
       "harbour: the node n2 is not ready",
-      "harbour: over: the node n2 is not ready",
+      "harbour: resolved: the node n2 is not ready",
     ]);
     expect(world.mails[0]).toMatchObject({ to: ["ops@example.com"], mustEncrypt: true });
+  }));
+
+test("a webhook gets severity and gravity, and the stored state keeps the keys that earlier releases read", () =>
+  inWorld(async (world) => {
+    await world.set(settings);
+    world.lead();
+    world.findings = [lost];
+    await world.advance(5);
+    expect(world.payloads).toMatchObject([{ version: 1, alerts: [{ severity: "high", gravity: "high" }] }]);
+    const { data } = await world.cluster.client.get(configMapKind, alertsObject);
+    const [alert] = JSON.parse(data?.["state.json"] ?? "{}").alerts;
+    expect(Object.keys(alert).sort()).toEqual(["command", "finding", "gravity", "key", "risk", "sinceMs", "told"]);
+    expect(Object.values(alert.told)[0]).toEqual({ atMs: expect.any(Number), gravity: "high" });
   }));
 
 test("who does not answer is named, keeps nobody waiting, and hears of it later; the sign of life ends meanwhile", () =>
@@ -148,7 +164,7 @@ test("settings that are wrong are named in an event and in the report, until the
     await world.advance(1);
     await world.set("to: [{ntfy: https://ntfy.sh}]");
     await world.advance(10);
-    const problem = "the settings are wrong: to[0].ntfy: must end with the topic, as in https://ntfy.sh/TOPIC";
+    const problem = "invalid alert settings: to[0].ntfy: must end with the topic, as in https://ntfy.sh/TOPIC";
     expect(await world.problem()).toBe(problem);
     const events = world.cluster.api.stored(eventKind).map(({ reason, message, count }) => [reason, message, count]);
     expect(events).toEqual([["AlertsMisconfigured", problem, 1]]);
@@ -188,7 +204,7 @@ test("a slow delivery is recorded once, even if the fault has cleared meanwhile"
     await world.advance(5);
     expect(world.called).toEqual([
       "hooks.example.com harbour: the node n2 is not ready",
-      "hooks.example.com harbour: over: the node n2 is not ready",
+      "hooks.example.com harbour: resolved: the node n2 is not ready",
     ]);
   }));
 

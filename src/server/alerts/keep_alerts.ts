@@ -1,5 +1,5 @@
-/** The leader tells people what is wrong. What is said to whom follows from alerts/plan.ts; this carries it out. */
-import { type Means, sayAlive } from "../../alerts/deliver.ts";
+/** The alert loop, which runs on the leader and executes the decisions of alerts/plan.ts. */
+import { type Means, sendHeartbeat } from "../../alerts/deliver.ts";
 import { observed, withTargets } from "../../alerts/plan.ts";
 import { type AlertReport, readReport, reportData, trialAnnotation } from "../../alerts/report.ts";
 import { type AlertSettings, alertsObject, readSettings, WrongSettings } from "../../alerts/settings.ts";
@@ -23,30 +23,30 @@ export interface AlertOptions extends Means {
   readonly findings: () => Promise<readonly Finding[]>;
 }
 
-const lookEveryMs = 5000;
-const judgeEveryMs = 30_000;
+const syncIntervalMs = 5000;
+const evaluationIntervalMs = 30_000;
 /** Deliveries that finish within this time are recorded at once; slower ones by a later pass. */
 const deliveryGraceMs = 1000;
 
 /** As the leader, until `signal` is aborted. */
 export async function keepAlerts(options: AlertOptions, signal: AbortSignal): Promise<void> {
   const { clock, log } = options;
-  const desk = new AlertDesk(options);
+  const loop = new AlertLoop(options);
   let failure = "";
   while (!signal.aborted) {
     try {
-      await desk.tend(signal);
+      await loop.sync(signal);
       failure = "";
     } catch (error) {
       const why = describeError(error);
-      if (why !== failure) log.warn("nobody can be told now what is wrong; it is tried again", { error: why });
+      if (why !== failure) log.warn("cannot evaluate or send alerts; retrying", { error: why });
       failure = why;
     }
-    await nextBeat(clock, lookEveryMs, signal);
+    await nextBeat(clock, syncIntervalMs, signal);
   }
 }
 
-class AlertDesk {
+class AlertLoop {
   readonly #options: AlertOptions;
   readonly #events: EventRecorder;
   readonly #messenger: Messenger;
@@ -54,8 +54,8 @@ class AlertDesk {
   #written: string | undefined;
   #report: AlertReport = { state: undefined, problem: undefined, trial: undefined };
   #wrongVersion = "";
-  #judgedMs = Number.NEGATIVE_INFINITY;
-  #aliveMs = Number.NEGATIVE_INFINITY;
+  #evaluatedMs = Number.NEGATIVE_INFINITY;
+  #heartbeatMs = Number.NEGATIVE_INFINITY;
   #isSendingHeartbeat = false;
   /** The last `wherry alerts test` that this leader started. */
   #startedTrial: string | undefined;
@@ -67,7 +67,7 @@ class AlertDesk {
     this.#messenger = new Messenger(options);
   }
 
-  async tend(signal: AbortSignal): Promise<void> {
+  async sync(signal: AbortSignal): Promise<void> {
     const { client, clock } = this.#options;
     const secret = await client.get(secretKind, alertsObject).catch(absent);
     if (this.#written === undefined) await this.#read();
@@ -76,11 +76,11 @@ class AlertDesk {
     if (settings === undefined) return this.#write();
     await this.#startTrial(secret, settings);
     await this.#record(secret, settings);
-    if (clock.monotonicMs() - this.#judgedMs < Math.min(judgeEveryMs, settings.wait)) return;
+    if (clock.monotonicMs() - this.#evaluatedMs < Math.min(evaluationIntervalMs, settings.for)) return;
     const findings = await this.#options.findings();
     // Another server may be the leader by now.
     if (signal.aborted) return;
-    this.#judgedMs = clock.monotonicMs();
+    this.#evaluatedMs = clock.monotonicMs();
     const targets = settings.to.map((target) => this.#messenger.idOf(target));
     const state = observed(withTargets(this.#report.state ?? noAlerts, targets), findings, settings, clock.now());
     this.#report = { ...this.#report, state };
@@ -114,7 +114,7 @@ class AlertDesk {
       return settings;
     } catch (error) {
       if (!(error instanceof WrongSettings)) throw error;
-      const problem = `the settings are wrong: ${error.message}`;
+      const problem = `invalid alert settings: ${error.message}`;
       const { resourceVersion } = secret.metadata;
       if (resourceVersion !== this.#wrongVersion) this.#warn(secret, "AlertsMisconfigured", problem);
       this.#wrongVersion = resourceVersion;
@@ -135,14 +135,18 @@ class AlertDesk {
   }
 
   /** Never rejects. */
-  async #sendHeartbeat({ alive }: AlertSettings, secret: Observed<Secret>): Promise<void> {
+  async #sendHeartbeat({ heartbeat }: AlertSettings, secret: Observed<Secret>): Promise<void> {
     const startedMs = this.#options.clock.monotonicMs();
-    if (alive === undefined || this.#isSendingHeartbeat || startedMs - this.#aliveMs < alive.every - judgeEveryMs / 2)
+    if (
+      heartbeat === undefined ||
+      this.#isSendingHeartbeat ||
+      startedMs - this.#heartbeatMs < heartbeat.every - evaluationIntervalMs / 2
+    )
       return;
     this.#isSendingHeartbeat = true;
     try {
-      await sayAlive(alive.url, this.#options);
-      this.#aliveMs = startedMs;
+      await sendHeartbeat(heartbeat.url, this.#options);
+      this.#heartbeatMs = startedMs;
     } catch (error) {
       this.#warn(secret, "AlertNotSent", `the heartbeat failed: ${describeError(error)}`);
     } finally {
@@ -151,7 +155,7 @@ class AlertDesk {
   }
 
   #warn(secret: Observed<Secret>, reason: string, message: string): void {
-    this.#options.log.warn("alerts", { problem: message });
+    this.#options.log.warn("alerting is not working", { problem: message });
     this.#events.report({ ...secret, apiVersion: "v1", kind: "Secret" }, "Warning", reason, message);
   }
 
@@ -187,7 +191,7 @@ class AlertDesk {
     this.#written = "";
     this.#startedTrial = undefined;
     this.#report = { state: undefined, problem: undefined, trial: undefined };
-    this.#judgedMs = Number.NEGATIVE_INFINITY;
+    this.#evaluatedMs = Number.NEGATIVE_INFINITY;
   }
 }
 

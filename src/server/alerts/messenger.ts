@@ -21,7 +21,7 @@ interface Delivery {
 }
 
 const [firstPauseMs, longestPauseMs] = [30_000, 600_000];
-/** So long nothing gets out before the sign of life ends: then somebody outside has to notice. */
+/** The heartbeat stops after a target has failed for this long, so that the external monitor raises an alarm. */
 const stuckMs = 600_000;
 
 const longestRetryAfterMs = 3_600_000;
@@ -103,14 +103,14 @@ export class Messenger {
     }
   }
 
-  /** A trial message to everybody. */
+  /** Sends a test message to every target. */
   async tryAll({ to, name: cluster }: AlertSettings) {
     const sent: Sent = {
       cluster,
       status: "test",
-      isGrave: false,
-      title: `${cluster}: a trial message`,
-      body: "This is how you will hear of it when something is wrong with the cluster. Nothing is wrong now because of this message.",
+      isHighSeverity: false,
+      title: `${cluster}: test message`,
+      body: "This is a test. Alerts for this cluster will be delivered here. No action is needed.",
       alerts: [],
     };
     return Promise.all(
@@ -133,13 +133,13 @@ function sentOf(message: Message, cluster: string, nowMs: number, timeZone: stri
   const wrong = [...begun, ...lasting];
   const view = (status: "firing" | "resolved") => (alert: Message["over"][number]) => {
     const { key, gravity, finding, risk, command, sinceMs } = alert;
-    return { status, key, gravity, finding, risk, command, since: rfc3339(sinceMs) };
+    return { status, key, severity: gravity, gravity, finding, risk, command, since: rfc3339(sinceMs) };
   };
   return {
     ...messageText(message, { cluster, nowMs, timeZone }),
     cluster,
     status: wrong.length > 0 ? "firing" : "resolved",
-    isGrave: wrong.some(({ gravity }) => gravity === "high"),
+    isHighSeverity: wrong.some(({ gravity }) => gravity === "high"),
     alerts: [...wrong.map(view("firing")), ...over.map(view("resolved"))],
   };
 }

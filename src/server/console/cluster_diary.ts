@@ -1,4 +1,4 @@
-/** The diaries of all nodes together, asked of each while somebody looks. None of it needs a majority of the servers. */
+/** Collects the 24-hour statistics of all nodes on request. Works without quorum. */
 import { z } from "zod";
 import type { DiaryDesk } from "../../api/diary_desk.ts";
 import type { KubeletDirectory } from "../../api/kubelet_link.ts";
@@ -6,7 +6,7 @@ import type { Client } from "../../client/client.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
-import { coursePath, courseQuery, outlookPath } from "../../kinds/metrics/outlook.ts";
+import { courseQuery, legacyForecastPath, legacyTimeSeriesPath } from "../../kinds/metrics/outlook.ts";
 import { servedCertificates } from "../alerts/alert_findings.ts";
 
 export interface ClusterDiaryOptions extends Pick<Env, "clock" | "pki"> {
@@ -50,7 +50,7 @@ export function clusterDiary(options: ClusterDiaryOptions): DiaryDesk {
     async outlook(maySeeSecrets) {
       const askedMs = options.clock.now();
       const [{ told, silent }, certificates] = await Promise.all([
-        askNodes(options, outlookPath, NodeOutlook),
+        askNodes(options, legacyForecastPath, NodeOutlook),
         servedCertificates(options, { ...fromMemory, isSeen: maySeeSecrets }),
       ]);
       const answeredMs = options.clock.now();
@@ -59,7 +59,7 @@ export function clusterDiary(options: ClusterDiaryOptions): DiaryDesk {
       return { nodes, silent, certificates };
     },
     async course(wish) {
-      const { told, silent } = await askNodes(options, `${coursePath}?${courseQuery(wish)}`, NodeCourse);
+      const { told, silent } = await askNodes(options, `${legacyTimeSeriesPath}?${courseQuery(wish)}`, NodeCourse);
       return { nodes: told.map(({ report }) => report), silent };
     },
   };

@@ -1,4 +1,4 @@
-/** By how much counters grew in each minute of the last day. Minutes in which one stood still cost nothing. */
+/** The increase of counters in each minute of the last day. Minutes without an increase take no memory. */
 import type { Counted } from "../../kinds/metrics/outlook.ts";
 
 export const dayMinutes = 1440;

@@ -21,6 +21,9 @@ test("the last server of three answers all that the console reads", async () => 
       "/api/v1/nodes?resourceVersion=0": 200,
       "/api/v1/namespaces/default/pods/none/log": 503,
       "/api/v1/namespaces/default/pods/none/log?resourceVersion=0": 404,
+      "/wherry/v1/forecast": 200,
+      "/wherry/v1/timeseries?namespace=default": 200,
+      "/wherry/v1/timeseries": 400,
       "/wherry/v1/outlook": 200,
       "/wherry/v1/course?namespace=default": 200,
       "/wherry/v1/course": 400,
@@ -28,9 +31,10 @@ test("the last server of three answers all that the console reads", async () => 
     };
     for (const [path, status] of Object.entries(statuses))
       expect([path, (await get(path)).status]).toEqual([path, status]);
-    expect(await (await get("/wherry/v1/outlook")).json()).toMatchObject({
-      silent: expect.arrayContaining(["n2", "n3"]),
-      certificates: [{ name: "the authority of the cluster" }],
-    });
+    for (const path of ["/wherry/v1/forecast", "/wherry/v1/outlook"])
+      expect(await (await get(path)).json()).toMatchObject({
+        silent: expect.arrayContaining(["n2", "n3"]),
+        certificates: [{ name: "the authority of the cluster" }],
+      });
   });
 });

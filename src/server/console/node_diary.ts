@@ -1,16 +1,19 @@
-/** What a node's server notes each minute for the console, in memory, for a day: its disks, bytes written, restarts and requests. */
+/**
+ * A node's 24-hour statistics for the console, sampled each minute and held in memory: disk usage, bytes written,
+ * restarts and requests.
+ */
 import type { KubeletLink } from "../../api/kubelet_link.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import {
   type CourseWish,
-  coursePath,
   courseQuery,
   courseWishOf,
+  legacyForecastPath,
+  legacyTimeSeriesPath,
   type NodeCourse,
   type NodeOutlook,
-  outlookPath,
 } from "../../kinds/metrics/outlook.ts";
 import { type UsageCourse, usageCoursePath } from "../../kinds/metrics/usage_report.ts";
 import type { DiskFigures, FileSystemFigures } from "../../node/metrics/disk_figures.ts";
@@ -71,8 +74,8 @@ export class NodeDiary {
       portForward: (...where) => kubelet.portForward(...where),
       serve: async (method, pathAndQuery, signal) => {
         const [path, query] = method === "GET" ? pathAndQuery.split("?") : [];
-        if (path === outlookPath) return Response.json(await this.outlook());
-        const wish = path === coursePath ? courseWishOf(new URLSearchParams(query)) : undefined;
+        if (path === legacyForecastPath) return Response.json(await this.outlook());
+        const wish = path === legacyTimeSeriesPath ? courseWishOf(new URLSearchParams(query)) : undefined;
         if (wish !== undefined) return Response.json(await this.course(wish, signal));
         return kubelet.serve(method, pathAndQuery, signal);
       },

@@ -1,4 +1,7 @@
-/** Who changed which fields of a workload: the API alone knows that, and only while it is done. Values are left out, for they may be secret. */
+/**
+ * Records which user changed which fields of a workload. Only the API server knows this, and only during the request.
+ * Values are omitted because they may be secret.
+ */
 import { Expiry } from "../../api/registry/expiry.ts";
 import { equalJson, isFields } from "../../api/registry/object.ts";
 import type { ChangeListener } from "../../api/registry/registry.ts";
@@ -36,7 +39,7 @@ export function noteChanges(store: Store, { clock, log }: Pick<Env, "clock" | "l
       before: 0,
     };
     keepForHistory(store, expiry, event).catch((error: unknown) =>
-      log.debug("who made a change was not kept", { error: describeError(error) }),
+      log.debug("cannot record the author of a change in the event history", { error: describeError(error) }),
     );
   };
 }

@@ -16,7 +16,7 @@ export interface HistoryDeskOptions extends Pick<Env, "clock" | "httpClient"> {
   readonly token: () => Promise<string>;
 }
 
-/** So long another server may take: what this one knows is enough for most. */
+/** The timeout for another server's history. The local history is usually complete without it. */
 const waitMs = 2000;
 /** The latest. */
 const most = 5000;

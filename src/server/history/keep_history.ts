@@ -8,7 +8,7 @@ import type { ServerEnv } from "../server_env.ts";
 import { historyDesk } from "./history_desk.ts";
 import { recentEvents } from "./recent_events.ts";
 
-/** Events are gone after an hour: people ask later. */
+/** Runs the event history, which retains Events beyond their one-hour lifetime. */
 export function keepHistory(
   api: ApiServer,
   { store, servers }: Datastore,

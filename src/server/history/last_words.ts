@@ -1,4 +1,7 @@
-/** Why containers of this node ended, and what they wrote last: kept where all servers see it, before pod and node may be gone. */
+/**
+ * Records why this node's containers exited, with their last log lines. The record goes into the store, so that all
+ * servers have it even if the pod or the node is lost.
+ */
 import type { KubeletLink } from "../../api/kubelet_link.ts";
 import { Expiry } from "../../api/registry/expiry.ts";
 import type { Informer } from "../../client/informer.ts";
@@ -36,7 +39,7 @@ export function keepLastWords(options: LastWordsOptions, signal: AbortSignal): P
       last = last
         .then(() => (signal.aborted ? undefined : tell(options, expiry, pod, crash, signal)))
         .catch((error: unknown) =>
-          log.debug("a container's last words were not kept", { error: describeError(error) }),
+          log.debug("cannot record a container's last log lines in the event history", { error: describeError(error) }),
         );
   };
   pods.on({ add: (pod) => look(pod), update: look });

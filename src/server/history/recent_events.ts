@@ -1,4 +1,4 @@
-/** What the store keeps for an hour: Events, the last words of containers, and who changed a workload. */
+/** What the store retains for an hour: Events, containers' last log lines, and the authors of workload changes. */
 import type { Expiry } from "../../api/registry/expiry.ts";
 import type { Client } from "../../client/client.ts";
 import type { Recent } from "../../history/history.ts";

@@ -1,4 +1,4 @@
-/** What people do to objects: the requests that do it, and the commands of kubectl that do the same. Pure. */
+/** User actions on objects, as API requests and as the equivalent kubectl commands. Pure. */
 import { quoted } from "../../../diagnosis/command_text.ts";
 import { pathOf } from "./paths.ts";
 

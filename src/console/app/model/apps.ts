@@ -1,4 +1,4 @@
-/** What people call an application: a workload with all that belongs to it. Pure. */
+/** Groups each workload with its pods, Services and Ingresses into an app. Pure. */
 import { inTrouble, isDone, isReady } from "../../../diagnosis/pod_view.ts";
 import type { DaemonSet } from "../../../kinds/apps/daemon_set.ts";
 import type { Deployment } from "../../../kinds/apps/deployment.ts";
@@ -199,12 +199,12 @@ function appOf(
   };
 }
 
-/** So long a pod may take before it counts as failing. */
-const patienceMs = 60_000;
+/** How long a new pod may be unready before it counts as failing. */
+const startupGraceMs = 60_000;
 
 function healthOf(living: readonly Observed<Pod>[], ready: number, wanted: number, nowMs: number): AppHealth {
   if (living.length === 0 && wanted === 0) return "idle";
-  const isYoung = (pod: Observed<Pod>) => nowMs - Date.parse(pod.metadata.creationTimestamp) < patienceMs;
+  const isYoung = (pod: Observed<Pod>) => nowMs - Date.parse(pod.metadata.creationTimestamp) < startupGraceMs;
   const troubled = living.filter((pod) => inTrouble(pod, nowMs));
   const waitsInVain = troubled.some((pod) =>
     pod.status.containerStatuses?.some(({ state }) => /BackOff|Err|Invalid/.test(state?.waiting?.reason ?? "")),

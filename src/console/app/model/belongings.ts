@@ -1,4 +1,4 @@
-/** What an app stores its files in, and what it is configured by. Pure. */
+/** An app's volumes, ConfigMaps and Secrets. Pure. */
 import type { App } from "./apps.ts";
 
 export interface Belonging {

@@ -1,4 +1,4 @@
-/** Who set which fields of objects last, and when, as their managedFields have it. Pure. */
+/** Which field manager last set which fields, and when, according to managedFields. Pure. */
 import type { ObjectMeta } from "../../../kinds/meta.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
 

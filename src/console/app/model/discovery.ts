@@ -1,4 +1,4 @@
-/** Which kinds the cluster has, as its aggregated discovery tells it. */
+/** The kinds that the cluster serves, from aggregated discovery. */
 export interface Discovery {
   readonly items: readonly {
     readonly metadata?: { readonly name?: string };

@@ -1,4 +1,4 @@
-/** What the API's OpenAPI document says of a kind's fields. Pure. */
+/** Looks up a kind's fields in the API's OpenAPI document. Pure. */
 
 export interface Schema {
   readonly $ref?: string;

@@ -1,4 +1,4 @@
-/** What an app used over a day, out of what each node remembers of its pods. Pure. */
+/** An app's resource usage over a day, combined from each node's time series. Pure. */
 import type { Counted, CourseWish, NodeCourse } from "../../../kinds/metrics/outlook.ts";
 import type { App } from "./apps.ts";
 

@@ -1,4 +1,4 @@
-/** Lines of several logs as one, in the order in which they were written, at most so many. */
+/** Merges the lines of several logs by time, up to a maximum number of lines. */
 export interface LogLine {
   /** No two are the same. */
   readonly number: number;

@@ -1,4 +1,4 @@
-/** An object as the YAML that people read, and what somebody changed in it. Pure. */
+/** Renders an object as YAML, and computes the patch for an edit. Pure. */
 import { stringify } from "yaml";
 
 export type Json = Readonly<Record<string, unknown>>;

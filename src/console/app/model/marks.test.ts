@@ -23,7 +23,7 @@ test("deploys, a way back, and warnings are marked when they happened", () => {
   ];
   const marks = marksOf([revision("web-a", 3, 1), revision("web-b", 2, 2)], events);
   expect(marks.map(({ atMs, text }) => `${new Date(atMs).getUTCHours()} ${text}`)).toEqual([
-    "4 revision 3 (web:1) again",
+    "4 rollback to revision 3 (web:1)",
     "3 BackOff",
     "2 revision 2 (web:1)",
     "1 revision 3 (web:1)",

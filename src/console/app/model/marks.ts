@@ -1,4 +1,4 @@
-/** What happened to an app, for its plots. Pure. */
+/** Marks an app's rollouts and events on its plots. Pure. */
 import { lastSeenMs } from "../../../diagnosis/pod_view.ts";
 import type { Event } from "../../../kinds/core/event_versions.ts";
 import type { Observed } from "../../../kinds/kind.ts";

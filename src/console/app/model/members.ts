@@ -1,4 +1,4 @@
-/** The servers of the store, as `/wherry/v1/members` tells it. */
+/** The response of `/wherry/v1/members`. */
 export interface Members {
   readonly members: readonly {
     readonly id: string;

@@ -1,4 +1,4 @@
-/** What a diagnosis of an app is made of, out of what the page has. */
+/** Builds the input of an app's diagnosis from the objects that the page has loaded. */
 import type { Observation } from "../../../diagnosis/observation.ts";
 import type { Event } from "../../../kinds/core/event_versions.ts";
 import type { Node } from "../../../kinds/core/node.ts";
@@ -37,7 +37,7 @@ export function observationOf(app: App, { events, past, nodes, claims }: Surroun
     claims: claims.filter(({ metadata }) => mounted.has(metadata.name)),
     storageClasses: [],
     settings: [],
-    lastWords: [],
+    lastLogLines: [],
     deafPorts: [],
     usage: [],
   };

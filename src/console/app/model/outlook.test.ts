@@ -12,10 +12,12 @@ const node = (growthBytesPerDay: number | undefined, watchedMinutes = 1440, avai
   clockAheadMs: 0,
 });
 const found = (...what: Parameters<typeof node>) =>
-  outlookFindings({ nodes: [node(...what)] }).map(({ gravity, finding }) => `${gravity} ${finding}`);
+  outlookFindings({ nodes: [node(...what)] }).map(({ severity, finding }) => `${severity} ${finding}`);
 
 test("a disk that is full within two weeks is a finding, once it has been watched for two hours", () => {
-  expect(found(5e9)).toEqual(["medium n1: the disk of /var/lib/wherry grows by 5.0 GB a day, and is full in 10 days"]);
+  expect(found(5e9)).toEqual([
+    "medium n1: the disk of /var/lib/wherry grows by 5.0 GB a day and will be full in 10 days",
+  ]);
   expect(found(25e9)).toEqual([expect.stringMatching(/^high .* in 2 days$/)]);
   expect([found(25e9, 30), found(1e9), found(0), found(-5e9), found(undefined)].flat()).toEqual([]);
   expect(found(0, 1, 5e9)).toEqual([expect.stringMatching(/^high n1: .* 95 % full/)]);

@@ -1,4 +1,4 @@
-/** When disks are full and certificates end, and who lags. Pure. */
+/** Forecasts of full disks and certificate expiry, clock skew, and replication lag. Pure. */
 import type { Finding } from "../../../diagnosis/finding.ts";
 import { diskFindings } from "../../../diagnosis/machine_findings.ts";
 import type { DiskOutlook, Outlook } from "../../../kinds/metrics/outlook.ts";
@@ -29,11 +29,11 @@ function clockFindings(nodes: Outlook["nodes"]): Finding[] {
     .map(({ name, clockAheadMs }) => ({
       id: "ClockOff",
       about: name,
-      gravity: "high",
+      severity: "high",
       finding: words.home.clockOff(name, Math.round(clockAheadMs / 1000)),
       risk: words.home.clockRisk,
-      command: "timedatectl set-ntp true   # on both machines",
-      mends: false,
+      command: "timedatectl set-ntp true   # on both hosts",
+      autoFixable: false,
     }));
 }
 
@@ -47,11 +47,11 @@ function roomFindings(nodes: Outlook["nodes"]): Finding[] {
       const fills: Finding = {
         id: "DiskFills",
         about: name,
-        gravity: days < urgentDays ? "high" : "medium",
+        severity: days < urgentDays ? "high" : "medium",
         finding: words.home.fills(name, disk.path, pace, words.days(days)),
         risk: words.home.fillsRisk,
         command: `du -xh --max-depth=2 ${disk.path} | sort -h | tail   # on ${name}`,
-        mends: false,
+        autoFixable: false,
       };
       return [...full, fills];
     }),

@@ -1,4 +1,4 @@
-/** How an app's pods were described before, and what is different. Pure. */
+/** An app's earlier pod templates, and the differences between them. Pure. */
 import type { ControllerRevision } from "../../../kinds/apps/controller_revision.ts";
 import type { ReplicaSet } from "../../../kinds/apps/replica_set.ts";
 import type { Observed } from "../../../kinds/kind.ts";

@@ -1,4 +1,4 @@
-/** A list as the server prints it, for kubectl too; filtered and sorted. Pure. */
+/** Filters and sorts a server-side Table, the format that kubectl also prints. Pure. */
 import { ageOf } from "../../../kinds/human_duration.ts";
 
 export interface Column {

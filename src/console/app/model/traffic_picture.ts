@@ -1,4 +1,4 @@
-/** Applications as boxes in rows, callers above those they call, with lines between them. Pure. */
+/** Lays out the traffic graph: apps are boxes in rows, with clients above the apps that they call. Pure. */
 import type { TrafficCall, TrafficEnd } from "../../../kinds/metrics/traffic_report.ts";
 
 export interface Call {

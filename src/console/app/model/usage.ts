@@ -1,4 +1,4 @@
-/** What pods and nodes use, as metrics.k8s.io tells it. */
+/** Resource usage of pods and nodes, from metrics.k8s.io. */
 import { integerValue, milliValue, parseQuantity } from "../../../kinds/quantity.ts";
 
 export interface UsageOfPod {

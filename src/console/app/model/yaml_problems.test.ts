@@ -22,14 +22,14 @@ const found = (text: string) =>
   problemsOf(text, schemas).map(({ from, to, message }) => `${text.slice(from, to)} | ${message}`);
 
 test.each([
-  ["replcias: 1", 'replcias | There is no field "replcias" here. Did you mean "replicas"?'],
-  ["constructor: 1", 'constructor | There is no field "constructor" here.'],
+  ["replcias: 1", 'replcias | Unknown field "replcias". Did you mean "replicas"?'],
+  ["constructor: 1", 'constructor | Unknown field "constructor".'],
   ["replicas: two", "two | This must be of type integer, not string."],
-  ["replicas: 0644", "0644 | Write 0o644 if this is octal, else leave out the zero."],
+  ["replicas: 0644", "0644 | Write 0o644 if this is octal; otherwise remove the leading zero."],
   ["labels:\n  a.io/b: 1", "1 | This must be of type string, not integer. Put it in quotes."],
   ["ports:\n  number: 1", "ports | This must be of type array, not object."],
-  ["ports:\n- protocol: tcp", "tcp | It is one of: TCP, UDP."],
-  ["", " | A manifest is a map, with apiVersion, kind and metadata."],
+  ["ports:\n- protocol: tcp", "tcp | Allowed values: TCP, UDP."],
+  ["", " | A manifest must be a map with apiVersion, kind and metadata."],
 ])("what is wrong with %j is told where it stands", (text, problem) => {
   expect(found(text)).toEqual([problem]);
 });

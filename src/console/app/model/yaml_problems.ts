@@ -1,4 +1,4 @@
-/** What is wrong with a manifest while it is typed, and where; and which field the cursor is in. Pure. */
+/** Validates a manifest as it is typed, and finds the field at the cursor. Pure. */
 import { isMap, isNode, isScalar, isSeq, parseDocument } from "yaml";
 import { words } from "../words.ts";
 import { type FieldSchemas, type Schema, typesOf } from "./field_schemas.ts";

@@ -164,7 +164,7 @@ function running({ status }: Observed<Pod>): string[] {
 
 const groups: Readonly<Record<string, string>> = { pod: "v1", job: "batch/v1", cronjob: "batch/v1" };
 
-/** What people do to an app, each with the command that does the same. */
+/** The actions on an app, each with its equivalent command. */
 function Actions({ app }: { readonly app: App }) {
   const [typed, setTyped] = useState<number>();
   const [failure, setFailure] = useState<ApiFailure>();

@@ -18,7 +18,7 @@ interface BelongingsProps {
 const { belongings: texts } = words;
 const mostFields = 6;
 
-/** An app's volumes and configuration, and who changed what of it all. Of ConfigMaps and Secrets it asks for metadata alone. */
+/** An app's volumes, configuration and recent changes. Requests only the metadata of ConfigMaps and Secrets. */
 export function Belongings({ app, claims, nowMs }: BelongingsProps) {
   const all = belongingsOf(app);
   const listed = (plural: string) =>

@@ -8,7 +8,7 @@ import { words } from "../words.ts";
 interface BulkProps {
   readonly kind: ServedKind;
   readonly targets: readonly Target[];
-  /** With those for which it failed. */
+  /** Applies one action to all selected rows, after showing the equivalent commands. */
   readonly done: (failed: readonly Target[]) => void;
 }
 
@@ -72,7 +72,7 @@ export function Bulk({ kind, targets, done }: BulkProps) {
             />
           )}
           <button type="submit" class={verb === "delete" ? "danger" : ""} disabled={isBusy || action === undefined}>
-            {texts.carryOut(texts.verbs[verb], targets.length)}
+            {texts.submit(texts.verbs[verb], targets.length)}
           </button>
           {action && commandsOf(action, kind, targets).map((line) => <Command key={line} line={line} />)}
         </div>

@@ -17,7 +17,7 @@ export interface EditorProps {
   readonly resource: Resource;
   readonly kind: string;
   readonly initial: string;
-  /** `isSound`: nothing is wrong that the page can see by itself. */
+  /** `isSound` is true if the page's own validation found no problems. */
   readonly changed: (text: string, isSound: boolean) => void;
   /** Asks the server without changing anything. Rejects with its refusal. */
   readonly tryOut: (text: string) => Promise<unknown>;

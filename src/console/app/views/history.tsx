@@ -8,7 +8,7 @@ import { subjectOf } from "../model/observation.ts";
 import { Age, useFirst } from "../parts.tsx";
 import { words } from "../words.ts";
 
-/** The app's, the latest first. `events`: of now, as they come; `past`: of the last days. */
+/** The app's events, newest first. `events` are the live ones; `past` are from the event history. */
 export function eventsOf(
   app: App,
   events: readonly Observed<Event>[],

@@ -1,10 +1,10 @@
 import { type BackupView, backupProblem } from "../../../backup/backup_problem.ts";
 import { type ClusterFacts, clusterFindings } from "../../../diagnosis/cluster_findings.ts";
-import { type Finding, gravities } from "../../../diagnosis/finding.ts";
+import { type Finding, severities } from "../../../diagnosis/finding.ts";
 import type { Node } from "../../../kinds/core/node.ts";
 import type { PersistentVolumeClaim } from "../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { type Outlook, outlookPath } from "../../../kinds/metrics/outlook.ts";
+import { legacyForecastPath, type Outlook } from "../../../kinds/metrics/outlook.ts";
 import type { Cluster } from "../cluster.ts";
 import { type Polled, useLive, usePolled } from "../hooks.ts";
 import type { Members } from "../model/members.ts";
@@ -24,12 +24,12 @@ interface HomeProps {
   readonly nowMs: number;
 }
 
-/** The one question that a person has in the evening, and what stands against a yes. */
+/** The overview: whether the cluster is healthy, and any findings. */
 export function Home({ cluster, members, nowMs }: HomeProps) {
   const nodes = useLive<Observed<Node>>(pathOf("v1", "nodes", undefined));
   const claims = useLive<Observed<PersistentVolumeClaim>>(pathOf("v1", "persistentvolumeclaims", undefined));
   const backup = usePolled<ConfigMapView>(anyState(pathOf("v1", "configmaps", "kube-system", "wherry-backup")), 60_000);
-  const { value: outlook, failure: noOutlook } = usePolled<Outlook>(outlookPath, 30_000);
+  const { value: outlook, failure: noOutlook } = usePolled<Outlook>(legacyForecastPath, 30_000);
   // Sound: whoever writes this ConfigMap writes these keys.
   const lastBackup = backup.value?.data as BackupView | undefined;
   const known = nodes.loaded && cluster.loaded && (members.value ?? members.failure) !== undefined;
@@ -53,9 +53,9 @@ export function Home({ cluster, members, nowMs }: HomeProps) {
     certificates: outlook?.certificates ?? [],
   };
   const findings = [...clusterFindings(facts), ...(outlook ? outlookFindings(outlook) : [])].sort(
-    (a, b) => gravities.indexOf(a.gravity) - gravities.indexOf(b.gravity),
+    (a, b) => severities.indexOf(a.severity) - severities.indexOf(b.severity),
   );
-  const worst = findings[0]?.gravity;
+  const worst = findings[0]?.severity;
   const apps = cluster.apps.filter(({ health }) => health !== "idle");
   // Without a majority nobody writes that into their Nodes.
   const away = new Set(members.value?.members.flatMap(({ name, connected }) => (connected ? [] : [name])));
@@ -105,9 +105,9 @@ function Waiting({ failure }: { readonly failure: Parameters<typeof Failure>[0][
   return failure === undefined ? <p class="verdict">{words.home.wait}</p> : <Failure failure={failure} />;
 }
 
-function FindingItem({ finding: { gravity, finding, risk, command } }: { readonly finding: Finding }) {
+function FindingItem({ finding: { severity, finding, risk, command } }: { readonly finding: Finding }) {
   return (
-    <li class={`finding ${gravity}`}>
+    <li class={`finding ${severity}`}>
       <strong>{finding}</strong>
       <p>
         {words.home.risk}

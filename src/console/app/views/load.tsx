@@ -1,5 +1,5 @@
 import { useMemo } from "preact/hooks";
-import { type Course, coursePath, courseQuery } from "../../../kinds/metrics/outlook.ts";
+import { type Course, courseQuery, legacyTimeSeriesPath } from "../../../kinds/metrics/outlook.ts";
 import { usePolled } from "../hooks.ts";
 import type { App } from "../model/apps.ts";
 import { loadOf, spanOf } from "../model/load.ts";
@@ -11,7 +11,7 @@ import { Plot } from "./plot.tsx";
 
 interface LoadProps {
   readonly app: App;
-  /** What happened to the app meanwhile, the latest first. */
+  /** An app's CPU, memory, requests and restarts over a day, with its rollouts and events marked. */
   readonly marks: readonly Mark[];
   readonly nowMs: number;
 }
@@ -22,7 +22,10 @@ const countText = (count: number) => count.toLocaleString("en", { maximumFractio
 /** Processor, memory, requests and restarts of an app over a day, with what happened meanwhile. */
 export function LoadCard({ app, marks, nowMs }: LoadProps) {
   const span = spanOf(nowMs - Date.parse(app.createdAt));
-  const { value } = usePolled<Course>(`${coursePath}?${courseQuery({ ...span, namespace: app.namespace })}`, 30_000);
+  const { value } = usePolled<Course>(
+    `${legacyTimeSeriesPath}?${courseQuery({ ...span, namespace: app.namespace })}`,
+    30_000,
+  );
   const load = useMemo(() => loadOf(app, value?.nodes ?? [], span.steps, Date.now()), [value]);
   if (load.times.length === 0) return null;
   const within = marks.filter(({ atMs }) => atMs >= (load.times[0] ?? 0) * 1000);

@@ -11,7 +11,7 @@ import { Card, Command, Search } from "../parts.tsx";
 import { words } from "../words.ts";
 
 const [kept, shown] = [20_000, 200];
-/** Each is a stream of the one connection, which lists need too. */
+/** Each followed log is a stream on the one connection, which watches also use. */
 const mostFollowed = 50;
 /** Nobody reads faster. */
 const drawEveryMs = 200;

@@ -14,7 +14,7 @@ const Editor = lazily(async () => (await import("./editor.tsx")).Editor);
 interface ObjectProps {
   readonly group: string;
   readonly plural: string;
-  /** "": it is in none. */
+  /** Shows and edits one object as YAML. As with `kubectl edit`, only the changes are sent. */
   readonly namespace: string;
   readonly name: string;
 }

@@ -1,4 +1,5 @@
-import type { Outlook } from "../../../kinds/metrics/outlook.ts";
+import { certificateLabel } from "../../../diagnosis/certificate_findings.ts";
+import { forecastPath, type Outlook } from "../../../kinds/metrics/outlook.ts";
 import { daysUntil, daysUntilFull } from "../model/outlook.ts";
 import { bytesText } from "../model/usage.ts";
 import { Card, Command, Fact, Head, useFirst } from "../parts.tsx";
@@ -18,7 +19,7 @@ const fullText = (days: number | undefined) =>
       ? texts.notGrowing
       : texts.within(words.days(days));
 
-/** The nearest of each. */
+/** The earliest certificate expiry, the first disk to fill up, and the bytes written. */
 export function OutlookFacts({ outlook: { nodes, certificates }, nowMs }: OutlookProps) {
   const days = nodes.flatMap(({ disks }) => disks.flatMap((disk) => daysUntilFull(disk) ?? []));
   const ends = Math.min(...certificates.map(({ notAfterMs }) => notAfterMs));
@@ -70,7 +71,7 @@ export function OutlookTables({ outlook: { nodes, silent, certificates }, nowMs 
           <tbody>
             {first.map(({ name, notAfterMs }) => (
               <tr key={name}>
-                <td>{name}</td>
+                <td>{certificateLabel(name)}</td>
                 <td data-name={texts.endsIn}>{words.days(daysUntil(notAfterMs, nowMs))}</td>
                 <td data-name={texts.endsOn}>{new Date(notAfterMs).toISOString().slice(0, 10)}</td>
               </tr>
@@ -79,7 +80,7 @@ export function OutlookTables({ outlook: { nodes, silent, certificates }, nowMs 
         </table>
         {more}
       </Card>
-      <Command line="kubectl get --raw /wherry/v1/outlook" />
+      <Command line={`kubectl get --raw ${forecastPath}`} />
     </>
   );
 }

@@ -10,7 +10,7 @@ import { words } from "../words.ts";
 
 interface RevisionsProps {
   readonly app: App;
-  /** The newest first. */
+  /** Compares any two revisions of a workload, and rolls back to one. */
   readonly revisions: readonly Revision[];
   readonly nowMs: number;
 }

@@ -2,7 +2,7 @@ import { useState } from "preact/hooks";
 import { isDone, isReady } from "../../../diagnosis/pod_view.ts";
 import type { Node } from "../../../kinds/core/node.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { type Outlook, outlookPath } from "../../../kinds/metrics/outlook.ts";
+import { legacyForecastPath, type Outlook } from "../../../kinds/metrics/outlook.ts";
 import { integerValue, milliValue, parseQuantity } from "../../../kinds/quantity.ts";
 import type { Cluster } from "../cluster.ts";
 import { type Polled, useLive, usePolled } from "../hooks.ts";
@@ -20,11 +20,11 @@ interface ServersProps {
   readonly members: Polled<Members>;
 }
 
-/** The machines: what each does in the store, what runs there, and how much room is left. */
+/** The servers: each one's Raft role, its pods and its free capacity. */
 export function Servers({ cluster, members }: ServersProps) {
   const nodes = useLive<Observed<Node>>(pathOf("v1", "nodes", undefined));
   const metrics = usePolled<{ readonly items: readonly UsageOfNode[] }>("/apis/metrics.k8s.io/v1beta1/nodes", 10_000);
-  const { value: outlook } = usePolled<Outlook>(outlookPath, 10_000);
+  const { value: outlook } = usePolled<Outlook>(legacyForecastPath, 10_000);
   const others = members.value?.members.filter(
     ({ name }) => !nodes.items.some(({ metadata }) => metadata.name === name),
   );

@@ -4,7 +4,7 @@ import { ApiFailure, call, steadily } from "../api.ts";
 import { Failure } from "../parts.tsx";
 import { words } from "../words.ts";
 
-/** Where people may sign in besides, as the server wrote it into the page. */
+/** The OIDC issuer that users can sign in with, which the server writes into the page. */
 const issuer = decodeURIComponent(document.querySelector<HTMLMetaElement>("meta[name=issuer]")?.content ?? "");
 
 const reasons: Readonly<Record<OidcFailure, string>> = words.signIn.failures;

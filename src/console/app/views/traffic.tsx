@@ -17,7 +17,7 @@ interface TrafficProps {
 
 export const keyOfApp = ({ kind, namespace, name }: App) => keyOf({ kind, namespace, name });
 
-/** Which application calls which: a picture, and the same in words. */
+/** Traffic between apps, as a graph and as a table. */
 export function Traffic({ apps, chosen, choose }: TrafficProps) {
   const traffic = usePolled<ClusterTraffic>("/wherry/v1/traffic", 5000);
   const known = new Map(apps.map((app) => [keyOfApp(app), app]));
