@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { existsSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import * as fc from "fast-check";
 import Long from "long";
@@ -202,15 +202,14 @@ describe("messages", () => {
   });
 });
 
-// The published files come with the npm package etcd3 (`npm pack etcd3`); its spelling of enum values is its own.
-const protoDirectory =
-  process.env.ETCD_PROTO_DIRECTORY ?? join(import.meta.dirname, "../../../node_modules/etcd3/proto");
+// The files spell enum values differently from etcd, so only the numbers are compared. See testdata/proto/README.md.
+const protoDirectory = join(import.meta.dirname, "testdata", "proto");
 
-describe.skipIf(!existsSync(join(protoDirectory, "rpc.proto")))("etcd's .proto files", () => {
+describe("etcd's .proto files", () => {
   const root = new protobuf.Root();
   let http = "";
   for (const file of ["kv.proto", "auth.proto", "rpc.proto"]) {
-    const source = existsSync(join(protoDirectory, file)) ? readFileSync(join(protoDirectory, file), "utf8") : "";
+    const source = readFileSync(join(protoDirectory, file), "utf8");
     protobuf.parse(source, root, { keepCase: true });
     http += source;
   }
