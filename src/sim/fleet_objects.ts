@@ -123,7 +123,7 @@ function jobSpec(random: SeededRandom, labels: Readonly<Record<string, string>>,
     completions,
     parallelism: random.between(1, 2),
     completionMode: "Indexed",
-    backoffLimit: most - 1,
+    backoffLimit: 3,
     template: {
       metadata: { labels },
       spec: { restartPolicy: "Never", containers: [{ name: "app", image: "nginx:1", command }] },

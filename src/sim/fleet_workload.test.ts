@@ -16,7 +16,7 @@ test("three servers keep their promises to a hundred workloads of all kinds, wha
   expect(value.evictions).toBeGreaterThan(5);
 }, 600_000);
 
-// Two hundred seeds with a hundred are run by scripts/test.ts, beside all other tests.
+// scripts/test.ts runs more seeds with a hundred workloads.
 for (let seed = 1; seed <= 3; seed++)
   test(`three servers keep their promises to one workload of each kind, whatever fails, with seed ${seed}`, async () => {
     const { value } = await run(seed, { workloads: 6, minutes: 0.5 });
