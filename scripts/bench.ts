@@ -4,7 +4,18 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { benchIdle, benchPods, benchStart } from "./bench_node.ts";
 
-const known = ["start", "idle", "pods", "raft", "store", "api", "proxy", "ingress", "dns", "scheduler", "failover"];
+/** Benchmarks that run in a separate process. */
+const scripts: Readonly<Record<string, string>> = {
+  raft: join(import.meta.dirname, "bench_raft.ts"),
+  store: join(import.meta.dirname, "bench_store.ts"),
+  api: join(import.meta.dirname, "bench_api.ts"),
+  proxy: join(import.meta.dirname, "bench_proxy.ts"),
+  ingress: join(import.meta.dirname, "bench_ingress.ts"),
+  dns: join(import.meta.dirname, "bench_dns.ts"),
+  scheduler: join(import.meta.dirname, "bench_scheduler.ts"),
+  failover: join(import.meta.dirname, "bench_failover.ts"),
+};
+const known = ["start", "idle", "pods", ...Object.keys(scripts)];
 const usage = `Usage: bun run bench [NAME...] [--runs N] [--minutes M] [--pods N] [--against PEER] [--json]
 
 NAME is ${known.join(", ")} or watch; all but watch unless told.
@@ -24,7 +35,7 @@ const args = process.argv.slice(2);
 // Watchers are one of the loads of the API's bench.
 if (args[0] === "watch") args.splice(0, 1, "api", "--no-in-process", "--operations", "event to 1000 watchers");
 if (args[0] === "store" || args[0] === "api") {
-  const script = join(import.meta.dirname, `bench_${args[0]}.ts`);
+  const script = scripts[args[0]] ?? "";
   process.exit(spawnSync(process.execPath, [script, ...args.slice(1)], { stdio: "inherit" }).status ?? 1);
 }
 
@@ -67,7 +78,7 @@ for (const name of names.length > 0 ? names : known) {
   else if (name === "idle") await benchIdle(minutes, pods ?? 10, json);
   else if (name === "pods") await benchPods(runs, pods ?? 1, json);
   else {
-    const script = join(import.meta.dirname, `bench_${name}.ts`);
+    const script = scripts[name] ?? "";
     const more = [
       ...(name === "failover" ? [String(runs)] : []),
       ...(against === undefined ? [] : ["--against", against]),

@@ -6,7 +6,7 @@ import { root } from "./node_under_test.ts";
 /** Compiles a program of this folder (`drain_server`) and makes an image of it (`wherry-drain-server:latest`). */
 export async function programImage(name: string): Promise<void> {
   const executable = join(root, "dist", name);
-  const source = join(root, "scripts", "e2e", `${name}.ts`);
+  const source = join(import.meta.dirname, `${name}.ts`);
   await must(process.execPath, ["build", "--compile", "--outfile", executable, source], { timeoutMs: 120_000 });
   await buildProgramImage(`wherry-${name.replaceAll("_", "-")}:latest`, executable);
 }
