@@ -84,7 +84,7 @@ async function makeBucket(access: S3Access, name: string): Promise<void> {
 }
 
 test.skipIf(weed === null)(
-  "a bucket gives back backups of any size, keeps the newest, and says why it refuses",
+  "a bucket gives back backups of any size, keeps the newest, and says why it refuses (needs weed from SeaweedFS)",
   async () => {
     await withStore(async (access) => {
       await makeBucket(access, "harbour");

@@ -172,7 +172,7 @@ const composeFile = saved(
 );
 
 test.skipIf(compose === null)(
-  "generated files give the same environment as with Compose",
+  "generated files give the same environment as with Compose (needs Compose)",
   async () => {
     const files = fc.record({
       "compose.yaml": composeFile,
@@ -197,7 +197,7 @@ test.skipIf(compose === null)(
 );
 
 test.skipIf(compose === null).each(['A="open', "A='open\\'", "A B=1", "A!=1", "A=${", "A=${UNSET:?why}", "A=${1}"])(
-  "both reject the line %s",
+  "both reject the line %s (needs Compose)",
   async (line) => {
     const files = { "compose.yaml": "services: {app: {image: app}}", ".env": `${line}\n` };
     expect([await byCompose(files), await byWherry(files)]).toEqual(["rejected", "rejected"]);

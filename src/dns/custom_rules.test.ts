@@ -188,7 +188,7 @@ describe("Wherry", () => {
 const sorted = (text: string) => text.split("; ").sort();
 
 const coredns = process.env.COREDNS ?? "/opt/k8s/bin/coredns";
-describe.skipIf(!existsSync(coredns))("CoreDNS", () => {
+describe.skipIf(!existsSync(coredns))("CoreDNS (needs coredns at the path in COREDNS)", () => {
   let directory: string;
   let child: ChildProcess;
   let mock: Socket;

@@ -119,7 +119,7 @@ function ourOptions({ options }: Field): Record<string, unknown> {
   return { patchMergeKey, patchStrategy, listType, listMapKeys, mapType };
 }
 
-describe.skipIf(!there)("the published 1.35 definitions", () => {
+describe.skipIf(!there)("the published 1.35 definitions (needs Kubernetes' OpenAPI files in ../shared/data)", () => {
   const messages = reachable();
 
   test("are reached from the kinds of the first release", () => {
@@ -174,7 +174,7 @@ const routes: Route[] = there
       })
   : [];
 
-describe.skipIf(!there)("the published 1.35 paths", () => {
+describe.skipIf(!there)("the published 1.35 paths (needs Kubernetes' OpenAPI files in ../shared/data)", () => {
   const verbs: Readonly<Record<string, string>> = { post: "create", put: "update", patch: "patch", get: "get" };
 
   for (const kind of allKinds) {

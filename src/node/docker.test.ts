@@ -121,9 +121,7 @@ const uid = () => randomBytes(8).toString("hex");
 const runtimeOf = (clusterUid: string, host = dockerHost) =>
   createDockerRuntime({ dockerHost: host, clusterUid, clock: realClock, log });
 
-if (!answers) {
-  test.skip(`no Docker Engine answers at ${dockerHost}: the contract is not checked on a real one`, () => {});
-} else {
+describe.skipIf(!answers)("a real runtime (needs Docker)", () => {
   const clusters: string[] = [];
   beforeAll(() => {
     const script = join(import.meta.dirname, "..", "..", "scripts", "test_images.ts");
@@ -338,4 +336,4 @@ if (!answers) {
       await runtime.removePodSandbox(sandboxId);
     });
   });
-}
+});

@@ -9,7 +9,7 @@ const works =
   spawnSync("unshare", ["-n", "ip", "link", "add", "try0", "type", "vxlan", "id", "1", "dstport", "4789"]).status === 0;
 
 test.skipIf(!works)(
-  "pods of nodes on different networks reach each other through a tunnel, which is looked after",
+  "pods of nodes on different networks reach each other through a tunnel, which is looked after (needs root and VXLAN)",
   () => {
     const walk = join(import.meta.dirname, "testdata", "pod_routes_walk.ts");
     const ran = spawnSync("unshare", ["-n", "-m", process.execPath, walk], { encoding: "utf8" });

@@ -7,15 +7,11 @@ setDefaultTimeout(120_000);
 
 const works = spawnSync("unshare", ["-n", "true"]).status === 0;
 
-if (!works) {
-  test.skip("no network namespace can be made here: the kernel's policies are not checked", () => {});
-} else {
-  describe("the kernel's policies", () => {
-    test("hold between pods, through translated addresses, and for whom comes later", () => {
-      const walk = join(import.meta.dirname, "testdata", "policy_walk.ts");
-      const ran = spawnSync("unshare", ["-n", "-m", process.execPath, walk], { encoding: "utf8" });
-      expect(ran.stderr).toBe("");
-      expect(ran.stdout).toBe("done\n");
-    });
+describe.skipIf(!works)("the kernel's policies (needs root)", () => {
+  test("hold between pods, through translated addresses, and for whom comes later", () => {
+    const walk = join(import.meta.dirname, "testdata", "policy_walk.ts");
+    const ran = spawnSync("unshare", ["-n", "-m", process.execPath, walk], { encoding: "utf8" });
+    expect(ran.stderr).toBe("");
+    expect(ran.stdout).toBe("done\n");
   });
-}
+});

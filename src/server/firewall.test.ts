@@ -10,7 +10,7 @@ const walk = join(import.meta.dirname, "testdata", "firewall_walk.ts");
 for (const backend of ["nft", "nft-dnat", "iptables", "iptables-legacy"]) {
   const hasTool = spawnSync(backend.replace("-dnat", ""), ["--version"]).status === 0;
   test.skipIf(!hasNamespaces || !hasTool)(
-    `${backend}: a neighbour reaches only published ports, while pods and nodes reach the cluster`,
+    `${backend}: a neighbour reaches only published ports, while pods and nodes reach the cluster (needs root and this backend's tool)`,
     () => {
       const ran = spawnSync("unshare", ["-n", process.execPath, walk, backend], { encoding: "utf8" });
       expect(ran.stderr).toBe("");

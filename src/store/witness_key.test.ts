@@ -1,4 +1,4 @@
-import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { VirtualClock } from "../sim/clock.ts";
 import { SimulatedDisk } from "../sim/disk.ts";
 import { SeededRandom } from "../sim/random.ts";
@@ -36,25 +36,27 @@ witnessRegisterContract("A witness's record as a key of another store", async ()
   };
 });
 
-witnessRegisterContract("A witness's record as a key of an etcd", async () => {
-  const etcd = await supply.take();
-  const open = () => openEtcdStore({ ...realEffects, endpoints: [etcd.url], name: "test", compaction: "off" });
-  const stores = [await open()];
-  const registerOn = (store: (typeof stores)[number] | undefined) => {
-    if (store === undefined) throw new Error("no store is open");
-    return new WitnessKey(store, "/witness/9");
-  };
-  return {
-    register: registerOn(stores[0]),
-    reopen: async () => {
-      stores.push(await open());
-      return registerOn(stores.at(-1));
-    },
-    dispose: async () => {
-      for (const store of stores) await store.close();
-      await etcd.dispose();
-    },
-  };
+describe.skipIf(Bun.which("etcd") === null)("on a real server (needs etcd)", () => {
+  witnessRegisterContract("A witness's record as a key of an etcd", async () => {
+    const etcd = await supply.take();
+    const open = () => openEtcdStore({ ...realEffects, endpoints: [etcd.url], name: "test", compaction: "off" });
+    const stores = [await open()];
+    const registerOn = (store: (typeof stores)[number] | undefined) => {
+      if (store === undefined) throw new Error("no store is open");
+      return new WitnessKey(store, "/witness/9");
+    };
+    return {
+      register: registerOn(stores[0]),
+      reopen: async () => {
+        stores.push(await open());
+        return registerOn(stores.at(-1));
+      },
+      dispose: async () => {
+        for (const store of stores) await store.close();
+        await etcd.dispose();
+      },
+    };
+  });
 });
 
 test("two members with data whose witness is a key of a third store survive the loss of either", async () => {

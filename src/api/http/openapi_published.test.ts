@@ -73,20 +73,23 @@ function withoutIdentity(schema: unknown): unknown {
   return { ...rest, ...(Array.isArray(required) ? { required: [...required].sort() } : {}) };
 }
 
-describe.skipIf(!there)("the published definitions and ours are the same:", () => {
-  for (const [apiVersion, { group, version }] of groupVersions)
-    test(apiVersion, () => {
-      const schemas = recordAt(recordAt(documentOf(group, version), "components"), "schemas");
-      for (const [name, schema] of Object.entries(schemas)) {
-        const published = definitions[name];
-        if (published === undefined) throw new Error(`Kubernetes publishes no ${name}`);
-        expect({ name, ...Object(withoutIdentity(inVersion2(schema))) }).toEqual({
-          name,
-          ...Object(withoutIdentity(inVersion2(published))),
-        });
-      }
-    });
-});
+describe.skipIf(!there)(
+  "the published definitions and ours are the same (needs Kubernetes' OpenAPI files in ../shared/data):",
+  () => {
+    for (const [apiVersion, { group, version }] of groupVersions)
+      test(apiVersion, () => {
+        const schemas = recordAt(recordAt(documentOf(group, version), "components"), "schemas");
+        for (const [name, schema] of Object.entries(schemas)) {
+          const published = definitions[name];
+          if (published === undefined) throw new Error(`Kubernetes publishes no ${name}`);
+          expect({ name, ...Object(withoutIdentity(inVersion2(schema))) }).toEqual({
+            name,
+            ...Object(withoutIdentity(inVersion2(published))),
+          });
+        }
+      });
+  },
+);
 
 const methods: Readonly<Record<string, string>> = { post: "post", put: "put", patch: "patch" };
 const methodOf = (verb: string) => methods[verb] ?? (verb.startsWith("delete") ? "delete" : "get");
@@ -103,29 +106,35 @@ function servedAt({ path }: Route): { group: string; version: string } {
   return root === "api" ? { group: "", version: first } : { group: first, version: second };
 }
 
-describe.skipIf(!there)("the published paths of every kind are ours, with method, action and kind:", () => {
-  for (const [apiVersion, { group, version }] of groupVersions)
-    test(apiVersion, () => {
-      const paths = recordAt(documentOf(group, version), "paths");
-      const missing = routes.filter((route) => {
-        const at = servedAt(route);
-        if (at.group !== group || at.version !== version) return false;
-        if (!kinds.byResource(group, version, pluralOf({ ...route, ...at }))) return false;
-        const operation = recordAt(recordAt(paths, route.path), methodOf(route.verb));
-        const identity = recordAt(operation, "x-kubernetes-group-version-kind");
-        return operation["x-kubernetes-action"] !== route.verb || identity.kind !== route.kind;
+describe.skipIf(!there)(
+  "the published paths of every kind are ours, with method, action and kind (needs Kubernetes' OpenAPI files in ../shared/data):",
+  () => {
+    for (const [apiVersion, { group, version }] of groupVersions)
+      test(apiVersion, () => {
+        const paths = recordAt(documentOf(group, version), "paths");
+        const missing = routes.filter((route) => {
+          const at = servedAt(route);
+          if (at.group !== group || at.version !== version) return false;
+          if (!kinds.byResource(group, version, pluralOf({ ...route, ...at }))) return false;
+          const operation = recordAt(recordAt(paths, route.path), methodOf(route.verb));
+          const identity = recordAt(operation, "x-kubernetes-group-version-kind");
+          return operation["x-kubernetes-action"] !== route.verb || identity.kind !== route.kind;
+        });
+        expect(missing.map(({ path, verb, kind }) => `${verb} ${path} (${kind})`)).toEqual([]);
       });
-      expect(missing.map(({ path, verb, kind }) => `${verb} ${path} (${kind})`)).toEqual([]);
-    });
-});
+  },
+);
 
-test.skipIf(!there)("every stable resource of Kubernetes 1.35 is served", () => {
-  const missing = routes.flatMap((route) => {
-    const { group, version } = servedAt(route);
-    const plural = pluralOf({ ...route, group, version });
-    const isThere = /alpha|beta/.test(version) || kinds.byResource(group, version, plural);
-    return isThere ? [] : [`${plural}.${version}.${group}`];
-  });
-  expect(routes.length).toBeGreaterThan(700);
-  expect([...new Set(missing)]).toEqual([]);
-});
+test.skipIf(!there)(
+  "every stable resource of Kubernetes 1.35 is served (needs Kubernetes' OpenAPI files in ../shared/data)",
+  () => {
+    const missing = routes.flatMap((route) => {
+      const { group, version } = servedAt(route);
+      const plural = pluralOf({ ...route, group, version });
+      const isThere = /alpha|beta/.test(version) || kinds.byResource(group, version, plural);
+      return isThere ? [] : [`${plural}.${version}.${group}`];
+    });
+    expect(routes.length).toBeGreaterThan(700);
+    expect([...new Set(missing)]).toEqual([]);
+  },
+);

@@ -117,7 +117,7 @@ describe("our server", () => {
     expect(await status).toBe(405);
   });
 
-  test("serves etcdctl, over mutual TLS", async () => {
+  test.skipIf(Bun.which("etcdctl") === null)("serves etcdctl, over mutual TLS (needs etcdctl)", async () => {
     const asked: string[] = [];
     const methods: GrpcMethods = new Map<string, UnaryMethod>([
       [
@@ -163,7 +163,7 @@ describe("our server", () => {
     expect(unknown.output).toContain("unknown service etcdserverpb.Cluster");
   });
 
-  test("serves nghttp2's load generator", async () => {
+  test.skipIf(Bun.which("h2load") === null)("serves nghttp2's load generator (needs h2load)", async () => {
     const { url } = await serve();
     writeFileSync(join(folder, "message"), prefixed(new Uint8Array(512)));
     const args = [
@@ -279,7 +279,7 @@ describe("our channel", () => {
     return url;
   }
 
-  test.each([false, true])("calls etcd (TLS: %p)", async (isSecure) => {
+  test.skipIf(Bun.which("etcd") === null).each([false, true])("calls etcd (TLS: %p) (needs etcd)", async (isSecure) => {
     expect(spawnSync("etcd", ["--version"]).status).toBe(0);
     const url = await startEtcd(isSecure);
     const channel = channelTo(url, { ...(isSecure ? { tls: (await testPki()).client } : {}), keepAliveMs: 1000 });

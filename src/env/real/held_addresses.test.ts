@@ -9,12 +9,15 @@ setDefaultTimeout(60_000);
 
 const works = spawnSync("unshare", ["-n", "true"]).status === 0;
 
-test.skipIf(!works)("an address is answered for, handed over and given up, and neighbours follow at once", () => {
-  const walk = join(import.meta.dirname, "testdata", "held_addresses_walk.ts");
-  const ran = spawnSync("unshare", ["-n", process.execPath, walk], { encoding: "utf8" });
-  expect(ran.stderr).toBe("");
-  expect(ran.stdout).toBe("done\n");
-});
+test.skipIf(!works)(
+  "an address is answered for, handed over and given up, and neighbours follow at once (needs root)",
+  () => {
+    const walk = join(import.meta.dirname, "testdata", "held_addresses_walk.ts");
+    const ran = spawnSync("unshare", ["-n", process.execPath, walk], { encoding: "utf8" });
+    expect(ran.stderr).toBe("");
+    expect(ran.stdout).toBe("done\n");
+  },
+);
 
 test("an address belongs to the interface on whose network it is", () => {
   const entry = (address: string, netmask: string, mac: string) =>

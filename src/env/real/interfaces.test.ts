@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 
-test("interfaces are listed once while no address changes, and a new address is seen at once", () => {
+test("interfaces are listed once while no address changes, and a new address is seen at once (needs root)", () => {
   const walk = `
     const { recentInterfaces } = await import(${JSON.stringify(join(import.meta.dirname, "interfaces.ts"))});
     await Bun.$\`ip link set lo up\`;

@@ -107,7 +107,7 @@ describe("the real link", () => {
   });
 
   test.skipIf(!canForge)(
-    "who shows another's certificate without its key is refused, as a client and as a server",
+    "who shows another's certificate without its key is refused, as a client and as a server (needs node)",
     async () => {
       const a = await open(low, [high.publicKeySha256]);
       const forger = await startForger(high, a.network.port);

@@ -23,7 +23,7 @@ const mountsAt = (path: string) =>
     .split("\n")
     .filter((line) => line.split(" ")[4] === path);
 
-test("mounts in a shared folder are handed on, once it was asked for and not twice", async () => {
+test("mounts in a shared folder are handed on, once it was asked for and not twice (needs root)", async () => {
   const top = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
   const folder = join(top, "kubelet");
   mkdirSync(join(folder, "pods"), { recursive: true });
@@ -45,7 +45,7 @@ test("mounts in a shared folder are handed on, once it was asked for and not twi
   }
 });
 
-test("a folder that would hide what is mounted in it is not shared", async () => {
+test("a folder that would hide what is mounted in it is not shared (needs root)", async () => {
   const top = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
   const inner = join(top, "kubelet", "volume");
   mkdirSync(inner, { recursive: true });
@@ -62,7 +62,7 @@ test("a folder that would hide what is mounted in it is not shared", async () =>
   }
 });
 
-test("a folder moves with what is mounted in it", async () => {
+test("a folder moves with what is mounted in it (needs root)", async () => {
   const top = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
   const [from, to] = [join(top, "pods"), join(top, "kubelet")];
   mkdirSync(join(from, "memory"), { recursive: true });
@@ -78,7 +78,7 @@ test("a folder moves with what is mounted in it", async () => {
   }
 });
 
-test("what was mounted is unmounted and its empty place removed, but nothing that holds something", async () => {
+test("what was mounted is unmounted and its empty place removed, but nothing that holds something (needs root)", async () => {
   const top = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
   const [storage, folder, device, full] = ["storage", "folder", "device", "full"].map((name) => join(top, name));
   try {
@@ -115,7 +115,7 @@ async function withVolume(body: (paths: { volume: string; pod: string; target: s
   }
 }
 
-test("removing a pod directory behind a symbolic link keeps the data of its volumes and subPaths", () =>
+test("removing a pod directory behind a symbolic link keeps the data of its volumes and subPaths (needs root)", () =>
   withVolume(async ({ volume, pod, target }) => {
     for (const _restart of [1, 2]) {
       await realPodFiles.bindMount(volume, target, []);
@@ -127,7 +127,7 @@ test("removing a pod directory behind a symbolic link keeps the data of its volu
     expect(existsSync(pod)).toBe(false);
   }));
 
-test("a pod directory is not removed while a volume in it cannot be unmounted", () =>
+test("a pod directory is not removed while a volume in it cannot be unmounted (needs root)", () =>
   withVolume(async ({ volume, pod, target }) => {
     await realPodFiles.bindMount(volume, target, []);
     const reader = openSync(join(target, "sub", "file"), "r");
@@ -137,7 +137,7 @@ test("a pod directory is not removed while a volume in it cannot be unmounted", 
     expect(await findMountPoint(pod)).toBe(target);
   }));
 
-test("unmounting a volume leaves a disk mounted inside it, even if a crash left the bind mount shared", () =>
+test("unmounting a volume leaves a disk mounted inside it, even if a crash left the bind mount shared (needs root)", () =>
   withVolume(async ({ volume, target }) => {
     for (const path of [target, join(volume, "disk")]) mkdirSync(path, { recursive: true });
     expect(spawnSync("mount", ["--bind", volume, target]).status).toBe(0);
@@ -146,7 +146,7 @@ test("unmounting a volume leaves a disk mounted inside it, even if a crash left 
     expect(mountsAt(join(volume, "disk"))).toHaveLength(1);
   }));
 
-test("a bind mount has its options, follows a replaced source, and leaves no empty directory if it fails", () =>
+test("a bind mount has its options, follows a replaced source, and leaves no empty directory if it fails (needs root)", () =>
   withVolume(async ({ volume, target }) => {
     await realPodFiles.bindMount(join(volume, "sub"), target, []);
     await realPodFiles.bindMount(volume, target, ["noexec"]);

@@ -14,15 +14,18 @@ test("a tool that opens its standard input by name, as old versions of nft do, r
   expect(await must("cat", [])).toBe("");
 });
 
-test.skipIf(!existsSync("/sbin/ldconfig"))("a tool is found in sbin, which the PATH lacks after su", async () => {
-  const before = process.env.PATH;
-  process.env.PATH = "/nowhere";
-  try {
-    expect(await must("ldconfig", ["--version"])).toContain("ldconfig");
-  } finally {
-    process.env.PATH = before;
-  }
-});
+test.skipIf(!existsSync("/sbin/ldconfig"))(
+  "a tool is found in sbin, which the PATH lacks after su (needs /sbin/ldconfig)",
+  async () => {
+    const before = process.env.PATH;
+    process.env.PATH = "/nowhere";
+    try {
+      expect(await must("ldconfig", ["--version"])).toContain("ldconfig");
+    } finally {
+      process.env.PATH = before;
+    }
+  },
+);
 
 test("a failure tells a short input, and leaves out a long one", async () => {
   await expect(must("false", [], "add rule")).rejects.toThrow("with input:\nadd rule\n failed with exit code 1");

@@ -114,7 +114,7 @@ describe("the kernel's table", () => {
   });
 
   test.skipIf(spawnSync("unshare", ["-n", "nft", "list", "ruleset"]).status !== 0)(
-    "is taken by this machine's kernel, and nft makes no swap of bytes of it, of which newer kernels refuse some",
+    "is taken by this machine's kernel, and nft makes no swap of bytes of it, of which newer kernels refuse some (needs root and nft)",
     () => {
       const command = ["-n", "sh", "-c", "cat | nft --debug=netlink -f -"];
       const { status, stdout, stderr } = spawnSync("unshare", command, { input: trialTable(), encoding: "utf8" });

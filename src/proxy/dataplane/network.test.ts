@@ -21,7 +21,6 @@ const missing =
       );
 const iptables = spawnSync("iptables", ["--version"]).status === 0;
 const conntrack = spawnSync("conntrack", ["--version"]).status === 0;
-if (missing !== undefined) console.log(`skipped: the proxy in network namespaces needs ${missing}`);
 
 const tag = process.pid.toString(36);
 const [host, pod, outside] = [`wpxh${tag}`, `wpxp${tag}`, `wpxo${tag}`];
@@ -41,12 +40,12 @@ function nft(namespace: string, ...args: string[]): string {
   return execFileSync("ip", ["netns", "exec", namespace, "nft", ...args], { encoding: "utf8" });
 }
 
-const carriers = missing === undefined ? (["kernel", "user space"] as const) : [];
+const describeBoth = describe.skipIf(missing !== undefined).each(["kernel", "user space"] as const);
 
 /** One suite for both data planes: Services are carried by the kernel, or by the proxy's own sockets. */
-describe.each(carriers)("the proxy in network namespaces, Services carried by the %s", (carrier) => {
+describeBoth("the proxy in network namespaces, forwarding in the %s (needs root, ip and nft)", (carrier) => {
   const byKernel = carrier === "kernel";
-  let directory = mkdtempSync(join(tmpdir(), "wherry-proxy-"));
+  let directory = "";
   const children: ChildProcess[] = [];
   /** Proxies that outlive whoever started them. */
   const pids: number[] = [];
@@ -107,6 +106,7 @@ describe.each(carriers)("the proxy in network namespaces, Services carried by th
   ];
 
   beforeAll(async () => {
+    directory = mkdtempSync(join(tmpdir(), "wherry-proxy-"));
     for (const namespace of [host, pod, outside]) {
       ip("netns", "add", namespace);
       ip("-n", namespace, "link", "set", "lo", "up");
@@ -445,7 +445,7 @@ describe.each(carriers)("the proxy in network namespaces, Services carried by th
   }, 120_000);
 
   test.skipIf(byKernel)(
-    "one that gives way serves on while its successor is slow to start",
+    "one that gives way serves on while its successor is slow to start (needs the userspace proxy)",
     async () => {
       const old = link.pid;
       pids.push(old);
@@ -496,7 +496,7 @@ describe.each(carriers)("the proxy in network namespaces, Services carried by th
   }, 120_000);
 
   test.skipIf(!conntrack)(
-    "a UDP client that sends to a node port before it is there is heard when it is, also again after it was gone",
+    "a UDP client that sends to a node port before it is there is heard when it is, also again after it was gone (needs conntrack)",
     async () => {
       await apply(vip(10, 53, "UDP", [echo]));
       const [near, far] = await Promise.all([
@@ -532,7 +532,7 @@ describe.each(carriers)("the proxy in network namespaces, Services carried by th
   }
 
   test.skipIf(!iptables)(
-    "a firewall that closes INPUT lets Services through, and nothing more",
+    "a firewall that closes INPUT lets Services through, and nothing more (needs iptables)",
     async () => {
       const input = (...args: string[]) => ip("netns", "exec", host, "iptables", ...args);
       input("-A", "INPUT", "-i", "lo", "-j", "ACCEPT");
@@ -549,7 +549,7 @@ describe.each(carriers)("the proxy in network namespaces, Services carried by th
   );
 
   test.skipIf(spawnSync("iptables-legacy", ["--version"]).status !== 0)(
-    "so does one that closes it by iptables' older tables",
+    "so does one that closes it by iptables' older tables (needs iptables-legacy)",
     async () => {
       // The older tables have one lock for the whole machine, which the proxy takes as soon as the first rule is there.
       const input = (...args: string[]) => ip("netns", "exec", host, "iptables-legacy", "--wait", ...args);
@@ -565,7 +565,7 @@ describe.each(carriers)("the proxy in network namespaces, Services carried by th
   );
 
   test.skipIf(!conntrack)(
-    "a UDP client that goes on is led to the endpoints of now, and is refused when there is none",
+    "a UDP client that goes on is led to the endpoints of now, and is refused when there is none (needs conntrack)",
     async () => {
       await start(pod, "listen", "udp", "10.42.0.5", "5354", "other");
       const client = await start(pod, "keep-udp", "10.43.0.10", "53");
@@ -582,7 +582,7 @@ describe.each(carriers)("the proxy in network namespaces, Services carried by th
   );
 
   test.skipIf(!byKernel || !conntrack)(
-    "a call to an endpoint that never answers goes on to another one when the first has left",
+    "a call to an endpoint that never answers goes on to another one when the first has left (needs in-kernel forwarding and conntrack)",
     async () => {
       // What is sent to it is lost without a word.
       const lost = { address: "10.42.0.66", port: 8080 };
@@ -616,7 +616,7 @@ describe.each(carriers)("the proxy in network namespaces, Services carried by th
   }, 120_000);
 
   test.skipIf(!existsSync(deno))(
-    "a proxy on Deno does the same",
+    "a proxy on Deno does the same (needs Deno)",
     async () => {
       const elsewhere = mkdtempSync(join(tmpdir(), "wherry-proxy-"));
       const args = ["netns", "exec", host, deno, "run", "-A", "--no-check", proxyMain, "data-plane"];

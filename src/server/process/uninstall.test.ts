@@ -16,7 +16,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { removeEmpty, removeNode, surveyNode, unmountBelow } from "./uninstall.ts";
 
-test("a data directory on a disk of its own stays after uninstall, without an error", async () => {
+test("a data directory on a disk of its own stays after uninstall, without an error (needs root)", async () => {
   const directory = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
   expect(spawnSync("mount", ["-t", "tmpfs", "tmpfs", directory]).status).toBe(0);
   try {
@@ -28,7 +28,7 @@ test("a data directory on a disk of its own stays after uninstall, without an er
   }
 });
 
-test("a volume that is still in use is unmounted before files are removed, and keeps its own", async () => {
+test("a volume that is still in use is unmounted before files are removed, and keeps its own (needs root)", async () => {
   const dataDir = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
   const [storage, volume] = [join(dataDir, "storage"), join(dataDir, "kubelet")];
   for (const folder of [storage, volume]) mkdirSync(folder);
@@ -83,7 +83,7 @@ test("the folder of volumes goes when it is empty, and stays with a word when it
   });
 });
 
-test("uninstall keeps mounted volumes and storage disks when the data directory is a symbolic link", async () => {
+test("uninstall keeps mounted volumes and storage disks when the data directory is a symbolic link (needs root)", async () => {
   const top = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
   const dataDir = join(top, "link");
   const [disk, mounted] = [join(top, "data/storage/disk"), join(top, "data/kubelet/pods/1/volume")];

@@ -99,7 +99,7 @@ function follow(store: Store, startRevision: number) {
   return { batches, reasons, watch };
 }
 
-describe("The store on an etcd", () => {
+describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)", () => {
   const supply = new EtcdSupply();
   afterAll(() => supply.dispose());
   let etcd: RealEtcd;
@@ -325,7 +325,7 @@ describe("The store on an etcd", () => {
   });
 });
 
-describe("An etcd of three members", () => {
+describe.skipIf(Bun.which("etcd") === null)("An etcd of three members (needs etcd)", () => {
   let members: RealEtcd[];
   beforeEach(async () => {
     members = await RealEtcd.startCluster(3);
@@ -399,20 +399,23 @@ describe("An etcd of three members", () => {
   });
 });
 
-test("an etcd without space refuses writes with NoSpace, and the status says so", async () => {
-  const etcd = await RealEtcd.start({ flags: ["--quota-backend-bytes", "1000000"] });
-  ends.push(() => etcd.dispose());
-  const store = await open(etcd.url, { statusEveryMs: 50 });
-  let code = "done";
-  // etcd measures now and then.
-  while (code === "done") code = await codeOf(store.txn(of(put("k1", new Uint8Array(200_000)))));
-  expect(code).toBe("NoSpace");
-  await until(() => store.status().alarm === "NOSPACE");
-  expect(store.status().bytesOnDisk).toBeGreaterThan(200_000);
-  // Reads and deletions go on.
-  expect((await store.range(all)).kvs).toHaveLength(1);
-  await store.txn(of({ type: "deleteRange", ...all }));
-});
+test.skipIf(Bun.which("etcd") === null)(
+  "an etcd without space refuses writes with NoSpace, and the status says so (needs etcd)",
+  async () => {
+    const etcd = await RealEtcd.start({ flags: ["--quota-backend-bytes", "1000000"] });
+    ends.push(() => etcd.dispose());
+    const store = await open(etcd.url, { statusEveryMs: 50 });
+    let code = "done";
+    // etcd measures now and then.
+    while (code === "done") code = await codeOf(store.txn(of(put("k1", new Uint8Array(200_000)))));
+    expect(code).toBe("NoSpace");
+    await until(() => store.status().alarm === "NOSPACE");
+    expect(store.status().bytesOnDisk).toBeGreaterThan(200_000);
+    // Reads and deletions go on.
+    expect((await store.range(all)).kvs).toHaveLength(1);
+    await store.txn(of({ type: "deleteRange", ...all }));
+  },
+);
 
 test("an etcd that cannot be reached is named, with the reason", async () => {
   const url = `http://127.0.0.1:${await freePort()}`;
@@ -438,7 +441,7 @@ test("an etcd that is too old is refused", async () => {
   await expect(open(`http://127.0.0.1:${server.port}`)).rejects.toThrow("is version 3.3.25: want 3.4 or later");
 });
 
-describe("An etcd with TLS", () => {
+describe.skipIf(Bun.which("etcd") === null)("An etcd with TLS (needs etcd)", () => {
   let directory: string;
   let etcd: RealEtcd;
   let authority: KeyPair;

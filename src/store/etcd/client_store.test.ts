@@ -1,4 +1,4 @@
-import { afterAll, setDefaultTimeout } from "bun:test";
+import { afterAll, describe, setDefaultTimeout } from "bun:test";
 import { sleep } from "../../env/clock.ts";
 import { realClock } from "../../env/real/clock.ts";
 import type { Store } from "../store.ts";
@@ -15,24 +15,26 @@ afterAll(() => supply.dispose());
 const openOn = (etcd: RealEtcd): Promise<Store> =>
   openEtcdStore({ ...realEffects, endpoints: [etcd.url], name: "test", compaction: "off" });
 
-storeContract("The store on an etcd", async () => {
-  const etcd = await supply.take();
-  let store = await openOn(etcd);
-  return {
-    store,
-    elapse: (ms) => sleep(realClock, ms),
-    reopen: async () => {
-      await store.close();
-      await etcd.kill("SIGTERM");
-      await etcd.launch();
-      store = await openOn(etcd);
-      return store;
-    },
-    dispose: async () => {
-      await store.close();
-      await etcd.dispose();
-    },
-  };
+describe.skipIf(Bun.which("etcd") === null)("on a real server (needs etcd)", () => {
+  storeContract("The store on an etcd", async () => {
+    const etcd = await supply.take();
+    let store = await openOn(etcd);
+    return {
+      store,
+      elapse: (ms) => sleep(realClock, ms),
+      reopen: async () => {
+        await store.close();
+        await etcd.kill("SIGTERM");
+        await etcd.launch();
+        store = await openOn(etcd);
+        return store;
+      },
+      dispose: async () => {
+        await store.close();
+        await etcd.dispose();
+      },
+    };
+  });
 });
 
 /** etcd's services as Wherry serves them, and the client of etcd: what either lacks, the other shows. */

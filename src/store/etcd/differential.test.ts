@@ -185,7 +185,7 @@ async function history(store: Store, startRevision: number, upTo: number): Promi
 }
 
 for (const seed of [1, 2, 3])
-  test(`random requests are answered alike, seed ${seed}`, async () => {
+  test.skipIf(Bun.which("etcd") === null)(`random requests are answered alike, seed ${seed} (needs etcd)`, async () => {
     const etcd = await supply.take();
     ends.push(() => etcd.dispose());
     const random = new SeededRandom(seed);

@@ -79,36 +79,39 @@ const intendedDifferences: Readonly<Record<string, (given: Case) => boolean>> = 
   },
 };
 
-test.skipIf(nginxProgram === undefined)("Wherry and nginx agree on generated Ingresses and requests", async () => {
-  const tally = new Map<string, number>();
-  const count = (outcome: string) => tally.set(outcome, (tally.get(outcome) ?? 0) + 1);
-  const property = fc.asyncProperty(
-    sites,
-    fc.array(request, { maxLength: 40, size: "max" }),
-    async (sites, requests) => {
-      await bench.apply(
-        ...sites.map(({ service, path, type, annotations }) =>
-          nginxIngress(service, annotations, { paths: [{ path, type, to: service }] }),
-        ),
-      );
-      await withNginx(
-        sites,
-        (service) => bench.portsOf(service)[0] ?? 0,
-        async (sendToNginx) => {
-          for (const request of requests) {
-            const [ours, theirs] = [observed(await bench.send(request)), observed(await sendToNginx(request))];
-            const given = { sites, request, path: normalPath(pathOf(request.target)), ours, theirs };
-            const same = Bun.deepEquals(ours, theirs) ? `same ${ours.status}` : undefined;
-            const outcome = same ?? Object.entries(intendedDifferences).find(([, applies]) => applies(given))?.[0];
-            if (outcome === undefined) expect({ request, ...ours }).toEqual({ request, ...theirs });
-            else count(outcome);
-          }
-        },
-      );
-    },
-  );
-  await fc.assert(property, { seed: 1, numRuns: 50 });
-  if (process.env.FUZZ_FACTOR !== undefined) console.log(Object.fromEntries(tally));
-  // The generators must reach backends, redirects and guards, or agreement would mean nothing.
-  for (const status of [200, 204, 301, 302, 400, 401, 404]) expect(tally.get(`same ${status}`)).toBeGreaterThan(0);
-});
+test.skipIf(nginxProgram === undefined)(
+  "Wherry and nginx agree on generated Ingresses and requests (needs nginx)",
+  async () => {
+    const tally = new Map<string, number>();
+    const count = (outcome: string) => tally.set(outcome, (tally.get(outcome) ?? 0) + 1);
+    const property = fc.asyncProperty(
+      sites,
+      fc.array(request, { maxLength: 40, size: "max" }),
+      async (sites, requests) => {
+        await bench.apply(
+          ...sites.map(({ service, path, type, annotations }) =>
+            nginxIngress(service, annotations, { paths: [{ path, type, to: service }] }),
+          ),
+        );
+        await withNginx(
+          sites,
+          (service) => bench.portsOf(service)[0] ?? 0,
+          async (sendToNginx) => {
+            for (const request of requests) {
+              const [ours, theirs] = [observed(await bench.send(request)), observed(await sendToNginx(request))];
+              const given = { sites, request, path: normalPath(pathOf(request.target)), ours, theirs };
+              const same = Bun.deepEquals(ours, theirs) ? `same ${ours.status}` : undefined;
+              const outcome = same ?? Object.entries(intendedDifferences).find(([, applies]) => applies(given))?.[0];
+              if (outcome === undefined) expect({ request, ...ours }).toEqual({ request, ...theirs });
+              else count(outcome);
+            }
+          },
+        );
+      },
+    );
+    await fc.assert(property, { seed: 1, numRuns: 50 });
+    if (process.env.FUZZ_FACTOR !== undefined) console.log(Object.fromEntries(tally));
+    // The generators must reach backends, redirects and guards, or agreement would mean nothing.
+    for (const status of [200, 204, 301, 302, 400, 401, 404]) expect(tally.get(`same ${status}`)).toBeGreaterThan(0);
+  },
+);
