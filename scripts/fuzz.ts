@@ -1,20 +1,24 @@
 /**
- * Property and fuzz tests, run longer than in CI: `bun run fuzz [FACTOR] [PART-OF-A-PATH ...]`, ten times as long if nothing is said. A failure says its
- * seed and the smallest input that it was found with.
+ * Runs the property tests with random seeds and FACTOR times as many inputs as in CI (default: 10):
+ * `bun run fuzz [FACTOR] [PART-OF-A-PATH ...]`. A failure prints its seed and the smallest failing input. To replay it,
+ * run the same command with `FUZZ_SEED=N`.
  */
 import { spawnSync } from "node:child_process";
-import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { Glob } from "bun";
+import { findTestFiles } from "./test_runner/test_files.ts";
 
 const root = join(import.meta.dirname, "..");
 const [factor = "10", ...parts] = process.argv.slice(2);
-const files = [...new Glob("{src,scripts}/**/*.test.ts").scanSync(root)]
-  .filter((file) => readFileSync(join(root, file), "utf8").includes('from "fast-check"'))
-  .filter((file) => parts.length === 0 || parts.some((part) => file.includes(part)))
-  .sort();
-const preload = join(import.meta.dirname, "fuzz_preload.ts");
-const args = ["test", "--preload", preload, "--timeout", "3600000", ...files.map((file) => `./${file}`)];
+const files = findTestFiles(root)
+  .filter(({ hasProperties }) => hasProperties)
+  .filter(({ path }) => parts.length === 0 || parts.some((part) => path.includes(part)));
+if (!(Number(factor) > 0) || files.length === 0) {
+  const problem = files.length === 0 ? "no property test matches" : `FACTOR "${factor}" must be a positive number`;
+  console.error(`error: ${problem}\n\nUsage: bun run fuzz [FACTOR] [PART-OF-A-PATH ...]`);
+  process.exit(2);
+}
+const preload = join(import.meta.dirname, "test_runner", "fuzz_preload.ts");
+const args = ["test", "--preload", preload, "--timeout", "3600000", ...files.map(({ path }) => `./${path}`)];
 const { status } = spawnSync(process.execPath, args, {
   cwd: root,
   stdio: "inherit",

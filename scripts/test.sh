@@ -1,5 +1,6 @@
 #!/bin/sh
-# Every test that CI runs, from a bare Debian or Ubuntu with Node 20 and npm. Ends with "N passed, N failed".
+# Runs every test that CI runs, on a bare Debian or Ubuntu with Node 20 and npm. "./scripts/test.sh quick" needs neither
+# root nor Docker; --help lists the other parts. The last line is "N passed, N failed, N skipped".
 set -eu
 cd "$(dirname "$0")/.."
 . scripts/bootstrap.sh

@@ -1,203 +1,192 @@
-/**
- * Runs every test that CI runs: types, format and lint, house rules, unit and contract tests, simulated scenarios, the
- * build, and end to end with real Docker. `bun scripts/test.ts [check|unit|sim|e2e]...` runs a part, and `long` the
- * simulator seeds that CI leaves out. Ends with "N passed, N failed".
- */
-import { spawn } from "node:child_process";
-import { readdirSync } from "node:fs";
+/** The test runner behind `./scripts/test.sh`. See `usage` below. */
+import { availableParallelism } from "node:os";
 import { join } from "node:path";
-import { type Engine, ensureEngine, installMissing, nodePrograms } from "./engine.ts";
-import { runInSpareTime } from "./spare_time.ts";
+import { ensureEngine, installMissing, nodePrograms } from "./engine.ts";
+import { type Result, run, runTasks } from "./test_runner/processes.ts";
+import { counts, type Outcome, stepOutcome, suiteOutcome, summary, total } from "./test_runner/tally.ts";
+import { findTestFiles, type TestFile, type TestKind, unprivilegedTests } from "./test_runner/test_files.ts";
+
+const usage = `Usage: ./scripts/test.sh [PART...] [--serial]
+
+Without a PART, runs what CI runs: check, unit, sim and e2e. This needs root, and installs Docker and other Debian
+packages if they are missing.
+
+Parts:
+  quick     Run check, the unit and simulator tests that need neither root nor Docker, and two fleet seeds
+  check     Check types, formatting, lint and import rules
+  unit      Run the unit and contract tests, including those that need root or Docker
+  sim       Run the simulator tests and fleet seeds 1 to 10
+  e2e       Build the executable and run the end-to-end tests
+  long      Run fleet seeds 11 to 200
+
+Options:
+  --serial  Run one unit or end-to-end test process at a time
+
+Unit and property tests are never retried. At most two end-to-end files are retried in a run.
+The last line is "N passed, N failed, N skipped". Skips, retries and failures are listed above it.`;
+
+const ciParts = ["check", "unit", "sim", "e2e"];
+const args = process.argv.slice(2);
+if (args.includes("--help") || args.includes("-h")) {
+  console.log(usage);
+  process.exit(0);
+}
+const isSerial = args.includes("--serial");
+const named = args.filter((arg) => arg !== "--serial");
+const unknown = named.find((part) => ![...ciParts, "quick", "long"].includes(part));
+if (unknown !== undefined) {
+  console.error(`error: unknown part "${unknown}"\n\n${usage}`);
+  process.exit(2);
+}
+const parts = new Set(named.length === 0 ? ciParts : named);
 
 const root = join(import.meta.dirname, "..");
 const bun = process.execPath;
-const bin = (name: string) => join(root, "node_modules", ".bin", name);
-const say = (line: string) => console.log(`== ${line} (at ${Math.round(process.uptime())} s)`);
+const files = findTestFiles(root);
+const filesOf = (kind: TestKind) => files.filter((file) => file.kind === kind);
+const cores = Math.min(availableParallelism(), 8);
+const maxRetries = 2;
+/** Loading the modules takes about a second for each process, so one process runs several files. */
+const filesPerBatch = 20;
 
-interface Tally {
-  passed: number;
-  failed: number;
+const outcomes: Outcome[] = [];
+const retried: string[] = [];
+const log = (line: string) => console.log(`== ${line} (at ${Math.round(process.uptime())} s)`);
+
+/** Prints a finished step in one piece. A quick run prints a step's output only if the step failed. */
+function report(name: string, result: Result, outcome: Outcome): Outcome {
+  log(`${name}: ${counts(outcome)} in ${Math.round(result.seconds)} s`);
+  const output = result.output.trimEnd();
+  if (output !== "" && (outcome.failed.length > 0 || !parts.has("quick"))) console.log(output);
+  return outcome;
 }
 
-function run(
-  command: string,
-  args: readonly string[],
-  print = (chunk: Buffer): unknown => process.stdout.write(chunk),
-): Promise<{ code: number | null; output: string }> {
-  return new Promise((resolve, reject) => {
-    const child = spawn(command, [...args], { cwd: root, stdio: ["ignore", "pipe", "pipe"] });
-    let output = "";
-    const keep = (chunk: Buffer) => {
-      output += chunk.toString();
-      print(chunk);
-    };
-    child.stdout.on("data", keep);
-    child.stderr.on("data", keep);
-    child.on("error", reject);
-    child.on("close", (code) => resolve({ code, output }));
+async function step(name: string, command: readonly string[], { idle = false } = {}): Promise<boolean> {
+  const result = await run(command, { cwd: root, idle });
+  outcomes.push(report(name, result, stepOutcome(name, result)));
+  return result.code === 0;
+}
+
+async function runFiles(batch: readonly TestFile[], { idle = false, quick = false } = {}): Promise<Outcome> {
+  const paths = batch.map(({ path }) => path);
+  const name = paths.length === 1 ? `${paths[0]}` : `${paths.length} files from ${paths[0]}`;
+  // Long enough for a busy host; a test that hangs still fails.
+  const timeout = ["--timeout", batch[0]?.kind === "sim" ? "600000" : "120000"];
+  const filter = quick ? ["--pass-with-no-tests", "-t", unprivilegedTests] : [];
+  const command = [bun, "test", ...timeout, ...filter, ...paths.map((path) => `./${path}`)];
+  const result = await run(command, { cwd: root, idle });
+  return report(name, result, suiteOutcome(name, result));
+}
+
+/** The batches do not depend on timing, so a file always follows the same files in its process. */
+function batchTasks(kind: TestKind, size: number, options: { idle?: boolean; quick?: boolean } = {}) {
+  const all = filesOf(kind);
+  return Array.from({ length: Math.ceil(all.length / size) }, (_, index) => async () => {
+    outcomes.push(await runFiles(all.slice(index * size, (index + 1) * size), options));
   });
 }
 
-const tally: Tally = { passed: 0, failed: 0 };
-const failures: string[] = [];
+const checkTasks = [
+  () => step("types", [join(root, "node_modules/.bin/tsc"), "--noEmit"]),
+  () => step("format and lint", [join(root, "node_modules/@biomejs/cli-linux-x64/biome"), "check", "."]),
+  () => step("import and style rules", [bun, "scripts/tidy.ts"]),
+];
 
-/** A step that passes or fails as one. */
-async function step(name: string, command: string, ...args: string[]): Promise<boolean> {
-  say(name);
-  return count(name, (await run(command, args)).code);
+/** Without these, a simulation spends a tenth of its time in the kernel, on pages that it frees and allocates again. */
+const retainPages = ["env", "MIMALLOC_PURGE_DELAY=-1", "MIMALLOC_ALLOW_THP=1", "MIMALLOC_ALLOW_LARGE_OS_PAGES=1"];
+/** A light seed starts 90 of its 100 workloads with one pod. A heavy seed takes about four times as long. */
+const fleetLoads = { light: ["--small", "90", "--minutes", "0.5"], heavy: ["--small", "0", "--minutes", "2"] };
+
+function fleetTask(load: keyof typeof fleetLoads, seeds: string, options: { idle?: boolean } = {}) {
+  const flags = ["--fleet", "--workloads", "100", ...fleetLoads[load], "--seeds", seeds];
+  const command = [...retainPages, bun, "scripts/simulate.ts", ...flags];
+  return () => step(`simulated fleet, ${load} seeds ${seeds}`, command, options);
 }
 
-function count(name: string, code: number | null): boolean {
-  if (code === 0) tally.passed++;
-  else {
-    tally.failed++;
-    failures.push(name);
+const soak = () => runTasks(batchTasks("soak", 1), 1);
+
+async function quick(): Promise<void> {
+  log("quick run: leaves out the end-to-end tests, and tests that need root or Docker");
+  const tasks = [
+    ...checkTasks,
+    ...batchTasks("sim", 6, { quick: true }),
+    ...batchTasks("unit", filesPerBatch, { quick: true }),
+    fleetTask("light", "1..2"),
+  ];
+  // One process more than cores, because many unit tests wait for sockets and timers.
+  await Promise.all([runTasks(tasks, isSerial ? 1 : cores + 1), soak()]);
+}
+
+/** Simulations run in virtual time, so they can use the CPU time that all other tests leave. */
+function simulate(): Promise<void> {
+  const idle = { idle: true };
+  const fleets = [fleetTask("heavy", "8..10", idle), fleetTask("light", "1..7", idle)];
+  return runTasks([...batchTasks("sim", 6, idle), ...fleets], 2);
+}
+
+async function endToEnd(): Promise<void> {
+  try {
+    installMissing({ chromium: "chromium" }, log);
+  } catch (error) {
+    log(`the console's browser tests will be skipped: ${error instanceof Error ? error.message : error}`);
   }
-  return code === 0;
-}
-
-/** A tenth of a simulation's time is the kernel's, for pages that the allocator has given back and asks for again. */
-const keepsPages = ["env", "MIMALLOC_PURGE_DELAY=-1", "MIMALLOC_ALLOW_THP=1", "MIMALLOC_ALLOW_LARGE_OS_PAGES=1"];
-
-async function simulateFleet(seeds: string): Promise<void> {
-  const name = `three simulated servers with a hundred workloads, seeds ${seeds}`;
-  const options = ["--fleet", "--workloads", "100", "--small", "90", "--minutes", "0.5", "--seeds", seeds];
-  const { code, output } = await runInSpareTime([...keepsPages, bun, "scripts/simulate.ts", ...options], root);
-  say(name);
-  console.log(output.replaceAll(/^seed \d+: ok .*\n/gm, "").trimEnd());
-  count(name, code);
-}
-
-async function testSimulator(): Promise<void> {
-  const name = "tests in the simulator";
-  const ran = await runInSpareTime([bun, "test", "--timeout", "600000", "./src/sim"], root);
-  say(name);
-  process.stdout.write(ran.output);
-  await countSuite(name, ran);
-}
-
-/** What runs in virtual time takes what the other tests leave of the machine: none of its promises depends on that. One line for each of two cores. */
-function simulate(): Promise<unknown> {
-  return Promise.all([simulateFleet("1..10"), testSimulator()]);
-}
-
-/** It waits nearly all of its time, so it runs beside the other tests. */
-async function soak(): Promise<void> {
-  const name = "long-lived connections";
-  const ran = await run(bun, ["test", "./scripts/soak.test.ts"], () => {});
-  say(name);
-  process.stdout.write(ran.output);
-  await countSuite(name, ran);
-}
-
-/** Failed, and passed when their file was run again by itself. */
-const shaky: string[] = [];
-/** So many files may have had bad luck; with more of them something is broken. */
-const mostShakyFiles = 3;
-
-async function suite(name: string, ...args: string[]): Promise<void> {
-  say(name);
-  await countSuite(name, await testRun(args));
-}
-
-/** A run of bun test: its own counts. A run that ends badly without a failed test counts as one failure. */
-async function countSuite(name: string, { code, output }: Awaited<ReturnType<typeof run>>): Promise<void> {
-  const said = (word: string) => Number(new RegExp(`^ *(\\d+) ${word}$`, "m").exec(output)?.[1] ?? 0);
-  const [passed, failed] = [said("pass"), said("fail")];
-  tally.passed += passed;
-  if (code === 0) return;
-  const tests = failedTests(output);
-  if (failed > 0 && failed === tests.length && (await passAgain(tests.map(({ file }) => file)))) {
-    tally.passed += failed;
-    shaky.push(...tests.map(({ file, test }) => `${file}: ${test}`));
-    return;
-  }
-  tally.failed += Math.max(1, failed);
-  failures.push(name, ...tests.map(({ file, test }) => `${file}: ${test}`));
-}
-
-/** Time enough on a busy machine; what hangs fails all the same. */
-function testRun(args: readonly string[]): ReturnType<typeof run> {
-  return run(bun, ["test", "--timeout", "120000", ...args]);
-}
-
-/** On a busy machine one test in thousands has bad luck. It is said at the end; what is broken fails twice. */
-async function passAgain(failedFiles: readonly string[]): Promise<boolean> {
-  const files = [...new Set(failedFiles)];
-  if (files.length > mostShakyFiles) return false;
-  for (const file of files) {
-    say(`again, by itself: ${file}`);
-    if ((await testRun([`./${file}`])).code !== 0) return false;
-  }
-  return true;
-}
-
-/** Each failed test of a run of bun test, with its file: a long output is read from its end. Bun says them again there, without it. */
-function failedTests(output: string): { readonly file: string; readonly test: string }[] {
-  const found: { file: string; test: string }[] = [];
-  let file = "";
-  for (const line of output.split("\n")) {
-    if (/^\S+\.test\.ts:$/.test(line)) file = line.slice(0, -1);
-    if (/^\d+ tests? failed:$/.test(line)) break;
-    if (line.startsWith("(fail) ")) found.push({ file, test: line.slice("(fail) ".length) });
-  }
-  return found;
-}
-
-const wanted = process.argv.slice(2);
-const runs = (part: string) => wanted.length === 0 || wanted.includes(part);
-const simulated = runs("sim") ? simulate() : undefined;
-const soaked = runs("unit") ? soak() : undefined;
-let engine: Engine | undefined;
-try {
-  if (runs("check")) {
-    await step("types", bin("tsc"), "--noEmit");
-    await step("format and lint", join(root, "node_modules", "@biomejs", "cli-linux-x64", "biome"), "check", ".");
-    await step("house rules", bun, "scripts/tidy.ts");
-  }
-  engine = await ensureEngine(say);
-  const clients = { etcd: "etcd-server", etcdctl: "etcd-client", h2load: "nghttp2-client" };
-  installMissing(
-    {
-      ...nodePrograms,
-      ...clients,
-      conntrack: "conntrack",
-      curl: "curl",
-      nginx: "nginx",
-      openssl: "openssl",
-      script: "bsdutils",
-      unzip: "unzip",
-    },
-    say,
-  );
-  if (runs("unit")) {
-    await step("test images", bun, "scripts/test_images.ts");
-    const rooms = readdirSync(join(root, "src"), { withFileTypes: true }).filter((one) =>
-      one.isDirectory() ? one.name !== "sim" : one.name.endsWith(".test.ts"),
-    );
-    await suite("unit and contract tests", ...rooms.map(({ name }) => `./src/${name}`), "./scripts/tidy.test.ts");
-  }
-  if (runs("e2e")) {
-    try {
-      installMissing({ chromium: "chromium" }, say);
-    } catch (error) {
-      say(`the console is not tried in a browser: ${error instanceof Error ? error.message : error}`);
+  if (!(await step("build", ["./scripts/build.sh"]))) return;
+  const results = new Map<TestFile, Outcome>();
+  const inOrder = async (lane: readonly TestFile[]) => {
+    for (const file of lane) {
+      log(`starting ${file.path}`);
+      results.set(file, await runFiles([file]));
     }
-    await step("test images", bun, "scripts/test_images.ts");
-    if (await step("build", "./scripts/build.sh")) {
-      const files = readdirSync(join(root, "scripts", "e2e")).filter((name) => name.endsWith(".test.ts"));
-      for (const file of files.sort()) await suite(`end to end: ${file}`, `./scripts/e2e/${file}`);
-    }
+  };
+  // Only one node can use the host's network. Files that bring their own network and Docker run in a second lane.
+  const overlaps = (file: TestFile) => file.isIsolated && !isSerial;
+  const all = filesOf("e2e");
+  await Promise.all([inOrder(all.filter((file) => !overlaps(file))), inOrder(all.filter(overlaps))]);
+  const retriable = [...results].filter(([file, { failed }]) => failed.length > 0 && !file.hasProperties);
+  for (const [index, [file, { failed }]] of retriable.slice(0, maxRetries).entries()) {
+    log(`retry ${index + 1} of at most ${maxRetries}: ${file.path}`);
+    retried.push(...failed);
+    results.set(file, await runFiles([file]));
   }
-} catch (error) {
-  tally.failed++;
-  failures.push(error instanceof Error ? error.message : String(error));
-} finally {
-  await engine?.stop();
+  outcomes.push(...results.values());
 }
-await Promise.all([simulated, soaked]);
-if (wanted.includes("long")) await Promise.all([simulateFleet("11..105"), simulateFleet("106..200")]);
-for (const test of shaky) say(`SHAKY, passed when run again: ${test}`);
-for (const failure of failures) say(`FAILED: ${failure}`);
-console.log(`${tally.passed} passed, ${tally.failed} failed`);
-process.exit(tally.failed === 0 && tally.passed > 0 ? 0 : 1);
+
+const testPrograms = {
+  ...nodePrograms,
+  conntrack: "conntrack",
+  curl: "curl",
+  etcd: "etcd-server",
+  etcdctl: "etcd-client",
+  h2load: "nghttp2-client",
+  nginx: "nginx",
+  openssl: "openssl",
+  script: "bsdutils",
+  unzip: "unzip",
+};
+
+async function privilegedTests(): Promise<void> {
+  const engine = await ensureEngine(log);
+  try {
+    installMissing(testPrograms, log);
+    await step("test images", [bun, "scripts/test_images.ts"]);
+    if (parts.has("unit")) await runTasks(batchTasks("unit", filesPerBatch), isSerial ? 1 : cores);
+    if (parts.has("e2e")) await endToEnd();
+  } finally {
+    await engine.stop();
+  }
+}
+
+if (parts.has("quick")) await quick();
+const background = [...(parts.has("sim") ? [simulate()] : []), ...(parts.has("unit") ? [soak()] : [])];
+if (parts.has("check")) await runTasks(checkTasks, cores);
+if (parts.has("unit") || parts.has("e2e"))
+  await privilegedTests().catch((error: unknown) => {
+    outcomes.push({ passed: 0, failed: [error instanceof Error ? error.message : String(error)], skipped: [] });
+  });
+await Promise.all(background);
+if (parts.has("long")) await runTasks([fleetTask("light", "11..105"), fleetTask("light", "106..200")], 2);
+
+const outcome = total(outcomes);
+const code = outcome.failed.length === 0 && outcome.passed > 0 ? 0 : 1;
+// Exit only when a slow reader of the pipe has received everything.
+process.stdout.write(`${summary(outcome, retried)}\n`, () => process.exit(code));

@@ -1,0 +1,64 @@
+/** Counts the results of a test run, and writes its summary. */
+import { stripVTControlCharacters } from "node:util";
+import type { Result } from "./processes.ts";
+
+export interface Outcome {
+  readonly passed: number;
+  /** One line for each failed test or step. */
+  readonly failed: readonly string[];
+  /** One line for each skipped test. By convention, its name gives the reason: "(needs etcd)". */
+  readonly skipped: readonly string[];
+}
+
+/** A command that passes or fails as a whole. */
+export function stepOutcome(name: string, { code }: Result): Outcome {
+  return code === 0 ? { passed: 1, failed: [], skipped: [] } : { passed: 0, failed: [name], skipped: [] };
+}
+
+/** A run of `bun test`. A crash, or an error outside any test, counts as one failure. */
+export function suiteOutcome(name: string, result: Result): Outcome {
+  const { code } = result;
+  const output = stripVTControlCharacters(result.output);
+  const failed: string[] = [];
+  const skipped: string[] = [];
+  let file = "";
+  for (const line of output.split("\n")) {
+    // After this heading, Bun lists the same tests again.
+    if (/^\d+ tests? (failed|skipped|todo):$/.test(line)) break;
+    file = /^(?:::group::)?(\S+\.test\.tsx?):$/.exec(line)?.[1] ?? file;
+    const [, status, test] = /^\((fail|skip|todo)\) (.*)/.exec(line) ?? [];
+    if (status === "fail") failed.push(`${file}: ${test}`);
+    else if (status !== undefined) skipped.push(`${file}: ${test}`);
+  }
+  const count = (word: string) => [...output.matchAll(new RegExp(`^ *(\\d+) ${word}$`, "gm"))].at(-1)?.[1];
+  const passed = count("pass");
+  // Some environment variables make Bun print other marks, or none. The skips must still be counted.
+  while (skipped.length < Number(count("skip") ?? 0)) skipped.push(`${name}: a test that Bun did not name`);
+  if (failed.length === 0 && code !== 0) failed.push(`${name}: bun test exited with ${code ?? "a signal"}`);
+  // A test that calls process.exit(0) would otherwise hide every test after it.
+  if (failed.length === 0 && passed === undefined) failed.push(`${name}: bun test exited before its summary`);
+  // Bun reports the hooks of a skipped `describe` as unnamed tests.
+  return { passed: Number(passed ?? 0), failed, skipped: skipped.filter((test) => !test.endsWith("(unnamed)")) };
+}
+
+export function total(outcomes: readonly Outcome[]): Outcome {
+  return {
+    passed: outcomes.reduce((sum, { passed }) => sum + passed, 0),
+    failed: outcomes.flatMap(({ failed }) => failed),
+    skipped: outcomes.flatMap(({ skipped }) => skipped),
+  };
+}
+
+export function counts({ passed, failed, skipped }: Outcome): string {
+  return `${passed} passed, ${failed.length} failed, ${skipped.length} skipped`;
+}
+
+/** The last lines of a run. `retried`: the first failures of the files that were run again. */
+export function summary(outcome: Outcome, retried: readonly string[]): string {
+  return [
+    ...outcome.skipped.map((test) => `SKIPPED: ${test}${test.includes("(needs ") ? "" : " (no reason given)"}`).sort(),
+    ...retried.map((test) => `RETRIED: ${test}`),
+    ...outcome.failed.map((test) => `FAILED: ${test}`),
+    counts(outcome),
+  ].join("\n");
+}

@@ -1,0 +1,50 @@
+/** Finds every test file in the repository, and decides how each one is run. No file has to be registered. */
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+
+/**
+ * - `e2e`: in a directory named `e2e`; needs root, Docker and the built executable.
+ * - `sim`: in a directory named `sim`; runs in virtual time, so it needs only CPU and tolerates any load.
+ * - `soak`: named `soak.test.ts`; spends nearly all of its time waiting.
+ */
+export type TestKind = "unit" | "sim" | "soak" | "e2e";
+
+export interface TestFile {
+  /** Relative to the repository's root. */
+  readonly path: string;
+  readonly kind: TestKind;
+  readonly hasProperties: boolean;
+  /** Runs its nodes only in network namespaces with their own Docker daemons, so it can overlap with another file. */
+  readonly isIsolated: boolean;
+}
+
+/** A pattern for `bun test -t` that leaves out tests whose name contains "(needs root" or "(needs Docker". */
+export const unprivilegedTests = String.raw`^(?![\s\S]*\(needs (root|Docker))`;
+
+export function classify(path: string, source: string): TestFile {
+  const segments = path.split("/");
+  const kind =
+    (["e2e", "sim"] as const).find((name) => segments.includes(name)) ??
+    (segments.at(-1) === "soak.test.ts" ? "soak" : "unit");
+  return {
+    path,
+    kind,
+    hasProperties: /from "fast-check"/.test(source),
+    isIsolated: /\bEngineInNamespace\b/.test(source) && !/\bNodeUnderTest\b/.test(source),
+  };
+}
+
+function walk(root: string, directory: string): string[] {
+  return readdirSync(join(root, directory), { withFileTypes: true }).flatMap((entry) => {
+    const path = join(directory, entry.name);
+    if (!entry.isDirectory()) return /\.test\.tsx?$/.test(entry.name) ? [path] : [];
+    const isGenerated = entry.name.startsWith(".") || entry.name === "node_modules" || ["dist", "tmp"].includes(path);
+    return isGenerated ? [] : walk(root, path);
+  });
+}
+
+export function findTestFiles(root: string): TestFile[] {
+  return walk(root, ".")
+    .sort()
+    .map((path) => classify(path, readFileSync(join(root, path), "utf8")));
+}

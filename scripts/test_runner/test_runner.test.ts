@@ -1,0 +1,71 @@
+import { afterAll, expect, test } from "bun:test";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { readConfigureGlobal } from "fast-check";
+import { run } from "./processes.ts";
+import { suiteOutcome, summary } from "./tally.ts";
+import { classify, findTestFiles, unprivilegedTests } from "./test_files.ts";
+
+const directory = mkdtempSync(join(tmpdir(), "wherry-test-runner-"));
+afterAll(() => rmSync(directory, { recursive: true }));
+
+async function outcomeOf(source: string, ...flags: string[]) {
+  writeFileSync(join(directory, "a.test.ts"), `import { beforeAll, describe, test } from "bun:test";\n${source}`);
+  const result = await run([process.execPath, "test", ...flags, "./a.test.ts"], { cwd: directory, idle: false });
+  return suiteOutcome("batch", result);
+}
+
+test("the summary lists each skip and failure once, and ends with the counts", async () => {
+  const outcome = await outcomeOf(`
+    for (let i = 0; i < 30; i++) test("passes", () => {});
+    test("breaks", () => { throw new Error("broken"); });
+    describe.skip("a server (needs etcd)", () => { beforeAll(() => {}); test("starts", () => {}); });
+    test.skip("forgotten", () => {});`);
+  expect(summary(outcome, ["b.test.ts: flaky"]).split("\n")).toEqual([
+    "SKIPPED: a.test.ts: a server (needs etcd) > starts",
+    "SKIPPED: a.test.ts: forgotten (no reason given)",
+    "RETRIED: b.test.ts: flaky",
+    expect.stringMatching(/^FAILED: a.test.ts: breaks/),
+    "30 passed, 1 failed, 2 skipped",
+  ]);
+});
+
+test("a file that cannot be loaded, or that exits early, fails", async () => {
+  expect((await outcomeOf('throw new Error("broken");')).failed).toHaveLength(1);
+  expect((await outcomeOf('test("exits", () => process.exit(0));')).failed).toHaveLength(1);
+});
+
+test("a quick run leaves out the tests that need root or Docker, and their hooks", async () => {
+  const needs = (what: string) => `describe("x (needs ${what})", () => {
+    beforeAll(() => { throw new Error("ran"); });
+    test("y", () => {});
+  });`;
+  const source = `${needs("root and nft")} ${needs("Docker")} test("z (needs etcd)", () => {});`;
+  expect(await outcomeOf(source, "-t", unprivilegedTests)).toEqual({ passed: 1, failed: [], skipped: [] });
+});
+
+test("test files are found in any directory except generated ones", () => {
+  const root = join(directory, "tree");
+  const expected = [
+    ["bench/store/a.test.ts", "unit"],
+    ["src/sim/devices/a.test.ts", "sim"],
+    ["test/e2e/a.test.ts", "e2e"],
+    ["test/soak.test.ts", "soak"],
+  ];
+  const ignored = ["node_modules/x/a.test.ts", ".cache/a.test.ts", "dist/a.test.ts", "src/a.test_support.ts"];
+  for (const path of [...expected.map(([path]) => `${path}`), ...ignored]) {
+    mkdirSync(dirname(join(root, path)), { recursive: true });
+    writeFileSync(join(root, path), "");
+  }
+  expect(findTestFiles(root).map(({ path, kind }) => [path, kind])).toEqual(expected);
+});
+
+test("an end-to-end file that may use the host's network is not isolated", () => {
+  const isIsolated = (source: string) => classify("e2e/a.test.ts", source).isIsolated;
+  expect(["EngineInNamespace", "EngineInNamespace NodeUnderTest", ""].map(isIsolated)).toEqual([true, false, false]);
+});
+
+test("property tests have a fixed seed", () => {
+  expect(readConfigureGlobal().seed).toBe(1);
+});
