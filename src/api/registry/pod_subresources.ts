@@ -3,23 +3,15 @@ import { checkMessage, checkObject, TypeMismatch } from "../../kinds/check.ts";
 import { bindingKind } from "../../kinds/core/binding.ts";
 import type { Container } from "../../kinds/core/container.ts";
 import { Pod } from "../../kinds/core/pod.ts";
-import {
-  badRequest,
-  conflict,
-  forbiddenValue,
-  invalid,
-  notSupportedValue,
-  requiredValue,
-} from "../../kinds/status_error.ts";
+import { badRequest, conflict, invalid, notSupportedValue, requiredValue } from "../../kinds/status_error.ts";
 import type { CoreRequest, CoreResponse } from "../core.ts";
 import { admitSubresource } from "./admit.ts";
 import { changeObject } from "./change.ts";
-import { type ApiObject, draftOf, equalJson, isFields, type StoredObject } from "./object.ts";
+import { type ApiObject, draftOf, isFields, type StoredObject } from "./object.ts";
 import { writeOptions } from "./query.ts";
 import type { Registry, Subject } from "./registry.ts";
 import { success } from "./success.ts";
 
-const pods = { group: "", plural: "pods" };
 const bindings = { group: "", plural: "pods/binding" };
 
 /** POST pods/NAME/binding, and the older POST bindings: gives a pod its node, once. */
@@ -73,28 +65,15 @@ function bound(old: StoredObject, wanted: ApiObject["metadata"] | undefined, nod
   return draft;
 }
 
-/** What an update of pods/NAME/ephemeralcontainers makes of the pod: containers may be added, nothing else. */
+/** Builds the pod for an update of pods/NAME/ephemeralcontainers: only that list is copied. The kind validates it. */
 export function withEphemeralContainers(old: StoredObject, wished: ApiObject): ApiObject {
-  const kind = { group: pods.group, kind: "Pod" };
   const draft = draftOf(old);
-  const before = typed(draft).spec?.ephemeralContainers ?? [];
-  const after = typed(wished).spec?.ephemeralContainers ?? [];
-  const path = "spec.ephemeralContainers";
-  for (const container of before)
-    if (!after.some((other) => other.name === container.name && equalJson(other, container)))
-      throw invalid(kind, old.metadata.name, [
-        forbiddenValue(
-          path,
-          `existing ephemeral containers ${JSON.stringify(container.name)} may not be changed or removed`,
-        ),
-      ]);
-  for (const [at, { name, image }] of after.entries()) {
-    if (name === "") throw invalid(kind, old.metadata.name, [requiredValue(`${path}[${at}].name`)]);
-    if (!image) throw invalid(kind, old.metadata.name, [requiredValue(`${path}[${at}].image`)]);
-  }
-  draft.spec = { ...(isFields(draft.spec) ? draft.spec : {}), ephemeralContainers: after };
+  const ephemeralContainers = typed(wished).spec?.ephemeralContainers ?? [];
+  const spec = isFields(draft.spec) ? draft.spec : {};
+  // An empty list and an absent list are the same, so an update without containers must not change the pod.
+  if (ephemeralContainers.length > 0 || spec.ephemeralContainers !== undefined)
+    draft.spec = { ...spec, ephemeralContainers };
   draft.metadata.resourceVersion = wished.metadata.resourceVersion;
-  if (after.length !== before.length && draft.metadata.generation !== undefined) draft.metadata.generation++;
   return draft;
 }
 

@@ -257,6 +257,32 @@ describe("pods", () => {
     expect((await refusal(cluster.patch("pods", "web", merge, remove, where))).code).toBe(422);
   });
 
+  test("validate ephemeral containers as Kubernetes does", async () => {
+    const cluster = await TestCluster.started();
+    await cluster.create("pods", pod);
+    const debug = { name: "debug", image: "busybox" };
+    const set = (...ephemeralContainers: object[]) =>
+      cluster.patch("pods", "web", merge, { spec: { ephemeralContainers } }, { subresource: "ephemeralcontainers" });
+    const rejected = async (...containers: object[]) => (await refusal(set(...containers))).message;
+    expect(valueAt(await set(debug), "metadata.generation")).toBe(2);
+    // The stored container has defaults. Sending it again without them is not a change.
+    expect(valueAt(await set(debug), "metadata.generation")).toBe(2);
+
+    const forbidden = 'spec.ephemeralContainers: Forbidden: existing ephemeral containers "debug"';
+    expect(await rejected()).toContain(`${forbidden} may not be removed`);
+    expect(await rejected({ ...debug, image: "alpine" })).toContain(`${forbidden} may not be changed`);
+    const added = "spec.ephemeralContainers[1]";
+    const other = { name: "other", image: "busybox" };
+    expect(await rejected(debug, { name: "other" })).toContain(`${added}.image: Required value`);
+    expect(await rejected(debug, { ...other, name: "nginx" })).toContain(`${added}.name: Duplicate value: "nginx"`);
+    expect(await rejected(debug, { ...other, targetContainerName: "none" })).toContain(
+      `${added}.targetContainerName: Not found: "none"`,
+    );
+    expect(await rejected(debug, { ...other, ports: [{ containerPort: 80 }] })).toContain(
+      `${added}.ports: Forbidden: cannot be set for an Ephemeral Container`,
+    );
+  });
+
   test("are resized: of a wish only processor and memory count, and they must make sense", async () => {
     const cluster = await TestCluster.started();
     const where = { subresource: "resize" };

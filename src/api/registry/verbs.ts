@@ -109,7 +109,7 @@ function onSubresource(call: Call, subresource: string): Promise<CoreResponse> {
   if (place === `${certificates}/status`) return onPart(call, "status", withCertificate(now));
   if (subresource === "status" && kind.status) return onPart(call, "status", (_, wished) => wished);
   if (subresource === "scale" && kind.scale) return onScale(call, kind.scale);
-  if (place === "pods./ephemeralcontainers") return onPart(call, "exact", withEphemeralContainers);
+  if (place === "pods./ephemeralcontainers") return onPart(call, "main", withEphemeralContainers);
   if (place === "pods./resize") return onPart(call, "main", withResources);
   if (place === "namespaces./finalize" && verb === "update") return onPart(call, "exact", withFinalizers);
   if (place === "pods./binding" && verb === "create") return bindPod(registry, subject, request);

@@ -7,7 +7,12 @@ import { podColumns } from "./pod_columns.ts";
 import { defaultPod } from "./pod_defaults.ts";
 import { PodSpec } from "./pod_spec.ts";
 import { PodStatus } from "./pod_status.ts";
-import { validatePodSpecUpdate, validatePodStatusUpdate, validateResize } from "./pod_update.ts";
+import {
+  validateEphemeralContainersUpdate,
+  validatePodSpecUpdate,
+  validatePodStatusUpdate,
+  validateResize,
+} from "./pod_update.ts";
 import { validateNewPod, validatePodSpec } from "./pod_validation.ts";
 import { podWarnings } from "./pod_warnings.ts";
 
@@ -79,6 +84,7 @@ export const podKind = defineKind<typeof Pod>({
     const errors = validatePodSpec(spec, "spec", true);
     if (old === undefined)
       return [...errors, ...validateNewPod(spec), ...validateAppArmorAnnotations(spec, metadata?.annotations)];
+    if (subresource === "ephemeralcontainers") return [...errors, ...validateEphemeralContainersUpdate(spec, old.spec)];
     const validateUpdate = subresource === "resize" ? validateResize : validatePodSpecUpdate;
     return [...errors, ...validateUpdate(spec, old.spec)];
   },
