@@ -27,7 +27,7 @@ export function provesForgetting(
   return match > member.log.lastIndex || (own !== undefined && matchTerm > 0 && own !== matchTerm);
 }
 
-/** What the others have told a member since its start of what there is, and of what it may have forgotten (§3.8; DESIGN.md, "A member that starts"). */
+/** What the others have told a member since its start of what there is, and of what it may have forgotten (§3.8; DESIGN.md, "Startup recovery"). */
 export class Recovery {
   /** Of this run: an answer to the run before speaks of an earlier time. */
   readonly context: number;
