@@ -55,8 +55,8 @@ export const Applicant = z
     /** "0.1.0" */
     version: z.string().max(64),
   })
-  .refine(({ role, clientUrls }) => role === "witness" || clientUrls.length > 0, "a server has an API: say where")
-  .refine(({ role, settings }) => role === "witness" || settings !== undefined, "a server has settings: say them");
+  .refine(({ role, clientUrls }) => role === "witness" || clientUrls.length > 0, "a server must specify clientUrls")
+  .refine(({ role, settings }) => role === "witness" || settings !== undefined, "a server must specify settings");
 export type Applicant = z.infer<typeof Applicant>;
 
 export const TokenWish = z.strictObject({

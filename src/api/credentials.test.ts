@@ -30,7 +30,7 @@ test("the authority is made once, and its key is readable to its owner only", as
 
 test("no authority is made while the clock is not set, and one is once it is", async () => {
   const unset = realPki({ ...realClock, now: () => 86_400_000 }, realRandom);
-  await expect(loadAuthority(unset, options())).rejects.toThrow("this machine's clock says 1970-01-02");
+  await expect(loadAuthority(unset, options())).rejects.toThrow("this host's clock is set to 1970-01-02");
   await loadAuthority(pki, options());
 });
 
@@ -114,7 +114,7 @@ test("an authority that clients trust is never replaced: what is damaged is name
   writeFileSync(file("ca.key"), (await pki.createAuthority("another", 1)).privateKeyPem);
   expect(await failure()).toContain(`${file("ca.crt")} does not belong to ${file("ca.key")}`);
   rmSync(file("ca.key"));
-  expect(await failure()).toContain("restore both files from a backup");
+  expect(await failure()).toContain("Restore both files from a backup");
   rmSync(file("ca.crt"));
   expect(await failure()).toContain("is missing");
 

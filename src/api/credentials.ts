@@ -53,8 +53,8 @@ export async function loadAuthority(pki: Pki, options: CredentialOptions): Promi
   if ((await disk.exists(files.certificate)) || (await disk.exists(pathsOf(dataDir, "apiserver").certificate)))
     throw new AuthorityError(
       `Cannot use the cluster's certificate authority: ${files.certificate} ${present === "mismatch" ? `does not belong to ${files.key}` : `or ${files.key} is missing`}. ` +
-        "Clients trust this authority, so no new one is made in its place: restore both files from a backup. " +
-        `To begin with a new authority instead, move ca.* and apiserver.* out of ${dataDir}/pki and give every client the new kubeconfig.`,
+        "Clients trust this CA, so it is not replaced automatically. Restore both files from a backup. " +
+        `To start with a new CA instead, move ca.* and apiserver.* out of ${dataDir}/pki and give every client the new kubeconfig.`,
     );
   const made = await makeAuthority(pki, "wherry-ca");
   await writePair(options, "ca", made);
@@ -68,8 +68,8 @@ export async function makeAuthority(pki: Pki, commonName: string): Promise<KeyPa
   // A machine without a battery starts in 1970: an authority of then has ended when the clock is set, and is never replaced.
   if (madeMs < clockIsSetMs)
     throw new AuthorityError(
-      `Cannot make the cluster's certificate authority: this machine's clock says ${new Date(madeMs).toISOString().slice(0, 10)}. ` +
-        "Set it, or wait until it is synchronised (timedatectl shows that), then start again.",
+      `Cannot create the cluster's certificate authority: this host's clock is set to ${new Date(madeMs).toISOString().slice(0, 10)}. ` +
+        "Set the clock, or wait until it is synchronised (check with timedatectl), then start the server again.",
     );
   return made;
 }
@@ -94,8 +94,8 @@ export async function loadPeerIdentity(pki: Pki, nodeName: string, options: Cred
   // The certificate is written last: without it nobody knows the key yet.
   if (await options.disk.exists(certificate))
     throw new AuthorityError(
-      `Cannot use this server's key for its peers: ${certificate} ${present === "mismatch" ? `does not belong to ${key}` : `is there, and ${key} is missing`}. ` +
-        "Restore both files from a backup; or remove this server from the cluster (wherry member remove), empty its data directory, and let it join again.",
+      `Cannot use this server's peer key: ${certificate} ${present === "mismatch" ? `does not belong to ${key}` : `exists, but ${key} is missing`}. ` +
+        "Restore both files from a backup. Alternatively, remove this server from the cluster (wherry member remove), empty its data directory, and join it again.",
     );
   const made = await pki.createPeerIdentity(nodeName);
   await writePair(options, "peer", made);

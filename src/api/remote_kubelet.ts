@@ -121,7 +121,7 @@ function containerStream(connection: WebSocketClientConnection): ContainerStream
           return;
         }
       }
-      throw new StatusError(500, "InternalError", "the connection to the server of the pod's node broke", {});
+      throw new StatusError(500, "InternalError", "lost the connection to the server that runs the pod", {});
     } catch (error) {
       exit.reject(error);
       throw error;

@@ -25,9 +25,13 @@ describe("A simple change", () => {
 
   test("leaves nobody without data in charge", () => {
     expect(() => simple({ ...noConf, voters: [1n] }, "remove", 1n)).toThrow(ConfChangeError);
-    expect(() => simple({ ...noConf, voters: [1n, 9n], witnesses: [9n] }, "remove", 1n)).toThrow("holds data");
-    expect(() => simple({ ...noConf, voters: [1n], learners: [2n] }, "addLearner", 1n)).toThrow("holds data");
-    expect(() => simple(withWitness, "addWitness", 8n)).toThrow("one is the most");
+    expect(() => simple({ ...noConf, voters: [1n, 9n], witnesses: [9n] }, "remove", 1n)).toThrow(
+      "member with data must remain",
+    );
+    expect(() => simple({ ...noConf, voters: [1n], learners: [2n] }, "addLearner", 1n)).toThrow(
+      "member with data must remain",
+    );
+    expect(() => simple(withWitness, "addWitness", 8n)).toThrow("at most one is allowed");
   });
 
   test("turns no witness into a member with data, and no such member into a witness", () => {
@@ -37,7 +41,7 @@ describe("A simple change", () => {
   });
 
   test("removes only who is there", () => {
-    expect(() => simple(three, "remove", 7n)).toThrow("it is none");
+    expect(() => simple(three, "remove", 7n)).toThrow("it is not a member");
   });
 });
 
@@ -66,8 +70,8 @@ describe("A joint change", () => {
 
   test("is left before anything else changes", () => {
     const joint = changeConf(three, { type: "joint", steps: [step("remove", 1n)], autoLeave: false });
-    expect(() => simple(joint, "addVoter", 5n)).toThrow("must be left first");
-    expect(() => changeConf(joint, { type: "joint", steps: [], autoLeave: true })).toThrow("must be left first");
-    expect(() => leaveJoint(three)).toThrow("none is under way");
+    expect(() => simple(joint, "addVoter", 5n)).toThrow("must finish first");
+    expect(() => changeConf(joint, { type: "joint", steps: [], autoLeave: true })).toThrow("must finish first");
+    expect(() => leaveJoint(three)).toThrow("no joint change is in progress");
   });
 });

@@ -32,13 +32,13 @@ function take(draft: Draft, { type, id }: ConfStep): void {
   const isWitness = draft.witnesses.has(id);
   if (isWitness && (type === "addVoter" || type === "addLearner"))
     throw new ConfChangeError(
-      `Cannot give member ${id} data: it is a witness. Remove it, and add a member of another id`,
+      `Cannot make member ${id} a data member: it is a witness. Remove it, then add a member with a different ID`,
     );
   // It has acknowledged more than a witness's empty record says.
   if (type === "addWitness" && !isWitness && (draft.voters.has(id) || draft.learners.has(id)))
-    throw new ConfChangeError(`Cannot make member ${id} a witness: it holds data. Add a witness of another id`);
+    throw new ConfChangeError(`Cannot make member ${id} a witness: it holds data. Add a witness with a different ID`);
   if (type === "remove" && !draft.voters.has(id) && !draft.learners.has(id))
-    throw new ConfChangeError(`Cannot remove member ${id}: it is none`);
+    throw new ConfChangeError(`Cannot remove member ${id}: it is not a member`);
   if (type !== "addLearner") draft.learners.delete(id);
   else draft.learners.add(id);
   if (type === "addVoter" || type === "addWitness") draft.voters.add(id);
@@ -50,10 +50,10 @@ function take(draft: Draft, { type, id }: ConfStep): void {
 /** What may stand: somebody votes who has data, and no quorum consists of witnesses alone, so that commits outlive a crash (§3.7). */
 function check({ voters, witnesses }: Draft): void {
   if (voters.size === witnesses.size)
-    throw new ConfChangeError("Cannot leave the members without one that votes and holds data");
+    throw new ConfChangeError("Cannot change membership: at least one voting member with data must remain");
   if (witnesses.size > 1)
     throw new ConfChangeError(
-      `Cannot have ${witnesses.size} witnesses: one is the most, so that data is in every quorum`,
+      `Cannot have ${witnesses.size} witnesses: at most one is allowed, so that every quorum includes a member with data`,
     );
 }
 
@@ -64,7 +64,9 @@ function check({ voters, witnesses }: Draft): void {
 export function changeConf(conf: ConfState, change: ConfChange): ConfState {
   if (change.type === "leave") return leaveJoint(conf);
   if (isJoint(conf))
-    throw new ConfChangeError("Cannot change members: a joint change is under way and must be left first");
+    throw new ConfChangeError(
+      "Cannot change membership: a joint configuration change is in progress and must finish first",
+    );
   const draft: Draft = {
     voters: new Set(conf.voters),
     learners: new Set(conf.learners),
@@ -95,7 +97,7 @@ export function changeConf(conf: ConfState, change: ConfChange): ConfState {
 
 /** §4.3: from the joint configuration to the new one alone. */
 export function leaveJoint(conf: ConfState): ConfState {
-  if (!isJoint(conf)) throw new ConfChangeError("Cannot leave a joint change of members: none is under way");
+  if (!isJoint(conf)) throw new ConfChangeError("Cannot leave the joint configuration: no joint change is in progress");
   return {
     voters: conf.voters,
     votersOutgoing: [],

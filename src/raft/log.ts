@@ -26,7 +26,7 @@ export class RaftLog {
     this.#entries = [...entries];
     entries.forEach((entry, at) => {
       if (entry.index !== snapshot.index + 1 + at)
-        throw new Error(`Raft log has entry ${entry.index} where ${snapshot.index + 1 + at} belongs`);
+        throw new Error(`Raft log has entry ${entry.index} where entry ${snapshot.index + 1 + at} is expected`);
       this.#bytes += entry.data.length;
     });
     this.stable = this.lastIndex;
@@ -66,7 +66,7 @@ export class RaftLog {
   slice(low: number, high: number): Entry[] {
     if (low > high) return [];
     if (low < this.firstIndex || high > this.lastIndex)
-      throw new Error(`Raft log has not all entries from ${low} to ${high}: it holds ${this.#range()}`);
+      throw new Error(`Raft log does not have all entries from ${low} to ${high}: it holds ${this.#range()}`);
     const offset = this.#dropped - this.#compactedIndex - 1;
     return this.#entries.slice(low + offset, high + offset + 1);
   }

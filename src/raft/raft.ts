@@ -582,7 +582,7 @@ export class Raft {
   /** What the last Ready with a hard state asked to write is durable now. */
   advance(): void {
     const done = this.#appending;
-    if (done === undefined) throw new Error("Nothing was being written");
+    if (done === undefined) throw new Error("No write was in progress");
     this.#appending = undefined;
     this.#durableTerm = done.term;
     // What was installed can be handed on.
@@ -1162,7 +1162,7 @@ export class Raft {
     progress.heard();
     if (!message.reject && message.index > this.log.lastIndex)
       throw new Error(
-        `Member ${message.from} holds entry ${message.index} of term ${this.#term}, and its leader ${this.id} only ${this.log.lastIndex}: the leader's log was lost`,
+        `Member ${message.from} holds entry ${message.index} of term ${this.#term}, but the log of its leader ${this.id} ends at ${this.log.lastIndex}: the leader's log was lost`,
       );
     this.#replicateWanted = true;
     if (message.reject) {

@@ -29,9 +29,9 @@ export function keepEncrypted({ core }: ApiServer, { store }: Datastore, { log }
   const reseal = async () => {
     try {
       const rewritten = await core.reseal();
-      if (rewritten > 0) log.info("values in the store were encrypted", { rewritten });
+      if (rewritten > 0) log.info("encrypted existing values in the store", { rewritten });
     } catch (error) {
-      log.warn("some values in the store may not be encrypted yet; the next leader tries again", {
+      log.warn("some values in the store may not be encrypted yet; the next leader will retry", {
         error: describeError(error),
       });
     }

@@ -32,7 +32,7 @@ export class Parts {
   keep(part: string, work: Promise<unknown>): void {
     const ended = work.catch((error: unknown) => {
       if (this.ending.aborted) return;
-      this.#env.log.error("A part of the node has stopped", { part, error: describeError(error) });
+      this.#env.log.error("a server component stopped unexpectedly", { part, error: describeError(error) });
     });
     this.#running.push({ part, close: () => ended });
   }
@@ -64,7 +64,10 @@ export class Parts {
     const done = new AbortController();
     const late = sleep(clock, stopLimitMs, done.signal).then(() => {
       if (!done.signal.aborted)
-        log.warn("A part of the node did not end in time and is left behind", { part, waitedMs: stopLimitMs });
+        log.warn("a server component did not stop in time; continuing the shutdown without it", {
+          part,
+          waitedMs: stopLimitMs,
+        });
     });
     await Promise.race([close().finally(() => done.abort()), late]);
   }

@@ -54,7 +54,7 @@ test("a data directory that was in a cluster, and holds no store, founds no othe
       () => "started",
       (error: unknown) => String(error),
     );
-    expect(await sim.clock.complete(outcome, 30_000)).toContain("is of a cluster, but no store is in it");
+    expect(await sim.clock.complete(outcome, 30_000)).toContain("belongs to a cluster but contains no store");
     expect(await sim.clock.complete(node.disk.exists("/var/lib/wherry/store"), 1000)).toBe(false);
   }));
 

@@ -121,10 +121,10 @@ async function startParts(config: Config, env: ServerEnv, parts: Parts): Promise
     if (history !== undefined) {
       const { nodeName } = config;
       const options = { ...env, pods, kubelet, store: datastore.store, nodeName };
-      parts.keep("containers' last words", keepLastWords(options, parts.ending));
+      parts.keep("last container log lines", keepLastWords(options, parts.ending));
     }
     parts.keep(
-      "the kubelet's metrics",
+      "kubelet metrics",
       serveKubelet({ api, credentials }, () => kubelet, config, env, parts),
     );
     ready = started.ready;

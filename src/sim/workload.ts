@@ -37,7 +37,7 @@ export interface WorkloadReport {
 
 /** A container that died often waits up to five minutes for its next start. */
 const convergeLimitMs = 8 * 60_000;
-const fatal = /^\S+ error (A part of the node has stopped|.*this is a bug)/;
+const fatal = /^\S+ error (a server component stopped unexpectedly|.*this is a bug)/;
 
 export async function runWorkload(sim: Simulation, { minutes, prepare }: WorkloadOptions): Promise<WorkloadReport> {
   const { clock, trace, random } = sim;

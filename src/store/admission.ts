@@ -70,7 +70,7 @@ export class Admission {
       if (admission === "full")
         throw new StoreError(
           "NoSpace",
-          `${fullDisk()}: nothing was changed. Writes go on by themselves when there is room`,
+          `${fullDisk()}: nothing was changed. Writes resume automatically when disk space is freed`,
         );
       // What takes the room may be this caller's own, from before in the same turn.
       write();

@@ -57,17 +57,17 @@ export class Alarms {
     if (adds && this.has("NOSPACE"))
       throw new StoreError(
         "NoSpace",
-        "The store is over its quota: delete keys, then compact; writes go on by themselves",
+        "The store is over its quota: delete keys, then compact. Writes then resume automatically",
       );
   }
 }
 
 function whatToDo(member: bigint): string {
   const id = member.toString(16);
-  const again = "then stop that server, empty its data directory, and let it join again";
+  const again = "then stop that server, empty its data directory, and join it again";
   return member === anyMember
-    ? `The states of the members differ, and it cannot be told which one is wrong: nothing is changed any more. Decide for one that shall go (its server's log may say more), remove it (wherry member remove NAME), ${again}`
-    : `The states of the members differ, and that of member ${id} is wrong: nothing is changed any more. Remove it (wherry member remove ${id}), ${again}`;
+    ? `The members' data is inconsistent, and it is not known which member is wrong. All writes are rejected. Choose a member to discard (the servers' logs may help), remove it (wherry member remove NAME), ${again}`
+    : `The members' data is inconsistent, and the data of member ${id} is wrong. All writes are rejected. Remove that member (wherry member remove ${id}), ${again}`;
 }
 
 /** Cleared only below this share of the quota, so that a store at its brim does not raise and clear at every write. */

@@ -129,7 +129,7 @@ export class ByteReader {
 
   u8(): number {
     const value = this.#bytes[this.at];
-    if (value === undefined) throw new RangeError(`the bytes end at ${this.at}`);
+    if (value === undefined) throw new RangeError(`unexpected end of data at byte ${this.at}`);
     this.at++;
     return value;
   }
@@ -150,7 +150,7 @@ export class ByteReader {
   }
 
   #take(count: number): void {
-    if (count > this.remaining) throw new RangeError(`the bytes end at ${this.#bytes.length}`);
+    if (count > this.remaining) throw new RangeError(`unexpected end of data at byte ${this.#bytes.length}`);
     for (let at = 0; at < count; at++) scratch[at] = this.#bytes[this.at++] ?? 0;
   }
 
@@ -189,7 +189,7 @@ export class ByteReader {
   #skip(): number {
     const length = this.varint();
     if (length > this.remaining)
-      throw new RangeError(`${length} bytes wanted at byte ${this.at}, ${this.remaining} left`);
+      throw new RangeError(`${length} bytes expected at byte ${this.at}, but only ${this.remaining} remain`);
     const from = this.at;
     this.at += length;
     return from;

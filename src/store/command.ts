@@ -128,11 +128,11 @@ export function encodeProposal(proposal: Proposal): Uint8Array {
 export function kindOfProposal(bytes: Uint8Array): CommandKind {
   const [version, number] = [bytes[0], bytes[1]];
   if (version !== commandVersion)
-    throw new RangeError(`an entry has format version ${version}, this program reads ${commandVersion}`);
+    throw new RangeError(`an entry has format version ${version}, but this release reads version ${commandVersion}`);
   const kind = kinds[number ?? kinds.length];
   if (kind === undefined)
     throw new RangeError(
-      `an entry is of kind ${number}, this program knows ${kinds.length}: a newer Wherry has written it, start that one`,
+      `an entry is of kind ${number}, but this release knows only ${kinds.length} kinds: a newer release of Wherry wrote it, so run that release`,
     );
   return kind;
 }
@@ -178,7 +178,7 @@ function readCommand(reader: ByteReader, type: (typeof kinds)[number]): Command 
 
 function pick<T>(from: readonly T[], at: number): T {
   const value = from[at];
-  if (value === undefined) throw new RangeError(`${at} is none of ${from.length} known kinds`);
+  if (value === undefined) throw new RangeError(`${at} is not one of the ${from.length} known kinds`);
   return value;
 }
 

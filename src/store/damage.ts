@@ -1,4 +1,4 @@
 /** The end of every text about files that cannot be trusted: what to do. One of several servers does it by itself. */
 export const whatToDoAboutDamage =
-  "Nothing was changed. Restore the data directory from a backup; or start the server with --recover snapshot, if it is the only one of its " +
-  "cluster: it goes on with what is whole, says what is lost, and keeps the damaged files";
+  "Nothing was changed. Restore the data directory from a backup. Or, if this is the cluster's only server, start it with --recover snapshot, " +
+  "which continues from the intact data, reports what was lost, and keeps the damaged files";

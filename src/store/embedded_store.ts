@@ -95,14 +95,17 @@ export async function startEmbeddedStore(
     await recoverFromSnapshot(options);
   try {
     if (await isPlaceLost(disk, directory))
-      throw new StoreError("Corrupt", `The store in ${directory} has lost its place among the members`);
+      throw new StoreError(
+        "Corrupt",
+        `The store in ${directory} is no longer a valid member and must rejoin the cluster`,
+      );
     return await startFromDisk(options);
   } catch (error) {
     if (!(error instanceof StoreError && error.code === "Corrupt") || options.cluster === undefined) throw error;
     const known = await readMembersFile(disk, directory);
     const others = known?.members.filter(({ publicKey }) => publicKey !== options.cluster?.publicKey) ?? [];
     if (known === undefined || others.length === 0) throw error;
-    options.log.error("the store is damaged: its data is fetched from the other members", {
+    options.log.error("the store is damaged; fetching its data from the other members", {
       error: describeError(error),
     });
     const place = await askForPlace(known, options.cluster, options);
@@ -110,7 +113,7 @@ export async function startEmbeddedStore(
       await makeFirstSnapshot({ ...options, directory: target, place });
       await writeMembersFile(disk, target, place);
     });
-    options.log.warn("the damaged files are kept, for whoever wants to look at them", { aside });
+    options.log.warn("the damaged files were kept for inspection", { aside });
     return startFromDisk({ ...options, place });
   }
 }
@@ -137,7 +140,7 @@ async function startFromDisk(options: EmbeddedStoreOptions): Promise<ClusterStor
   if (!hasLog && snapshot.state.index > foundingIndex) {
     throw new StoreError(
       "Corrupt",
-      `${walDirectory} has no log, and the snapshot beside it is not the first: part of the data directory is missing. Restore it from a backup`,
+      `${walDirectory} has no log, but the snapshot is not the initial one: part of the data directory is missing. Restore it from a backup`,
     );
   }
   const { clusterId, memberId } = snapshot.state;
@@ -154,10 +157,7 @@ async function startFromDisk(options: EmbeddedStoreOptions): Promise<ClusterStor
   // Who this member is, its log says: the snapshot may be a peer's.
   if (contents.clusterId !== clusterId) {
     await contents.wal.close();
-    throw new StoreError(
-      "Corrupt",
-      `The log in ${walDirectory} belongs to another cluster than the snapshot beside it`,
-    );
+    throw new StoreError("Corrupt", `The log in ${walDirectory} and the snapshot belong to different clusters`);
   }
   // A member that has joined, and was stopped before it had the state, knows the others by what it was told.
   const told = options.place ?? (await readMembersFile(disk, directory));
@@ -280,7 +280,7 @@ class EmbeddedStore implements ClusterStore {
       } catch (error) {
         this.#replica.checkAlive();
         const why = this.#replica.leaderId === 0n ? this.whyNotLed() : describeError(error);
-        log.warn("the store waits for a quorum of its members", { error: why });
+        log.warn("the store is waiting for a quorum of its members", { error: why });
       }
     }
     this.#replica.caughtUp();
@@ -305,7 +305,7 @@ class EmbeddedStore implements ClusterStore {
     if (request.term !== undefined && (request.term !== raft.term || !isLeader))
       throw new StoreError(
         "Unavailable",
-        `A transaction of term ${request.term} is void: this member ${isLeader ? `leads in term ${raft.term}` : "does not lead"}`,
+        `Rejected a transaction for term ${request.term}: this member ${isLeader ? `is the leader of term ${raft.term}` : "is not the leader"}`,
       );
     if (isReadOnly(request)) {
       await this.#replica.readBarrier();
@@ -313,7 +313,7 @@ class EmbeddedStore implements ClusterStore {
     }
     if (this.#replica.state.alarms.any) this.#replica.state.alarms.check(hasPut(request));
     const outcome = await this.#replica.propose({ type: "txn", request });
-    if (outcome.type !== "txn") throw new Error(`A transaction ended as ${outcome.type}`);
+    if (outcome.type !== "txn") throw new Error(`A transaction had the unexpected result ${outcome.type}`);
     return outcome.response;
   }
 
@@ -334,7 +334,7 @@ class EmbeddedStore implements ClusterStore {
 
   async compact(revision: number): Promise<void> {
     if (!Number.isSafeInteger(revision) || revision < 1)
-      throw new StoreError("InvalidArgument", `Cannot compact to ${revision}: want a revision`);
+      throw new StoreError("InvalidArgument", `Cannot compact to ${revision}: not a valid revision`);
     await this.#replica.propose({ type: "compact", revision });
   }
 
@@ -342,9 +342,9 @@ class EmbeddedStore implements ClusterStore {
 
   async leaseGrant(ttlSeconds: number, id = 0n): Promise<{ readonly id: bigint; readonly ttlSeconds: number }> {
     if (!Number.isSafeInteger(ttlSeconds) || ttlSeconds < 1 || ttlSeconds > 9_000_000_000)
-      throw new StoreError("InvalidArgument", `A lease cannot have ${ttlSeconds} s: want 1 to 9000000000`);
+      throw new StoreError("InvalidArgument", `Invalid lease TTL ${ttlSeconds} s: must be from 1 to 9000000000`);
     if (id < 0n || id > 0x7fff_ffff_ffff_ffffn)
-      throw new StoreError("InvalidArgument", `A lease cannot have the id ${id}: want a positive number of 63 bits`);
+      throw new StoreError("InvalidArgument", `Invalid lease ID ${id}: must be a positive 63-bit integer`);
     const chosen = id === 0n ? randomId(this.#options.random) : id;
     await this.#replica.propose({ type: "leaseGrant", id: chosen, ttlSeconds });
     return { id: chosen, ttlSeconds };
@@ -368,7 +368,7 @@ class EmbeddedStore implements ClusterStore {
 
   async #askForLease(call: LeaderCall): Promise<Extract<PeerAnswer, { readonly type: "lease" }>> {
     const answer = await this.#replica.callLeader(call);
-    if (answer.type !== "lease") throw new Error(`A question for a lease was answered with ${answer.type}`);
+    if (answer.type !== "lease") throw new Error(`A lease query had the unexpected response ${answer.type}`);
     return answer;
   }
 
@@ -475,7 +475,10 @@ class EmbeddedStore implements ClusterStore {
     const { raft, state } = this.#replica;
     if (to === raft.id) return { type: "done" };
     if (state.members.get(to)?.role !== "voter")
-      throw new StoreError("InvalidArgument", `Cannot hand the lead to member ${to}: it has no vote, or no data`);
+      throw new StoreError(
+        "InvalidArgument",
+        `Cannot transfer leadership to member ${to}: it is not a voting member with data`,
+      );
     await this.#replica.transferLeadership(to);
     return { type: "done" };
   }
@@ -533,13 +536,16 @@ class EmbeddedStore implements ClusterStore {
         this.#alarmUnderWay = false;
         const { log } = this.#options;
         if (change.raised)
-          log.error("the store is over its quota: nothing is added any more. Delete what is not needed", usage);
-        else log.info("the store is within its quota again: writes go on", usage);
+          log.error(
+            "the store is over its quota and rejects writes that add data; delete objects that you do not need",
+            usage,
+          );
+        else log.info("the store is within its quota again; writes have resumed", usage);
         this.#watchQuota();
       },
       (error: unknown) => {
         this.#alarmUnderWay = false;
-        this.#options.log.debug("the alarm about the quota was put off", { error: describeError(error) });
+        this.#options.log.debug("cannot update the quota alarm; will retry", { error: describeError(error) });
       },
     );
   }
@@ -555,7 +561,7 @@ class EmbeddedStore implements ClusterStore {
     if (target === undefined) return;
     this.#compactionUnderWay = true;
     this.compact(target)
-      .catch((error: unknown) => this.#options.log.debug("compaction was put off", { error: describeError(error) }))
+      .catch((error: unknown) => this.#options.log.debug("compaction was postponed", { error: describeError(error) }))
       .finally(() => {
         this.#compactionUnderWay = false;
       });

@@ -69,7 +69,7 @@ export class Leases implements LeaseBook {
   }
 
   grant(id: bigint, ttlSeconds: number, remainingSeconds = 0): void {
-    if (this.#leases.has(id)) throw new StoreError("LeaseExists", `Cannot grant lease ${id}: it exists`);
+    if (this.#leases.has(id)) throw new StoreError("LeaseExists", `Cannot grant lease ${id}: it already exists`);
     const lease: Lease = {
       id,
       ttlSeconds,

@@ -1,6 +1,6 @@
 import type { Member, MemberConnection } from "./cluster.ts";
 
-/** "12 min", for a person who looks at a clock. */
+/** Formats a duration for messages, rounded to one unit: "12 min". */
 export function spanText(ms: number): string {
   const seconds = Math.round(ms / 1000);
   if (seconds < 120) return `${seconds} s`;
@@ -8,7 +8,7 @@ export function spanText(ms: number): string {
   return seconds < 48 * 3600 ? `${Math.round(seconds / 3600)} h` : `${Math.round(seconds / 86_400)} days`;
 }
 
-/** Who is missing, since when, and what helps: for who is told that nothing can be read or changed. */
+/** Explains a missing leader: which members are unreachable, for how long, and how to recover. */
 export function lostQuorumText(
   members: readonly Member[],
   connections: readonly MemberConnection[],
@@ -19,19 +19,20 @@ export function lostQuorumText(
   const lost = voting.flatMap(({ id, name, role }) => {
     const connection = connections.find((other) => other.id === id);
     if (id === self || connection?.connected === true) return [];
-    const called = `${name || id.toString(16)}${role === "witness" ? " (the witness)" : ""}`;
     const { missing } = connection ?? {};
-    if (missing === undefined) return [called];
-    return [
-      `${called}, ${missing.wasThere ? "for" : "since this server started"} ${spanText(missing.forMs)}${missing.wasThere ? "" : " ago"}`,
-    ];
+    const notes = role === "witness" ? ["witness"] : [];
+    if (missing !== undefined) {
+      const span = spanText(missing.forMs);
+      notes.push(missing.wasThere ? span : `since this server started ${span} ago`);
+    }
+    return [`${name || id.toString(16)}${notes.length === 0 ? "" : ` (${notes.join(", ")})`}`];
   });
   lost.sort();
   const reached = voting.length - lost.length;
-  const counted = `${reached} of ${voting.length} members with a vote can be reached, and ${needed} are needed`;
-  if (lost.length === 0) return `${counted}: they are about to agree on a leader`;
+  const counted = `${reached} of ${voting.length} voting members ${reached === 1 ? "is" : "are"} reachable, and quorum requires ${needed}`;
+  if (lost.length === 0) return `${counted}. A leader election is in progress`;
   return (
-    `${counted}. Missing: ${lost.join("; ")}. Start what is missing, or mend the network: all goes on by itself then. ` +
-    'If they never come back, start this server again with "wherry up --recover majority"'
+    `${counted}. Unreachable: ${lost.join(", ")}. The cluster recovers automatically when you start them or restore the network. ` +
+    'If they are permanently lost, restart this server with "wherry up --recover majority"'
   );
 }

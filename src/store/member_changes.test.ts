@@ -141,7 +141,7 @@ describe("who is a member of a store", () => {
       if (old.isUp) expect(old.store.wasRemoved()).toBe(false);
       return old.failure !== undefined;
     });
-    expect(old.failure?.message).toContain("it joins them again");
+    expect(old.failure?.message).toContain("it is rejoining the cluster");
   });
 
   test("a follower that removes itself is not told that it is none, when the leader that did it has died", async () => {
@@ -171,7 +171,7 @@ describe("who is a member of a store", () => {
     const [follower] = cluster.followers();
     const refused = follower?.store.memberRemove(77n).catch(String);
     expect(await cluster.wait(refused ?? Promise.resolve())).toMatch(
-      /^StoreError: Cannot remove member 0*4d: there is none/,
+      /^StoreError: Cannot remove member 0*4d: no such member/,
     );
   });
 
@@ -197,14 +197,14 @@ describe("who is a member of a store", () => {
     const role = "learner";
     const learner = { name: fresh.name, publicKey, peerAddresses: [fresh.peerAddress], clientUrls: [], role } as const;
     const { id: memberId } = await cluster.wait(store.memberAdd(learner));
-    expect(await cluster.wait(store.memberPromote(memberId)).catch(String)).toContain("it does not answer");
+    expect(await cluster.wait(store.memberPromote(memberId)).catch(String)).toContain("it is not responding");
     await cluster.wait(put(store, "a", "1"));
 
     await cluster.wait(fresh.start({ clusterId: store.status().clusterId, memberId, members: store.members() }));
     await cluster.wait(fresh.store.ready);
     fresh.kill();
     await cluster.clock.advance(2000);
-    expect(await cluster.wait(store.memberPromote(memberId)).catch(String)).toContain("it does not answer");
+    expect(await cluster.wait(store.memberPromote(memberId)).catch(String)).toContain("it is not responding");
     await cluster.wait(fresh.start());
     await cluster.wait(store.memberPromote(memberId));
     await cluster.wait(put(fresh.store, "a", "2"));
@@ -234,7 +234,9 @@ describe("who is a member of a store", () => {
     await cluster.clock.advance(2000);
     expect(leader.store.connections().every(({ connected }) => connected)).toBe(true);
     const removal = () => leader.store.memberRemove(idOf(leader.store, gone.name));
-    expect(await cluster.wait(removal()).catch(String)).toContain("1 can be reached, which is no quorum");
+    expect(await cluster.wait(removal()).catch(String)).toContain(
+      "only 1 of the 2 remaining members can be reached, which is not a quorum",
+    );
     silent.goOn();
     await cluster.clock.advance(2000);
     await cluster.wait(removal());

@@ -33,7 +33,10 @@ export class MemberChanges {
   async add(member: NewMember): Promise<Member> {
     if (member.publicKey === "") throw new StoreError("InvalidArgument", "A member needs a public key");
     if (member.publicKey === registerKey && !this.#options.hasRegister)
-      throw new StoreError("InvalidArgument", "Cannot add a witness on a register: this member knows of no register");
+      throw new StoreError(
+        "InvalidArgument",
+        "Cannot add a register-backed witness: this member has no register configured",
+      );
     // Before anything is promised: a port that is taken is told to who asks.
     await this.#replica.openPeers();
     await this.#replica.readBarrier();
@@ -64,7 +67,7 @@ export class MemberChanges {
     if (member.role !== "witness")
       throw new StoreError(
         "InvalidArgument",
-        `Cannot make member ${old.id}, a witness, a ${member.role}: remove it first`,
+        `Cannot change member ${old.id} from a witness to a ${member.role}: remove it first`,
       );
     try {
       await this.#replica.propose({ type: "memberRemove", id: old.id });
@@ -127,8 +130,7 @@ export class MemberChanges {
   async update(id: bigint, change: Partial<MemberDetails>): Promise<void> {
     await this.#replica.readBarrier();
     const member = this.#replica.state.members.get(id);
-    if (member === undefined)
-      throw new StoreError("InvalidArgument", `Cannot update member ${id}: there is none of that id`);
+    if (member === undefined) throw new StoreError("InvalidArgument", `Cannot update member ${id}: no such member`);
     await this.#replica.propose({ type: "memberUpdate", member: { ...member, ...change } });
   }
 
@@ -187,12 +189,12 @@ export class MemberChanges {
       if (!raft.answers(command.id))
         throw new StoreError(
           "InvalidArgument",
-          `Cannot promote member ${state.members.nameOf(command.id)}: it does not answer. Start it, then try again`,
+          `Cannot promote member ${state.members.nameOf(command.id)}: it is not responding. Start it, then try again`,
         );
       if (lag > mayLagEntries)
         throw new StoreError(
           "InvalidArgument",
-          `Cannot promote member ${state.members.nameOf(command.id)}: it has not caught up yet, it lacks ${lag} entries. Try again`,
+          `Cannot promote member ${state.members.nameOf(command.id)}: it has not caught up yet and is ${lag} entries behind. Try again`,
         );
     } else if (command.type === "memberRemove" || command.type === "memberReplace") {
       const role = state.members.get(command.id)?.role;
@@ -206,14 +208,14 @@ export class MemberChanges {
         throw new StoreError(
           // Who asks for its place again waits.
           command.type === "memberReplace" ? "Unavailable" : "InvalidArgument",
-          `Cannot remove member ${state.members.nameOf(command.id)}: of the ${rest.length} that would be left ${alive.length} can be reached, which is no quorum. Start the others first`,
+          `Cannot remove member ${state.members.nameOf(command.id)}: only ${alive.length} of the ${rest.length} remaining members can be reached, which is not a quorum. Start the others first`,
         );
       // With a witness it may be alone in having the data: writes would wait until another one has it.
       const heirs = rest.filter(({ role }) => role === "voter");
       if (heirs.length > 0 && heirs.every(({ id }) => (lagOf(id) ?? 0) > mayLagEntries))
         throw new StoreError(
           command.type === "memberReplace" ? "Unavailable" : "InvalidArgument",
-          `Cannot remove member ${state.members.nameOf(command.id)}: none of those that would be left with data has caught up yet. Try again`,
+          `Cannot remove member ${state.members.nameOf(command.id)}: none of the remaining members with data has caught up yet. Try again`,
         );
     }
   }

@@ -76,7 +76,7 @@ describe("a store of several members", () => {
     const { store } = left;
     for (const request of [() => put(store, "b", "1"), () => get(store, "a"), () => store.leaseKeepAlive(1n)])
       await expect(cluster.wait<unknown>(request())).rejects.toThrow(
-        /^There has been no leader for \d s, .*: 1 of 3 members with a vote can be reached, and 2 are needed. Missing: (n\d, for 8 s(; )?){2}\. .*--recover majority/,
+        /^There has been no leader for \d s, .*: 1 of 3 voting members is reachable, and quorum requires 2. Unreachable: (n\d \(8 s\)(, )?){2}\. .*--recover majority/,
       );
     expect(clock.monotonicMs()).toBe(from);
     expect(await cluster.wait(get(store, "a", true))).toBeUndefined();
@@ -505,7 +505,7 @@ describe("a store of several members", () => {
       old.disk.goBackTo(image);
       await cluster.wait(old.start());
       await cluster.until(() => old.failure !== undefined);
-      expect(old.failure?.message).toMatch("disk went back in time");
+      expect(old.failure?.message).toMatch("disk has lost writes that it had acknowledged");
       // Its old number elects nobody who lacks the last word.
       leader.kill();
       other.goOn();
@@ -649,7 +649,7 @@ describe("a store of several members", () => {
         const beganMs = cluster.clock.monotonicMs();
         const refused = asked.store.moveLeader(id).then(() => "done", String);
         await cluster.wait(put(leader.store, "a", "1"));
-        expect(await cluster.wait(refused)).toMatch(/Cannot hand the lead to member .*: it does not answer/);
+        expect(await cluster.wait(refused)).toMatch(/Cannot transfer leadership to member .*: it is not responding/);
         await cluster.wait(put(leader.store, "a", "2"));
         expect(cluster.clock.monotonicMs() - beganMs).toBeLessThan(limitMs);
       }

@@ -77,7 +77,7 @@ export class Members {
     switch (change.type) {
       case "memberAdd":
         if (this.#members.has(change.member.id) || this.byPublicKey(change.member.publicKey) !== undefined)
-          throw new StoreError("InvalidArgument", `Cannot add member ${change.member.name}: it is there already`);
+          throw new StoreError("InvalidArgument", `Cannot add member ${change.member.name}: it is already a member`);
         if (change.member.role === "witness") this.#checkWitness();
         this.#members.set(change.member.id, change.member);
         return;
@@ -86,7 +86,7 @@ export class Members {
         if (member.role !== "learner")
           throw new StoreError(
             "InvalidArgument",
-            `Cannot promote member ${this.nameOf(change.id)}: it is no learner but a ${member.role}`,
+            `Cannot promote member ${this.nameOf(change.id)}: it is a ${member.role}, not a learner`,
           );
         this.#members.set(change.id, { ...member, role: "voter" });
         return;
@@ -96,7 +96,7 @@ export class Members {
         if (member.role === "voter" && this.list().filter(({ role }) => role === "voter").length === 1)
           throw new StoreError(
             "InvalidArgument",
-            `Cannot remove member ${this.nameOf(change.id)}: it is the last one that votes and holds data`,
+            `Cannot remove member ${this.nameOf(change.id)}: it is the last voting member with data`,
           );
         this.#members.delete(change.id);
         return;
@@ -107,7 +107,7 @@ export class Members {
         if (role !== change.member.role)
           throw new StoreError(
             "InvalidArgument",
-            `Cannot make member ${this.nameOf(change.id)}, a ${old.role}, a ${change.member.role}: remove it first`,
+            `Cannot change member ${this.nameOf(change.id)} from a ${old.role} to a ${change.member.role}: remove it first`,
           );
         this.apply({ type: "memberRemove", id: change.id });
         this.#members.set(change.member.id, change.member);
@@ -125,18 +125,18 @@ export class Members {
   #checkWitness(): void {
     const having = (role: Member["role"]) => this.list().filter((member) => member.role === role).length;
     if (having("witness") > 0)
-      throw new StoreError("InvalidArgument", "Cannot add a witness: there is one already. Remove it first");
+      throw new StoreError("InvalidArgument", "Cannot add a witness: the cluster already has one. Remove it first");
     if (having("voter") < 2)
       throw new StoreError(
         "InvalidArgument",
-        "Cannot add a witness: it is of use to two members that vote and hold data, and there is one. Let another server join first",
+        "Cannot add a witness: it requires two voting members with data, and the cluster has only one. Join another server first",
       );
   }
 
   #known(id: bigint, action: string): Member {
     const member = this.#members.get(id);
     if (member === undefined)
-      throw new StoreError("InvalidArgument", `Cannot ${action} member ${idText(id)}: there is none of that id`);
+      throw new StoreError("InvalidArgument", `Cannot ${action} member ${idText(id)}: no such member`);
     return member;
   }
 }
@@ -178,7 +178,7 @@ export function writeMember(writer: ByteWriter, member: Member): void {
 export function readMember(reader: ByteReader): Member {
   const id = reader.u64();
   const role = roles[reader.u8()];
-  if (role === undefined) throw new RangeError(`member ${id} has a role that this program does not know`);
+  if (role === undefined) throw new RangeError(`member ${id} has a role that this release does not support`);
   const [name, publicKey] = [readText(reader), readText(reader)];
   return { id, role, name, publicKey, peerAddresses: readTexts(reader), clientUrls: readTexts(reader) };
 }

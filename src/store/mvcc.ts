@@ -128,7 +128,7 @@ export class Mvcc {
     if (revision > this.revision)
       throw new StoreError(
         "FutureRevision",
-        `Cannot read at revision ${revision}: the store is at ${this.revision}, ask for that or an older one`,
+        `Cannot read at revision ${revision}: the store is at ${this.revision}; request that revision or an older one`,
       );
     if (revision > 0 && revision < this.compactRevision)
       throw new StoreError(

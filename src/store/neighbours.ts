@@ -79,7 +79,8 @@ export class Neighbours {
   /** A store of one member listens to nobody. Rejects when the port is taken. */
   async open(): Promise<void> {
     const { cluster, clock, log, clusterId, inbox, isStopped, opened } = this.#options;
-    if (cluster === undefined) throw new StoreError("InvalidArgument", "This store is for one member alone");
+    if (cluster === undefined)
+      throw new StoreError("InvalidArgument", "This store is configured for a single member and has no peer network");
     this.#opening ??= Peers.open({
       clock,
       log,
@@ -107,7 +108,7 @@ export class Neighbours {
       try {
         await this.open();
       } catch (error) {
-        log.error("the other members cannot be reached: trying again", { error: describeError(error) });
+        log.error("cannot reach the other members; retrying", { error: describeError(error) });
         await sleep(clock, openAgainMs);
       }
     }
@@ -205,7 +206,7 @@ export class Neighbours {
     if (members.length < 2) return this.#noting;
     this.#noting = this.#noting
       .then(() => writeMembersFile(disk, directory, { clusterId, members }))
-      .catch((error: unknown) => log.debug("cannot note the members", { error: describeError(error) }));
+      .catch((error: unknown) => log.debug("cannot save the member list", { error: describeError(error) }));
     return this.#noting;
   }
 

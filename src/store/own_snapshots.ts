@@ -144,7 +144,7 @@ export class OwnSnapshots {
       this.#logBytes += Math.floor(logBytes / 2);
       this.#stateBytes = bytesBefore;
       this.#mayShrinkFromMs = clock.monotonicMs() + shrinkAgainMs;
-      log.error("cannot make a snapshot", { error: describeError(error) });
+      log.error("cannot write a snapshot", { error: describeError(error) });
     } finally {
       frozen.release();
       this.#underWay = undefined;

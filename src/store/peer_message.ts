@@ -220,7 +220,7 @@ export function decodeFrame(bytes: Uint8Array): PeerFrame {
   const reader = new ByteReader(bytes);
   const version = reader.u8();
   if (version !== peerFormatVersion)
-    throw new RangeError(`a peer speaks format version ${version}, this program ${peerFormatVersion}`);
+    throw new RangeError(`a peer uses format version ${version}, but this release uses version ${peerFormatVersion}`);
   const kind = pick(frameKinds, reader.u8());
   switch (kind) {
     case "raft":
@@ -266,7 +266,7 @@ export function decodeFrame(bytes: Uint8Array): PeerFrame {
 
 function pick<T>(from: readonly T[], at: number): T {
   const value = from[at];
-  if (value === undefined) throw new RangeError(`${at} is none of ${from.length} known kinds`);
+  if (value === undefined) throw new RangeError(`${at} is not one of the ${from.length} known kinds`);
   return value;
 }
 

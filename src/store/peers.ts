@@ -178,7 +178,7 @@ export class Peers {
     const { promise, resolve, reject } = Promise.withResolvers<PeerAnswer>();
     const timer = this.#clock.schedule(timeoutMs, () => {
       this.#waiting.delete(number);
-      reject(new StoreError("Unavailable", `Member ${to} has not answered within ${timeoutMs} ms`));
+      reject(new StoreError("Unavailable", `Member ${to} did not respond within ${timeoutMs} ms`));
     });
     this.#waiting.set(number, { to, resolve, reject, timer });
     if (!this.sendFrame(to, { kind: "call", number, call })) this.#end(number)?.reject(unreachable(to));
@@ -197,11 +197,11 @@ export class Peers {
     try {
       frame = decodeFrame(bytes);
     } catch (error) {
-      this.#log.warn("a peer sent what cannot be read: it is left aside", { peer: from, error: describeError(error) });
+      this.#log.warn("ignoring an unreadable message from a peer", { peer: from, error: describeError(error) });
       return;
     }
     if (this.#witnesses.has(from) && !isWitnessWord(frame)) {
-      this.#log.warn("a witness said what is not for a witness to say: it is left aside", {
+      this.#log.warn("ignoring a message that a witness is not allowed to send", {
         peer: from,
         kind: frame.kind === "raft" ? frame.message.type : frame.kind,
       });

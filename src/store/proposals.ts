@@ -113,7 +113,7 @@ export class Proposals {
     for (const { number, term: placed } of this.#all.list())
       if (placed > 0 && placed <= term)
         this.#take(number)?.reject(
-          new StoreError("Unavailable", "This member fell behind: whether the request was carried out is unknown"),
+          new StoreError("Unavailable", "This member fell behind: it is unknown whether the request was applied"),
         );
   }
 
@@ -123,7 +123,7 @@ export class Proposals {
       const error =
         term === 0
           ? new StoreError("Unavailable", "There is no leader: nothing was changed, try again")
-          : new StoreError("Unavailable", "The request timed out: whether it was carried out is unknown");
+          : new StoreError("Unavailable", "The request timed out: it is unknown whether it was applied");
       this.#take(number)?.reject(error);
     }
   }
@@ -133,7 +133,7 @@ export class Proposals {
       this.#take(number)?.reject(
         term === 0
           ? reason
-          : new StoreError("Unavailable", `${reason.message} (whether this request was carried out is unknown)`, {
+          : new StoreError("Unavailable", `${reason.message} (it is unknown whether this request was applied)`, {
               cause: reason,
             }),
       );

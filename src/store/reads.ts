@@ -56,14 +56,16 @@ export class Reads {
     for (const read of this.#asked.list()) {
       if (read.deadlineMs <= nowMs) {
         this.#asked.delete(read.context);
-        read.reject(new StoreError("Unavailable", "There is no leader, or it is not to be reached: try again"));
+        read.reject(new StoreError("Unavailable", "There is no leader, or the leader is unreachable: try again"));
       } else if (read.askedAt === undefined || tick - read.askedAt >= patience) {
         if (this.#ask(read.context)) read.askedAt = tick;
       }
     }
     const isLate = ({ read }: { readonly read: Read }) => read.deadlineMs <= nowMs;
     for (const { read } of this.#confirmed.filter(isLate))
-      read.reject(new StoreError("Unavailable", "This member lags behind the others: try again, or ask another one"));
+      read.reject(
+        new StoreError("Unavailable", "This member lags behind the others: try again, or use another server"),
+      );
     this.#confirmed = this.#confirmed.filter((confirmed) => !isLate(confirmed));
   }
 

@@ -110,7 +110,7 @@ export async function recoverFromSnapshot(options: RecoveryOptions): Promise<Rec
   if (conf.voters.length !== 1 || conf.voters[0] !== memberId)
     throw new StoreError(
       "InvalidArgument",
-      `The store in ${directory} is not alone (its voters are ${conf.voters.map(idText).join(", ")}): others have what it has lost. Start it without --recover snapshot: they rebuild it`,
+      `The store in ${directory} is not a single-member store (its voters are ${conf.voters.map(idText).join(", ")}), so the other members have the lost data. Start it without --recover snapshot to rebuild it from them`,
     );
 
   const lost = lossOf(salvage, state.appliedIndex);
@@ -124,10 +124,10 @@ export async function recoverFromSnapshot(options: RecoveryOptions): Promise<Rec
   );
   frozen.release();
   const recovery = { damaged, lastIndex: index, revision, lost };
-  log.warn("the store was made anew from what was whole", {
+  log.warn("rebuilt the store from its intact data", {
     damaged,
     lastIndex: index,
-    lost: lost === undefined ? "nothing" : `entries ${lost.from} to ${lost.through ?? "the end, which is not known"}`,
+    lost: lost === undefined ? "nothing" : `entries ${lost.from} to ${lost.through ?? "an unknown end"}`,
   });
   return recovery;
 }
@@ -254,7 +254,7 @@ async function newestWhole(disk: Disk, directory: string): Promise<LoadedSnapsho
       damage ??= error;
     }
   }
-  throw new StoreError("Corrupt", `No snapshot in ${directory} is whole: restore the data directory from a backup`, {
+  throw new StoreError("Corrupt", `No snapshot in ${directory} is intact: restore the data directory from a backup`, {
     cause: damage,
   });
 }

@@ -80,7 +80,7 @@ export function headsAt({ state, versions }: LoadedSnapshot, revision: number): 
   if (revision > state.revision || revision < oldest)
     throw new StoreError(
       revision < oldest ? "Compacted" : "FutureRevision",
-      `There is no revision ${revision}: the state goes from ${oldest} to ${state.revision}`,
+      `Revision ${revision} is not available: the store holds revisions ${oldest} to ${state.revision}`,
     );
   const leases = new Set(state.leases.map(({ id }) => id));
   const heads: Version[] = [];

@@ -47,10 +47,10 @@ export async function askForPlace(
           if (answer.type === "error") throw answer.error;
         } catch (error) {
           if (!(error instanceof StoreError) || error.code !== "Unavailable") throw error;
-          log.debug("a member gives no place yet", { member: id.toString(16), error: describeError(error) });
+          log.debug("a member cannot re-add this member yet", { member: id.toString(16), error: describeError(error) });
         }
       }
-      if (!told) log.warn("this member waits until the others can make room for it again");
+      if (!told) log.warn("waiting until the other members can re-add this member");
       told = true;
       await sleep(clock, tryAgainMs);
     }

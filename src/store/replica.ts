@@ -301,7 +301,7 @@ export class Replica {
   whyNotLed(): string {
     const forMs = this.#options.clock.monotonicMs() - this.#leaderlessSinceMs;
     const reached = lostQuorumText(this.state.members.list(), this.peers?.connections() ?? [], this.memberId);
-    return `There has been no leader for ${spanText(forMs)}, so nothing can be read or changed: ${reached}`;
+    return `There has been no leader for ${spanText(forMs)}, so writes and consistent reads fail: ${reached}`;
   }
 
   /** What the others do is not to be seen here while there is no room for it. Throws Unavailable; nothing was changed then. */
@@ -319,7 +319,7 @@ export class Replica {
   #withoutRoom(): StoreError {
     return new StoreError(
       "Unavailable",
-      `${this.#fullDisk()}, so it falls behind the others: make room there, or ask another server`,
+      `${this.#fullDisk()}, so it is falling behind the others: free up disk space there, or use another server`,
     );
   }
 
@@ -347,7 +347,7 @@ export class Replica {
     const where = full.map((id) => `${this.state.members.nameOf(id)} (${this.#fullDisks.list().get(id)})`);
     throw new StoreError(
       "Unavailable",
-      `The disks of members ${where.join(" and ")} are full, and too few have room: nothing can be changed. Make room there: writes go on by themselves`,
+      `The disks of members ${where.join(" and ")} are full, and too few members have free space for a quorum, so writes fail. Free up disk space there; writes then resume automatically`,
     );
   }
 
@@ -367,7 +367,7 @@ export class Replica {
     if (this.raft.role !== "leader" || nowMs - this.#hadRoomMs < fullForMs || nowMs < this.#mayGiveLeadFromMs) return;
     if (!this.raft.handOver()) return;
     this.#mayGiveLeadFromMs = nowMs + giveLeadAgainMs;
-    this.#log.warn("the disk is full: the lead is handed to another member");
+    this.#log.warn("the disk is full; transferring leadership to another member");
   }
 
   get #isAlone(): boolean {
@@ -539,7 +539,7 @@ export class Replica {
     if (this.stopped !== undefined) return;
     if (this.raft.hasForgotten) {
       this.#losePlace(
-        "This member's disk went back in time: it lacks what it has acknowledged, and joins the others again",
+        "This member's disk has lost writes that it had acknowledged (it was rolled back), so the member is rejoining the cluster",
       );
       return;
     }
@@ -628,7 +628,7 @@ export class Replica {
   /** A peer's snapshot takes the place of state and log: the file first, then a log that begins anew after it. */
   async #install(ready: Ready): Promise<void> {
     const { snapshot, hardState } = ready;
-    if (snapshot === undefined || hardState === undefined) throw new Error("A snapshot comes with a hard state");
+    if (snapshot === undefined || hardState === undefined) throw new Error("A snapshot must come with a hard state");
     try {
       await this.#ownSnapshots.replace(async () => {
         const loaded = await this.#snapshots.install(snapshot.index);
@@ -646,7 +646,7 @@ export class Replica {
     }
     this.#appendUnderWay = undefined;
     if (this.stopped !== undefined) return;
-    this.#log.info("the state was taken over from a peer", {
+    this.#log.info("installed a snapshot from a peer", {
       index: snapshot.index,
       revision: this.state.mvcc.revision,
     });
@@ -750,7 +750,7 @@ export class Replica {
     const answer = await this.peers?.call(member, call, hashTimeoutMs);
     if (answer?.type === "error") throw answer.error;
     if (answer?.type !== "stateHash")
-      throw new StoreError("Unavailable", `Member ${member} has no hash of its state for this one`);
+      throw new StoreError("Unavailable", `Member ${member} did not return a hash of its state`);
     return answer;
   }
 
@@ -796,12 +796,12 @@ export class Replica {
         else if (tookMs >= heardOfAllMs)
           throw new StoreError(
             "InvalidArgument",
-            `Cannot hand the lead to member ${this.state.members.nameOf(to)}: it does not answer, or lags behind`,
+            `Cannot transfer leadership to member ${this.state.members.nameOf(to)}: it is not responding, or lags behind`,
           );
         this.planPump();
       }
       if (tookMs >= handOverMs)
-        throw new StoreError("Unavailable", `Member ${to} has not taken the lead within ${handOverMs} ms`);
+        throw new StoreError("Unavailable", `Member ${to} did not become the leader within ${handOverMs} ms`);
       await sleep(clock, tickMs);
     }
   }
@@ -822,7 +822,7 @@ export class Replica {
         () => this.#fail(new PlaceLostError(why)),
         (error: unknown) => {
           this.#isLosingPlace = false;
-          this.#log.warn("cannot note that this member's place is lost", { error: describeError(error) });
+          this.#log.warn("cannot record that this member must rejoin the cluster", { error: describeError(error) });
         },
       );
   }
@@ -883,7 +883,7 @@ export class Replica {
       this.#tickedMs = nowMs;
       this.#tickedWallMs = this.#options.clock.now();
       if (this.#otherNumber !== undefined && this.#ticks - this.#otherNumber > otherNumberTicks)
-        this.#losePlace("The other members know this one by another number: it joins them again");
+        this.#losePlace("The other members know this member by a different ID, so it is rejoining the cluster");
       this.#giveLeadForRoom(nowMs);
       this.#tellOfRoom();
       this.raft.tick();

@@ -168,7 +168,7 @@ describe("A snapshot from a peer", () => {
     exchange.target.capacityBytes = Number.POSITIVE_INFINITY;
     await exchange.run();
     expect(exchange.received).toBe(1);
-    expect(exchange.warnings).toEqual(["the transfer of a snapshot failed: it will be tried again"]);
+    expect(exchange.warnings).toEqual(["snapshot transfer failed; retrying"]);
   });
 
   test("whose receiver's last word got lost is asked about after five seconds: it has arrived, or begins anew", async () => {

@@ -129,7 +129,7 @@ export class SnapshotExchange {
         const failure = describeError(error);
         const level = failure === this.#toldFailure ? "debug" : "warn";
         this.#toldFailure = failure;
-        this.#options.log[level]("the transfer of a snapshot failed: it will be tried again", { error: failure });
+        this.#options.log[level]("snapshot transfer failed; retrying", { error: failure });
       }
     });
     return this.#work;
@@ -170,7 +170,7 @@ export class SnapshotExchange {
     try {
       await readSnapshotFile(disk, snapshotPath(directory), { versions: "check" });
     } catch (error) {
-      log.error("this member's snapshot is damaged: a new one is made", { error: describeError(error) });
+      log.error("this member's snapshot is damaged; writing a new one", { error: describeError(error) });
       rotten();
     }
   }
@@ -239,7 +239,7 @@ export class SnapshotExchange {
     try {
       loaded = await readSnapshotFile(disk, path);
     } catch (error) {
-      log.warn("a snapshot from a peer is damaged: it is fetched anew", { error: describeError(error) });
+      log.warn("a snapshot from a peer is damaged; fetching it again", { error: describeError(error) });
     }
     if (loaded === undefined || loaded.state.index !== index) {
       await disk.remove(path);

@@ -165,7 +165,7 @@ export class SnapshotDecoder {
     while (this.#version > 0 && data.length - at >= frameHeaderBytes) {
       const view = new DataView(data.buffer, data.byteOffset + at, frameHeaderBytes);
       const length = view.getUint32(0, true);
-      if (length > maxFrameBytes) throw this.#corrupt(this.#offset, "a frame has an impossible length");
+      if (length > maxFrameBytes) throw this.#corrupt(this.#offset, "a frame has an invalid length");
       if (data.length - at < frameHeaderBytes + length) break;
       const frame = data.subarray(at, at + frameHeaderBytes + length);
       if (frameChecksum(this.#frames, frame) !== view.getUint32(4, true))
@@ -183,13 +183,13 @@ export class SnapshotDecoder {
 
   #readHeader(data: Uint8Array): number {
     if (this.#version > 0 || data.length < oldHeaderBytes) return 0;
-    if (magic.some((byte, at) => data[at] !== byte)) throw this.#corrupt(0, "it does not begin as a snapshot");
+    if (magic.some((byte, at) => data[at] !== byte)) throw this.#corrupt(0, "it does not start with a snapshot header");
     const view = new DataView(data.buffer, data.byteOffset, data.byteLength);
     const version = view.getUint32(8, true);
     if (version < oldestFormatVersion || version > formatVersion)
       throw this.#corrupt(
         8,
-        `its format is version ${version}, and this program reads up to ${formatVersion}: use the release that wrote it`,
+        `its format is version ${version}, but this release reads only up to version ${formatVersion}: use the release that wrote it`,
       );
     const length = version === 1 ? oldHeaderBytes : snapshotHeaderBytes;
     if (data.length < length) return 0;
@@ -223,7 +223,7 @@ export class SnapshotDecoder {
     const frame = this.#last;
     const state = this.#state;
     if (this.#rest.length > 0 || frame === undefined || state === undefined)
-      throw this.#corrupt(this.#offset, "it is cut short, or a frame runs over its end");
+      throw this.#corrupt(this.#offset, "it is truncated, or a frame extends past the end of the file");
     const trailer = this.#offset - frame.length;
     const reader = new ByteReader(frame, frameHeaderBytes);
     this.#count = reader.varint();
@@ -232,10 +232,10 @@ export class SnapshotDecoder {
     if (this.#version > 1) {
       const written = frame.subarray(frame.length - digestBytes);
       if (reader.remaining !== digestBytes || compareBytes(digest, written) !== 0)
-        throw this.#corrupt(trailer, "its SHA-256 is not that of its frames: frames are missing or were exchanged");
+        throw this.#corrupt(trailer, "its SHA-256 does not match its frames: frames are missing or were replaced");
     }
     if (this.#keep && this.#count !== this.#versions.length)
-      throw this.#corrupt(trailer, `it has ${this.#versions.length} versions, ${this.#count} were written`);
+      throw this.#corrupt(trailer, `it has ${this.#versions.length} versions, but ${this.#count} were written`);
     return { state, versions: this.#versions, bytes, digest: this.#version > 1 ? digest.toString("hex") : "" };
   }
 }
@@ -309,7 +309,7 @@ function readState(reader: ByteReader, version: number, headerMemberId: bigint):
 
 function readAlarm(reader: ByteReader): Alarm {
   const alarm = alarmKinds[reader.u8()];
-  if (alarm === undefined) throw new RangeError("an alarm is of a kind that this program does not know");
+  if (alarm === undefined) throw new RangeError("an alarm has a type that this release does not support");
   return { alarm, member: reader.u64() };
 }
 

@@ -134,7 +134,7 @@ describe("the states of members", () => {
     all.machines.splice(all.machines.indexOf(away), 1);
     await flipBit(victim, "k7");
     await all.until(everywhere("CORRUPT 0"), 30_000);
-    expect(await refusal(victim.store)).toContain("cannot be told which one is wrong");
+    expect(await refusal(victim.store)).toContain("not known which member is wrong");
     all.machines.push(away);
     await all.wait(away.start());
     await all.until(everywhere(`CORRUPT ${memberId}`), 60_000);

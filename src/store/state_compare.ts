@@ -97,7 +97,7 @@ export class StateComparison {
     if (point.revision === this.#comparedRevision && alarms.every(({ alarm }) => alarm !== "CORRUPT")) return;
     this.#underWay = true;
     this.#compare(view)
-      .catch((error: unknown) => log.debug("the members' states were not compared", { error: describeError(error) }))
+      .catch((error: unknown) => log.debug("cannot compare the members' data", { error: describeError(error) }))
       .finally(() => {
         this.#underWay = false;
         const after = clock.monotonicMs();
@@ -117,7 +117,7 @@ export class StateComparison {
           const { hash: found } = await (id === memberId ? hash(point) : ask(id, point));
           hashes.set(id, found);
         } catch (error) {
-          log.debug("a member's state was not compared", { member: idText(id), error: describeError(error) });
+          log.debug("cannot compare a member's data", { member: idText(id), error: describeError(error) });
         }
       }),
     );
@@ -125,10 +125,10 @@ export class StateComparison {
     const present = holders();
     for (const id of hashes.keys()) if (!present.includes(id)) hashes.delete(id);
     for (const change of corruptChanges(view().alarms, hashes, present.length)) {
-      const wrong = change.member === anyMember ? "not known" : idText(change.member);
+      const wrong = change.member === anyMember ? "unknown" : idText(change.member);
       const details = { revision: point.revision, wrong, hashes: hashText(hashes) };
-      if (change.raised) log.error("the states of the members differ: nothing is written any more", details);
-      else log.warn("the states of the members are equal again", details);
+      if (change.raised) log.error("the members' data is inconsistent; all writes are rejected", details);
+      else log.warn("the members' data is consistent again", details);
       await propose(change);
     }
   }

@@ -317,7 +317,7 @@ describe("An entry", () => {
     const data = encodeProposal({ session: 1n, number: 1, command: txn(put("a", "1")) });
     machine.state.apply({ index: 1, term: 1, type: "normal", data });
     for (const index of [1, 3])
-      expect(() => machine.state.apply({ index, term: 1, type: "normal", data })).toThrow("to be applied after 1");
+      expect(() => machine.state.apply({ index, term: 1, type: "normal", data })).toThrow("after entry 1");
     expect(machine.state.mvcc.revision).toBe(2);
   });
 });

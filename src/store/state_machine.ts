@@ -141,7 +141,7 @@ export class StateMachine {
   /** Applies the next entry. undefined: nobody's proposal (a new leader's empty entry). */
   apply(entry: Entry): { readonly session: bigint; readonly number: number; readonly outcome: Outcome } | undefined {
     if (entry.index !== this.appliedIndex + 1)
-      throw new Error(`Entry ${entry.index} is to be applied after ${this.appliedIndex}`);
+      throw new Error(`Cannot apply entry ${entry.index} after entry ${this.appliedIndex}`);
     this.appliedIndex = entry.index;
     this.appliedTerm = entry.term;
     if (entry.data.length === 0) return undefined;
@@ -179,11 +179,11 @@ export class StateMachine {
         return { type: "done" };
       case "leaseRevoke":
         // A later leader may have kept the lease alive meanwhile.
-        checkTerm("The end of a lease", command.term, term);
+        checkTerm("A lease revocation", command.term, term);
         for (const name of this.leases.revoke(command.id)) this.mvcc.deleteRange({ low: name, high: undefined });
         return { type: "done" };
       case "leaseCheckpoint":
-        checkTerm("The rest of a lease", command.term, term);
+        checkTerm("A lease checkpoint", command.term, term);
         for (const { id, remainingSeconds } of command.leases) this.leases.checkpoint(id, remainingSeconds);
         return { type: "done" };
       case "memberAdd":
@@ -211,6 +211,6 @@ function checkTerm(what: string, wanted: number | undefined, term: number): void
   if (wanted !== undefined && wanted !== term)
     throw new StoreError(
       "Unavailable",
-      `${what} of term ${wanted} reached the log in term ${term}: another leader has taken over, nothing was changed`,
+      `${what} of term ${wanted} reached the log in term ${term}: another leader has taken over, and nothing was changed`,
     );
 }

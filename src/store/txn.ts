@@ -64,9 +64,9 @@ function checkOperation(operation: Exclude<Operation, { type: "txn" }>): void {
   checkKey(operation.key);
   if (operation.type !== "put") return;
   if (operation.ignoreValue && operation.value.length > 0)
-    throw new StoreError("InvalidArgument", "A put that keeps the present value must not bring one");
+    throw new StoreError("InvalidArgument", "A put that keeps the current value must not specify a value");
   if (operation.ignoreLease && (operation.lease ?? 0n) !== 0n)
-    throw new StoreError("InvalidArgument", "A put that keeps the present lease must not bring one");
+    throw new StoreError("InvalidArgument", "A put that keeps the current lease must not specify a lease");
 }
 
 interface Touched {

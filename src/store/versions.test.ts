@@ -64,7 +64,7 @@ describe("a kind of entry that is new", () => {
     const before = leader.store.status().appliedIndex;
     for (const machine of all.machines) {
       const text = await compacted(all, machine, 4);
-      expect(text).toStartWith(`Unavailable: Member ${third.name} does not understand "compact" yet`);
+      expect(text).toStartWith(`Unavailable: Member ${third.name} does not support "compact" yet`);
       await all.wait(put(machine.store, "a"));
     }
     // The three writes, and nothing else.
@@ -82,7 +82,7 @@ describe("a kind of entry that is new", () => {
     await all.wait(leader.store.ready);
     await all.clock.advance(5000);
     await all.wait(leader.store.moveLeader(leader.store.status().memberId));
-    expect(await compacted(all, leader, 2)).toContain(`Member ${third.name} does not understand`);
+    expect(await compacted(all, leader, 2)).toContain(`Member ${third.name} does not support`);
     await startAs(all, third, fresh);
     await all.clock.advance(1000);
     expect(await compacted(all, second, 2)).toBe("done");
@@ -129,7 +129,7 @@ test("a member is asked again what it understands when its word may have got los
   const entry = encodeProposal({ session: 1n, number: 1, command: { type: "compact", revision: 3 } });
   versions.found(2n);
   for (const count of [2, 3]) {
-    expect(() => versions.check(entry, members, 1n)).toThrow("Member n2 does not understand");
+    expect(() => versions.check(entry, members, 1n)).toThrow("Member n2 does not support");
     expect(sent).toEqual(Array.from({ length: count }, () => ({ kind: "version", version: 2, asks: true })));
   }
   versions.received(2n, { kind: "version", version: 2, asks: true });
@@ -137,7 +137,7 @@ test("a member is asked again what it understands when its word may have got los
   versions.check(entry, members, 1n);
   // It comes back, and may be another program.
   versions.found(2n);
-  expect(() => versions.check(entry, members, 1n)).toThrow("Member n2 does not understand");
+  expect(() => versions.check(entry, members, 1n)).toThrow("Member n2 does not support");
   // A witness reads no entries.
   versions.check(
     entry,
@@ -149,6 +149,6 @@ test("a member is asked again what it understands when its word may have got los
 test("an entry of a kind or form that this program does not know says that a newer one has written it", () => {
   const entry = encodeProposal({ session: 1n, number: 1, command: { type: "compact", revision: 3 } });
   expect([kindOfProposal(entry), ownVersions.since("compact")]).toEqual(["compact", 1]);
-  expect(() => kindOfProposal(Uint8Array.of(1, 200))).toThrow("a newer Wherry has written it");
+  expect(() => kindOfProposal(Uint8Array.of(1, 200))).toThrow("a newer release of Wherry wrote it");
   expect(() => kindOfProposal(Uint8Array.of(2, 0))).toThrow("format version 2");
 });

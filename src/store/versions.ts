@@ -59,7 +59,7 @@ export class PeerVersions {
       this.#say(id, true);
       throw new StoreError(
         "Unavailable",
-        `Member ${name === "" ? id : name} does not understand "${kind}" yet, or has not been heard of: nothing was changed. Update Wherry on all servers, then try again`,
+        `Member ${name === "" ? id : name} does not support "${kind}" yet, or has not reported its version: nothing was changed. Upgrade Wherry on all servers, then try again`,
       );
     }
   }

@@ -247,8 +247,8 @@ export class Wal {
   #fail(error: unknown): never {
     this.#failure ??= new StoreError(
       "Unavailable",
-      `Cannot write the log in ${this.#options.directory}: nobody knows what of the last write is on the disk, so this member stops. ` +
-        "Check the disk, then start it again",
+      `Cannot write the log in ${this.#options.directory}. This member is stopping because it is unknown how much of the last write reached the disk. ` +
+        "Check the disk, then restart the server",
       { cause: error },
     );
     throw this.#failure;
@@ -295,7 +295,7 @@ export class Wal {
           } else if (!this.#closed) {
             this.#failure ??= new StoreError(
               "Unavailable",
-              `Cannot prepare the next segment of the log: this member stops`,
+              "Cannot prepare the next log segment, so this member is stopping",
               {
                 cause: error,
               },
@@ -310,8 +310,8 @@ export class Wal {
 
   #setFull(full: boolean, error?: unknown): void {
     if (full !== this.#full) {
-      if (full) this.#options.log.error("the disk is full: writes are refused until there is room", { error });
-      else this.#options.log.info("the disk has room again: writes go on");
+      if (full) this.#options.log.error("the disk is full; writes are rejected until disk space is freed", { error });
+      else this.#options.log.info("the disk has free space again; writes have resumed");
     }
     this.#full = full;
   }

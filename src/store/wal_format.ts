@@ -67,7 +67,7 @@ export function decodeSegmentHeader(bytes: Uint8Array): SegmentHeader | string {
   if (view.getBigUint64(0, true) !== magic || !whole) return "its header has a wrong magic or checksum";
   const version = view.getUint32(8, true);
   if (version < oldestFormatVersion || version > formatVersion)
-    return `its format is version ${version}, and this program reads up to ${formatVersion}: use the release that wrote it`;
+    return `its format is version ${version}, but this release reads only up to version ${formatVersion}: use the release that wrote it`;
   return {
     salt: view.getUint32(12, true),
     number: Number(view.getBigUint64(16, true)),
@@ -224,7 +224,7 @@ export function decodeBatch(payload: Uint8Array): Batch {
   const entries: Entry[] = [];
   for (let at = 0; at < count; at++) {
     const type = entryTypes[reader.u8()];
-    if (type === undefined) throw new RangeError("an entry has a type that this program does not know");
+    if (type === undefined) throw new RangeError("an entry has a type that this release does not support");
     entries.push({ index: first + at, type, term: reader.varint(), data: reader.bytes() });
   }
   return { hardState, entries };

@@ -38,7 +38,7 @@ export function segmentPath(directory: string, number: number): string {
 function corrupt(path: string, offset: number, what: string): StoreError {
   return new StoreError(
     "Corrupt",
-    `${path} is damaged at byte ${offset}: ${what}. A power cut does not do this; the disk or a program has changed the file. ${whatToDoAboutDamage}`,
+    `${path} is damaged at byte ${offset}: ${what}. A power failure cannot cause this; the disk or another process changed the file. ${whatToDoAboutDamage}`,
   );
 }
 
@@ -82,16 +82,16 @@ export async function readSegments(
     const bytes = await disk.readFile(path);
     const header = decodeSegmentHeader(bytes);
     if (typeof header === "string") throw corrupt(path, 0, header);
-    if (header.number !== number) throw corrupt(path, 16, `it says that it is segment ${header.number}`);
+    if (header.number !== number) throw corrupt(path, 16, `its header identifies it as segment ${header.number}`);
     if (bytes.length < header.size)
-      throw corrupt(path, bytes.length, `it is cut short, ${header.size} bytes were allocated`);
+      throw corrupt(path, bytes.length, `it is truncated: ${header.size} bytes were allocated`);
     const first = segments[0]?.header;
     if (first !== undefined && (first.clusterId !== header.clusterId || first.memberId !== header.memberId))
-      throw corrupt(path, 24, "it belongs to another member than the segments before it");
+      throw corrupt(path, 24, "it belongs to a different member than the preceding segments");
     const segment = readSegment(path, bytes, header, sequence);
     if (segment.lastSequence !== undefined) {
       if (ended !== undefined && !isZero(ended.rest))
-        throw corrupt(ended.path, ended.offset, `a record is broken, and ${path} holds records that came later`);
+        throw corrupt(ended.path, ended.offset, `a record is corrupt, and ${path} holds later records`);
       sequence = segment.lastSequence;
     }
     const rest = bytes.subarray(segment.end);
@@ -131,7 +131,7 @@ export async function cutTail(
   const underWay = `${directory}/cutting`;
   if (torn === undefined && !(await disk.exists(underWay))) return;
   if (torn !== undefined)
-    log.warn("the last write to the log was not finished before the power went: cut off", { ...torn });
+    log.warn("discarded an incomplete write at the end of the log, left by a crash or power failure", { ...torn });
   await (await disk.open(underWay, { create: true })).close();
   await disk.syncDirectory(directory);
   const last = segments.findLastIndex(({ batches }) => batches.length > 0);
@@ -163,10 +163,10 @@ function readSegment(
     const record = decodeRecordHeader(bytes, at, header.salt);
     if (record === undefined) throw corrupt(path, at, "the header of a record has a wrong checksum");
     if (sequence !== undefined && record.sequence !== sequence + 1)
-      throw corrupt(path, at, `record ${record.sequence} stands where ${sequence + 1} belongs`);
+      throw corrupt(path, at, `found record ${record.sequence} where record ${sequence + 1} was expected`);
     const length = recordBytes(record.payloadLength);
     if (at + length > bytes.length)
-      throw corrupt(path, at, `a record of ${length} bytes runs over the end of the file`);
+      throw corrupt(path, at, `a record of ${length} bytes extends past the end of the file`);
     const payload = readPayload(bytes, at, record);
     if (payload === undefined) {
       if (!isTorn(bytes, at, length)) throw corrupt(path, at, "a record has a wrong checksum");
@@ -185,7 +185,7 @@ function readSegment(
   for (let later = at + recordAlignment; later < bytes.length; later += recordAlignment) {
     const record = bytes[later + 5] === 0xa5 ? decodeRecordHeader(bytes, later, header.salt) : undefined;
     if (record !== undefined && record.sequence > (sequence ?? -1) + 1)
-      throw corrupt(path, at, `a record is broken or missing, and byte ${later} begins a whole one that came later`);
+      throw corrupt(path, at, `a record is corrupt or missing, and a later intact record starts at byte ${later}`);
   }
   const lastSequence = batches.length > 0 ? sequence : undefined;
   return { header, size: bytes.length, batches, lastRecord, end: at, lastSequence };

@@ -78,7 +78,7 @@ export async function startWitness(options: WitnessOptions): Promise<Witness> {
     throw new StoreError("InvalidArgument", `There is no witness in ${directory}: it has to join a cluster first`);
   const file = await openOwn(disk, directory, known).catch((error: unknown) => {
     if (!(error instanceof StoreError && error.code === "Corrupt")) throw error;
-    log.error("the witness comes back under a new number", { error: describeError(error) });
+    log.error("the witness's record is unusable; rejoining with a new member ID", { error: describeError(error) });
   });
   if (file !== undefined) return WitnessProcess.start(options, file, known);
   const again = await askForPlace(known, cluster, options, "witness");
@@ -87,11 +87,14 @@ export async function startWitness(options: WitnessOptions): Promise<Witness> {
 
 async function openOwn(disk: Disk, directory: string, { clusterId }: KnownMembers): Promise<WitnessFile> {
   if (await isPlaceLost(disk, directory))
-    throw new StoreError("Corrupt", `The witness in ${directory} has lost its place among the members`);
+    throw new StoreError(
+      "Corrupt",
+      `The witness in ${directory} is no longer a valid member and must rejoin the cluster`,
+    );
   const file = await WitnessFile.open(disk, directory);
   if (file.identity.clusterId === clusterId) return file;
   await file.close();
-  throw new StoreError("Corrupt", `The witness's record in ${directory} is of another cluster`);
+  throw new StoreError("Corrupt", `The witness's record in ${directory} belongs to a different cluster`);
 }
 
 /** The record first: with the members' file the directory counts as a witness's. */
@@ -124,8 +127,7 @@ class WitnessProcess implements Witness {
 
   static async start(options: WitnessOptions, file: WitnessFile, known: KnownMembers): Promise<WitnessProcess> {
     const witness = new WitnessProcess(options, file, known.members);
-    if (file.repaired)
-      options.log.warn("one of the two copies of the witness's record was damaged: it is written anew");
+    if (file.repaired) options.log.warn("one of the two copies of the witness's record was damaged; rewriting it");
     try {
       await witness.#open();
     } catch (error) {
@@ -133,7 +135,7 @@ class WitnessProcess implements Witness {
       throw error;
     }
     const { term, lastIndex } = file.record;
-    options.log.info("the witness answers", { member: witness.memberId.toString(16), term, mark: lastIndex });
+    options.log.info("the witness is running", { member: witness.memberId.toString(16), term, mark: lastIndex });
     return witness;
   }
 
@@ -156,7 +158,7 @@ class WitnessProcess implements Witness {
         raft: (message) => this.#receive(message),
         frame: (_from, frame) => this.#receiveFrame(frame),
         call: async () => {
-          throw new StoreError("Unavailable", "A witness holds no data: ask another member");
+          throw new StoreError("Unavailable", "A witness holds no data: use another member");
         },
         lost: () => undefined,
         found: () => undefined,
@@ -215,7 +217,7 @@ class WitnessProcess implements Witness {
           if (step.reply !== undefined) replies.push(step.reply);
         }
         if (record !== before && !(await this.#file.swap(version, record)))
-          throw new StoreError("Unavailable", "Somebody else has written the witness's record");
+          throw new StoreError("Unavailable", "Another writer has modified the witness's record");
         if (this.#isOver) return;
         for (const reply of replies) this.#peers?.send(reply);
       }
@@ -233,10 +235,14 @@ class WitnessProcess implements Witness {
     this.#otherNumberMs ??= nowMs;
     if (nowMs - this.#otherNumberMs < otherNumberMs) return;
     this.#otherNumberMs = undefined;
-    const error = new StoreError("Unavailable", "The others know this witness by another number: it joins them again");
+    const error = new StoreError(
+      "Unavailable",
+      "The other members know this witness by a different ID, so it is rejoining the cluster",
+    );
     void markPlaceLost(disk, directory).then(
       () => this.#fail(error),
-      (cause: unknown) => log.warn("cannot note that this witness's place is lost", { error: describeError(cause) }),
+      (cause: unknown) =>
+        log.warn("cannot record that this witness must rejoin the cluster", { error: describeError(cause) }),
     );
   }
 
@@ -266,7 +272,7 @@ class WitnessProcess implements Witness {
     const known = { clusterId: this.clusterId, members: this.#members };
     this.#noting = this.#noting
       .then(() => writeMembersFile(disk, directory, known))
-      .catch((error: unknown) => log.debug("cannot note the members", { error: describeError(error) }));
+      .catch((error: unknown) => log.debug("cannot save the member list", { error: describeError(error) }));
   }
 
   #isKnownAsItIs(): boolean {
@@ -286,7 +292,7 @@ class WitnessProcess implements Witness {
           const answer = await this.#peers.call(id, { type: "update", member }, callLimitMs);
           if (answer.type === "done") break;
         } catch (error) {
-          log.debug("a member cannot note this witness's address", { error: describeError(error) });
+          log.debug("cannot update this witness's address through a member", { error: describeError(error) });
         }
       }
       await sleep(clock, tryAgainMs, this.#ending.signal);

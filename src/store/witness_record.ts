@@ -70,7 +70,7 @@ function decodeCopy(bytes: Uint8Array): Copy | undefined {
   if (version !== formatVersion)
     throw new StoreError(
       "InvalidArgument",
-      `The witness's record has format version ${version}, this program writes ${formatVersion}: start the version that wrote it`,
+      `The witness's record has format version ${version}, but this release writes version ${formatVersion}: run the release that wrote it`,
     );
   return { clusterId, memberId, sequence, record: { term, vote, lastTerm, lastIndex } };
 }
@@ -126,7 +126,7 @@ export class WitnessFile implements WitnessRegister<number> {
       const copies: (Copy | undefined)[] = [];
       for (const offset of [0, secondCopyOffset]) copies.push(decodeCopy(await file.read(offset, copyBytes)));
       const [newest] = copies.flatMap((copy) => copy ?? []).sort((a, b) => b.sequence - a.sequence);
-      if (newest === undefined) throw lost("both copies are broken");
+      if (newest === undefined) throw lost("both copies are corrupt");
       const opened = new WitnessFile(file, newest, copies.includes(undefined));
       // What the life before has written may not have been synced, and a copy may be missing.
       await opened.#write(newest);

@@ -54,13 +54,13 @@ export class RegisterWitness {
     this.#place(message)
       .then(
         (reply) => {
-          if (!this.isReached) this.#log.info("the witness's register answers again");
+          if (!this.isReached) this.#log.info("the witness's register is responding again");
           this.isReached = true;
           if (reply !== undefined) this.#answered(reply);
         },
         (error: unknown) => {
           if (this.isReached)
-            this.#log.warn("the witness's register does not answer: it is tried again", {
+            this.#log.warn("the witness's register is not responding; retrying", {
               error: describeError(error),
             });
           this.isReached = false;

@@ -8,7 +8,7 @@ import type { AdmissionRequest } from "./admission.ts";
  */
 export function replaceObject(request: AdmissionRequest, patched: unknown): boolean {
   const { object, kind, objectKind } = request;
-  if (object === undefined || !isFields(patched)) throw new Error("the patch leaves no object");
+  if (object === undefined || !isFields(patched)) throw new Error("the patch result is not an object");
   const result = objectKind ? patched : settled(request, object, checkedBody(kind, patched, "Ignore", [], []));
   const before = copyJson(object);
   for (const key of Object.keys(object)) delete object[key];

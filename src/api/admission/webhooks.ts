@@ -65,7 +65,10 @@ export class Webhooks {
       const reason = error instanceof Error ? error.message : String(error);
       const text = `failed calling webhook ${JSON.stringify(name)}: ${reason}`;
       const ignored = webhook.failurePolicy === "Ignore";
-      this.#options.log.warn(ignored ? "webhook failed; the request goes on" : "webhook failed", { text });
+      this.#options.log.warn(
+        ignored ? "webhook call failed; allowing the request because failurePolicy is Ignore" : "webhook failed",
+        { text },
+      );
       if (ignored) return undefined;
       const causes = [{ message: text }];
       throw new StatusError(500, "InternalError", `Internal error occurred: ${text}`, { causes }, error);

@@ -39,7 +39,9 @@ export class AuditFile {
   write(line: string): void {
     if (this.#waitingBytes + line.length > maxWaitingBytes) {
       if (this.#lost++ === 0)
-        this.#options.log.error("the audit log's disk is too slow: events are lost", { path: this.#options.path });
+        this.#options.log.error("audit events were dropped because the audit log's disk is too slow", {
+          path: this.#options.path,
+        });
       return;
     }
     this.#waiting.push(line);
@@ -64,7 +66,7 @@ export class AuditFile {
         await this.#append(bytes);
       } catch (error) {
         this.#lost += lines;
-        this.#options.log.error("the audit log cannot be written: events are lost", {
+        this.#options.log.error("cannot write the audit log; audit events are being dropped", {
           path: this.#options.path,
           error: describeError(error),
         });

@@ -37,7 +37,7 @@ export const AuditPolicy = z
   .refine(
     ({ rules }) =>
       rules.every((rule) => rule.nonResourceURLs.length === 0 || rule.resources.length + rule.namespaces.length === 0),
-    "a rule speaks of resources or of nonResourceURLs, not of both",
+    "a rule can specify resources or nonResourceURLs, but not both",
   );
 export type AuditPolicy = z.infer<typeof AuditPolicy>;
 

@@ -36,12 +36,12 @@ export class BootstrapTokens implements TokenVerifier {
       text("token-id") === id &&
       stored?.type === bootstrapTokenType &&
       stored.metadata.deletionTimestamp === undefined;
-    if (!isRight) throw new InvalidToken("the bootstrap token is not known");
+    if (!isRight) throw new InvalidToken("unknown bootstrap token");
     const expiration = text("expiration");
     if (expiration !== "" && !(Date.parse(expiration) > this.#clock.now()))
       throw new InvalidToken("the bootstrap token has expired");
     if (text("usage-bootstrap-authentication") !== "true")
-      throw new InvalidToken("the bootstrap token is not meant for signing in");
+      throw new InvalidToken("the bootstrap token is not enabled for authentication");
     const more = text("auth-extra-groups")
       .split(",")
       .filter((group) => groupName.test(group));

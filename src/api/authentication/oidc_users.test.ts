@@ -58,7 +58,7 @@ test("no issuer makes administrators", async () => {
 test("tokens for others, of others, without an end, ended or signed by others do not count", async () => {
   const { who, verifier, asked } = users();
   expect(who({ aud: "shop" })).rejects.toThrow("expected audience");
-  expect(who({ exp: undefined })).rejects.toThrow("no end");
+  expect(who({ exp: undefined })).rejects.toThrow("no expiry");
   expect(who({ exp: seconds() - 60 })).rejects.toThrow("expired");
   expect(await verifier.verify(idToken({ iss: "https://else.example.com" }))).toBeUndefined();
   const other = generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey;

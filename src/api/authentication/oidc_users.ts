@@ -53,7 +53,8 @@ export class OidcUsers implements TokenVerifier {
     if (jwt?.claims.iss !== settings.issuerUrl) return undefined;
     if (!audiencesOf(jwt).includes(settings.clientId))
       throw new InvalidToken(`oidc: expected audience ${JSON.stringify(settings.clientId)}`);
-    const problem = jwt.claims.exp === undefined ? "the token has no end" : timeProblem(jwt, clock.now(), leewayMs);
+    const problem =
+      jwt.claims.exp === undefined ? "token has no expiry (exp claim)" : timeProblem(jwt, clock.now(), leewayMs);
     if (problem !== undefined) throw new InvalidToken(`oidc: ${problem}`);
     const key = await this.#keyOf(jwt);
     if (key === undefined || !isSignedBy(jwt, key)) throw new InvalidToken("oidc: failed to verify id token signature");
@@ -68,7 +69,7 @@ export class OidcUsers implements TokenVerifier {
       throw new InvalidToken("oidc: email not verified");
     const prefix = usernamePrefix ?? (claim === "email" ? "-" : `${issuerUrl}#`);
     const full = (prefix === "-" ? "" : prefix) + name;
-    if (full.startsWith("system:")) throw new InvalidToken("oidc: names under system: are the cluster's own");
+    if (full.startsWith("system:")) throw new InvalidToken("oidc: usernames that start with system: are reserved");
     return full;
   }
 
@@ -108,7 +109,7 @@ export class OidcUsers implements TokenVerifier {
       const { issuer, jwks_uri: keysUrl } = Discovery.parse(
         await this.#fetch(`${settings.issuerUrl.replace(/\/$/, "")}/.well-known/openid-configuration`),
       );
-      if (issuer !== settings.issuerUrl) throw new Error(`it calls itself ${issuer}`);
+      if (issuer !== settings.issuerUrl) throw new Error(`the discovery document names a different issuer: ${issuer}`);
       const { keys } = Keys.parse(await this.#fetch(keysUrl));
       this.#keys = new Map(
         keys.flatMap((key, at) => {
@@ -117,10 +118,13 @@ export class OidcUsers implements TokenVerifier {
         }),
       );
     } catch (error) {
-      log.warn("The keys of the OIDC issuer cannot be read: who signs in there is refused where they are needed", {
-        issuer: settings.issuerUrl,
-        error: describeError(error),
-      });
+      log.warn(
+        "cannot fetch the OIDC issuer's signing keys; tokens signed with a key that is not cached are rejected",
+        {
+          issuer: settings.issuerUrl,
+          error: describeError(error),
+        },
+      );
     }
   }
 

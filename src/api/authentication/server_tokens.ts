@@ -41,7 +41,7 @@ export class ServerTokens implements TokenVerifier {
     const key = typeof kid === "string" ? this.#keys.find(kid) : undefined;
     const { sub, exp } = jwt.claims;
     if (key === undefined || !isSignedBy(jwt, key.publicKey) || typeof sub !== "string" || exp === undefined)
-      throw new InvalidToken("the token is not one of this cluster's servers");
+      throw new InvalidToken("the token was not issued by a server of this cluster");
     const problem = timeProblem(jwt, this.#clock.now(), leewayMs);
     if (problem !== undefined) throw new InvalidToken(problem);
     return { identity: { name: `system:wherry:server:${sub}`, groups: ["system:wherry:servers"] } };

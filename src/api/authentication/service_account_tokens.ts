@@ -120,7 +120,7 @@ export class ServiceAccountTokens implements TokenVerifier {
     const { kid } = jwt.header;
     const key = typeof kid === "string" ? keys.find(kid) : undefined;
     if (key === undefined || !isSignedBy(jwt, key.publicKey))
-      throw new InvalidToken("the token's signature is not ours");
+      throw new InvalidToken("the token was not signed by this cluster");
     const problem = timeProblem(jwt, clock.now(), leewayMs);
     if (problem !== undefined) throw new InvalidToken(problem);
     if (jwt.claims.iss === legacyIssuer) return this.#verifyLegacy(jwt, token);
@@ -135,7 +135,7 @@ export class ServiceAccountTokens implements TokenVerifier {
 
   async #identityOf({ claims }: Jwt): Promise<Identity> {
     const parsed = Claims.safeParse(claims);
-    if (!parsed.success) throw new InvalidToken("the token's claims are not those of a ServiceAccount");
+    if (!parsed.success) throw new InvalidToken("the token does not have valid ServiceAccount claims");
     const { jti, "kubernetes.io": bound } = parsed.data;
     const { namespace, serviceaccount: account, pod, secret, node } = bound;
     await this.#check("serviceaccounts", namespace, account);
@@ -157,7 +157,7 @@ export class ServiceAccountTokens implements TokenVerifier {
   async #check(plural: string, namespace: string | undefined, { name, uid }: Named): Promise<StoredObject> {
     const object = await this.#options.objects.get(plural, namespace, name);
     if (object === undefined || object.metadata.uid !== uid)
-      throw new InvalidToken(`the token is bound to ${plural} ${JSON.stringify(name)}, which is gone`);
+      throw new InvalidToken(`the token is bound to ${plural} ${JSON.stringify(name)}, which no longer exists`);
     const { deletionTimestamp } = object.metadata;
     if (deletionTimestamp !== undefined && Date.parse(deletionTimestamp) + deletionLeewayMs < this.#options.clock.now())
       throw new InvalidToken(`the token is bound to ${plural} ${JSON.stringify(name)}, which is being deleted`);
@@ -166,7 +166,7 @@ export class ServiceAccountTokens implements TokenVerifier {
 
   async #verifyLegacy({ claims }: Jwt, token: string): Promise<VerifiedToken> {
     const parsed = LegacyClaims.safeParse(claims);
-    if (!parsed.success) throw new InvalidToken("the token's claims are not those of a ServiceAccount");
+    if (!parsed.success) throw new InvalidToken("the token does not have valid ServiceAccount claims");
     const {
       "kubernetes.io/serviceaccount/namespace": namespace,
       "kubernetes.io/serviceaccount/secret.name": secretName,

@@ -83,7 +83,7 @@ export class SigningKeys {
     const now = this.#options.clock.now();
     // The last resort is for a clock that was set back.
     const key = this.#keys.find(({ signsFromMs }) => signsFromMs <= now) ?? this.#keys.at(-1);
-    if (key === undefined) throw new Error("the keys of ServiceAccount tokens are not read yet");
+    if (key === undefined) throw new Error("the ServiceAccount signing keys are not loaded yet");
     return key;
   }
 
@@ -125,7 +125,7 @@ export class SigningKeys {
         }
       } catch (error) {
         if (!(error instanceof StoreError)) throw error;
-        log.debug("the keys of ServiceAccount tokens cannot be read: trying again", { error: describeError(error) });
+        log.debug("cannot read the ServiceAccount signing keys; retrying", { error: describeError(error) });
         await new Promise<void>((resolve) => clock.schedule(retryMs, resolve));
       }
   }
@@ -158,13 +158,13 @@ export class SigningKeys {
           try {
             this.#keys = this.#parse(last.kv).keys.map(read);
           } catch (error) {
-            log.error("new keys of ServiceAccount tokens cannot be read", { error: describeError(error) });
+            log.error("cannot read the updated ServiceAccount signing keys", { error: describeError(error) });
           }
         },
         ended: () => {
           if (this.#stopped) return;
           const failed = (error: unknown) =>
-            log.error("the keys of ServiceAccount tokens are followed no longer", { error: describeError(error) });
+            log.error("stopped watching the ServiceAccount signing keys", { error: describeError(error) });
           clock.schedule(retryMs, () => void this.#load().catch(failed));
         },
       },
@@ -180,7 +180,7 @@ export class SigningKeys {
     } catch {
       // Not with the cause: it may quote what is secret.
       throw new Error(
-        `The keys of ServiceAccount tokens, in the store's key ${signingKeysAt}, cannot be read: delete the key, and the next start makes new ones`,
+        `Cannot read the ServiceAccount signing keys in the store key ${signingKeysAt}. Delete that key and restart the server to generate new signing keys`,
       );
     }
   }

@@ -11,6 +11,6 @@ test("each line is a user, with groups or without", () => {
 
 test("what is wrong is said by its line, and never what stands there", () => {
   expect(() => readTokenFile("\nshort-secret,jane,7")).toThrow(/^line 2: a token must have at least 16 characters$/);
-  expect(() => readTokenFile("0123456789abcdef")).toThrow(/^line 1: the user's name is missing$/);
-  expect(() => readTokenFile('0123456789abcdef,"jane')).toThrow(/^line 1: want token,user,uid/);
+  expect(() => readTokenFile("0123456789abcdef")).toThrow(/^line 1: the username is missing$/);
+  expect(() => readTokenFile('0123456789abcdef,"jane')).toThrow(/^line 1: expected token,user,uid/);
 });

@@ -14,7 +14,7 @@ export function readTokenFile(text: string): KnownToken[] {
     if (line.trim() === "" || line.startsWith("#")) return [];
     const [token = "", name = "", uid = "", groups = ""] = fieldsOf(line, at + 1);
     if (token.length < 16) throw new TokenFileError(`line ${at + 1}: a token must have at least 16 characters`);
-    if (name === "") throw new TokenFileError(`line ${at + 1}: the user's name is missing`);
+    if (name === "") throw new TokenFileError(`line ${at + 1}: the username is missing`);
     const list = groups.split(",").filter((group) => group !== "");
     return [knownToken(token, { name, groups: list, ...(uid === "" ? {} : { uid }) })];
   });
@@ -25,7 +25,7 @@ function fieldsOf(line: string, number: number): string[] {
   field.lastIndex = 0;
   for (let more = true; more; ) {
     const match = field.exec(line);
-    if (match === null) throw new TokenFileError(`line ${number}: want token,user,uid,"group1,group2"`);
+    if (match === null) throw new TokenFileError(`line ${number}: expected token,user,uid,"group1,group2"`);
     fields.push((match[1]?.replaceAll('""', '"') ?? match[2] ?? "").trim());
     more = match[3] === ",";
   }

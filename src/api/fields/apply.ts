@@ -18,7 +18,7 @@ export class ApplyConflict extends Error {
   readonly conflicts: readonly Owned[];
 
   constructor(conflicts: readonly Owned[]) {
-    super("the configuration disagrees with what others own");
+    super("the configuration conflicts with fields owned by other managers");
     this.conflicts = conflicts;
   }
 }
@@ -44,7 +44,7 @@ export async function applied(
   owned: readonly Owned[],
 ): Promise<{ readonly object: Readonly<Fields>; readonly owned: readonly Owned[] }> {
   const schema = versions.schema(by.apiVersion);
-  if (schema === undefined) throw new Error(`no kind has the version ${by.apiVersion}`);
+  if (schema === undefined) throw new Error(`no kind is registered for version ${by.apiVersion}`);
   const last = owned.find((entry) => isSame(entry, by));
   const others = owned.filter((entry) => entry !== last);
   const mine: Owned = { ...by, set: difference(fieldsOf(schema, config), ignored, true), time: last?.time };

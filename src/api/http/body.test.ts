@@ -16,7 +16,7 @@ function request(body: string, contentLength: string): Request {
 test("a body that was cut off is refused, though half of it would be a whole YAML text", async () => {
   expect(readBody(request("data:\n  a: b\n", "100"))).rejects.toMatchObject({
     code: 400,
-    message: "the body was cut off: 13 bytes came, and its Content-Length says 100; send it again",
+    message: "the request body is truncated: received 13 bytes, but Content-Length is 100; send it again",
   });
   expect(await readBody(request("data:\n  a: b\n", "13"))).toHaveLength(13);
 });

@@ -55,7 +55,9 @@ export async function readBody(request: Request, maxBytes = maxBodyBytes): Promi
   // An HTTP/2 stream that its client gives up may look ended; half of a YAML text is often a whole one.
   const said = request.headers.get("content-length");
   if (said !== null && Number(said) !== size)
-    throw badRequest(`the body was cut off: ${size} bytes came, and its Content-Length says ${said}; send it again`);
+    throw badRequest(
+      `the request body is truncated: received ${size} bytes, but Content-Length is ${said}; send it again`,
+    );
   return body.subarray(0, size);
 }
 

@@ -73,12 +73,12 @@ async function readJson<T>(request: Request, schema: z.ZodType<T>): Promise<T> {
   try {
     value = JSON.parse(new TextDecoder().decode(body));
   } catch (cause) {
-    throw new StatusError(400, "BadRequest", "The request's body is not JSON", {}, cause);
+    throw new StatusError(400, "BadRequest", "The request body is not valid JSON", {}, cause);
   }
   const parsed = schema.safeParse(value);
   if (parsed.success) return parsed.data;
   const faults = parsed.error.issues.map(({ path, message }) => `${path.join(".")}: ${message}`);
-  throw new StatusError(400, "BadRequest", `The request's body is wrong: ${faults.join("; ")}`, {});
+  throw new StatusError(400, "BadRequest", `The request body is invalid: ${faults.join("; ")}`, {});
 }
 
 /** To anybody who is signed in; he learns of the namespaces whose pods he may list. */

@@ -20,7 +20,7 @@ export async function serveCourse({ diary, authorizer }: HttpOptions, identity: 
   const wish = courseWishOf(url.searchParams);
   if (wish === undefined)
     throw badRequest(
-      `Cannot read the query ${JSON.stringify(url.search)}: it takes a namespace, and minutes and steps from 1 to 1440`,
+      `Invalid query ${JSON.stringify(url.search)}: the parameters are namespace, minutes (1 to 1440) and steps (1 to 1440)`,
     );
   authorize(authorizer, { identity, verb: "list", group: "", resource: "pods", namespace: wish.namespace });
   return jsonAnswer(200, await diary.course(wish));

@@ -12,7 +12,10 @@ export async function serveHistory(options: HttpOptions, identity: Identity, url
   const namespace = url.searchParams.get("namespace") || undefined;
   const since = url.searchParams.get("since");
   const sinceMs = since === null ? 0 : timeMs(since);
-  if (sinceMs === undefined) throw badRequest(`since ${JSON.stringify(since)} is no time such as 2026-12-19T00:00:00Z`);
+  if (sinceMs === undefined)
+    throw badRequest(
+      `since ${JSON.stringify(since)} is not a valid timestamp; expected a value such as 2026-12-19T00:00:00Z`,
+    );
   authorize(authorizer, { identity, verb: "list", group: "", resource: "events", namespace });
   const log = { identity, verb: "get", group: "", resource: "pods", subresource: "log", namespace };
   const withLines = authorizer.decide(log).allowed;

@@ -9,7 +9,7 @@ export async function serveImage(options: HttpOptions, identity: Identity, reque
     throw new StatusError(
       403,
       "Forbidden",
-      `images are given to the cluster's servers only, not to "${identity.name}"`,
+      `only the cluster's servers can download images; "${identity.name}" is not a server`,
       {},
     );
   const query = new URL(request.url).searchParams;

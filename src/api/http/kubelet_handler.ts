@@ -47,7 +47,7 @@ export function createKubeletHandler(options: KubeletHandlerOptions): HttpHandle
       return textAnswer(403, `Forbidden (user=${identity.name}, ${what})\n`);
     }
     const link = kubelet();
-    if (link === undefined) return textAnswer(503, "the kubelet does not run yet\n");
+    if (link === undefined) return textAnswer(503, "the kubelet is not running yet\n");
     return link.serve(request.method, url.pathname + url.search, request.signal);
   };
   return {
@@ -62,6 +62,6 @@ export function createKubeletHandler(options: KubeletHandlerOptions): HttpHandle
         throw error;
       }
     },
-    upgrade: async () => textAnswer(400, "streams of pods are served by the API\n"),
+    upgrade: async () => textAnswer(400, "pod streams are served by the API server, not on the kubelet port\n"),
   };
 }

@@ -38,7 +38,7 @@ const inputs: Readonly<Record<string, () => unknown>> = {
       { identity: admin, verb: "get", path: "/a" },
     ),
   "a server's frame that promises a hundred million members": () =>
-    expect(() => decodeFrame(Uint8Array.of(1, 8, 1, 0x80, 0xc2, 0xd7, 0x2f))).toThrow("the bytes end"),
+    expect(() => decodeFrame(Uint8Array.of(1, 8, 1, 0x80, 0xc2, 0xd7, 0x2f))).toThrow("unexpected end of data"),
   "a binding that names one user many times": () => {
     const book = new RoleBook();
     const subjects = many(30_000, () => ({ kind: "User", name: "ann", apiGroup: "rbac.authorization.k8s.io" }));

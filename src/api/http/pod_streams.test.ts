@@ -120,7 +120,7 @@ describe("exec and attach", () => {
     ["exec?command=ls", {}, 400, "you must specify at least 1 of stdin, stdout, stderr"],
     ["exec?stdout=1", {}, 400, "you must specify a command to execute"],
     ["exec?command=ls&stdout=1", { upgrade: "SPDY/3.1" }, 403, "unable to negotiate protocol"],
-    ["exec?command=ls&stdout=1", { upgrade: "h2c" }, 400, "as a WebSocket or by SPDY/3.1"],
+    ["exec?command=ls&stdout=1", { upgrade: "h2c" }, 400, "requires WebSocket or SPDY/3.1"],
     ["exec?command=ls&stdout=1", { "sec-websocket-protocol": "v1" }, 403, "are not served"],
     ["exec?command=ls&stdout=1", { authorization: "Bearer wrong" }, 401, "Unauthorized"],
   ])("%s with %p is refused with %d: %s", async (query, headers, code, message) => {

@@ -119,7 +119,7 @@ function upgradePortForward(
 function offeredProtocols(request: Request): readonly string[] {
   if (!/^websocket$/i.test(request.headers.get("upgrade") ?? ""))
     throw badRequest(
-      `Cannot upgrade to ${JSON.stringify(request.headers.get("upgrade"))}: this stream is opened as a WebSocket or by SPDY/3.1`,
+      `Cannot upgrade to ${JSON.stringify(request.headers.get("upgrade"))}: this stream requires WebSocket or SPDY/3.1`,
     );
   const words = (request.headers.get("sec-websocket-protocol") ?? "").split(",").map((word) => word.trim());
   const offered = words.filter((word) => word !== "" && !word.startsWith(webSocketToken));

@@ -159,7 +159,7 @@ class Decoder {
       }
       return items;
     }
-    if (type.type === "map") throw new ProtobufError("a map cannot stand here");
+    if (type.type === "map") throw new ProtobufError("a map is not allowed here");
     return scalar(type, wire, reader);
   }
 }

@@ -172,7 +172,7 @@ test("a GET with a body is refused: the server behind would wait for what its le
     const response = await fetch(`${namespace}/pods/web/proxy/x`, { headers });
     expect([response.status, (await response.json()).message]).toEqual([
       400,
-      "a GET with a body is not handed on: send it as a POST",
+      "a GET request with a body cannot be proxied: send it as a POST",
     ]);
   }
   expect(sent).toBeEmpty();

@@ -22,7 +22,7 @@ export async function relay(relays: HttpRelay, request: Request, onward: Onward)
   const reads = request.method === "GET" || request.method === "HEAD";
   // Such a body does not come with the Request; the server behind would wait for what its length promises.
   if (reads && (Number(request.headers.get("content-length") ?? 0) > 0 || request.headers.has("transfer-encoding")))
-    throw badRequest(`a ${request.method} with a body is not handed on: send it as a POST`);
+    throw badRequest(`a ${request.method} request with a body cannot be proxied: send it as a POST`);
   const upgrade = wantsUpgrade(request) ? request.headers.get("upgrade") : null;
   const headers = forwardedHeaders(request.headers, onward);
   if (upgrade !== null) {
@@ -52,7 +52,7 @@ export async function relay(relays: HttpRelay, request: Request, onward: Onward)
   // 1xx cannot end an exchange; who sends one where it has no place is broken.
   if (status < 200 || status > 599) {
     await body?.cancel();
-    throw new StatusError(502, "InternalError", `error trying to reach service: it answered with status ${status}`);
+    throw new StatusError(502, "InternalError", `error trying to reach service: it responded with status ${status}`);
   }
   const empty = status === 204 || status === 205 || status === 304;
   return new Response(empty ? null : body, { status, headers: answered });

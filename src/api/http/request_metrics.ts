@@ -50,25 +50,25 @@ export class RequestMetrics {
       "# HELP kubernetes_build_info A metric with a constant '1' value labelled by the version.",
       "# TYPE kubernetes_build_info gauge",
       `kubernetes_build_info{git_version="${gitVersion}"} 1`,
-      "# HELP apiserver_current_inflight_requests Requests being served, watches left out once they have begun.",
+      "# HELP apiserver_current_inflight_requests Requests in flight, excluding established watches.",
       "# TYPE apiserver_current_inflight_requests gauge",
       `apiserver_current_inflight_requests ${this.#inFlight}`,
-      "# HELP apiserver_request_total Requests answered, by verb, resource and code.",
+      "# HELP apiserver_request_total Completed requests, by verb, resource and code.",
       "# TYPE apiserver_request_total counter",
       ...[...this.#requests].flatMap(([labels, { codes }]) =>
         [...codes].map(([code, count]) => `apiserver_request_total{${labels},code="${code}"} ${count}`),
       ),
-      "# HELP apiserver_request_terminations_total Requests that were ended to save the server: refused for now, or too long.",
+      "# HELP apiserver_request_terminations_total Requests that were throttled or timed out to protect the server.",
       "# TYPE apiserver_request_terminations_total counter",
       ...[...this.#requests].flatMap(([labels, { codes }]) =>
         [...codes].flatMap(([code, count]) =>
           terminations.has(code) ? [`apiserver_request_terminations_total{${labels},code="${code}"} ${count}`] : [],
         ),
       ),
-      ...this.#histogram("apiserver_request_duration_seconds", "Time until the answer began, without streams."),
+      ...this.#histogram("apiserver_request_duration_seconds", "Time until the response started, excluding streams."),
       ...this.#histogram(
         "apiserver_request_sli_duration_seconds",
-        "The same: nothing outside of the server is waited for.",
+        "Same as apiserver_request_duration_seconds: time until the response started, excluding streams.",
       ),
     ];
     return `${lines.join("\n")}\n`;

@@ -26,19 +26,19 @@ export class HeaderReader {
     const decoder = new TextDecoder();
     let at = 0;
     const number = (): number => {
-      if (at + 4 > bytes.length) throw new InflateError("a header is cut off");
+      if (at + 4 > bytes.length) throw new InflateError("a header is truncated");
       const value = view.getUint32(at);
       at += 4;
       return value;
     };
     const text = (): string => {
       const length = number();
-      if (length > bytes.length - at) throw new InflateError("a header is cut off");
+      if (length > bytes.length - at) throw new InflateError("a header is truncated");
       at += length;
       return decoder.decode(bytes.subarray(at - length, at));
     };
     const count = number();
-    if (count > maxHeaders) throw new InflateError(`${count} headers are too many`);
+    if (count > maxHeaders) throw new InflateError(`too many headers: ${count}`);
     const headers = new Map<string, string>();
     for (let index = 0; index < count; index++) headers.set(text().toLowerCase(), text());
     return headers;

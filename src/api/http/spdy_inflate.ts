@@ -59,7 +59,7 @@ class Bits {
     let value = 0;
     for (let index = 0; index < count; index++) {
       const byte = this.#bytes[this.#at];
-      if (byte === undefined) throw new InflateError("the header block is cut off");
+      if (byte === undefined) throw new InflateError("the header block is truncated");
       value |= ((byte >> this.#bit) & 1) << index;
       if (++this.#bit === 8) {
         this.#bit = 0;
@@ -88,7 +88,7 @@ class Bits {
       first = (first + count) << 1;
       code <<= 1;
     }
-    throw new InflateError("a Huffman code is not known");
+    throw new InflateError("invalid Huffman code");
   }
 }
 
@@ -107,7 +107,7 @@ export class Inflate {
   push(bytes: Uint8Array): Uint8Array {
     const bits = new Bits(bytes);
     if (this.#fresh) {
-      if ((bits.take(8) & 0x0f) !== 8) throw new InflateError("this is no zlib stream");
+      if ((bits.take(8) & 0x0f) !== 8) throw new InflateError("not a zlib stream");
       if ((bits.take(8) & 0x20) !== 0) {
         bits.take(16);
         bits.take(16);
@@ -125,7 +125,7 @@ export class Inflate {
       else if (type === 2) {
         const { literals, distances } = dynamicCodes(bits);
         this.#compressed(bits, literals, distances, start);
-      } else throw new InflateError("a block's type is not known");
+      } else throw new InflateError("invalid block type");
       // A flush ends with an empty stored block, which leaves the reader at a whole byte.
     }
     const output = Uint8Array.from(this.#window.slice(start));
@@ -141,7 +141,7 @@ export class Inflate {
   #stored(bits: Bits, start: number): void {
     bits.align();
     const length = bits.take(16);
-    if ((length ^ bits.take(16)) !== 0xffff) throw new InflateError("a stored block's length is damaged");
+    if ((length ^ bits.take(16)) !== 0xffff) throw new InflateError("invalid stored block length");
     for (let index = 0; index < length; index++) this.#emit(bits.take(8), start);
   }
 
@@ -154,11 +154,11 @@ export class Inflate {
         continue;
       }
       const base = lengthBase[symbol - 257];
-      if (base === undefined) throw new InflateError("a length is not known");
+      if (base === undefined) throw new InflateError("invalid length code");
       const length = base + bits.take(lengthExtra[symbol - 257] ?? 0);
       const code = bits.symbol(distances);
       const distance = (distanceBase[code] ?? 0) + bits.take(code < 2 ? 0 : (code >> 1) - 1);
-      if (distance === 0 || distance > this.#window.length) throw new InflateError("a distance is too far");
+      if (distance === 0 || distance > this.#window.length) throw new InflateError("invalid distance: too far back");
       for (let index = 0; index < length; index++) this.#emit(this.#window[this.#window.length - distance] ?? 0, start);
     }
   }
@@ -179,7 +179,7 @@ function dynamicCodes(bits: Bits): { readonly literals: Huffman; readonly distan
       continue;
     }
     const previous = lengths.at(-1);
-    if (symbol === 16 && previous === undefined) throw new InflateError("nothing to repeat");
+    if (symbol === 16 && previous === undefined) throw new InflateError("invalid repeat: no previous code length");
     const times = symbol === 16 ? 3 + bits.take(2) : symbol === 17 ? 3 + bits.take(3) : 11 + bits.take(7);
     for (let index = 0; index < times; index++) lengths.push(symbol === 16 ? (previous ?? 0) : 0);
   }

@@ -89,7 +89,7 @@ export class SpdySession {
   }
 
   async #control(head: number, flags: number, payload: Uint8Array): Promise<void> {
-    if (((head >>> 16) & 0x7fff) !== 3) throw new SpdyError("only SPDY/3.1 is spoken here");
+    if (((head >>> 16) & 0x7fff) !== 3) throw new SpdyError("only SPDY/3.1 is supported");
     const id = payload.length >= 4 ? new DataView(payload.buffer, payload.byteOffset).getUint32(0) & 0x7fffffff : 0;
     switch (head & 0xffff) {
       case frameType.synStream:

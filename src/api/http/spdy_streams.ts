@@ -69,7 +69,7 @@ export async function serveSpdyStreams(
       for await (const bytes of connection.input) await session.receive(bytes);
     } finally {
       session.close();
-      complete.reject(new Error("the client is gone"));
+      complete.reject(new Error("the client disconnected"));
       open.then((stream) => stream.close()).catch(() => undefined);
     }
   })();

@@ -19,7 +19,7 @@ export function bodyFrames(answer: Response, protocol: string, form: "bytes" | "
     protocol,
     sendsText: isBase64 || form === "text",
     async serve(connection) {
-      canBeCutOff(answer, () => connection.close(1013, "nobody reads"));
+      canBeCutOff(answer, () => connection.close(1013, "the client is not reading"));
       void ignore(connection.messages);
       // Ends with the connection, by the request's signal.
       for await (const piece of answer.body ?? [])

@@ -144,10 +144,10 @@ function* tokensOf(text: string, lines: LineCounter) {
   for (const lexeme of new Lexer().lex(text)) {
     if (++lexemes > mostLexemes)
       throw failed(
-        "the text is too long for what it holds (anchors, tags, brackets over several lines), or it is wrong: send it as JSON",
+        "the document is invalid, or too long for the YAML features it uses (anchors, tags, multi-line brackets): send it as JSON",
       );
     if (lexeme[0] === "*") aliases++;
-    if (aliases * lexemes > mostRepeated) throw failed("too many aliases for a text this long: send it as JSON");
+    if (aliases * lexemes > mostRepeated) throw failed("too many aliases for a document of this size: send it as JSON");
     yield* parser.next(lexeme);
   }
   yield* parser.end();
@@ -197,6 +197,6 @@ class Look {
     this.#note(key);
     if (isScalar(key)) return key.value;
     if (key === null || (isAlias(key) && this.#anchors.get(key.source) !== false)) return String(key);
-    throw failed("unsupported map key: only a text, a number or a boolean can be one");
+    throw failed("unsupported map key: must be a string, a number or a boolean");
   }
 }

@@ -11,7 +11,7 @@ export function serviceAddresses(cidr: string): NumberRange {
   const network = addressNumber(address);
   if (network === undefined || more.length > 0 || !/^\d+$/.test(length) || bits < 8 || bits > 30)
     throw new Error(
-      `Cannot give Services addresses from ${JSON.stringify(cidr)}: an IPv4 network between /8 and /30 is needed, as in 10.43.0.0/16`,
+      `Invalid Service CIDR ${JSON.stringify(cidr)}: expected an IPv4 network between /8 and /30, such as 10.43.0.0/16`,
     );
   const size = 2 ** (32 - bits);
   const base = network - (network % size);

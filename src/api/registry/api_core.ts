@@ -144,7 +144,7 @@ const noTokens: AuthenticationOptions = {
 };
 
 const noHttpClient: HttpClient = {
-  fetch: () => Promise.reject(new Error("this server calls nobody")),
+  fetch: () => Promise.reject(new Error("this server has no HTTP client for outgoing requests")),
 };
 
 class Core implements RunningApiCore {
@@ -245,7 +245,7 @@ class Core implements RunningApiCore {
     if (error instanceof StatusError) return error;
     if (error instanceof StoreError) return storeStatus(error);
     const { resource, namespace, name } = request;
-    this.#registry.log.error("request failed by a fault of the server", {
+    this.#registry.log.error("request failed with an internal error", {
       resource: `${resource.group}/${resource.plural}`,
       namespace,
       name,

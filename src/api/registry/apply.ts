@@ -110,7 +110,7 @@ function configurationOf(
       `Incorrect version specified in apply patch. Specified patch version: ${String(apiVersion)}, expected: ${kind.apiVersion}`,
     );
   if (said !== kind.kind)
-    throw badRequest(`the kind of the configuration is ${JSON.stringify(said)}, the request is for a ${kind.kind}`);
+    throw badRequest(`the configuration has kind ${JSON.stringify(said)}, but the request is for a ${kind.kind}`);
   if (isFields(body.metadata) && (body.metadata.managedFields ?? undefined) !== undefined)
     throw badRequest("metadata.managedFields must be nil");
   const { object, problems } = checkObject(kind, body, { fillRequired: false });

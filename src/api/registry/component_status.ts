@@ -19,7 +19,7 @@ async function componentStatuses({ storage }: Registry): Promise<ComponentStatus
     fault = describeError(error);
   }
   const { isLeader, leaderId } = store.status();
-  const leaderless = isLeader || leaderId !== 0n ? fault : "no server leads";
+  const leaderless = isLeader || leaderId !== 0n ? fault : "no leader";
   return [
     componentStatus("scheduler", leaderless),
     componentStatus("controller-manager", leaderless),

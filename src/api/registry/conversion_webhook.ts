@@ -114,7 +114,7 @@ function checked(before: Shared, after: unknown, apiVersion: string, index: numb
     const values = metadata[field];
     if (values === undefined || values === null) continue;
     if (!isFields(values) || Object.values(values).some((value) => typeof value !== "string"))
-      throw new WrongAnswer(`returned invalid metadata in object at index ${index}: ${field} are no strings`);
+      throw new WrongAnswer(`returned invalid metadata in object at index ${index}: ${field} must be strings`);
     // Just looked at.
     own[field] = values as Record<string, string>;
   }

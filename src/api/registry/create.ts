@@ -109,7 +109,7 @@ export async function createObject(
       throw new StatusError(
         409,
         "Conflict",
-        `Cannot create ${kind.plural} ${JSON.stringify(metadata.name)}: what it rests on changed ${attempts} times meanwhile; try again`,
+        `Cannot create ${kind.plural} ${JSON.stringify(metadata.name)}: objects that it depends on changed concurrently ${attempts} times; try again`,
       );
   }
 }

@@ -121,7 +121,7 @@ export class Definitions {
   }
 
   #failed(error: unknown): void {
-    this.#options.log.warn("the definitions of custom resources cannot be read", { error: describeError(error) });
+    this.#options.log.warn("cannot read the CustomResourceDefinitions", { error: describeError(error) });
     this.#again();
   }
 
@@ -169,7 +169,10 @@ export class Definitions {
       return customKinds(definition, { engine: this.#engine, converter });
     } catch (error) {
       const { name } = definition.metadata;
-      this.#options.log.error("a definition makes no kind and is not served", { name, error: describeError(error) });
+      this.#options.log.error("a CustomResourceDefinition is invalid and is not served", {
+        name,
+        error: describeError(error),
+      });
       return [];
     }
   }

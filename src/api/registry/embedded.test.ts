@@ -65,7 +65,10 @@ test("what the parts of a deposed leader write is void, and what they read is no
   const { term } = store.status();
   expect((await create("mine", term)).code).toBe(201);
   const error = await refusal(create("late", term - 1));
-  expect([error.code, error.message]).toEqual([503, expect.stringContaining(`term ${term - 1} is void`)]);
+  expect([error.code, error.message]).toEqual([
+    503,
+    expect.stringContaining(`Rejected a transaction for term ${term - 1}:`),
+  ]);
   const { code } = await core.call({ identity, verb: "get", resource, name: "mine", query: {}, term: term - 1 });
   expect(code).toBe(200);
   await store.close();

@@ -78,7 +78,7 @@ export class FollowedObjects {
         this.#follow(prefix, revision, known);
         return;
       } catch (error) {
-        log.debug("objects to decide by cannot be read: trying again", { prefix, error: describeError(error) });
+        log.debug("cannot read the objects used for access control; retrying", { prefix, error: describeError(error) });
         await new Promise<void>((resolve) => clock.schedule(retryMs, resolve));
       }
   }
@@ -94,7 +94,7 @@ export class FollowedObjects {
   }
 
   #passedOver(key: string, error: unknown): void {
-    this.#options.log.error("an object that access is decided by cannot be read: it counts as absent", {
+    this.#options.log.error("cannot decode an object used for access control; treating it as absent", {
       key,
       error: describeError(error),
     });

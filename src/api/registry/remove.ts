@@ -89,7 +89,7 @@ function bodyOptions(body: unknown): DeleteOptions {
 
 function numberOf(text: string | undefined): number | undefined {
   if (text === undefined || text === "") return undefined;
-  if (!/^-?\d+$/.test(text)) throw badRequest(`gracePeriodSeconds: ${JSON.stringify(text)} is not a whole number`);
+  if (!/^-?\d+$/.test(text)) throw badRequest(`gracePeriodSeconds: ${JSON.stringify(text)} is not an integer`);
   return Number(text);
 }
 
@@ -156,7 +156,8 @@ export async function removeObject(
       return { object: deepFreeze({ ...last, metadata }), gone: true };
     }
     stored = outcome.present;
-    if (attempt >= attempts) throw conflict(kind, name, `it changed ${attempts} times meanwhile; please try again`);
+    if (attempt >= attempts)
+      throw conflict(kind, name, `the object was modified concurrently ${attempts} times; please try again`);
   }
 }
 

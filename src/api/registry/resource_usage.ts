@@ -77,7 +77,7 @@ async function reportsOf(registry: Registry, nodeNames: ReadonlySet<string>): Pr
       const response = await kubelets(nodeName)?.serve("GET", usageReportPath, limit.signal);
       if (response?.ok) return [[nodeName, UsageReport.parse(await response.json())] as const];
     } catch (error) {
-      log.debug("a node does not say what its pods use", { node: nodeName, error: describeError(error) });
+      log.debug("cannot get pod metrics from a node", { node: nodeName, error: describeError(error) });
     }
     return [];
   };

@@ -11,7 +11,7 @@ test("what one server seals another opens, under the same key of the store only,
   const value = new ValueSeal(new CountingRandom(), [one], [prefix]).seal(`${prefix}a`, bytes("word"));
   const other = new ValueSeal(new CountingRandom(), [two, one], [prefix]);
   expect(other.open(`${prefix}a`, value)).toEqual(bytes("word"));
-  expect(() => other.open(`${prefix}b`, value)).toThrow(/was moved here/);
+  expect(() => other.open(`${prefix}b`, value)).toThrow(/was copied from another store key/);
   for (let at = 1; at < value.length; at++) {
     const changed = value.slice();
     changed[at] = (changed[at] ?? 0) ^ 1;

@@ -54,7 +54,7 @@ export class ValueSeal {
 
   setKeys(keys: readonly Uint8Array[]): void {
     if (keys.length === 0 || keys.some(({ length }) => length !== keyBytes))
-      throw new SealError(`Cannot encrypt: keys have ${keyBytes} bytes, and there must be one`);
+      throw new SealError(`Cannot encrypt: at least one key is required, and each key must be ${keyBytes} bytes long`);
     this.#keys = keys.map((key) => ({ key, name: nameOf(key) }));
     this.#own = undefined;
     this.#unwrapped.clear();
@@ -94,7 +94,7 @@ export class ValueSeal {
     const clusterKey = this.#keys.find((each) => each.name === name);
     if (!clusterKey)
       throw new SealError(
-        `it is encrypted with the key ${name}, which is not in DATA-DIR/pki/encryption.keys: put that file back from a backup, or copy it from another server`,
+        `it is encrypted with the key ${name}, which is not in DATA-DIR/pki/encryption.keys: restore that file from a backup, or copy it from another server`,
       );
     const wrapped = value.subarray(header, header + wrappedBytes);
     const id = hex(wrapped);
@@ -115,14 +115,14 @@ export class ValueSeal {
 }
 
 function decrypt(key: Uint8Array, sealed: Uint8Array, context: Uint8Array): Uint8Array {
-  if (sealed.length < nonceBytes + tagBytes) throw new SealError("the encrypted value is cut off");
+  if (sealed.length < nonceBytes + tagBytes) throw new SealError("the encrypted value is truncated");
   const end = sealed.length - tagBytes;
   const decipher = createDecipheriv("aes-256-gcm", key, sealed.subarray(0, nonceBytes));
   decipher.setAAD(context).setAuthTag(sealed.subarray(end));
   try {
     return new Uint8Array(Buffer.concat([decipher.update(sealed.subarray(nonceBytes, end)), decipher.final()]));
   } catch (cause) {
-    throw new SealError("the encrypted value is damaged, or was moved here from another key of the store", { cause });
+    throw new SealError("the encrypted value is corrupt, or was copied from another store key", { cause });
   }
 }
 

@@ -201,6 +201,6 @@ describe("ranges", () => {
       last: addressNumber("192.168.7.10") ?? 0,
     });
     for (const bad of ["10.43.0.0", "10.43.0.0/33", "fd00::/112", "10.43.0/16", ""])
-      expect(() => serviceAddresses(bad)).toThrow("an IPv4 network between /8 and /30 is needed");
+      expect(() => serviceAddresses(bad)).toThrow("expected an IPv4 network between /8 and /30");
   });
 });

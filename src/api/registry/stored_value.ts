@@ -28,7 +28,7 @@ export function encodeStored(object: ApiObject): Uint8Array {
 export function decodeStored(key: string, value: Uint8Array, modRevision: number): StoredObject {
   if (value[0] !== formatVersion)
     throw new StoredValueError(
-      `Cannot read ${key}: its format is version ${value[0] ?? "none"}, this executable knows ${formatVersion}. ` +
+      `Cannot read ${key}: it has format version ${value[0] ?? "none"}, but this release supports version ${formatVersion}. ` +
         "Run the version of Wherry that wrote it, or a later one.",
     );
   let object: unknown;

@@ -46,7 +46,7 @@ export function converted(kind: AnyKind, objects: readonly StoredObject[]): Sett
 function adopted(results: Converted, index: number): StoredObject {
   const result = results[index];
   if (result === undefined)
-    throw new Error(`a conversion returned ${results.length} objects, too few to hold number ${index + 1}`);
+    throw new Error(`a conversion returned ${results.length} objects, expected at least ${index + 1}`);
   // Made of a stored object, whose identity a conversion keeps.
   return deepFreeze(result as StoredObject);
 }

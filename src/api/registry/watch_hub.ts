@@ -128,7 +128,7 @@ export class WatchHub {
       },
       progress: (revision) => this.#advance(revision),
       ended: (reason) => {
-        this.#log.warn("the store ended the watch that feeds all clients", { reason: reason.message });
+        this.#log.warn("the store closed the shared watch that serves all client watches", { reason: reason.message });
         this.#end(reason);
       },
     });
@@ -177,7 +177,7 @@ export class WatchHub {
       const object = atRevision(before, kv.modRevision);
       return { type, revision: kv.modRevision, key, object, previous: before, size: previous?.value.length ?? 0 };
     } catch (error) {
-      this.#log.error("a change cannot be shown to watchers", { key, error: describeError(error) });
+      this.#log.error("cannot deliver a change to watchers", { key, error: describeError(error) });
       return undefined;
     }
   }

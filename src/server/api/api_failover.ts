@@ -54,8 +54,9 @@ export class ApiFailover {
     while (!signal.aborted) {
       const url = servers.failoverUrl();
       if (url !== previous) {
-        if (url === undefined) log.info("this node uses its own API again");
-        else log.warn("the store's disk is full: this node reads and writes through another server", { server: url });
+        if (url === undefined) log.info("this node is using its local API server again");
+        else
+          log.warn("the store's disk is full; this node now reads and writes through another server", { server: url });
         previous = url;
       }
       for (const [watch, source] of this.#watches) if (source !== url) watch.abort();
@@ -69,7 +70,7 @@ export class ApiFailover {
       return await remote.send(call, signal === undefined ? timeout.signal : AbortSignal.any([signal, timeout.signal]));
     } catch (error) {
       if (error instanceof StatusError || signal?.aborted) throw error;
-      const message = `no complete response from ${url}: the request may or may not have been carried out`;
+      const message = `no complete response from ${url}: the request may or may not have been applied`;
       throw new StatusError(503, "ServiceUnavailable", message, undefined, error);
     } finally {
       timeout.cancel();

@@ -197,6 +197,6 @@ export async function renewCertificate(
     if (renewed.certificatePem === present) continue;
     listening.renew(renewed);
     present = renewed.certificatePem;
-    log.info("The server's certificate was renewed", { area: "api" });
+    log.info("renewed the API server's certificate", { area: "api" });
   }
 }

@@ -91,7 +91,7 @@ export async function openApiServer(
     ensureSystemObjects(core, { serviceCidr: config.serviceCidr, addresses, port: config.httpsListenPort });
   await ensureObjects(servers.apiAddresses());
   const defaultRoles = ensureDefaultRoles(core).catch((error: unknown) =>
-    log.warn("The default roles could not be brought up to date; it is tried again at the next start", {
+    log.warn("cannot update the default RBAC roles; retrying at the next start", {
       error: describeError(error),
     }),
   );

@@ -25,7 +25,9 @@ export async function openAudit(
   const policy = AuditPolicy.safeParse(text);
   if (!policy.success) {
     const faults = policy.error.issues.map(({ path, message }) => `${path.join(".") || "it"}: ${message}`);
-    throw new ConfigError(`--audit-policy-file ${policyFile} is no Policy of audit.k8s.io/v1: ${faults.join("; ")}`);
+    throw new ConfigError(
+      `--audit-policy-file ${policyFile} is not a valid audit.k8s.io/v1 Policy: ${faults.join("; ")}`,
+    );
   }
   const file = new AuditFile({ ...config, disk, clock, log: log.with({ area: "audit" }) });
   return { audit: new Audit({ clock, policy: policy.data, core, write: (line) => file.write(line) }), file };

@@ -29,18 +29,18 @@ export function healthChecks({ store, problem, isLoading, isNew, ending }: Healt
       live: false,
       check() {
         const { alarm, leaderId } = store.status();
-        if (alarm === "NOSPACE") return "no space left for writes: free some on the disk";
+        if (alarm === "NOSPACE") return "no space left for writes: free up disk space";
         return problem === undefined && leaderId === 0n
-          ? "the servers have no leader: too few of them answer"
+          ? "no leader: too few servers are reachable for a quorum"
           : undefined;
       },
     },
-    { name: "informer-sync", live: false, check: () => (isLoading() ? "the roles are being read" : undefined) },
+    { name: "informer-sync", live: false, check: () => (isLoading() ? "the RBAC roles are still loading" : undefined) },
     {
       name: "poststarthook/rbac/bootstrap-roles",
       live: false,
-      check: () => (isNew() ? "the default roles are being written" : undefined),
+      check: () => (isNew() ? "the default RBAC roles are being created" : undefined),
     },
-    { name: "shutdown", live: false, check: () => (ending.aborted ? "the server is ending" : undefined) },
+    { name: "shutdown", live: false, check: () => (ending.aborted ? "the server is shutting down" : undefined) },
   ];
 }

@@ -24,7 +24,7 @@ export function imagePeers({ clock, httpClient, others, caPem, token }: ImagePee
     const answer = await httpClient.fetch(url, { headers, tls: { caPem }, signal });
     if (answer.ok) return answer;
     await answer.body?.cancel();
-    throw new Error(`it answers ${answer.status}`);
+    throw new Error(`it responded with HTTP status ${answer.status}`);
   };
   const ask = async (server: string, name: string): Promise<PeerOffer[]> => {
     const limit = abortAfter(clock, offerMs);

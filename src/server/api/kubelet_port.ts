@@ -33,12 +33,12 @@ export async function serveKubelet(
       const certificate = await loadCertificate(options, config, env);
       const tls = { ...certificate, clientCaPem: authority.certificatePem };
       const listening = await env.http.listen({ address: config.bindAddress, port: config.kubeletPort, tls }, handler);
-      parts.first("the kubelet's port", () => listening.close(1000));
+      parts.first("kubelet port", () => listening.close(1000));
       await renewCertificate(listening, certificate.certificatePem, options, config, env, ending);
     } catch (error) {
       const { kubeletPort: port } = config;
       if (!told)
-        env.log.warn("Metrics are not served on the kubelet's port; it is tried again", {
+        env.log.warn("cannot serve metrics on the kubelet port; retrying", {
           port,
           error: describeError(error),
         });

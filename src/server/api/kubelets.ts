@@ -41,7 +41,7 @@ export function kubeletDirectory(
 /** Over the pods' network, which leads to the pods of every node. */
 async function connectToPod(client: Client, { clock, dialer }: KubeletsEnv, pod: PodRef, port: number) {
   const { status } = await client.get(podKind, { namespace: pod.namespace, name: pod.name });
-  if (!status.podIP) throw badRequest(`pod "${pod.name}" has no address yet: it is ${status.phase}`);
+  if (!status.podIP) throw badRequest(`pod "${pod.name}" has no IP address yet: it is ${status.phase}`);
   const limit = abortAfter(clock, dialLimitMs);
   try {
     return await dialer.connect(status.podIP, port, limit.signal);

@@ -99,6 +99,6 @@ async function refuseToFoundAnother(disk: Disk, dataDir: string, directory: stri
   const hasStore = (await disk.exists(directory)) || (await disk.exists(recovering(directory)));
   if (hasStore || !(await disk.exists(clusterUidPath(dataDir)))) return;
   throw new ConfigError(
-    `${dataDir} is of a cluster, but no store is in it: an empty one would take its place. Start it with the --datastore-endpoint that it had; or put ${directory} back from a backup; or choose an empty --data-dir`,
+    `${dataDir} belongs to a cluster but contains no store, and starting would create an empty one. Start with the --datastore-endpoint that was used before, restore ${directory} from a backup, or choose an empty --data-dir`,
   );
 }

@@ -28,8 +28,7 @@ export async function loadEncryptionKeys(options: CredentialOptions, authorityKe
     .split("\n");
   const parsed = EncryptionKeys.safeParse(lines);
   // Not with what is in it: it is secret.
-  if (!parsed.success)
-    throw new Error(`Cannot read ${path}: put it back from a backup, or copy it from another server`);
+  if (!parsed.success) throw new Error(`Cannot read ${path}: restore it from a backup, or copy it from another server`);
   return parsed.data;
 }
 
@@ -84,7 +83,7 @@ export class KeyRing {
    * them any more. Interrupted anywhere, all stays readable, and another rotation finishes it.
    */
   async rotate(): Promise<number> {
-    if (this.#rotating) throw new StatusError(409, "Conflict", "the encryption key is being rotated already", {});
+    if (this.#rotating) throw new StatusError(409, "Conflict", "an encryption key rotation is already in progress", {});
     this.#rotating = true;
     try {
       const added = Buffer.from(this.#options.credentials.random.bytes(32)).toString("base64");
@@ -117,7 +116,7 @@ export class KeyRing {
           .catch((cause: unknown) => {
             throw notEverywhere(server, timeout.signal.aborted ? "the request timed out" : describeError(cause), cause);
           });
-        if (!answer.ok) throw notEverywhere(server, `it answers with HTTP status ${answer.status}`);
+        if (!answer.ok) throw notEverywhere(server, `it responded with HTTP status ${answer.status}`);
       }),
     );
     await this.adopt(keys);
@@ -128,7 +127,7 @@ function notEverywhere(server: string, why: string, cause?: unknown): StatusErro
   return new StatusError(
     503,
     "ServiceUnavailable",
-    `Cannot rotate the encryption key: every server must have it, and ${server} cannot be told: ${why}. Try again when it is back, or remove it from the cluster`,
+    `Cannot rotate the encryption key: every server needs the new key, but sending it to ${server} failed: ${why}. Try again when that server is back, or remove it from the cluster`,
     {},
     cause,
   );

@@ -89,7 +89,7 @@ test("a damaged authority is named, with what to do, and nothing of it is told",
     const value = new TextEncoder().encode(damaged);
     await store.txn({ compare: [], success: [{ type: "put", key, value }], failure: [] });
     const told = await load("n1").then(() => "", describeError);
-    expect(told).toContain("/wherry/etcd-authority, cannot be read: delete the key");
+    expect(told).toContain("/wherry/etcd-authority. Delete that key");
     expect(told).not.toContain("SECRET");
   }
 });
@@ -156,7 +156,7 @@ test("the port lets in who has the client's certificate; a port that is taken is
   expect(methods.memberList.response.decode(await ask(friend)).members).toHaveLength(1);
   await expect(ask(stranger)).rejects.toThrow();
   await expect(serveEtcd(store, { ...config, etcdPort: served.port }, env, ending.signal)).rejects.toThrow(
-    `Cannot serve etcd's clients at 127.0.0.1:${served.port} (--etcd-port)`,
+    `Cannot serve the etcd API on 127.0.0.1:${served.port} (--etcd-port)`,
   );
   friend.close();
   stranger.close();

@@ -42,7 +42,7 @@ export async function serveEtcd(
   const face = await env
     .startEtcdFace({ store, listen: { address, port }, tls, clock, log })
     .catch((cause: unknown) => {
-      throw new Error(`Cannot serve etcd's clients at ${address}:${port} (--etcd-port)`, { cause });
+      throw new Error(`Cannot serve the etcd API on ${address}:${port} (--etcd-port)`, { cause });
     });
   const renew = async () => {
     while (!signal.aborted) {
@@ -53,7 +53,7 @@ export async function serveEtcd(
         renewed = await loadEtcdCredentials(store, config, env);
       } catch (error) {
         // The store may have no leader just now.
-        log.warn("The certificate for etcd's clients cannot be looked after: it is tried again", {
+        log.warn("cannot check or renew the etcd API's certificate; retrying", {
           error: describeError(error),
         });
         continue;
@@ -61,7 +61,7 @@ export async function serveEtcd(
       if (renewed.certificate === tls.certificate) continue;
       face.setTls(renewed);
       tls = renewed;
-      log.info("The certificate for etcd's clients was renewed");
+      log.info("renewed the etcd API's certificate");
     }
   };
   return { port: face.port, renewing: renew(), close: () => face.close() };

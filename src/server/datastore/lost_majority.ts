@@ -32,19 +32,21 @@ export async function startWithMajority(
     return startEmbeddedStore(options);
   }
   if (await disk.exists(mark)) {
-    log.warn("--recover majority was carried out before and is ignored: take it away, then it counts again");
+    log.warn(
+      "ignoring --recover majority because this recovery already ran. Remove the flag; it takes effect again only after one start without it",
+    );
     return startEmbeddedStore(options);
   }
   const isDamaged = (await holdsStore(disk, directory)) && (await findDamage(disk, directory)).length > 0;
   if (!isDamaged) {
     const store = await startEmbeddedStore(options);
-    log.warn("--recover majority: the other servers have half a minute to answer", { waitsMs: patienceMs });
+    log.warn("--recover majority: waiting 30 seconds for the other servers to respond", { waitsMs: patienceMs });
     const isThere = store.ready.then(() => true);
     isThere.catch(() => undefined);
     const isWell = await Promise.race([isThere, sleep(clock, patienceMs, ending).then(() => false)]);
     if (ending.aborted) return store;
     if (isWell) {
-      log.info("the cluster has its majority: there was nothing to recover");
+      log.info("the cluster has quorum; nothing to recover");
       await disk.writeFileAtomic(mark, new Uint8Array(0));
       return store;
     }
@@ -60,16 +62,16 @@ function tell(log: EmbeddedStoreOptions["log"], { aside, left, newest }: Surviva
   const times = new TextDecoder().decode(newest?.value).match(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d/g) ?? [];
   const names = left.map(({ id, name }) => name || id.toString(16)).join(", ");
   log.warn(
-    "this server goes on alone. What the others took after the newest change that is here is missing, if they took anything: look at what was changed last",
+    "continuing as a single-server cluster. Any writes that the other servers accepted after this server's newest change are lost; check the most recent changes",
     {
       newestChange: newest?.key ?? "none",
       revision: newest?.revision ?? 0,
-      writtenAt: times.length === 0 ? "not known" : `${times.sort().at(-1)}Z`,
+      writtenAt: times.length === 0 ? "unknown" : `${times.sort().at(-1)}Z`,
       kept: aside,
     },
   );
   if (names !== "")
-    log.warn("never start these servers again with their old data: empty their data directories, then let them join", {
+    log.warn("never restart these servers with their old data: empty their data directories, then join them again", {
       servers: names,
     });
 }

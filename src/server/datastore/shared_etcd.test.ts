@@ -96,9 +96,9 @@ test("two servers that are the first at the same time agree", async () => {
 test("who does not belong to the cluster in that etcd is refused, and keeps what it has", async () => {
   await openAs(configOf("a", "--token", "a-token-of-16-characters"));
   await expect(openAs(configOf("b", "--cluster-cidr", "10.50.0.0/16"))).rejects.toThrow(
-    "Cannot use the cluster in that etcd: this server has --cluster-cidr 10.50.0.0/16, the cluster 10.42.0.0/16",
+    "Cannot use the cluster in that etcd: this server has --cluster-cidr 10.50.0.0/16, but the cluster has 10.42.0.0/16",
   );
-  await expect(openAs(configOf("b", "--token", "another-token-of-16"))).rejects.toThrow("leave it out");
+  await expect(openAs(configOf("b", "--token", "another-token-of-16"))).rejects.toThrow("omit --token");
   await etcd.txn({
     compare: [],
     success: [{ type: "deleteRange", key: new TextEncoder().encode("/wherry/credentials") }],
@@ -108,14 +108,14 @@ test("who does not belong to the cluster in that etcd is refused, and keeps what
   // It has served.
   writeFileSync(join(directory, "a", "pki", "apiserver.crt"), "");
   const own = pkiFile("a", "ca.crt");
-  await expect(openAs(configOf("a"))).rejects.toThrow("is not the authority of the cluster in that etcd");
+  await expect(openAs(configOf("a"))).rejects.toThrow("is not the CA of the cluster in that etcd");
   expect(pkiFile("a", "ca.crt")).toBe(own);
 });
 
 test("a data directory of another store is not led to an etcd that is empty", async () => {
   const [embedded, moved] = [configOf("a"), configOf("b")];
   await realDisk.makeDirectory(join(embedded.dataDir, "store"));
-  await expect(openAs(embedded)).rejects.toThrow("has a store of its own");
+  await expect(openAs(embedded)).rejects.toThrow("contains an embedded store");
   await openAs(configOf("c"));
   await realDisk.makeDirectory(moved.dataDir);
   writeFileSync(join(moved.dataDir, "cluster-uid"), "uid\n");
@@ -125,7 +125,7 @@ test("a data directory of another store is not led to an etcd that is empty", as
     success: [{ type: "deleteRange", key: new TextEncoder().encode("/wherry/credentials") }],
     failure: [],
   });
-  await expect(openAs(moved)).rejects.toThrow("is of a cluster, and that etcd has none");
+  await expect(openAs(moved)).rejects.toThrow("belongs to a cluster, but that etcd contains no cluster");
 });
 
 test("credentials that cannot be read are named by their key, and not shown", async () => {
@@ -133,7 +133,7 @@ test("credentials that cannot be read are named by their key, and not shown", as
   const value = new TextEncoder().encode('{"adminToken":"secret-of-somebody"}');
   await etcd.txn({ compare: [], success: [{ type: "put", key, value }], failure: [] });
   const error = await openAs(configOf("a")).catch((thrown: unknown) => thrown);
-  expect(String(error)).toContain("/wherry/credentials in etcd cannot be read");
+  expect(String(error)).toContain("Cannot read the key /wherry/credentials in etcd");
   expect(Bun.inspect(error)).not.toContain("secret-of-somebody");
 });
 
@@ -149,7 +149,9 @@ test("servers know of each other as long as they live", async () => {
   expect(a.servers.reachability("elsewhere")).toBeUndefined();
   // One more that has the name of one that lives, and is not the same.
   rmSync(join(directory, "b"), { recursive: true });
-  await expect(openAs(configOf("b"))).rejects.toThrow('A server named "b" uses that etcd already');
+  await expect(openAs(configOf("b"))).rejects.toThrow(
+    'A server named "b" with a different data directory already uses that etcd',
+  );
   bEnds.abort();
   await bKept;
   await until(() => a.servers.reachability("b") === false);
@@ -169,7 +171,7 @@ test("a server whose etcd is silent says so", async () => {
   now = 10_000;
   expect(servers.problem()).toBeUndefined();
   now = 16_000;
-  expect(servers.problem()).toBe("etcd has not answered for 16 s");
+  expect(servers.problem()).toBe("etcd has not responded for 16 s");
   await servers.read();
   expect(servers.problem()).toBeUndefined();
 });
@@ -182,7 +184,7 @@ test("an etcd that is reached over a network without TLS is worth a warning", as
   await openAs(configOf("a", "--datastore-endpoint", "http://localhost:2379,http://[::1]:2379"), log);
   expect(warnings).toEqual([]);
   await openAs(configOf("a", "--datastore-endpoint", "http://192.0.2.1:2379"), log);
-  expect(warnings.join()).toContain("without TLS");
+  expect(warnings.join()).toContain("does not use TLS");
 });
 
 test("files of certificates are read; one that is missing, or is none, is named", async () => {

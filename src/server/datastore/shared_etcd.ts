@@ -49,7 +49,7 @@ export async function openSharedEtcd(
   const log = env.log.with({ area: "store" });
   if (await disk.exists(`${config.dataDir}/store`))
     throw new ConfigError(
-      `${config.dataDir} has a store of its own, which an external etcd would take the place of: start it without --datastore-endpoint, or choose an empty --data-dir`,
+      `${config.dataDir} contains an embedded store, which the external etcd would replace. Start without --datastore-endpoint, or choose an empty --data-dir`,
     );
   const identity = await loadPeerIdentity(env.pki, config.nodeName, credentials);
   const [authority, certificate, key] = await Promise.all([
@@ -60,7 +60,7 @@ export async function openSharedEtcd(
   const inTheClear = datastore.endpoints.filter(isInTheClear);
   if (inTheClear.length > 0)
     log.warn(
-      "etcd is spoken to without TLS: who listens on that network has every Secret and the cluster's keys. Want https URLs in --datastore-endpoint",
+      "the connection to etcd does not use TLS, so anyone who can capture traffic on that network can read every Secret and the cluster's keys. Use https URLs in --datastore-endpoint",
       { etcd: inTheClear.join(", ") },
     );
   const store = await env.openEtcdStore({
@@ -121,7 +121,7 @@ async function shareCredentials(
   if (shared === undefined) {
     if (await disk.exists(clusterUidPath(config.dataDir)))
       throw new ConfigError(
-        `${config.dataDir} is of a cluster, and that etcd has none: it is another etcd, or was emptied. Give the --datastore-endpoint that it had; or put etcd back from a backup; or choose an empty --data-dir`,
+        `${config.dataDir} belongs to a cluster, but that etcd contains no cluster: it is a different etcd, or it was emptied. Use the previous --datastore-endpoint, restore etcd from a backup, or choose an empty --data-dir`,
       );
     const authority = await loadAuthority(pki, credentials);
     const adminToken = await loadAdminToken(credentials, config.token);
@@ -134,17 +134,18 @@ async function shareCredentials(
     if (succeeded) return;
     const [result] = results;
     shared = result?.type === "range" ? result.kvs[0] : undefined;
-    if (shared === undefined) throw new StoreError("Unavailable", `The key ${credentialsKey} changes: try again`);
+    if (shared === undefined)
+      throw new StoreError("Unavailable", `The key ${credentialsKey} was modified concurrently: try again`);
   }
   const { authority, adminToken, settings } = parseCredentials(shared);
   const difference = disagreement(settingsOf(config), settings);
   if (difference !== undefined) throw new JoinError(`Cannot use the cluster in that etcd: ${difference}`);
   if (config.token !== undefined && config.token !== adminToken)
-    throw new JoinError("--token is not the token of the cluster in that etcd: leave it out");
+    throw new JoinError("--token does not match the token of the cluster in that etcd: omit --token");
   // Clients trust the authority: another one must not take its place unasked.
   if (!isNew && (await loadAuthority(pki, credentials)).certificatePem !== authority.certificatePem)
     throw new AuthorityError(
-      `${config.dataDir}/pki/ca.crt is not the authority of the cluster in that etcd: give another --datastore-endpoint, or an empty --data-dir`,
+      `${config.dataDir}/pki/ca.crt is not the CA of the cluster in that etcd: use a different --datastore-endpoint, or an empty --data-dir`,
     );
   await adoptCredentials(credentials, { authority, adminToken });
 }
@@ -154,7 +155,7 @@ function parseCredentials({ value }: KeyValue): SharedCredentials {
     return SharedCredentials.parse(JSON.parse(text(value)));
   } catch {
     // Not with the cause: it may quote what is secret.
-    throw new Error(`The key ${credentialsKey} in etcd cannot be read: put it back from a backup`);
+    throw new Error(`Cannot read the key ${credentialsKey} in etcd: restore it from a backup`);
   }
 }
 
@@ -207,7 +208,7 @@ export class EtcdServers implements Servers {
 
   problem(): string | undefined {
     const silentMs = this.#env.clock.monotonicMs() - this.#answeredMs;
-    return silentMs < ttlSeconds * 1000 ? undefined : `etcd has not answered for ${Math.round(silentMs / 1000)} s`;
+    return silentMs < ttlSeconds * 1000 ? undefined : `etcd has not responded for ${Math.round(silentMs / 1000)} s`;
   }
 
   #answered(): void {
@@ -223,8 +224,8 @@ export class EtcdServers implements Servers {
     const namesake = this.#servers.get(this.#own.name);
     if (namesake !== undefined && namesake.publicKey !== this.#own.publicKey)
       throw new JoinError(
-        `A server named "${this.#own.name}" uses that etcd already, with another data directory: choose another --node-name` +
-          `; one that is gone for good is forgotten ${ttlSeconds} s after its end`,
+        `A server named "${this.#own.name}" with a different data directory already uses that etcd: choose another --node-name` +
+          `. If that server is permanently gone, its name is released ${ttlSeconds} s after it stopped`,
       );
     return found.revision;
   }
@@ -234,7 +235,10 @@ export class EtcdServers implements Servers {
       const server = Server.parse(JSON.parse(text(kv.value)));
       this.#servers.set(server.name, server);
     } catch (error) {
-      this.#env.log.warn("a server's key in etcd cannot be read", { key: text(kv.key), error: describeError(error) });
+      this.#env.log.warn("cannot read a server's registration in etcd", {
+        key: text(kv.key),
+        error: describeError(error),
+      });
     }
   }
 
@@ -258,7 +262,7 @@ export class EtcdServers implements Servers {
         }
       } catch (error) {
         if (signal.aborted) break;
-        log.debug("this server's key in etcd is put again", { error: describeError(error) });
+        log.debug("cannot register this server in etcd; retrying", { error: describeError(error) });
         await sleep(clock, retryMs, signal);
       }
       // An etcd that is away at the end is not waited for.
@@ -274,7 +278,7 @@ export class EtcdServers implements Servers {
         const revision = await this.read();
         await this.#watch(revision + 1, signal);
       } catch (error) {
-        if (!signal.aborted) log.debug("the servers in etcd are read again", { error: describeError(error) });
+        if (!signal.aborted) log.debug("cannot watch the servers in etcd; retrying", { error: describeError(error) });
         await sleep(clock, retryMs, signal);
       }
   }
@@ -308,17 +312,18 @@ export function sharedEtcdDesk(authority: KeyPair): ClusterDesk {
   const refuse = async (what: string): Promise<never> => {
     throw refusal(what);
   };
-  const join = "a server joins by being started with the same --datastore-endpoint, without a token";
+  const join = "to add a server, start it with the same --datastore-endpoint; no token is needed";
   return {
     authorityPem: authority.certificatePem,
     admit: () => refuse(join),
     createToken: () => refuse(join),
-    members: () => refuse("its members are listed by etcdctl member list"),
+    members: () => refuse("list its members with etcdctl member list"),
     backup: () => {
-      throw refusal("it is backed up by etcdctl snapshot save");
+      throw refusal("back it up with etcdctl snapshot save");
     },
-    rotateEncryptionKey: () => refuse("the key is that of the cluster's authority, which lies there too"),
-    adoptEncryptionKeys: () => refuse("the key is that of the cluster's authority"),
-    remove: () => refuse("its members are removed by etcdctl member remove"),
+    rotateEncryptionKey: () =>
+      refuse("the encryption key comes from the cluster's CA key, which is also stored in etcd"),
+    adoptEncryptionKeys: () => refuse("the encryption key comes from the cluster's CA key"),
+    remove: () => refuse("remove its members with etcdctl member remove"),
   };
 }

@@ -45,7 +45,7 @@ function parse(value: Uint8Array, { key, of }: StoredAuthority, seal: ValueSeal 
   } catch {
     // Not with the cause: it may quote what is secret.
     throw new Error(
-      `The authority of ${of}, in the store's key ${key}, cannot be read: delete the key, and the next start makes a new one`,
+      `Cannot read the CA for ${of} in the store key ${key}. Delete that key and restart the server to generate a new CA`,
     );
   }
 }

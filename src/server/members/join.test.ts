@@ -61,7 +61,7 @@ const broken = () => {
 test("a place is asked for once the authority is the token's", async () => {
   expect(await join({})).toEqual(joined);
   const { outcome, asked } = await join({ cacerts: [() => new Response("another")] });
-  expect(outcome).toContain("it is not the cluster that the token is of");
+  expect(outcome).toContain("the token is for a different cluster");
   expect(asked).toBe(0);
 });
 
@@ -70,12 +70,12 @@ test("a server that cannot tell its authority now is asked again; one that has n
     joined,
   );
   const { outcome } = await join({ cacerts: [() => new Response("", { status: 404 })] });
-  expect(outcome).toContain("Cannot join https://192.0.2.7:6443: it answers /cacerts with HTTP status 404");
+  expect(outcome).toContain("Cannot join https://192.0.2.7:6443: /cacerts returned HTTP status 404");
 });
 
 test("a place that cannot be read is said to be so, and none is asked for again and again", async () => {
   const { outcome, asked } = await join({ join: [() => Response.json({ clusterId: 1 })] });
-  expect(outcome).toContain("its answer is not one that this version understands");
+  expect(outcome).toContain("this version does not understand its response");
   expect(asked).toBe(1);
 });
 

@@ -59,12 +59,12 @@ export async function askToJoin<T>(
   if (token === undefined)
     throw new JoinError(
       `Cannot join ${server}: --token is ${text === undefined ? "missing" : "not a join token"}. ` +
-        "On a server of the cluster, wherry token create prints one",
+        "To create one, run wherry token create on a server of the cluster",
     );
   const again = async (why: string, error: string, delayMs: number) => {
     env.log.warn(why, { server, error });
     await sleep(env.clock, delayMs, signal);
-    if (signal.aborted) throw new JoinError(`Joining ${server} was given up`);
+    if (signal.aborted) throw new JoinError(`Joining ${server} was cancelled`);
   };
   while (true) {
     let status: number;
@@ -80,15 +80,15 @@ export async function askToJoin<T>(
       });
       // Anybody may answer here.
       const caPem = await textOf(authority.body, longestAuthority);
-      if (authority.status >= 500) throw new Error(`/cacerts is answered with HTTP status ${authority.status}`);
+      if (authority.status >= 500) throw new Error(`/cacerts returned HTTP status ${authority.status}`);
       if (!authority.ok)
         throw new JoinError(
-          `Cannot join ${server}: it answers /cacerts with HTTP status ${authority.status}, as no server of Wherry's does. Check the address`,
+          `Cannot join ${server}: /cacerts returned HTTP status ${authority.status}, so this is not a Wherry server. Check the address`,
         );
       if (authorityHash(caPem) !== token.authoritySha256)
         throw new JoinError(
-          `Cannot join ${server}: it is not the cluster that the token is of (its authority is another one). ` +
-            "Check the address; if the cluster was made anew, make a new token there",
+          `Cannot join ${server}: the token is for a different cluster (the server's CA does not match the token). ` +
+            "Check the address. If the cluster was re-created, create a new token on it",
         );
       // Trusted from here on: only the holder of that authority's key can answer.
       const response = await env.httpClient.fetch(`${server}/wherry/v1/join`, {
@@ -102,7 +102,7 @@ export async function askToJoin<T>(
       body = await response.text();
     } catch (error) {
       if (error instanceof JoinError) throw error;
-      await again("the cluster to join cannot be reached: it is tried again", describeError(error), 2000);
+      await again("cannot reach the cluster to join; retrying", describeError(error), 2000);
       continue;
     } finally {
       timeout.cancel();
@@ -111,7 +111,7 @@ export async function askToJoin<T>(
     if (status === 200) return readGrant(body, answer, server);
     // The cluster is busy electing, or another server joins just now.
     if (status !== 503 && status !== 429) throw new JoinError(`Cannot join ${server}: ${messageOf(body)}`);
-    await again("the cluster cannot make room yet: it is tried again", messageOf(body), 1000);
+    await again("the cluster cannot add a member yet; retrying", messageOf(body), 1000);
   }
 }
 
@@ -122,7 +122,7 @@ function readGrant<T>(body: string, answer: z.ZodType<T>, server: string): T {
   } catch {
     // Not with the cause: it may quote what is secret.
     throw new JoinError(
-      `Cannot join ${server}: its answer is not one that this version understands. Run the same version of wherry here and there`,
+      `Cannot join ${server}: this version does not understand its response. Run the same version of wherry on both hosts`,
     );
   }
 }
@@ -170,7 +170,7 @@ export function disagreement(own: ClusterSettings, cluster: ClusterSettings): st
   };
   for (const key of ["clusterCidr", "serviceCidr", "serviceNodePortRange", "clusterDomain", "clusterDns"] as const)
     if (cluster[key] !== undefined && own[key] !== undefined && cluster[key] !== own[key])
-      return `this server has ${flags[key]} ${own[key]}, the cluster ${cluster[key]}. Start it with ${flags[key]} ${cluster[key]}`;
+      return `this server has ${flags[key]} ${own[key]}, but the cluster has ${cluster[key]}. Start this server with ${flags[key]} ${cluster[key]}`;
   return undefined;
 }
 

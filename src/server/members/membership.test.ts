@@ -72,7 +72,7 @@ test("the log hears by name who leads and that nobody does, each once; not of a 
   now = { ...status, leaderId: 0n, term: 4 };
   await clock.advance(10_000);
   expect(lines.splice(0)).toEqual([
-    'warn the cluster has no leader: nothing can be changed until more servers are connected {"lost":"two"}',
+    'warn the cluster has no leader; writes fail until enough servers are connected for a quorum {"lost":"two"}',
   ]);
 
   wasRemoved = true;

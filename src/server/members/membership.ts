@@ -53,15 +53,18 @@ export function createClusterDesk(options: DeskOptions): ClusterDesk {
         throw new StatusError(
           409,
           "Conflict",
-          `a member named "${name}" is in the cluster already, with another key: choose another --${role === "witness" ? "name" : "node-name"}, ` +
-            `or, if that one is gone for good, remove it first: wherry member remove ${name}`,
+          `a member named "${name}" with a different key is already in the cluster: choose another --${role === "witness" ? "name" : "node-name"}, ` +
+            `or, if that member is permanently gone, remove it first: wherry member remove ${name}`,
           {},
         );
       // Before there is a place: nobody would take it.
       const difference = applicant.settings && disagreement(applicant.settings, settingsOf(config));
       if (difference !== undefined) throw new StatusError(409, "Conflict", difference, {});
       const member = await asStatus(store.memberAdd({ name, publicKey, peerAddresses, clientUrls, role }));
-      log.info(role === "witness" ? "a witness joins" : "a server joins", { member: name, id: idText(member.id) });
+      log.info(role === "witness" ? "a witness is joining" : "a server is joining", {
+        member: name,
+        id: idText(member.id),
+      });
       const place: PlaceGrant = {
         clusterId: idText(store.status().clusterId),
         memberId: idText(member.id),
@@ -105,14 +108,14 @@ export function createClusterDesk(options: DeskOptions): ClusterDesk {
 async function checkToken({ client, clock }: DeskOptions, text: string): Promise<void> {
   const token = parseJoinToken(text);
   const refused = (why: string) => new StatusError(401, "Unauthorized", why);
-  if (token === undefined) throw refused("this is not a join token: wherry token create prints one");
+  if (token === undefined) throw refused("this is not a join token: create one with wherry token create");
   const key = { namespace: bootstrapTokenNamespace, name: bootstrapTokenName(token.id) };
   const stored = await client.get(secretKind, key).catch((error: unknown) => {
     if (isNotFound(error)) return undefined;
     throw error;
   });
   const why = refuseJoin(stored, token.secret, clock.now());
-  if (why !== undefined) throw refused(`${why}: wherry token create prints a new one`);
+  if (why !== undefined) throw refused(`${why}: create a new one with wherry token create`);
 }
 
 async function asStatus<T>(work: Promise<T>): Promise<T> {
@@ -142,7 +145,7 @@ export async function takePlace(
       else if (known.role !== "learner") return;
       else await store.memberPromote(memberId);
     } catch (error) {
-      env.log.debug("this server's place is not settled yet: it is tried again", { error: describeError(error) });
+      env.log.debug("cannot update or promote this server's membership yet; retrying", { error: describeError(error) });
       await sleep(env.clock, 500, signal);
     }
   }
@@ -169,7 +172,7 @@ export async function tellLead(
       if (leaderId !== 0n) log.info("the cluster has a leader", { leader: nameOf(leaderId), term });
       else {
         const lost = store.connections().filter(({ connected }) => !connected);
-        log.warn("the cluster has no leader: nothing can be changed until more servers are connected", {
+        log.warn("the cluster has no leader; writes fail until enough servers are connected for a quorum", {
           lost: lost.map(({ id }) => nameOf(id)).join(),
         });
       }
@@ -276,7 +279,7 @@ export async function keepApiAddresses(
         await write(addresses);
         written = addresses.join();
       } catch (error) {
-        env.log.debug("the API's endpoints could not be written: trying again", { error: describeError(error) });
+        env.log.debug("cannot update the API server's endpoints; retrying", { error: describeError(error) });
       }
     const isAlone = written !== "" && servers.others().length === 0;
     await nextBeat(env.clock, isAlone ? lookAloneEveryMs : lookForServersEveryMs, signal);

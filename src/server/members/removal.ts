@@ -39,16 +39,16 @@ export function serverRemoved(
   const other = members.find(({ name, clientUrls }) => name !== nodeName && clientUrls.length > 0);
   const server = other?.clientUrls[0] ?? "https://ADDRESS-OF-A-SERVER:6443";
   return new ConfigError(
-    `This server was removed from its cluster (wherry member remove ${nodeName}), and ${dataDir} is no part of it any more. ` +
-      "Its pods run on, but nobody looks after them. " +
-      `To end them and clear this machine: wherry uninstall --data-dir ${dataDir}. ` +
-      `To join again after that: wherry up --server ${server} --token TOKEN, with a token that wherry token create prints there`,
+    `This server was removed from its cluster (wherry member remove ${nodeName}), and ${dataDir} no longer belongs to the cluster. ` +
+      "Its pods are still running, but are no longer managed. " +
+      `To stop them and clean up this host, run: wherry uninstall --data-dir ${dataDir}. ` +
+      `To rejoin after that, create a token on that cluster (wherry token create) and run: wherry up --server ${server} --token TOKEN`,
   );
 }
 
 export function witnessRemoved(dataDir: string): ConfigError {
   return new ConfigError(
-    `This witness was removed from its cluster, and ${dataDir} is no part of it any more. To clear this machine: wherry uninstall --data-dir ${dataDir}. ` +
-      "To join again after that: wherry witness with --server and a new --token, which wherry token create prints on a server",
+    `This witness was removed from its cluster, and ${dataDir} no longer belongs to the cluster. To clean up this host, run: wherry uninstall --data-dir ${dataDir}. ` +
+      "To rejoin after that, create a token on a server (wherry token create) and run wherry witness with --server and the new --token",
   );
 }

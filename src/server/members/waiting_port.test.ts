@@ -23,7 +23,7 @@ test("after a power cut the only server that is back says for whom it waits, and
     const { kind, message } = JSON.parse(refusal.text);
     expect(kind).toBe("Status");
     expect(message).toMatch(
-      /no leader for 7\d s.* 1 of 3 .*Missing: n1, since this server started 70 s ago; n2, since .*recover majority/,
+      /no leader for 7\d s.* 1 of 3 .*Unreachable: n1 \(since this server started 70 s ago\), n2 \(since .*recover majority/,
     );
     expect((await ask("/livez", {})).code).toBe(200);
     // Who is nobody yet is not told of the cluster.

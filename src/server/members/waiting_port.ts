@@ -50,19 +50,21 @@ export async function answerWhileWaiting(
       },
       {
         fetch: (request) => answer(request, store, token, env),
-        upgrade: async () => refusal("This server waits for the others"),
+        upgrade: async () => refusal("This server is waiting for the other servers"),
       },
     );
     await isOver;
     await listening.close(0);
   } catch (error) {
     // The API itself will say what is wrong with the port, or with the credentials.
-    log.debug("nobody is told that this server waits", { error: describeError(error) });
+    log.debug("cannot serve status on the API port while waiting for the other servers", {
+      error: describeError(error),
+    });
   }
 }
 
 const checks: readonly HealthCheck[] = [
-  { name: "etcd-readiness", live: false, check: () => "this server waits for the others" },
+  { name: "etcd-readiness", live: false, check: () => "this server is waiting for the other servers" },
 ];
 
 async function answer(
@@ -76,18 +78,20 @@ async function answer(
   const [, health, check] = /^\/(healthz|livez|readyz)(?:\/([\w-]+))?$/.exec(pathname) ?? [];
   if (health === "healthz" || health === "livez" || health === "readyz") {
     if (check === undefined) return healthAnswer(health, url, checks);
-    return (await oneHealthAnswer(health, check, checks)) ?? refusal("This server waits for the others");
+    return (await oneHealthAnswer(health, check, checks)) ?? refusal("This server is waiting for the other servers");
   }
   if (pathname === "/version") return Response.json(versionInfo({ version }));
   const isAdmin = holds(request.headers.get("authorization") ?? "", `Bearer ${token}`);
   if (!isAdmin)
-    return refusal("This server waits for the other servers of its cluster: wherry status on it says for whom");
+    return refusal(
+      "This server is waiting for the other servers of its cluster. Run wherry status on it to see which are unreachable",
+    );
   if (pathname === "/wherry/v1/members") return Response.json(membersSeenBy(store, clock));
   const fullDisk = store.fullDisks().get(store.status().memberId);
   const why =
     fullDisk === undefined || store.status().leaderId === 0n
       ? store.whyNotLed()
-      : `The disk of ${fullDisk} is full, so this server cannot catch up and start: free some space, or use another server`;
+      : `The disk of ${fullDisk} is full, so this server cannot catch up and start: free up disk space, or use another server`;
   // Of a refusal to say which kinds there are kubectl shows no word; of warnings it does.
   if (/^\/apis?$/.test(pathname)) return refusal(why, { warning: `299 - ${JSON.stringify(why)}` });
   return refusal(why);

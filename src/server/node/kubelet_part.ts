@@ -42,7 +42,7 @@ export function followPods(
 ): Informer<Pod> {
   const select = { fieldSelector: `spec.nodeName=${config.nodeName}` };
   const pods = new Informer(podKind, { client: nodeClient(api, config), clock, random, log, select });
-  parts.keep("the node's pods", pods.run(parts.ending));
+  parts.keep("pod informer", pods.run(parts.ending));
   return pods;
 }
 
@@ -161,7 +161,7 @@ export function keepDiary(
     },
     revision: () => store.status().revision,
   });
-  parts.keep("the node's diary", diary.keep(parts.ending));
+  parts.keep("node statistics", diary.keep(parts.ending));
   return diary.link;
 }
 
@@ -217,6 +217,6 @@ async function podCidrOf(client: Client, { nodeName, clusterCidr }: Config): Pro
   if (own) return own;
   const free = freePodCidr(clusterCidr, new Set(items.flatMap(({ spec }) => spec.podCIDR ?? [])));
   if (free === undefined)
-    throw new Error(`Cannot give node "${nodeName}" a pod network: all of ${clusterCidr} is taken`);
+    throw new Error(`Cannot allocate a pod CIDR for node "${nodeName}": no free subnet is left in ${clusterCidr}`);
   return free;
 }

@@ -93,10 +93,10 @@ export function announceAddresses(
     },
     parts.ending,
   );
-  parts.keep("load balancers' addresses", announcing);
+  parts.keep("load balancer addresses", announcing);
   const { machinePorts, machineNetworks, clock, log } = env;
   const machine = { machinePorts, machineNetworks, clock, log, nodeName: config.nodeName, nodeIp: config.nodeIp };
-  parts.keep("what the machine is", runMachineReport({ ...machine, client: nodeClient(api, config) }, parts.ending));
+  parts.keep("host information", runMachineReport({ ...machine, client: nodeClient(api, config) }, parts.ending));
 }
 
 /** What has a name in the cluster besides Services: the proxy is its DNS server too. */
@@ -114,7 +114,7 @@ function followNames(
   informers.start(parts.ending);
   const select = { fieldSelector: "metadata.namespace=kube-system" };
   const configMaps = new Informer(configMapKind, { ...options, select });
-  parts.keep("names given by people", configMaps.run(parts.ending));
+  parts.keep("custom DNS records", configMaps.run(parts.ending));
   const { clusterDomain: domain, clusterDns: address, dnsForward: forwards } = config;
   return { domain, address, forwards, namespaces, nodes, configMaps, log: log.with({ area: "dns" }), events };
 }

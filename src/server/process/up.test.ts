@@ -147,6 +147,6 @@ test("a damaged store is refused with file, byte and flag; with the flag it serv
   again.kill("SIGTERM");
   const said = await new Response(again.stderr).text();
   expect(await again.exited).toBe(0);
-  const told = said.split("\n").find((line) => line.includes("made anew from what was whole"));
+  const told = said.split("\n").find((line) => line.includes("rebuilt the store from its intact data"));
   expect(told).toMatch(/damaged=\S+store\.damaged-1 .*lost="?entries \d+ to \d+/);
 });

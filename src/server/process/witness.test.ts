@@ -88,7 +88,7 @@ test.skipIf(!canCut)("wherry witness joins two servers by a token, and the loss 
 
   // One server has no use for a witness, and says so; without a token nobody joins.
   const early = startWitness(...server, ...token);
-  expect(await new Response(early.stderr).text()).toContain("it is of use to two members that vote and hold data");
+  expect(await new Response(early.stderr).text()).toContain("it requires two voting members with data");
   expect(await early.exited).toBe(1);
   expect(await startWitness().exited).toBe(1);
   expect(await startWitness(...server).exited).toBe(2);

@@ -126,7 +126,7 @@ export class EtcdClient {
   }
 
   #noteAnswer(): void {
-    if (this.#isMissed) this.#options.log.info("etcd answers again");
+    if (this.#isMissed) this.#options.log.info("etcd is responding again");
     this.#isMissed = false;
     this.#missedSinceMs = undefined;
   }
@@ -139,7 +139,7 @@ export class EtcdClient {
     // Before it has ever answered, who opens the store says so.
     if (this.#isMissed || this.clusterId === 0n || now - this.#missedSinceMs < patienceMs) return;
     this.#isMissed = true;
-    log.warn("etcd does not answer: requests wait for it, and fail", { reason: error.message });
+    log.warn("etcd is not responding; requests wait for it and fail if they time out", { reason: error.message });
   }
 
   /** The member that is asked does not answer, or has lost the others: perhaps another one is better. */

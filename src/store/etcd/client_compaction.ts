@@ -44,7 +44,7 @@ export class EtcdCompaction {
           if (this.#timer !== undefined) this.#plan();
         },
         (error: unknown) => {
-          this.#options.log.debug("compaction was put off", { error: describeError(error) });
+          this.#options.log.debug("compaction was postponed", { error: describeError(error) });
           if (this.#timer !== undefined) this.#plan();
         },
       );

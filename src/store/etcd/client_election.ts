@@ -54,7 +54,10 @@ export class Election {
     if (term === this.term) return;
     this.term = term;
     if (term !== undefined) this.lastTerm = Math.max(term, this.lastTerm);
-    this.#options.log.info(term === undefined ? "this server leads no longer" : "this server leads", { term });
+    this.#options.log.info(
+      term === undefined ? "this server is no longer the leader" : "this server is now the leader",
+      { term },
+    );
     for (const listener of [...this.#listeners]) listener(term);
   }
 
@@ -74,7 +77,7 @@ export class Election {
         }
       } catch (error) {
         if (signal.aborted) return;
-        log.debug("taking part in the election failed: it is tried again", { error: describeError(error) });
+        log.debug("leader election failed; retrying", { error: describeError(error) });
         await sleep(clock, retryMs, signal);
       }
     }
@@ -128,7 +131,10 @@ export function whileTerm(request: TxnRequest, term: number): TxnRequest {
 }
 
 export function voidTerm(term: number): StoreError {
-  return new StoreError("Unavailable", `A transaction of term ${term} is void: that is not the leader's present term`);
+  return new StoreError(
+    "Unavailable",
+    `Rejected a transaction for term ${term}: that is not the leader's current term`,
+  );
 }
 
 /** Keeps a lease alive. `lost` is aborted when it cannot be trusted any more, and when `signal` is. */
@@ -174,7 +180,7 @@ class HeldLease {
           this.drop();
           return;
         }
-        log.debug("the leader's lease could not be renewed: it is tried again", { error: describeError(error) });
+        log.debug("cannot renew the leader's lease; retrying", { error: describeError(error) });
         await sleep(clock, retryMs / 2, this.lost);
       }
     }

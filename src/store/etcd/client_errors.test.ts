@@ -10,7 +10,7 @@ test("a change whose outcome is unknown to Wherry's etcd port is not sent again,
   for (const hasLeader of [true, false]) {
     // What a store says of a proposal that was under way when its leader was lost.
     const { code, message } = refusalOf(new StoreError("Unavailable", "the leader was lost"), () => hasLeader);
-    const { error, again } = failureOf(answered(code, message), "carry out a transaction");
+    const { error, again } = failureOf(answered(code, message), "execute a transaction");
     expect([error.code, again]).toEqual(["Unavailable", "reads"]);
   }
 });

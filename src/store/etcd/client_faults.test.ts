@@ -164,10 +164,10 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     await etcd.kill();
     expect(await codeOf(store.range(all))).toBe("Unavailable");
     expect(await codeOf(store.range(all))).toBe("Unavailable");
-    expect(said).toEqual([expect.stringMatching(/^etcd does not answer: .* ECONNREFUSED/)]);
+    expect(said).toEqual([expect.stringMatching(/^etcd is not responding; .* ECONNREFUSED/)]);
     await etcd.launch();
     await store.range(all);
-    expect(said.slice(1)).toEqual([expect.stringMatching(/^etcd answers again/)]);
+    expect(said.slice(1)).toEqual([expect.stringMatching(/^etcd is responding again/)]);
   });
 
   test("a write whose answer is lost is in doubt, and not done twice; a read is asked again", async () => {
@@ -438,7 +438,9 @@ test("an etcd that is too old is refused", async () => {
     clock: realClock,
   });
   ends.push(() => server.close(0));
-  await expect(open(`http://127.0.0.1:${server.port}`)).rejects.toThrow("is version 3.3.25: want 3.4 or later");
+  await expect(open(`http://127.0.0.1:${server.port}`)).rejects.toThrow(
+    "is version 3.3.25, but 3.4 or later is required",
+  );
 });
 
 describe.skipIf(Bun.which("etcd") === null)("An etcd with TLS (needs etcd)", () => {

@@ -92,7 +92,7 @@ export function txnResult(response: kv.TxnResponse, revision: number): TxnRespon
     if (responseDeleteRange !== undefined)
       return { type: "deleteRange", deleted: responseDeleteRange.deleted, previous: responseDeleteRange.prevKvs };
     if (responseTxn !== undefined) return { type: "txn", ...txnResult(responseTxn, revision) };
-    throw new Error("etcd's answer to a transaction has a part of a kind that is not known");
+    throw new Error("etcd's transaction response contains an unknown operation type");
   });
   return { revision, succeeded: response.succeeded, results };
 }

@@ -114,7 +114,7 @@ class EtcdStore implements Store {
       leave: () => client.leave(),
       fence: async () => {
         const put = { key: keyOf(ownKeys.fence) };
-        const { header } = await client.call(methods.put, put, { what: "put the fence", repeatable: true });
+        const { header } = await client.call(methods.put, put, { what: "write the fence key", repeatable: true });
         return header?.revision ?? 0;
       },
     });
@@ -128,10 +128,13 @@ class EtcdStore implements Store {
     // A certificate that is not trusted will not be later either.
     const isHopeless = ({ message }: StoreError) => /certificate|unknown ca/i.test(message);
     const call = { what: `use the etcd at ${where}`, repeatable: true, timeoutMs: startTimeoutMs, isHopeless };
-    const waiting = clock.schedule(patienceMs, () => log.warn("the store waits for etcd", { etcd: where }));
+    const waiting = clock.schedule(patienceMs, () => log.warn("the store is waiting for etcd", { etcd: where }));
     const { version } = await this.#client.call(methods.status, {}, call).finally(() => waiting.cancel());
     if (!isKnownVersion(version))
-      throw new StoreError("InvalidArgument", `The etcd at ${where} is version ${version}: want 3.4 or later`);
+      throw new StoreError(
+        "InvalidArgument",
+        `The etcd at ${where} is version ${version}, but 3.4 or later is required`,
+      );
     // Linearisable: there is a quorum, and its revision is known.
     await this.#client.call(methods.range, { key: keyOf(ownKeys.election), countOnly: true }, call);
     await this.#measure();
@@ -161,7 +164,7 @@ class EtcdStore implements Store {
     // A key that is not there has 0 as its create revision.
     if (term !== undefined && term <= 0) throw voidTerm(term);
     const sent = txnMessage(term === undefined ? request : whileTerm(request, term));
-    const options = { what: "carry out a transaction", repeatable: isReadOnly(request) };
+    const options = { what: "execute a transaction", repeatable: isReadOnly(request) };
     let response: TxnResponse;
     try {
       const answer = await this.#client.call(methods.txn, sent, options);
@@ -186,7 +189,7 @@ class EtcdStore implements Store {
 
   async compact(revision: number): Promise<void> {
     if (!Number.isSafeInteger(revision) || revision < 1)
-      throw new StoreError("InvalidArgument", `Cannot compact to ${revision}: want a revision`);
+      throw new StoreError("InvalidArgument", `Cannot compact to ${revision}: not a valid revision`);
     await this.#client.call(methods.compact, { revision }, { what: `compact to ${revision}`, repeatable: false });
     this.#compactRevision = Math.max(this.#compactRevision, revision);
   }
@@ -195,9 +198,9 @@ class EtcdStore implements Store {
 
   async leaseGrant(ttlSeconds: number, id = 0n): Promise<{ readonly id: bigint; readonly ttlSeconds: number }> {
     if (!Number.isSafeInteger(ttlSeconds) || ttlSeconds < 1 || ttlSeconds > 9_000_000_000)
-      throw new StoreError("InvalidArgument", `A lease cannot have ${ttlSeconds} s: want 1 to 9000000000`);
+      throw new StoreError("InvalidArgument", `Invalid lease TTL ${ttlSeconds} s: must be from 1 to 9000000000`);
     if (id < 0n || id > 0x7fff_ffff_ffff_ffffn)
-      throw new StoreError("InvalidArgument", `A lease cannot have the id ${id}: want a positive number of 63 bits`);
+      throw new StoreError("InvalidArgument", `Invalid lease ID ${id}: must be a positive 63-bit integer`);
     const options = { what: "grant a lease", repeatable: false };
     const answer = await this.#client.call(methods.leaseGrant, { ttl: ttlSeconds, id }, options);
     return { id: answer.id, ttlSeconds: answer.ttl };
@@ -222,7 +225,7 @@ class EtcdStore implements Store {
   async leaseTimeToLive(
     id: bigint,
   ): Promise<{ readonly grantedSeconds: number; readonly remainingSeconds: number; readonly keys: Uint8Array[] }> {
-    const what = `ask for lease ${id}`;
+    const what = `look up lease ${id}`;
     const answer = await this.#client.call(methods.leaseTimeToLive, { id, keys: true }, { what, repeatable: true });
     if (answer.ttl < 0) throw noLease(what);
     return { grantedSeconds: answer.grantedTtl, remainingSeconds: answer.ttl, keys: [...answer.keys] };
@@ -259,7 +262,7 @@ class EtcdStore implements Store {
   }
 
   async #measure(): Promise<void> {
-    const options = { what: "ask etcd for its status", repeatable: true };
+    const options = { what: "get etcd's status", repeatable: true };
     const status = await this.#client.call(methods.status, {}, options);
     const { alarms } = await this.#client.call(methods.alarm, { action: "GET" }, options);
     const before = this.#measured.alarm;
@@ -277,19 +280,17 @@ class EtcdStore implements Store {
     const { log } = this.#options;
     if (alarm === "NOSPACE")
       log.error(
-        "etcd refuses writes: its space quota is used up. Compact and defragment it, then: etcdctl alarm disarm",
+        "etcd rejects writes because its space quota is exceeded. Compact and defragment it, then run: etcdctl alarm disarm",
       );
-    else if (alarm === "CORRUPT") log.error("etcd refuses everything: it has found its own data corrupt");
-    else log.info("etcd's alarm is over", { alarm: before });
+    else if (alarm === "CORRUPT") log.error("etcd rejects all requests because it detected that its data is corrupt");
+    else log.info("etcd's alarm was cleared", { alarm: before });
   }
 
   #planMeasure(delayMs = this.#options.statusEveryMs ?? 15_000): void {
     this.#statusTimer?.cancel();
     this.#statusTimer = this.#options.clock.schedule(delayMs, () => {
       this.#measure()
-        .catch((error: unknown) =>
-          this.#options.log.debug("etcd does not tell its status", { error: describeError(error) }),
-        )
+        .catch((error: unknown) => this.#options.log.debug("cannot get etcd's status", { error: describeError(error) }))
         .finally(() => {
           if (this.#closing === undefined) this.#planMeasure();
         });
@@ -340,7 +341,7 @@ function oneAnswer(
   timeoutMs: number,
 ): Promise<Uint8Array> {
   return new Promise((resolve, reject) => {
-    const late = new GrpcCallError(grpcCodes.deadlineExceeded, `No answer to ${path} within ${timeoutMs} ms`, {
+    const late = new GrpcCallError(grpcCodes.deadlineExceeded, `No response to ${path} within ${timeoutMs} ms`, {
       sent: true,
     });
     const done = () => {
@@ -358,7 +359,7 @@ function oneAnswer(
         done();
       },
       ended: (error) => {
-        reject(error ?? new GrpcCallError(grpcCodes.unavailable, "etcd ended the stream", { sent: true }));
+        reject(error ?? new GrpcCallError(grpcCodes.unavailable, "etcd closed the stream", { sent: true }));
         timer.cancel();
       },
     });

@@ -154,8 +154,8 @@ export class EtcdWatches {
     for (const watcher of this.#watchers) watcher.held = [];
     const { clock, random, log } = this.#options;
     this.#waitMs = Math.min(longestWaitMs, Math.max(firstWaitMs, this.#waitMs * 2));
-    log.debug("the stream of watches was lost: it is opened again", {
-      error: error === undefined ? "etcd ended it" : describeError(error),
+    log.debug("lost the watch stream; reconnecting", {
+      error: error === undefined ? "closed by etcd" : describeError(error),
     });
     this.#retry = clock.schedule(this.#waitMs * (0.5 + random.fraction()), () => {
       this.#retry = undefined;
@@ -241,7 +241,7 @@ export class EtcdWatches {
       const message = `Cannot watch from revision ${watcher.next}: etcd is compacted to ${compactRevision}`;
       this.#end(watcher, new StoreError("Compacted", message, { compactRevision }));
     } else if (/permission denied|invalid auth/i.test(cancelReason))
-      this.#end(watcher, new StoreError("InvalidArgument", `etcd refuses the watch: ${cancelReason}`));
+      this.#end(watcher, new StoreError("InvalidArgument", `etcd rejected the watch: ${cancelReason}`));
     // The member has lost the others, or is about to end: perhaps another one answers.
     else {
       this.#options.leave();
@@ -281,7 +281,7 @@ export class EtcdWatches {
     if (request.previous && events.some((event) => lacksPrevious(event, all))) {
       // Compaction has overtaken this watch: etcd sends the change, and has no longer what was there before.
       const compactRevision = response.header?.revision ?? revision;
-      const message = `Revision ${revision} can no longer be told with the values before it: etcd was compacted meanwhile`;
+      const message = `Cannot deliver revision ${revision} with its previous values: etcd has compacted them`;
       this.#end(watcher, new StoreError("Compacted", message, { compactRevision }));
       return false;
     }
@@ -323,7 +323,7 @@ export class EtcdWatches {
         this.#fence();
       },
       (error: unknown) => {
-        log.debug("a watch's progress is asked for again", { error: describeError(error) });
+        log.debug("watch progress request failed; retrying", { error: describeError(error) });
         clock.schedule(longestWaitMs, () => {
           this.#isFencing = false;
           this.#fence();

@@ -23,7 +23,7 @@ export function clusterCalls(store: ClusterStore): Call[] {
     unaryCall(store, methods.memberAdd, () => {
       throw new GrpcError(
         grpcCodes.failedPrecondition,
-        "wherry: a member is known by its key, not by its URL: make a token (wherry token create) and start the new server with it (wherry up --server URL --token TOKEN), and it adds itself",
+        "wherry: members are identified by key, not by URL. To add a server, create a token (wherry token create) and start the new server with it (wherry up --server URL --token TOKEN)",
       );
     }),
     unaryCall(store, methods.memberRemove, async ({ id }) => {
@@ -136,7 +136,7 @@ async function answerAlarm(
   if (action === "ACTIVATE")
     throw new GrpcError(
       grpcCodes.unimplemented,
-      "wherry: alarms are raised by the store itself, when its quota is used up or its members differ",
+      "wherry: alarms cannot be raised manually. The store raises them when its quota is exceeded or its members' data is inconsistent",
     );
   const standing = shown().filter((alarm) => alarm.memberId === memberId);
   for (const { alarm } of standing) await store.clearAlarm({ alarm, member: memberId });

@@ -45,11 +45,11 @@ describe("messages as JSON", () => {
       [[], "RangeRequest must be an object"],
       ["x", "RangeRequest must be an object"],
       [{ what: 1 }, 'unknown field "what" in RangeRequest'],
-      [{ key: 5 }, "key must be bytes in base64"],
-      [{ key: "%" }, "key must be bytes in base64"],
-      [{ limit: "many" }, "limit must be a whole number"],
-      [{ limit: 0.5 }, "limit must be a whole number, in quotes where it is beyond 2^53"],
-      [{ limit: 2 ** 62 }, "limit must be a whole number, in quotes where it is beyond 2^53"],
+      [{ key: 5 }, "key must be base64-encoded bytes"],
+      [{ key: "%" }, "key must be base64-encoded bytes"],
+      [{ limit: "many" }, "limit must be an integer"],
+      [{ limit: 0.5 }, "limit must be an integer, quoted if it is larger than 2^53"],
+      [{ limit: 2 ** 62 }, "limit must be an integer, quoted if it is larger than 2^53"],
       [{ limit: "99999999999999999999" }, "limit must be from -9223372036854775808 to 9223372036854775807"],
       [{ keys_only: "yes" }, "keys_only must be true or false"],
       [{ sort_order: "UPWARDS" }, "sort_order must be one of NONE, ASCEND, DESCEND, or its number"],
@@ -57,7 +57,7 @@ describe("messages as JSON", () => {
     ];
     for (const [json, text] of cases) expect(() => fromJson(kv.rangeRequest, json)).toThrow(new MalformedJson(text));
     expect(() => fromJson(kv.txnRequest, { compare: [{ key: "YQ==" }, { version: {} }] })).toThrow(
-      "compare[1].version must be a whole number",
+      "compare[1].version must be an integer",
     );
     expect(() => fromJson(kv.txnRequest, { compare: {} })).toThrow("compare must be a list");
   });
@@ -96,7 +96,7 @@ describe("a stream of objects", () => {
     const splitter = new JsonSplitter(10);
     expect(splitter.push(Buffer.from('{"a":1'))).toEqual([]);
     expect(() => splitter.end()).toThrow("the body ends in the middle of an object");
-    expect(() => splitter.push(Buffer.from("23456}"))).toThrow("an object of more than 10 bytes");
-    expect(() => new JsonSplitter(10).push(Buffer.from(" 5 "))).toThrow("the body must be objects in JSON");
+    expect(() => splitter.push(Buffer.from("23456}"))).toThrow("an object is larger than 10 bytes");
+    expect(() => new JsonSplitter(10).push(Buffer.from(" 5 "))).toThrow("the body must consist of JSON objects");
   });
 });

@@ -112,15 +112,15 @@ function valueFromJson(of: FieldType, json: unknown, path: string): unknown {
 const base64 = /^[A-Za-z0-9+/_-]*={0,2}$/;
 
 function bytesFromJson(json: unknown, path: string): Uint8Array {
-  if (typeof json !== "string" || !base64.test(json)) throw new MalformedJson(`${path} must be bytes in base64`);
+  if (typeof json !== "string" || !base64.test(json)) throw new MalformedJson(`${path} must be base64-encoded bytes`);
   return Buffer.from(json, "base64");
 }
 
 function integerFromJson(json: unknown, path: string, least: bigint, most: bigint): bigint {
   if (typeof json === "number" && !Number.isSafeInteger(json))
-    throw new MalformedJson(`${path} must be a whole number, in quotes where it is beyond 2^53`);
+    throw new MalformedJson(`${path} must be an integer, quoted if it is larger than 2^53`);
   if (typeof json !== "number" && !(typeof json === "string" && /^-?\d{1,20}$/.test(json)))
-    throw new MalformedJson(`${path} must be a whole number`);
+    throw new MalformedJson(`${path} must be an integer`);
   const value = BigInt(json);
   if (value < least || value > most) throw new MalformedJson(`${path} must be from ${least} to ${most}`);
   return value;

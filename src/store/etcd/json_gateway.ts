@@ -144,7 +144,7 @@ function bodyOf(request: IncomingMessage): Promise<string> {
 }
 
 function tooLarge(): GrpcError {
-  return new GrpcError(grpcCodes.resourceExhausted, `a request of more than ${maxRequestBytes} bytes of JSON`);
+  return new GrpcError(grpcCodes.resourceExhausted, `the JSON request is larger than ${maxRequestBytes} bytes`);
 }
 
 async function answerOnce(

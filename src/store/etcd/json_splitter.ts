@@ -38,7 +38,7 @@ export class JsonSplitter {
         this.#chunks = [];
         this.#size = 0;
         from = at + 1;
-      } else if (this.#depth === 0 && byte > 0x20) throw new MalformedJson("the body must be objects in JSON");
+      } else if (this.#depth === 0 && byte > 0x20) throw new MalformedJson("the body must consist of JSON objects");
     }
     if (this.#depth > 0) this.#keep(chunk.subarray(from));
     return whole;
@@ -51,7 +51,7 @@ export class JsonSplitter {
 
   #keep(part: Buffer): void {
     this.#size += part.length;
-    if (this.#size > this.#maxBytes) throw new MalformedJson(`an object of more than ${this.#maxBytes} bytes`);
+    if (this.#size > this.#maxBytes) throw new MalformedJson(`an object is larger than ${this.#maxBytes} bytes`);
     this.#chunks.push(part);
   }
 }

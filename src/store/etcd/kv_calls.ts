@@ -29,7 +29,7 @@ export function kvCalls(store: ClusterStore): Call[] {
     unaryCall(store, methods.deleteRange, async (request) => {
       const { revision, results } = await store.txn({ compare: [], success: [deleteOf(request)], failure: [] });
       const result = results[0];
-      if (result?.type !== "deleteRange") throw new Error("A deletion has another result");
+      if (result?.type !== "deleteRange") throw new Error("A delete operation had an unexpected result type");
       return { header: headerOf(store, revision), deleted: result.deleted, prevKvs: result.previous };
     }),
     unaryCall(store, methods.txn, async (request) => {

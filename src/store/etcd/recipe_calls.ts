@@ -117,7 +117,7 @@ async function enqueue(
   const first = { type: "range", request: oldestOf(prefix) } as const;
   const { results } = await store.txn({ compare: [compare], success: [put, get], failure: [get, first] });
   const [own, holder] = results.flatMap((result) => (result.type === "range" ? result.kvs : []));
-  if (own === undefined) throw new Error("A key that was just put is not there");
+  if (own === undefined) throw new Error("A key that was just written is missing");
   const isHeld = holder?.createRevision === own.createRevision;
   // It waits already, and now with another value.
   if (Buffer.compare(own.value, value) !== 0) await store.txn(ifHeld(key, own.createRevision, put));

@@ -75,7 +75,8 @@ export class PolicyVariables extends MapValue {
     const failed = (how: string, why: string) =>
       new CelError(`composited variable ${JSON.stringify(name)} fails to ${how}: ${why}`);
     if (program === undefined) return failed("compile", problem);
-    if (this.#depth >= maxDepth) return failed("evaluate", `variables use each other more than ${maxDepth} deep`);
+    if (this.#depth >= maxDepth)
+      return failed("evaluate", `variable references are nested more than ${maxDepth} levels deep`);
     this.#depth++;
     try {
       const outcome = program.run(this.#scope, { answers: this.#budget.answers });
