@@ -12,8 +12,8 @@ const Incarnation = z.object({ clusterId: z.string() });
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Let the schedule count and prune backups in its destination that it did not write")
-    .argument("[files...]", "backups to adopt (default: all of this cluster's scheduled backups so far)")
+    .description("Adopt existing backups in the schedule's destination, so that the schedule counts and prunes them")
+    .argument("[files...]", "Backups to adopt (default: all of this cluster's scheduled backups so far)")
     .addHelpText(
       "after",
       "\nDo not run this in a restore drill: the backups of the original cluster would be pruned.\n\nExamples:\n  wherry backup adopt\n  wherry backup adopt wherry-20261123T120000Z.tar.gz.age",

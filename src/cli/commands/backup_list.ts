@@ -10,15 +10,15 @@ import { UsageError } from "../failure.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("List the backups in a place, the newest first")
-    .argument("[place]", "a folder of this machine, or s3://BUCKET/PREFIX (that of the schedule)")
+    .description("List the backups in a directory or S3 bucket, newest first")
+    .argument("[destination]", "Local directory or s3://BUCKET/PREFIX (default: the schedule's destination)")
     .addHelpText("after", "\nExample:\n  wherry backup list /mnt/backups")
     .action(async (given) => {
       const schedule = given === undefined ? await findSchedule((await cli.session()).api) : undefined;
       const to = given ?? schedule?.to;
       if (to === undefined)
         throw new UsageError(
-          "no place is named, and the cluster has no schedule of backups: wherry backup list FOLDER",
+          "no destination given, and the cluster has no backup schedule: use wherry backup list DIRECTORY",
         );
       const place = await placeOf(cli, to, schedule?.s3);
       const found = await listBackups(place);

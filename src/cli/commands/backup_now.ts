@@ -8,10 +8,15 @@ import { collect } from "../flags.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Keep the whole cluster in one sealed file: its objects, its authority, and the key of its Secrets")
-    .requiredOption("--to <place>", "where to: a folder of this machine, or s3://BUCKET/PREFIX")
-    .option("--passphrase-file <file>", "seal it by the passphrase in this file (else it is asked for)")
-    .option("-r, --recipient <key>", "seal it for an age key, age1...; may be repeated", collect)
+    .description(
+      "Back up the cluster to one encrypted file: its objects, its CA and the encryption key for its Secrets",
+    )
+    .requiredOption("--to <destination>", "Local directory or s3://BUCKET/PREFIX")
+    .option(
+      "--passphrase-file <file>",
+      "Encrypt with the passphrase in this file (default: $WHERRY_BACKUP_PASSPHRASE, or a prompt)",
+    )
+    .option("-r, --recipient <key>", "Encrypt to this age public key (age1...); may be repeated", collect)
     .addHelpText("after", `${bucketHelp}\n\nExample:\n  wherry backup now --to /mnt/backups`)
     .action(async ({ to, ...flags }) => {
       const { api } = await cli.session();
@@ -20,6 +25,6 @@ export function define(cli: Cli) {
       const seal = await sealOf(cli, flags);
       const archive = await api.stream({ method: "GET", path: "/wherry/v1/backup", accept: "*/*" });
       const saved = await saveBackup({ archive, seal, place, nowMs: cli.env.clock.now() });
-      await cli.print(`${place.name}/${saved.name} ${megabytes(saved.bytes)}, read again and compared`);
+      await cli.print(`${place.name}/${saved.name} ${megabytes(saved.bytes)}, read back and verified`);
     });
 }

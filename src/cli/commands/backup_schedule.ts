@@ -23,25 +23,29 @@ import { collect, wholeNumber } from "../flags.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Let the cluster back itself up; without arguments: say when it does, and whether it went well")
-    .argument("[schedule]", 'as a CronJob has it: "0 3 * * *", @daily')
-    .option("--to <place>", "a folder on each server (a mounted share), or s3://BUCKET/PREFIX")
-    .option("--keep <number>", "how many of its own backups the schedule keeps", wholeNumber, 7)
-    .option("--passphrase-file <file>", "seal them by the passphrase in this file (else it is asked for)")
-    .option("-r, --recipient <key>", "seal them for an age key, age1...; may be repeated", collect)
-    .option("--off", "end it; what is there stays")
+    .description("Schedule automatic backups. Without arguments, show the schedule and the result of the last backup")
+    .argument("[schedule]", 'Schedule in cron format, such as "0 3 * * *" or @daily')
+    .option("--to <destination>", "Directory on every server (such as a mounted share), or s3://BUCKET/PREFIX")
+    .option("--keep <number>", "Number of this schedule's backups to retain", wholeNumber, 7)
+    .option(
+      "--passphrase-file <file>",
+      "Encrypt with the passphrase in this file (default: $WHERRY_BACKUP_PASSPHRASE, or a prompt)",
+    )
+    .option("-r, --recipient <key>", "Encrypt to this age public key (age1...); may be repeated", collect)
+    .option("--off", "Turn off scheduled backups; existing backups are not deleted")
     .addHelpText("after", `${bucketHelp}\n\nExample:\n  wherry backup schedule "0 3 * * *" --to /mnt/backups --keep 14`)
     .action(async (schedule, { to, keep, off, ...flags }) => {
       const { api } = await cli.session();
       if (off === true) {
         for (const path of [schedulePath, statePath]) await remove(api, path);
-        return cli.print("The cluster makes no backups any more.");
+        return cli.print("Scheduled backups are turned off.");
       }
       if (schedule === undefined) return show(cli, api);
       const problem = scheduleProblem(schedule);
-      if (problem !== undefined) throw new UsageError(`the schedule "${schedule}" is none: ${problem}`);
-      if (to === undefined) throw new UsageError("--to is missing: where are the backups to be kept?");
-      if (keep < 1) throw new UsageError(`--keep ${keep} keeps none: want 1 at least`);
+      if (problem !== undefined) throw new UsageError(`invalid schedule "${schedule}": ${problem}`);
+      if (to === undefined)
+        throw new UsageError("--to is required: specify a directory or s3://BUCKET/PREFIX for the backups");
+      if (keep < 1) throw new UsageError(`invalid --keep ${keep}: it must be at least 1`);
       const s3 = isBucket(to) ? await s3AccessOf(cli) : undefined;
       // Now rather than at three in the morning. A folder is the servers'.
       if (isBucket(to)) await (await placeOf(cli, to)).list();
@@ -70,20 +74,19 @@ export function define(cli: Cli) {
         await cli.warn(
           "warning: AWS_SESSION_TOKEN is set. Scheduled backups fail when these temporary credentials expire: use a long-lived key",
         );
-      await cli.print("The first backup is made within a minute. Whether it went well: wherry backup schedule");
+      await cli.print("The first backup starts within a minute. To check the result, run: wherry backup schedule");
     });
 }
 
 async function show(cli: Cli, api: ApiConnection): Promise<void> {
   const schedule = await findSchedule(api);
-  if (schedule === undefined)
-    return cli.print("The cluster makes no backups by itself: see wherry backup schedule --help");
+  if (schedule === undefined) return cli.print("No backups are scheduled: see wherry backup schedule --help");
   const state = await findBackupState(api);
   await cli.print(`"${schedule.schedule}" to ${schedule.to}, the ${schedule.keep} newest are kept`);
   const problem = state && backupProblem(state, cli.env.clock.now());
   if (problem !== undefined) return cli.print(problem);
   await cli.print(
-    state?.last === undefined ? "none made yet" : `last: ${state.last} (${state.file}), next: ${state.due}`,
+    state?.last === undefined ? "no backup taken yet" : `last: ${state.last} (${state.file}), next: ${state.due}`,
   );
   if (state?.pruneProblem !== undefined) await cli.warn(`warning: cannot delete old backups: ${state.pruneProblem}`);
   if (state?.unadopted !== undefined)

@@ -5,16 +5,19 @@ import { alignTabs, describeStops } from "../elastic_tabs.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Open a backup, check every byte of it, and say what is in it")
-    .argument("<file>", "what wherry backup wrote; s3://BUCKET/FILE too")
-    .option("--passphrase-file <file>", "the passphrase is in this file (else it is asked for)")
-    .option("-i, --identity <file>", "the age key is in this file")
+    .description("Decrypt a backup, verify all of its contents, and print a summary")
+    .argument("<file>", "Backup file: a local path or s3://BUCKET/FILE")
+    .option(
+      "--passphrase-file <file>",
+      "Decrypt with the passphrase in this file (default: $WHERRY_BACKUP_PASSPHRASE, or a prompt)",
+    )
+    .option("-i, --identity <file>", "Decrypt with the age private key in this file")
     .addHelpText("after", "\nExample:\n  wherry backup verify /mnt/backups/wherry-20261123T120000Z.tar.gz.age")
     .action(async (file, flags) => {
       const { manifest } = await readBackup(cli, file, flags, { versions: "check" });
       const lines = [
-        `Backup:\twhole`,
-        `Made:\t${manifest.created}, by Wherry ${manifest.wherry}`,
+        `Backup:\tintact`,
+        `Created:\t${manifest.created}, by Wherry ${manifest.wherry}`,
         `Cluster:\t${manifest.clusterUid}`,
         `Revisions:\t${manifest.oldestRevision} to ${manifest.revision}`,
       ];

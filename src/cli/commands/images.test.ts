@@ -100,7 +100,10 @@ test("connect adds a context beside those that are there, at the address by whic
   // The file of this test's disk does not change: its old content has no such context.
   expect(err).toContain("cannot reach https://192.0.2.11:6443 from this host");
   const taken = await wherry(["connect", "root@boat", "--name", "work"], { programs, environment, files });
-  expect(taken).toMatchObject({ code: 2, err: expect.stringContaining('has a cluster "work" that is another one') });
+  expect(taken).toMatchObject({
+    code: 2,
+    err: expect.stringContaining('already has a different cluster named "work"'),
+  });
   expect((await wherry(["connect", "--", "-oProxyCommand=x"], { programs, environment })).code).toBe(2);
 });
 

@@ -6,12 +6,12 @@ import { readMembers, toleranceOf } from "../members.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("List the servers of the cluster")
-    .option("-o, --output <format>", "json")
+    .description("List the cluster's members (servers and witnesses), and how many failures it tolerates")
+    .option("-o, --output <format>", "Output format: json (default: a table)")
     .addHelpText("after", "\nExample:\n  wherry member list")
     .action(async ({ output }) => {
       if (output !== undefined && output !== "json")
-        throw new UsageError(`--output "${output}" must be json; without it a table is printed`);
+        throw new UsageError(`--output "${output}" must be json; omit the flag to print a table`);
       const { api } = await cli.session();
       const found = await readMembers(api);
       if (output === "json") return cli.print(JSON.stringify(found, null, 2));

@@ -10,13 +10,20 @@ import { restoreNamespace } from "../restore_namespace.ts";
 export function define(cli: Cli) {
   return new Command()
     .description(
-      "Make a data directory out of a backup, on which wherry up goes on as the first server; or, with --namespace, bring what is missing of one namespace back into the cluster that runs",
+      "Restore a backup into a new data directory, from which wherry up starts the first server. With --namespace, restore the missing objects of one namespace into the running cluster instead",
     )
-    .argument("<file>", "what wherry backup wrote")
-    .option("--data-dir <dir>", "an empty directory (WHERRY_DATA_DIR, else /var/lib/wherry)")
-    .option("--revision <number>", "the state as of an earlier revision that is still in it", wholeNumber)
-    .option("--passphrase-file <file>", "the passphrase is in this file (else it is asked for)")
-    .option("-i, --identity <file>", "the age key is in this file")
+    .argument("<file>", "Backup file created by wherry backup")
+    .option("--data-dir <dir>", "Empty directory to restore into (default: $WHERRY_DATA_DIR, or /var/lib/wherry)")
+    .option(
+      "--revision <number>",
+      "Restore the state at an earlier revision that the backup contains (default: the latest)",
+      wholeNumber,
+    )
+    .option(
+      "--passphrase-file <file>",
+      "Decrypt with the passphrase in this file (default: $WHERRY_BACKUP_PASSPHRASE, or a prompt)",
+    )
+    .option("-i, --identity <file>", "Decrypt with the age private key in this file")
     .addHelpText(
       "after",
       "\nExamples:\n  wherry restore /mnt/backups/wherry-20261123T120000Z.tar.gz.age --data-dir /var/lib/wherry\n  wherry restore /mnt/backups/wherry-20261123T120000Z.tar.gz.age --namespace shop",
@@ -27,9 +34,9 @@ export function define(cli: Cli) {
       if (namespace !== undefined) {
         if (given !== undefined)
           throw new UsageError(
-            "--namespace and --data-dir do not go together: a namespace goes into the running cluster",
+            "--namespace and --data-dir cannot be used together: a namespace is restored into the running cluster",
           );
-        // Before anybody is asked for a passphrase.
+        // Fail on a bad kubeconfig before prompting for a passphrase.
         await cli.session();
         return restoreNamespace(cli, await readBackup(cli, file, flags), namespace, revision);
       }
@@ -40,20 +47,22 @@ export function define(cli: Cli) {
       const { manifest } = backup;
       const restored = await restoreBackup(backup, { dataDir, revision }, env);
       await cli.print(
-        `${dataDir} has the cluster of ${manifest.created} (revision ${restored.revision}, ${restored.keys} keys)`,
+        `Restored the backup of ${manifest.created} into ${dataDir} (revision ${restored.revision}, ${restored.keys} keys)`,
       );
       const settings = Object.entries(manifest.settings).filter(([name, value]) => usual[name] !== value);
       const flagsOfUp = settings.map(([name, value]) => ` --${name} ${value}`).join("");
-      await cli.print(`Start it:  wherry up --data-dir ${dataDir}${flagsOfUp}`);
-      await cli.print("Other servers join it as new ones do, each with an empty data directory: wherry token create");
+      await cli.print(`To start the server, run: wherry up --data-dir ${dataDir}${flagsOfUp}`);
+      await cli.print(
+        "Then join any other servers as new members, each with an empty data directory. For a join token, run: wherry token create",
+      );
       if (restored.nodes.length > 0)
         await cli.print(
-          `Its nodes were ${restored.nodes.join(", ")}. For each that is gone for good, so that its pods start elsewhere: wherry delete node NAME`,
+          `Nodes in the backup: ${restored.nodes.join(", ")}. If a node is permanently lost, delete it so that its pods start elsewhere: wherry delete node NAME`,
         );
     });
 }
 
-/** What `wherry up` takes by itself. */
+/** The defaults of `wherry up`. */
 const usual: Readonly<Record<string, string>> = {
   "cluster-cidr": "10.42.0.0/16",
   "service-cidr": "10.43.0.0/16",

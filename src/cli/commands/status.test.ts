@@ -21,8 +21,10 @@ describe("status", () => {
     };
     const { code, out, requests } = await wherry(["status"], { answer });
     expect(code).toBe(1);
-    expect(out).toContain("1 of 3 servers with a vote: no quorum");
-    expect(out).toMatch(/^Lost: +b, c$/m);
+    expect(out).toContain("1 of 3 voting members connected: no quorum");
+    expect(out).toMatch(/^Unreachable: +b, c$/m);
+    expect(out).toMatch(/^Next step: +start the unreachable members/m);
+    expect(out).toMatch(/^Last resort: +.*"wherry up --recover majority"\n +to continue .*writes may be lost$/m);
     expect(requests.filter(({ path }) => path.startsWith("/api"))).toEqual([]);
   });
 });
@@ -59,7 +61,7 @@ test("status counts a pod as ready by its condition, not by its phase", async ()
     return path.startsWith("/api") ? { items: [] } : undefined;
   };
   const { out } = await wherry(["status"], { answer });
-  expect(out).toMatch(/^Pods: +1 ready, 1 completed, 1 other$/m);
+  expect(out).toMatch(/^Pods: +1 ready, 1 completed, 1 not ready$/m);
   expect(out).toMatch(/^Workloads: +0 deployments, 1 service$/m);
 });
 

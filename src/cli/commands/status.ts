@@ -17,9 +17,12 @@ import { isRecord, readList } from "../object.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Is the node well, and what runs on it")
-    .option("-w, --watch", "on one screen, with what is not well, drawn again whenever something changes; q ends it")
-    .addHelpText("after", "\nExamples:\n  wherry status\n  wherry status --watch")
+    .description("Show the health of the cluster: API, quorum, nodes, pods, backups and alerts")
+    .option("-w, --watch", "Show a live view that also lists failing pods and recent warnings; press q to quit")
+    .addHelpText(
+      "after",
+      "\nThe Cluster line shows how many more server failures the cluster tolerates. Writes require a quorum: a majority of the voting members (servers and witnesses).\n\nExits with 1 if the API, a member, a node, the backups or the alert configuration has a problem. Pods that are not ready do not affect the exit code.\n\nExamples:\n  wherry status\n  wherry status --watch",
+    )
     .action(async ({ watch }) => {
       if (watch === true) {
         const { watchStatus } = await import("../status_screen.ts");
@@ -36,21 +39,27 @@ export function define(cli: Cli) {
         `Version:\t${version}`,
         `API:\t${problems.length === 0 ? "ready" : `not ready: ${problems.join(", ")}`}`,
       ];
-      let well = problems.length === 0;
+      let healthy = problems.length === 0;
       const servers = await readMembers(api).catch(() => undefined);
       if (servers !== undefined) {
-        well = well && servers.hasQuorum && servers.members.every(({ connected }) => connected);
+        healthy = healthy && servers.hasQuorum && servers.members.every(({ connected }) => connected);
         lines.push(`Cluster:\t${toleranceOf(servers)}`);
         const lost = lostOf(servers, cli.env.clock.now());
-        if (lost !== "") lines.push(`Lost:\t${lost}`);
+        if (lost !== "") lines.push(`Unreachable:\t${lost}`);
         const full = fullDisksOf(servers);
         if (full !== "") lines.push(`Disk full:\t${full}`);
-        well = well && full === "";
+        healthy = healthy && full === "";
       }
       if (servers?.hasQuorum === false) {
-        // No server knows then whether what it has is the newest: lists would only fail, after a while.
-        lines.push("Back again?\tthen all goes on by itself");
-        lines.push("Gone for good?\tstart this server again with wherry up --recover majority: it goes on alone");
+        // Without quorum, no server knows whether its data is current, so list requests would only time out.
+        lines.push("Impact:\trunning pods are not affected, but failed pods cannot be replaced");
+        lines.push(
+          "Next step:\tstart the unreachable members or restore the network; the cluster then recovers automatically",
+        );
+        lines.push(
+          'Last resort:\tif they are permanently lost, restart this server with "wherry up --recover majority"',
+          "\tto continue as a one-server cluster; recent writes may be lost",
+        );
         await cli.print(alignTabs(lines.join("\n"), describeStops));
         throw new ExitWith(1);
       }
@@ -64,7 +73,7 @@ export function define(cli: Cli) {
         throw error;
       });
       if (objects instanceof StatusError) {
-        // As when the servers see each other and have no leader yet. What is known already helps to find out why.
+        // For example, the servers are connected but have no leader yet. The lines so far help to find the cause.
         lines.push(`Objects:\tcannot be read: ${objects.message}`);
         await cli.print(alignTabs(lines.join("\n"), describeStops));
         throw new ExitWith(1);
@@ -74,12 +83,12 @@ export function define(cli: Cli) {
       for (const node of nodes) {
         const ready = node.status.conditions?.find(({ type }) => type === "Ready");
         const isReady = ready?.status === "True";
-        well = well && isReady;
+        healthy = healthy && isReady;
         const address = node.status.addresses?.find(({ type }) => type === "InternalIP")?.address ?? "no address";
         const runtime = node.status.nodeInfo?.containerRuntimeVersion ?? "no container runtime";
-        const state = isReady ? "Ready" : `NotReady (${ready?.message || "no word from it"})`;
+        const state = isReady ? "Ready" : `NotReady (${ready?.message || "no status reported"})`;
         lines.push(
-          `Node ${node.metadata.name}:\t${state}, ${address}, ${runtime}, for ${ageOf(node.metadata.creationTimestamp, now)}`,
+          `Node ${node.metadata.name}:\t${state}, ${address}, ${runtime}, age ${ageOf(node.metadata.creationTimestamp, now)}`,
         );
         const condition = (type: string) => node.status.conditions?.find((one) => one.type === type);
         const ports = condition("IngressReady");
@@ -88,43 +97,43 @@ export function define(cli: Cli) {
           ...(network?.status === "True" ? [`Network of ${node.metadata.name}:\t${network.message}`] : []),
           ...(ports?.reason === "PortTaken" ? [`Ingress on ${node.metadata.name}:\t${ports.message}`] : []),
         ];
-        well = well && problems.length === 0;
+        healthy = healthy && problems.length === 0;
         lines.push(...problems);
       }
       if (nodes.length === 0) {
-        well = false;
-        lines.push("Nodes:\tnone has joined");
+        healthy = false;
+        lines.push("Nodes:\tnone registered");
       }
-      // Phase Running is also that of a pod whose containers end again and again.
+      // A pod in a crash loop also has the phase Running, so use the Ready condition.
       const isReady = (pod: Observed<Pod>) =>
         pod.status.conditions?.some(({ type, status }) => type === "Ready" && status === "True") === true;
       const ready = pods.filter(isReady).length;
       const ended = pods.filter(({ status }) => status.phase === "Succeeded").length;
       lines.push(
-        `Pods:\t${ready} ready, ${ended} completed, ${pods.length - ready - ended} other`,
+        `Pods:\t${ready} ready, ${ended} completed, ${pods.length - ready - ended} not ready`,
         `Workloads:\t${counted(deployments.length, "deployment")}, ${counted(services.length, "service")}`,
       );
       const backups = await findBackupState(api).catch(() => undefined);
       if (backups !== undefined) {
         const problem = backupProblem(backups, now);
-        well = well && problem === undefined;
+        healthy = healthy && problem === undefined;
         lines.push(
-          `Backups:\t${problem ?? `${backups.last === undefined ? "none made yet" : `the last one is of ${backups.last}`}, to ${backups.to}`}`,
+          `Backups:\t${problem ?? `${backups.last === undefined ? "none taken yet" : `last taken ${backups.last}`}, destination ${backups.to}`}`,
         );
       }
       const alerts = await alertsLine(api).catch(() => undefined);
       if (alerts !== undefined) {
-        well = well && alerts.isWell;
+        healthy = healthy && alerts.isWell;
         lines.push(`Alerts:\t${alerts.text}`);
       }
       await cli.print(alignTabs(lines.join("\n"), describeStops));
-      if (!well) throw new ExitWith(1);
+      if (!healthy) throw new ExitWith(1);
     });
 }
 
 const counted = (count: number, noun: string) => `${count} ${noun}${count === 1 ? "" : "s"}`;
 
-/** What /readyz finds wrong. */
+/** The reasons for the failed checks of /readyz. Empty if the API is ready. */
 async function unready(cli: Cli): Promise<string[]> {
   const { api } = await cli.session();
   const ask = async (path: string): Promise<string | undefined> => {

@@ -51,7 +51,9 @@ test("a backup of every release becomes a server that has its objects and reads 
     await mkdir(join(directory, "backups"));
     for (const file of await readdir(oldBackups)) {
       const [first, second] = [join(directory, `${file}-1`), join(directory, `${file}-2`)];
-      expect(await wherry(["restore", join(oldBackups, file), "--data-dir", first])).toContain("has the cluster of");
+      expect(await wherry(["restore", join(oldBackups, file), "--data-dir", first])).toContain(
+        "Restored the backup of",
+      );
       let made = "";
       await whileUp(first, async (kubeconfig) => {
         expect(await wherry(pin, kubeconfig)).toBe(btoa("4711"));
