@@ -1,10 +1,10 @@
 /**
- * What a backup is, before it is sealed: a tar archive, so that it can also be read by hand.
+ * The format of a backup before encryption: a tar archive, so that standard tools can also read it.
  *
- *   manifest.json      what it is a backup of (Manifest)
- *   pki/...            the cluster's authority, the administrator's token, the keys of what is encrypted in the store
- *   store/000001 ...   the state: the pieces of one snapshot file (store/snapshot_format.ts), one after the other
- *   SHA256SUMS         of all before it, as sha256sum writes and checks them; without it the archive is cut off
+ *   manifest.json      describes the backup (Manifest)
+ *   pki/...            the cluster CA, the administrator's token, and the store's encryption keys
+ *   store/000001 ...   the state: one snapshot file (store/snapshot_format.ts), in consecutive chunks
+ *   SHA256SUMS         checksums of all earlier entries, as by sha256sum; if missing, the archive is truncated
  */
 import { createHash } from "node:crypto";
 import { z } from "zod";
@@ -129,17 +129,20 @@ export async function readArchive(
       if (file !== path && isCredential(file)) found[file] = bytes;
     }
   } catch (cause) {
-    if (cause instanceof ArchiveCut) throw new BackupError(`${name} is cut off: take another copy of it`, { cause });
+    if (cause instanceof ArchiveCut)
+      throw new BackupError(`${name} is truncated: use another copy of the backup`, { cause });
     throw cause;
   }
-  if (manifest === undefined) throw new BackupError(`${name} is no backup of Wherry's: it has no manifest.json`);
+  if (manifest === undefined) throw new BackupError(`${name} is not a Wherry backup: it has no manifest.json`);
   if (sums !== actual.join(""))
     throw new BackupError(
-      `${name} is ${sums === undefined ? "cut off" : "damaged"}: ${sumsPath} ${sums === undefined ? "is missing" : "does not agree with what is in it"}. Take another copy of it`,
+      `${name} is ${sums === undefined ? "truncated" : "damaged"}: ${sumsPath} ${sums === undefined ? "is missing" : "does not match the contents"}. Use another copy of the backup`,
     );
   const [key, certificate, token, keys] = credentialFiles.map((file) => found[file]);
   if (!key || !certificate || !token || !keys)
-    throw new BackupError(`${name} lacks some of ${credentialFiles.join(", ")}: it cannot be restored`);
+    throw new BackupError(
+      `${name} cannot be restored because at least one of these files is missing: ${credentialFiles.join(", ")}`,
+    );
   const credentials = { "ca.key": key, "ca.crt": certificate, "admin.token": token, "encryption.keys": keys };
   return { manifest, credentials, snapshot: decoder.finish() };
 }
@@ -149,15 +152,15 @@ function readManifest(name: string, bytes: Uint8Array): Manifest {
   try {
     content = JSON.parse(new TextDecoder().decode(bytes));
   } catch (cause) {
-    throw new BackupError(`${name} is no backup of Wherry's: its manifest.json is not JSON`, { cause });
+    throw new BackupError(`${name} is not a Wherry backup: its manifest.json is not JSON`, { cause });
   }
   const { data: head } = z.object({ version: z.int(), wherry: z.string() }).safeParse(content);
   if (head !== undefined && head.version > formatVersion)
     throw new BackupError(
-      `${name} is of a later Wherry, ${head.wherry}: its format is version ${head.version}, and this program reads up to ${formatVersion}. Restore it with that release`,
+      `${name} was written by a newer Wherry, ${head.wherry}: its format is version ${head.version}, and this release reads up to version ${formatVersion}. Restore it with that release`,
     );
   const parsed = Manifest.safeParse(content);
   if (parsed.success) return parsed.data;
   const faults = parsed.error.issues.map(({ path, message }) => `${path.join(".")}: ${message}`);
-  throw new BackupError(`${name} cannot be read: its manifest.json is wrong: ${faults.join("; ")}`);
+  throw new BackupError(`${name} cannot be read: its manifest.json is invalid: ${faults.join("; ")}`);
 }

@@ -87,14 +87,14 @@ describe("a restored data directory", () => {
     expect((await store.range(everything)).kvs.map(({ value }) => text(value))).toEqual(["2"]);
     await store.close();
     const later = restoreBackup(await read(), { dataDir: "/c", revision: 6 }, envOf(disk));
-    expect(await failure(later)).toBe("--revision 6 is not in this backup: it has 1 to 5");
+    expect(await failure(later)).toBe("--revision 6 is not in this backup, which has revisions 1 to 5");
   });
 
   test("is never one that holds a cluster; one whose restore was interrupted can be restored again, wherever that was", async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(3) });
     await restoreBackup(await read(), { dataDir: "/b" }, envOf(disk));
     const again = restoreBackup(await read(), { dataDir: "/b" }, envOf(disk));
-    expect(await failure(again)).toContain("/b holds a cluster already (store is there)");
+    expect(await failure(again)).toContain("/b already contains a cluster (store exists)");
     for (const room of [1000, 3000, 9000, 20_000]) {
       const small = new SimulatedDisk({ random: new SeededRandom(3), capacityBytes: room });
       const cut = await failure(restoreBackup(await read(), { dataDir: "/b" }, envOf(small)));
@@ -110,16 +110,16 @@ describe("an archive", () => {
   test("that is cut off anywhere, or has one wrong byte, is refused", async () => {
     const whole = Buffer.concat([...made]);
     for (let end = 0; end < whole.length - 1024; end += 700)
-      expect(await failure(read([whole.subarray(0, end)]))).toMatch(/cut off|no backup/);
+      expect(await failure(read([whole.subarray(0, end)]))).toMatch(/truncated|not a Wherry backup/);
     const wrong = Buffer.from(whole);
     wrong.write("THE KEY", whole.indexOf("the key"));
-    expect(await failure(read([wrong]))).toContain("SHA256SUMS does not agree");
+    expect(await failure(read([wrong]))).toContain("SHA256SUMS does not match");
   });
 
   test("of a later format names the release that reads it", async () => {
     const whole = Buffer.concat([...made]);
     whole.write('"version": 2', whole.indexOf('"version": 1'));
-    expect(await failure(read([whole]))).toContain("is of a later Wherry, 0.1.0: its format is version 2");
+    expect(await failure(read([whole]))).toContain("was written by a newer Wherry, 0.1.0: its format is version 2");
   });
 });
 
@@ -139,12 +139,12 @@ describe("a folder of backups", () => {
     const { name } = await save(disk);
     expect(name).toBe("wherry-20261123T120000Z.tar.gz.age");
     expect((await open(disk, name, { passphrase })).manifest).toMatchObject({ ...facts, revision: 5 });
-    expect(await failure(open(disk, name, { passphrase: "wrong" }))).toContain("sealed with another passphrase");
+    expect(await failure(open(disk, name, { passphrase: "wrong" }))).toContain("encrypted with another passphrase");
     const sealedBytes = await disk.readFile(`/backups/${name}`);
     await disk.writeFileAtomic("/backups/cut", sealedBytes.subarray(0, sealedBytes.length - 100));
-    expect(await failure(open(disk, "cut", { passphrase }))).toContain("cut is damaged or cut off");
+    expect(await failure(open(disk, "cut", { passphrase }))).toContain("cut is damaged or truncated");
     await disk.writeFileAtomic("/backups/text", bytes("a letter to my aunt"));
-    expect(await failure(open(disk, "text", { passphrase }))).toContain("it is no sealed backup");
+    expect(await failure(open(disk, "text", { passphrase }))).toContain("it is not an encrypted backup");
   });
 
   test("is sealed for age keys too", async () => {
@@ -155,7 +155,7 @@ describe("a folder of backups", () => {
     const { name } = await saveBackup({ archive: from(made), seal: { recipients }, place: at(disk), nowMs: atMs });
     expect((await open(disk, name, { identities: [identity] })).manifest.revision).toBe(5);
     const bad = saveBackup({ archive: from(made), seal: { recipients: ["age1x"] }, place: at(disk), nowMs: 0 });
-    expect(await failure(bad)).toContain('"age1x" is no age recipient');
+    expect(await failure(bad)).toContain('"age1x" is not an age recipient');
   });
 
   test("keeps the newest, and nothing that was not written whole", async () => {
@@ -184,7 +184,7 @@ describe("a folder of backups", () => {
 
   test("must be there, for it may be a disk that is not mounted", async () => {
     expect(await failure(save(new SimulatedDisk({ random: new SeededRandom(4) })))).toContain(
-      "There is no folder /backups: mount what belongs there",
+      "Directory /backups does not exist: mount the backup disk there",
     );
   });
 });

@@ -1,4 +1,4 @@
-/** A backup that cannot be made, read or restored. The message says what, why, and what to do. */
+/** A backup cannot be taken, read or restored. The message gives the failure, the cause and the next step. */
 export class BackupError extends Error {
   override readonly name = "BackupError";
 }

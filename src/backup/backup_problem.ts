@@ -1,4 +1,4 @@
-/** What came of the last backups, as the schedule's ConfigMap has it. */
+/** The result of the last backups, as recorded in the schedule's ConfigMap. */
 export interface BackupView {
   /** RFC 3339: when the next one is to be there. */
   readonly due: string;
@@ -12,8 +12,8 @@ const graceMs = 30 * 60_000;
 
 /** What is wrong with the backups, if anything is. */
 export function backupProblem({ due, last, problem, to }: BackupView, nowMs: number): string | undefined {
-  const since = last === undefined ? "there is none yet" : `the last one is of ${last}`;
+  const since = last === undefined ? "no backup has succeeded yet" : `the last backup was at ${last}`;
   if (problem !== undefined) return `FAILED, ${since}: ${problem}`;
-  if (nowMs > Date.parse(due) + graceMs) return `MISSED, ${since}: one to ${to} was due at ${due}`;
+  if (nowMs > Date.parse(due) + graceMs) return `MISSED, ${since}: a backup to ${to} was due at ${due}`;
   return undefined;
 }

@@ -1,4 +1,4 @@
-/** Backups in a folder of this machine, such as a mounted disk. */
+/** Backups in a local directory, such as a mounted disk. */
 import { type Disk, DiskError } from "../env/disk.ts";
 import { BackupError } from "./backup_error.ts";
 import type { Place } from "./place.ts";
@@ -12,7 +12,9 @@ export function folder(disk: Disk, path: string): Place {
   const inside = (file: string) => `${path}/${file}`;
   const checkThere = async () => {
     if (!(await disk.exists(path)))
-      throw new BackupError(`There is no folder ${path}: mount what belongs there, or make it (mkdir -p ${path})`);
+      throw new BackupError(
+        `Directory ${path} does not exist: mount the backup disk there, or create the directory (mkdir -p ${path})`,
+      );
   };
   return {
     name: path,
@@ -27,7 +29,7 @@ export function folder(disk: Disk, path: string): Place {
 
     async write(file, content, check) {
       await checkThere();
-      if (await disk.exists(inside(file))) throw new BackupError(`${inside(file)} is there already`);
+      if (await disk.exists(inside(file))) throw new BackupError(`${inside(file)} already exists`);
       const part = inside(file) + unfinished;
       try {
         await disk.remove(part);
@@ -49,7 +51,7 @@ export function folder(disk: Disk, path: string): Place {
         await disk.remove(part).catch(() => undefined);
         if (cause instanceof DiskError)
           throw new BackupError(
-            `Cannot write ${inside(file)}: ${cause.code === "ENOSPC" ? "the disk is full. Remove old backups, or choose another place" : cause.message}`,
+            `Cannot write ${inside(file)}: ${cause.code === "ENOSPC" ? "the disk is full. Remove old backups, or choose another destination" : cause.message}`,
             { cause },
           );
         throw cause;
@@ -101,6 +103,6 @@ export async function* readFile(disk: Disk, path: string): AsyncGenerator<Uint8A
     }
   } catch (cause) {
     if (!(cause instanceof DiskError)) throw cause;
-    throw new BackupError(cause.code === "ENOENT" ? `There is no file ${path}` : cause.message, { cause });
+    throw new BackupError(cause.code === "ENOENT" ? `File ${path} does not exist` : cause.message, { cause });
   }
 }

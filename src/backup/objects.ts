@@ -31,7 +31,7 @@ export function objectsOf(
   const at = revision ?? manifest.revision;
   if (at < manifest.oldestRevision || at > manifest.revision)
     throw new BackupError(
-      `--revision ${at} is not in this backup: it has ${manifest.oldestRevision} to ${manifest.revision}`,
+      `--revision ${at} is not in this backup, which has revisions ${manifest.oldestRevision} to ${manifest.revision}`,
     );
   const keys = new TextDecoder().decode(credentials["encryption.keys"]).trim().split("\n");
   const seal = new ValueSeal(
@@ -58,7 +58,7 @@ export function objectsOf(
   }
   if (!names.has(namespace))
     throw new BackupError(
-      `There was no namespace "${namespace}" at revision ${at}: there were ${[...names].sort().join(", ")}`,
+      `Namespace "${namespace}" did not exist at revision ${at}. The namespaces were: ${[...names].sort().join(", ")}`,
     );
   return { objects: found, volumes };
 }

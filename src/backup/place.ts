@@ -1,4 +1,4 @@
-/** Where backups lie.  */
+/** A destination where backups are stored. */
 export interface Place {
   /** For what is said of it: "/mnt/backups", "s3://bucket/harbour". */
   readonly name: string;

@@ -1,4 +1,4 @@
-/** A backup to a data directory, on which `wherry up` goes on. */
+/** Restores a backup into a data directory, from which `wherry up` starts the cluster. */
 import { loadPeerIdentity } from "../api/credentials.ts";
 import type { Clock } from "../env/clock.ts";
 import { type Disk, DiskError } from "../env/disk.ts";
@@ -41,7 +41,7 @@ export async function checkEmpty(disk: Disk, dataDir: string): Promise<void> {
   for (const sign of wasInterrupted ? signs.slice(0, 1) : signs)
     if (await disk.exists(`${dataDir}/${sign}`))
       throw new BackupError(
-        `${dataDir} holds a cluster already (${sign} is there), and a restore replaces nothing: choose another --data-dir, or move store, pki and cluster-uid out of it (in storage are the pods' volumes: leave them)`,
+        `${dataDir} already contains a cluster (${sign} exists), and a restore never overwrites one. Choose another --data-dir, or move store, pki and cluster-uid out of it. Leave storage in place: it contains the pods' volumes`,
       );
 }
 
@@ -56,7 +56,7 @@ export async function restoreBackup(backup: Backup, options: RestoreOptions, env
   const revision = options.revision ?? manifest.revision;
   if (revision < manifest.oldestRevision || revision > manifest.revision)
     throw new BackupError(
-      `--revision ${revision} is not in this backup: it has ${manifest.oldestRevision} to ${manifest.revision}`,
+      `--revision ${revision} is not in this backup, which has revisions ${manifest.oldestRevision} to ${manifest.revision}`,
     );
   await checkEmpty(disk, dataDir);
   const heads = headsAt(snapshot, revision);
@@ -83,9 +83,9 @@ export async function restoreBackup(backup: Backup, options: RestoreOptions, env
   } catch (cause) {
     if (!(cause instanceof DiskError)) throw cause;
     const why =
-      cause.code === "ENOSPC" ? `its disk is full (the backup takes ${megabytes(snapshot.bytes)})` : cause.message;
+      cause.code === "ENOSPC" ? `its disk is full (the backup needs ${megabytes(snapshot.bytes)})` : cause.message;
     throw new BackupError(
-      `Cannot restore to ${dataDir}: ${why}. Make room, or choose another --data-dir; then run the same again`,
+      `Cannot restore to ${dataDir}: ${why}. Free up space or choose another --data-dir, then run the command again`,
       {
         cause,
       },

@@ -39,14 +39,14 @@ describe("uploads", () => {
     bucket.intercept = ({ method }) => (method === "PUT" && failures-- > 0 ? s3Failure(status, code) : undefined);
     await write(place, "a");
     failures = 100;
-    await expect(write(place, "b")).rejects.toThrow(`refuses PUT s3://harbour/p/b: ${status}, ${code}`);
+    await expect(write(place, "b")).rejects.toThrow(`rejected PUT s3://harbour/p/b: ${status}, ${code}`);
     expect(bucket.keys()).toEqual(["p/a"]);
   });
 
   test("never replace an object", async () => {
     const { place } = setUp();
     await write(place, "a");
-    await expect(write(place, "a")).rejects.toThrow("s3://harbour/p/a is there already");
+    await expect(write(place, "a")).rejects.toThrow("s3://harbour/p/a already exists");
   });
 });
 
@@ -70,7 +70,7 @@ test("a listing that is not one, or that never ends, is an error", async () => {
   bucket.intercept = () => new Response("<html>Sign in</html>");
   await expect(place.list()).rejects.toThrow("did not return a bucket listing");
   bucket.intercept = () => new Response("<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>");
-  await expect(place.list()).rejects.toThrow("gave no way to continue");
+  await expect(place.list()).rejects.toThrow("returned no continuation token");
 });
 
 describe("in a versioned bucket", () => {

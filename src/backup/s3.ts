@@ -37,7 +37,7 @@ export function s3Place(httpClient: HttpClient, url: string, access: S3Access, s
       if (textIn(text, "IsTruncated") !== "true") return found.sort((a, b) => (a.name < b.name ? -1 : 1));
       const token = textIn(text, "NextContinuationToken");
       if (token === "" || token === query["continuation-token"])
-        throw new BackupError(`${access.endpoint} truncated the listing of ${name} and gave no way to continue it`);
+        throw new BackupError(`${access.endpoint} truncated the listing of ${name} and returned no continuation token`);
       query = { ...query, "continuation-token": token };
     }
   };
@@ -48,7 +48,7 @@ export function s3Place(httpClient: HttpClient, url: string, access: S3Access, s
 
     async write(file, content, check) {
       if ((await list(file)).some((found) => found.name === file))
-        throw new BackupError(`${name}/${file} is there already`);
+        throw new BackupError(`${name}/${file} already exists`);
       await upload(client, prefix + file, content);
       try {
         await check(client.download(prefix + file));

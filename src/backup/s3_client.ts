@@ -142,7 +142,7 @@ export class S3Client {
       });
     } catch (cause) {
       throw new BackupError(
-        `${endpoint} does not respond to ${this.#describe(request)} (check the address, and that the store is up)`,
+        `${endpoint} did not respond to ${this.#describe(request)} (check the address, and that the store is up)`,
         { cause },
       );
     }
@@ -156,7 +156,7 @@ export class S3Client {
     const hint =
       actual !== "" && actual !== region ? ` (the bucket is in ${actual}: check AWS_REGION and AWS_ENDPOINT_URL)` : "";
     return new S3Error(
-      `${endpoint} refuses ${this.#describe(request)}: ${status}, ${reason}${hint}`,
+      `${endpoint} rejected ${this.#describe(request)}: ${status}, ${reason}${hint}`,
       status,
       code,
       reason,

@@ -58,7 +58,7 @@ export async function saveBackup({ archive, seal, place, nowMs, owner, rest }: S
     }
     if (read.digest("hex") !== sha256)
       throw new BackupError(
-        `What ${place.name} gives back of ${name} is not what was written there: do not trust that place, and choose another`,
+        `Verification failed: ${name}, read back from ${place.name}, differs from what was written. This destination is unreliable: choose another`,
       );
   });
   return { name, bytes, sha256 };

@@ -1,6 +1,6 @@
 /**
- * When the cluster backs itself up: a Secret of kube-system, written by `wherry backup schedule` and carried out by the server that leads. What
- * came of it stands in a ConfigMap of the same name.
+ * The backup schedule: a Secret in kube-system that `wherry backup schedule` writes and the leader executes. The
+ * results are recorded in a ConfigMap of the same name.
  */
 import { z } from "zod";
 import type { Disk } from "../env/disk.ts";
@@ -79,7 +79,7 @@ export function readSchedule(data: Readonly<Record<string, string>> | undefined)
   } catch {
     // Not with what is in it: it is secret.
     throw new BackupError(
-      `the Secret ${scheduleObject.namespace}/${scheduleObject.name} is no schedule that this version reads: set it anew by wherry backup schedule`,
+      `the Secret ${scheduleObject.namespace}/${scheduleObject.name} does not contain a schedule that this release can read: set it again with wherry backup schedule`,
     );
   }
 }

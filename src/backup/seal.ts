@@ -1,6 +1,6 @@
 /**
- * Backups are compressed (gzip) and sealed in the age format (age-encryption.org/v1): `age -d FILE | tar xz` opens them too. The library is
- * loaded when it is needed.
+ * Backups are compressed with gzip and encrypted in the age format (age-encryption.org/v1), so `age -d FILE | tar xz`
+ * also extracts them. The library is loaded on first use.
  */
 import { describeError } from "../env/log.ts";
 import { BackupError } from "./backup_error.ts";
@@ -31,7 +31,7 @@ export async function sealed(plain: AsyncIterable<Uint8Array>, seal: Seal): Prom
         encrypter.addRecipient(recipient);
       } catch (cause) {
         throw new BackupError(
-          `"${recipient}" is no age recipient: age-keygen prints one, which begins with age1 (the secret key, AGE-SECRET-KEY-1..., is for opening)`,
+          `"${recipient}" is not an age recipient. Use the public key that age-keygen prints, which starts with age1 (the secret key, AGE-SECRET-KEY-1..., is for decryption)`,
           { cause },
         );
       }
@@ -53,9 +53,12 @@ export async function opened(
         decrypter.addIdentity(identity);
       } catch (cause) {
         // Not with what it says: it is secret.
-        throw new BackupError("the identity is no age key: age-keygen writes one, which begins with AGE-SECRET-KEY-", {
-          cause,
-        });
+        throw new BackupError(
+          "the identity is not an age secret key: use the file that age-keygen writes, in which the key starts with AGE-SECRET-KEY-",
+          {
+            cause,
+          },
+        );
       }
   let plain: ReadableStream<Uint8Array>;
   try {
@@ -68,17 +71,17 @@ export async function opened(
 
 function whyNot(name: string, opening: Opening, why: string): string {
   if (!why.includes("no identity matched"))
-    return `${name} cannot be opened: it is no sealed backup, or its beginning is damaged (${why})`;
+    return `${name} cannot be decrypted: it is not an encrypted backup, or its header is damaged (${why})`;
   return "passphrase" in opening
-    ? `${name} cannot be opened: it was sealed with another passphrase, or for an age key (then: --identity FILE)`
-    : `${name} cannot be opened: it was sealed for another age key, or with a passphrase`;
+    ? `${name} cannot be decrypted: it was encrypted with another passphrase, or for an age key (in that case, use --identity FILE)`
+    : `${name} cannot be decrypted: it was encrypted for another age key, or with a passphrase`;
 }
 
 async function* readWhole(name: string, plain: ReadableStream<Uint8Array>): AsyncGenerator<Uint8Array> {
   try {
     yield* chunks(plain);
   } catch (cause) {
-    throw new BackupError(`${name} is damaged or cut off: take another copy of it (${describeError(cause)})`);
+    throw new BackupError(`${name} is damaged or truncated: use another copy of the backup (${describeError(cause)})`);
   }
 }
 

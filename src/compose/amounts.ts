@@ -2,13 +2,13 @@ import { ComposeError } from "./compose_error.ts";
 
 const unitSeconds: Readonly<Record<string, number>> = { us: 1e-6, ms: 1e-3, s: 1, m: 60, h: 3600 };
 
-/** "1m30s" in whole seconds, at least one; undefined for what is not said. */
+/** Converts a duration such as "1m30s" to whole seconds, at least one. Undefined if it is not set. */
 export function seconds(text: string | number | undefined, where: string): number | undefined {
   if (text === undefined) return undefined;
   const parts = [...String(text).matchAll(/(\d+(?:\.\d+)?)(us|ms|s|m|h)/g)];
   if (parts.map(([part]) => part).join("") !== String(text) || parts.length === 0) {
     if (/^0+$/.test(String(text))) return undefined;
-    throw new ComposeError(`${where}: "${text}" is no duration such as 30s or 1m30s`);
+    throw new ComposeError(`${where}: "${text}" is not a duration such as 30s or 1m30s`);
   }
   const sum = parts.reduce((all, [, amount, unit = ""]) => all + Number(amount) * (unitSeconds[unit] ?? 0), 0);
   return Math.max(1, Math.round(sum));
@@ -27,13 +27,13 @@ export function bytes(text: string | number, where: string): string {
   const [, amount, unit = ""] = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/i.exec(String(text).trim()) ?? [];
   const ours = unitBytes.find(([pattern]) => pattern.test(unit.toLowerCase()))?.[1];
   if (amount === undefined || ours === undefined)
-    throw new ComposeError(`${where}: "${text}" is no amount such as 512m or 1gb`);
+    throw new ComposeError(`${where}: "${text}" is not a size such as 512m or 1gb`);
   return `${amount}${ours}`;
 }
 
 /** "0.5" of a processor is 500m. */
 export function processors(text: string | number, where: string): string {
   const amount = Number(text);
-  if (!(amount > 0)) throw new ComposeError(`${where}: "${text}" is no number of processors such as 0.5`);
+  if (!(amount > 0)) throw new ComposeError(`${where}: "${text}" is not a number of CPUs such as 0.5`);
   return Number.isInteger(amount) ? String(amount) : `${Math.round(amount * 1000)}m`;
 }

@@ -1,4 +1,4 @@
-/** A compose file that cannot be used; the message says where, what and why. */
+/** A Compose file cannot be used. The message gives the location and the cause. */
 export class ComposeError extends Error {
   override readonly name = "ComposeError";
 }

@@ -9,7 +9,7 @@ import type { HealthCheck, ServiceSpec } from "./service_spec.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** Where a value is told, and where nothing is. */
+/** An object with this one field if the value is set, or else an empty object. */
 export function some(key: string, value: unknown): Fields {
   const isNothing = value === undefined || (Array.isArray(value) && value.length === 0);
   return isNothing ? {} : { [key]: value };
@@ -81,11 +81,11 @@ async function environmentOf(context: Context, files: ProjectFiles, spec: Servic
     ([name, value]) => [name, value ?? lookUp(project.environment, name)] as const,
   );
   const outer = { ...Object.fromEntries(own.filter(([, value]) => value !== undefined)), ...project.environment };
-  const unset = (variable: string) => note(`the variable ${variable} is not set: it is empty`);
+  const unset = (variable: string) => note(`the variable ${variable} is not set, so an empty string is used`);
   let earlier: Record<string, string> = {};
   for (const { path, required, format } of spec.env_file ?? []) {
     const text = await files.readText(path);
-    if (text === undefined && required) throw new ComposeError(`there is no file ${path}, which env_file names`);
+    if (text === undefined && required) throw new ComposeError(`env_file ${path} does not exist`);
     const parse = format === "raw" ? parseRawEnvFile : parseEnvFile;
     earlier = { ...earlier, ...parse(text ?? "", path, outer, { earlier, unset }) };
   }
@@ -117,7 +117,9 @@ function probesOf({ names }: Context, service: string, check: HealthCheck | unde
   if (kind === "NONE") return {};
   const command = kind === "CMD-SHELL" ? ["/bin/sh", "-c", words.join(" ")] : words;
   if (kind !== "CMD" && kind !== "CMD-SHELL")
-    throw new ComposeError(`services.${service}.healthcheck.test begins with "${kind}": want CMD, CMD-SHELL or NONE`);
+    throw new ComposeError(
+      `services.${service}.healthcheck.test starts with "${kind}": expected CMD, CMD-SHELL or NONE`,
+    );
   const where = `services.${service}.healthcheck`;
   const asked = {
     exec: { command: command.map((word) => literal(readdressed(word, names))) },
@@ -140,7 +142,7 @@ function securityOf({ note }: Context, service: string, spec: ServiceSpec): Fiel
   const isNumber = (text: string | undefined): text is string => text !== undefined && /^\d+$/.test(text);
   if (user !== "" && !isNumber(uid) && uid !== "root")
     note(
-      `services.${service}.user: "${user}" is known only inside the image: write its number, or the image's own user is taken`,
+      `services.${service}.user: the user name "${user}" is not supported, so the image's default user is used. Specify a numeric UID`,
     );
   const capabilities = { ...some("add", add?.map(capability)), ...some("drop", drop?.map(capability)) };
   const found: Record<string, unknown> = {
@@ -154,7 +156,10 @@ function securityOf({ note }: Context, service: string, spec: ServiceSpec): Fiel
     if (/^no-new-privileges([:=]true)?$/.test(option)) found.allowPrivilegeEscalation = false;
     else if (/^seccomp[:=]unconfined$/.test(option)) found.seccompProfile = { type: "Unconfined" };
     else if (/^apparmor[:=]unconfined$/.test(option)) found.appArmorProfile = { type: "Unconfined" };
-    else note(`services.${service}.security_opt: ${option} has no meaning here: set securityContext of the Deployment`);
+    else
+      note(
+        `services.${service}.security_opt: ${option} is not supported and is ignored: set securityContext in the Deployment`,
+      );
   }
   return Object.keys(found).length > 0 ? found : undefined;
 }

@@ -52,7 +52,9 @@ export function parseEnvFile(
   for (take(skipped); at < text.length; take(skipped)) {
     const [, name, separator] = take(head) ?? [];
     if (name === undefined)
-      throw new ComposeError(`${path}: "${take(restOfLine)?.[0].trim()}" is no NAME=VALUE (line ${line()})`);
+      throw new ComposeError(
+        `${path}: "${take(restOfLine)?.[0].trim()}" is not of the form NAME=VALUE (line ${line()})`,
+      );
     const value = separator === undefined ? lookUp(outer, name) : takeValue(name);
     if (value !== undefined) values.set(name, checked(value, name, path));
   }
@@ -66,7 +68,8 @@ export function parseRawEnvFile(written: string, path: string, outer: Values): R
     const line = whole.trimStart();
     if (line === "" || line.startsWith("#")) continue;
     const [, name, given] = /^([^=\s]+)(?:=(.*))?$/s.exec(line) ?? [];
-    if (name === undefined) throw new ComposeError(`${path}: "${line}" is no NAME=VALUE (line ${index + 1})`);
+    if (name === undefined)
+      throw new ComposeError(`${path}: "${line}" is not of the form NAME=VALUE (line ${index + 1})`);
     const value = given ?? lookUp(outer, name);
     if (value !== undefined) values.set(name, checked(value, name, path));
   }

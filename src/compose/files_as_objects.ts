@@ -4,7 +4,7 @@ import type { Context, LocalFile } from "./context.ts";
 import { readdressed } from "./names.ts";
 
 export interface Carried {
-  /** Of the pod. */
+  /** The entry for the pod's `volumes`. */
   readonly volume: Readonly<Record<string, unknown>>;
   /** In a mount of a single file. */
   readonly subPath: string | undefined;

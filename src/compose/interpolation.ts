@@ -3,7 +3,7 @@ import { YamlNumber } from "./yaml_scalars.ts";
 
 export interface Variables {
   readonly values: Readonly<Record<string, string | undefined>>;
-  /** Told of each that is not set and has no default: it is empty then. */
+  /** Called for each variable that is not set and has no default. Its value is then the empty string. */
   readonly unset: (name: string) => void;
   /** Called if a setting's unquoted number does not reach the container as it was written. */
   readonly rewritten?: (where: string, number: YamlNumber) => void;
@@ -15,7 +15,7 @@ export const lookUp = (values: Variables["values"], name: string) =>
 
 const name = /^[A-Za-z_][A-Za-z0-9_]*/;
 
-/** "$NAME", "${NAME}", "${NAME:-default}", "${NAME:?why}", "${NAME:+instead}", also without the colon; "$$" is "$". */
+/** "$NAME", "${NAME}", "${NAME:-default}", "${NAME:?message}", "${NAME:+instead}", also without the colon; "$$" is "$". */
 export function interpolate(text: string, variables: Variables, where: string): string {
   let out = "";
   for (let at = 0; at < text.length; ) {
@@ -32,7 +32,7 @@ export function interpolate(text: string, variables: Variables, where: string): 
       at = dollar + 1 + plain.length;
     } else if (rest.startsWith("{")) {
       const end = closing(text, dollar + 2);
-      if (end < 0) throw new ComposeError(`${where}: "${text}" has a "\${" that nothing closes`);
+      if (end < 0) throw new ComposeError(`${where}: "${text}" has an unclosed "\${"`);
       out += braced(text.slice(dollar + 2, end), variables, where);
       at = end + 1;
     } else {
@@ -67,7 +67,7 @@ function braced(inner: string, variables: Variables, where: string): string {
     /^(:?)([-?+])([\s\S]*)$/.exec(inner.slice(variable?.length)) ?? ([undefined, "", "", ""] as const);
   if (variable === undefined || (inner.length > variable.length && operator === ""))
     throw new ComposeError(
-      `${where}: "\${${inner}}" is no variable: want \${NAME}, \${NAME:-default} or \${NAME:?why}`,
+      `${where}: "\${${inner}}" is not a valid variable: expected \${NAME}, \${NAME:-default} or \${NAME:?message}`,
     );
   const value = lookUp(variables.values, variable);
   const isSet = value !== undefined && !(colon === ":" && value === "");

@@ -1,6 +1,6 @@
 import { isTree, type Tree } from "./short_forms.ts";
 
-/** Lists of which the later file's takes the place of the earlier one's. */
+/** Lists that a later file replaces instead of extending. */
 const replaced = new Set(["command", "entrypoint", "test"]);
 
 /** By what two entries of a list are the same one; others are put one after the other. */

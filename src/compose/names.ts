@@ -1,6 +1,6 @@
 import { ComposeError } from "./compose_error.ts";
 
-/** The nearest name that an object of Kubernetes can have: lower case, hyphens, at most 63 characters. */
+/** The closest valid Kubernetes object name: lower case, hyphens, at most 63 characters. */
 export function objectName(name: string): string {
   const found = name
     .toLowerCase()
@@ -9,7 +9,7 @@ export function objectName(name: string): string {
     .replace(/^(?=\d)/, "s")
     .slice(0, 63)
     .replace(/-+$/, "");
-  if (found === "") throw new ComposeError(`"${name}" cannot be a name`);
+  if (found === "") throw new ComposeError(`"${name}" cannot be converted to a Kubernetes name: use letters or digits`);
   return found;
 }
 
@@ -20,7 +20,7 @@ export function objectNames(services: readonly string[]): ReadonlyMap<string, st
     const name = objectName(service);
     const other = [...names].find(([, taken]) => taken === name)?.[0];
     if (other !== undefined)
-      throw new ComposeError(`the services ${other} and ${service} would both be called ${name}`);
+      throw new ComposeError(`the services ${other} and ${service} would both be named ${name}: rename one of them`);
     names.set(service, name);
   }
   return names;

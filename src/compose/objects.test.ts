@@ -228,17 +228,17 @@ services:
   my_web: {image: a, logging: {driver: syslog}, ulimits: {nofile: 9}, ports: ["127.0.0.1:80:80"], x-own: 1}
 `);
   expect(notes).toEqual([
-    "services.my_web.logging has no meaning here: the node keeps what containers write: wherry logs",
-    "services.my_web.ulimits has no meaning here: the limits of the node's Docker hold",
-    "services.my_web is called my-web here; addresses in settings are changed too",
-    expect.stringContaining("80 is for this machine alone"),
+    "services.my_web.logging is not supported and is ignored: the node stores container logs; read them with wherry logs",
+    "services.my_web.ulimits is not supported and is ignored: the default ulimits of the node's Docker apply",
+    "services.my_web is renamed to my-web; addresses in the services' settings are updated to match",
+    expect.stringContaining("80 is bound to localhost"),
   ]);
   expect(await fails("services: {web: {image: a, prots: []}}")).toContain(
-    "services.web.prots: the compose specification has no",
+    "services.web.prots: the Compose specification has no",
   );
   expect(await fails("services: {web: {}}")).toContain("services.web has neither image nor build");
   expect(await fails("services: {a: {image: a, depends_on: [b]}, b: {image: b, depends_on: [a]}}")).toContain(
-    "services wait for each other: a, b, a",
+    "services have a dependency cycle: a, b, a",
   );
 });
 
@@ -266,7 +266,7 @@ services:
   ]);
   expect(objects[0]?.data).toEqual({ content: "server my-db:5432; db my_db;" });
   expect(notes[0]).toBe(
-    "services.web.platform has no meaning here: the node's own is taken (and so with 1 other service)",
+    "services.web.platform is not supported and is ignored: the node's platform is used (also applies to 1 other service)",
   );
 });
 
@@ -283,7 +283,7 @@ services:
 volumes: {share: {driver: rclone, driver_opts: {type: cifs}}}
 networks: {back: {driver: bridge, ipam: {}}}
 `);
-  expect(notes.map((note) => note.replace(/ (has|have|is|cannot) .*/, "")).sort()).toEqual([
+  expect(notes.map((note) => note.replace(/ (is|are|cannot) .*/, "")).sort()).toEqual([
     "networks.back.ipam",
     "services.web.build.ssh",
     "services.web.deploy.replica",
@@ -298,7 +298,7 @@ networks: {back: {driver: bridge, ipam: {}}}
     "volumes.share.driver",
     "volumes.share.driver_opts (type)",
   ]);
-  expect(notes.filter((note) => note.endsWith("it is not known, and left out"))).toHaveLength(2);
+  expect(notes.filter((note) => note.endsWith("the key is unknown"))).toHaveLength(2);
 });
 
 test("a container gets the values that Docker would give it, and no others", async () => {

@@ -11,7 +11,7 @@ import { wordsOf, workloadOf } from "./workload.ts";
 
 export interface Composed {
   readonly project: string;
-  /** In the order in which they are to be applied: what a service depends on stands before it. */
+  /** In the order in which to apply them: a service's dependencies come before it. */
   readonly objects: readonly ComposedObject[];
   /** What has no meaning here, and why; what to know besides. */
   readonly notes: readonly string[];
@@ -28,10 +28,13 @@ export async function composedObjects(
   const note = (text: string) => void notes.add(text);
   const specs = new Map(Object.entries(project.services).map(([name, one]) => [name, readService(name, one, note)]));
   if (specs.size === 0)
-    throw new ComposeError("there is no service, or all are in profiles: --profile NAME chooses one");
+    throw new ComposeError(
+      "no service is defined, or all services are in profiles: select a profile with --profile NAME",
+    );
   const names = objectNames([...specs.keys()]);
   for (const [service, name] of names)
-    if (name !== service) note(`services.${service} is called ${name} here; addresses in settings are changed too`);
+    if (name !== service)
+      note(`services.${service} is renamed to ${name}; addresses in the services' settings are updated to match`);
   const beside = new Map<string, ComposedObject>();
   const context: Context = {
     project,
@@ -46,7 +49,7 @@ export async function composedObjects(
   for (const [service, spec] of inOrder(specs))
     workloads.push([service, spec, await workloadOf(context, effects.files, service, spec)]);
   if (Object.values(project.networks).some((network) => network.internal === true) || separates(specs))
-    note("networks only name: every service reaches every other one; a NetworkPolicy keeps them apart");
+    note("Compose networks are ignored: services are not isolated. Use a NetworkPolicy to isolate them");
   const words = [...workloads.map(([, , object]) => wordsOf(object)), ...[...beside.values()].map(textIn)].join("\n");
   return {
     project: objectName(project.name),
@@ -72,7 +75,7 @@ function grouped(notes: readonly string[]): string[] {
     else same.count++;
   }
   return [...counts.values()].map(({ first, count }) =>
-    count === 1 ? first : `${first} (and so with ${count - 1} other service${count === 2 ? "" : "s"})`,
+    count === 1 ? first : `${first} (also applies to ${count - 1} other service${count === 2 ? "" : "s"})`,
   );
 }
 
@@ -93,7 +96,7 @@ function inOrder(specs: ReadonlyMap<string, ServiceSpec>): [string, ServiceSpec]
   const visit = (name: string, path: readonly string[]) => {
     const spec = specs.get(name);
     if (spec === undefined || done.has(name)) return;
-    if (path.includes(name)) throw new ComposeError(`services wait for each other: ${[...path, name].join(", ")}`);
+    if (path.includes(name)) throw new ComposeError(`services have a dependency cycle: ${[...path, name].join(", ")}`);
     for (const other of Object.keys(spec.depends_on ?? {})) visit(other, [...path, name]);
     done.set(name, spec);
   };

@@ -67,13 +67,13 @@ test("variables come from the shell, then from .env; defaults may have others in
   expect(services.web).toEqual({ image: "shop:2", command: ["a b", "none", "$HOME", ""] });
   expect(notes).toEqual([]);
   expect((await project({ "compose.yaml": "services: {web: {image: $GONE}}" })).notes).toEqual([
-    "the variable GONE is not set: it is empty",
+    "the variable GONE is not set, so an empty string is used",
   ]);
   expect(await fails({ "compose.yaml": "services: {web: {image: '${TAG:?say which}'}}" })).toContain(
     "services.web.image: the variable TAG is not set: say which",
   );
   const variables = { values: {}, unset: () => undefined };
-  expect(() => interpolate("${A", variables, "here")).toThrow("nothing closes");
+  expect(() => interpolate("${A", variables, "here")).toThrow("has an unclosed");
 });
 
 test("a service takes over what it extends, and a file what it includes, with paths of their own folders", async () => {
@@ -93,7 +93,7 @@ test("services of a profile are there when it is asked for; who needs one that i
   expect(Object.keys((await project({ "compose.yaml": text })).services)).toEqual(["web"]);
   expect(Object.keys((await project({ "compose.yaml": text }, {}, ["tools"])).services)).toEqual(["web", "debug"]);
   const needing = "services: {web: {image: a, depends_on: [debug]}, debug: {image: b, profiles: [tools]}}";
-  expect(await fails({ "compose.yaml": needing })).toContain("only there with --profile tools");
+  expect(await fails({ "compose.yaml": needing })).toContain("enabled only with --profile tools");
 });
 
 test("an env file has quotes, comments, several lines, and signs that are no variables", () => {
@@ -107,7 +107,7 @@ test("an env file has quotes, comments, several lines, and signs that are no var
     F: "outer",
     G: "",
   });
-  expect(() => parseEnvFile("A=1\n= b\n", "x.env", {})).toThrow('x.env: "= b" is no NAME=VALUE');
+  expect(() => parseEnvFile("A=1\n= b\n", "x.env", {})).toThrow('x.env: "= b" is not of the form NAME=VALUE');
 });
 
 test("a command in one text is parted as a shell does it", () => {
@@ -168,7 +168,7 @@ services: {web: {environment: {<<: *shared}, secrets: [{source: s, mode: 0440}]}
     secrets: [{ source: "s", mode: 0o440 }],
   });
   expect(notes).toEqual([
-    "the variable word is not set: it is empty",
+    "the variable word is not set, so an empty string is used",
     "services.web.environment.VERSION: YAML reads 1.10 as the number 1.1; quote it to keep it as written",
   ]);
 });

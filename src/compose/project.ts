@@ -5,7 +5,7 @@ import { type Directive, merged } from "./merge.ts";
 import { isTree, longForm, type Tree } from "./short_forms.ts";
 import { type YamlNumber, yamlNumber } from "./yaml_scalars.ts";
 
-/** Files beside a compose file, as an effect. */
+/** The interface for reading the files that a Compose file refers to. */
 export interface ProjectFiles {
   /** undefined: there is none. Paths are absolute. */
   readText(path: string): Promise<string | undefined>;
@@ -47,11 +47,11 @@ const parts = ["services", "volumes", "configs", "secrets", "networks"] as const
 /** Reads what a person names by -f, several files over each other. Rejects with ComposeError. */
 export async function readProject(sources: readonly Source[], options: ProjectOptions): Promise<Project> {
   const [first] = sources;
-  if (first === undefined) throw new ComposeError("there is no compose file");
+  if (first === undefined) throw new ComposeError("no Compose file was given");
   const folder = folderOf(first.path);
   const dotEnv = await options.files.readText(`${folder}/.env`);
   const notes = new Set<string>();
-  const unset = (variable: string) => void notes.add(`the variable ${variable} is not set: it is empty`);
+  const unset = (variable: string) => void notes.add(`the variable ${variable} is not set, so an empty string is used`);
   const rewritten = (where: string, { source, text }: YamlNumber) =>
     void notes.add(`${where}: YAML reads ${source} as the number ${text}; quote it to keep it as written`);
   const shell = withoutUndefined(options.environment);
@@ -125,7 +125,7 @@ function active(services: Readonly<Record<string, Tree>>, profiles: readonly str
       throw new ComposeError(
         left === undefined
           ? `services.${name}.depends_on: there is no service ${other}`
-          : `services.${name} needs ${other}, which is only there with --profile ${[left].flat().join(" or ")}`,
+          : `services.${name} depends on ${other}, which is enabled only with --profile ${[left].flat().join(" or ")}`,
       );
     }
   }
@@ -198,7 +198,7 @@ class Reader {
 
   async #source(path: string, why: string): Promise<Source> {
     const text = await this.#files.readText(path);
-    if (text === undefined) throw new ComposeError(`there is no file ${path}, which ${why}`);
+    if (text === undefined) throw new ComposeError(`file ${path} does not exist (${why})`);
     return { path, text };
   }
 
@@ -212,13 +212,15 @@ class Reader {
     const own: Record<string, string> = {};
     for (const file of envFiles === undefined ? [`${base}/.env`] : [envFiles].flat().map(resolve)) {
       const text =
-        envFiles === undefined ? await this.#files.readText(file) : (await this.#source(file, "include names")).text;
+        envFiles === undefined
+          ? await this.#files.readText(file)
+          : (await this.#source(file, "referenced by include")).text;
       Object.assign(own, parseEnvFile(text ?? "", file, outer, { earlier: own, unset: this.#variables.unset }));
     }
     const reader = new Reader(this.#files, { ...this.#variables, values: { ...own, ...outer } }, this.#open);
     let tree: Tree = {};
     for (const one of paths) {
-      const read = await reader.read(await this.#source(one, "include names"), base);
+      const read = await reader.read(await this.#source(one, "referenced by include"), base);
       tree = merged(tree, read.tree, read.directives);
     }
     return tree;
@@ -233,7 +235,7 @@ class Reader {
     let tree = file;
     let origin = folder;
     if (typeof other === "string") {
-      const source = await this.#source(resolvePath(folder, other, this.#home), `${where} names`);
+      const source = await this.#source(resolvePath(folder, other, this.#home), `referenced by ${where}`);
       origin = folderOf(source.path);
       tree = interpolateAll((await parse(source.path, source.text)).value, this.#variables, "") as Tree;
     } else if (base === name) throw new ComposeError(`${where}: it extends itself`);
@@ -252,7 +254,7 @@ async function parse(path: string, text: string): Promise<{ value: unknown; dire
   const { parseDocument, visit, isScalar, isPair } = await import("yaml");
   const document = parseDocument(text.replaceAll(/\r\n?/g, "\n"), { merge: true, logLevel: "silent" });
   const [error] = document.errors;
-  if (error !== undefined) throw new ComposeError(`${path} is not YAML: ${error.message.split("\n")[0]}`);
+  if (error !== undefined) throw new ComposeError(`${path} is not valid YAML: ${error.message.split("\n")[0]}`);
   const directives: Directive[] = [];
   visit(document, {
     Node: (position, node, ancestors) => {

@@ -4,7 +4,7 @@ import type { PortSpec, ServiceSpec } from "./service_spec.ts";
 import { range } from "./short_forms.ts";
 import { endsByItself, selectorOf } from "./workload.ts";
 
-/** Where these listen when nobody says: others name them without a port. */
+/** Default ports of well-known images. Other services often refer to these by hostname only. */
 const usual: readonly (readonly [RegExp, readonly number[]])[] = [
   [/postgres|postgis|pgvector|timescale/, [5432]],
   [/mysql|mariadb|percona/, [3306]],
@@ -50,19 +50,19 @@ export function servicesOf(context: Context, service: string, spec: ServiceSpec,
   const local = outside.filter(isLoopback);
   for (const { published, target } of local)
     note(
-      `services.${service}.ports: ${published} is for this machine alone: wherry port-forward service/${name} ${published}:${target} opens it while you need it`,
+      `services.${service}.ports: ${published} is bound to localhost, so it is not published. To reach it, run: wherry port-forward service/${name} ${published}:${target}`,
     );
   const everywhere = outside.filter((port) => !isLoopback(port));
   for (const { published, host_ip: ip } of everywhere)
     if (ip !== undefined && !["0.0.0.0", "::"].includes(ip))
-      note(`services.${service}.ports: ${published} is open at all addresses of the servers, not only at ${ip}`);
+      note(`services.${service}.ports: ${published} is published on all addresses of the servers, not only on ${ip}`);
   for (const { published, target } of spec.ports ?? [])
     if (published === undefined)
       note(
-        `services.${service}.ports: ${target} is open to the other services only: "${target}:${target}" opens it on the servers`,
+        `services.${service}.ports: ${target} is reachable only from other services. To publish it on the servers, use "${target}:${target}"`,
       );
   for (const alias of others.slice(1).filter((one) => !isName(one)))
-    note(`services.${service}: ${alias} cannot be a name here: the others reach it as ${name}`);
+    note(`services.${service}: ${alias} is not a valid Service name, so other services must use ${name}`);
   // Once for IPv4 and once for IPv6 is once.
   const open = [...new Map(everywhere.map((port) => [`${port.protocol} ${port.published}`, port])).values()];
   const called = [...new Set([name, ...others.slice(1).flatMap((one) => (isName(one) ? [objectName(one)] : []))])];

@@ -3,7 +3,7 @@ import { ComposeError } from "./compose_error.ts";
 import type { Tree } from "./short_forms.ts";
 import { leftOut, withoutMeaning } from "./without_meaning.ts";
 
-/** YAML and variables write numbers and truths as either. */
+/** YAML and interpolation may give a number or a boolean either as such or as a string. */
 const text = z.union([z.string(), z.number(), z.boolean()]).transform(String);
 const number = z.union([z.number(), z.string().regex(/^-?\d+(\.\d+)?$/)]).transform(Number);
 const truth = z.union([z.boolean(), z.enum(["true", "false"]).transform((word) => word === "true")]);
@@ -129,8 +129,8 @@ export function readService(name: string, service: Tree, note: (text: string) =>
   for (const key of Object.keys(service)) {
     if (key in fields || key.startsWith("x-") || service[key] === null) continue;
     const why = withoutMeaning[key];
-    if (why === undefined) throw new ComposeError(`services.${name}.${key}: the compose specification has no such key`);
-    note(`services.${name}.${key} has no meaning here: ${why}`);
+    if (why === undefined) throw new ComposeError(`services.${name}.${key}: the Compose specification has no such key`);
+    note(`services.${name}.${key} is not supported and is ignored: ${why}`);
   }
   const parsed = ServiceSpec.safeParse(service, { reportInput: true });
   if (parsed.success) {
@@ -140,7 +140,7 @@ export function readService(name: string, service: Tree, note: (text: string) =>
   const [issue] = parsed.error.issues;
   const where = `services.${name}.${issue?.path.join(".")}`;
   if (issue?.input === null || issue?.input === "")
-    throw new ComposeError(`${where} is empty: give it a value, or take the key away`);
+    throw new ComposeError(`${where} is empty: give it a value, or remove the key`);
   if (issue?.input === undefined) throw new ComposeError(`${where} is missing`);
   throw new ComposeError(`${where} cannot be ${JSON.stringify(issue.input)}: ${issue.message}`);
 }

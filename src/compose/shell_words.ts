@@ -1,4 +1,4 @@
-/** A command as one text, in words as a shell would part them. Nothing else is done to them: no shell runs them. */
+/** Splits a command into arguments as a shell would. Nothing is expanded, because no shell runs the command. */
 export function shellWords(text: string): string[] {
   const words: string[] = [];
   let word: string | undefined;

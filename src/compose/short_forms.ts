@@ -1,4 +1,4 @@
-/** The short ways of writing things, in the long one: so that files can be merged, and the rest reads one form. */
+/** Converts Compose's short syntax to the long syntax, so that files can be merged and other code reads one form. */
 import { ComposeError } from "./compose_error.ts";
 import { shellWords } from "./shell_words.ts";
 
@@ -64,7 +64,7 @@ function hosts(value: unknown, where: string): Tree {
   return Object.fromEntries(
     list(value, where).map((one) => {
       const [, name, address] = /^([^:=]+)[:=]\[?([^\]]+)\]?$/.exec(String(one)) ?? [];
-      if (name === undefined) throw new ComposeError(`${where}: "${String(one)}" is no NAME:ADDRESS`);
+      if (name === undefined) throw new ComposeError(`${where}: "${String(one)}" is not of the form NAME:ADDRESS`);
       return [name, address];
     }),
   );
@@ -86,11 +86,13 @@ function port(value: unknown, where: string): Tree[] {
   const text = String(value);
   const [, ip, published, target = "", protocol] =
     /^(?:(?:(\[[^\]]+\]|[\d.]*|[\da-f]*:[\da-f:]+):)?([\d-]*):)?([\d-]+)(?:\/(\w+))?$/.exec(text) ?? [];
-  if (target === "") throw new ComposeError(`${where}: "${text}" is no port such as "8080:80"`);
+  if (target === "") throw new ComposeError(`${where}: "${text}" is not a port mapping such as "8080:80"`);
   const targets = range(target, where);
   const outside = published ? range(published, where) : [];
   if (outside.length > 0 && outside.length !== targets.length && targets.length !== 1)
-    throw new ComposeError(`${where}: "${text}" has ${outside.length} ports outside and ${targets.length} inside`);
+    throw new ComposeError(
+      `${where}: "${text}" maps ${outside.length} published ports to ${targets.length} container ports`,
+    );
   return targets.map((inner, at) => ({
     target: inner,
     ...(outside[at] === undefined ? {} : { published: outside[at] }),
@@ -101,7 +103,8 @@ function port(value: unknown, where: string): Tree[] {
 
 export function range(text: string, where: string): number[] {
   const [first = Number.NaN, last = first] = text.split("-").map(Number);
-  if (!(first >= 1 && last >= first && last <= 65535)) throw new ComposeError(`${where}: "${text}" is no port`);
+  if (!(first >= 1 && last >= first && last <= 65535))
+    throw new ComposeError(`${where}: "${text}" is not a valid port`);
   return Array.from({ length: last - first + 1 }, (_, at) => first + at);
 }
 
@@ -113,7 +116,7 @@ function volume(value: unknown, where: string, resolve: (path: string) => string
   }
   const text = String(value);
   const parts = text.split(":");
-  if (parts.length > 3) throw new ComposeError(`${where}: "${text}" is no SOURCE:TARGET:MODE`);
+  if (parts.length > 3) throw new ComposeError(`${where}: "${text}" is not of the form SOURCE:TARGET:MODE`);
   const [first = "", second, mode = ""] = parts;
   if (second === undefined) return { type: "volume", target: first };
   const readOnly = mode.split(",").includes("ro") ? { read_only: true } : {};

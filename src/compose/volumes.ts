@@ -14,7 +14,7 @@ export interface PodVolumes {
   readonly volumes: readonly Fields[];
   readonly mounts: readonly Fields[];
   readonly digests: readonly string[];
-  /** The node whose folders it has: it must run there. */
+  /** The node whose directories the pod mounts. The pod must run there. */
   readonly node: string | undefined;
   /** One pod at a time may have it. */
   readonly isSingle: boolean;
@@ -86,7 +86,7 @@ async function mount(context: Context, found: Collected, place: Place, volume: V
   const described = context.project.volumes[source];
   if (described === undefined)
     throw new ComposeError(
-      `services.${place.service}.volumes: the volume ${source} is not among the volumes of the file`,
+      `services.${place.service}.volumes: the volume ${source} is not declared in the top-level volumes`,
     );
   const options = isTree(described.driver_opts) ? described.driver_opts : {};
   const direct = ofDriver(options);
@@ -94,7 +94,7 @@ async function mount(context: Context, found: Collected, place: Place, volume: V
   const unread = Object.keys(options).filter((key) => key !== "size");
   if (unread.length > 0)
     context.note(
-      `volumes.${source}.driver_opts (${unread.join(", ")}) have no meaning here, but for NFS and folders: it becomes a claim that begins empty`,
+      `volumes.${source}.driver_opts (${unread.join(", ")}) are ignored, because only NFS and bind options are supported: the volume becomes an empty PersistentVolumeClaim`,
     );
   const claim = objectName(String(described.name ?? source));
   if (described.external !== true) claimOf(context, claim, options.size);
@@ -161,13 +161,13 @@ async function bind(
     found.mounts.push({ name: carried.volume.name, mountPath: target, readOnly: true });
     found.digests.push(carried.digest);
     if (readOnly !== true)
-      context.note(`${where} is carried to the cluster as it is now, and containers cannot write to it`);
+      context.note(`${where} is copied to the cluster with its current content, and is mounted read-only`);
     return;
   }
   if (local?.kind === "file")
-    return context.note(`${where} is too large to be carried along, and is left out: put it into the image`);
+    return context.note(`${where} is too large to copy to the cluster, and is not mounted: add it to the image`);
   if (local?.files === "large")
-    context.note(`${where} is too large to be carried along: its volume begins empty (wherry cp)`);
+    context.note(`${where} is too large to copy to the cluster, so its volume starts empty: fill it with wherry cp`);
   const claim = objectName(`${name}${target}`);
   claimOf(context, claim, undefined);
   found.isSingle = true;
@@ -190,7 +190,7 @@ async function mountFile(
 ): Promise<void> {
   const where = `${kind}.${source}`;
   const described = context.project[kind][source];
-  if (described === undefined) throw new ComposeError(`services.${service}.${kind}: there is no ${where}`);
+  if (described === undefined) throw new ComposeError(`services.${service}.${kind}: ${where} is not declared`);
   const isSecret = kind === "secrets";
   const path = target === undefined ? (isSecret ? `/run/secrets/${source}` : `/${source}`) : target;
   const mountPath = path.startsWith("/") ? path : isSecret ? `/run/secrets/${path}` : `/${path}`;
@@ -219,7 +219,7 @@ async function contentOf({ project, folders }: Context, described: Tree, where: 
   }
   const found = typeof file === "string" ? await folders.read(file) : undefined;
   const only = found?.kind === "file" && found.files !== "large" ? found.files[0] : undefined;
-  if (found?.files === "large") throw new ComposeError(`${where}: ${String(file)} is too large to be carried along`);
-  if (only === undefined) throw new ComposeError(`${where}: there is no file ${String(file)}`);
+  if (found?.files === "large") throw new ComposeError(`${where}: ${String(file)} is too large to copy to the cluster`);
+  if (only === undefined) throw new ComposeError(`${where}: file ${String(file)} does not exist`);
   return only.bytes;
 }

@@ -8,7 +8,7 @@ import { podVolumes } from "./volumes.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** By these a service's pods are found. */
+/** The labels that select a service's pods. */
 export function selectorOf(context: Context, service: string): Readonly<Record<string, string>> {
   return { ...context.labels, "app.kubernetes.io/name": context.names.get(service) ?? service };
 }
@@ -102,7 +102,9 @@ function placement({ note }: Context, service: string, { deploy }: ServiceSpec):
     else if (key !== "") selector[key.slice("labels.".length)] = value;
     // Every server runs pods here, and may be of the control plane.
     else if (!/^node\.role\s*==/.test(constraint))
-      note(`services.${service}.deploy.placement: "${constraint}" has no meaning here: use affinity of the Deployment`);
+      note(
+        `services.${service}.deploy.placement: "${constraint}" is not supported and is ignored: set affinity in the Deployment`,
+      );
   }
   return selector;
 }
@@ -111,13 +113,13 @@ function podSettings({ note }: Context, service: string, spec: ServiceSpec): Fie
   const { network_mode: mode, extra_hosts: hosts = {}, dns, dns_search: search } = spec;
   if (mode !== undefined && !["host", "bridge", "default"].includes(mode))
     note(
-      `services.${service}.network_mode: ${mode} has no meaning here: ${
-        mode.startsWith("service:") ? "put both containers into one Deployment" : "each pod is in the cluster's network"
-      }`,
+      `services.${service}.network_mode: ${mode} is not supported and is ignored: ${mode.startsWith("service:") ? "put both containers into one Deployment" : "every pod uses the cluster network"}`,
     );
   const aliases = Object.entries(hosts).flatMap(([name, ip]) => {
     if (ip !== null && /^[\d.]+$|:/.test(ip)) return [{ ip, hostnames: [name] }];
-    note(`services.${service}.extra_hosts: ${name} is at ${ip}, which is no address here: name that of the machine`);
+    note(
+      `services.${service}.extra_hosts: ${name} is ignored because ${ip} is not an IP address: specify the host's IP address`,
+    );
     return [];
   });
   const sysctls = Object.entries(spec.sysctls ?? {}).map(([name, value]) => ({ name, value: value ?? "" }));

@@ -31,18 +31,20 @@ export function certificateIn(secret: Observed<Secret>): ReadCertificate {
 function parse({ data = {} }: Observed<Secret>): ReadCertificate {
   const [certificate, key] = [textOf(data["tls.crt"]), textOf(data["tls.key"])];
   if (certificate === "" || key === "")
-    return { problem: `has no ${certificate === "" ? "tls.crt" : "tls.key"}: make it by "kubectl create secret tls"` };
+    return {
+      problem: `has no ${certificate === "" ? "tls.crt" : "tls.key"}: create the Secret with "kubectl create secret tls"`,
+    };
   let leaf: X509Certificate;
   try {
     leaf = new X509Certificate(certificate);
   } catch {
-    return { problem: "has a tls.crt that is no certificate in PEM" };
+    return { problem: "has a tls.crt that is not a PEM certificate" };
   }
   try {
     if (spki(leaf.publicKey) !== spki(createPublicKey(createPrivateKey(key))))
-      return { problem: "has a tls.key that is not the certificate's: its first certificate must be the key's own" };
+      return { problem: "has a tls.key that does not match the first certificate in tls.crt" };
   } catch {
-    return { problem: "has a tls.key that is no private key in PEM, or is locked by a passphrase" };
+    return { problem: "has a tls.key that is not a PEM private key, or is protected by a passphrase" };
   }
   const [notBeforeMs, notAfterMs] = [Date.parse(leaf.validFrom), Date.parse(leaf.validTo)];
   return { certificate, key, names: namesOf(leaf), notBeforeMs, notAfterMs };

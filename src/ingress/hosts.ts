@@ -1,6 +1,6 @@
 import type { HttpHost, HttpPathMatch, HttpRoute } from "./http_state.ts";
 
-/** A route that answers for a host: "shop.example.com", "*.example.com", or "" for each. */
+/** A route for a host: "shop.example.com", "*.example.com", or "" for every host. */
 export interface PlacedRoute {
   readonly host: string;
   readonly route: HttpRoute;

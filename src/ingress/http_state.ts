@@ -3,8 +3,9 @@ import type { AffinityCookie, HttpCanary, HttpTemplate, NginxFilter } from "./ht
 import type { HttpSettings } from "./http_settings.ts";
 
 /**
- * What the HTTP engine of a node is told: Ingresses and Gateways, already decided. It is the whole desired state, every time. `ingress/` makes it from objects (pure),
- * `proxy/dataplane/http/` carries it out, in the process that outlives the control plane.
+ * The desired state of a node's ingress proxy: Ingresses and Gateways, fully resolved. It is always complete.
+ * `ingress/` computes it from API objects (pure), and `proxy/dataplane/http/` applies it in the proxy process, which
+ * outlives the control plane.
  */
 export interface HttpState {
   readonly listeners: readonly HttpListener[];

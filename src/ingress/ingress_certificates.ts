@@ -6,7 +6,7 @@ import type { HttpCertificate } from "./http_state.ts";
 import { tlsModeOf, tlsOf } from "./own_tls.ts";
 import type { Report } from "./report.ts";
 
-/** The certificates of the hosts that Ingresses name; the first Ingress that names a host has its say. */
+/** The certificates of the hosts in Ingresses. If several Ingresses name a host, the first one wins. */
 export class HostCertificates {
   readonly #byHost = new Map<string, ServedCertificate>();
   readonly #nowMs: number;
@@ -26,7 +26,7 @@ export class HostCertificates {
         if (tlsModeOf(ingress) !== undefined) continue;
         report(
           "TLSSecretMissing",
-          `${named} is not there: make it by "kubectl create secret tls"; until then HTTPS has a self-signed certificate`,
+          `${named} does not exist: create it with "kubectl create secret tls". Until then, HTTPS uses a self-signed certificate`,
         );
         continue;
       }
@@ -37,13 +37,16 @@ export class HostCertificates {
       }
       if (found.notAfterMs < this.#nowMs) {
         const ended = new Date(found.notAfterMs).toISOString().slice(0, 10);
-        report("TLSCertificateEnded", `the certificate in ${named} has ended on ${ended}: browsers refuse it`);
+        report(
+          "TLSCertificateEnded",
+          `the certificate in ${named} expired on ${ended}, so browsers reject it: renew it`,
+        );
       }
       for (const host of (hosts.length > 0 ? hosts : found.names).map((one) => one.toLowerCase())) {
         if (!fitsHost(found.names, host))
           report(
             "TLSHostMismatch",
-            `the certificate in ${named} is for ${found.names.join(", ") || "no name"}, not for ${host}: browsers refuse it`,
+            `the certificate in ${named} is for ${found.names.join(", ") || "no name"}, not for ${host}, so browsers reject it`,
           );
         if (!this.#byHost.has(host)) this.#byHost.set(host, found);
       }

@@ -2,7 +2,7 @@ import type { Observed } from "../kinds/kind.ts";
 import type { Ingress } from "../kinds/networking/ingress.ts";
 import type { IngressClass } from "../kinds/networking/ingress_class.ts";
 
-/** How an IngressClass says that Wherry serves it. */
+/** The controller name of the IngressClasses that Wherry serves. */
 export const ingressController = "wherry.io/ingress";
 export const ownClassName = "wherry";
 const defaultClassAnnotation = "ingressclass.kubernetes.io/is-default-class";

@@ -129,7 +129,7 @@ test("Classes say who serves: Wherry its own, those without one, and nginx's and
   expect(servedWith(classOf("nginx", "k8s.io/ingress-nginx"))).toEqual(["none", "wherry", "traefik"]);
   expect(servedWith(classOf("other", "example.com/other", true))).toEqual(["wherry", "nginx", "traefik"]);
   expect(messages({ otherwise: "web", className: "nginx" })).toEqual([
-    'ServedByWherry: there is no IngressClass "nginx": Wherry serves this Ingress in its place',
+    'ServedByWherry: there is no IngressClass "nginx", so Wherry serves this Ingress',
   ]);
 });
 
@@ -149,9 +149,9 @@ test("Certificates are served by their hosts, names in full first, and what is w
   expect(certificates.map(({ hosts }) => hosts)).toEqual([[host], ["*.example.com"]]);
   expect(certificates[0]?.certificate).toStartWith("-----BEGIN CERTIFICATE-----");
   const reason = (specs: IngressSpecs, atMs?: number) => messages(specs, { secrets }, atMs).join("; ");
-  expect(reason(withTls("none"))).toStartWith('TLSSecretMissing: Secret "none" is not there');
-  expect(reason(withTls("mixed"))).toStartWith('TLSSecretUnusable: Secret "mixed" has a tls.key that is not');
-  expect(reason(withTls("shop"), 4_000_000_000_000)).toContain('the certificate in Secret "shop" has ended on 20');
+  expect(reason(withTls("none"))).toStartWith('TLSSecretMissing: Secret "none" does not exist');
+  expect(reason(withTls("mixed"))).toStartWith('TLSSecretUnusable: Secret "mixed" has a tls.key that does not match');
+  expect(reason(withTls("shop"), 4_000_000_000_000)).toContain('the certificate in Secret "shop" expired on 20');
   expect(reason(withTls("shop", ["other.example.com"]))).toContain(`is for ${host}, not for other.example.com`);
 });
 

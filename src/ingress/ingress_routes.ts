@@ -59,7 +59,7 @@ export function ingressRoutes(objects: IngressObjects, nowMs: number): IngressRo
     if (servingOf(ingress) === "adopted")
       reporter(ingress, "Normal")(
         "ServedByWherry",
-        `there is no IngressClass "${classNameOf(ingress)}": Wherry serves this Ingress in its place`,
+        `there is no IngressClass "${classNameOf(ingress)}", so Wherry serves this Ingress`,
       );
   }
 

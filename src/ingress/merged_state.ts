@@ -3,7 +3,10 @@ import { compareRoutes } from "./hosts.ts";
 import type { HttpHost, HttpListener, HttpRoute, HttpState } from "./http_state.ts";
 import type { IngressRoutes } from "./ingress_routes.ts";
 
-/** Ingresses and Gateways share the node's ports and hosts. `hasIngresses`: ports 80 and 443 are open though no Gateway asks for them. */
+/**
+ * Ingresses and Gateways share the node's ports and hosts. With `hasIngresses`, ports 80 and 443 are open even if no
+ * Gateway uses them.
+ */
 export function mergedState(
   { plain, secure, certificates }: Pick<IngressRoutes, "plain" | "secure" | "certificates">,
   gateways: Pick<GatewayRoutes, "listeners" | "certificates">,

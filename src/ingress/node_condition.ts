@@ -1,7 +1,9 @@
 import type { Node } from "../kinds/core/node.ts";
 import type { Observed } from "../kinds/kind.ts";
 
-/** A node's condition: "True" while it serves a port for Ingresses or Gateways. Its message names those that it does not. */
+/**
+ * A node condition: "True" while the node serves a port for Ingresses or Gateways. Its message lists unavailable ports.
+ */
 export const ingressReady = "IngressReady";
 
 /** What keeps the node from serving a port; undefined: nothing does. */

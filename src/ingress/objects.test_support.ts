@@ -14,7 +14,7 @@ import type { IngressObjects } from "./ingress_routes.ts";
 
 let made = 0;
 
-/** As a server would return it: later ones are younger. */
+/** The object as the API server would return it. Each call gives a later creation time. */
 export function stored<T extends KubeObject>(object: T): Observed<T> {
   made++;
   const { metadata } = object;

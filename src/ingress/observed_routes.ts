@@ -13,7 +13,7 @@ import { mergedState } from "./merged_state.ts";
 import { NamedObjects, NamedSecrets, type WatchOptions } from "./named_secrets.ts";
 import { onWishes } from "./wishes.ts";
 
-/** On a slice: the Service that it belongs to. */
+/** The label that names an EndpointSlice's Service. */
 const serviceNameLabel = "kubernetes.io/service-name";
 const byService = "service";
 

@@ -3,7 +3,7 @@ import type { Ingress, IngressTLS } from "../kinds/networking/ingress.ts";
 import { type TlsMode, tlsAnnotation, tlsModes } from "../kinds/networking/tls_annotation.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 
-/** Undefined: people bring certificates themselves, or another controller does. */
+/** Undefined if the user or another controller provides the certificates. */
 export function tlsModeOf({ metadata }: Observed<Ingress>): TlsMode | undefined {
   return tlsModes.find((mode) => mode === metadata.annotations?.[tlsAnnotation]);
 }

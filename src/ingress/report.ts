@@ -1,2 +1,2 @@
-/** Tells people what is not as an object asks: a reason as events have it, and words. */
+/** Reports a part of an object that cannot be honoured, with an event reason and a message. */
 export type Report = (reason: string, message: string) => void;

@@ -2,7 +2,10 @@ import type { Informer } from "../client/informer.ts";
 import { anyObserved } from "../client/object.ts";
 import type { KubeObject } from "../kinds/kind.ts";
 
-/** Calls `changed` when an object wishes for something else: its status is the answer to what is served, and no reason to look again. */
+/**
+ * Calls `changed` when an object's desired state changes. Status updates are ignored, because they only reflect what is
+ * served.
+ */
 export function onWishes<T extends KubeObject>(informer: Informer<T>, changed: () => void): void {
   informer.on({
     add: changed,

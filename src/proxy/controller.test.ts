@@ -188,7 +188,7 @@ describe("the proxy's controller", () => {
     await world.until(() => world.link.states.length === 2, "a second attempt");
     expect(proxy.problem()).toBeUndefined();
     await world.clock.advance(60_000);
-    expect(proxy.problem()).toBe("Services and names do not follow the cluster on this node: nft says no");
+    expect(proxy.problem()).toBe("Service routing and DNS are out of date on this node: nft says no");
     expect(logged).toHaveLength(1);
     world.link.mode = "prompt";
     await world.clock.advance(6000);
@@ -295,7 +295,11 @@ describe("the proxy's controller", () => {
     await clock.advance(90_000);
     const { items } = await clock.complete(client.list(eventKind), 1000);
     expect(items.map(({ reason, message, count }) => [reason, message, count])).toEqual([
-      ["HostPortConflict", "host port 22/TCP does not lead to this pod: a program of the machine listens there", 1],
+      [
+        "HostPortConflict",
+        "host port 22/TCP is not forwarded to this pod: a process on the host listens on that port",
+        1,
+      ],
     ]);
     machinePorts = [];
     await clock.advance(31_000);
@@ -443,7 +447,7 @@ describe("the proxy's controller", () => {
     });
     const { items } = await clock.complete(client.list(eventKind), 1000);
     expect(items.map(({ reason, message }) => [reason, message])).toEqual([
-      ["DNSConfigIgnored", `The cluster's DNS server does not know "acl"`],
+      ["DNSConfigIgnored", `The cluster's DNS server does not support "acl"`],
       [
         "DNSConfigIgnored",
         `The cluster's DNS server ignores "rewrite name regex (a) {2}": the regular expression has no group {2}`,

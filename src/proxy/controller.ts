@@ -19,7 +19,7 @@ import type { Listener, MachinePort, ProxyLink, ProxyState } from "./state.ts";
 
 export interface ProxyControllerOptions extends RuleOptions {
   readonly informers: Informers;
-  /** Of this node, for their host ports. Whoever gives it starts it. */
+  /** This node's pods, for their host ports. The caller starts the informer. */
   readonly pods?: Informer<Pod> | undefined;
   /** What the proxy needs to be the cluster's DNS server. Absent: it is none. */
   readonly dns?: DnsOptions | undefined;
@@ -68,7 +68,7 @@ export interface ProxyController {
 export function startProxyController(options: ProxyControllerOptions, signal: AbortSignal): ProxyController {
   const controller = new Controller(options, signal);
   controller.run().catch((error: unknown) => {
-    options.log.error("The proxy's controller has stopped", { error: describeError(error) });
+    options.log.error("the proxy controller has stopped", { error: describeError(error) });
   });
   return controller;
 }
@@ -190,7 +190,7 @@ class Controller implements ProxyController {
         if (this.#signal.aborted) return;
         const [cause, before] = [describeError(error), this.#failures?.count ?? 0];
         if (cause !== this.#failures?.cause)
-          log.error("The proxy could not carry out its state; trying again", { error: cause });
+          log.error("the proxy could not apply its state; retrying", { error: cause });
         this.#failures = { count: before + 1, cause };
         await sleep(clock, Math.min(firstPauseMs * 2 ** before, longestPauseMs), this.#signal);
       }
@@ -199,7 +199,7 @@ class Controller implements ProxyController {
 
   problem(): string | undefined {
     if (this.#failures === undefined || this.#failures.count < lastingFailures) return undefined;
-    return `Services and names do not follow the cluster on this node: ${this.#failures.cause.split("\n")[0]}`;
+    return `Service routing and DNS are out of date on this node: ${this.#failures.cause.split("\n")[0]}`;
   }
 
   async withdrawn(address: string, signal: AbortSignal, podUid?: string): Promise<void> {
@@ -213,11 +213,14 @@ class Controller implements ProxyController {
         resolve();
       };
       const limit = clock.schedule(withdrawLimitMs, () => {
-        log.warn("A pod's address is still offered or the proxy is away; not waiting longer", {
-          address,
-          waitedMs: withdrawLimitMs,
-          offered: offersAsReady(this.#slices.list(), address, podUid),
-        });
+        log.warn(
+          "timed out waiting for a pod's removal from its Services: it is still a ready endpoint, or the proxy is unreachable; stopping the pod anyway",
+          {
+            address,
+            waitedMs: withdrawLimitMs,
+            offered: offersAsReady(this.#slices.list(), address, podUid),
+          },
+        );
         finish();
       });
       const waiter: Waiter = { address, podUid, clearSince: undefined, resolve: finish };
@@ -285,7 +288,7 @@ class Controller implements ProxyController {
       };
       this.#sent = state;
       await link.apply(state);
-      log.debug("The proxy has a new state", { generation: state.generation, listeners: state.listeners.length });
+      log.debug("sent a new state to the proxy", { generation: state.generation, listeners: state.listeners.length });
       this.#applied = state;
       this.#acceptedServices = services;
       this.#appliedRest = rest;
@@ -319,7 +322,10 @@ class Controller implements ProxyController {
       if (known.has(problemKey(problem))) continue;
       const { service, reason, message } = problem;
       const { namespace, name } = service.metadata;
-      this.#options.log.warn("A Service is not served as it asks", { service: `${namespace}/${name}`, message });
+      this.#options.log.warn("part of a Service's configuration is not applied", {
+        service: `${namespace}/${name}`,
+        message,
+      });
       this.#options.events?.report(service, "Warning", reason, message);
     }
   }
@@ -333,8 +339,8 @@ class Controller implements ProxyController {
       const key = `${uid} ${port} ${why}`;
       told.add(key);
       if (this.#refused.has(key)) continue;
-      log.warn("A host port does not lead to its pod", { pod: `${namespace}/${name}`, port, why });
-      events?.report(pod, "Warning", "HostPortConflict", `host port ${port} does not lead to this pod: ${why}`);
+      log.warn("a host port is not forwarded to its pod", { pod: `${namespace}/${name}`, port, why });
+      events?.report(pod, "Warning", "HostPortConflict", `host port ${port} is not forwarded to this pod: ${why}`);
     }
     this.#refused = told;
   }

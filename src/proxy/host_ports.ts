@@ -1,4 +1,4 @@
-/** Ports of the node that lead to its pods. Pure. */
+/** Host ports: ports of the node that are forwarded to its pods. Pure. */
 import type { Pod } from "../kinds/core/pod.ts";
 import { isStrictSubnet, parseCidr } from "../kinds/ip.ts";
 import type { Observed } from "../kinds/kind.ts";
@@ -61,9 +61,9 @@ export function hostPorts(
         const key = `${namespace}/${name}:${hostIP === "0.0.0.0" ? "" : hostIP}.${hostPort}/${protocol}/host`;
         const programs = machinePorts.filter((one) => one.protocol === protocol && one.port === hostPort);
         const refuse = (why: string) => refused.push({ pod, port: `${hostPort}/${protocol}`, why });
-        if (protocol === "TCP" && serverPorts.includes(hostPort)) refuse("this server listens there");
-        else if (isOfService(hostIP)) refuse("the address is a Service's");
-        else if (programs.some((one) => meets(one, hostIP))) refuse("a program of the machine listens there");
+        if (protocol === "TCP" && serverPorts.includes(hostPort)) refuse("the Wherry server listens on that port");
+        else if (isOfService(hostIP)) refuse("the address belongs to a Service");
+        else if (programs.some((one) => meets(one, hostIP))) refuse("a process on the host listens on that port");
         else {
           const isEverywhere = hostIP === "" || hostIP === "0.0.0.0";
           if (isEverywhere) kept.push(...programs);

@@ -1,6 +1,6 @@
 import type { Family, Labels, Sample } from "../env/exposition.ts";
 
-/** What happened on one route of Ingresses or Gateways, since the proxy started. */
+/** Metrics of one Ingress or Gateway route since the proxy started. */
 export interface HttpFigures {
   readonly requests: number;
   /** By the first digit of the answer's status; 0: the client was gone before. */
@@ -32,20 +32,26 @@ export function httpFamilies(routes: Readonly<Record<string, HttpFigures>>): rea
     samples: all.flatMap(([route, figures]) => samplesOf(figures, { route })),
   });
   return [
-    family(
-      "requests_total",
-      "counter",
-      "Requests that a route of an Ingress or Gateway answered",
-      ({ classes }, labels) =>
-        classes.flatMap((value, digit) =>
-          value === 0 ? [] : [{ labels: { ...labels, code: digit === 0 ? "gone" : `${digit}xx` }, value }],
-        ),
+    family("requests_total", "counter", "Requests served by a route of an Ingress or Gateway", ({ classes }, labels) =>
+      classes.flatMap((value, digit) =>
+        value === 0 ? [] : [{ labels: { ...labels, code: digit === 0 ? "gone" : `${digit}xx` }, value }],
+      ),
     ),
-    family("request_duration_seconds", "histogram", "From a request's head to the end of its answer", durationSamples),
-    family("received_bytes_total", "counter", "Of requests' bodies", ({ receivedBytes: value }, labels) => [
+    family(
+      "request_duration_seconds",
+      "histogram",
+      "Time from receiving a request's headers to the end of its response",
+      durationSamples,
+    ),
+    family(
+      "received_bytes_total",
+      "counter",
+      "Bytes received in request bodies",
+      ({ receivedBytes: value }, labels) => [{ labels, value }],
+    ),
+    family("sent_bytes_total", "counter", "Bytes sent in response bodies", ({ sentBytes: value }, labels) => [
       { labels, value },
     ]),
-    family("sent_bytes_total", "counter", "Of answers' bodies", ({ sentBytes: value }, labels) => [{ labels, value }]),
   ];
 }
 

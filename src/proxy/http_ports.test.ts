@@ -45,7 +45,7 @@ test("The node says which of its ports for HTTP another program has, until it gi
     await telling.apply(stateWith(80));
     await clock.runUntil(() => condition() === "False PortTaken", 1000, "no port is served");
     await clock.runUntil(() => told.list().length === 1, 1000, "the event");
-    expect(told.list()[0]?.message).toStartWith("port 80 is in use by nginx (process 812): end that program, or");
+    expect(told.list()[0]?.message).toStartWith("port 80 is in use by nginx (process 812): stop that process, or");
     await telling.apply(stateWith(80, 443));
     await clock.runUntil(() => condition() === "True PortTaken", 1000, "one port is served");
     taken.clear();

@@ -16,7 +16,7 @@ export interface HttpPortsOptions {
   readonly nodeName: string;
 }
 
-/** A program that takes or gives back a port says nothing. */
+/** The ports are polled, because there is no notification when another process binds or releases one. */
 const lookAgainMs = 30_000;
 
 /**
@@ -40,7 +40,9 @@ export function tellingHttpPorts(link: ProxyLink, options: HttpPortsOptions, sig
   };
   const tryToLook = () => {
     looking ??= look()
-      .catch((error: unknown) => log.debug("The node's ports for HTTP are not told", { error: describeError(error) }))
+      .catch((error: unknown) =>
+        log.debug("cannot report the state of the node's HTTP ports", { error: describeError(error) }),
+      )
       .finally(() => {
         looking = undefined;
       });
@@ -87,7 +89,7 @@ async function tell(
   const message =
     problems.length === 0
       ? "the ports for Ingresses and Gateways are open"
-      : `${problems.join("; ")}: end that program, or start this node with --disable ingress`;
+      : `${problems.join("; ")}: stop that process, or start this node with --disable ingress`;
   const reason = problems.length === 0 ? "PortsOpen" : "PortTaken";
   for (;;) {
     const node = await client.get(nodeKind, { name: nodeName });
@@ -110,7 +112,7 @@ async function tell(
       throw error;
     }
     if (problems.length === 0) return;
-    log.warn("Ingresses are not served on every port", { why: message });
+    log.warn("the ingress proxy cannot listen on all of its ports", { why: message });
     events.report(node, "Warning", "IngressPortTaken", message);
     return;
   }

@@ -17,7 +17,7 @@ import type { Namespace } from "../kinds/core/namespace.ts";
 import type { Node } from "../kinds/core/node.ts";
 import type { Observed } from "../kinds/kind.ts";
 
-/** What the proxy needs to be the cluster's DNS server. Whoever gives the informers starts them. */
+/** The inputs of the cluster DNS server in the proxy. The caller starts the informers. */
 export interface DnsOptions {
   readonly domain: string;
   /** Where pods ask. */
@@ -96,7 +96,7 @@ export class ObservedNames {
         .map(({ directive, reason }) => ({ line: lineOf(directive), reason }));
       for (const { line, reason } of [...names.ignored, ...invalid]) {
         log.warn("ignoring a line of the DNS configuration", { configMap: configMap.metadata.name, line, reason });
-        const message = reason === undefined ? `does not know "${line}"` : `ignores "${line}": ${reason}`;
+        const message = reason === undefined ? `does not support "${line}"` : `ignores "${line}": ${reason}`;
         events?.report(configMap, "Warning", "DNSConfigIgnored", `The cluster's DNS server ${message}`);
       }
     }

@@ -15,7 +15,7 @@ import {
 import { askedOfProxy } from "./service_annotations.ts";
 import type { HealthCheck, Listener } from "./state.ts";
 
-/** What all Services come to. A part that has not changed is the same object as before. */
+/** The combined result for all Services. An unchanged part is the same object as before. */
 export interface ServicesView {
   readonly listeners: readonly Listener[];
   readonly ownEndpoints: readonly string[];

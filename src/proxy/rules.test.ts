@@ -227,7 +227,7 @@ describe("proxyListeners", () => {
     const keys = proxyListeners([greedy], [], options).map(({ key }) => key.slice("default/web:".length));
     expect(keys).toEqual(["/TCP", "/TCP/at/192.0.2.8", "b/TCP", "b/TCP/at/192.0.2.7", "b/TCP/at/192.0.2.8"]);
     expect(portsOfServer(greedy, options)).toEqual([
-      "port 6443 at 192.0.2.7 does not lead to this Service: the server itself listens there",
+      "port 6443 on 192.0.2.7 is not forwarded to this Service: the Wherry server listens on that port",
     ]);
   });
 
@@ -264,7 +264,7 @@ describe("proxyListeners", () => {
       undefined,
     ]);
     expect(askedOfProxy(asking).problems).toEqual([
-      'annotation wherry.io/max-connections is "none", want a number from "1": it is ignored',
+      'annotation wherry.io/max-connections is ignored: its value is "none", expected an integer of at least "1"',
     ]);
   });
 
@@ -277,7 +277,9 @@ describe("proxyListeners", () => {
     expect(restrictedProblems(asking, slices, options)).toEqual([]);
     asking.metadata.annotations = { "wherry.io/balance": "least-connections" };
     expect(used()).toEqual(["10.42.0.3"]);
-    expect(restrictedProblems(asking, slices, options)).toEqual([expect.stringContaining("who may call 10.42.0.2")]);
+    expect(restrictedProblems(asking, slices, options)).toEqual([
+      expect.stringContaining("pod 10.42.0.2 gets no traffic"),
+    ]);
   });
 
   test("session affinity has Kubernetes' default of three hours", () => {
@@ -381,7 +383,10 @@ test("a pod's host ports lead to it while it lives, on every address of the node
         endpoints,
       },
     ],
-    refused: ["thief 80/TCP: the address is a Service's", "usurper 6443/TCP: this server listens there"],
+    refused: [
+      "thief 80/TCP: the address belongs to a Service",
+      "usurper 6443/TCP: the Wherry server listens on that port",
+    ],
   });
 });
 
@@ -400,7 +405,7 @@ test("a pod's host port takes no calls from a program of the machine, but for on
     expect(listeners).toHaveLength(1 - refused.length);
     return [...refused.map(({ why }) => why), ...kept.map((one) => `its own calls stay at ${one.address}`)];
   };
-  const why = ["a program of the machine listens there"];
+  const why = ["a process on the host listens on that port"];
   expect(refusedFor("0.0.0.0")).toEqual(why);
   expect(refusedFor("0.0.0.0", "192.0.2.7")).toEqual(why);
   expect(refusedFor("192.0.2.7")).toEqual(why);

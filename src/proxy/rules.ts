@@ -1,4 +1,6 @@
-/** Services and their endpoints to what the proxy is told. Pure: a function of its input, whatever its order. */
+/**
+ * Computes the proxy's listeners from Services and their endpoints. Pure, and independent of the order of its input.
+ */
 import type { Service, ServicePort } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
@@ -75,7 +77,7 @@ export function restrictedProblems(
   const left = slices.flatMap(({ endpoints }) => endpoints.flatMap(({ addresses }) => addresses)).filter(restricts);
   if (left.length === 0) return [];
   return [
-    `a NetworkPolicy chooses who may call ${left[0]}, and what the annotations ask of the proxy hides callers: such pods are left out. Remove the annotations or the policy`,
+    `pod ${left[0]} gets no traffic from this Service: a NetworkPolicy restricts its clients, and the Service's annotations select the userspace proxy, which hides source IPs. The same applies to every such pod. Remove the annotations or the policy`,
   ];
 }
 
@@ -146,7 +148,10 @@ export function portsOfServer({ spec }: Observed<Service>, options: RuleOptions)
   return (spec.externalIPs ?? []).flatMap((address) =>
     (spec.ports ?? [])
       .filter((port) => isServers(address, port, options))
-      .map(({ port }) => `port ${port} at ${address} does not lead to this Service: the server itself listens there`),
+      .map(
+        ({ port }) =>
+          `port ${port} on ${address} is not forwarded to this Service: the Wherry server listens on that port`,
+      ),
   );
 }
 

@@ -1,4 +1,4 @@
-/** What a Service asks of the proxy by annotations, which only the one in user space does. Pure. */
+/** Parses the Service annotations that select features of the userspace proxy. Pure. */
 import type { Service } from "../kinds/core/service.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { RelayOptions } from "./state.ts";
@@ -27,7 +27,7 @@ const known: Readonly<Record<string, readonly [(value: string) => RelayOptions |
   ],
   "max-connections": [
     (value) => (/^[1-9]\d{0,8}$/.test(value) ? { maxConnections: Number(value) } : undefined),
-    'a number from "1"',
+    'an integer of at least "1"',
   ],
 };
 
@@ -39,7 +39,8 @@ export function askedOfProxy({ metadata }: Observed<Service>): Asked {
     const value = metadata.annotations[prefix + name];
     if (value === undefined || (name === "retry-refused" && value === "false")) continue;
     const asked = read(value);
-    if (asked === undefined) problems.push(`annotation ${prefix}${name} is "${value}", want ${wanted}: it is ignored`);
+    if (asked === undefined)
+      problems.push(`annotation ${prefix}${name} is ignored: its value is "${value}", expected ${wanted}`);
     else relay = { ...relay, ...asked };
   }
   return relay === undefined ? { problems } : { relay, problems };

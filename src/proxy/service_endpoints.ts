@@ -1,4 +1,4 @@
-/** Which endpoints a port of a Service has, and which of them a node uses. Pure. */
+/** Finds the endpoints of a Service port, and selects those that a node uses. Pure. */
 import type { ServicePort } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";

@@ -3,9 +3,10 @@ import type { HttpState } from "../ingress/http_state.ts";
 import type { HttpFigures } from "./http_figures.ts";
 
 /**
- * What the control plane tells the proxy process: the whole desired state, every time (no deltas to lose). It is small: one
- * to three servers. Versioned, because a running proxy outlives an upgrade of the control plane. The proxy keeps the last
- * state in a file, so that it can start again without the control plane.
+ * The desired state that the control plane sends to the proxy process. It is always complete, so there are no deltas to
+ * lose, and it is small, because a cluster has one to three servers. It is versioned, because a running proxy outlives
+ * an upgrade of the control plane. The proxy saves the last state in a file, so that it can restart without the control
+ * plane.
  */
 export interface ProxyState {
   readonly version: 1;

@@ -48,7 +48,7 @@ test("apply -f compose.yaml shows ordinary objects without a cluster, and says w
     "Deployment/web",
   ]);
   expect(err).toBe(
-    "note: services.web.logging has no meaning here: the node keeps what containers write: wherry logs\n",
+    "note: services.web.logging is not supported and is ignored: the node stores container logs; read them with wherry logs\n",
   );
 });
 

@@ -119,5 +119,5 @@ test("status is not well while a scheduled backup failed", async () => {
   };
   const { code, out } = await wherry(["status"], { answer });
   expect(code).toBe(1);
-  expect(out).toMatch(/^Backups: +FAILED, there is none yet: on n1: no room$/m);
+  expect(out).toMatch(/^Backups: +FAILED, no backup has succeeded yet: on n1: no room$/m);
 });

@@ -7,7 +7,7 @@ import { type Finding, fails, type GatewayObjects, holds } from "./gateway_objec
 import type { LiveListener } from "./listeners.ts";
 
 export interface Attachment {
-  /** With the hosts that listener and route have in common: "" for each. */
+  /** The listeners, with the hosts that each has in common with the route. "" means every host. */
   readonly listeners: readonly { readonly listener: LiveListener; readonly hosts: readonly string[] }[];
   readonly accepted: Finding;
 }
@@ -40,7 +40,7 @@ export function attach<Rule>(
       (parent.sectionName === undefined || spec.name === parent.sectionName) &&
       (parent.port === undefined || spec.port === parent.port),
   );
-  if (named.length === 0) return none("NoMatchingParent", "the Gateway has no listener of that sectionName and port");
+  if (named.length === 0) return none("NoMatchingParent", "the Gateway has no listener with that sectionName and port");
   const open = named.filter(
     (listener) =>
       listener.isAccepted &&
@@ -48,14 +48,17 @@ export function attach<Rule>(
       allowsNamespace(listener, route.metadata.namespace ?? "", objects),
   );
   if (open.length === 0)
-    return none("NotAllowedByListeners", "no listener takes routes of this kind and namespace: see its allowedRoutes");
+    return none(
+      "NotAllowedByListeners",
+      "no listener allows routes of this kind from this namespace: check the listeners' allowedRoutes",
+    );
   const wanted = (route.spec.hostnames ?? []).map((host) => host.toLowerCase());
   const fitting = open.flatMap((listener) => {
     const hosts = (wanted.length === 0 ? [""] : wanted).flatMap((host) => common(listener.hostname, host) ?? []);
     return hosts.length === 0 ? [] : [{ listener, hosts: [...new Set(hosts)] }];
   });
   if (fitting.length === 0)
-    return none("NoMatchingListenerHostname", `no listener has a hostname that fits ${wanted.join(", ")}`);
+    return none("NoMatchingListenerHostname", `no listener has a hostname that matches ${wanted.join(", ")}`);
   return { listeners: fitting, accepted: holds("Accepted") };
 }
 

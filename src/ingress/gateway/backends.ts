@@ -6,7 +6,7 @@ import { findServicePort } from "../service_backends.ts";
 import { type Finding, fails, type GatewayObjects } from "./gateway_objects.ts";
 import { isGranted } from "./grants.ts";
 
-/** Who refers to Services, and what its pods must speak if they do not say it themselves. */
+/** The route that refers to Services, and the protocol to use if a Service does not specify one. */
 export interface Referring {
   readonly kind: string;
   readonly namespace: string;
@@ -40,10 +40,13 @@ export function backendOf(
     return undefined;
   };
   if (group !== "" || kind !== "Service")
-    return invalid("InvalidKind", `${kind} "${name}" is not served: only Services are`);
+    return invalid("InvalidKind", `${kind} "${name}" is not supported as a backend: use a Service`);
   const from = { group: gatewayGroup, kind: by.kind, namespace: by.namespace };
   if (!isGranted(objects.grants, from, { group, kind, namespace: inNamespace, name }))
-    return invalid("RefNotPermitted", `no ReferenceGrant in ${inNamespace} lets this route have Service "${name}"`);
+    return invalid(
+      "RefNotPermitted",
+      `no ReferenceGrant in ${inNamespace} allows this route to refer to Service "${name}"`,
+    );
   const found = findServicePort(objects, inNamespace, name, port ?? 0);
   if ("problem" in found) return invalid("BackendNotFound", found.problem);
   // An ExternalName could reach another namespace without a ReferenceGrant, so the Gateway API advises against it.

@@ -6,7 +6,9 @@ import { fails, type GatewayObjects } from "./gateway_objects.ts";
 
 type Filter = DeepReadonly<RouteFilter>;
 
-/** Undefined: one of them cannot be carried out, and the rule must answer 500. A mirror that leads nowhere is left out. */
+/**
+ * Undefined if a filter cannot be applied; the rule must then return 500. A mirror without a valid backend is omitted.
+ */
 export function filtersOf(
   filters: readonly Filter[],
   by: Referring,
@@ -16,7 +18,7 @@ export function filtersOf(
   for (const filter of filters) {
     const made = filterOf(filter, by, objects);
     if (made === undefined) {
-      by.report(fails("Accepted", "UnsupportedValue", `filters of type ${filter.type} are not served`));
+      by.report(fails("Accepted", "UnsupportedValue", `filters of type ${filter.type} are not supported`));
       return undefined;
     }
     found.push(...made);

@@ -7,7 +7,7 @@ import type { ReferenceGrant } from "../../kinds/gateway/reference_grant.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { ServiceObjects } from "../service_backends.ts";
 
-/** How a GatewayClass says that Wherry serves its Gateways. */
+/** The controllerName of the GatewayClasses that Wherry serves. */
 export const gatewayController = "wherry.io/gateway-controller";
 export const ownGatewayClass: GatewayClass = {
   metadata: { name: "wherry" },

@@ -25,7 +25,7 @@ export interface GatewayReport {
 export interface RouteReport {
   readonly kind: "HTTPRoute" | "GRPCRoute";
   readonly route: Observed<Route<unknown>>;
-  /** Of the Gateways that are Wherry's. */
+  /** Only the Gateways that Wherry serves. */
   readonly parents: readonly { readonly parentRef: DeepReadonly<ParentRef>; readonly findings: readonly Finding[] }[];
 }
 
@@ -100,7 +100,8 @@ function portsOf(listeners: readonly LiveListener[]) {
     const [first] = open.get(port) ?? [];
     const spoken = { 80: "HTTP", 443: "HTTPS" }[port] ?? first?.spec.protocol ?? protocol;
     if (spoken === protocol) open.set(port, [...(open.get(port) ?? []), listener]);
-    else refused.set(listener, fails("Programmed", "Invalid", `port ${port} of the nodes speaks ${spoken}`));
+    else
+      refused.set(listener, fails("Programmed", "Invalid", `port ${port} on the nodes is already used for ${spoken}`));
   }
   return { open, refused };
 }
@@ -132,7 +133,7 @@ function reportOf(
   const { infrastructure } = gateway.spec;
   const accepted =
     infrastructure?.parametersRef !== undefined
-      ? fails("Accepted", "InvalidParameters", "infrastructure.parametersRef is not known here")
+      ? fails("Accepted", "InvalidParameters", "infrastructure.parametersRef is not supported")
       : bad.length === 0
         ? holds("Accepted")
         : { ...holds("Accepted", "ListenersNotValid", `not accepted: ${bad.join(", ")}`) };

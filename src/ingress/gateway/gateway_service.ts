@@ -2,7 +2,7 @@ import type { Gateway } from "../../kinds/gateway/gateway.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { ServiceObjects } from "../service_backends.ts";
 
-/** The Service of type LoadBalancer that gives a Gateway an address of its own, where addresses are to be had. */
+/** The LoadBalancer Service that gives a Gateway a dedicated address, if there is an address pool. */
 export function gatewayServiceName({ metadata: { name, uid } }: Observed<Gateway>): string {
   return `gateway-${name.slice(0, 40).replace(/[^a-z0-9]+/g, "-")}-${uid.slice(0, 8)}`;
 }

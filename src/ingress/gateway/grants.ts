@@ -11,7 +11,7 @@ export interface Referred extends Referrer {
   readonly name: string;
 }
 
-/** Whether the namespace of what is referred to lets others refer to it. Within one namespace everybody may. */
+/** Whether the target's namespace allows the reference. References within one namespace are always allowed. */
 export function isGranted(grants: readonly Observed<ReferenceGrant>[], from: Referrer, to: Referred): boolean {
   if (from.namespace === to.namespace) return true;
   return grants.some(

@@ -7,7 +7,7 @@ import { type Finding, fails, type GatewayObjects, holds } from "./gateway_objec
 import { nodePortsOf } from "./gateway_service.ts";
 import { isGranted } from "./grants.ts";
 
-/** A listener of a Gateway, with what is to be said of it. */
+/** A listener of a Gateway, with its status. */
 export interface LiveListener {
   readonly gateway: Observed<Gateway>;
   readonly spec: DeepReadonly<GatewayListener>;
@@ -51,7 +51,7 @@ export function listenersOf(gateway: Observed<Gateway>, objects: GatewayObjects)
     const isProgrammed = isAccepted && tlsProblem === undefined && kinds.length > 0;
     const accepted = isKnown
       ? (conflict ?? holds("Accepted"))
-      : fails("Accepted", "UnsupportedProtocol", `${spec.protocol} is not served: HTTP and HTTPS are`);
+      : fails("Accepted", "UnsupportedProtocol", `protocol ${spec.protocol} is not supported: use HTTP or HTTPS`);
     return {
       gateway,
       spec,
@@ -81,9 +81,9 @@ function conflictWith(
 ): Finding | undefined {
   if (before === undefined) return undefined;
   if (before.protocol !== protocol)
-    return fails("Accepted", "ProtocolConflict", `a listener before it has the port for ${before.protocol}`);
+    return fails("Accepted", "ProtocolConflict", `an earlier listener uses this port for ${before.protocol}`);
   if (before.hostnames.has(hostname))
-    return fails("Accepted", "HostnameConflict", "a listener before it has the same port and hostname");
+    return fails("Accepted", "HostnameConflict", "an earlier listener has the same port and hostname");
   return undefined;
 }
 
@@ -96,7 +96,7 @@ function takenKinds({ allowedRoutes }: DeepReadonly<GatewayListener>): {
     return { kinds: routeKinds.map((kind) => ({ group: gatewayGroup, kind })), problem: undefined };
   const isKnown = ({ group = gatewayGroup, kind }: RouteKind) => group === gatewayGroup && routeKinds.includes(kind);
   const others = asked.filter((one) => !isKnown(one)).map(({ kind }) => kind);
-  const message = `${others.join(", ")}: only HTTPRoute and GRPCRoute are served`;
+  const message = `${others.join(", ")}: only HTTPRoute and GRPCRoute are supported`;
   return {
     kinds: asked.filter(isKnown).map(({ kind }) => ({ group: gatewayGroup, kind })),
     problem: others.length === 0 ? undefined : fails("ResolvedRefs", "InvalidRouteKinds", message),
@@ -113,17 +113,20 @@ function certificatesOf(
   const invalid = (message: string, reason = "InvalidCertificateRef") => {
     problem ??= fails("ResolvedRefs", reason, message);
   };
-  if (tls?.mode === "Passthrough") invalid("tls.mode Passthrough is not served with HTTPS");
+  if (tls?.mode === "Passthrough") invalid("tls.mode Passthrough is not supported with HTTPS");
   const refs = tls?.certificateRefs ?? [];
   if (refs.length === 0) invalid("tls.certificateRefs names no Secret");
   for (const { group = "", kind = "Secret", name, namespace: inNamespace = namespace } of refs) {
     const from = { group: gatewayGroup, kind: "Gateway", namespace };
-    if (group !== "" || kind !== "Secret") invalid(`${kind} "${name}" is no Secret`);
+    if (group !== "" || kind !== "Secret") invalid(`${kind} "${name}" is not a Secret`);
     else if (!isGranted(objects.grants, from, { group, kind, namespace: inNamespace, name }))
-      invalid(`no ReferenceGrant in ${inNamespace} lets this Gateway have Secret "${name}"`, "RefNotPermitted");
+      invalid(
+        `no ReferenceGrant in ${inNamespace} allows this Gateway to refer to Secret "${name}"`,
+        "RefNotPermitted",
+      );
     else {
       const secret = objects.secret(inNamespace, name);
-      const found = secret === undefined ? { problem: "is not there" } : certificateIn(secret);
+      const found = secret === undefined ? { problem: "does not exist" } : certificateIn(secret);
       if ("problem" in found) invalid(`Secret "${name}" ${found.problem}`);
       else certificates.push(found);
     }

@@ -9,7 +9,7 @@ import { backendsOf, type Referring } from "./backends.ts";
 import { filtersOf } from "./filters.ts";
 import { type Finding, fails, type GatewayObjects } from "./gateway_objects.ts";
 
-/** What a route asks for, whatever it is attached to. */
+/** A route's rules, independent of the Gateways that it is attached to. */
 export interface ReadRules {
   readonly routes: readonly HttpRoute[];
   /** What is wrong with its references and filters. */

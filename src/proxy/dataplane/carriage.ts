@@ -1,4 +1,7 @@
-/** Who carries a listener: the kernel, the proxy's own sockets, or both; and what the kernel's maps say of it. Pure. DESIGN.md explains the table. */
+/**
+ * Decides whether the kernel, the userspace proxy or both forward a listener's traffic, and computes its elements in
+ * the nftables maps. Pure. DESIGN.md explains the table.
+ */
 import type { HttpState } from "../../ingress/http_state.ts";
 import type { EndpointAddress, Exposure, Listener } from "../state.ts";
 

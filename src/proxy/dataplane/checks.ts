@@ -1,4 +1,7 @@
-/** Checks of what the control socket and the state file say, by hand: zod would cost the proxy process 8 MB. */
+/**
+ * Validates messages on the control socket and the state file. Written by hand, because zod would add 8 MB to the proxy
+ * process.
+ */
 
 /** A message that is not what it should be: says where. */
 export class ProtocolError extends Error {
@@ -24,13 +27,13 @@ export function text(value: unknown, at: string): string {
 
 export function integer(value: unknown, at: string, least: number): number {
   if (typeof value !== "number" || !Number.isSafeInteger(value) || value < least)
-    throw new ProtocolError(`${at} is ${JSON.stringify(value)}, want a whole number of at least ${least}`);
+    throw new ProtocolError(`${at} is ${JSON.stringify(value)}, expected an integer of at least ${least}`);
   return value;
 }
 
 export function port(value: unknown, at: string): number {
   const number = integer(value, at, 1);
-  if (number > 65535) throw new ProtocolError(`${at} is ${number}, want a port of at most 65535`);
+  if (number > 65535) throw new ProtocolError(`${at} is ${number}, expected a port of at most 65535`);
   return number;
 }
 
@@ -38,7 +41,7 @@ export function ipv4(value: unknown, at: string): string {
   const address = text(value, at);
   const octets = address.split(".");
   if (octets.length !== 4 || octets.some((octet) => !/^\d{1,3}$/.test(octet) || Number(octet) > 255))
-    throw new ProtocolError(`${at} is ${JSON.stringify(address)}, want an IPv4 address`);
+    throw new ProtocolError(`${at} is ${JSON.stringify(address)}, expected an IPv4 address`);
   return address;
 }
 
@@ -47,7 +50,7 @@ export function cidr(value: unknown, at: string): string {
   const [address, prefix] = network.split("/");
   ipv4(address, at);
   if (prefix === undefined || !/^\d{1,2}$/.test(prefix) || Number(prefix) > 32)
-    throw new ProtocolError(`${at} is ${JSON.stringify(network)}, want an IPv4 network`);
+    throw new ProtocolError(`${at} is ${JSON.stringify(network)}, expected an IPv4 network`);
   return network;
 }
 

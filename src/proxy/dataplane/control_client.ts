@@ -3,7 +3,7 @@ import type { Clock } from "../../env/clock.ts";
 import { type Hello, maxLineBytes, parseHello, parseReply, type Reply, type Request } from "./control_protocol.ts";
 import { LineReader } from "./lines.ts";
 
-/** Any request, its id still to be given. */
+/** Any request, before its id is assigned. */
 type Question = Request extends infer R ? (R extends Request ? Omit<R, "id"> : never) : never;
 export type Answer = Extract<Reply, { ok: true }>;
 
@@ -36,7 +36,7 @@ export function connectControl(path: string, clock: Clock): Promise<ControlConne
   let failure = new Error(`The proxy closed its control socket ${path}`);
 
   const limit = clock.schedule(helloLimitMs, () => {
-    failure = new Error(`The proxy behind ${path} said nothing for ${helloLimitMs / 1000} s`);
+    failure = new Error(`The proxy at ${path} sent no greeting within ${helloLimitMs / 1000} s`);
     socket.destroy();
   });
 
@@ -59,7 +59,7 @@ export function connectControl(path: string, clock: Clock): Promise<ControlConne
     const question = waiting.get(reply.id);
     waiting.delete(reply.id);
     if (reply.ok) question?.resolve(reply);
-    else question?.reject(new Error(`The proxy answered: ${reply.error}`));
+    else question?.reject(new Error(`The proxy returned an error: ${reply.error}`));
   };
   const request = (question: Question) =>
     new Promise<Answer>((resolve, reject) => {

@@ -1,6 +1,6 @@
 /**
- * The control socket's messages: one JSON object a line. Checked by hand, because zod would cost the proxy process 8 MB
- * (a third of what it needs); the control plane and tests share this file.
+ * The messages of the control socket: one JSON object per line. They are validated by hand, because zod would add 8 MB
+ * (a third) to the proxy process. The control plane and the tests share this file.
  */
 
 import type { HttpFigures } from "../http_figures.ts";
@@ -73,7 +73,7 @@ export function parseRequest(line: string): Request {
       };
     default:
       throw new ProtocolError(
-        `Unknown request type ${JSON.stringify(request.type)}: want apply, change, status, figures, shutdown or retire`,
+        `Unknown request type ${JSON.stringify(request.type)}: expected apply, change, status, figures, shutdown or retire`,
       );
   }
 }
@@ -94,7 +94,7 @@ export function parseReply(line: string): Reply {
 /** A state as the file or the socket gave it, checked; what it says goes into nft commands. */
 export function checkState(value: unknown): ProxyState {
   const state = object(value, "state");
-  if (state.version !== 1) throw new ProtocolError(`state.version is ${JSON.stringify(state.version)}, want 1`);
+  if (state.version !== 1) throw new ProtocolError(`state.version is ${JSON.stringify(state.version)}, expected 1`);
   const range = object(state.nodePortRange, "state.nodePortRange");
   const { keptPorts, names, http, ownEndpoints, healthChecks } = state;
   return {

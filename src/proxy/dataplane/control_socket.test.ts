@@ -85,7 +85,7 @@ describe("the control socket", () => {
       { id: 1, ok: true, status },
       { id: 2, ok: true, generation: 7 },
     ]);
-    await expect(connection.request({ type: "retire" })).rejects.toThrow("The proxy answered: not now");
+    await expect(connection.request({ type: "retire" })).rejects.toThrow("The proxy returned an error: not now");
     expect(requests[1]).toEqual({ id: 2, type: "apply", state: checkState(state) });
     connection.close();
     await connection.closed;
@@ -153,7 +153,7 @@ describe("the control socket", () => {
       (error: Error) => error.message,
     );
     await clock.advance(3000);
-    expect(await outcome).toBe(`The proxy behind ${mutePath} said nothing for 3 s`);
+    expect(await outcome).toBe(`The proxy at ${mutePath} sent no greeting within 3 s`);
     mute.close();
   });
 
@@ -172,15 +172,15 @@ describe("a state from outside", () => {
   const cases: [string, unknown, string][] = [
     ["another version", { ...state, version: 2 }, "state.version is 2, want 1"],
     ["no object", "x", "state is not an object"],
-    ["a CIDR that is none", { ...state, serviceCidr: "10.43.0.0/16; flush ruleset" }, "want an IPv4 network"],
+    ["a CIDR that is none", { ...state, serviceCidr: "10.43.0.0/16; flush ruleset" }, "expected an IPv4 network"],
     [
       "an address that is none",
       withFrontend({ type: "clusterIP", address: "10.43.0.5 }", port: 80 }),
-      "want an IPv4 address",
+      "expected an IPv4 address",
     ],
     ["a port too high", withFrontend({ type: "nodePort", port: 65536 }), "at most 65535"],
     ["a port of 0", withFrontend({ type: "nodePort", port: 0 }), "at least 1"],
-    ["a frontend of another type", withFrontend({ type: "external", port: 1 }), "want clusterIP or nodePort"],
+    ["a frontend of another type", withFrontend({ type: "external", port: 1 }), "expected clusterIP or nodePort"],
     ["endpoints that are no list", { ...state, listeners: [{ ...listener, endpoints: {} }] }, "is not a list"],
   ];
   for (const [what, value, message] of cases)

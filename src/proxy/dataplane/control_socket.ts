@@ -11,7 +11,7 @@ export interface ControlServerOptions {
   readonly path: string;
   readonly hello: Hello;
   readonly log: Log;
-  /** Answers one request. What it throws is told to the client. */
+  /** Handles one request. If it throws, the error is sent to the client. */
   handle(request: Request): Promise<Omit<Extract<Reply, { ok: true }>, "id" | "ok">>;
 }
 
@@ -48,7 +48,7 @@ class ControlClient {
     try {
       lines = this.#reader.push(chunk);
     } catch (error) {
-      this.#options.log.warn("Cutting a control client off", { error: describeError(error) });
+      this.#options.log.warn("disconnecting a client of the control socket", { error: describeError(error) });
       this.#cut();
       return;
     }

@@ -170,7 +170,7 @@ describe.each(["alone", "with its thread"])("the data plane, %s", (how) => {
     await under.apply(stateOf(service(1, [a, b])));
     network.failure = new Error("nft: no space");
     await expect(under.apply(stateOf(service(1, [b]), service(2, [a])))).rejects.toThrow(
-      "Cannot carry out the whole state: kernel rules: nft: no space",
+      "Cannot apply part of the state: kernel rules: nft: no space",
     );
     const port = network.port("10.43.0.1 . tcp . 80");
     for (let n = 0; n < 4; n++) expect(await say(await connect(port), "x")).toBe("b x");
@@ -416,7 +416,7 @@ describe.each(["alone", "with its thread"])("the data plane, %s", (how) => {
         const a = await backend("a");
         await under.apply(stateOf(asking([a], {}), { ...service(2, [a]), relay: {} }));
         expect(await say(await connect(network.port("10.43.0.2 . tcp . 80")), "x")).toBe("a x");
-        expect(warnings).toEqual([expect.stringContaining("no thread of their own")]);
+        expect(warnings).toEqual([expect.stringContaining("cannot start the userspace proxy's thread")]);
       });
 
     test("more connections than it wants are reset", async () => {
@@ -487,13 +487,13 @@ describe.each(["alone", "with its thread"])("the data plane, %s", (how) => {
     network.failure = new Error("nft went away");
     await clock.advance(200);
     expect(network.restored).toBe(1);
-    expect(warnings).toEqual(["Cannot check the kernel rules: nft went away"]);
+    expect(warnings).toEqual(["cannot check the nftables rules: nft went away"]);
     await clock.advance(5000);
     expect(warnings).toHaveLength(1);
     network.failure = undefined;
     await clock.advance(5000);
     expect(network.restored).toBe(3);
-    expect(warnings[1]).toBe("Restored what something else had removed: route");
+    expect(warnings[1]).toBe("restored network configuration that another process had removed: route");
     under.disown();
     await clock.advance(15_000);
     expect(network.restored).toBe(3);

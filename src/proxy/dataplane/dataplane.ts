@@ -18,7 +18,9 @@ import type { ConnectionBudget } from "./tcp.ts";
 import type { FlowBudget } from "./udp.ts";
 import type { UdpSockets } from "./udp_sockets.ts";
 
-/** What the HTTP engine (http/engine.ts) is to the data plane: it is loaded when a state has a part for it. */
+/**
+ * The data plane's interface to the ingress proxy (http/engine.ts), which is loaded with the first state that needs it.
+ */
 export interface HttpServer {
   readonly status: HttpStatus;
   /** By the keys of routes. */
@@ -239,7 +241,7 @@ export class Dataplane {
       state.listeners.flatMap((one) => ["", "/outsiders"].map((of) => frontendKey(one) + of)),
     );
     this.#generation = state.generation;
-    if (problems.length > 0) throw new Error(`Cannot carry out the whole state: ${problems.join("; ")}`);
+    if (problems.length > 0) throw new Error(`Cannot apply part of the state: ${problems.join("; ")}`);
     return isSettled ? lastChoiceMs : this.#options.clock.monotonicMs();
   }
 
@@ -247,7 +249,7 @@ export class Dataplane {
     const carries = await this.#options.network.canCarry();
     if (!carries)
       this.#options.log.warn(
-        "This machine's nft or kernel cannot lead callers to endpoints, so the proxy does it, and pods see its address instead of their callers': nftables 1.0 and the distribution's own kernel can",
+        "in-kernel Service forwarding is not supported by this host's nft or kernel; using the userspace proxy, which does not preserve client source IPs. To fix this, install nftables 1.0 or later and use the distribution's kernel",
       );
     return carries;
   }
@@ -398,7 +400,9 @@ export class Dataplane {
   #busyRelays(): Promise<TcpRelays> {
     const { startThread, log } = this.#options;
     this.#thread ??= startThread?.(this.#budget).catch((error: unknown) => {
-      log.warn("Services in user space have no thread of their own, and are slower", { error: describeError(error) });
+      log.warn("cannot start the userspace proxy's thread; Services that use the userspace proxy will be slower", {
+        error: describeError(error),
+      });
       return this.#relays;
     });
     return this.#thread ?? Promise.resolve(this.#relays);
@@ -421,9 +425,10 @@ export class Dataplane {
       if (this.#state !== undefined && String([...this.#httpElements(this.#state.http).keys()]) !== this.#toldHttpPorts)
         await this.#tellKernel(this.#state);
       const missing = await network.restore();
-      if (missing.length > 0) complaint = `Restored what something else had removed: ${missing.join(", ")}`;
+      if (missing.length > 0)
+        complaint = `restored network configuration that another process had removed: ${missing.join(", ")}`;
     } catch (error) {
-      complaint = `Cannot check the kernel rules: ${describeError(error)}`;
+      complaint = `cannot check the nftables rules: ${describeError(error)}`;
     }
     // Once: what goes on for days must not fill the disk.
     if (complaint !== "" && complaint !== this.#complaint) log.warn(complaint);

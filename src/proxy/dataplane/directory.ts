@@ -18,7 +18,7 @@ import { checkChange, checkState } from "./control_protocol.ts";
 import { KeyMemory } from "./key_memory.ts";
 import { changedState, type StateChange } from "./state_change.ts";
 
-/** With more changes than that the whole state is written again. */
+/** When the log of changes exceeds this size, the full state is rewritten. */
 const mostChangesBytes = 1024 * 1024;
 
 /** The proxy's folder: control socket, last state and changes since, ports, pid, log. */
@@ -32,7 +32,9 @@ export class ProxyDirectory {
     const socket = this.socketPath;
     // sockaddr_un holds 108 bytes, with the zero at its end.
     if (Buffer.byteLength(socket) > 107)
-      throw new Error(`Cannot use ${path} for the proxy: its socket path has ${socket.length} bytes, at most 107 fit`);
+      throw new Error(
+        `Cannot use ${path} for the proxy: its socket path is ${socket.length} bytes long, and the limit is 107. Use a shorter --data-dir`,
+      );
   }
 
   get socketPath(): string {
@@ -59,7 +61,7 @@ export class ProxyDirectory {
       const state = this.#readChanges().reduce(changedState, checkState(written));
       return state.http === undefined ? state : { ...state, http: this.#keys().recall(state.http) };
     } catch (error) {
-      log.warn("The last state cannot be used; waiting for the control plane", { path, error: describeError(error) });
+      log.warn("cannot use the saved state; waiting for the control plane", { path, error: describeError(error) });
       return undefined;
     }
   }
@@ -137,10 +139,10 @@ export class ProxyDirectory {
       }
       const holder = this.holder();
       if (holder !== undefined && !this.isCopy())
-        throw new Error(`Cannot start a proxy for ${this.path}: process ${holder} is one already`);
+        throw new Error(`Cannot start a proxy for ${this.path}: one is already running as process ${holder}`);
       rmSync(path, { force: true });
     }
-    throw new Error(`Cannot claim ${path}: others claim it at the same time`);
+    throw new Error(`Cannot lock ${path}: other processes are trying to lock it at the same time`);
   }
 
   /** Gives the folder up, if it is still this process's. */
@@ -204,7 +206,7 @@ function startTime(pid: number): string {
   const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
   // The second field, the name in brackets, may hold anything.
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-  if (fields[0] === "Z" || fields[0] === "X") throw new Error(`the process ${pid} has ended`);
+  if (fields[0] === "Z" || fields[0] === "X") throw new Error(`process ${pid} has exited`);
   return fields[19] ?? "";
 }
 

@@ -5,8 +5,8 @@ import { leadsRightly, type StaleMemory } from "./kernel_memory.ts";
 import type { KernelView } from "./kernel_rules.ts";
 
 /**
- * Makes the kernel forget where it led UDP flows: the next datagram of each is looked up anew. Without netlink by the tool conntrack; where that is not
- * installed either, flows end by their time-out.
+ * Deletes the conntrack entries of UDP flows, so that the next datagram of each is routed again. Without netlink, it
+ * runs the conntrack tool. If that is not installed either, the flows expire after their timeout.
  */
 export async function forgetFlows(stale: readonly StaleMemory[], netlink: Netlink | undefined): Promise<void> {
   if (stale.length === 0) return;

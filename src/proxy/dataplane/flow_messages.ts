@@ -1,4 +1,4 @@
-/** The kernel's memory of flows over netlink (<linux/netfilter/nfnetlink_conntrack.h>): reads them, and forgets one. Pure. */
+/** Netlink messages that list and delete conntrack entries (<linux/netfilter/nfnetlink_conntrack.h>). Pure. */
 import type { NetlinkMessage } from "../../env/real/netlink.ts";
 import { ackFlag, attributesIn, dumpFlag, netlinkMessage } from "../../env/real/netlink_message.ts";
 import type { StaleMemory } from "./kernel_memory.ts";

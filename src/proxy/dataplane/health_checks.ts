@@ -6,7 +6,7 @@ interface Served {
   readonly listening: Listening;
 }
 
-/** Longer requests than that are nobody's who asks for health. */
+/** No genuine health check request is longer than this. */
 const headLimitBytes = 8192;
 
 /** What load balancers in front ask at a Service's healthCheckNodePort: whether this node has ready endpoints of it. In kube-proxy's words. */

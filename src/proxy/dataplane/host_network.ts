@@ -23,7 +23,9 @@ import {
 } from "./kernel_rules.ts";
 import { RulesGeneration } from "./rules_generation.ts";
 
-/** The kernel's part of the proxy as an effect; a test without root has one that only remembers. */
+/**
+ * The interface to the kernel's part of the proxy. Tests without root use an implementation that only records calls.
+ */
 export interface HostNetwork {
   /** Whether the kernel and its tool can lead callers to endpoints themselves. Without that, all goes through private sockets. */
   canCarry(): Promise<boolean>;
@@ -118,7 +120,8 @@ export class LinuxNetwork implements HostNetwork {
 
   async #change(change: ElementChange, view: KernelView): Promise<void> {
     const missing = [...chainsOf([change.added])].filter((name) => !this.#chains.has(name));
-    if (!missing.every(canComeLater)) throw new Error("Some Service has more endpoints than the table has room for");
+    if (!missing.every(canComeLater))
+      throw new Error("A Service has more endpoints than the nftables table has chains for");
     const isSmall = change.added.length + change.removed.length <= mostElements;
     if (this.#netlink === undefined || !isSmall) {
       await nft(addChains(missing, view.serviceCidr) + changeText(change, view.serviceCidr));
@@ -130,7 +133,9 @@ export class LinuxNetwork implements HostNetwork {
         .map(errorOf)
         .find((code) => code !== 0);
       if (failure !== undefined)
-        throw new Error(`The kernel refuses elements of ${tableName(view.serviceCidr)}: errno ${failure}`);
+        throw new Error(
+          `The kernel rejected elements of the nftables table ${tableName(view.serviceCidr)}: errno ${failure}`,
+        );
     }
     for (const name of missing) this.#chains.add(name);
   }

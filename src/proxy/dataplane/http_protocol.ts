@@ -3,7 +3,7 @@ import { accessFilterTypes } from "../../ingress/http_access.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
 import { array, integer, ipv4, object, ProtocolError, port, text } from "./checks.ts";
 
-/** What the engine relies on; the rest of it is optional, and stays as it is. */
+/** Validates the fields that the ingress proxy relies on. The other fields are optional and are passed on unchanged. */
 export function checkHttp(value: unknown, at: string): HttpState {
   const { listeners, certificates } = object(value, at);
   each(listeners, `${at}.listeners`, checkListener);
@@ -23,7 +23,7 @@ function each(value: unknown, at: string, check: (item: unknown, at: string) => 
 
 function oneOf(value: unknown, known: readonly string[], at: string): void {
   if (typeof value !== "string" || !known.includes(value))
-    throw new ProtocolError(`${at} is ${JSON.stringify(value)}, want one of ${known.join(", ")}`);
+    throw new ProtocolError(`${at} is ${JSON.stringify(value)}, expected one of ${known.join(", ")}`);
 }
 
 function checkListener(value: unknown, at: string): void {
@@ -56,7 +56,7 @@ function checkBackend(value: unknown, at: string): void {
   each(backend.endpoints, `${at}.endpoints`, (item, place) => {
     const endpoint = object(item, place);
     if (!isAddress(text(endpoint.address, `${place}.address`)))
-      throw new ProtocolError(`${place}.address is ${JSON.stringify(endpoint.address)}, want an IP address`);
+      throw new ProtocolError(`${place}.address is ${JSON.stringify(endpoint.address)}, expected an IP address`);
     port(endpoint.port, `${place}.port`);
   });
   checkFilters(backend.filters, `${at}.filters`);

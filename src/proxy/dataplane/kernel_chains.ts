@@ -1,6 +1,7 @@
 /**
- * Chains that elements lead to; what one does follows from its name. They are few and shared by all Services: who calls decides on the first ("local"), the
- * number of endpoints on the second ("pick_3"). So a Service that gets or loses an endpoint changes elements of maps, and no rule. Pure.
+ * The chains that map elements jump to. A chain's name determines its rules. There are few chains, and all Services
+ * share them: the exposure selects the first ("local"), and the number of endpoints the second ("pick_3"). Adding or
+ * removing an endpoint therefore changes only map elements, never a rule. Pure.
  */
 import { outsidersFrom } from "./carriage.ts";
 

@@ -1,4 +1,4 @@
-/** The kernel's count of connections: nothing at rest but two additions a packet, a list when somebody asks. */
+/** Connection statistics from conntrack. When idle, they cost two additions per packet. The list is read on request. */
 import { readFile, writeFile } from "node:fs/promises";
 import { type Netlink, openNetlink } from "../../env/real/netlink.ts";
 import { type KernelFlow, kernelFlowIn, type ReadFlows } from "../traffic/kernel_flow.ts";
@@ -24,7 +24,7 @@ let opened: Promise<Netlink | undefined> | undefined;
 export const readKernelFlows: ReadFlows = async function* (): AsyncGenerator<readonly KernelFlow[]> {
   opened ??= openNetlink();
   const netlink = await opened;
-  if (netlink === undefined) throw new Error("this runtime cannot ask the kernel for its connections");
+  if (netlink === undefined) throw new Error("this runtime cannot read conntrack entries");
   let turnEndsMs = performance.now() + turnMs;
   for (const piece of netlink.pieces(flowsRequest)) {
     yield piece.flatMap(({ payload }) => kernelFlowIn(payload) ?? []);

@@ -1,6 +1,6 @@
 /**
- * What the kernel remembers of callers, and must forget when a change makes it wrong: where it leads a flow of UDP that goes on, and which endpoint a client with
- * session affinity has. TCP connections drain, but for those that were never answered. Pure.
+ * Finds the kernel state that a change makes stale: conntrack entries of active UDP flows, and the endpoints recorded
+ * for clients with session affinity. TCP connections drain, except those that never got a reply. Pure.
  */
 import { parseCidr } from "../../kinds/ip.ts";
 import type { Element } from "./carriage.ts";

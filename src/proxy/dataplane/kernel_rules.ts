@@ -1,6 +1,6 @@
 /**
- * What the kernel is to do, as text for nft: one table, whose maps and sets follow the state, and chains that their elements lead to. Pure; host_network.ts
- * carries it out. DESIGN.md explains the table.
+ * Generates the nft script for one table: maps and sets that follow the state, and the chains that their elements jump
+ * to. Pure; host_network.ts applies it. DESIGN.md explains the table.
  */
 import type { Element, Place } from "./carriage.ts";
 import {

@@ -13,7 +13,7 @@ import {
 import { dirname, join } from "node:path";
 import type { HttpState } from "../../ingress/http_state.ts";
 
-/** File systems that live in memory, by their numbers in statfs(2): tmpfs, ramfs. */
+/** The statfs(2) type numbers of in-memory file systems: tmpfs and ramfs. */
 const memoryTypes: ReadonlySet<number> = new Set([0x01021994, 0x858458f6]);
 const candidates = ["/run", "/dev/shm"];
 

@@ -1,4 +1,4 @@
-/** Bytes to lines, with an end to how long one may be. */
+/** Splits bytes into lines, with a limit on their length. */
 export class LineReader {
   readonly #maxBytes: number;
   readonly #decoder = new TextDecoder();

@@ -3,13 +3,13 @@ import { cidr, integer, ipv4, listOf, object, ProtocolError, port, text } from "
 
 const exposures: readonly Exposure[] = ["cluster", "outside", "local", "host"];
 
-/** A listener of a state, as the file or the socket gave it. */
+/** Validates a listener from the state file or the control socket. */
 export function checkListener(value: unknown, at: string): Listener {
   const listener = object(value, at);
   const frontend = object(listener.frontend, `${at}.frontend`);
   const frontendPort = port(frontend.port, `${at}.frontend.port`);
   if (frontend.type !== "clusterIP" && frontend.type !== "nodePort")
-    throw new ProtocolError(`${at}.frontend.type is ${JSON.stringify(frontend.type)}, want clusterIP or nodePort`);
+    throw new ProtocolError(`${at}.frontend.type is ${JSON.stringify(frontend.type)}, expected clusterIP or nodePort`);
   const { affinitySeconds, exposure, inside, isSilent, sources, relay } = listener;
   return {
     key: text(listener.key, `${at}.key`),
@@ -34,7 +34,7 @@ export function protocolOf(protocol: unknown, at: string): "TCP" | "UDP" {
 
 function oneOf<const T extends string | number>(known: readonly T[], value: unknown, at: string): T {
   const found = known.find((one) => one === value);
-  if (found === undefined) throw new ProtocolError(`${at} is ${JSON.stringify(value)}, want ${known.join(" or ")}`);
+  if (found === undefined) throw new ProtocolError(`${at} is ${JSON.stringify(value)}, expected ${known.join(" or ")}`);
   return found;
 }
 

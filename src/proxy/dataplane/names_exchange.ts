@@ -5,7 +5,10 @@ import type { EndpointAddress } from "../state.ts";
 import type { Stream, TcpSockets } from "./stream.ts";
 import type { UdpSocket, UdpSockets } from "./udp_sockets.ts";
 
-/** Asks other servers, each time from a port that the kernel draws: together with the identifier it is what a forger would have to guess. */
+/**
+ * Queries upstream DNS servers, each time from a random source port. To forge a response, an attacker must guess both
+ * the port and the query ID.
+ */
 export function namesExchange(udp: UdpSockets, tcp: TcpSockets): Exchange {
   return (server, query, over, signal) => {
     const colon = server.lastIndexOf(":");
@@ -23,7 +26,7 @@ async function byDatagram(
   const { promise, resolve, reject } = Promise.withResolvers<Uint8Array>();
   // It may be rejected while the socket is being made, when nobody listens yet.
   promise.catch(() => undefined);
-  const stop = () => reject(new Error("not asked any more"));
+  const stop = () => reject(new Error("the query was cancelled"));
   signal.addEventListener("abort", stop, { once: true });
   let socket: UdpSocket | undefined;
   try {

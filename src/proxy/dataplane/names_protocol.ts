@@ -3,7 +3,7 @@ import type { Directive } from "../../dns/directives.ts";
 import { ipFamily } from "../../kinds/ip.ts";
 import { integer, ipv4, listOf, object, ProtocolError, text } from "./checks.ts";
 
-/** The names of a state, as the file or the socket gave them. */
+/** Validates the DNS part of a state from the state file or the control socket. */
 export function checkNames(value: unknown, at: string): ClusterNames {
   const names = object(value, at);
   return {
@@ -81,6 +81,7 @@ function checkGroup(value: unknown, at: string): EndpointGroup {
 
 function address(value: unknown, at: string): string {
   const given = text(value, at);
-  if (ipFamily(given) === undefined) throw new ProtocolError(`${at} is ${JSON.stringify(given)}, want an IP address`);
+  if (ipFamily(given) === undefined)
+    throw new ProtocolError(`${at} is ${JSON.stringify(given)}, expected an IP address`);
   return given;
 }

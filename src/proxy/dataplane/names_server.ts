@@ -10,7 +10,7 @@ export interface NamesServerOptions {
   readonly clock: Clock;
   readonly resolver: Resolver;
   readonly address: string;
-  /** Where to listen; 0: the kernel's choice. */
+  /** The ports to listen on. With 0, the kernel chooses. */
   readonly ports: { readonly udp: number; readonly tcp: number };
 }
 

@@ -382,7 +382,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     await until(() => ask(pod, "tcp", "10.43.0.30", 80) === "web hello");
     const second = spawnSync("ip", [...proxyCommand.slice(1), "--directory", directory], { encoding: "utf8" });
     expect(second.status).toBe(1);
-    expect(second.stderr).toContain(`process ${alone.pid} is one already`);
+    expect(second.stderr).toContain(`already running as process ${alone.pid}`);
     link = await connect();
     expect(link.pid).toBe(alone.pid ?? 0);
   }, 120_000);

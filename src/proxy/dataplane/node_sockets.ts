@@ -1,4 +1,4 @@
-/** What both users of node:net do alike: listen, and open a connection that may be given up. */
+/** Helpers for both users of node:net: listening, and opening a connection that can be cancelled. */
 import type net from "node:net";
 import type { Listening } from "./stream.ts";
 

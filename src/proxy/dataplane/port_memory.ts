@@ -1,6 +1,6 @@
 /**
- * The private port that each frontend has or had last. The kernel's connection tracking leads datagrams of a running UDP
- * flow to the old port for as long as the flow lives, so a frontend should come back on it.
+ * The current or most recent private port of each frontend. Conntrack sends the datagrams of a UDP flow to the old port
+ * for as long as the flow lasts, so a frontend should get the same port again.
  */
 export class PortMemory {
   readonly #ports: Map<string, number>;

@@ -3,7 +3,7 @@ import type { Log } from "../../env/log.ts";
 import { connectControl } from "./control_client.ts";
 import type { ProxyDirectory } from "./directory.ts";
 
-/** A proxy that can, gives way at once. */
+/** A responsive proxy hands over immediately. */
 const patienceMs = 3000;
 const pollMs = 20;
 
@@ -15,7 +15,10 @@ export async function succeed(copy: ProxyDirectory, { clock, log }: { readonly c
   const before = copy.predecessor();
   if (before === undefined) return;
   const { pid, directory } = before;
-  log.info("Replacing the proxy of the folder that this one was copied from", { pid, directory: directory.path });
+  log.info("replacing the proxy of the data directory that this one was copied from", {
+    pid,
+    directory: directory.path,
+  });
   const running = await connectControl(directory.socketPath, clock).catch(() => undefined);
   if (running?.hello.pid === pid) {
     const retired = running.request({ type: "retire" }).then(

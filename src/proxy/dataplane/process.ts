@@ -20,7 +20,7 @@ import type { ThreadRelays } from "./thread/thread_relays.ts";
 import { bunUdp, nodeUdp } from "./udp_sockets.ts";
 
 export interface ProxyProcessOptions {
-  /** Absolute. Made when it is not there. */
+  /** An absolute path. The directory is created if it does not exist. */
   readonly directory: string;
   /** Of the executable. */
   readonly version: string;
@@ -97,7 +97,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
   const last = directory.readState(log);
   if (last !== undefined)
     await dataplane.apply(last).catch((error: unknown) => {
-      log.error("Cannot restore the whole last state", { error: describeError(error) });
+      log.error("cannot restore part of the saved state", { error: describeError(error) });
     });
 
   let ending = false;
@@ -130,7 +130,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
     const changedPorts = ports.changedEntries();
     if (changedPorts !== undefined) directory.writePorts(changedPorts);
     if (failure !== undefined) throw failure;
-    log.debug("State applied", { generation: state.generation, listeners: state.listeners.length });
+    log.debug("state applied", { generation: state.generation, listeners: state.listeners.length });
     return { generation: state.generation };
   };
 
@@ -144,22 +144,23 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
         return carryOut(request.state, () => directory.writeState(request.state));
       case "change": {
         const { change } = request;
-        if (current === undefined) throw new Error("Cannot change a state: there is none; send the whole state");
+        if (current === undefined)
+          throw new Error("Cannot apply a change: the proxy has no state yet; send the full state");
         const state = changedState(current, change);
         return carryOut(state, () => directory.writeChange(change, state));
       }
       case "shutdown":
-        if (ending) throw new Error("Cannot shut down: it is under way");
+        if (ending) throw new Error("Cannot shut down: a shutdown is already in progress");
         ending = true;
-        log.info("Shutting down", { drainMs: request.drainMs, removeRules: request.removeRules });
+        log.info("shutting down", { drainMs: request.drainMs, removeRules: request.removeRules });
         await dataplane.stop({ removeRules: request.removeRules });
         // After the answer has gone out.
         clock.schedule(0, () => finish(request.drainMs));
         return {};
       case "retire":
-        if (ending) throw new Error("Cannot retire: it is being shut down");
+        if (ending) throw new Error("Cannot retire: a shutdown is in progress");
         ending = true;
-        log.info("Giving way to another proxy", { connections: dataplane.status.connections });
+        log.info("handing over to a new proxy", { connections: dataplane.status.connections });
         dataplane.disown();
         // After the answer, which still goes out by this socket.
         clock.schedule(0, () => {
@@ -175,7 +176,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
   };
   const hello: Hello = { protocol: protocolVersion, version, pid: process.pid };
   const control = await serveControl({ path: directory.socketPath, hello, log, handle });
-  log.info("Proxy serving", { ...hello, directory: options.directory, listeners: dataplane.status.listeners });
+  log.info("proxy started", { ...hello, directory: options.directory, listeners: dataplane.status.listeners });
 
   options.signal?.addEventListener("abort", () => ended.resolve(), { once: true });
   if (options.signal?.aborted) ended.resolve();
@@ -188,7 +189,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
   await dataplane.abort();
   await thread?.end();
   if (threadFailure !== undefined) throw threadFailure;
-  log.info("Proxy ended");
+  log.info("proxy stopped");
 }
 
 /** A connection holds two descriptors, a flow one; the rest is for listeners, files and tools. */

@@ -1,4 +1,4 @@
-/** HAProxy's PROXY protocol: what a proxy says first, so that who is behind it knows the client. Pure. */
+/** The header of HAProxy's PROXY protocol, which gives the backend the client's address. Pure. */
 import type { EndpointAddress } from "../state.ts";
 
 const signature = [0x0d, 0x0a, 0x0d, 0x0a, 0x00, 0x0d, 0x0a, 0x51, 0x55, 0x49, 0x54, 0x0a];

@@ -1,4 +1,7 @@
-/** Private sockets with their balancers: what the data plane asks of them, and those that live in the thread that asks. */
+/**
+ * Private sockets with their load balancers: the data plane's interface to them, and the implementation that runs in
+ * the calling thread.
+ */
 import type { Clock } from "../../env/clock.ts";
 import { Balancer } from "../balancer.ts";
 import type { EndpointAddress, RelayOptions } from "../state.ts";

@@ -2,7 +2,10 @@ import type { Netlink } from "../../env/real/netlink.ts";
 import { attributesIn } from "../../env/real/netlink_message.ts";
 import { generationRequest } from "./element_messages.ts";
 
-/** Whether others have changed nftables' rules: the kernel counts transactions, whoever makes them. Asking costs microseconds, and no process that listens. */
+/**
+ * Detects changes to nftables by other processes, from the kernel's count of all transactions. A query takes
+ * microseconds and needs no monitoring process.
+ */
 export class RulesGeneration {
   readonly #netlink: Netlink;
   #known: number | undefined;

@@ -1,6 +1,6 @@
 /**
- * How a proxy leaves the control group of whoever starts it. systemd ends every process of a unit with the unit, also one with a
- * session of its own; a transient scope (systemd.scope(5)) is a unit of its own. Pure.
+ * Moves the proxy out of its parent's cgroup. When a unit stops, systemd kills all of its processes, even those in a
+ * separate session. A transient scope (systemd.scope(5)) is a separate unit. Pure.
  */
 
 export interface Command {

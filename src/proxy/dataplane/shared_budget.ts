@@ -2,7 +2,10 @@ import type { ConnectionBudget } from "./tcp.ts";
 
 const shares = { main: 0, thread: 1 } as const;
 
-/** One limit for the proxy's two threads. Each counts its own connections, and has what the other one leaves. */
+/**
+ * One connection limit for both threads of the proxy. Each counts its own connections and may use what the other does
+ * not.
+ */
 export class SharedBudget implements ConnectionBudget {
   readonly total: number;
   /** Open ones of each thread, then refused ones. */

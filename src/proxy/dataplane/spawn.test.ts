@@ -97,7 +97,7 @@ describe("the link to the proxy", () => {
         });
       return {};
     };
-    await expect(connect("/bin/sh", ["-c", "echo started >&2"])).rejects.toThrow("ended with exit code 0: started");
+    await expect(connect("/bin/sh", ["-c", "echo started >&2"])).rejects.toThrow("exited with exit code 0: started");
     expect(requests.map(({ type }) => type)).toEqual(["retire"]);
   });
 
@@ -123,7 +123,7 @@ describe("the link to the proxy", () => {
   test("says why no proxy can be started", async () => {
     await expect(connect()).rejects.toThrow("Cannot start the proxy (/nonexistent/wherry)");
     await expect(connect("/bin/sh", ["-c", "echo out of order >&2; exit 3"])).rejects.toThrow(
-      "ended with exit code 3: out of order",
+      "exited with exit code 3: out of order",
     );
   });
 
@@ -151,7 +151,7 @@ describe("the link to the proxy", () => {
 
     test("starts the proxy in a scope", async () => {
       standIn('echo "in a scope: $1 $4" >&2; while [ "$1" != -- ]; do shift; done; shift; exec "$@"');
-      await expect(started()).rejects.toThrow("ended with exit code 3: the proxy");
+      await expect(started()).rejects.toThrow("exited with exit code 3: the proxy");
       expect(log()).toMatch(/^in a scope: --scope --unit=wherry-proxy-\d+-\d+\.scope\nthe proxy\n/);
     });
 
@@ -160,14 +160,14 @@ describe("the link to the proxy", () => {
       await expect(started()).rejects.toThrow("The proxy (/bin/sh -c echo the proxy >&2; exit 3");
       expect(log()).toBe("no bus\nthe proxy\n");
       process.env.PATH = "/nonexistent";
-      await expect(started()).rejects.toThrow("ended with exit code 3: the proxy");
+      await expect(started()).rejects.toThrow("exited with exit code 3: the proxy");
     });
   });
 
   test("does not accept a folder whose socket path does not fit", async () => {
     const tooLong = join(directory, "x".repeat(100));
     const options = { directory: tooLong, executable: "/nonexistent", args: [], version: "1.0.0" };
-    await expect(connectProxy({ ...options, clock: realClock, log: silent })).rejects.toThrow("at most 107 fit");
+    await expect(connectProxy({ ...options, clock: realClock, log: silent })).rejects.toThrow("the limit is 107");
   });
 
   test("rejects what waits when it is closed, and what comes later", async () => {

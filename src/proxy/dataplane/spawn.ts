@@ -13,7 +13,7 @@ import { type Command, inScope } from "./scope.ts";
 import { changeBetween } from "./state_change.ts";
 
 export interface ConnectProxyOptions {
-  /** The proxy's folder, below the data directory. Absolute. */
+  /** The absolute path of the proxy's directory, inside the data directory. */
   readonly directory: string;
   /** What starts a proxy: `executable ...args --directory DIR`. */
   readonly executable: string;
@@ -96,7 +96,7 @@ class Link implements ProxyConnection {
 
   async status(): Promise<DataplaneStatus> {
     const answer = await this.#connection?.request({ type: "status" });
-    if (answer?.status === undefined) throw new Error("Cannot tell the proxy's status: it is not connected");
+    if (answer?.status === undefined) throw new Error("Cannot get the proxy's status: it is not connected");
     return answer.status;
   }
 
@@ -121,7 +121,7 @@ class Link implements ProxyConnection {
     };
     const { clock, log } = this.#options;
     const limit = clock.schedule(answerLimitMs, () => {
-      log.warn("The proxy does not answer; connecting anew", { pid: connection.hello.pid, waitedMs: answerLimitMs });
+      log.warn("the proxy does not respond; reconnecting", { pid: connection.hello.pid, waitedMs: answerLimitMs });
       connection.close();
     });
     const change = this.#told === undefined ? undefined : changeBetween(this.#told, state);
@@ -153,18 +153,18 @@ class Link implements ProxyConnection {
 
   async #reconnect(): Promise<void> {
     const { log, clock } = this.#options;
-    log.warn("The proxy's control socket closed; connecting again", { pid: this.pid });
+    log.warn("the proxy's control socket closed; reconnecting", { pid: this.pid });
     this.#connection = undefined;
     let pauseMs = firstPauseMs;
     while (!this.#closing.signal.aborted) {
       try {
         const connection = await this.#ensure();
         if (this.#closing.signal.aborted) return connection.close();
-        log.info("Connected to the proxy", { pid: connection.hello.pid });
+        log.info("connected to the proxy", { pid: connection.hello.pid });
         this.#use(connection);
         return;
       } catch (error) {
-        log.error("Cannot get a proxy to run", { error: describeError(error) });
+        log.error("cannot start the proxy or connect to it", { error: describeError(error) });
       }
       await sleep(clock, pauseMs, this.#closing.signal);
       pauseMs = Math.min(pauseMs * 2, longestPauseMs);
@@ -177,7 +177,7 @@ class Link implements ProxyConnection {
     const running = await connectControl(this.#directory.socketPath, clock).catch(() => undefined);
     if (running !== undefined) {
       if (running.hello.protocol === protocolVersion && running.hello.version === version) return running;
-      log.info("Replacing the proxy of another version", { running: running.hello.version, wanted: version });
+      log.info("replacing a proxy that runs another version", { running: running.hello.version, wanted: version });
       await this.#retire(running);
     }
     if (this.#options.systemd) {
@@ -185,7 +185,7 @@ class Link implements ProxyConnection {
         return await this.#start((command) => inScope(command, this.#newScopeId(), this.#directory.path));
       } catch (error) {
         // A proxy that ends with its unit is better than none.
-        log.warn("The proxy cannot be started in a systemd scope; it will end with this unit", {
+        log.warn("cannot start the proxy in a systemd scope; it will stop when this unit stops", {
           error: describeError(error),
         });
       }
@@ -208,7 +208,7 @@ class Link implements ProxyConnection {
       if (connection !== undefined) return connection;
       if (started.failure !== undefined) throw started.failure;
     }
-    throw new Error(`The proxy did not answer within ${startTimeoutMs / 1000} s; see ${this.#directory.logPath}`);
+    throw new Error(`The proxy did not respond within ${startTimeoutMs / 1000} s; see ${this.#directory.logPath}`);
   }
 
   /** Rejects when the proxy does not give way in time: a second one beside it would take its rules from it. */
@@ -220,7 +220,7 @@ class Link implements ProxyConnection {
       if (gone.signal.aborted) return;
       running.close();
       throw new Error(
-        `The proxy of version ${version} (process ${pid}) does not give way within ${giveWayMs / 1000} s: end it with kill -9 ${pid}, which cuts its connections`,
+        `The running proxy (version ${version}, process ${pid}) did not hand over within ${giveWayMs / 1000} s: stop it with kill -9 ${pid}, which drops its connections`,
       );
     });
     try {
@@ -249,7 +249,7 @@ class Link implements ProxyConnection {
         outcome.failure = new Error(`Cannot start the proxy (${program})`, { cause });
       });
       child.on("exit", (code, signal) => {
-        const why = `ended with ${signal ?? `exit code ${code}`}: ${lastLine(logPath)}`;
+        const why = `exited with ${signal ?? `exit code ${code}`}: ${lastLine(logPath)}`;
         outcome.failure = new Error(`The proxy (${[program, ...args].join(" ")}) ${why}`);
       });
       child.unref();
@@ -280,7 +280,7 @@ export async function stopProxy(path: string, options: StopProxyOptions): Promis
       () => {
         removed = true;
       },
-      (error: Error) => log.warn("The proxy could not clean up by itself", { error: describeError(error) }),
+      (error: Error) => log.warn("the proxy could not clean up its own rules", { error: describeError(error) }),
     );
     await Promise.race([running.closed, sleep(clock, drainMs + 5000)]);
     running.close();
@@ -298,6 +298,6 @@ function lastLine(path: string): string {
   try {
     return readFileSync(path, "utf8").trimEnd().split("\n").at(-1)?.slice(0, 500) ?? "";
   } catch {
-    return "its log is gone";
+    return "its log cannot be read";
   }
 }

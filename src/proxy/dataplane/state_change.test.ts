@@ -50,7 +50,7 @@ test("a change is only for the state that it was made from, and other difference
   const [from, to] = [state(1, []), state(2, [listener("a", 1)])];
   const change = changeBetween(from, to);
   expect(change).toMatchObject({ from: 1, to: 2, listeners: { put: [{ key: "a" }], drop: [] } });
-  if (change !== undefined) expect(() => changedState(state(7, []), change)).toThrow("send the whole state");
+  if (change !== undefined) expect(() => changedState(state(7, []), change)).toThrow("send the full state");
   expect(changeBetween(from, { ...to, clusterCidr: "10.44.0.0/16" })).toBeUndefined();
   expect(changeBetween(from, state(2, [listener("b", 1), listener("a", 1)]))).toBeUndefined();
 });

@@ -1,6 +1,7 @@
 /**
- * What differs between two states, so that one endpoint more among thousands of Services costs its own size on the control socket and on the disk. States stay whole
- * on both sides: a change is only ever applied to the very state that it was made from. Pure.
+ * The difference between two states. With it, adding one endpoint among thousands of Services costs only that
+ * endpoint's size on the control socket and on disk. Both sides hold full states, and a change is applied only to the
+ * exact state that it was computed from. Pure.
  */
 import type { ClusterNames, NamedService } from "../../dns/cluster_names.ts";
 import type { Listener, ProxyState } from "../state.ts";
@@ -57,7 +58,9 @@ const restOf = (names: ClusterNames) => ({ ...names, services: [] });
 export function changedState(from: ProxyState, change: StateChange): ProxyState {
   const { listeners, named, from: before, to: generation, ...rest } = change;
   if (before !== from.generation)
-    throw new Error(`Cannot change state ${from.generation}: the change is one of ${before}; send the whole state`);
+    throw new Error(
+      `Cannot change state ${from.generation}: the change is based on state ${before}; send the full state`,
+    );
   const names =
     from.names === undefined || named === undefined
       ? from.names

@@ -1,6 +1,6 @@
 import type { EndpointAddress } from "../state.ts";
 
-/** One TCP connection as the relay sees it: the few verbs that Bun's sockets and node:net share. */
+/** One TCP connection as the relay sees it: the few operations that Bun's sockets and node:net share. */
 export interface Stream {
   /** Takes all of `chunk`, always. False: it is full, stop feeding it until `drained`. */
   write(chunk: Uint8Array): boolean;

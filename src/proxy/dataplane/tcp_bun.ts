@@ -1,7 +1,7 @@
 import type { Socket } from "bun";
 import type { Stream, StreamEvents, TcpSockets } from "./stream.ts";
 
-/** Seconds of silence after which the kernel asks whether the peer is still there, in milliseconds. */
+/** The idle time after which the kernel sends TCP keepalive probes, in milliseconds. */
 const keepAliveMs = 60_000;
 
 /**
@@ -78,7 +78,7 @@ class BunStream implements Stream {
   gone(error: Error | undefined): void {
     if (this.#gone) return;
     this.#gone = true;
-    const lost = this.#queue.length > 0 ? new Error("closed with bytes unwritten") : undefined;
+    const lost = this.#queue.length > 0 ? new Error("closed before all data was written") : undefined;
     this.#queue.length = 0;
     this.events?.closed(error ?? lost);
   }

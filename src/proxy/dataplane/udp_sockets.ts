@@ -2,7 +2,7 @@ import type { EndpointAddress } from "../state.ts";
 
 export interface UdpSocket {
   readonly port: number;
-  /** Best effort, as UDP is: false when the kernel took it not. `to` for a socket that is not connected. */
+  /** Best effort: returns false if the kernel did not accept the datagram. An unconnected socket needs `to`. */
   send(datagram: Uint8Array, to?: EndpointAddress): boolean;
   close(): void;
 }

@@ -2,7 +2,7 @@ import type { HttpState } from "../../ingress/http_state.ts";
 import type { HttpFigures } from "../http_figures.ts";
 import type { ProxyLink } from "../state.ts";
 
-/** The link; `seen` is told of each state's part that is HTTP. */
+/** Wraps the link, and calls `seen` with the HTTP part of each state. */
 export function seeingHttp(link: ProxyLink, seen: (http: HttpState | undefined) => void): ProxyLink {
   return {
     apply(state) {

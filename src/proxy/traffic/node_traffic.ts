@@ -15,7 +15,7 @@ export interface NodeTrafficOptions {
   readonly clock: Clock;
 }
 
-/** However many look. */
+/** The minimum time between two reads of conntrack, regardless of the number of clients. */
 const lookAgainMs = 2500;
 
 /** What this node counts while somebody looks; two minutes after the last one it has forgotten all. */

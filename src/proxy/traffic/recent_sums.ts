@@ -1,4 +1,4 @@
-/** Sums of what was added lately, by key. Pure. */
+/** Sums of recently added values, by key. Pure. */
 export class RecentSums {
   readonly #windowMs: number;
   readonly #steps: { readonly fromMs: number; readonly toMs: number; readonly added: ReadonlyMap<string, number> }[] =

@@ -1,6 +1,7 @@
 /**
- * Who called whom, out of looks at the kernel's memory of connections. It remembers ended ones for two minutes, so that looks a few seconds apart miss none. Each call
- * is counted by one node: a pod's by the pod's own, others by the node that led them to a Service's pod. Pure.
+ * Counts connections by source and destination, from samples of conntrack. Conntrack retains closed connections for two
+ * minutes, so samples a few seconds apart miss none. One node counts each connection: the client's node if the client
+ * is a pod, or else the node that forwarded it to a Service's pod. Pure.
  */
 import { formatIp, parseCidr } from "../../kinds/ip.ts";
 import type { NodeTraffic } from "../../kinds/metrics/traffic_report.ts";

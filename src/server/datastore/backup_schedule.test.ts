@@ -73,7 +73,7 @@ describe("a schedule of backups", () => {
       lead();
       await cluster.clock.advance(minuteMs);
       const later = cluster.clock.now() + 100 * 60 * minuteMs;
-      expect(backupProblem(await stateOf(cluster), later)).toStartWith("MISSED, the last one is of ");
+      expect(backupProblem(await stateOf(cluster), later)).toStartWith("MISSED, the last backup was at ");
       expect(saved).toHaveLength(1);
     });
     await withSchedule(async (cluster, saved, _, lead) => {
@@ -90,7 +90,7 @@ describe("a schedule of backups", () => {
       lead();
       await cluster.clock.advance(25 * minuteMs);
       const problem = backupProblem(await stateOf(cluster), cluster.clock.now());
-      expect(problem).toBe("FAILED, there is none yet: on n1: There is no folder /backups");
+      expect(problem).toBe("FAILED, no backup has succeeded yet: on n1: There is no folder /backups");
       expect(cluster.api.stored(eventKind).map(({ reason, type, count }) => ({ reason, type, count }))).toEqual([
         { reason: "BackupFailed", type: "Warning", count: 3 },
       ]);

@@ -8,7 +8,7 @@ export interface LoggedAnswer {
   readonly status: number;
   readonly sentBytes: number;
   readonly durationMs: number;
-  /** The route's key; "-": none fits. */
+  /** The route's key, or "-" if no route matches. */
   readonly route: string;
 }
 

@@ -3,7 +3,10 @@ import { describeError } from "../../../env/log.ts";
 import type { HttpCertificate } from "../../../ingress/http_state.ts";
 import type { KeyPair } from "./wire.ts";
 
-/** Pairs that are served, or cannot be: the same object for as long as a state has them, so that what a runtime made of one stays too. */
+/**
+ * Caches valid and invalid key pairs. A pair stays the same object while the state contains it, so the runtime's TLS
+ * context for it stays valid too.
+ */
 export class KeyPairs {
   readonly #refused: (hosts: readonly string[], reason: string) => void;
   #known = new Map<string, KeyPair | undefined>();
@@ -33,7 +36,7 @@ export class KeyPairs {
     if (pair.key === "") return undefined;
     try {
       if (new X509Certificate(pair.certificate).checkPrivateKey(createPrivateKey(pair.key))) return pair;
-      this.#refused(hosts, "the key is not the certificate's");
+      this.#refused(hosts, "the private key does not match the certificate");
     } catch (error) {
       this.#refused(hosts, describeError(error));
     }

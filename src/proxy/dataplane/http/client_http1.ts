@@ -12,7 +12,7 @@ import type { Client, ClientConnection, ClientEvents, Entrance, Upgraded } from 
 import { statusText } from "./status_text.ts";
 import type { ClientTrust, PeerCertificate, Wire } from "./wire.ts";
 
-/** The first half of what a client of HTTP/2 begins with (RFC 9113, 3.4). */
+/** The first half of the HTTP/2 client preface (RFC 9113, 3.4). */
 const http2Preface = "PRI * HTTP/2.0\r\n\r\n";
 const never = Number.POSITIVE_INFINITY;
 /** The idle timeout while another process takes over. */

@@ -19,7 +19,7 @@ import { type Http2RequestResult, readHttp2Request } from "./request_http2.ts";
 import type { ClientTrust, PeerCertificate } from "./wire.ts";
 import { WireBytes } from "./wire_bytes.ts";
 
-/** By then a client has heard that it must reconnect. */
+/** The time that a client gets to learn that it must reconnect. */
 const leaveMs = 1000;
 const limits = { maxStreams: 128, streamWindowBytes: 256 << 10, connectionWindowBytes: 1 << 20 };
 const nothing = new Uint8Array();

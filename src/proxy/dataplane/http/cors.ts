@@ -6,7 +6,7 @@ import { headerValue } from "./route_table.ts";
 type Cors = Extract<HttpFilter, { type: "cors" }>;
 
 export interface CorsOutcome {
-  /** To a browser that asks whether it may. */
+  /** The response to a preflight request. */
   readonly answer?: OwnAnswer;
   /** Of the answer that the back end gives. */
   readonly change?: HttpHeaderChange;

@@ -142,7 +142,7 @@ export class Http1Endpoint implements StreamEvents, Call, BodySink {
       this.#isKept = false;
       this.bodyEnded(undefined);
       this.#complete();
-    } else this.#fail("the connection was closed before the answer was whole");
+    } else this.#fail("the connection was closed before the response was complete");
   }
 
   closed(error: Error | undefined): void {

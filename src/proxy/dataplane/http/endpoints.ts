@@ -10,7 +10,7 @@ import type { WireOutcome, Wires } from "./wire.ts";
 
 export type EndpointProtocol = HttpBackend["protocol"];
 
-/** What can be asked now. */
+/** A connection that can take a request now. */
 export interface EndpointConnection {
   ask(head: CallHead, events: CallEvents, spellings?: Spellings): Call;
 }

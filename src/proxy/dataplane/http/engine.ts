@@ -91,7 +91,7 @@ export class HttpEngine implements HttpServer {
     });
     this.#endpoints = new Endpoints({ wires, clock, addressesOf: (name) => names.addressesOf(name) });
     this.#backends = new Backends(this.#endpoints, monotonicMs);
-    this.#pairs = new KeyPairs((hosts, reason) => log.warn("A certificate cannot be used", { hosts, reason }));
+    this.#pairs = new KeyPairs((hosts, reason) => log.warn("cannot use a TLS certificate", { hosts, reason }));
     this.#certificates = this.#certificatesOf([]);
     this.#listenerOptions = {
       wires,
@@ -190,7 +190,7 @@ export class HttpEngine implements HttpServer {
       await listener.open();
       const { problem, port } = listener;
       // Once: what goes on for days must not fill the disk.
-      if (problem !== undefined && problem !== before) log.warn("Cannot serve HTTP on a port", { port, problem });
+      if (problem !== undefined && problem !== before) log.warn("cannot serve HTTP on a port", { port, problem });
     }
     const isAnyClosed = [...this.#listeners.values()].some(({ isOpen }) => !isOpen);
     if (isAnyClosed) this.#retryLater();

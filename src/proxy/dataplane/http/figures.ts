@@ -1,6 +1,6 @@
 import { durationBounds, type HttpFigures } from "../../http_figures.ts";
 
-/** What happened on one route since the process started. */
+/** Metrics of one route since the process started. */
 export class RouteFigures implements HttpFigures {
   requests = 0;
   /** By the first digit of the answer's status; 0: the client was gone before. */

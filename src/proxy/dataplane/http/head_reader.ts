@@ -2,7 +2,7 @@ import { Buffer } from "node:buffer";
 import { tokenChars } from "./fields.ts";
 import { BadMessage } from "./message_head.ts";
 
-/** Of one head: more than users bring with their cookies, and little enough for many connections. */
+/** The size limit of one head: enough for large cookies, and small enough for many connections. */
 export const maxHeadBytes = 64 << 10;
 
 const end = Buffer.from("\r\n\r\n", "latin1");

@@ -2,7 +2,9 @@ import type { HttpHeaderChange } from "../../../ingress/http_state.ts";
 import { type Headers, isValidField } from "./fields.ts";
 import { asBytes } from "./request_path.ts";
 
-/** A new list: set replaces, add adds, remove takes away. What cannot stand in a header is left out. */
+/**
+ * Returns a new list with the set, add and remove operations applied. Values that are invalid in a header are omitted.
+ */
 export function changeHeaders(headers: Headers, { set = [], add = [], remove = [] }: HttpHeaderChange): string[] {
   const gone = new Set([...remove, ...set.map(({ name }) => name)].map((name) => name.toLowerCase()));
   const changed: string[] = [];

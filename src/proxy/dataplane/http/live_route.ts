@@ -8,7 +8,7 @@ import type { LiveBackend } from "./routing/live_backend.ts";
 
 export type { LiveBackend };
 
-/** What the engine keeps with a route of the state. */
+/** The runtime data that the ingress proxy holds for a route of the state. */
 export interface LiveRoute {
   readonly key: string;
   readonly backends: readonly LiveBackend[];

@@ -106,7 +106,7 @@ export class BodyReader {
         if (this.#sizeDigits === 0) throw new BadMessage(400, "a chunk has no size");
         if (byte === cr) this.#state = "sizeEnd";
         else if (byte === 59 || byte === 32 || byte === 9) this.#state = "extension";
-        else throw new BadMessage(400, "a chunk's size is no number");
+        else throw new BadMessage(400, "a chunk's size is not a number");
         return;
       }
       case "extension":

@@ -202,7 +202,7 @@ export function parseRequestHead(text: string): RequestHead {
   const host = hostOf(authority);
   if (host === undefined) throw bad(`invalid Host "${authority.slice(0, 100)}"`);
   if (framing.isChunked && (framing.length !== undefined || isHttp10))
-    throw bad("Transfer-Encoding where the length is told in another way");
+    throw bad("Transfer-Encoding together with Content-Length or HTTP/1.0");
   const { headers, isKept, upgrade } = obeyConnection(framing, all, !isHttp10);
   return {
     method,
@@ -224,7 +224,7 @@ const statusLine = /^HTTP\/1\.([01]) ([1-9]\d\d)(?: [^\r\n\0]*)?\r\n/;
 /** The answer to a request with that method. Throws BadMessage. */
 export function parseAnswerHead(text: string, method: string): AnswerHead {
   const [line, minor, code] = statusLine.exec(text) ?? [];
-  if (line === undefined) throw bad("the first line is no answer");
+  if (line === undefined) throw bad("invalid status line");
   const status = Number(code);
   const framing = newFraming();
   const all = readHeaders(text, line.length, framing);

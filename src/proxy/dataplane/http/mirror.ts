@@ -5,7 +5,7 @@ import type { Headers } from "./message_head.ts";
 import type { Call, CallEvents, CallHead } from "./parties.ts";
 import type { Wire } from "./wire.ts";
 
-/** What may wait for a mirror that is slower than who answers. Beyond it the copy is given up. */
+/** The buffer limit for a mirror that is slower than the backend. Beyond it, the mirrored request is abandoned. */
 const maxWaitingBytes = 256 << 10;
 
 /** A copy of a request, whose answer nobody reads. It never holds the request up. */

@@ -1,6 +1,6 @@
 import type { Headers } from "./message_head.ts";
 
-/** An answer of the engine itself. */
+/** A response that the ingress proxy generates itself. */
 export interface OwnAnswer {
   readonly status: number;
   readonly headers: Headers;

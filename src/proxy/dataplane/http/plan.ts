@@ -13,7 +13,7 @@ import { expand } from "./routing/nginx_variables.ts";
 
 const isAccessFilter = (filter: HttpFilter): filter is HttpAccessFilter => accessFilterTypes.includes(filter.type);
 
-/** What a route's filters make of one request. */
+/** The result of applying a route's filters to one request. */
 export class Plan {
   target: string;
   authority: string;

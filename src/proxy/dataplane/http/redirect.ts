@@ -8,7 +8,7 @@ type Redirect = Extract<HttpFilter, { type: "redirect" }>;
 
 const usualPorts: Readonly<Record<string, number>> = { http: 80, https: 443 };
 
-/** Where the client shall ask instead. A port that its scheme has anyway is not said. */
+/** The redirect response. The port is omitted if it is the scheme's default. */
 export function redirectAnswer(
   to: Redirect,
   request: ClientRequest,

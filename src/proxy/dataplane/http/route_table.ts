@@ -10,7 +10,7 @@ export { headerValue, type RoutedRequest } from "./routing/route_conditions.ts";
 
 export interface Match<T> {
   readonly route: HttpRoute;
-  /** What the table's owner keeps with the route. */
+  /** The data that the table's owner stores with the route. */
   readonly kept: T;
   /** Normalised, without the query. */
   readonly path: string;

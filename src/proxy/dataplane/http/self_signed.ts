@@ -2,8 +2,9 @@ import { generateKeyPairSync, randomBytes, sign } from "node:crypto";
 import type { KeyPair } from "./wire.ts";
 
 /**
- * A certificate that nobody trusts, for names that have none: a client is told so, and one that does not care is served. Written by hand (RFC 5280),
- * because a library for certificates would cost this process more than all else of it.
+ * A self-signed certificate for hosts that have no certificate. Clients that verify it get an error, and the others are
+ * served. It is encoded by hand (RFC 5280), because a certificate library would use more memory than the rest of this
+ * process.
  */
 
 type Der = Buffer;

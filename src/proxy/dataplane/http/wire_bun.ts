@@ -207,7 +207,7 @@ class BunWire implements AcceptedWire {
       batchOwner = undefined;
       batched = 0;
     }
-    const lost = this.#queuedBytes > 0 ? new Error("closed with bytes unwritten") : undefined;
+    const lost = this.#queuedBytes > 0 ? new Error("closed before all data was written") : undefined;
     this.#queue = [];
     this.#queuedBytes = 0;
     try {
@@ -408,7 +408,7 @@ export const bunWires: Wires = {
                 socket.terminate();
               },
               close(socket, error) {
-                failed(error ?? new Error("closed before the handshake of TLS"));
+                failed(error ?? new Error("closed before the TLS handshake"));
                 handlers.close(socket, error);
               },
             },

@@ -2,7 +2,7 @@ import type { ByteDuplex, Http2Connection } from "../../../env/http2/http2_conne
 import type { StreamEvents } from "../stream.ts";
 import type { Wire } from "./wire.ts";
 
-/** A wire under a connection of HTTP/2. */
+/** Adapts a wire for an HTTP/2 connection. */
 export class WireBytes implements ByteDuplex, StreamEvents {
   readonly #wire: Wire;
   #http2: Http2Connection | undefined;

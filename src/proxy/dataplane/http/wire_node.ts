@@ -13,7 +13,7 @@ import {
   type Wires,
 } from "./wire.ts";
 
-/** node:net and node:tls, for Deno and Node. They buffer what they cannot write, and gather what is written in one turn. */
+/** node:net and node:tls, for Deno and Node. They buffer unwritten data and batch the writes of one event-loop tick. */
 
 const keepAliveMs = 60_000;
 

@@ -1,4 +1,4 @@
-/** A thread that answers its first order and then has a fault. */
+/** A thread that responds to its first command and then throws. */
 import { workerData } from "node:worker_threads";
 
 let orders = 0;

@@ -13,7 +13,9 @@ import {
 import { keepAlive, resetOnClose } from "./socket_options.ts";
 import { errno, lastError, system, wouldBlock } from "./system_calls.ts";
 
-/** All streams of the thread read into it: what one has read is written, or copied, before the next reads. */
+/**
+ * The read buffer of all streams in the thread. One stream's data is written or copied before the next stream reads.
+ */
 const buffer = new ArrayBuffer(256 * 1024);
 const bufferPlace = ptr(buffer);
 const [noSignal, shutWrite] = [0x4000, 1];

@@ -1,4 +1,4 @@
-/** An event loop on epoll, with its own timers. Who turns it gives it the thread: nothing else of that thread happens while it waits. */
+/** An event loop on epoll, with its own timers. It blocks the thread: nothing else runs there while the loop waits. */
 
 import { ptr } from "bun:ffi";
 import type { Clock, Timer } from "../../../env/clock.ts";
@@ -37,7 +37,7 @@ export class EventLoop implements Clock {
   #later: (() => void)[] = [];
 
   constructor() {
-    if (this.#fd < 0) throw lastError("make an event loop");
+    if (this.#fd < 0) throw lastError("create an event loop");
   }
 
   now(): number {

@@ -1,4 +1,4 @@
-/** What the proxy and its thread say to each other. Each order is answered, in their order. */
+/** The messages between the proxy and its thread. Each command gets a response, in order. */
 import type { MessagePort } from "node:worker_threads";
 import type { Leading, RelayPlace } from "../relays.ts";
 

@@ -1,7 +1,7 @@
 import { system } from "./system_calls.ts";
 
 const [socketLevel, tcpLevel] = [1, 6];
-/** Seconds of silence after which the kernel asks whether the peer is still there; then every second, ten times, as on Bun's sockets. */
+/** TCP keepalive: the idle time before the first probe, then ten probes one second apart, as on Bun's sockets. */
 const probes = { idleSeconds: 60, everySeconds: 1, count: 10 };
 
 const value = new Int32Array(2);

@@ -1,4 +1,7 @@
-/** Linux's sockets and epoll by the C library, on Bun. Below 0: it failed, and `errno` says why until the thread's next call. */
+/**
+ * Linux sockets and epoll through the C library, on Bun. A negative result is a failure, and `errno` holds the cause
+ * until the thread's next call.
+ */
 import { dlopen, toArrayBuffer } from "bun:ffi";
 import { getSystemErrorName } from "node:util";
 import { libcNames } from "../../../env/real/libc.ts";
@@ -34,7 +37,7 @@ function load() {
     } catch (error) {
       failures.push(error);
     }
-  throw new AggregateError(failures, `Cannot load the C library, of ${libcNames.join(", ")}`);
+  throw new AggregateError(failures, `Cannot load the C library (tried ${libcNames.join(", ")})`);
 }
 
 export const system = load();

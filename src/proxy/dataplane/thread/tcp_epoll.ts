@@ -1,4 +1,4 @@
-/** TCP over IPv4 by system calls alone: two for each chunk that is passed on, and no promise for a connection. */
+/** TCP over IPv4 with raw system calls: two for each forwarded chunk, and no promise per connection. */
 import { closeOnExec } from "../../../env/real/libc.ts";
 import type { EndpointAddress } from "../../state.ts";
 import type { ConnectOutcome, Listening, TcpSockets } from "../stream.ts";
@@ -55,7 +55,7 @@ class Listener implements Listening, Watcher {
     reuseAddress(fd);
     sendAtOnce(fd);
     if (system.bind(fd, placeOf(at), place.length) < 0 || system.listen(fd, backlog) < 0 || !loop.watch(fd, this)) {
-      const error = lastError(`listen at ${at.address}:${at.port}`);
+      const error = lastError(`listen on ${at.address}:${at.port}`);
       this.stop();
       throw error;
     }
@@ -123,7 +123,7 @@ class Attempt implements Watcher {
   happened(events: number): void {
     if (this.#isOver) return;
     if (events & (failed | hungUp)) {
-      this.#fail(new Error("the endpoint has not taken the connection"));
+      this.#fail(new Error("the endpoint did not accept the connection"));
       return;
     }
     this.#isOver = true;

@@ -1,4 +1,4 @@
-/** The thread's whole life: the same relays as anywhere, on sockets and a loop of its own. */
+/** The thread's entry point. It runs the same relays as the main thread, on its own sockets and event loop. */
 import { receiveMessageOnPort, workerData } from "node:worker_threads";
 import type { Clock } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
@@ -29,7 +29,7 @@ function collectAtRest(clock: Clock): () => void {
 
 export async function runRelayThread(): Promise<void> {
   const setup: ThreadSetup | null = workerData;
-  if (setup === null) throw new Error("wherry relay-thread is a part of the proxy, which starts it by itself");
+  if (setup === null) throw new Error("wherry relay-thread is internal: only the proxy can start it");
   const { port, bell, budget } = setup;
   const loop = new EventLoop();
   const relays = new LocalTcpRelays(epollTcp(loop), loop, new SharedBudget(budget.limit, budget.counts, "thread"));
@@ -38,7 +38,7 @@ export async function runRelayThread(): Promise<void> {
   const happened = () => {
     hasRung = true;
   };
-  if (!loop.watch(bell, { happened })) throw lastError("wait for orders");
+  if (!loop.watch(bell, { happened })) throw lastError("wait for commands");
 
   const carryOut = async (order: Order): Promise<number> => {
     switch (order.type) {

@@ -1,4 +1,7 @@
-/** The proxy's end of the thread that carries Services which ask for user space. DESIGN.md beside this file says why there is one. */
+/**
+ * The main thread's handle on the thread that forwards Services in userspace. DESIGN.md explains why that thread
+ * exists.
+ */
 
 import { MessageChannel, type MessagePort, Worker } from "node:worker_threads";
 import type { Clock } from "../../../env/clock.ts";
@@ -35,7 +38,7 @@ export class ThreadRelays implements TcpRelays {
   }
 
   private constructor({ entry, clock, budget: { total, counts } }: ThreadOptions) {
-    if (this.#bell < 0) throw lastError("make an eventfd");
+    if (this.#bell < 0) throw lastError("create an eventfd");
     this.#clock = clock;
     const { port1, port2 } = new MessageChannel();
     this.#port = port1;
@@ -49,7 +52,7 @@ export class ThreadRelays implements TcpRelays {
     const options = { argv: ["relay-thread"], workerData, transferList: [port2], smol: true };
     const worker = new Worker(entry, options);
     worker.on("error", (error) => this.#died(new Error("The proxy's thread has failed", { cause: error })));
-    worker.on("exit", (code) => this.#died(new Error(`The proxy's thread has ended with status ${code}`)));
+    worker.on("exit", (code) => this.#died(new Error(`The proxy's thread exited with status ${code}`)));
   }
 
   #died(error: Error): void {
