@@ -14,6 +14,8 @@ export interface Breach {
 
 /** The rooms that a room may import, besides itself. */
 const mayImport: Readonly<Record<string, readonly string[]>> = {
+  lib: [],
+  protocols: ["env"],
   raft: [],
   env: [],
   kinds: [],
@@ -220,7 +222,8 @@ function importBreach(from: string, to: string): string | undefined {
       return `${to} does real I/O: let the composition hand it in`;
     return undefined;
   }
-  if (isTest(from)) return undefined;
+  if (isTest(from) || toRoom === "lib") return undefined;
+  if (toRoom === "protocols" && !["lib", "raft", "kinds", "cel"].includes(fromRoom)) return undefined;
   if (fromRoom === "sim" || fromRoom === "server") {
     return realEffects.some((real) => real.test(to)) ? `${to} does real I/O: hand it in through env` : undefined;
   }
