@@ -6,7 +6,7 @@ import { afterAll, expect, test } from "bun:test";
 import http2 from "node:http2";
 import type net from "node:net";
 import { realClock } from "../src/env/real/clock.ts";
-import { realHttpServer } from "../src/env/real/http_server.ts";
+import { realHttpServer } from "../src/env/real/http/server.ts";
 import { pki } from "../src/env/real/real.test_support.ts";
 import { Balancer } from "../src/proxy/balancer.ts";
 import { address, askHttp2, HttpBench, silent } from "../src/proxy/dataplane/http/engine.test_support.ts";

@@ -77,7 +77,7 @@ const composition = [
 const mayDoIo = [
   ...realEffects,
   ...composition.map((path) => new RegExp(`^${path.replace(".", "\\.")}$`)),
-  /^src\/env\/grpc\//,
+  /^src\/protocols\/grpc\//,
   /^src\/store\/etcd\//,
   /^src\/server\/process\/(machine|bundled_console)\.ts$/,
   // It runs in a browser.

@@ -42,7 +42,7 @@ async function dataPlane([flag, directory]: readonly string[]): Promise<number> 
     clock: realClock,
     random: (await import("./env/real/random.ts")).realRandom,
     log: await textLog("info"),
-    dnsServers: (await import("./env/real/dns_servers.ts")).machineDnsServers(realClock),
+    dnsServers: (await import("./env/real/net/dns_servers.ts")).machineDnsServers(realClock),
     signal: ending.signal,
   });
   return 0;
@@ -56,7 +56,7 @@ async function innerDoor([path]: readonly string[]): Promise<number> {
     );
     return 2;
   }
-  const { runInnerDoor } = await import("./env/real/inner_door.ts");
+  const { runInnerDoor } = await import("./env/real/net/netns_helper.ts");
   await runInnerDoor(path, (await import("./env/real/clock.ts")).realClock);
   return 0;
 }
@@ -72,12 +72,12 @@ async function textLog(level: LogLevel): Promise<Log> {
 async function commandLine(): Promise<number> {
   const { runCommandLine } = await import("./cli/run.ts");
   const { realClock } = await import("./env/real/clock.ts");
-  const { realDisk } = await import("./env/real/disk.ts");
-  const { realLocalFiles } = await import("./env/real/local_files.ts");
-  const { realHttpClient } = await import("./env/real/http_client.ts");
-  const { realPki } = await import("./env/real/pki.ts");
+  const { realDisk } = await import("./env/real/fs/disk.ts");
+  const { realLocalFiles } = await import("./env/real/fs/local_files.ts");
+  const { realHttpClient } = await import("./env/real/http/client.ts");
+  const { realPki } = await import("./env/real/pki/pki.ts");
   const { realRandom } = await import("./env/real/random.ts");
-  const { realPrograms } = await import("./env/real/programs.ts");
+  const { realPrograms } = await import("./env/real/host/command_runner.ts");
   const { realTerminal } = await import("./env/real/terminal.ts");
   return runCommandLine(process.argv.slice(2), {
     clock: realClock,
@@ -89,14 +89,14 @@ async function commandLine(): Promise<number> {
     webSocketClient: {
       // Loaded for exec and attach alone.
       connect: async (url, options) =>
-        (await import("./env/real/web_socket.ts")).commandWebSocketClient.connect(url, options),
+        (await import("./env/real/http/websocket_client.ts")).commandWebSocketClient.connect(url, options),
     },
     httpRelay: {
-      send: async (request) => (await import("./env/real/http_relay.ts")).commandHttpRelay.send(request),
+      send: async (request) => (await import("./env/real/http/relay.ts")).commandHttpRelay.send(request),
     },
     httpServer: {
       listen: async (options, handler) => {
-        const { realHttpServer } = await import("./env/real/http_server.ts");
+        const { realHttpServer } = await import("./env/real/http/server.ts");
         return realHttpServer(await textLog("warn")).listen(options, handler);
       },
     },
@@ -105,17 +105,17 @@ async function commandLine(): Promise<number> {
     },
     comparer: {
       compare: async (command, live, merged) =>
-        (await import("./env/real/comparer.ts")).realComparer.compare(command, live, merged),
+        (await import("./env/real/diff_tool.ts")).realComparer.compare(command, live, merged),
     },
     tcpServer: {
       listen: async (address, port, accept) =>
-        (await import("./env/real/tcp_server.ts")).realTcpServer.listen(address, port, accept),
+        (await import("./env/real/net/tcp_server.ts")).realTcpServer.listen(address, port, accept),
     },
     files: realLocalFiles,
     programs: realPrograms,
     machine: {
-      inspect: async (where) => (await import("./env/real/machine_facts.ts")).realMachineInspector.inspect(where),
-      run: async (line) => (await import("./env/real/machine_facts.ts")).realMachineInspector.run(line),
+      inspect: async (where) => (await import("./env/real/host/inspector.ts")).realMachineInspector.inspect(where),
+      run: async (line) => (await import("./env/real/host/inspector.ts")).realMachineInspector.run(line),
     },
     environment: process.env,
     workingDirectory: process.cwd(),

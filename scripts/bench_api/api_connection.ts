@@ -1,8 +1,8 @@
 /** A connection to the API as client-go has it, HTTP/2 over TLS, and no more of it than a load needs: the machine is the server's. */
 import { connect } from "node:tls";
-import { encodeHeaders } from "../../src/env/http2/hpack.ts";
-import { Http2Connection, type StreamOwner } from "../../src/env/http2/http2_connection.ts";
-import { afterTurn, SocketBytes } from "../../src/env/http2/socket_bytes.ts";
+import { encodeHeaders } from "../../src/protocols/http2/hpack.ts";
+import { Http2Connection, type StreamOwner } from "../../src/protocols/http2/connection.ts";
+import { afterTurn, SocketBytes } from "../../src/protocols/http2/socket_duplex.ts";
 import { realClock } from "../../src/env/real/clock.ts";
 
 export interface Server {

@@ -1,5 +1,5 @@
-import { openChannel } from "../../src/env/grpc/channel.ts";
-import type { GrpcChannel } from "../../src/env/grpc/grpc.ts";
+import { openChannel } from "../../src/protocols/grpc/channel.ts";
+import type { GrpcChannel } from "../../src/protocols/grpc/grpc.ts";
 import { realClock } from "../../src/env/real/clock.ts";
 import { methods } from "../../src/store/etcd/services.ts";
 import { silentLog } from "../../src/store/log.test_support.ts";

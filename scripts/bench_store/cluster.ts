@@ -3,7 +3,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { realClock } from "../../src/env/real/clock.ts";
-import { realPki } from "../../src/env/real/pki.ts";
+import { realPki } from "../../src/env/real/pki/pki.ts";
 import { realRandom } from "../../src/env/real/random.ts";
 import { freePort } from "../../src/env/real/real.test_support.ts";
 import { channelTarget, type EndpointOptions } from "./channel_target.ts";

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { realClock } from "../../src/env/real/clock.ts";
-import { realDisk } from "../../src/env/real/disk.ts";
+import { realDisk } from "../../src/env/real/fs/disk.ts";
 import { realRandom } from "../../src/env/real/random.ts";
 import { openEmbeddedStore } from "../../src/store/embedded_store.ts";
 import { silentLog } from "../../src/store/log.test_support.ts";

@@ -4,10 +4,10 @@
  */
 import { z } from "zod";
 import { realClock } from "../../src/env/real/clock.ts";
-import { realDisk } from "../../src/env/real/disk.ts";
+import { realDisk } from "../../src/env/real/fs/disk.ts";
 import { createLog } from "../../src/env/real/log.ts";
-import { giveBackAtRest } from "../../src/env/real/memory_at_rest.ts";
-import { realPeerLink } from "../../src/env/real/peer_link.ts";
+import { giveBackAtRest } from "../../src/env/real/host/idle_memory.ts";
+import { realPeerLink } from "../../src/env/real/peer/link.ts";
 import { realRandom } from "../../src/env/real/random.ts";
 import type { Place } from "../../src/store/cluster.ts";
 import { openEmbeddedStore } from "../../src/store/embedded_store.ts";

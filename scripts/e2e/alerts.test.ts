@@ -7,7 +7,7 @@ import { rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { realClock } from "../../src/env/real/clock.ts";
 import { type MailServer, startMailServer } from "../../src/env/real/mail_server.test_support.ts";
-import { realPki } from "../../src/env/real/pki.ts";
+import { realPki } from "../../src/env/real/pki/pki.ts";
 import { realRandom } from "../../src/env/real/random.ts";
 import { freePort } from "../../src/env/real/real.test_support.ts";
 import { eventually } from "./command.ts";

@@ -8,7 +8,7 @@ import { prune } from "../../src/backup/prune.ts";
 import { type S3Access, s3Place } from "../../src/backup/s3.ts";
 import { listBackups, saveBackup } from "../../src/backup/save.ts";
 import { opened } from "../../src/backup/seal.ts";
-import { realHttpClient } from "../../src/env/real/http_client.ts";
+import { realHttpClient } from "../../src/env/real/http/client.ts";
 import { freePort } from "../../src/env/real/real.test_support.ts";
 import { capture } from "./command.ts";
 

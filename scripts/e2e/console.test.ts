@@ -8,7 +8,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { Browser, Locator, Page } from "playwright-core";
 import { realClock } from "../../src/env/real/clock.ts";
-import { realPki } from "../../src/env/real/pki.ts";
+import { realPki } from "../../src/env/real/pki/pki.ts";
 import { realRandom } from "../../src/env/real/random.ts";
 import type { Course } from "../../src/kinds/metrics/outlook.ts";
 import { type BrowserMachine, browserMachine, browserOn } from "./browser_machine.ts";

@@ -9,7 +9,7 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { realClock } from "../../src/env/real/clock.ts";
-import { realPki } from "../../src/env/real/pki.ts";
+import { realPki } from "../../src/env/real/pki/pki.ts";
 import { realRandom } from "../../src/env/real/random.ts";
 import { RealEtcd } from "../../src/store/etcd/etcd.test_support.ts";
 import { capture, eventually, must } from "./command.ts";

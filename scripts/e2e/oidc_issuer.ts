@@ -6,7 +6,7 @@ import { createHash, generateKeyPairSync, randomUUID, sign } from "node:crypto";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { realClock } from "../../src/env/real/clock.ts";
-import { realPki } from "../../src/env/real/pki.ts";
+import { realPki } from "../../src/env/real/pki/pki.ts";
 import { realRandom } from "../../src/env/real/random.ts";
 
 const [port = "", folder = ""] = process.argv.slice(2);

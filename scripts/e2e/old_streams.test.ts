@@ -16,9 +16,9 @@ import { pod, testServer, token } from "../../src/api/http/http.test_support.ts"
 import { silentLog } from "../../src/api/registry/cluster.test_support.ts";
 import type { Listening } from "../../src/env/http.ts";
 import { realClock } from "../../src/env/real/clock.ts";
-import { realDialer } from "../../src/env/real/dialer.ts";
-import { realHttpServer } from "../../src/env/real/http_server.ts";
-import { realPki } from "../../src/env/real/pki.ts";
+import { realDialer } from "../../src/env/real/net/pod_dialer.ts";
+import { realHttpServer } from "../../src/env/real/http/server.ts";
+import { realPki } from "../../src/env/real/pki/pki.ts";
 import { realRandom } from "../../src/env/real/random.ts";
 import { badRequest } from "../../src/kinds/status_error.ts";
 import { type Release, stockTool } from "../stock_kubectl.ts";

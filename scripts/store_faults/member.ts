@@ -1,9 +1,9 @@
 /** One member of a store, alone in its process: real disk, real link, real clock. Started by member_process.ts. */
 
 import { realClock } from "../../src/env/real/clock.ts";
-import { realDisk } from "../../src/env/real/disk.ts";
+import { realDisk } from "../../src/env/real/fs/disk.ts";
 import { createLog } from "../../src/env/real/log.ts";
-import { realPeerLink } from "../../src/env/real/peer_link.ts";
+import { realPeerLink } from "../../src/env/real/peer/link.ts";
 import { realRandom } from "../../src/env/real/random.ts";
 import { changesOf, everything } from "../../src/sim/store_client.ts";
 import type { ClusterStore } from "../../src/store/cluster.ts";

@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { realClock } from "../../src/env/real/clock.ts";
-import { realPki } from "../../src/env/real/pki.ts";
+import { realPki } from "../../src/env/real/pki/pki.ts";
 import { realRandom } from "../../src/env/real/random.ts";
 import { SeededRandom } from "../../src/sim/random.ts";
 import { carryOut, chooseAction, learn, leasedKeys } from "../../src/sim/store_client.ts";

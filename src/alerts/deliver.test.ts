@@ -2,7 +2,7 @@ import { afterAll, expect, test } from "bun:test";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { realClock } from "../env/real/clock.ts";
-import { realHttpClient } from "../env/real/http_client.ts";
+import { realHttpClient } from "../env/real/http/client.ts";
 import { deliver, type Sent } from "./deliver.ts";
 import type { WebhookTarget } from "./settings.ts";
 

@@ -1,5 +1,5 @@
 /** The text of an alert message. It must make sense to a reader who has just been woken up. */
-import { humanDuration } from "../kinds/human_duration.ts";
+import { humanDuration } from "../lib/duration.ts";
 import type { Message } from "./plan.ts";
 import type { Alert } from "./state.ts";
 

@@ -6,8 +6,8 @@ import { parse } from "yaml";
 import type { Disk } from "../env/disk.ts";
 import type { KeyPair } from "../env/pki.ts";
 import { realClock } from "../env/real/clock.ts";
-import { realDisk } from "../env/real/disk.ts";
-import { realPki } from "../env/real/pki.ts";
+import { realDisk } from "../env/real/fs/disk.ts";
+import { realPki } from "../env/real/pki/pki.ts";
 import { realRandom } from "../env/real/random.ts";
 import { AuthorityError, kubeconfigYaml, loadAdminToken, loadAuthority, loadServerCertificate } from "./credentials.ts";
 

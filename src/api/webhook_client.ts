@@ -1,7 +1,7 @@
 import { type Clock, sleep } from "../env/clock.ts";
 import { AnswerTooLong, type ClientTls, type HttpClient, textOf } from "../env/http.ts";
 import type { WebhookClientConfig } from "../kinds/admissionregistration/webhook.ts";
-import { parseJson, stringifyJson } from "../kinds/json_text.ts";
+import { parseJson, stringifyJson } from "../lib/json/text.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 import type { ServiceAddresses } from "./service_addresses.ts";
 

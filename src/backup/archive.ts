@@ -8,7 +8,7 @@
  */
 import { createHash } from "node:crypto";
 import { z } from "zod";
-import { ArchiveCut, readTar, type TarHeader, tarEnd, tarHeader, tarPadding } from "../env/tar.ts";
+import { ArchiveCut, readTar, type TarHeader, tarEnd, tarHeader, tarPadding } from "../lib/tar.ts";
 import { type LoadedSnapshot, SnapshotDecoder, type SnapshotState } from "../store/snapshot_format.ts";
 import { BackupError } from "./backup_error.ts";
 

@@ -1,4 +1,4 @@
-import { exact } from "../kinds/json_text.ts";
+import { exact } from "../lib/json/text.ts";
 import { durationText, parseDuration, parseTimestamp, timestampText } from "./time.ts";
 import { dyn, type ListType, type ObjectType, type Type } from "./types.ts";
 import {

@@ -1,5 +1,5 @@
 import { sameValue } from "../kinds/equality.ts";
-import { stringifyJson } from "../kinds/json_text.ts";
+import { stringifyJson } from "../lib/json/text.ts";
 import { duplicateValue, type FieldError, forbiddenValue, invalidValue, requiredValue } from "../kinds/status_error.ts";
 import { Environment, maxRequestCost, type Program } from "./environment.ts";
 import { fromJson } from "./json.ts";

@@ -1,4 +1,4 @@
-import { doubleText } from "../kinds/go_number.ts";
+import { doubleText } from "../lib/go_number.ts";
 import { type CostRule, comparison, equality, exactly, plus, scaled, times, unknownSize, walk } from "./cost.ts";
 import { Library } from "./functions.ts";
 import { intOf, intOverflow, parseDouble, uintOf, uintOverflow } from "./numbers.ts";

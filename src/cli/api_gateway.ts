@@ -1,5 +1,5 @@
 import type { HttpHandler, ProtocolSwitch } from "../env/http.ts";
-import { splice, wantsUpgrade, withoutHopByHop } from "../env/http_hop.ts";
+import { splice, wantsUpgrade, withoutHopByHop } from "../env/hop_by_hop.ts";
 import { describeError } from "../env/log.ts";
 import type { ApiConnection } from "./api_connection.ts";
 

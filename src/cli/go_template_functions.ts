@@ -1,4 +1,4 @@
-import { orderOf, stringifyJson } from "../kinds/json_text.ts";
+import { orderOf, stringifyJson } from "../lib/json/text.ts";
 import { UsageError } from "./failure.ts";
 import { goValue } from "./go_value.ts";
 import { isRecord } from "./object.ts";

@@ -9,7 +9,7 @@ import {
   WebSocketRefused,
 } from "../env/http.ts";
 import { describeError } from "../env/log.ts";
-import { parseJson, stringifyJson } from "../kinds/json_text.ts";
+import { parseJson, stringifyJson } from "../lib/json/text.ts";
 import { readStatus } from "../kinds/read_status.ts";
 import type { ApiConnection, ApiRequest, Query } from "./api_connection.ts";
 import type { SpokenFor } from "./cli.ts";

@@ -1,4 +1,4 @@
-import { goYaml } from "../kinds/go_yaml.ts";
+import { goYaml } from "../lib/yaml/go_yaml.ts";
 import type { Cli } from "./cli.ts";
 import { type Kubeconfig, parseKubeconfig } from "./kubeconfig_file.ts";
 import { readKubeconfig } from "./session.ts";

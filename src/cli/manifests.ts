@@ -1,7 +1,7 @@
 import { DiskError } from "../env/disk.ts";
 import type { AnyKind } from "../kinds/kind.ts";
 import { badRequest } from "../kinds/status_error.ts";
-import { yamlDocuments } from "../kinds/yaml_documents.ts";
+import { yamlDocuments } from "../lib/yaml/documents.ts";
 import type { Cli } from "./cli.ts";
 import type { ComposeOptions } from "./compose_files.ts";
 import { ExitWith, failureText, UsageError } from "./failure.ts";

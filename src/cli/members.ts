@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { ageOf } from "../kinds/human_duration.ts";
+import { ageOf } from "../lib/duration.ts";
 import type { ApiConnection } from "./api_connection.ts";
 
 const Members = z.object({

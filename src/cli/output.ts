@@ -1,6 +1,6 @@
-import { goJson } from "../kinds/go_json.ts";
-import { goYaml } from "../kinds/go_yaml.ts";
-import { jsonPath, jsonPathList, jsonPathValues } from "../kinds/jsonpath.ts";
+import { goJson } from "../lib/json/go_json.ts";
+import { goYaml } from "../lib/yaml/go_yaml.ts";
+import { jsonPath, jsonPathList, jsonPathValues } from "../lib/jsonpath.ts";
 import type { Cli } from "./cli.ts";
 import { alignTabs, tableStops } from "./elastic_tabs.ts";
 import { UsageError } from "./failure.ts";

@@ -1,4 +1,4 @@
-import { copyJson } from "../kinds/json_fields.ts";
+import { copyJson } from "../lib/json/fields.ts";
 import type { AnyKind } from "../kinds/kind.ts";
 import { jsonPatch } from "../kinds/patch/json_patch.ts";
 import { mergePatch } from "../kinds/patch/merge_patch.ts";

@@ -1,6 +1,6 @@
 /** Computes the result and the report of `auth reconcile` for a role or binding. Pure; the messages are kubectl's. */
 import { checkMessage } from "../kinds/check.ts";
-import { equalJson } from "../kinds/json_fields.ts";
+import { equalJson } from "../lib/json/fields.ts";
 import { ClusterRole } from "../kinds/rbac/cluster_role.ts";
 import { ClusterRoleBinding } from "../kinds/rbac/cluster_role_binding.ts";
 import { missingGrants, type Rule, ruleOfGrant } from "../kinds/rbac/grants.ts";

@@ -1,4 +1,4 @@
-import type { RunningProgram } from "../env/programs.ts";
+import type { RunningProgram } from "../env/command_runner.ts";
 import type { Cli } from "./cli.ts";
 import { UsageError } from "./failure.ts";
 

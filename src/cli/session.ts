@@ -1,6 +1,6 @@
 import { DiskError } from "../env/disk.ts";
 import { describeError } from "../env/log.ts";
-import { yamlProblem } from "../kinds/yaml_problem.ts";
+import { yamlProblem } from "../lib/yaml/error_message.ts";
 import type { CliEnv, GlobalFlags, Session } from "./cli.ts";
 import { UsageError } from "./failure.ts";
 import { httpConnection } from "./http_connection.ts";

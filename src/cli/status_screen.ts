@@ -4,7 +4,7 @@ import { eventKind } from "../kinds/core/event.ts";
 import { namespaceKind } from "../kinds/core/namespace.ts";
 import { podKind } from "../kinds/core/pod.ts";
 import { podSummary } from "../kinds/core/pod_columns.ts";
-import { ageOf } from "../kinds/human_duration.ts";
+import { ageOf } from "../lib/duration.ts";
 import { resourcePath } from "./api_connection.ts";
 import type { Cli } from "./cli.ts";
 import { alignTabs, tableStops } from "./elastic_tabs.ts";

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { stringifyJson } from "../kinds/json_text.ts";
+import { stringifyJson } from "../lib/json/text.ts";
 import { alignTabs, tableStops } from "./elastic_tabs.ts";
 import { type AnyMeta, type AnyObject, anyObject, isRecord } from "./object.ts";
 

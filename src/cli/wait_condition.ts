@@ -1,4 +1,4 @@
-import { jsonPathList } from "../kinds/jsonpath.ts";
+import { jsonPathList } from "../lib/jsonpath.ts";
 import { UsageError } from "./failure.ts";
 import { type AnyObject, isRecord } from "./object.ts";
 

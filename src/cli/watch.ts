@@ -1,4 +1,4 @@
-import { parseJson } from "../kinds/json_text.ts";
+import { parseJson } from "../lib/json/text.ts";
 import { readStatus } from "../kinds/read_status.ts";
 import type { ApiConnection, ApiRequest } from "./api_connection.ts";
 import { RequestTimedOut } from "./failure.ts";

@@ -1,4 +1,4 @@
-import { abortedWith } from "../env/abort.ts";
+import { abortedWith } from "../lib/abort.ts";
 import type { Kind, KubeObject } from "../kinds/kind.ts";
 import { Informer, type InformerOptions } from "./informer.ts";
 

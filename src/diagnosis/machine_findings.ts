@@ -1,5 +1,5 @@
-import type { DiskFacts, MachineFacts } from "../env/machine_facts.ts";
-import { parseCidr } from "../kinds/ip.ts";
+import type { DiskFacts, MachineFacts } from "../env/host_inspector.ts";
+import { parseCidr } from "../lib/ip.ts";
 import type { Finding, Severity } from "./finding.ts";
 
 /** Checks one host. `sharedPorts` are the host ports that Services and pods use. */

@@ -5,7 +5,7 @@
 import type { Namespace } from "../kinds/core/namespace.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
-import { ipFamily } from "../kinds/ip.ts";
+import { ipFamily } from "../lib/ip.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { Directive } from "./directives.ts";
 

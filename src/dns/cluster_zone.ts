@@ -1,4 +1,4 @@
-import { ipFamily, parseCidr, parseIp } from "../kinds/ip.ts";
+import { ipFamily, parseCidr, parseIp } from "../lib/ip.ts";
 import type { ClusterNames, NamedPort, NamedService } from "./cluster_names.ts";
 import { isInZone } from "./domain_name.ts";
 import { type Reply, type ResourceRecord, recordType, responseCode, typeCode } from "./message.ts";

@@ -1,5 +1,5 @@
 /** Reads the parts of a CoreDNS configuration that define names: `hosts`, `forward`, `rewrite` and `template`. Pure. */
-import { ipFamily } from "../kinds/ip.ts";
+import { ipFamily } from "../lib/ip.ts";
 import { type ForwardedZone, type HostEntry, hostServers, type NameAlias, type RuleBlock } from "./cluster_names.ts";
 import { type Directive, DirectiveError, parseDirectives, zoneOf } from "./directives.ts";
 import { isValidName, unqualified } from "./domain_name.ts";

@@ -1,5 +1,5 @@
 /** The syntax of a Corefile: lines of words, quoted strings, comments and nested blocks. */
-import { parseCidr } from "../kinds/ip.ts";
+import { parseCidr } from "../lib/ip.ts";
 import { isValidName, unqualified } from "./domain_name.ts";
 
 export interface Directive {

@@ -1,4 +1,4 @@
-import { ipFamily } from "../kinds/ip.ts";
+import { ipFamily } from "../lib/ip.ts";
 import type { ServerAddress } from "./forwarder.ts";
 
 /**

@@ -2,7 +2,7 @@
  * The DNS wire format (RFC 1035; RFC 6891 for EDNS): parses queries and writes responses. It covers only what a server
  * for the IN class needs. This is the data plane's hottest path, so unused parts of a message are not decoded.
  */
-import { ipFamily, parseIp } from "../kinds/ip.ts";
+import { ipFamily, parseIp } from "../lib/ip.ts";
 import { labelsOf, maxNameBytes } from "./domain_name.ts";
 
 export const recordType = {

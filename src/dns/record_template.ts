@@ -1,5 +1,5 @@
 /** A record of CoreDNS's `template`: one line of a zone file, with a subset of Go's template actions. */
-import { ipFamily } from "../kinds/ip.ts";
+import { ipFamily } from "../lib/ip.ts";
 import { DirectiveError } from "./directives.ts";
 import { isValidName, unqualified } from "./domain_name.ts";
 import { type ResourceRecord, recordType } from "./message.ts";

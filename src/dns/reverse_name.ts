@@ -1,4 +1,4 @@
-import { formatIp, ipFamily, parseIp } from "../kinds/ip.ts";
+import { formatIp, ipFamily, parseIp } from "../lib/ip.ts";
 
 /** 1.2.3.4 is "4.3.2.1.in-addr.arpa" (RFC 1035 3.5, RFC 3596 2.5). */
 export function reverseName(address: string): string {

@@ -1,4 +1,4 @@
-import type { TarHeader } from "./tar.ts";
+import type { TarHeader } from "../lib/tar.ts";
 
 /**
  * The user's local files as an effect, for `wherry cp`. Supports modes, directories and links, and streams file

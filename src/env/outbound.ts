@@ -1,5 +1,5 @@
 /** The policy for HTTP calls to targets outside the cluster: deadline, size limit, redirects, retries and logging. */
-import { abortedWith } from "./abort.ts";
+import { abortedWith } from "../lib/abort.ts";
 import { type Clock, sleep } from "./clock.ts";
 import { AnswerTooLong, bodyChunks, type ClientInit, type HttpClient, type OutboundLimits } from "./http.ts";
 import { describeError, type Log } from "./log.ts";

@@ -1,5 +1,5 @@
 /** Classifies the host of an ExternalName Service or of a URL in an annotation. Pure. */
-import { formatIp, type IpNumber, parseCidr, parseIp } from "../kinds/ip.ts";
+import { formatIp, type IpNumber, parseCidr, parseIp } from "../lib/ip.ts";
 
 export type BackendHost =
   | { readonly type: "address"; readonly address: string }

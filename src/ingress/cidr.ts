@@ -1,4 +1,4 @@
-import { formatIp, type IpNumber, parseIp } from "../kinds/ip.ts";
+import { formatIp, type IpNumber, parseIp } from "../lib/ip.ts";
 
 /** A range of addresses. `value` is its first address. */
 export interface Cidr extends IpNumber {

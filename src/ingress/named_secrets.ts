@@ -1,6 +1,6 @@
 import type { Client } from "../client/client.ts";
 import { Informer } from "../client/informer.ts";
-import { abortedWith } from "../env/abort.ts";
+import { abortedWith } from "../lib/abort.ts";
 import type { Clock } from "../env/clock.ts";
 import type { Log } from "../env/log.ts";
 import type { Random } from "../env/random.ts";

@@ -6,7 +6,7 @@ import { nodeKind } from "./core/node.ts";
 import { podKind } from "./core/pod.ts";
 import { secretKind } from "./core/secret.ts";
 import { serviceKind } from "./core/service.ts";
-import { parseJson, stringifyJson } from "./json_text.ts";
+import { parseJson, stringifyJson } from "../lib/json/text.ts";
 import type { AnyKind } from "./kind.ts";
 import { DeleteOptions, ObjectMeta } from "./meta.ts";
 

@@ -1,5 +1,5 @@
 import { goFieldType, goType, shortName, zeroValue } from "./go_type.ts";
-import { stringifyJson } from "./json_text.ts";
+import { stringifyJson } from "../lib/json/text.ts";
 import type { AnyKind, Checked, CheckOptions, Kind, KubeObject } from "./kind.ts";
 import { isZero, omitsZero } from "./omitted_zeroes.ts";
 import { canonicalQuantity, formatQuantity, parseQuantity, QuantityError } from "./quantity.ts";

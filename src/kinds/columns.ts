@@ -1,4 +1,4 @@
-import { ageOf } from "./human_duration.ts";
+import { ageOf } from "../lib/duration.ts";
 import type { Column, KubeObject } from "./kind.ts";
 
 export const nameColumn: Column<KubeObject> = {

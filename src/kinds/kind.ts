@@ -1,4 +1,4 @@
-import { copyJson } from "./json_fields.ts";
+import { copyJson } from "../lib/json/fields.ts";
 import type { ObjectMeta } from "./meta.ts";
 import type { NameRule } from "./names.ts";
 import type { DeepReadonly, Infer, Message } from "./schema.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { cidrProblems, ipFamily } from "./ip.ts";
+import { cidrProblems, ipFamily } from "../lib/ip.ts";
 import {
   configKeyProblems,
   dns1035LabelProblems,

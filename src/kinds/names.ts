@@ -1,4 +1,4 @@
-import { strictIpProblems } from "./ip.ts";
+import { strictIpProblems } from "../lib/ip.ts";
 
 /**
  * Validates a name. Each function returns the error messages, or none if the value is valid. The messages match

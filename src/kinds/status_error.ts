@@ -1,4 +1,4 @@
-import { stringifyJson } from "./json_text.ts";
+import { stringifyJson } from "../lib/json/text.ts";
 import type { Status } from "./meta.ts";
 
 /**

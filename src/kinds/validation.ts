@@ -1,5 +1,5 @@
 import { sameValue } from "./equality.ts";
-import { ipProblems } from "./ip.ts";
+import { ipProblems } from "../lib/ip.ts";
 import type { LabelSelector } from "./meta.ts";
 import { validateLabels } from "./metadata.ts";
 import {

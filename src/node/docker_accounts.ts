@@ -2,7 +2,7 @@
 import { posix } from "node:path";
 import type { Readable } from "node:stream";
 import { abortAfter, type Clock } from "../env/clock.ts";
-import { readTar } from "../env/tar.ts";
+import { readTar } from "../lib/tar.ts";
 import type { ImageAccounts } from "./container_runtime.ts";
 import { Created, type Summary } from "./docker_answers.ts";
 import { engineError, statusOf } from "./docker_errors.ts";

@@ -1,6 +1,6 @@
 /** Rules of ours in the firewalls of others, known by their comment: what pod_firewall.ts and tunnel_firewall.ts share. Real I/O. */
-import { changeRules, iptablesTools, savedRules } from "../env/real/iptables_tables.ts";
-import { run } from "../env/real/run_tool.ts";
+import { changeRules, iptablesTools, savedRules } from "../env/real/net/iptables.ts";
+import { run } from "../env/real/host/run_tool.ts";
 import { type FirewallChain, firewallChains } from "./native_firewall.ts";
 
 export async function listedChains(): Promise<FirewallChain[]> {

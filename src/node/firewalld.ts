@@ -2,7 +2,7 @@
  * From version 2.2 on firewalld lets nobody else into its table: it is asked, as Docker asks it. Nothing is written to its permanent settings, so a
  * reload forgets it all, and network_upkeep.ts asks again. Real I/O.
  */
-import { run } from "../env/real/run_tool.ts";
+import { run } from "../env/real/host/run_tool.ts";
 
 export const firewalldTable = "firewalld";
 

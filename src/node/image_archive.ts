@@ -4,7 +4,7 @@
  * entries give the same bytes and so the same image id.
  */
 import { createHash } from "node:crypto";
-import { tarEnd, tarHeader, tarPadding } from "../env/tar.ts";
+import { tarEnd, tarHeader, tarPadding } from "../lib/tar.ts";
 
 export type TarEntry =
   | { readonly path: string; readonly type: "file"; readonly mode: number; readonly content: Uint8Array }

@@ -6,7 +6,7 @@ import type { Client } from "../client/client.ts";
 import { EventRecorder } from "../client/events.ts";
 import type { Informer } from "../client/informer.ts";
 import { type Clock, sleep } from "../env/clock.ts";
-import type { Family } from "../env/exposition.ts";
+import type { Family } from "../lib/prometheus_text.ts";
 import type { HttpClient } from "../env/http.ts";
 import { describeError, type Log } from "../env/log.ts";
 import type { Random } from "../env/random.ts";

@@ -11,8 +11,8 @@ import {
   type IptablesTool,
   iptablesTools,
   savedRules,
-} from "../env/real/iptables_tables.ts";
-import { must, run } from "../env/real/run_tool.ts";
+} from "../env/real/net/iptables.ts";
+import { must, run } from "../env/real/host/run_tool.ts";
 import { listedChains, removeRules } from "./firewall_rules.ts";
 import { admitIpv6, admittedIpv6, distrust, firewalldTable, trust } from "./firewalld.ts";
 import {

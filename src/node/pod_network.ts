@@ -7,11 +7,11 @@
 import { readFileSync } from "node:fs";
 import { readlink, writeFile } from "node:fs/promises";
 import { describeError, type Log } from "../env/log.ts";
-import { hasLegacyTables } from "../env/real/iptables_tables.ts";
-import { realKernelFiles } from "../env/real/kernel_files.ts";
-import { readKernelRoutes } from "../env/real/kernel_routes.ts";
-import { RulesWatch } from "../env/real/rules_watch.ts";
-import { batch, must, run } from "../env/real/run_tool.ts";
+import { hasLegacyTables } from "../env/real/net/iptables.ts";
+import { realKernelFiles } from "../env/real/host/kernel_files.ts";
+import { readKernelRoutes } from "../env/real/net/kernel_routes.ts";
+import { RulesWatch } from "../env/real/net/rules_monitor.ts";
+import { batch, must, run } from "../env/real/host/run_tool.ts";
 import { gatewayOf, macOf } from "./address_pool.ts";
 import { closeForPods, ensureSourceFilter, openForPods, openForward, updateSourceFilter } from "./pod_firewall.ts";
 import type { NetworkFindings, NodeNetworkConfig, NodeRoute, OwnEnd, PodNetwork } from "./pod_network_link.ts";

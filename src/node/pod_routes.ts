@@ -1,8 +1,8 @@
 /** The ways to other nodes' pods, in the kernel. Real I/O; which ways they are, node_routes.ts and pod_ways.ts say. */
 import { readFile } from "node:fs/promises";
 import { describeError, type Log } from "../env/log.ts";
-import { measurePathMtu } from "../env/real/path_mtu.ts";
-import { batch, must, run } from "../env/real/run_tool.ts";
+import { measurePathMtu } from "../env/real/net/path_mtu.ts";
+import { batch, must, run } from "../env/real/host/run_tool.ts";
 import type { NodeRoute, OwnEnd } from "./pod_network_link.ts";
 import {
   routeProtocol,

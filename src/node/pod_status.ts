@@ -3,7 +3,7 @@ import { rfc3339 } from "../env/clock.ts";
 import type { ResourceRequirements } from "../kinds/core/container.ts";
 import type { ContainerState, ContainerStatus, PodCondition, PodStatus } from "../kinds/core/pod_status.ts";
 import { sameValue } from "../kinds/equality.ts";
-import { copyJson, equalJson, type Fields } from "../kinds/json_fields.ts";
+import { copyJson, equalJson, type Fields } from "../lib/json/fields.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 import { appliedSettings, reportedSettings } from "./applied_settings.ts";
 import type { ObservedContainer } from "./container_runtime.ts";

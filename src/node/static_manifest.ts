@@ -7,7 +7,7 @@ import { qosClass } from "../kinds/core/pod_admission.ts";
 import { podReferences } from "../kinds/core/pod_references.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { validateMetadata } from "../kinds/metadata.ts";
-import { yamlDocuments } from "../kinds/yaml_documents.ts";
+import { yamlDocuments } from "../lib/yaml/documents.ts";
 
 const hashAnnotation = "kubernetes.io/config.hash";
 

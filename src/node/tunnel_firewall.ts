@@ -2,9 +2,9 @@
  * Tunnels' packets come in by UDP from the other nodes. VXLAN knows no password: what comes from anybody else is dropped. And a firewall of the machine
  * that is closed lets the nodes in. Real I/O, in the manner of native_firewall.ts.
  */
-import type { IptablesTool } from "../env/real/iptables_tables.ts";
-import { changeRules, iptablesTools, savedRules } from "../env/real/iptables_tables.ts";
-import { batch, must, run } from "../env/real/run_tool.ts";
+import type { IptablesTool } from "../env/real/net/iptables.ts";
+import { changeRules, iptablesTools, savedRules } from "../env/real/net/iptables.ts";
+import { batch, must, run } from "../env/real/host/run_tool.ts";
 import { listedChains, removeRules } from "./firewall_rules.ts";
 import { admitUdp, firewalldTable, forgetAdmitted } from "./firewalld.ts";
 import { type FirewallChain, insertRules } from "./native_firewall.ts";

@@ -1,5 +1,5 @@
 /** Applies NetworkPolicies to this host's kernel by running nft. */
-import { must, run } from "../env/real/run_tool.ts";
+import { must, run } from "../env/real/host/run_tool.ts";
 import { changedTable, policyTable, removeTable, wholeTable } from "./kernel_table.ts";
 import type { PolicyLink, PolicyView } from "./policy_view.ts";
 

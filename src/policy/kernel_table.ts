@@ -2,7 +2,7 @@
  * Renders a PolicyView as an nft script: either the complete table, or the difference between two views. Pure;
  * kernel_policies.ts runs the script.
  */
-import { formatIp, parseCidr } from "../kinds/ip.ts";
+import { formatIp, parseCidr } from "../lib/ip.ts";
 import type { NodePlace, PolicySet, PolicyView } from "./policy_view.ts";
 
 export const policyTable = "wherry-policy";

@@ -3,7 +3,7 @@
  * kube-system, and have the same effect here. Pure.
  */
 
-import { parseIp } from "../kinds/ip.ts";
+import { parseIp } from "../lib/ip.ts";
 import { matchesSelector } from "../kinds/label_selector.ts";
 import type { NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort } from "../kinds/networking/network_policy.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";

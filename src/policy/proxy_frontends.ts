@@ -1,7 +1,7 @@
 /** Where the cluster's Ingresses and Gateways are served. Pure. */
 import type { Node } from "../kinds/core/node.ts";
 import type { Gateway } from "../kinds/gateway/gateway.ts";
-import { ipFamily } from "../kinds/ip.ts";
+import { ipFamily } from "../lib/ip.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { Frontend } from "./ingress_proxy.ts";
 

@@ -1,6 +1,6 @@
 /** Translates one NetworkPolicy rule to nft rules. Pure. */
 import { createHash } from "node:crypto";
-import { formatIp, type IpFamily, parseCidr } from "../kinds/ip.ts";
+import { formatIp, type IpFamily, parseCidr } from "../lib/ip.ts";
 import { selectorString } from "../kinds/label_selector.ts";
 import type { IPBlock, NetworkPolicyPeer, NetworkPolicyPort } from "../kinds/networking/network_policy.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";

@@ -1,6 +1,6 @@
 /** Host ports: ports of the node that are forwarded to its pods. Pure. */
 import type { Pod } from "../kinds/core/pod.ts";
-import { isStrictSubnet, parseCidr } from "../kinds/ip.ts";
+import { isStrictSubnet, parseCidr } from "../lib/ip.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { Listener, MachinePort } from "./state.ts";
 

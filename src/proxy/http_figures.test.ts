@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { exposition } from "../env/exposition.ts";
+import { exposition } from "../lib/prometheus_text.ts";
 import { RouteFigures } from "./dataplane/http/figures.ts";
 import { httpFamilies } from "./http_figures.ts";
 

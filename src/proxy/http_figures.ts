@@ -1,4 +1,4 @@
-import type { Family, Labels, Sample } from "../env/exposition.ts";
+import type { Family, Labels, Sample } from "../lib/prometheus_text.ts";
 
 /** Metrics of one Ingress or Gateway route since the proxy started. */
 export interface HttpFigures {

@@ -17,7 +17,7 @@ import { pki } from "../env/real/real.test_support.ts";
 import { scheduleProblem } from "../kinds/batch/cron_schedule.ts";
 import { parseJoinToken } from "../kinds/core/bootstrap_token.ts";
 import { parseFieldSelector } from "../kinds/field_selector.ts";
-import { JsonPathError, jsonPath } from "../kinds/jsonpath.ts";
+import { JsonPathError, jsonPath } from "../lib/jsonpath.ts";
 import { SelectorError } from "../kinds/label_selector.ts";
 import { readStatus } from "../kinds/read_status.ts";
 import { StatusError } from "../kinds/status_error.ts";

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Disk, DiskError } from "../env/disk.ts";
-import { realDisk } from "../env/real/disk.ts";
+import { realDisk } from "../env/real/fs/disk.ts";
 import { SimulatedDisk } from "./disk.ts";
 import { SeededRandom } from "./random.ts";
 

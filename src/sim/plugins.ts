@@ -7,7 +7,7 @@ import {
   type GrpcMethods,
   grpcCodes,
   type UnaryCall,
-} from "../env/grpc/grpc.ts";
+} from "../protocols/grpc/grpc.ts";
 import type { PluginLink, PluginSocket } from "../node/csi/plugin_link.ts";
 
 const latencyMs = 1;

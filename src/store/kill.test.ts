@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { realClock } from "../env/real/clock.ts";
-import { realDisk } from "../env/real/disk.ts";
+import { realDisk } from "../env/real/fs/disk.ts";
 import { realRandom } from "../env/real/random.ts";
 import { openEmbeddedStore } from "./embedded_store.ts";
 import { silentLog } from "./log.test_support.ts";

@@ -1,4 +1,4 @@
-import { UnderWay } from "../env/under_way.ts";
+import { UnderWay } from "../lib/in_flight_map.ts";
 import type { ForwardedProposal } from "./peer_message.ts";
 import type { Outcome } from "./state_machine.ts";
 import { StoreError } from "./store.ts";

@@ -1,4 +1,4 @@
-import { UnderWay } from "../env/under_way.ts";
+import { UnderWay } from "../lib/in_flight_map.ts";
 import type { ReadState } from "../raft/types.ts";
 import { StoreError } from "./store.ts";
 

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Disk } from "../env/disk.ts";
-import { realDisk } from "../env/real/disk.ts";
+import { realDisk } from "../env/real/fs/disk.ts";
 import type { WitnessRecord } from "../raft/raft.ts";
 import { SimulatedDisk } from "../sim/disk.ts";
 import { SeededRandom } from "../sim/random.ts";

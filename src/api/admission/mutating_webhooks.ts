@@ -1,5 +1,5 @@
 import type { MutatingWebhook } from "../../kinds/admissionregistration/webhook.ts";
-import { parseJson, stringifyJson } from "../../kinds/json_text.ts";
+import { parseJson, stringifyJson } from "../../lib/json/text.ts";
 import { jsonPatch } from "../../kinds/patch/json_patch.ts";
 import { StatusError } from "../../kinds/status_error.ts";
 import { copyJson } from "../registry/object.ts";

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { stringifyJson } from "../../kinds/json_text.ts";
+import { stringifyJson } from "../../lib/json/text.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import { readStatus } from "../../kinds/read_status.ts";
 import { StatusError } from "../../kinds/status_error.ts";

@@ -1,8 +1,8 @@
 import type { Clock } from "../../env/clock.ts";
 import type { HttpClient, Listening } from "../../env/http.ts";
 import { realClock } from "../../env/real/clock.ts";
-import { realHttpClient } from "../../env/real/http_client.ts";
-import { realHttpServer } from "../../env/real/http_server.ts";
+import { realHttpClient } from "../../env/real/http/client.ts";
+import { realHttpServer } from "../../env/real/http/server.ts";
 import { pki } from "../../env/real/real.test_support.ts";
 import { silentLog, TestCluster, valueAt } from "../registry/cluster.test_support.ts";
 import { type Fields, isFields } from "../registry/object.ts";

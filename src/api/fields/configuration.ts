@@ -1,4 +1,4 @@
-import { parseJson, stringifyJson } from "../../kinds/json_text.ts";
+import { parseJson, stringifyJson } from "../../lib/json/text.ts";
 import { fieldType, type Message } from "../../kinds/schema.ts";
 import { copyJson, type Fields, isFields, ownField, setField } from "../registry/object.ts";
 import { emptySet, type FieldSet, isEmptySet, isMember, member } from "./field_set.ts";

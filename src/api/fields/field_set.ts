@@ -1,4 +1,4 @@
-import { parseJson, stringifyJson } from "../../kinds/json_text.ts";
+import { parseJson, stringifyJson } from "../../lib/json/text.ts";
 
 /**
  * Fields that somebody owns, as metav1.FieldsV1 has them in metadata.managedFields: `f:NAME` a field, `k:{...}` an item of a list

@@ -1,4 +1,4 @@
-import { stringifyJson } from "../../kinds/json_text.ts";
+import { stringifyJson } from "../../lib/json/text.ts";
 import { type Field, fieldType, type Message, type Type } from "../../kinds/schema.ts";
 import { type Fields, isFields, ownField } from "../registry/object.ts";
 

@@ -1,5 +1,5 @@
 import { describeError } from "../../env/log.ts";
-import { parseJson } from "../../kinds/json_text.ts";
+import { parseJson } from "../../lib/json/text.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import { badRequest, StatusError } from "../../kinds/status_error.ts";
 import { scanJson } from "./json_scan.ts";

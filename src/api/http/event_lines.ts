@@ -1,5 +1,5 @@
 import type { CoreEvent, JsonBytes } from "../core.ts";
-import { joined } from "./joined_bytes.ts";
+import { joined } from "../../lib/bytes.ts";
 
 const encoder = new TextEncoder();
 const lineEnd = encoder.encode("}\n");

@@ -1,6 +1,6 @@
-import { stringifyJson } from "../../kinds/json_text.ts";
+import { stringifyJson } from "../../lib/json/text.ts";
 import type { JsonBytes } from "../core.ts";
-import { joined } from "./joined_bytes.ts";
+import { joined } from "../../lib/bytes.ts";
 import { isList, isRecord } from "./json_value.ts";
 import { pulledStream } from "./pulled_stream.ts";
 

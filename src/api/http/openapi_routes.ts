@@ -1,5 +1,5 @@
 import type { Clock } from "../../env/clock.ts";
-import { stringifyJson } from "../../kinds/json_text.ts";
+import { stringifyJson } from "../../lib/json/text.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import type { Discovery } from "./discovery.ts";

@@ -1,7 +1,7 @@
-import { stringifyJson } from "../../kinds/json_text.ts";
+import { stringifyJson } from "../../lib/json/text.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import { verbsOf } from "./api_resources.ts";
-import { joined } from "./joined_bytes.ts";
+import { joined } from "../../lib/bytes.ts";
 import { isRecord } from "./json_value.ts";
 import type { Descriptions } from "./openapi_descriptions.ts";
 import { type JsonSchema, SchemaCollection, swaggerDialect } from "./openapi_schemas.ts";

@@ -5,7 +5,7 @@
 import type { WebSocketConnection } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
 import type { ByteStream } from "../kubelet_link.ts";
-import { SpdySession, type SpdyStream } from "./spdy_session.ts";
+import { SpdySession, type SpdyStream } from "../../protocols/spdy/session.ts";
 
 export const tunnelProtocol = "SPDY/3.1+portforward.k8s.io";
 /** Of streams above bare SPDY. */

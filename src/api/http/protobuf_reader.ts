@@ -1,4 +1,4 @@
-import { exact } from "../../kinds/json_text.ts";
+import { exact } from "../../lib/json/text.ts";
 
 /** Protobuf's wire format, read with bounds checked. Every malformed input is a ProtobufError. */
 export class ProtobufError extends Error {

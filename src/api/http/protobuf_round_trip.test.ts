@@ -6,7 +6,7 @@ import { checkMessage } from "../../kinds/check.ts";
 import { omitsZero } from "../../kinds/omitted_zeroes.ts";
 import { fieldType, type Message, type Type } from "../../kinds/schema.ts";
 import { durationMs } from "../../kinds/timestamp.ts";
-import { joined } from "./joined_bytes.ts";
+import { joined } from "../../lib/bytes.ts";
 import { isRecord } from "./json_value.ts";
 import { decodeMessage } from "./protobuf.ts";
 import { field } from "./protobuf_writer.ts";

@@ -1,4 +1,4 @@
-import { joined } from "./joined_bytes.ts";
+import { joined } from "../../lib/bytes.ts";
 
 /** Protobuf's wire format, written: a message is what its fields are, one after the other. */
 const encoder = new TextEncoder();

@@ -1,6 +1,6 @@
 /** pods/proxy, services/proxy and nodes/proxy: any request goes on to what runs there, and its answer comes back. */
 import type { Peer, ProtocolSwitch } from "../../env/http.ts";
-import { wantsUpgrade } from "../../env/http_hop.ts";
+import { wantsUpgrade } from "../../env/hop_by_hop.ts";
 import { StatusError } from "../../kinds/status_error.ts";
 import { authorize } from "../authorization.ts";
 import type { HttpOptions } from "./options.ts";

@@ -1,5 +1,5 @@
 /** Where pods/proxy, services/proxy and nodes/proxy lead to. */
-import { formatIp, parseIp } from "../../kinds/ip.ts";
+import { formatIp, parseIp } from "../../lib/ip.ts";
 import { badRequest } from "../../kinds/status_error.ts";
 import { arrayAt, recordAt, stringAt } from "./json_value.ts";
 import type { HttpOptions } from "./options.ts";

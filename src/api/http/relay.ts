@@ -1,6 +1,6 @@
 /** A request handed on to another server, as a reverse proxy does: for the proxy subresources and for aggregated APIs. */
 import type { HttpRelay, ProtocolSwitch, RelayedAnswer, RelayedRequest } from "../../env/http.ts";
-import { splice, wantsUpgrade, withoutHopByHop } from "../../env/http_hop.ts";
+import { splice, wantsUpgrade, withoutHopByHop } from "../../env/hop_by_hop.ts";
 import { badRequest, StatusError } from "../../kinds/status_error.ts";
 
 export interface Onward {

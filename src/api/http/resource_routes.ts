@@ -1,6 +1,6 @@
 import { scaleColumns } from "../../kinds/autoscaling/scale.ts";
 import { selectedName } from "../../kinds/field_selector.ts";
-import { stringifyJson } from "../../kinds/json_text.ts";
+import { stringifyJson } from "../../lib/json/text.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import { authorize, type ResourceAttributes } from "../authorization.ts";
 import type { CoreEvent, CoreRequest, Identity } from "../core.ts";
@@ -8,7 +8,7 @@ import { subresourcesOf, verbsOf } from "./api_resources.ts";
 import { decodeObject, decodePatch, readBody } from "./body.ts";
 import { compressed } from "./compression.ts";
 import { eventLine } from "./event_lines.ts";
-import { joined } from "./joined_bytes.ts";
+import { joined } from "../../lib/bytes.ts";
 import { isRecord } from "./json_value.ts";
 import { type ItemList, isItemList, isLongList, listStream, wholeList } from "./list_stream.ts";
 import { negotiate, notAcceptable, type Representation } from "./negotiate.ts";

@@ -1,5 +1,5 @@
-import { goYaml } from "../../kinds/go_yaml.ts";
-import { stringifyJson } from "../../kinds/json_text.ts";
+import { goYaml } from "../../lib/yaml/go_yaml.ts";
+import { stringifyJson } from "../../lib/json/text.ts";
 import { StatusError } from "../../kinds/status_error.ts";
 import type { Representation } from "./negotiate.ts";
 

@@ -6,9 +6,9 @@ import type { ByteStream } from "../kubelet_link.ts";
 import { EchoProcess } from "./echo_process.test_support.ts";
 import { until } from "./http.test_support.ts";
 import { servePortChannels, serveTunnel } from "./port_forward.ts";
-import { dictionary, EmptyHeaderWriter, HeaderReader } from "./spdy_headers.ts";
-import { Inflate, InflateError } from "./spdy_inflate.ts";
-import { SpdyError, SpdySession } from "./spdy_session.ts";
+import { dictionary, EmptyHeaderWriter, HeaderReader } from "../../protocols/spdy/headers.ts";
+import { Inflate, InflateError } from "../../protocols/spdy/inflate.ts";
+import { SpdyError, SpdySession } from "../../protocols/spdy/session.ts";
 import { serveSpdyStreams } from "./spdy_streams.ts";
 
 const text = (value: string) => new TextEncoder().encode(value);

@@ -7,7 +7,7 @@ import { describeError } from "../../env/log.ts";
 import { badRequest, StatusError } from "../../kinds/status_error.ts";
 import type { ContainerStream } from "../kubelet_link.ts";
 import { type ChannelOptions, exitStatus, failedStatus, terminalSize } from "./channel_stream.ts";
-import { SpdySession, type SpdyStream } from "./spdy_session.ts";
+import { SpdySession, type SpdyStream } from "../../protocols/spdy/session.ts";
 
 const encoder = new TextEncoder();
 

@@ -16,9 +16,9 @@ import {
   type SchemaOptions,
 } from "yaml";
 import { shortened } from "../../kinds/check.ts";
-import { parseJson } from "../../kinds/json_text.ts";
-import { kubernetesTags } from "../../kinds/yaml_numbers.ts";
-import { withLineFeeds } from "../../kinds/yaml_text.ts";
+import { parseJson } from "../../lib/json/text.ts";
+import { kubernetesTags } from "../../lib/yaml/numbers.ts";
+import { withLineFeeds } from "../../lib/yaml/text.ts";
 import { readBlockYaml } from "./block_yaml.ts";
 import { mostObjects, scanJson, tooManyObjects } from "./json_scan.ts";
 

@@ -1,7 +1,7 @@
 import { type Random, uuid } from "../../env/random.ts";
 import type { CustomResourceDefinition } from "../../kinds/apiextensions/definition_messages.ts";
 import type { Converter } from "../../kinds/custom/conversion.ts";
-import { stringifyJson } from "../../kinds/json_text.ts";
+import { stringifyJson } from "../../lib/json/text.ts";
 import type { KubeObject, Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { StatusError } from "../../kinds/status_error.ts";

@@ -1,4 +1,4 @@
-import { stringifyJson } from "../../kinds/json_text.ts";
+import { stringifyJson } from "../../lib/json/text.ts";
 import type { JsonBytes } from "../core.ts";
 import { isFields } from "./object.ts";
 

@@ -1,4 +1,4 @@
-import { stringifyJson } from "../../kinds/json_text.ts";
+import { stringifyJson } from "../../lib/json/text.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import { changesOf } from "../fields/changes.ts";
 import { fieldsOf } from "../fields/configuration.ts";

@@ -1,4 +1,4 @@
-import { copyJson } from "../../kinds/json_fields.ts";
+import { copyJson } from "../../lib/json/fields.ts";
 import type { KubeObject, Observed } from "../../kinds/kind.ts";
 import type { ObjectMeta } from "../../kinds/meta.ts";
 
@@ -11,7 +11,7 @@ export {
   jsonText,
   ownField,
   setField,
-} from "../../kinds/json_fields.ts";
+} from "../../lib/json/fields.ts";
 
 /** An object on its way in: types are checked, what stands in it is not yet. Ours to change. */
 export interface ApiObject extends KubeObject {

@@ -3,7 +3,7 @@ import { type Random, uuid } from "../../env/random.ts";
 import { checkMessage } from "../../kinds/check.ts";
 import { Service } from "../../kinds/core/service.ts";
 import type { ServicePort, ServiceSpec } from "../../kinds/core/service_spec.ts";
-import { ipFamily } from "../../kinds/ip.ts";
+import { ipFamily } from "../../lib/ip.ts";
 import { ipAddressKind } from "../../kinds/networking/ip_address.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { type FieldError, invalid, invalidValue, StatusError } from "../../kinds/status_error.ts";

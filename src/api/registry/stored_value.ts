@@ -1,4 +1,4 @@
-import { parseJson, stringifyJson } from "../../kinds/json_text.ts";
+import { parseJson, stringifyJson } from "../../lib/json/text.ts";
 import { type ApiObject, deepFreeze, type Fields, isFields, type StoredObject } from "./object.ts";
 
 /**

@@ -1,4 +1,4 @@
-import { ipFamily } from "../../kinds/ip.ts";
+import { ipFamily } from "../../lib/ip.ts";
 import { type CostRule, costs, exactly, walk } from "../cost.ts";
 import { Library } from "../functions.ts";
 import { CelError, compareBytes, ObjectValue, type Value } from "../values.ts";

@@ -1,4 +1,4 @@
-import { doubleText } from "../../kinds/go_number.ts";
+import { doubleText } from "../../lib/go_number.ts";
 import { durationText, timestampText } from "../time.ts";
 import {
   CelError,

@@ -1,5 +1,5 @@
-import { goJson } from "../../kinds/go_json.ts";
-import { parseJson } from "../../kinds/json_text.ts";
+import { goJson } from "../../lib/json/go_json.ts";
+import { parseJson } from "../../lib/json/text.ts";
 import type { AnyObject } from "../object.ts";
 import { isRecord } from "../object.ts";
 

@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { megabytes } from "../../backup/restore.ts";
 import { listBackups } from "../../backup/save.ts";
-import { ageOf } from "../../kinds/human_duration.ts";
+import { ageOf } from "../../lib/duration.ts";
 import { placeOf } from "../backup_files.ts";
 import { findSchedule } from "../backup_schedule.ts";
 import type { Cli } from "../cli.ts";

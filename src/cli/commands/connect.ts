@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import { describeError } from "../../env/log.ts";
-import { goYaml } from "../../kinds/go_yaml.ts";
+import { goYaml } from "../../lib/yaml/go_yaml.ts";
 import type { Cli } from "../cli.ts";
 import { connectedKubeconfig, ownKubeconfig } from "../connection.ts";
 import { UsageError } from "../failure.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { WebSocketClientConnection } from "../../env/http.ts";
 import type { LocalFiles } from "../../env/local_files.ts";
-import { readTar, tarEnd, tarHeader, tarPadding } from "../../env/tar.ts";
+import { readTar, tarEnd, tarHeader, tarPadding } from "../../lib/tar.ts";
 import { type Answer, wherry } from "../cluster.test_support.ts";
 
 const pod = {

@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import { bodyChunks } from "../../env/http.ts";
-import { ArchiveCut, readTar, tarEnd, tarHeader, tarPadding } from "../../env/tar.ts";
+import { ArchiveCut, readTar, tarEnd, tarHeader, tarPadding } from "../../lib/tar.ts";
 import type { Terminal } from "../../env/terminal.ts";
 import type { Cli } from "../cli.ts";
 import { ExitWith, UsageError } from "../failure.ts";

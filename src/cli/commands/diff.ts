@@ -1,6 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { secretKind } from "../../kinds/core/secret.ts";
-import { goYaml } from "../../kinds/go_yaml.ts";
+import { goYaml } from "../../lib/yaml/go_yaml.ts";
 import { type ApiConnection, query, resourcePath } from "../api_connection.ts";
 import { applyOnServer } from "../apply/apply_on_server.ts";
 import { asGiven, lastApplied, lastAppliedAnnotation } from "../apply/last_applied.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { MachineFacts } from "../../env/machine_facts.ts";
+import type { MachineFacts } from "../../env/host_inspector.ts";
 import { SimulatedPki } from "../../sim/pki.ts";
 import { type Answer, nowMs, type Situation, wherry } from "../cluster.test_support.ts";
 

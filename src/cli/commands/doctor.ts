@@ -3,7 +3,7 @@ import { closedRouteFindings } from "../../diagnosis/closed_routes.ts";
 import { type ClusterFacts, clusterFindings, sharedPorts } from "../../diagnosis/cluster_findings.ts";
 import { type Finding, severities } from "../../diagnosis/finding.ts";
 import { beforeInstallFindings, machineFindings } from "../../diagnosis/machine_findings.ts";
-import type { MachineFacts } from "../../env/machine_facts.ts";
+import type { MachineFacts } from "../../env/host_inspector.ts";
 import type { Cli } from "../cli.ts";
 import { readClosedRoutes } from "../doctor/closed_routes.ts";
 import { nodeCertificates, readClusterFacts } from "../doctor/cluster_facts.ts";

@@ -1,8 +1,8 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { sameValue } from "../../kinds/equality.ts";
-import { goYaml } from "../../kinds/go_yaml.ts";
+import { goYaml } from "../../lib/yaml/go_yaml.ts";
 import { qualifiedResource, StatusError } from "../../kinds/status_error.ts";
-import { yamlDocuments } from "../../kinds/yaml_documents.ts";
+import { yamlDocuments } from "../../lib/yaml/documents.ts";
 import { query, resourcePath } from "../api_connection.ts";
 import { patchType, threeWayPatch } from "../apply/three_way_patch.ts";
 import type { Cli } from "../cli.ts";

@@ -1,7 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { ageOf } from "../../kinds/human_duration.ts";
-import { orderOf } from "../../kinds/json_text.ts";
-import { jsonPathValues } from "../../kinds/jsonpath.ts";
+import { ageOf } from "../../lib/duration.ts";
+import { orderOf } from "../../lib/json/text.ts";
+import { jsonPathValues } from "../../lib/jsonpath.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/status_error.ts";
 import { type ApiRequest, query, resourcePath } from "../api_connection.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import type { Programs } from "../../env/programs.ts";
-import { readTar, tarEnd, tarHeader, tarPadding } from "../../env/tar.ts";
+import type { Programs } from "../../env/command_runner.ts";
+import { readTar, tarEnd, tarHeader, tarPadding } from "../../lib/tar.ts";
 import { type Answer, type Situation, wherry } from "../cluster.test_support.ts";
 import { commonLayers } from "../images/layers.ts";
 import { progressText } from "../images/progress.ts";

@@ -1,6 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { sameValue } from "../../kinds/equality.ts";
-import { yamlDocuments } from "../../kinds/yaml_documents.ts";
+import { yamlDocuments } from "../../lib/yaml/documents.ts";
 import { changeEach } from "../changes.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../failure.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { FileTexts } from "../../env/comparer.ts";
+import type { FileTexts } from "../../env/diff_tool.ts";
 import { type Answer, type Situation, wherry } from "../cluster.test_support.ts";
 
 const given = { apiVersion: "v1", kind: "ConfigMap", metadata: { name: "sails" }, data: { colour: "red" } };

@@ -1,5 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { goJson } from "../../kinds/go_json.ts";
+import { goJson } from "../../lib/json/go_json.ts";
 import { query, resourcePath } from "../api_connection.ts";
 import type { Cli } from "../cli.ts";
 import { podTemplateLines } from "../describe/pod_template.ts";

@@ -4,7 +4,7 @@ import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
-import { ageOf } from "../../kinds/human_duration.ts";
+import { ageOf } from "../../lib/duration.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { StatusError } from "../../kinds/status_error.ts";
 import { alertsLine } from "../alerts.ts";

@@ -1,6 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { goJson } from "../../kinds/go_json.ts";
-import { goYaml } from "../../kinds/go_yaml.ts";
+import { goJson } from "../../lib/json/go_json.ts";
+import { goYaml } from "../../lib/yaml/go_yaml.ts";
 import type { Cli } from "../cli.ts";
 import { isRecord } from "../object.ts";
 

@@ -1,6 +1,6 @@
 import { cronJobKind } from "../../kinds/batch/cron_job.ts";
 import { jobKind } from "../../kinds/batch/job.ts";
-import { humanDuration } from "../../kinds/human_duration.ts";
+import { humanDuration } from "../../lib/duration.ts";
 import { selectorString } from "../../kinds/label_selector.ts";
 import { readObject } from "../object.ts";
 import { eventLines } from "./events.ts";

@@ -1,7 +1,7 @@
 import { leaseKind } from "../../kinds/coordination/lease.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
-import { ageOf } from "../../kinds/human_duration.ts";
+import { ageOf } from "../../lib/duration.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { formatQuantity, parseQuantity, type Quantity } from "../../kinds/quantity.ts";
 import { isNotFound } from "../../kinds/status_error.ts";

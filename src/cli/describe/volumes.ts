@@ -8,7 +8,7 @@ import {
 import { volumeSourceOf } from "../../kinds/core/persistent_volume_spec.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { podReferences } from "../../kinds/core/pod_references.ts";
-import { ageOf } from "../../kinds/human_duration.ts";
+import { ageOf } from "../../lib/duration.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { addQuantities, formatQuantity, integerValue, parseQuantity } from "../../kinds/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";

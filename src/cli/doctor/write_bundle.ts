@@ -2,7 +2,7 @@ import type { ClusterFacts } from "../../diagnosis/cluster_findings.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
 import { lastSeenMs, statusesOf } from "../../diagnosis/pod_view.ts";
 import { rfc3339 } from "../../env/clock.ts";
-import type { MachineFacts } from "../../env/machine_facts.ts";
+import type { MachineFacts } from "../../env/host_inspector.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import type { Cli } from "../cli.ts";
 import { readList } from "../object.ts";

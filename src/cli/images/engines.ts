@@ -1,4 +1,4 @@
-import type { RunningProgram } from "../../env/programs.ts";
+import type { RunningProgram } from "../../env/command_runner.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import type { Cli } from "../cli.ts";
 import { sshTarget } from "../connection.ts";

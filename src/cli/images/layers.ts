@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { readTar, tarEnd, tarHeader, tarPadding } from "../../env/tar.ts";
+import { readTar, tarEnd, tarHeader, tarPadding } from "../../lib/tar.ts";
 
 /** The manifest.json of a `docker save` archive. */
 const Manifest = z.array(z.object({ Layers: z.array(z.string()) })).min(1);

@@ -1,5 +1,5 @@
 import type { Diagnosis, Step } from "../../diagnosis/diagnosis.ts";
-import { humanDuration } from "../../kinds/human_duration.ts";
+import { humanDuration } from "../../lib/duration.ts";
 import { printable } from "../table.ts";
 import { wrapped } from "../wrapped.ts";
 

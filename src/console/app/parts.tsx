@@ -1,6 +1,6 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { ageOf } from "../../kinds/human_duration.ts";
+import { ageOf } from "../../lib/duration.ts";
 import type { ApiFailure } from "./api.ts";
 import type { AppHealth } from "./model/apps.ts";
 import { words } from "./words.ts";

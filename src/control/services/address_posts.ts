@@ -11,7 +11,7 @@ import {
 import { type Lease, leaseKind } from "../../kinds/coordination/lease.ts";
 import { machineReportOf } from "../../kinds/core/machine_report.ts";
 import type { Node } from "../../kinds/core/node.ts";
-import { isStrictSubnet, parseCidr } from "../../kinds/ip.ts";
+import { isStrictSubnet, parseCidr } from "../../lib/ip.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
 import { isAlreadyExists, isConflict, isNotFound } from "../../kinds/status_error.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";

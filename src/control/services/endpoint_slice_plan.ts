@@ -1,6 +1,6 @@
 import type { Node } from "../../kinds/core/node.ts";
 import type { Endpoint, EndpointPort, EndpointSlice } from "../../kinds/discovery/endpoint_slice.ts";
-import { ipFamily } from "../../kinds/ip.ts";
+import { ipFamily } from "../../lib/ip.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { controllerReference } from "../ownership.ts";

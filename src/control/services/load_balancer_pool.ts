@@ -1,5 +1,5 @@
 /** The IPv4 addresses of `--load-balancer-pool`, which are assigned to LoadBalancer Services. Pure. */
-import { cidrFamily, formatIp, ipFamily, parseCidr, parseIp } from "../../kinds/ip.ts";
+import { cidrFamily, formatIp, ipFamily, parseCidr, parseIp } from "../../lib/ip.ts";
 
 interface AddressRange {
   readonly first: bigint;

@@ -1,6 +1,6 @@
 import { checkMessage } from "../../kinds/check.ts";
 import { PodTemplateSpec } from "../../kinds/core/pod_spec.ts";
-import { stringifyJson } from "../../kinds/json_text.ts";
+import { stringifyJson } from "../../lib/json/text.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 
 export const templateHashLabel = "pod-template-hash";

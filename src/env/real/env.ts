@@ -1,14 +1,14 @@
 import type { Env } from "../env.ts";
 import type { LogLevel } from "../log.ts";
 import { realClock } from "./clock.ts";
-import { realDisk } from "./disk.ts";
-import { clusterHttpClient } from "./http_client.ts";
-import { realHttpRelay } from "./http_relay.ts";
-import { realHttpServer } from "./http_server.ts";
+import { realDisk } from "./fs/disk.ts";
+import { clusterHttpClient } from "./http/client.ts";
+import { realHttpRelay } from "./http/relay.ts";
+import { realHttpServer } from "./http/server.ts";
 import { createLog } from "./log.ts";
 import { realMailer } from "./mailer.ts";
-import { realPeerLink } from "./peer_link.ts";
-import { realPki } from "./pki.ts";
+import { realPeerLink } from "./peer/link.ts";
+import { realPki } from "./pki/pki.ts";
 import { realRandom } from "./random.ts";
 
 export interface RealEnvOptions {

@@ -3,7 +3,7 @@ import { type AddressInfo, createServer } from "node:net";
 import { realClock } from "./clock.ts";
 import { startMailServer } from "./mail_server.test_support.ts";
 import { realMailer } from "./mailer.ts";
-import { realPki } from "./pki.ts";
+import { realPki } from "./pki/pki.ts";
 import { realRandom } from "./random.ts";
 
 const pki = realPki(realClock, realRandom);

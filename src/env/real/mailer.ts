@@ -1,7 +1,7 @@
 /** Sends mail over SMTP. The library is loaded on first use. */
 import { connect } from "node:net";
 import type { Mailer } from "../mailer.ts";
-import { trustIn } from "./trust.ts";
+import { trustIn } from "./pki/trust.ts";
 
 export const realMailer: Mailer = {
   async send({ server, from, to, subject, text, mustEncrypt, user, password = "", caPem, limitMs }) {

@@ -2,7 +2,7 @@
 import { createServer } from "node:net";
 import type { Clock } from "../clock.ts";
 import { realClock } from "./clock.ts";
-import { realPki } from "./pki.ts";
+import { realPki } from "./pki/pki.ts";
 import { realRandom } from "./random.ts";
 
 export const pki = realPki(realClock, realRandom);

@@ -3,7 +3,7 @@ import { defaultPodTemplate } from "../core/pod_defaults.ts";
 import { hostNameWarnings } from "../core/pod_warnings.ts";
 import { ObjectReference } from "../core/reference.ts";
 import { templateColumns } from "../core/template_columns.ts";
-import { ageOf } from "../human_duration.ts";
+import { ageOf } from "../../lib/duration.ts";
 import { defineKind, type Observed } from "../kind.ts";
 import { selectorText } from "../label_selector.ts";
 import { ObjectMeta } from "../meta.ts";

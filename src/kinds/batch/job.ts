@@ -2,7 +2,7 @@ import { ageColumn, nameColumn, wide } from "../columns.ts";
 import { defaultPodTemplate } from "../core/pod_defaults.ts";
 import { hostNameWarnings } from "../core/pod_warnings.ts";
 import { templateColumns } from "../core/template_columns.ts";
-import { humanDuration } from "../human_duration.ts";
+import { humanDuration } from "../../lib/duration.ts";
 import { defineKind, type Observed } from "../kind.ts";
 import { matchesSelector, selectorText } from "../label_selector.ts";
 import { ObjectMeta } from "../meta.ts";

@@ -1,5 +1,5 @@
 import { ageColumn, nameColumn } from "../columns.ts";
-import { humanDuration } from "../human_duration.ts";
+import { humanDuration } from "../../lib/duration.ts";
 import { defineKind, editable } from "../kind.ts";
 import { ObjectMeta } from "../meta.ts";
 import { dnsSubdomainProblems } from "../names.ts";

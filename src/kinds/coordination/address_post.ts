@@ -3,7 +3,7 @@
  * that takes over if the holder stops responding. The leader writes it (control/services/address_posts.ts), and nodes
  * watch it (node/address_announcer.ts).
  */
-import { ipFamily } from "../ip.ts";
+import { ipFamily } from "../../lib/ip.ts";
 import type { Observed } from "../kind.ts";
 import type { Lease } from "./lease.ts";
 

@@ -1,5 +1,5 @@
 import { nameColumn, wide } from "../columns.ts";
-import { ageOf } from "../human_duration.ts";
+import { ageOf } from "../../lib/duration.ts";
 import { defineKind, type Observed } from "../kind.ts";
 import type { DeepReadonly } from "../schema.ts";
 import { invalidValue, requiredValue } from "../status_error.ts";

@@ -1,5 +1,5 @@
 import { ageColumn, nameColumn, wide } from "../columns.ts";
-import { cidrProblems } from "../ip.ts";
+import { cidrProblems } from "../../lib/ip.ts";
 import { connectVerbs, defineKind, type Observed } from "../kind.ts";
 import { ObjectMeta } from "../meta.ts";
 import { labelValueProblems } from "../names.ts";

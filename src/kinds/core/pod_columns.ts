@@ -1,5 +1,5 @@
 import { ageColumn, nameColumn, wide } from "../columns.ts";
-import { ageOf } from "../human_duration.ts";
+import { ageOf } from "../../lib/duration.ts";
 import type { Column } from "../kind.ts";
 import type { ObjectMeta } from "../meta.ts";
 import type { DeepReadonly } from "../schema.ts";

@@ -1,5 +1,5 @@
 import { sameValue } from "../equality.ts";
-import { ipFamily } from "../ip.ts";
+import { ipFamily } from "../../lib/ip.ts";
 import type { DeepReadonly } from "../schema.ts";
 import type { ServicePort, ServiceSpec, ServiceStatus } from "./service_spec.ts";
 

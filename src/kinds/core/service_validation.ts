@@ -1,5 +1,5 @@
 import { sameValue } from "../equality.ts";
-import { cidrProblems, ipFamily } from "../ip.ts";
+import { cidrProblems, ipFamily } from "../../lib/ip.ts";
 import { validateLabels } from "../metadata.ts";
 import type { DeepReadonly } from "../schema.ts";
 import { duplicateValue, forbiddenValue, invalidValue, notSupportedValue, requiredValue } from "../status_error.ts";

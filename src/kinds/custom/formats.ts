@@ -1,4 +1,4 @@
-import { cidrFamily, ipFamily } from "../ip.ts";
+import { cidrFamily, ipFamily } from "../../lib/ip.ts";
 import { dnsLabelProblems, dnsSubdomainProblems } from "../names.ts";
 import { durationMs } from "../timestamp.ts";
 

@@ -1,8 +1,8 @@
 import type { CustomResourceColumnDefinition } from "../apiextensions/definition_messages.ts";
 import { nameColumn } from "../columns.ts";
-import { goJson } from "../go_json.ts";
-import { humanDuration } from "../human_duration.ts";
-import { jsonPathFinder } from "../jsonpath.ts";
+import { goJson } from "../../lib/json/go_json.ts";
+import { humanDuration } from "../../lib/duration.ts";
+import { jsonPathFinder } from "../../lib/jsonpath.ts";
 import type { Column, KubeObject } from "../kind.ts";
 import type { DeepReadonly } from "../schema.ts";
 

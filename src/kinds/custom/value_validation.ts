@@ -1,6 +1,6 @@
 import type { JsonSchema } from "../apiextensions/json_schema.ts";
 import { sameValue } from "../equality.ts";
-import { stringifyJson } from "../json_text.ts";
+import { stringifyJson } from "../../lib/json/text.ts";
 import type { FieldError } from "../status_error.ts";
 import { duplicateValue, invalidValue, requiredValue, tooLongValue, withoutCounting } from "../status_error.ts";
 import { tooMany } from "../validation.ts";

@@ -1,7 +1,7 @@
 import { ageColumn, nameColumn, shortList } from "../columns.ts";
 import { ObjectReference } from "../core/reference.ts";
 import { checkOrdinaryIp } from "../core/service_validation.ts";
-import { ipFamily } from "../ip.ts";
+import { ipFamily } from "../../lib/ip.ts";
 import { defineKind } from "../kind.ts";
 import { ObjectMeta } from "../meta.ts";
 import { validateLabels } from "../metadata.ts";

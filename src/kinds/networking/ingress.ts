@@ -1,6 +1,6 @@
 import { ageColumn, nameColumn } from "../columns.ts";
 import { TypedLocalObjectReference } from "../core/reference.ts";
-import { ipFamily } from "../ip.ts";
+import { ipFamily } from "../../lib/ip.ts";
 import { defineKind } from "../kind.ts";
 import { ObjectMeta } from "../meta.ts";
 import {

@@ -1,5 +1,5 @@
 import { ageColumn, nameColumn } from "../columns.ts";
-import { cidrProblems, cidrWarnings, isStrictSubnet, parseCidr } from "../ip.ts";
+import { cidrProblems, cidrWarnings, isStrictSubnet, parseCidr } from "../../lib/ip.ts";
 import { defineKind } from "../kind.ts";
 import { selectorText } from "../label_selector.ts";
 import { LabelSelector, ObjectMeta } from "../meta.ts";

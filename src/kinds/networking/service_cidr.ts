@@ -1,5 +1,5 @@
 import { ageColumn, nameColumn } from "../columns.ts";
-import { cidrFamily, strictCidrProblems } from "../ip.ts";
+import { cidrFamily, strictCidrProblems } from "../../lib/ip.ts";
 import { defineKind } from "../kind.ts";
 import { Condition, ObjectMeta } from "../meta.ts";
 import { type Infer, list, message, optional, string } from "../schema.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { copyJson } from "../json_fields.ts";
+import { copyJson } from "../../lib/json/fields.ts";
 import { jsonPatch } from "./json_patch.ts";
 import { PatchError } from "./patch_error.ts";
 

@@ -1,5 +1,5 @@
-import { copyJson, equalJson, type Fields, isFields, setField } from "../json_fields.ts";
-import { stringifyJson } from "../json_text.ts";
+import { copyJson, equalJson, type Fields, isFields, setField } from "../../lib/json/fields.ts";
+import { stringifyJson } from "../../lib/json/text.ts";
 import { StatusError } from "../status_error.ts";
 import { PatchError } from "./patch_error.ts";
 

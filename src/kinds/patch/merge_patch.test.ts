@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { copyJson, equalJson, type Fields, isFields, setField } from "../json_fields.ts";
+import { copyJson, equalJson, type Fields, isFields, setField } from "../../lib/json/fields.ts";
 import { mergePatch } from "./merge_patch.ts";
 
 test("the examples of RFC 7386", () => {

@@ -1,4 +1,4 @@
-import { copyJson, type Fields, isFields, ownField, setField } from "../json_fields.ts";
+import { copyJson, type Fields, isFields, ownField, setField } from "../../lib/json/fields.ts";
 
 /** RFC 7386. Neither argument is changed; the result may share with `target`. */
 export function mergePatch(target: unknown, patch: unknown): unknown {

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { Deployment } from "../apps/deployment.ts";
 import { Pod } from "../core/pod.ts";
 import { Service } from "../core/service.ts";
-import { copyJson, deepFreeze, equalJson, type Fields } from "../json_fields.ts";
+import { copyJson, deepFreeze, equalJson, type Fields } from "../../lib/json/fields.ts";
 import { strategicMerge } from "./strategic_merge.ts";
 
 const pod = (containers: unknown, rest: Fields = {}) => deepFreeze({ spec: { containers, ...rest } });

@@ -1,5 +1,5 @@
-import { copyJson, type Fields, isFields, jsonText, ownField, setField } from "../json_fields.ts";
-import { stringifyJson } from "../json_text.ts";
+import { copyJson, type Fields, isFields, jsonText, ownField, setField } from "../../lib/json/fields.ts";
+import { stringifyJson } from "../../lib/json/text.ts";
 import { type Field, fieldType, type Message, type Type } from "../schema.ts";
 import { PatchError } from "./patch_error.ts";
 

@@ -1,4 +1,4 @@
-import { stringifyJson } from "../json_text.ts";
+import { stringifyJson } from "../../lib/json/text.ts";
 import { byteLength, cIdentifierProblems, labelValueProblems } from "../names.ts";
 import type { DeepReadonly } from "../schema.ts";
 import { duplicateValue, invalidValue, notSupportedValue, requiredValue, tooLongValue } from "../status_error.ts";

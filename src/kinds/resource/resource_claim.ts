@@ -2,7 +2,7 @@ import { ageColumn, nameColumn } from "../columns.ts";
 import { validateConditions } from "../condition_validation.ts";
 import { NodeSelector } from "../core/node_selector.ts";
 import { validateNodeSelector } from "../core/scheduling_validation.ts";
-import { interfaceAddressProblems } from "../ip.ts";
+import { interfaceAddressProblems } from "../../lib/ip.ts";
 import { defineKind, type Observed } from "../kind.ts";
 import { Condition, ObjectMeta } from "../meta.ts";
 import { byteLength } from "../names.ts";

@@ -1,7 +1,7 @@
 /** A storage driver for tests: the Node service and the side-car that registers it, with faults. Volumes are folders. */
 import { type Clock, sleep } from "../../env/clock.ts";
-import { GrpcError, type GrpcMethods, grpcCodes, type UnaryMethod } from "../../env/grpc/grpc.ts";
-import type { Decoded, Message } from "../../env/protobuf/schema.ts";
+import { GrpcError, type GrpcMethods, grpcCodes, type UnaryMethod } from "../../protocols/grpc/grpc.ts";
+import type { Decoded, Message } from "../../protocols/protobuf/schema.ts";
 import type { NodeInTest } from "../kubelet.test_support.ts";
 import { KubeletFolder } from "../kubelet_folder.ts";
 import { csiNode, nodeCapabilities, pluginRegistration, type StringMap, toEntries } from "./csi_messages.ts";

@@ -1,6 +1,6 @@
 /** A storage driver on this node, as it registered itself. */
-import type { GrpcChannel } from "../../env/grpc/grpc.ts";
-import type { Encodable } from "../../env/protobuf/schema.ts";
+import type { GrpcChannel } from "../../protocols/grpc/grpc.ts";
+import type { Encodable } from "../../protocols/protobuf/schema.ts";
 import type { FileSystemFigures } from "../metrics/disk_figures.ts";
 import { csiNode, fromEntries, nodeCapabilities, type StringMap, usageUnits } from "./csi_messages.ts";
 import { type Call, callPlugin } from "./plugin_call.ts";

@@ -5,7 +5,7 @@
  */
 import type { Client } from "../../client/client.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
-import type { GrpcChannel } from "../../env/grpc/grpc.ts";
+import type { GrpcChannel } from "../../protocols/grpc/grpc.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { isNotFound } from "../../kinds/status_error.ts";
 import type { KubeletFolder } from "../kubelet_folder.ts";

@@ -13,7 +13,7 @@ import {
   repeated,
   string,
   uint32,
-} from "../../env/protobuf/schema.ts";
+} from "../../protocols/protobuf/schema.ts";
 
 // A map<string, string> is a list of entries on the wire.
 const Entry = message("Entry", { key: string(1), value: string(2) });

@@ -2,7 +2,7 @@
  * Volumes of storage drivers: attached to the node where that is needed, staged once for the node, published for each pod; and back in the other
  * order. One volume is worked on by one at a time. Texts of errors are the real kubelet's.
  */
-import { grpcCodes } from "../../env/grpc/grpc.ts";
+import { grpcCodes } from "../../protocols/grpc/grpc.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";

@@ -1,6 +1,6 @@
 /** One call of a storage driver, and its failures in the words that Kubernetes' kubelet has for them. */
-import { type GrpcChannel, type GrpcCode, GrpcError, grpcCodes } from "../../env/grpc/grpc.ts";
-import type { Message } from "../../env/protobuf/schema.ts";
+import { type GrpcChannel, type GrpcCode, GrpcError, grpcCodes } from "../../protocols/grpc/grpc.ts";
+import type { Message } from "../../protocols/protobuf/schema.ts";
 
 export interface Call<Input, Answer> {
   readonly path: string;

@@ -1,5 +1,5 @@
 /** How the kubelet reaches programs that say through a socket what they do for it: storage drivers. Real in env/real/, simulated in sim/. */
-import type { GrpcChannel } from "../../env/grpc/grpc.ts";
+import type { GrpcChannel } from "../../protocols/grpc/grpc.ts";
 
 export interface PluginSocket {
   readonly path: string;

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { realKernelFiles } from "../../env/real/kernel_files.ts";
+import { realKernelFiles } from "../../env/real/host/kernel_files.ts";
 import { Cgroups } from "./cgroups.ts";
 
 const id = "1931a839d479ac58cd76449b261a5ed8054d38e4a00b9a5cb93fddc8fa4363c5";

@@ -1,6 +1,6 @@
 /** The storage of pods, which remembers where claims are mounted, for their volumes' figures. */
 import type { Clock } from "../../env/clock.ts";
-import { Histogram } from "../../env/meters.ts";
+import { Histogram } from "../../lib/prometheus_metrics.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Volume } from "../../kinds/core/volume.ts";
 import type { Observed } from "../../kinds/kind.ts";

@@ -1,6 +1,6 @@
 /** /metrics/cadvisor: containers, pods' networks and the machine, under the names and labels that the kubelet has for them. */
 
-import type { Family, Labels, Sample } from "../../env/exposition.ts";
+import type { Family, Labels, Sample } from "../../lib/prometheus_text.ts";
 import { integerValue, milliValue, parseQuantity } from "../../kinds/quantity.ts";
 import { vethOf } from "../veth_name.ts";
 import { type ContainerFigures, containerFigures } from "./container_figures.ts";

@@ -1,6 +1,6 @@
 /** All that a node's kubelet knows in figures, put together for kubelet.ts. */
 import type { Clock } from "../../env/clock.ts";
-import type { Family } from "../../env/exposition.ts";
+import type { Family } from "../../lib/prometheus_text.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { ContainerRuntime } from "../container_runtime.ts";

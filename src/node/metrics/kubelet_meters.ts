@@ -1,6 +1,6 @@
 /** What the kubelet counts of its own work. */
 import type { Clock } from "../../env/clock.ts";
-import { Counter, Histogram } from "../../env/meters.ts";
+import { Counter, Histogram } from "../../lib/prometheus_metrics.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { PodIdentity } from "../docker_names.ts";

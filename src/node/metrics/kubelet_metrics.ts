@@ -1,6 +1,6 @@
 /** /metrics: the kubelet's own work, and the volumes of claims. */
 
-import type { Family, Sample } from "../../env/exposition.ts";
+import type { Family, Sample } from "../../lib/prometheus_text.ts";
 import { mountedVolumes } from "../pod_volumes.ts";
 import { type MeteredStorage, pluginOf } from "./claimed_storage.ts";
 import type { DiskFigures, FileSystemFigures } from "./disk_figures.ts";

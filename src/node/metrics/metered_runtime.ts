@@ -1,6 +1,6 @@
 /** An engine whose calls are counted, under the names that the kubelet has for CRI's. */
 import type { Clock } from "../../env/clock.ts";
-import { Counter, Histogram } from "../../env/meters.ts";
+import { Counter, Histogram } from "../../lib/prometheus_metrics.ts";
 import type { ContainerRuntime } from "../container_runtime.ts";
 
 /** Calls that end with what they do; events, logs and attachments go on. */

@@ -1,6 +1,6 @@
 /** What the kubelet answers of figures, by path. */
 
-import { exposition, type Family } from "../../env/exposition.ts";
+import { exposition, type Family } from "../../lib/prometheus_text.ts";
 import { type NodeTraffic, nodeTrafficPath } from "../../kinds/metrics/traffic_report.ts";
 import {
   type UsageCourse,

@@ -1,5 +1,5 @@
 /** The figures that every Prometheus client has of its own process. */
-import type { Family } from "../../env/exposition.ts";
+import type { Family } from "../../lib/prometheus_text.ts";
 import type { KernelFiles } from "./kernel_files.ts";
 import { machineStartedAtMs } from "./machine_figures.ts";
 

@@ -1,5 +1,5 @@
 /** /metrics/resource: processor and memory, which metrics-server asks for. */
-import type { Family, Sample } from "../../env/exposition.ts";
+import type { Family, Sample } from "../../lib/prometheus_text.ts";
 import { machineProcessorMicros, machineWorkingSetBytes } from "./machine_figures.ts";
 import type { MetricsSources } from "./metrics_sources.ts";
 

@@ -2,7 +2,7 @@
  * Encodes changes to the table's elements as one netlink transaction (<linux/netfilter/nf_tables.h>). It is equivalent
  * to the nft script from kernel_rules.ts, at a hundredth of the cost. Pure.
  */
-import { type Attribute, ackFlag, createFlag, netlinkMessage } from "../../env/real/netlink_message.ts";
+import { type Attribute, ackFlag, createFlag, netlinkMessage } from "../../env/real/net/netlink_message.ts";
 import type { Element, Place } from "./carriage.ts";
 import { type ElementChange, tableName } from "./kernel_rules.ts";
 

@@ -13,7 +13,7 @@ import {
   ip6tablesTools,
   iptablesTools,
   savedRules,
-} from "../../env/real/iptables_tables.ts";
+} from "../../env/real/net/iptables.ts";
 import { carriedMark, outsiderMark } from "./kernel_chains.ts";
 
 const end = "-m comment --comment wherry-proxy -j ACCEPT";

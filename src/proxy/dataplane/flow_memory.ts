@@ -1,5 +1,5 @@
-import type { Netlink } from "../../env/real/netlink.ts";
-import { must } from "../../env/real/run_tool.ts";
+import type { Netlink } from "../../env/real/net/netlink.ts";
+import { must } from "../../env/real/host/run_tool.ts";
 import { type Flow, flowIn, flowsRequest, forgetRequest, isStale, unansweredRequest } from "./flow_messages.ts";
 import { leadsRightly, type StaleMemory } from "./kernel_memory.ts";
 import type { KernelView } from "./kernel_rules.ts";

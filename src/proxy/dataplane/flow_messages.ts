@@ -1,6 +1,6 @@
 /** Netlink messages that list and delete conntrack entries (<linux/netfilter/nfnetlink_conntrack.h>). Pure. */
-import type { NetlinkMessage } from "../../env/real/netlink.ts";
-import { ackFlag, attributesIn, dumpFlag, netlinkMessage } from "../../env/real/netlink_message.ts";
+import type { NetlinkMessage } from "../../env/real/net/netlink.ts";
+import { ackFlag, attributesIn, dumpFlag, netlinkMessage } from "../../env/real/net/netlink_message.ts";
 import type { StaleMemory } from "./kernel_memory.ts";
 
 export interface Flow {

@@ -1,8 +1,8 @@
-import { hasLegacyTables } from "../../env/real/iptables_tables.ts";
-import { readKernelRoutes } from "../../env/real/kernel_routes.ts";
-import { errorOf, type Netlink, openNetlink } from "../../env/real/netlink.ts";
-import { RulesWatch } from "../../env/real/rules_watch.ts";
-import { must } from "../../env/real/run_tool.ts";
+import { hasLegacyTables } from "../../env/real/net/iptables.ts";
+import { readKernelRoutes } from "../../env/real/net/kernel_routes.ts";
+import { errorOf, type Netlink, openNetlink } from "../../env/real/net/netlink.ts";
+import { RulesWatch } from "../../env/real/net/rules_monitor.ts";
+import { must } from "../../env/real/host/run_tool.ts";
 import { elementBatch, mostElements } from "./element_messages.ts";
 import { acceptCarried, forgetAccepts } from "./firewall.ts";
 import { forgetFlows, forgetPredecessors, UnansweredCalls } from "./flow_memory.ts";

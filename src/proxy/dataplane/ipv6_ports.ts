@@ -3,7 +3,7 @@
  * address. IPv6 connections get the mark of forwarded Service traffic instead, which the same accept rules match.
  * Real I/O.
  */
-import { run } from "../../env/real/run_tool.ts";
+import { run } from "../../env/real/host/run_tool.ts";
 import { carriedMark } from "./kernel_chains.ts";
 import { tableName } from "./kernel_rules.ts";
 

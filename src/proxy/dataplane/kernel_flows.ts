@@ -1,6 +1,6 @@
 /** Connection statistics from conntrack. When idle, they cost two additions per packet. The list is read on request. */
 import { readFile, writeFile } from "node:fs/promises";
-import { type Netlink, openNetlink } from "../../env/real/netlink.ts";
+import { type Netlink, openNetlink } from "../../env/real/net/netlink.ts";
 import { type KernelFlow, kernelFlowIn, type ReadFlows } from "../traffic/kernel_flow.ts";
 import { flowsRequest } from "./flow_messages.ts";
 

@@ -2,7 +2,7 @@
  * Finds the kernel state that a change makes stale: conntrack entries of active UDP flows, and the endpoints recorded
  * for clients with session affinity. TCP connections drain, except those that never got a reply. Pure.
  */
-import { parseCidr } from "../../kinds/ip.ts";
+import { parseCidr } from "../../lib/ip.ts";
 import type { Element } from "./carriage.ts";
 import type { ElementChange, KernelView } from "./kernel_rules.ts";
 

@@ -1,6 +1,6 @@
 import type { ClusterNames, EndpointGroup, NamedPort, NamedService, RuleBlock } from "../../dns/cluster_names.ts";
 import type { Directive } from "../../dns/directives.ts";
-import { ipFamily } from "../../kinds/ip.ts";
+import { ipFamily } from "../../lib/ip.ts";
 import { integer, ipv4, listOf, object, ProtocolError, text } from "./checks.ts";
 
 /** Validates the DNS part of a state from the state file or the control socket. */

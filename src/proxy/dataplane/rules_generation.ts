@@ -1,5 +1,5 @@
-import type { Netlink } from "../../env/real/netlink.ts";
-import { attributesIn } from "../../env/real/netlink_message.ts";
+import type { Netlink } from "../../env/real/net/netlink.ts";
+import { attributesIn } from "../../env/real/net/netlink_message.ts";
 import { generationRequest } from "./element_messages.ts";
 
 /**

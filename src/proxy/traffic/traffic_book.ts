@@ -3,7 +3,7 @@
  * minutes, so samples a few seconds apart miss none. One node counts each connection: the client's node if the client
  * is a pod, or else the node that forwarded it to a Service's pod. Pure.
  */
-import { formatIp, parseCidr } from "../../kinds/ip.ts";
+import { formatIp, parseCidr } from "../../lib/ip.ts";
 import type { NodeTraffic } from "../../kinds/metrics/traffic_report.ts";
 import type { KernelFlow } from "./kernel_flow.ts";
 import { RecentSums } from "./recent_sums.ts";

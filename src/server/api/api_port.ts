@@ -20,7 +20,7 @@ import { withConsole } from "../../console/console.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Disk } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
-import { exposition } from "../../env/exposition.ts";
+import { exposition } from "../../lib/prometheus_text.ts";
 import type { Listening } from "../../env/http.ts";
 import { clusterDiary } from "../console/cluster_diary.ts";
 import { sharedEtcdDesk } from "../datastore/shared_etcd.ts";

@@ -1,6 +1,6 @@
 import type { ApiCore, Identity } from "../../api/core.ts";
 import type { ApiCall, Transport, TransportEvent, WatchCall } from "../../client/transport.ts";
-import { copyJson } from "../../kinds/json_fields.ts";
+import { copyJson } from "../../lib/json/fields.ts";
 
 /**
  * The client's door straight into the API: same registry, identity, authorization and admission as over HTTP, without

@@ -5,7 +5,7 @@
 import { certificateCheckMs, loadCertificate } from "../../api/credentials.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
-import type { GrpcServer, GrpcServerTls } from "../../env/grpc/grpc.ts";
+import type { GrpcServer, GrpcServerTls } from "../../protocols/grpc/grpc.ts";
 import { describeError } from "../../env/log.ts";
 import type { ClusterStore } from "../../store/cluster.ts";
 import type { EtcdFaceOptions } from "../../store/etcd/face.ts";

@@ -1,7 +1,7 @@
 /** How a server, or a witness, joins a cluster: it proves itself by a token, the cluster by the hash of its authority in that token. */
 import type { z } from "zod";
 import { type Applicant, type ClusterSettings, JoinGrant, type PlaceGrant } from "../../api/cluster_desk.ts";
-import { abortedWith } from "../../env/abort.ts";
+import { abortedWith } from "../../lib/abort.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { textOf } from "../../env/http.ts";

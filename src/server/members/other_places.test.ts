@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { openNode, twoIdentities } from "../../env/real/peer_link.test_support.ts";
+import { openNode, twoIdentities } from "../../env/real/peer/link.test_support.ts";
 import { until } from "../../env/real/real.test_support.ts";
 import { alsoElsewhere, withOtherPlaces } from "./other_places.ts";
 

@@ -5,23 +5,23 @@ import { fileURLToPath } from "node:url";
 import { parse as parseYaml } from "yaml";
 import { describeError } from "../../env/log.ts";
 import { realClock } from "../../env/real/clock.ts";
-import { realDialer } from "../../env/real/dialer.ts";
-import { realDiskFigures } from "../../env/real/disk_figures.ts";
+import { realDialer } from "../../env/real/net/pod_dialer.ts";
+import { realDiskFigures } from "../../env/real/fs/disk_stats.ts";
 import { realEnv } from "../../env/real/env.ts";
-import { callGrpc } from "../../env/real/grpc_call.ts";
-import { HeldAddresses, machineNetworks } from "../../env/real/held_addresses.ts";
-import { readHostFacts } from "../../env/real/host_facts.ts";
-import { InnerDoors } from "../../env/real/inner_door.ts";
-import { recentInterfaces } from "../../env/real/interfaces.ts";
-import { realKernelFiles } from "../../env/real/kernel_files.ts";
-import { compileLaterAtStart } from "../../env/real/late_compiler.ts";
-import { readMachinePorts } from "../../env/real/machine_ports.ts";
-import { createMachinePower } from "../../env/real/machine_power.ts";
-import { giveBackAtRest } from "../../env/real/memory_at_rest.ts";
-import { createPluginSockets } from "../../env/real/plugin_sockets.ts";
-import { realPodFiles } from "../../env/real/pod_files.ts";
-import { publicAddressesOf } from "../../env/real/public_addresses.ts";
-import { realStorageFolders } from "../../env/real/storage_folders.ts";
+import { callGrpc } from "../../env/real/net/grpc_call.ts";
+import { HeldAddresses, machineNetworks } from "../../env/real/net/load_balancer_addresses.ts";
+import { readHostFacts } from "../../env/real/host/host_info.ts";
+import { InnerDoors } from "../../env/real/net/netns_helper.ts";
+import { recentInterfaces } from "../../env/real/net/interfaces.ts";
+import { realKernelFiles } from "../../env/real/host/kernel_files.ts";
+import { compileLaterAtStart } from "../../env/real/host/jit_delay.ts";
+import { readMachinePorts } from "../../env/real/net/listening_ports.ts";
+import { createMachinePower } from "../../env/real/host/shutdown_inhibitor.ts";
+import { giveBackAtRest } from "../../env/real/host/idle_memory.ts";
+import { createPluginSockets } from "../../env/real/net/plugin_sockets.ts";
+import { realPodFiles } from "../../env/real/fs/pod_files.ts";
+import { publicAddressesOf } from "../../env/real/net/public_addresses.ts";
+import { realStorageFolders } from "../../env/real/fs/volume_directories.ts";
 import { createDockerRuntime } from "../../node/docker.ts";
 import { DockerConnection } from "../../node/docker_connection.ts";
 import { dockerVolumes } from "../../node/image_volumes/docker_volumes.ts";
@@ -140,7 +140,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       webSocketClient: {
         // Loaded when it is needed first: logs and streams of pods on other nodes.
         connect: async (url, options) =>
-          (await import("../../env/real/web_socket.ts")).realWebSocketClient.connect(url, options),
+          (await import("../../env/real/http/websocket_client.ts")).realWebSocketClient.connect(url, options),
       },
       hostFacts: () => readHostFacts(config.dataDir),
       kernelFiles: realKernelFiles,

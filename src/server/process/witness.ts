@@ -7,7 +7,7 @@ import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import { realClock } from "../../env/real/clock.ts";
 import { realEnv } from "../../env/real/env.ts";
-import { giveBackAtRest } from "../../env/real/memory_at_rest.ts";
+import { giveBackAtRest } from "../../env/real/host/idle_memory.ts";
 import type { Place } from "../../store/cluster.ts";
 import { holdsWitness, startWitness, type Witness, WitnessRemoved } from "../../store/witness.ts";
 import { askToJoin, JoinError, placeOf } from "../members/join.ts";

@@ -1,4 +1,4 @@
-import type { GrpcError, ServerStream, StreamMethod, UnaryCall, UnaryMethod } from "../../env/grpc/grpc.ts";
+import type { GrpcError, ServerStream, StreamMethod, UnaryCall, UnaryMethod } from "../../protocols/grpc/grpc.ts";
 import type { ClusterStore } from "../cluster.ts";
 import { refusalOf } from "./refusals.ts";
 

@@ -1,7 +1,7 @@
 import { type Clock, sleep } from "../../env/clock.ts";
-import { GrpcCallError, type GrpcChannel, GrpcError, grpcCodes } from "../../env/grpc/grpc.ts";
+import { GrpcCallError, type GrpcChannel, GrpcError, grpcCodes } from "../../protocols/grpc/grpc.ts";
 import type { Log } from "../../env/log.ts";
-import type { Decoded, Message } from "../../env/protobuf/schema.ts";
+import type { Decoded, Message } from "../../protocols/protobuf/schema.ts";
 import type { Random } from "../../env/random.ts";
 import { StoreError } from "../store.ts";
 import { failureOf, isTooLarge } from "./client_errors.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { GrpcCallError, type GrpcCode, grpcCodes } from "../../env/grpc/grpc.ts";
+import { GrpcCallError, type GrpcCode, grpcCodes } from "../../protocols/grpc/grpc.ts";
 import { StoreError } from "../store.ts";
 import { failureOf } from "./client_errors.ts";
 import { refusalOf } from "./refusals.ts";

@@ -1,4 +1,4 @@
-import { GrpcCallError, type GrpcCode, GrpcError, grpcCodes } from "../../env/grpc/grpc.ts";
+import { GrpcCallError, type GrpcCode, GrpcError, grpcCodes } from "../../protocols/grpc/grpc.ts";
 import { StoreError, type StoreErrorCode } from "../store.ts";
 
 /** What a failed call means to the one who made it. */

@@ -2,12 +2,12 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, setDefaul
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { openChannel } from "../../env/grpc/channel.ts";
-import type { GrpcChannel, GrpcError } from "../../env/grpc/grpc.ts";
-import { serveGrpc } from "../../env/grpc/server.ts";
+import { openChannel } from "../../protocols/grpc/channel.ts";
+import type { GrpcChannel, GrpcError } from "../../protocols/grpc/grpc.ts";
+import { serveGrpc } from "../../protocols/grpc/server.ts";
 import type { KeyPair } from "../../env/pki.ts";
 import { realClock } from "../../env/real/clock.ts";
-import { realPki } from "../../env/real/pki.ts";
+import { realPki } from "../../env/real/pki/pki.ts";
 import { realRandom } from "../../env/real/random.ts";
 import { freePort } from "../../env/real/real.test_support.ts";
 import { silentLog } from "../log.test_support.ts";

@@ -1,6 +1,6 @@
 /** The store's requests and answers as etcd's messages. */
 
-import type { Decoded, Encodable } from "../../env/protobuf/schema.ts";
+import type { Decoded, Encodable } from "../../protocols/protobuf/schema.ts";
 import type {
   Compare,
   KeyValue,

@@ -1,6 +1,6 @@
 import type { Clock, Timer } from "../../env/clock.ts";
-import { openChannel } from "../../env/grpc/channel.ts";
-import { GrpcCallError, type GrpcChannel, grpcCodes, type OpenChannelOptions } from "../../env/grpc/grpc.ts";
+import { openChannel } from "../../protocols/grpc/channel.ts";
+import { GrpcCallError, type GrpcChannel, grpcCodes, type OpenChannelOptions } from "../../protocols/grpc/grpc.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
 import {

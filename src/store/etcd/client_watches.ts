@@ -1,7 +1,7 @@
 import type { Clock, Timer } from "../../env/clock.ts";
-import type { ClientStream, GrpcChannel, GrpcError } from "../../env/grpc/grpc.ts";
+import type { ClientStream, GrpcChannel, GrpcError } from "../../protocols/grpc/grpc.ts";
 import { describeError, type Log } from "../../env/log.ts";
-import type { Decoded, Encodable } from "../../env/protobuf/schema.ts";
+import type { Decoded, Encodable } from "../../protocols/protobuf/schema.ts";
 import type { Random } from "../../env/random.ts";
 import { compareBytes } from "../bytes.ts";
 import { StoreError, type Watch, type WatchEvent, type WatchListener, type WatchRequest } from "../store.ts";

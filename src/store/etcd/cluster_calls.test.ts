@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { createHash } from "node:crypto";
-import { GrpcError, grpcCodes } from "../../env/grpc/grpc.ts";
-import type { Message } from "../../env/protobuf/schema.ts";
+import { GrpcError, grpcCodes } from "../../protocols/grpc/grpc.ts";
+import type { Message } from "../../protocols/protobuf/schema.ts";
 import type { ClusterStore, Member } from "../cluster.ts";
 import { StoreError } from "../store.ts";
 import { clusterCalls } from "./cluster_calls.ts";

@@ -1,7 +1,7 @@
 /** etcd's Cluster and Maintenance services on a store. */
 import { createHash } from "node:crypto";
-import { GrpcError, grpcCodes } from "../../env/grpc/grpc.ts";
-import type { Encodable } from "../../env/protobuf/schema.ts";
+import { GrpcError, grpcCodes } from "../../protocols/grpc/grpc.ts";
+import type { Encodable } from "../../protocols/protobuf/schema.ts";
 import { type ClusterStore, etcdScheme, type Member } from "../cluster.ts";
 import { StoreError } from "../store.ts";
 import { type Answers, type Call, serverStreamCall, unaryCall } from "./calls.ts";

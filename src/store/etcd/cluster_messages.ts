@@ -14,7 +14,7 @@ import {
   string,
   uint32,
   uint64,
-} from "../../env/protobuf/schema.ts";
+} from "../../protocols/protobuf/schema.ts";
 import { responseHeader } from "./kv_messages.ts";
 
 const onlyHeader = { header: nested(1, responseHeader) };

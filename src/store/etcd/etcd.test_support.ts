@@ -2,7 +2,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { openChannel } from "../../env/grpc/channel.ts";
+import { openChannel } from "../../protocols/grpc/channel.ts";
 import { realClock } from "../../env/real/clock.ts";
 import { realRandom } from "../../env/real/random.ts";
 import { freePort } from "../../env/real/real.test_support.ts";

@@ -1,5 +1,5 @@
 import type { Clock } from "../../env/clock.ts";
-import type { GrpcMethods } from "../../env/grpc/grpc.ts";
+import type { GrpcMethods } from "../../protocols/grpc/grpc.ts";
 import type { ClusterStore } from "../cluster.ts";
 import { clusterCalls } from "./cluster_calls.ts";
 import { kvCalls } from "./kv_calls.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { grpcCodes } from "../../env/grpc/grpc.ts";
+import { grpcCodes } from "../../protocols/grpc/grpc.ts";
 import { ask, bytes, faceUnderTest, refusalTo, TestStream } from "./face.test_support.ts";
 import { methods } from "./services.ts";
 

@@ -1,8 +1,8 @@
 /** A store of one member behind its etcd face, and a client of it over a real connection in plain text. */
 
-import { openChannel } from "../../env/grpc/channel.ts";
-import type { ClientStream, GrpcChannel, GrpcError, GrpcServer } from "../../env/grpc/grpc.ts";
-import type { Message } from "../../env/protobuf/schema.ts";
+import { openChannel } from "../../protocols/grpc/channel.ts";
+import type { ClientStream, GrpcChannel, GrpcError, GrpcServer } from "../../protocols/grpc/grpc.ts";
+import type { Message } from "../../protocols/protobuf/schema.ts";
 import { realClock } from "../../env/real/clock.ts";
 import { SimulatedDisk } from "../../sim/disk.ts";
 import { SeededRandom } from "../../sim/random.ts";

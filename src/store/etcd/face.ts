@@ -1,6 +1,6 @@
 import type { Clock } from "../../env/clock.ts";
-import type { GrpcServer, GrpcServerTls } from "../../env/grpc/grpc.ts";
-import { serveGrpc } from "../../env/grpc/server.ts";
+import type { GrpcServer, GrpcServerTls } from "../../protocols/grpc/grpc.ts";
+import { serveGrpc } from "../../protocols/grpc/server.ts";
 import type { Log } from "../../env/log.ts";
 import type { ClusterStore } from "../cluster.ts";
 import { etcdCalls } from "./etcd_calls.ts";

@@ -1,6 +1,6 @@
 /** Messages as JSON, as etcd's gateway has them: proto3's mapping, with the names of the .proto files. */
 import { Buffer } from "node:buffer";
-import { type Field, type FieldType, type Message, protoNameOf } from "../../env/protobuf/schema.ts";
+import { type Field, type FieldType, type Message, protoNameOf } from "../../protocols/protobuf/schema.ts";
 
 /** A request that is not the message that it should be; the text says which member, and what it must be. */
 export class MalformedJson extends Error {

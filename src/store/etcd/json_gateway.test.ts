@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, test } from "bun:test";
 import { createServer, type ServerResponse } from "node:http";
 import { connect as connectHttp2, constants } from "node:http2";
 import { connect } from "node:net";
-import type { ServerStream } from "../../env/grpc/grpc.ts";
+import type { ServerStream } from "../../protocols/grpc/grpc.ts";
 import { realClock } from "../../env/real/clock.ts";
 import { silentLog } from "../log.test_support.ts";
 import { ask, bytes, type FaceUnderTest, faceUnderTest } from "./face.test_support.ts";

@@ -11,7 +11,7 @@ import {
   type ServerStream,
   type StreamMethod,
   type UnaryMethod,
-} from "../../env/grpc/grpc.ts";
+} from "../../protocols/grpc/grpc.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { ClusterStore } from "../cluster.ts";
 import { etcdVersion } from "./cluster_calls.ts";

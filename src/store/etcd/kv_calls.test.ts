@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { grpcCodes } from "../../env/grpc/grpc.ts";
-import type { Encodable } from "../../env/protobuf/schema.ts";
+import { grpcCodes } from "../../protocols/grpc/grpc.ts";
+import type { Encodable } from "../../protocols/protobuf/schema.ts";
 import { ask, bytes, type FaceUnderTest, faceUnderTest, refusalTo, text } from "./face.test_support.ts";
 import type * as messages from "./kv_messages.ts";
 import { methods } from "./services.ts";

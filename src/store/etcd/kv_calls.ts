@@ -1,6 +1,6 @@
 /** etcd's KV service on a store. */
 
-import type { Decoded } from "../../env/protobuf/schema.ts";
+import type { Decoded } from "../../protocols/protobuf/schema.ts";
 import type { ClusterStore } from "../cluster.ts";
 import type { Compare, KeyRange, KeyValue, Operation, OperationResult, RangeRequest, TxnRequest } from "../store.ts";
 import { type Call, unaryCall } from "./calls.ts";

@@ -17,7 +17,7 @@ import {
   repeated,
   string,
   uint64,
-} from "../../env/protobuf/schema.ts";
+} from "../../protocols/protobuf/schema.ts";
 
 export const responseHeader = message("ResponseHeader", {
   clusterId: bigUint64(1),

@@ -5,7 +5,7 @@ import {
   type ServerStream,
   type StreamMethod,
   type UnaryMethod,
-} from "../../env/grpc/grpc.ts";
+} from "../../protocols/grpc/grpc.ts";
 import { VirtualClock } from "../../sim/clock.ts";
 import { heedingLeader } from "./leader_heed.ts";
 

@@ -6,7 +6,7 @@ import type {
   StreamMethod,
   StreamReceiver,
   UnaryMethod,
-} from "../../env/grpc/grpc.ts";
+} from "../../protocols/grpc/grpc.ts";
 import { refusal } from "./refusals.ts";
 
 /** Clients that want no member which is cut off send it with the value "true" (etcd: `clientv3.WithRequireLeader`). */

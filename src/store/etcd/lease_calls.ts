@@ -1,6 +1,6 @@
 /** etcd's Lease service on a store. */
 
-import type { ServerStream, StreamReceiver } from "../../env/grpc/grpc.ts";
+import type { ServerStream, StreamReceiver } from "../../protocols/grpc/grpc.ts";
 import type { ClusterStore } from "../cluster.ts";
 import { StoreError } from "../store.ts";
 import { asRefusal, type Call, unaryCall } from "./calls.ts";

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { grpcCodes } from "../../env/grpc/grpc.ts";
+import { grpcCodes } from "../../protocols/grpc/grpc.ts";
 import { realClock } from "../../env/real/clock.ts";
 import { etcdCalls } from "./etcd_calls.ts";
 import { ask, bytes, type FaceUnderTest, faceUnderTest, refusalTo, TestStream, text } from "./face.test_support.ts";

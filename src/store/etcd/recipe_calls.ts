@@ -2,8 +2,8 @@
 import { Buffer } from "node:buffer";
 import type { Clock } from "../../env/clock.ts";
 import { sleep } from "../../env/clock.ts";
-import { GrpcError, grpcCodes, type UnaryCall } from "../../env/grpc/grpc.ts";
-import type { Encodable } from "../../env/protobuf/schema.ts";
+import { GrpcError, grpcCodes, type UnaryCall } from "../../protocols/grpc/grpc.ts";
+import type { Encodable } from "../../protocols/protobuf/schema.ts";
 import type { ClusterStore } from "../cluster.ts";
 import type { KeyRange, KeyValue, Operation, RangeRequest, StoreError, TxnRequest, WatchEvent } from "../store.ts";
 import { type Answers, type Call, serverStreamCall, unaryCall } from "./calls.ts";

@@ -1,6 +1,6 @@
 /** v3lock.proto, v3election.proto and grpc.health.v1's health.proto. Names and numbers are the published ones. */
 
-import { bigInt64, bytes, enumeration, int64, message, nested, string } from "../../env/protobuf/schema.ts";
+import { bigInt64, bytes, enumeration, int64, message, nested, string } from "../../protocols/protobuf/schema.ts";
 import { keyValue, responseHeader } from "./kv_messages.ts";
 
 const onlyHeader = { header: nested(1, responseHeader) };

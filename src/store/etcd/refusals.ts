@@ -3,8 +3,8 @@
  * the same here.
  */
 
-import { type GrpcCode, GrpcError, grpcCodes } from "../../env/grpc/grpc.ts";
-import { MalformedMessage } from "../../env/protobuf/wire.ts";
+import { type GrpcCode, GrpcError, grpcCodes } from "../../protocols/grpc/grpc.ts";
+import { MalformedMessage } from "../../protocols/protobuf/wire.ts";
 import { StoreError } from "../store.ts";
 
 const texts = {

@@ -3,7 +3,7 @@
  * and client alike. `http` is where the JSON gateway has a call (google.api.http in the .proto files).
  */
 
-import type { Message } from "../../env/protobuf/schema.ts";
+import type { Message } from "../../protocols/protobuf/schema.ts";
 import * as cluster from "./cluster_messages.ts";
 import * as kv from "./kv_messages.ts";
 import * as recipe from "./recipe_messages.ts";

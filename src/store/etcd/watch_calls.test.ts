@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { connect } from "node:http2";
-import { type GrpcError, grpcCodes, type ServerStream } from "../../env/grpc/grpc.ts";
-import { serveGrpc } from "../../env/grpc/server.ts";
-import type { Decoded, Encodable } from "../../env/protobuf/schema.ts";
+import { type GrpcError, grpcCodes, type ServerStream } from "../../protocols/grpc/grpc.ts";
+import { serveGrpc } from "../../protocols/grpc/server.ts";
+import type { Decoded, Encodable } from "../../protocols/protobuf/schema.ts";
 import { realClock } from "../../env/real/clock.ts";
 import { VirtualClock } from "../../sim/clock.ts";
 import { silentLog } from "../log.test_support.ts";

@@ -8,8 +8,8 @@
  */
 import { Buffer } from "node:buffer";
 import type { Clock, Timer } from "../../env/clock.ts";
-import type { ServerStream, StreamReceiver } from "../../env/grpc/grpc.ts";
-import type { Decoded } from "../../env/protobuf/schema.ts";
+import type { ServerStream, StreamReceiver } from "../../protocols/grpc/grpc.ts";
+import type { Decoded } from "../../protocols/protobuf/schema.ts";
 import type { ClusterStore } from "../cluster.ts";
 import type { KeyRange, StoreError, Watch, WatchEvent, WatchRequest } from "../store.ts";
 import { asRefusal, type Call } from "./calls.ts";

@@ -1,5 +1,5 @@
 /** Filters and sorts a server-side Table, the format that kubectl also prints. Pure. */
-import { ageOf } from "../../../kinds/human_duration.ts";
+import { ageOf } from "../../../lib/duration.ts";
 
 export interface Column {
   readonly name: string;

@@ -1,5 +1,5 @@
 import { useMemo, useState } from "preact/hooks";
-import { ageOf } from "../../../kinds/human_duration.ts";
+import { ageOf } from "../../../lib/duration.ts";
 import { type ApiFailure, carryOut } from "../api.ts";
 import { kubectl } from "../model/actions.ts";
 import { type App, shortImage } from "../model/apps.ts";

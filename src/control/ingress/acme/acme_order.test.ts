@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { createHmac } from "node:crypto";
 import type { HttpClient } from "../../../env/http.ts";
 import { realClock } from "../../../env/real/clock.ts";
-import { realHttpClient } from "../../../env/real/http_client.ts";
+import { realHttpClient } from "../../../env/real/http/client.ts";
 import type { Challenge } from "../../../ingress/own_tls.ts";
 import { pki, silentLog } from "../certificates.test_support.ts";
 import { orderCertificate } from "./acme_order.ts";

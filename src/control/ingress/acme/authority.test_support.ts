@@ -2,7 +2,7 @@ import { createPublicKey, verify } from "node:crypto";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { realClock } from "../../../env/real/clock.ts";
-import { realPki } from "../../../env/real/pki.ts";
+import { realPki } from "../../../env/real/pki/pki.ts";
 import { realRandom } from "../../../env/real/random.ts";
 
 interface Head {

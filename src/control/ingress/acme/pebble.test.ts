@@ -10,7 +10,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { realHttpClient } from "../../../env/real/http_client.ts";
+import { realHttpClient } from "../../../env/real/http/client.ts";
 import { CertificateCluster, pki } from "../certificates.test_support.ts";
 
 setDefaultTimeout(120_000);

@@ -1,4 +1,4 @@
-import { encodeHeaderList } from "../../../env/http2/hpack.ts";
+import { encodeHeaderList } from "../../../protocols/http2/hpack.ts";
 import {
   type HeaderList,
   Http2Connection,
@@ -6,9 +6,9 @@ import {
   type Http2Stream,
   nobody,
   type StreamOwner,
-} from "../../../env/http2/http2_connection.ts";
-import { errorCode } from "../../../env/http2/http2_frames.ts";
-import { UnderWay } from "../../../env/under_way.ts";
+} from "../../../protocols/http2/connection.ts";
+import { errorCode } from "../../../protocols/http2/frames.ts";
+import { UnderWay } from "../../../lib/in_flight_map.ts";
 import type { ClientLink, ClientOwner } from "./edge/client_link.ts";
 import type { Origin } from "./edge/trusted_proxy.ts";
 import { areValidHttp2Fields, type Headers } from "./fields.ts";

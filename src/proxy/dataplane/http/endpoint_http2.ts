@@ -1,4 +1,4 @@
-import { encodeHeaderList } from "../../../env/http2/hpack.ts";
+import { encodeHeaderList } from "../../../protocols/http2/hpack.ts";
 import {
   type HeaderList,
   Http2Connection,
@@ -6,8 +6,8 @@ import {
   type Http2Stream,
   oversizedHeaders,
   type StreamOwner,
-} from "../../../env/http2/http2_connection.ts";
-import { errorCode } from "../../../env/http2/http2_frames.ts";
+} from "../../../protocols/http2/connection.ts";
+import { errorCode } from "../../../protocols/http2/frames.ts";
 import { areValidHttp2Fields, type Headers, lengthOf, trimmedValue, withoutFraming } from "./fields.ts";
 import { maxHeadBytes } from "./head_reader.ts";
 import { chunkedBody, noBody } from "./message_head.ts";

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
-import { frame, uint32 } from "../../../env/http2/http2.test_support.ts";
-import { errorCode, frameType } from "../../../env/http2/http2_frames.ts";
+import { frame, uint32 } from "../../../protocols/http2/http2.test_support.ts";
+import { errorCode, frameType } from "../../../protocols/http2/frames.ts";
 import { pki, until } from "../../../env/real/real.test_support.ts";
 import type { HttpBackend, HttpFilter } from "../../../ingress/http_state.ts";
 import { address, HttpBench } from "./engine.test_support.ts";

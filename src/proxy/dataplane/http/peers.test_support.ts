@@ -2,9 +2,9 @@
 import net from "node:net";
 import tls from "node:tls";
 import type { Clock, Timer } from "../../../env/clock.ts";
-import { encodeHeaderList, HpackDecoder } from "../../../env/http2/hpack.ts";
-import { frame } from "../../../env/http2/http2.test_support.ts";
-import { flag, frameType, preface } from "../../../env/http2/http2_frames.ts";
+import { encodeHeaderList, HpackDecoder } from "../../../protocols/http2/hpack.ts";
+import { frame } from "../../../protocols/http2/http2.test_support.ts";
+import { flag, frameType, preface } from "../../../protocols/http2/frames.ts";
 import { realClock } from "../../../env/real/clock.ts";
 import { until } from "../../../env/real/real.test_support.ts";
 import { address, type Endpoint, type HttpBench } from "./engine.test_support.ts";

@@ -1,5 +1,5 @@
-import { type HeaderList, oversizedHeaders } from "../../../env/http2/http2_connection.ts";
-import { readRequestHead } from "../../../env/http2/request_head.ts";
+import { type HeaderList, oversizedHeaders } from "../../../protocols/http2/connection.ts";
+import { readRequestHead } from "../../../protocols/http2/request_head.ts";
 import {
   areValidHttp2Fields,
   hostOf,

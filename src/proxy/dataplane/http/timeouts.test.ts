@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
-import { frame, settingsPayload } from "../../../env/http2/http2.test_support.ts";
-import { errorCode, frameType, preface, setting } from "../../../env/http2/http2_frames.ts";
+import { frame, settingsPayload } from "../../../protocols/http2/http2.test_support.ts";
+import { errorCode, frameType, preface, setting } from "../../../protocols/http2/frames.ts";
 import { until } from "../../../env/real/real.test_support.ts";
 import { HttpBench, type TestRoute } from "./engine.test_support.ts";
 import {

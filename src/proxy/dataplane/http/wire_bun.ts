@@ -2,7 +2,7 @@ import { Buffer } from "node:buffer";
 import { X509Certificate } from "node:crypto";
 import { checkServerIdentity } from "node:tls";
 import type { Socket, TLSOptions, TLSUpgradeOptions } from "bun";
-import { type Libc, loadLibc } from "../../../env/real/libc.ts";
+import { type Libc, loadLibc } from "../../../env/real/net/libc.ts";
 import type { StreamEvents } from "../stream.ts";
 import { SecureContexts } from "./secure_contexts.ts";
 import {

@@ -1,4 +1,4 @@
-import type { ByteDuplex, Http2Connection } from "../../../env/http2/http2_connection.ts";
+import type { ByteDuplex, Http2Connection } from "../../../protocols/http2/connection.ts";
 import type { StreamEvents } from "../stream.ts";
 import type { Wire } from "./wire.ts";
 

@@ -2,7 +2,7 @@
 
 import { ptr } from "bun:ffi";
 import type { Clock, Timer } from "../../../env/clock.ts";
-import { closeOnExec } from "../../../env/real/libc.ts";
+import { closeOnExec } from "../../../env/real/net/libc.ts";
 import { lastError, system } from "./system_calls.ts";
 
 /** EPOLLIN, EPOLLPRI, EPOLLOUT, EPOLLERR, EPOLLHUP, EPOLLRDHUP */

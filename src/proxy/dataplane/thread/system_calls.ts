@@ -4,7 +4,7 @@
  */
 import { dlopen, toArrayBuffer } from "bun:ffi";
 import { getSystemErrorName } from "node:util";
-import { libcNames } from "../../../env/real/libc.ts";
+import { libcNames } from "../../../env/real/net/libc.ts";
 
 const call = <const Args extends readonly ("i32" | "ptr" | "u64")[]>(...args: Args) =>
   ({ args, returns: "i32" }) as const;

@@ -1,5 +1,5 @@
 /** TCP over IPv4 with raw system calls: two for each forwarded chunk, and no promise per connection. */
-import { closeOnExec } from "../../../env/real/libc.ts";
+import { closeOnExec } from "../../../env/real/net/libc.ts";
 import type { EndpointAddress } from "../../state.ts";
 import type { ConnectOutcome, Listening, TcpSockets } from "../stream.ts";
 import { EpollStream } from "./epoll_stream.ts";

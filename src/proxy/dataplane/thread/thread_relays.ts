@@ -5,7 +5,7 @@
 
 import { MessageChannel, type MessagePort, Worker } from "node:worker_threads";
 import type { Clock } from "../../../env/clock.ts";
-import { closeOnExec } from "../../../env/real/libc.ts";
+import { closeOnExec } from "../../../env/real/net/libc.ts";
 import type { Leading, LiveRelay, RelayPlace, TcpRelays } from "../relays.ts";
 import type { SharedBudget } from "../shared_budget.ts";
 import type { Answer, Order, ThreadSetup } from "./orders.ts";

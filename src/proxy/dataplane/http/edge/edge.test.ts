@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import tls from "node:tls";
-import { errorCode } from "../../../../env/http2/http2_frames.ts";
+import { errorCode } from "../../../../protocols/http2/frames.ts";
 import { until } from "../../../../env/real/real.test_support.ts";
 import type { HttpRoute } from "../../../../ingress/http_state.ts";
 import { proxyGreeting } from "../../proxy_protocol.ts";

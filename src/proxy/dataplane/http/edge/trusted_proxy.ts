@@ -1,6 +1,6 @@
 /** What a trusted proxy reports about its client in `X-Forwarded-*` headers. Pure. */
 import { type CidrSet, parseCidr } from "../../../../ingress/cidr.ts";
-import { formatIp } from "../../../../kinds/ip.ts";
+import { formatIp } from "../../../../lib/ip.ts";
 import { type Headers, hostOf } from "../fields.ts";
 import type { Entrance } from "../parties.ts";
 

@@ -1,0 +1,32 @@
+import { spawn } from "node:child_process";
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { Comparer, FileTexts } from "../diff_tool.ts";
+
+export const realComparer: Comparer = {
+  async compare(command, live, merged) {
+    const folders: string[] = [];
+    try {
+      for (const [name, texts] of [
+        ["LIVE-", live],
+        ["MERGED-", merged],
+      ] as const)
+        folders.push(await writeFolder(name, texts));
+      return await new Promise((resolve, reject) => {
+        const program = spawn("/bin/sh", ["-c", `${command} "$1" "$2"`, "sh", ...folders], { stdio: "inherit" });
+        program.on("error", reject);
+        program.on("exit", (code) => resolve(code ?? 2));
+      });
+    } finally {
+      for (const folder of folders) await rm(folder, { recursive: true, force: true });
+    }
+  },
+};
+
+/** Writes the files with owner-only permissions, because they may contain a Secret. */
+async function writeFolder(name: string, texts: FileTexts): Promise<string> {
+  const folder = await mkdtemp(join(tmpdir(), name));
+  for (const [file, text] of texts) await writeFile(join(folder, file), text, { mode: 0o600 });
+  return folder;
+}

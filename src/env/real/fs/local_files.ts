@@ -1,0 +1,37 @@
+import { createReadStream, createWriteStream } from "node:fs";
+import { lstat, mkdir, readdir, readlink, stat } from "node:fs/promises";
+import { join } from "node:path";
+import { Readable } from "node:stream";
+import { pipeline } from "node:stream/promises";
+import type { LocalEntry, LocalFiles } from "../../local_files.ts";
+
+export const realLocalFiles: LocalFiles = {
+  async kindOf(path) {
+    const found = await stat(path).catch((error: unknown) => {
+      if (error instanceof Error && "code" in error && (error.code === "ENOENT" || error.code === "ENOTDIR"))
+        return undefined;
+      throw error;
+    });
+    return found && (found.isDirectory() ? "directory" : "file");
+  },
+  walk: (path) => walk(path, ""),
+  async write(path, content, mode) {
+    await pipeline(Readable.from(content), createWriteStream(path, { mode }));
+  },
+  async makeDirectory(path) {
+    await mkdir(path, { recursive: true });
+  },
+};
+
+async function* walk(root: string, path: string): AsyncGenerator<LocalEntry> {
+  const whole = join(root, path);
+  const found = await lstat(whole);
+  const modifiedAt = Math.floor(found.mtimeMs / 1000);
+  const about = { path, mode: found.mode & 0o7777, modifiedAt, size: 0, read: () => Readable.from([]) };
+  if (found.isSymbolicLink()) yield { ...about, type: "symlink", target: await readlink(whole) };
+  else if (found.isFile()) yield { ...about, type: "file", size: found.size, read: () => createReadStream(whole) };
+  else if (found.isDirectory()) {
+    yield { ...about, type: "directory" };
+    for (const name of (await readdir(whole)).sort()) yield* walk(root, join(path, name));
+  }
+}

@@ -1,0 +1,63 @@
+import { afterAll, beforeAll, expect, test } from "bun:test";
+import { mkdir, mkdtemp, readFile, readlink, rm, stat, symlink, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { openInside } from "./open_beneath.ts";
+
+const folders = { mode: 0o777 };
+let root = "";
+let volume = "";
+
+beforeAll(async () => {
+  root = await mkdtemp(join(tmpdir(), "wherry-inner-"));
+  volume = join(root, "volume");
+  await mkdir(join(volume, "data"), { recursive: true });
+  await mkdir(join(root, "host"));
+  await writeFile(join(volume, "data", "file"), "inside");
+  await writeFile(join(root, "host", "secret"), "outside");
+});
+afterAll(() => rm(root, { recursive: true, force: true }));
+
+async function found(path: string): Promise<string> {
+  const handle = await openInside(volume, path, folders);
+  try {
+    return (await readlink(`/proc/self/fd/${handle.fd}`)).slice(volume.length);
+  } finally {
+    await handle.close();
+  }
+}
+
+test("a path below the volume is found, also through links that stay there", async () => {
+  await symlink("data", join(volume, "link"));
+  await symlink("../data/file", join(volume, "data", "round"));
+  expect(await found("data/file")).toBe("/data/file");
+  expect(await found("link/file")).toBe("/data/file");
+  expect(await found("data/round")).toBe("/data/file");
+  expect(await found("./data/../data/")).toBe("/data");
+});
+
+test("links that lead out are refused, wherever they stand", async () => {
+  await symlink("/etc", join(volume, "etc"));
+  await symlink("../host", join(volume, "up"));
+  await symlink("loop", join(volume, "loop"));
+  for (const path of ["etc", "etc/passwd", "up", "up/secret", "..", "data/../../host", "loop"])
+    expect(openInside(volume, path, folders)).rejects.toThrow("leaves the volume");
+  // And nothing is made behind them.
+  expect(openInside(volume, "up/new", folders)).rejects.toThrow("leaves the volume");
+  expect(stat(join(root, "host", "new"))).rejects.toThrow();
+});
+
+test("missing folders are made, open to whom the volume is open to", async () => {
+  expect(await found("new/below")).toBe("/new/below");
+  for (const path of ["new", "new/below"]) expect((await stat(join(volume, path))).mode & 0o777).toBe(0o777);
+});
+
+test("what was opened stays what it was when a link takes its place", async () => {
+  await mkdir(join(volume, "swapped"));
+  await writeFile(join(volume, "swapped", "secret"), "inside");
+  const handle = await openInside(volume, "swapped", folders);
+  await rm(join(volume, "swapped"), { recursive: true });
+  await symlink("../host", join(volume, "swapped"));
+  expect(readFile(`/proc/self/fd/${handle.fd}/secret`, "utf8")).rejects.toThrow();
+  await handle.close();
+});

@@ -1,0 +1,212 @@
+/** Files that pods mount. Implements the interface in node/machine_link.ts. */
+import {
+  chmod,
+  chown,
+  lstat,
+  mkdir,
+  open,
+  readdir,
+  rename,
+  rmdir,
+  stat,
+  symlink,
+  unlink,
+  writeFile,
+} from "node:fs/promises";
+import { dirname, join } from "node:path";
+
+import { type FolderFile, writeFolder } from "./atomic_directory.ts";
+import { giveToGroup } from "./group_ownership.ts";
+import { openInside } from "./open_beneath.ts";
+import { removeUnlessMounted } from "./mount_safe_remove.ts";
+import { canFollowMounts, handsMountsOn, isMountPoint, mount, mountsBelow, unmountAll } from "./mounts.ts";
+
+type FileKind = "file" | "directory" | "socket" | "characterDevice" | "blockDevice";
+
+function isMissing(error: unknown): boolean {
+  return error instanceof Error && "code" in error && (error.code === "ENOENT" || error.code === "ENOTDIR");
+}
+
+/** mount(8) looks for the programs of file systems there. */
+async function isInstalled(program: string): Promise<boolean> {
+  for (const folder of ["/sbin", "/usr/sbin", "/bin", "/usr/bin", "/usr/local/sbin"])
+    if ((await stat(join(folder, program)).catch(() => undefined)) !== undefined) return true;
+  return false;
+}
+
+/** Makes the folder; those above get mode 0755 where they are new. */
+async function makeFolder(path: string): Promise<void> {
+  await mkdir(path, { recursive: true, mode: 0o755 });
+}
+
+export const realPodFiles = {
+  async writeFile(path: string, content: Uint8Array, mode: number, group?: number): Promise<void> {
+    const temporary = join(dirname(path), `.new.${process.pid}.${path.slice(path.lastIndexOf("/") + 1)}`);
+    const write = async () => {
+      await writeFile(temporary, content, { mode });
+      // The umask may have taken bits away.
+      await chmod(temporary, mode);
+      if (group !== undefined) await chown(temporary, -1, group);
+      await rename(temporary, path);
+    };
+    try {
+      await write();
+    } catch (error) {
+      if (!isMissing(error)) throw error;
+      await makeFolder(dirname(path));
+      await write();
+    }
+  },
+
+  async link(path: string, target: string): Promise<void> {
+    const temporary = join(dirname(path), `.new.${process.pid}.${path.slice(path.lastIndexOf("/") + 1)}`);
+    await makeFolder(dirname(path));
+    await symlink(target, temporary);
+    await rename(temporary, path);
+  },
+
+  async makeDirectory(path: string, mode: number, group?: number): Promise<void> {
+    await makeFolder(path);
+    if (group !== undefined) await chown(path, -1, group);
+    await chmod(path, mode);
+  },
+
+  async writeFolder(path: string, files: readonly FolderFile[], mode: number, group?: number): Promise<void> {
+    await this.makeDirectory(path, mode, group);
+    await writeFolder(path, files, group);
+  },
+
+  async readFile(path: string, limit: number): Promise<Uint8Array | undefined> {
+    try {
+      const file = await open(path, "r");
+      try {
+        const buffer = new Uint8Array(limit);
+        const { bytesRead } = await file.read(buffer, 0, limit, 0);
+        return buffer.subarray(0, bytesRead);
+      } finally {
+        await file.close();
+      }
+    } catch (error) {
+      if (isMissing(error)) return undefined;
+      throw error;
+    }
+  },
+
+  async list(path: string): Promise<readonly string[]> {
+    try {
+      return (await readdir(path)).sort();
+    } catch (error) {
+      if (isMissing(error)) return [];
+      throw error;
+    }
+  },
+
+  async kindOf(path: string): Promise<FileKind | undefined> {
+    try {
+      const found = await stat(path);
+      if (found.isDirectory()) return "directory";
+      if (found.isSocket()) return "socket";
+      if (found.isCharacterDevice()) return "characterDevice";
+      if (found.isBlockDevice()) return "blockDevice";
+      return "file";
+    } catch (error) {
+      if (isMissing(error)) return undefined;
+      throw error;
+    }
+  },
+
+  async mountMemory(path: string, sizeBytes: number | undefined): Promise<void> {
+    if (await isMountPoint(path)) return;
+    const { mode, gid } = await stat(path);
+    const options = [`mode=${(mode & 0o7777).toString(8)}`, `gid=${gid}`];
+    if (sizeBytes !== undefined) options.push(`size=${sizeBytes}`);
+    const attempt = (of: readonly string[]) => mount(["-t", "tmpfs", "-o", of.join(","), "tmpfs"], path);
+    // What is kept in memory should not come to lie on the disk by way of swap; kernels before 6.4 do not know that.
+    await attempt([...options, "noswap"]).catch(() => attempt(options));
+  },
+
+  async mountNetwork(type: "nfs", source: string, target: string, options: readonly string[]): Promise<void> {
+    if (await isMountPoint(target)) return;
+    await makeFolder(target);
+    const program = `mount.${type}`;
+    if (!(await isInstalled(program)))
+      throw new Error(
+        `mount failed: ${program} is not installed on this node; on Debian and Ubuntu it comes with "apt install nfs-common"`,
+      );
+    const settings = options.length === 0 ? [] : ["-o", options.join(",")];
+    await mount(["-t", type, ...settings, source], target);
+  },
+
+  async bindMount(source: string, target: string, options: readonly string[]): Promise<void> {
+    if (await isMountPoint(target)) {
+      const [wanted, mounted] = await Promise.all([stat(source, { bigint: true }), stat(target, { bigint: true })]);
+      if (wanted.dev === mounted.dev && wanted.ino === mounted.ino) return;
+      await unmountAll(target, true);
+    }
+    await makeFolder(target);
+    try {
+      await mount(["--make-private", "-o", ["bind", ...options].join(","), source], target);
+    } catch (error) {
+      // An empty directory would look like an empty volume.
+      await this.unmount(target);
+      throw error;
+    }
+  },
+
+  async unmount(path: string): Promise<void> {
+    await unmountAll(path);
+    const left = await lstat(path).catch(() => undefined);
+    // The kernel refuses a folder while something is mounted there, and when it is not empty. On a file a device was mounted.
+    if (left?.isDirectory()) await rmdir(path);
+    else if (left?.isFile() && left.size === 0) await unlink(path);
+  },
+
+  async mountInside(base: string, path: string, target: string): Promise<void> {
+    const { mode, gid } = await stat(base);
+    const place = await openInside(base, path, { mode: mode & 0o7777, group: gid });
+    try {
+      await unmountAll(target, true);
+      await removeUnlessMounted(target);
+      if ((await place.stat()).isDirectory()) await makeFolder(target);
+      else {
+        await makeFolder(dirname(target));
+        await writeFile(target, "");
+      }
+      // Not by its name, which may mean something else by now.
+      await mount(["--no-canonicalize", "--bind", `/proc/${process.pid}/fd/${place.fd}`], target);
+    } finally {
+      await place.close();
+    }
+  },
+
+  isMounted: isMountPoint,
+
+  giveToGroup,
+
+  canFollowMounts,
+
+  async shareMounts(path: string): Promise<void> {
+    if (await handsMountsOn(path)) return;
+    // What is mounted below would be hidden, and could not be unmounted any more.
+    if ((await mountsBelow(path)).length > 0)
+      throw new Error(`Cannot enable shared mount propagation on ${path}: something is already mounted below it`);
+    await mount(["--bind", path], path);
+    await mount(["--make-shared"], path);
+  },
+
+  async moveFolder(from: string, to: string): Promise<void> {
+    // Asked first: between two mounts the kernel refuses also what is not there.
+    if ((await this.kindOf(from)) !== undefined) await rename(from, to);
+  },
+
+  async removeTree(path: string): Promise<void> {
+    try {
+      await lstat(path);
+    } catch (error) {
+      if (isMissing(error)) return;
+      throw error;
+    }
+    await unmountAll(path);
+    await removeUnlessMounted(path);
+  },
+};

@@ -1,0 +1,28 @@
+import { spawn } from "node:child_process";
+import { Readable } from "node:stream";
+import { pipeline } from "node:stream/promises";
+import type { Programs } from "../../command_runner.ts";
+
+const failing = (ended: Promise<unknown>): AsyncIterable<Uint8Array> => ({
+  [Symbol.asyncIterator]: () => ({ next: () => ended.then(() => ({ done: true, value: undefined })) }),
+});
+
+export const realPrograms: Programs = {
+  start(program, args, input) {
+    const child = spawn(program, args, { stdio: [input === undefined ? "ignore" : "pipe", "pipe", "pipe"] });
+    let errors = "";
+    child.stderr?.on("data", (chunk: Buffer) => {
+      errors = (errors + chunk.toString()).slice(-10_000);
+    });
+    const ended = new Promise<{ code: number; errors: string }>((resolve, reject) => {
+      child.on("error", (cause) => reject(new Error(`Cannot run ${program}: is it installed here?`, { cause })));
+      child.on("close", (code) => resolve({ code: code ?? 1, errors: errors.trim() }));
+    });
+    // Whoever waits for the end is told; a program that ends before it has read all says why itself.
+    ended.catch(() => undefined);
+    if (input !== undefined && child.stdin !== null)
+      pipeline(Readable.from(input, { objectMode: false }), child.stdin).catch(() => child.stdin?.destroy());
+    // Without a process its output only breaks off, which names no cause.
+    return { output: child.pid === undefined ? failing(ended) : (child.stdout ?? Readable.from([])), ended };
+  },
+};

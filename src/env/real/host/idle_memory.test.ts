@@ -1,0 +1,62 @@
+import { expect, test } from "bun:test";
+import { VirtualClock } from "../../../sim/clock.ts";
+import { giveBackAtRest } from "./idle_memory.ts";
+
+const megabyte = 2 ** 20;
+
+/** A process that uses `load` of a core. */
+function startProcess() {
+  const clock = new VirtualClock();
+  const state = { load: 0, heapBytes: 20 * megabyte, shrunk: 0 };
+  let processorMs = 900;
+  let countedMs = 0;
+  giveBackAtRest(clock, {
+    processorMs: () => {
+      processorMs += (clock.monotonicMs() - countedMs) * state.load;
+      countedMs = clock.monotonicMs();
+      return processorMs;
+    },
+    heapBytes: () => state.heapBytes,
+    shrink: () => {
+      state.shrunk++;
+    },
+  });
+  const run = async (load: number, seconds: number) => {
+    state.load = load;
+    await clock.advance(seconds * 1000);
+  };
+  return { state, run };
+}
+
+test("What a start has left is given back once, when the process has come to rest", async () => {
+  const { state, run } = startProcess();
+  await run(0.5, 20);
+  expect(state.shrunk).toBe(0);
+  await run(0.004, 10);
+  expect(state.shrunk).toBe(1);
+  await run(0.004, 24 * 3600);
+  expect(state.shrunk).toBe(1);
+});
+
+test("A process that has worked gives back again after a longer rest, not between two loads, and not for a little work", async () => {
+  const { state, run } = startProcess();
+  await run(0, 10);
+  expect(state.shrunk).toBe(1);
+  await run(0.04, 5);
+  await run(0, 60);
+  expect(state.shrunk).toBe(1);
+  for (let times = 0; times < 5; times++) {
+    await run(1, 60);
+    await run(0, 30);
+  }
+  expect(state.shrunk).toBe(1);
+  await run(0, 60);
+  expect(state.shrunk).toBe(2);
+});
+
+test("A large heap is left alone, for the pause would be felt", async () => {
+  const { state, run } = startProcess();
+  state.heapBytes = 500 * megabyte;
+  await run(0, 60);
+  expect(state.shrunk).toBe(0);
+});

@@ -1,0 +1,64 @@
+import { type Clock, untilBeatMs } from "../../clock.ts";
+
+/** Reports this process's resource use, and releases memory that it no longer needs. */
+export interface ProcessMemory {
+  /** Processor time since the start, of all threads. */
+  processorMs(): number;
+  /** Of the collected heap. */
+  heapBytes(): number;
+  /** Forgets garbage and compiled code; what runs again is compiled again. The event loop stands still meanwhile. */
+  shrink(): void;
+}
+
+const checkEveryMs = 5000;
+/** Who uses less between two checks is at rest: a node that only looks after its pods uses 20. */
+const restMs = 100;
+/** How many checks a process must be at rest. A load that comes and goes keeps its compiled code; hardly any of a start's runs again. */
+const restAfterStart = 1;
+const restAfterWork = 12;
+/** So much work leaves enough behind. */
+const workMs = 500;
+/** The pause grows with the heap: 30 to 60 ms with 30 MB after a start, less later. A larger heap is left to the collector. */
+const largestHeap = 48 * 2 ** 20;
+
+/**
+ * A start and a burst of work leave compiled code that is not needed again, and garbage that nobody collects while nothing is
+ * allocated: 10 to 25 MB. It is given back when the process has been at rest, for seconds after its start, later for a minute; once for
+ * each time that it has worked. A load that comes then begins at a quarter of its speed and is at full speed after a second.
+ */
+export function giveBackAtRest(clock: Clock, memory = processMemory): void {
+  if (memory === undefined) return;
+  // The start counts as work.
+  let worked = workMs;
+  let wanted = restAfterStart;
+  let quiet = 0;
+  let before = memory.processorMs();
+  const check = () => {
+    const now = memory.processorMs();
+    const used = now - before;
+    before = now;
+    if (used > restMs) {
+      worked += used;
+      quiet = 0;
+    } else if (++quiet >= wanted && worked >= workMs) {
+      worked = 0;
+      wanted = restAfterWork;
+      if (memory.heapBytes() <= largestHeap) memory.shrink();
+    }
+    clock.schedule(untilBeatMs(clock, checkEveryMs), check);
+  };
+  clock.schedule(checkEveryMs, check);
+}
+
+/** Only Bun has what it takes. */
+const processMemory: ProcessMemory | undefined =
+  typeof Bun === "undefined"
+    ? undefined
+    : {
+        processorMs() {
+          const { user, system } = process.cpuUsage();
+          return (user + system) / 1000;
+        },
+        heapBytes: () => process.memoryUsage().heapUsed,
+        shrink: () => Bun.shrink(),
+      };

@@ -1,0 +1,201 @@
+import { spawn } from "node:child_process";
+import { existsSync } from "node:fs";
+import { access, constants, readdir, readFile, readlink } from "node:fs/promises";
+import { request } from "node:http";
+import { hostname } from "node:os";
+import type {
+  DiskFacts,
+  DockerFacts,
+  Listener,
+  MachineFacts,
+  MachineInspector,
+  MemoryFacts,
+} from "../../host_inspector.ts";
+import { realDiskFigures } from "../fs/disk_stats.ts";
+import { parseRoutes } from "../net/route_table.ts";
+import { run } from "./run_tool.ts";
+
+const text = (path: string) => readFile(path, "utf8").catch(() => "");
+
+export const realMachineInspector: MachineInspector = {
+  async inspect({ dataDir, dockerHost }) {
+    const docker = await dockerFacts(dockerHost);
+    const root = "problem" in docker ? "/var/lib/docker" : docker.rootDir;
+    const [disks, memory, clockSynchronised, settings, sockets, routes] = await Promise.all([
+      diskFacts([dataDir, root]),
+      memoryFacts(),
+      synchronised(),
+      text("/etc/docker/daemon.json"),
+      socketFacts(),
+      text("/proc/net/route"),
+    ]);
+    return {
+      hostName: hostname(),
+      disks,
+      memory,
+      clockSynchronised,
+      docker,
+      dockerSettings: settings,
+      ...sockets,
+      units: unitFacts(),
+      routes: parseRoutes(routes),
+      missingPrograms: await missing(["nft", "ip", "nsenter"]),
+      firewall: await activeFirewall(),
+    };
+  },
+  run: (line) =>
+    new Promise((resolve, reject) => {
+      const child = spawn("sh", ["-c", line], { stdio: "inherit" });
+      child.on("error", reject);
+      child.on("close", (code) => resolve(code ?? 1));
+    }),
+};
+
+function dockerFacts(host: string): Promise<MachineFacts["docker"]> {
+  const at = new URL(host);
+  const where =
+    at.protocol === "unix:"
+      ? { socketPath: at.pathname }
+      : { host: at.hostname, port: at.port === "" ? 2375 : at.port };
+  return new Promise((resolve) => {
+    const fail = (error: Error) => resolve({ problem: `${host}: ${error.message}` });
+    const asked = request({ ...where, path: "/info", timeout: patienceMs }, (response) => {
+      let body = "";
+      response.setEncoding("utf8");
+      response.on("data", (chunk: string) => {
+        body += chunk;
+      });
+      response.on("error", fail);
+      response.on("end", () => {
+        try {
+          // Sound enough: each field is turned into what it should be.
+          const info = JSON.parse(body) as Readonly<Record<string, unknown>>;
+          const facts: DockerFacts = {
+            version: String(info.ServerVersion ?? ""),
+            liveRestore: info.LiveRestoreEnabled === true,
+            rootDir: String(info.DockerRootDir ?? "/var/lib/docker"),
+            storageDriver: String(info.Driver ?? ""),
+          };
+          resolve(facts);
+        } catch {
+          resolve({ problem: `${host} did not return a valid Docker API response` });
+        }
+      });
+    });
+    asked.on("timeout", () => asked.destroy(new Error(`no response within ${patienceMs / 1000} s`)));
+    asked.on("error", fail);
+    asked.end();
+  });
+}
+
+const patienceMs = 5000;
+
+async function diskFacts(paths: readonly string[]): Promise<DiskFacts[]> {
+  const found: DiskFacts[] = [];
+  for (const wanted of paths) {
+    // Before the installation the folder is not there yet: the disk is that of what will hold it.
+    let path = wanted;
+    while (path !== "/" && !existsSync(path)) path = path.slice(0, path.lastIndexOf("/")) || "/";
+    const figures = await realDiskFigures.fileSystem(path);
+    if (figures === undefined) continue;
+    const { sizeBytes, availableBytes, inodes, freeInodes } = figures;
+    const same = found.some((one) => one.sizeBytes === sizeBytes && one.freeInodes === freeInodes);
+    if (!same) found.push({ path: wanted, sizeBytes, availableBytes, inodes, freeInodes });
+  }
+  return found;
+}
+
+async function memoryFacts(): Promise<MemoryFacts | undefined> {
+  const table = await text("/proc/meminfo");
+  const bytes = (name: string) => Number(new RegExp(`^${name}: +(\\d+) kB$`, "m").exec(table)?.[1] ?? 0) * 1024;
+  if (bytes("MemTotal") === 0) return undefined;
+  return {
+    totalBytes: bytes("MemTotal"),
+    availableBytes: bytes("MemAvailable"),
+    swapBytes: bytes("SwapTotal"),
+    freeSwapBytes: bytes("SwapFree"),
+  };
+}
+
+async function synchronised(): Promise<boolean | undefined> {
+  if (!existsSync("/run/systemd/system")) return undefined;
+  const { code, stdout } = await run("timedatectl", ["show", "-p", "NTPSynchronized", "--value"]).catch(() => ({
+    code: 1,
+    stdout: "",
+  }));
+  return code === 0 && stdout.trim() !== "" ? stdout.trim() === "yes" : undefined;
+}
+
+function unitFacts(): MachineFacts["units"] {
+  if (!existsSync("/run/systemd/system")) return undefined;
+  const state = (name: string) => {
+    if (existsSync(`/etc/systemd/system/multi-user.target.wants/${name}.service`)) return "enabled";
+    const folders = ["/etc/systemd/system", "/lib/systemd/system", "/usr/lib/systemd/system"];
+    return folders.some((folder) => existsSync(`${folder}/${name}.service`)) ? "disabled" : "absent";
+  };
+  return { wherry: state("wherry"), docker: state("docker") };
+}
+
+/**
+ * Finds the listening processes, and the highest number of inotify instances of any user. Both come from the processes'
+ * open files.
+ */
+async function socketFacts(): Promise<Pick<MachineFacts, "listening" | "inotify">> {
+  const owners = new Map<string, string>();
+  const instances = new Map<string, number>();
+  for (const pid of await readdir("/proc")) {
+    if (!/^\d+$/.test(pid)) continue;
+    const files = await readdir(`/proc/${pid}/fd`).catch(() => []);
+    if (files.length === 0) continue;
+    const program = (await text(`/proc/${pid}/comm`)).trim();
+    const uid = /^Uid:\s+(\d+)/m.exec(await text(`/proc/${pid}/status`))?.[1] ?? "";
+    for (const file of files) {
+      const target = await readlink(`/proc/${pid}/fd/${file}`).catch(() => "");
+      const inode = /^socket:\[(\d+)\]$/.exec(target)?.[1];
+      if (inode !== undefined) owners.set(inode, program);
+      else if (target === "anon_inode:inotify") instances.set(uid, (instances.get(uid) ?? 0) + 1);
+    }
+  }
+  const listening: Listener[] = [];
+  for (const [table, protocol, state] of [
+    ["tcp", "TCP", "0A"],
+    ["tcp6", "TCP", "0A"],
+    ["udp", "UDP", "07"],
+  ] as const) {
+    const rows = (await text(`/proc/net/${table}`)).matchAll(
+      /^ *\d+: [0-9A-F]+:([0-9A-F]{4}) \S+ ([0-9A-F]{2}) \S+ \S+ \S+ +\d+ +\d+ (\d+)/gm,
+    );
+    for (const [, hex = "", found, inode = ""] of rows) {
+      const port = Number.parseInt(hex, 16);
+      if (found !== state || listening.some((one) => one.port === port && one.protocol === protocol)) continue;
+      listening.push({ protocol, port, program: owners.get(inode) });
+    }
+  }
+  const limit = Number(await text("/proc/sys/fs/inotify/max_user_instances"));
+  return {
+    listening,
+    inotify: limit > 0 ? { used: Math.max(0, ...instances.values()), limit } : undefined,
+  };
+}
+
+async function missing(programs: readonly string[]): Promise<string[]> {
+  const folders = [...new Set([...(process.env.PATH ?? "").split(":"), "/usr/sbin", "/sbin"])];
+  const isThere = async (program: string) => {
+    for (const folder of folders)
+      if (
+        await access(`${folder}/${program}`, constants.X_OK).then(
+          () => true,
+          () => false,
+        )
+      )
+        return true;
+    return false;
+  };
+  const found = await Promise.all(programs.map(async (program) => ((await isThere(program)) ? [] : [program])));
+  return found.flat();
+}
+
+async function activeFirewall(): Promise<MachineFacts["firewall"]> {
+  if (existsSync("/run/firewalld") || existsSync("/run/firewalld.pid")) return "firewalld";
+  return /^ENABLED=yes/m.test(await text("/etc/ufw/ufw.conf")) ? "ufw" : undefined;
+}

@@ -1,0 +1,83 @@
+import { afterAll, beforeAll, expect, test } from "bun:test";
+import { execFileSync, spawnSync } from "node:child_process";
+import {
+  chmodSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { installedFiles, removeInstallation } from "./installation.ts";
+
+const script = join(import.meta.dirname, "../../../../scripts/install.sh");
+let folder = "";
+let root = "";
+
+/** What an archive holds, with a program that finds nothing wrong with the machine, or what it is told to find. */
+beforeAll(() => {
+  folder = mkdtempSync(join(tmpdir(), "wherry-install-"));
+  root = join(folder, "root");
+  const tree = join(folder, "wherry-1-linux-amd64");
+  for (const name of ["wherry.service", "wherry.1", "completion/bash", "completion/zsh", "completion/fish"]) {
+    mkdirSync(dirname(join(tree, name)), { recursive: true });
+    writeFileSync(join(tree, name), name);
+  }
+  const program = `#!/bin/sh\n[ "$1" = doctor ] && exit "\${FOUND:-0}"\necho "Client Version: wherry 1"\n`;
+  writeFileSync(join(tree, "wherry"), program);
+  chmodSync(join(tree, "wherry"), 0o755);
+  cpSync(script, join(tree, "install.sh"));
+  execFileSync("tar", ["-C", folder, "-cJf", join(folder, "wherry.tar.xz"), "wherry-1-linux-amd64"]);
+});
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+function install(args: readonly string[], environment: Readonly<Record<string, string>> = {}) {
+  const env = { ...process.env, ...environment };
+  const { status, stdout, stderr } = spawnSync("sh", [script, ...args], { encoding: "utf8", env, input: "" });
+  return { status, out: stdout, err: stderr };
+}
+
+test("install.sh says what it will change, asks, and puts all of an archive in its place; what it made is taken away again", async () => {
+  const archive = join(folder, "wherry.tar.xz");
+  const dry = install(["--dry-run", "--root", root, archive]);
+  expect(dry.status).toBe(0);
+  expect(dry.out).toContain(`  new       ${root}/usr/local/bin/wherry\n`);
+  expect(install(["--root", root, archive])).toMatchObject({ status: 2, err: expect.stringContaining("say --yes") });
+  expect(existsSync(root)).toBe(false);
+
+  // Of somebody else's, in the same folder.
+  mkdirSync(join(root, "usr/local/share/man/man1"), { recursive: true });
+  writeFileSync(join(root, "usr/local/share/man/man1/other.1"), "");
+  expect(install(["--yes", "--root", root, archive]).status).toBe(0);
+  expect(readFileSync(join(root, "etc/systemd/system/wherry.service"), "utf8")).toBe("wherry.service");
+  expect((await installedFiles(root)).length).toBe(6);
+  expect(install(["--dry-run", "--root", root, archive]).out).toContain(`  the same  ${root}/usr/local/bin/wherry\n`);
+
+  await removeInstallation(root);
+  expect(await installedFiles(root)).toEqual([]);
+  expect(readdirSync(join(root, "usr/local/share"), { recursive: true }).sort()).toEqual([
+    "man",
+    "man/man1",
+    "man/man1/other.1",
+  ]);
+  expect(readdirSync(join(root, "usr/local/bin"))).toEqual([]);
+});
+
+test("install.sh stops at what would keep Wherry from running, and at words that it does not know", () => {
+  const archive = join(folder, "wherry.tar.xz");
+  const other = join(folder, "other");
+  const refused = install(["--yes", "--root", other, archive], { FOUND: "1" });
+  expect(refused).toMatchObject({ status: 1, err: expect.stringContaining("say --force") });
+  expect(existsSync(other)).toBe(false);
+  expect(install(["--yes", "--force", "--root", other, archive], { FOUND: "1" }).status).toBe(0);
+  expect(install(["--rooot", other])).toMatchObject({
+    status: 2,
+    err: expect.stringContaining("unknown flag --rooot"),
+  });
+  expect(install([join(folder, "none.tar.xz")]).err).toContain("there is no file");
+});

@@ -1,0 +1,121 @@
+/**
+ * Detects a host shutdown through systemd-logind, and delays it with an inhibitor lock. Implements the interface in
+ * node/machine_link.ts.
+ */
+import { execFile, spawn } from "node:child_process";
+import { existsSync } from "node:fs";
+import { mkdir, rm, writeFile } from "node:fs/promises";
+import { basename, dirname, join } from "node:path";
+import { promisify } from "node:util";
+import { type Clock, sleep } from "../../clock.ts";
+import { describeError, type Log } from "../../log.ts";
+
+const run = (program: string, args: readonly string[]) => promisify(execFile)(program, args, { timeout: 10_000 });
+const manager = ["org.freedesktop.login1", "/org/freedesktop/login1", "org.freedesktop.login1.Manager"] as const;
+const signalRule = `type='signal',interface='${manager[2]}',member='PrepareForShutdown'`;
+/**
+ * Sets how long logind lets a shutdown be delayed. The last file name in sort order wins, and unattended-upgrades
+ * installs "unattended-upgrades-logind-maxdelay.conf" with 30 seconds.
+ */
+export const logindSettings = "/etc/systemd/logind.conf.d/zz-wherry.conf";
+/** Written by older versions. */
+export const oldLogindSettings = "/etc/systemd/logind.conf.d/99-wherry.conf";
+const reloadChecks = 10;
+const reloadCheckMs = 200;
+const retryMs = 10_000;
+
+export interface PowerOptions {
+  readonly clock: Clock;
+  readonly log: Log;
+  /** There only where systemd is process 1. */
+  readonly bootedPath?: string;
+  readonly settingsPath?: string;
+}
+
+export function createMachinePower({
+  clock,
+  log,
+  bootedPath = "/run/systemd/system",
+  settingsPath = logindSettings,
+}: PowerOptions) {
+  async function maxDelaySeconds(): Promise<number> {
+    const { stdout } = await run("busctl", ["get-property", ...manager, "InhibitDelayMaxUSec"]);
+    const micros = /^t (\d+)/.exec(stdout)?.[1];
+    if (micros === undefined) throw new Error(`unexpected InhibitDelayMaxUSec from logind: ${stdout.trim()}`);
+    return Math.floor(Number(micros) / 1e6);
+  }
+
+  /** Raises logind's limit, which is five seconds by default. Resolves to the limit that is in effect afterwards. */
+  async function allow(seconds: number): Promise<number> {
+    let granted = await maxDelaySeconds();
+    if (granted >= seconds) return granted;
+    await mkdir(dirname(settingsPath), { recursive: true });
+    await writeFile(settingsPath, `[Login]\nInhibitDelayMaxSec=${seconds}\n`);
+    await rm(join(dirname(settingsPath), basename(oldLogindSettings)), { force: true });
+    await run("systemctl", ["kill", "--signal=HUP", "systemd-logind"]);
+    for (let check = 0; check < reloadChecks; check++) {
+      granted = await maxDelaySeconds();
+      if (granted >= seconds) return granted;
+      await sleep(clock, reloadCheckMs);
+    }
+    log.warn(
+      `logind delays a shutdown by ${granted} s at most, not ${seconds} s, so pods get less time. Another file ` +
+        'overrides InhibitDelayMaxSec: find it with "systemd-analyze cat-config systemd/logind.conf"',
+    );
+    return granted;
+  }
+
+  /** Resolves when the machine begins to end; rejects when that cannot be heard. */
+  async function heard(signal: AbortSignal): Promise<void> {
+    const monitor = spawn("busctl", ["monitor", "--match", signalRule], { stdio: ["ignore", "pipe", "ignore"] });
+    const stop = () => monitor.kill();
+    signal.addEventListener("abort", stop, { once: true });
+    try {
+      await new Promise<void>((resolve, reject) => {
+        monitor.stdout.on("data", (bytes: Buffer) => {
+          if (/BOOLEAN true/.test(bytes.toString())) resolve();
+        });
+        monitor.once("error", reject);
+        monitor.once("exit", (code) => reject(new Error(`busctl monitor exited with code ${code}`)));
+      });
+    } finally {
+      signal.removeEventListener("abort", stop);
+      monitor.kill();
+    }
+  }
+
+  return {
+    async shutdown(
+      seconds: number,
+      signal: AbortSignal,
+    ): Promise<{ readonly seconds: number; release(): void } | undefined> {
+      if (!existsSync(bootedPath)) {
+        log.warn(
+          "cannot detect a host shutdown because systemd is not running; pods will not be terminated gracefully at shutdown",
+        );
+        return undefined;
+      }
+      while (!signal.aborted) {
+        const why = "Wherry needs time to terminate pods";
+        const words = ["--what=shutdown", "--mode=delay", "--who=wherry", `--why=${why}`, "cat"];
+        // It holds the delay for as long as its input is open.
+        const lock = spawn("systemd-inhibit", words, { stdio: ["pipe", "ignore", "ignore"] });
+        lock.on("error", () => undefined);
+        lock.stdin.on("error", () => undefined);
+        try {
+          const allowed = await allow(seconds);
+          await heard(signal);
+          // Other software may have changed the limit since.
+          const granted = await maxDelaySeconds().catch(() => allowed);
+          return { seconds: Math.min(seconds, granted), release: () => lock.stdin.end() };
+        } catch (error) {
+          lock.stdin.end();
+          if (signal.aborted) break;
+          log.warn("cannot watch for a host shutdown; retrying", { error: describeError(error) });
+          await sleep(clock, retryMs, signal);
+        }
+      }
+      return undefined;
+    },
+  };
+}

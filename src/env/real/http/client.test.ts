@@ -1,0 +1,78 @@
+import { expect, test } from "bun:test";
+import { createServer as createHttpServer } from "node:http";
+import { createServer as createHttpsServer } from "node:https";
+import { createServer } from "node:net";
+import { type HttpClient, headerOf } from "../../http.ts";
+import { describeError } from "../../log.ts";
+import { realClock } from "../clock.ts";
+import { clusterHttpClient, realHttpClient } from "./client.ts";
+import { realPki } from "../pki/pki.ts";
+import { realRandom } from "../random.ts";
+
+/** A port on which nobody listens: one that somebody did a moment ago. */
+async function closedPort(): Promise<number> {
+  const server = createServer();
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  const address = server.address();
+  await new Promise((resolve) => server.close(resolve));
+  if (address === null || typeof address === "string") throw new Error("a TCP server has a port");
+  return address.port;
+}
+
+test("a server that is not there is told by its address and what happened, with the code", async () => {
+  const port = await closedPort();
+  const error = await realHttpClient.fetch(`https://127.0.0.1:${port}/readyz`).catch((cause: unknown) => cause);
+  expect(describeError(error)).toBe(`dial tcp 127.0.0.1:${port}: connect: connection refused`);
+  expect(error).toMatchObject({ code: "ECONNREFUSED" });
+});
+
+test("commands use the proxy of the environment by Go's rules, servers only for what is outside of the cluster", async () => {
+  const answering = async (text: string) => {
+    const server = createHttpServer((_, response) => void response.end(text));
+    await new Promise<void>((resolve) => server.listen(0, "0.0.0.0", resolve));
+    const address = server.address();
+    return { server, port: typeof address === "object" && address !== null ? address.port : 0 };
+  };
+  const [proxy, target] = [await answering("by the proxy"), await answering("directly")];
+  const before = process.env.HTTP_PROXY;
+  process.env.HTTP_PROXY = `127.0.0.1:${proxy.port}`;
+  try {
+    const ask = async (client: HttpClient, host: string, isOutside?: boolean) =>
+      (await client.fetch(`http://${host}:${target.port}/`, { isOutside })).text();
+    // This machine too, by an address that is not one of the loopback's.
+    const elsewhere = "0.0.0.0";
+    expect(await ask(realHttpClient, elsewhere)).toBe("by the proxy");
+    expect(await ask(realHttpClient, "127.0.0.1")).toBe("directly");
+    expect(await ask(clusterHttpClient(), elsewhere)).toBe("directly");
+    expect(await ask(clusterHttpClient(), elsewhere, true)).toBe("by the proxy");
+  } finally {
+    if (before === undefined) delete process.env.HTTP_PROXY;
+    else process.env.HTTP_PROXY = before;
+    for (const { server } of [proxy, target]) server.close();
+  }
+});
+
+test("a server is trusted by its authority or by its own certificate, and by no other of that authority", async () => {
+  const pki = realPki(realClock, realRandom);
+  const authority = await pki.createAuthority("hooks-ca", 1);
+  const issue = (dnsNames: readonly string[]) =>
+    pki.issue(authority, { commonName: "hook", dnsNames: [...dnsNames], usages: ["server"], validDays: 1 });
+  const [own, other] = [await issue(["hook.example"]), await issue(["hook.example"])];
+  const server = createHttpsServer({ cert: own.certificatePem, key: own.privateKeyPem }, (_, answer) => answer.end());
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  const address = server.address();
+  const port = typeof address === "object" && address !== null ? address.port : 0;
+  try {
+    // Several headers of one name go by undici, the rest by fetch.
+    for (const headers of [new Headers(), new Headers({ "impersonate-group": headerOf(["a", "b"]) })]) {
+      const ask = (caPem: string, serverName = "hook.example") =>
+        realHttpClient.fetch(`https://127.0.0.1:${port}/`, { headers, tls: { caPem, serverName } });
+      expect((await ask(authority.certificatePem)).status).toBe(200);
+      expect((await ask(own.certificatePem)).status).toBe(200);
+      await expect(ask(other.certificatePem)).rejects.toThrow();
+      await expect(ask(own.certificatePem, "other.example")).rejects.toThrow();
+    }
+  } finally {
+    server.close();
+  }
+});

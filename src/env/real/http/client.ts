@@ -1,0 +1,65 @@
+import { type ClientInit, type HttpClient, sentHeader } from "../../http.ts";
+import type { Log } from "../../log.ts";
+import { outboundClient, type Transport } from "../../outbound.ts";
+import { realClock } from "../clock.ts";
+import { withDialFailure } from "../net/pod_dialer.ts";
+import { proxyFor } from "./proxy_from_env.ts";
+import { realRandom } from "../random.ts";
+import { trustIn } from "../pki/trust.ts";
+
+/** Imported on first use, so that a process that never calls out does not pay for undici. */
+const loadUndici = () => import("./undici_transport.ts");
+
+const transport: Transport = async (url, init, limits) =>
+  (await loadUndici()).send(url, init, limits, proxyFor(url, process.env));
+
+function httpClient(proxyInside: (url: string) => string | undefined, log?: Log): HttpClient {
+  const outbound = outboundClient({ transport, clock: realClock, random: realRandom, log });
+  return {
+    fetch: (url, init = {}) => (init.isOutside ? outbound.fetch(url, init) : fetchInside(url, init, proxyInside(url))),
+  };
+}
+
+/** For commands. Every request uses the proxy of the environment, by the rules of Go programs (proxy_from_env.ts). */
+export const realHttpClient: HttpClient = httpClient((url) => proxyFor(url, process.env));
+
+/** For servers. Requests to pods and other servers never use a proxy. Failed outbound calls are logged. */
+export function clusterHttpClient(log?: Log): HttpClient {
+  return httpClient(() => undefined, log);
+}
+
+/** Watches and log streams may be silent for any time, so callers set their own deadline with `signal`. */
+const insideLimits = { connectMs: 30_000, headersMs: 0, bodyIdleMs: 0 };
+
+/**
+ * A request to the cluster. Bun's fetch costs no start time, but it joins repeated headers with commas. The fetch of
+ * other runtimes does not accept certificates.
+ */
+async function fetchInside(url: string, init: ClientInit, proxy: string | undefined): Promise<Response> {
+  const repeatsHeader = [...new Headers(init.headers).values()].some((value) => Array.isArray(sentHeader(value)));
+  if ("Bun" in globalThis && !repeatsHeader) return fetchOnBun(url, init, proxy);
+  return (await loadUndici()).send(url, init, insideLimits, proxy);
+}
+
+function fetchOnBun(url: string, init: ClientInit, proxy: string | undefined): Promise<Response> {
+  const { tls, isOutside: _, limits: __, ...rest } = init;
+  // Bun extends RequestInit. `timeout: false` keeps watches open. Without `proxy`, Bun would read the environment by
+  // different rules.
+  const extended: RequestInit & { tls?: object; timeout?: boolean; proxy?: string | false } = {
+    ...rest,
+    timeout: false,
+    proxy: proxy ?? false,
+  };
+  if (tls) {
+    extended.tls = {
+      ...trustIn(tls.caPem),
+      ...(tls.serverName === undefined ? {} : { serverName: tls.serverName }),
+      ...(tls.certificatePem === undefined ? {} : { cert: tls.certificatePem }),
+      ...(tls.privateKeyPem === undefined ? {} : { key: tls.privateKeyPem }),
+      ...(tls.insecureSkipVerify ? { rejectUnauthorized: false } : {}),
+    };
+  }
+  return fetch(url, extended).catch((error: unknown) => {
+    throw withDialFailure(error, url);
+  });
+}

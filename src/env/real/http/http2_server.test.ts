@@ -1,0 +1,218 @@
+import { afterEach, beforeAll, expect, test } from "bun:test";
+import { type ClientHttp2Session, type ClientHttp2Stream, connect } from "node:http2";
+import { connect as connectTls, type TLSSocket } from "node:tls";
+import type { HttpHandler, Listening } from "../../http.ts";
+import { encodeHeaders } from "../../../protocols/http2/hpack.ts";
+import { frame, settingsPayload } from "../../../protocols/http2/http2.test_support.ts";
+import { errorCode, FrameReader, flag, frameType, preface, readUint32 } from "../../../protocols/http2/frames.ts";
+import type { Log } from "../../log.ts";
+import type { KeyPair } from "../../pki.ts";
+import { realClock } from "../clock.ts";
+import { realHttpServer } from "./server.ts";
+import { realPki } from "../pki/pki.ts";
+import { realRandom } from "../random.ts";
+
+const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
+const pki = realPki(realClock, realRandom);
+let authority: KeyPair;
+let server: KeyPair;
+let listening: Listening | undefined;
+let session: ClientHttp2Session | undefined;
+
+beforeAll(async () => {
+  authority = await pki.createAuthority("test-ca", 1);
+  server = await pki.issue(authority, {
+    commonName: "s",
+    ipAddresses: ["127.0.0.1"],
+    usages: ["server"],
+    validDays: 1,
+  });
+});
+afterEach(async () => {
+  session?.destroy();
+  await listening?.close(0);
+});
+
+async function listen(fetch: HttpHandler["fetch"]): Promise<number> {
+  const tls = { ...server, clientCaPem: authority.certificatePem };
+  const handler = { fetch, upgrade: async () => new Response("no", { status: 403 }) };
+  listening = await realHttpServer(silent).listen({ address: "127.0.0.1", port: 0, tls }, handler);
+  return listening.port;
+}
+
+async function start(fetch: HttpHandler["fetch"]): Promise<ClientHttp2Session> {
+  session = connect(`https://127.0.0.1:${await listen(fetch)}`, { ca: authority.certificatePem });
+  return session;
+}
+
+/** Status and body; "cut off" when the stream was reset. */
+function answerOf(stream: ClientHttp2Stream): Promise<string> {
+  return new Promise((resolve) => {
+    let text = "";
+    stream.on("response", (headers) => {
+      text += `${headers[":status"]} `;
+    });
+    stream.on("data", (chunk: Buffer) => {
+      text += chunk.toString();
+    });
+    stream.on("error", () => resolve("cut off"));
+    stream.on("end", () => resolve(text));
+  });
+}
+
+const echo: HttpHandler["fetch"] = async (request) => new Response(await request.text());
+
+test("a small body, a large one and none come as they were sent", async () => {
+  const client = await start(async (request) => new Response(`${request.method} ${(await request.bytes()).length}`));
+  const sent = [0, 7, 3_000_000].map((size) => {
+    const stream = client.request({ ":path": "/", ":method": "POST" });
+    stream.end(Buffer.alloc(size));
+    return answerOf(stream);
+  });
+  expect(await Promise.all(sent)).toEqual(["200 POST 0", "200 POST 7", "200 POST 3000000"]);
+});
+
+test("a request that ends with its headers has an empty body, whatever its method", async () => {
+  const client = await start(async (request) => new Response(`${request.method} ${(await request.bytes()).length}`));
+  const sent = ["DELETE", "POST", "GET"].map((method) =>
+    answerOf(client.request({ ":path": "/", ":method": method }, { endStream: true })),
+  );
+  expect(await Promise.all(sent)).toEqual(["200 DELETE 0", "200 POST 0", "200 GET 0"]);
+});
+
+test("who sends more than is read has to wait, and the others on the connection do not", async () => {
+  const read = Promise.withResolvers<void>();
+  const client = await start(async (request) => {
+    if (request.method === "GET") return new Response("meanwhile");
+    await read.promise;
+    return new Response(String((await request.bytes()).length));
+  });
+  const large = client.request({ ":path": "/", ":method": "POST" });
+  const answer = answerOf(large);
+  let isTaken = false;
+  large.end(Buffer.alloc(2_000_000));
+  large.once("finish", () => {
+    isTaken = true;
+  });
+  expect(await answerOf(client.request({ ":path": "/" }))).toBe("200 meanwhile");
+  expect(isTaken).toBe(false);
+  read.resolve();
+  expect(await answer).toBe("200 2000000");
+});
+
+test("an answer that comes before the request was read is whole, and the connection goes on", async () => {
+  const client = await start(async (request) =>
+    request.method === "GET" ? new Response("still here") : new Response("no", { status: 403 }),
+  );
+  const refused = client.request({ ":path": "/", ":method": "POST" });
+  refused.write(Buffer.alloc(1000));
+  expect(await answerOf(refused)).toBe("403 no");
+  expect(await answerOf(client.request({ ":path": "/" }))).toBe("200 still here");
+});
+
+test("long answers are whole for clients that read slowly, though their buffers are used again", async () => {
+  const words = 750_000;
+  const content = (seed: number) => {
+    const numbers = new Uint32Array(words);
+    for (let at = 0; at < words; at++) numbers[at] = at * 2_654_435_761 + seed;
+    return Buffer.from(numbers.buffer);
+  };
+  const port = await listen(async (request) => {
+    const all = content(Number(new URL(request.url).pathname.slice(1)));
+    let at = 0;
+    return new Response(
+      new ReadableStream({
+        pull(controller) {
+          if (at === all.length) return controller.close();
+          controller.enqueue(Uint8Array.from(all.subarray(at, at + 65_536)));
+          at = Math.min(all.length, at + 65_536);
+        },
+      }),
+    );
+  });
+  const read = async (connection: number) => {
+    // Windows so large that the server's socket is what fills up.
+    const settings = { initialWindowSize: 2 ** 30 };
+    const client = connect(`https://127.0.0.1:${port}`, { ca: authority.certificatePem, settings });
+    await new Promise((resolve) => client.once("connect", resolve));
+    client.setLocalWindowSize(2 ** 30);
+    const answers = [0, 1, 2].map(async (stream) => {
+      const seed = connection * 3 + stream;
+      const chunks: Buffer[] = [];
+      // The loop of events has other work between two chunks: what the kernel does not take waits in the server.
+      for await (const chunk of client.request({ ":path": `/${seed}` })) {
+        chunks.push(chunk);
+        if (chunks.length % 8 === 0) await new Promise((resolve) => setTimeout(resolve, connection));
+      }
+      return Buffer.concat(chunks).equals(content(seed));
+    });
+    const isWhole = await Promise.all(answers);
+    client.destroy();
+    return isWhole;
+  };
+  const seen = await Promise.all([0, 1, 2, 3, 4].map(read));
+  expect(seen.flat()).toEqual(Array.from({ length: 15 }, () => true));
+});
+
+test("a body that breaks off is cut off for its client too, and nobody else", async () => {
+  const broken = () =>
+    new ReadableStream({
+      start: (controller) => controller.enqueue(new Uint8Array([65])),
+      pull: (controller) => controller.error(new Error("the disk is gone")),
+    });
+  const client = await start(async (request) => new Response(request.url.endsWith("/broken") ? broken() : "well"));
+  expect(await answerOf(client.request({ ":path": "/broken" }))).toBe("cut off");
+  expect(await answerOf(client.request({ ":path": "/" }))).toBe("200 well");
+});
+
+/** What the server says to frames that no client of a library would send: resets by stream, and statuses. */
+async function sendFrames(port: number, ...frames: Uint8Array[]): Promise<string[]> {
+  const socket = await new Promise<TLSSocket>((resolve) => {
+    const options = { host: "127.0.0.1", port, ca: authority.certificatePem, ALPNProtocols: ["h2"] };
+    const connected = connectTls(options, () => resolve(connected));
+  });
+  const said: string[] = [];
+  const reader = new FrameReader();
+  const heard = new Promise<void>((resolve) =>
+    socket.on("data", (chunk: Buffer) =>
+      reader.read(chunk, {
+        frame(type, flags, streamId, bytes, from) {
+          if (type === frameType.rstStream) said.push(`${streamId} reset ${readUint32(bytes, from)}`);
+          if (type === frameType.headers) said.push(`${streamId} answered`);
+          if (type === frameType.ping && (flags & flag.ack) !== 0) resolve();
+          return true;
+        },
+      }),
+    ),
+  );
+  socket.write(Buffer.concat([preface, frame(frameType.settings, 0, 0, settingsPayload()), ...frames]));
+  // Behind everything: what it answers to them has been said by then.
+  await eventuallyAnswered(socket, said);
+  socket.write(frame(frameType.ping, 0, 0, Buffer.alloc(8)));
+  await heard;
+  socket.destroy();
+  return said;
+}
+
+function eventuallyAnswered(socket: TLSSocket, said: readonly string[]): Promise<void> {
+  return new Promise((resolve) => {
+    const look = () => (said.length > 0 ? resolve() : socket.once("data", () => queueMicrotask(look)));
+    look();
+  });
+}
+
+const post = (...more: [string, string][]) =>
+  encodeHeaders([[":method", "POST"], [":scheme", "https"], [":path", "/"], [":authority", "x"], ...more]);
+
+test.each<[string, Uint8Array]>([
+  ["has another length than it says", post(["content-length", "5"])],
+  ["names a connection's header", post(["transfer-encoding", "chunked"])],
+  ["has a line end in a header", post(["x-a", "b\r\nc: d"])],
+])("a request that %s is reset", async (_, headers) => {
+  const port = await listen(echo);
+  const frames = [
+    frame(frameType.headers, flag.endHeaders, 1, headers),
+    frame(frameType.data, 1, 1, Buffer.from("four")),
+  ];
+  expect(await sendFrames(port, ...frames)).toEqual([`1 reset ${errorCode.protocolError}`]);
+});

@@ -1,0 +1,307 @@
+/** Serves requests with Wherry's HTTP/2 implementation, because node:http2 takes several times as long per request. */
+import type { Duplex } from "node:stream";
+import { addHeader, canBeCutOff, type HttpHandler, type Peer, wasWritten } from "../../http.ts";
+import { encodeHeaders } from "../../../protocols/http2/hpack.ts";
+import {
+  type HeaderList,
+  Http2Connection,
+  type Http2ConnectionOwner,
+  type Http2Stream,
+  nobody,
+  oversizedHeaders,
+  type StreamOwner,
+} from "../../../protocols/http2/connection.ts";
+import { errorCode } from "../../../protocols/http2/frames.ts";
+import { connectionHeaders, type RequestHead, readRequestHead } from "../../../protocols/http2/request_head.ts";
+import { afterTurn, SocketBytes } from "../../../protocols/http2/socket_duplex.ts";
+import { describeError, type Log } from "../../log.ts";
+import { realClock } from "../clock.ts";
+import { answerTo, isWhole, loggedPath, pieceBytes, turnsBetweenPieces, urlOf } from "./messages.ts";
+
+export interface Http2ServerOptions {
+  readonly handler: HttpHandler;
+  readonly peer: Peer;
+  readonly log: Log;
+  readonly maxHeaderBytes: number;
+  /** A request has begun, or nothing more will be written for it. */
+  readonly count: (change: 1 | -1) => void;
+}
+
+/** As Kubernetes: one connection may not hold more requests open, watches among them. */
+const maxStreams = 250;
+/** Of requests' bodies that nobody has read yet. */
+const streamWindowBytes = 256 << 10;
+const connectionWindowBytes = 1 << 20;
+const noBytes = new Uint8Array();
+/** What a frame brings beyond this is kept as it came; less costs more as an object than as bytes. */
+const smallBytes = 256;
+
+/** Serves the requests of one connection until it ends. */
+export class Http2Session implements Http2ConnectionOwner {
+  readonly options: Http2ServerOptions;
+  readonly http2: Http2Connection;
+
+  constructor(socket: Duplex, options: Http2ServerOptions) {
+    this.options = options;
+    const bytes = new SocketBytes(socket, realClock);
+    const limits = { maxStreams, streamWindowBytes, connectionWindowBytes, maxHeaderListBytes: options.maxHeaderBytes };
+    this.http2 = new Http2Connection(
+      bytes,
+      {
+        role: "server",
+        defer: afterTurn,
+        monotonicMs: realClock.monotonicMs,
+        clock: realClock,
+        isPaced: true,
+        transportBytes: pieceBytes,
+        ...limits,
+      },
+      this,
+    );
+    bytes.feed(this.http2);
+  }
+
+  /** New requests go elsewhere; the connection ends with the last of those that are under way. */
+  leave(reason: string): void {
+    this.http2.leave(reason);
+  }
+
+  opened(stream: Http2Stream, headers: HeaderList, isEnd: boolean): StreamOwner {
+    if (headers === oversizedHeaders) {
+      this.http2.answerWhole(stream, encodeHeaders([[":status", "431"]]), noBytes);
+      return nobody;
+    }
+    const head = readRequestHead(headers);
+    const others = head && regularHeaders(headers, head.rest);
+    if (!head || !others) {
+      this.http2.reset(stream, errorCode.protocolError);
+      return nobody;
+    }
+    const exchange = new Exchange(this, stream, head, others);
+    void exchange.run(isEnd);
+    return exchange;
+  }
+
+  changed(): void {}
+
+  ended(reason: string, isFault: boolean): void {
+    if (isFault) this.options.log.debug("closed a client's connection after an error", { reason });
+  }
+}
+
+/** One request and its answer. */
+class Exchange implements StreamOwner {
+  readonly #options: Http2ServerOptions;
+  readonly #http2: Http2Connection;
+  readonly #stream: Http2Stream;
+  readonly #head: RequestHead;
+  readonly #headers: Headers;
+  readonly #body: IncomingBody;
+  readonly #gone = new AbortController();
+  /** The client has taken what it was sent, or is gone. */
+  #wake: (() => void) | undefined;
+
+  constructor({ options, http2 }: Http2Session, stream: Http2Stream, head: RequestHead, headers: Headers) {
+    this.#options = options;
+    this.#http2 = http2;
+    this.#stream = stream;
+    this.#head = head;
+    this.#headers = headers;
+    this.#body = new IncomingBody((bytes) => http2.hasRead(stream, bytes));
+  }
+
+  async run(isEnd: boolean): Promise<void> {
+    const { handler, peer, log, count } = this.#options;
+    count(1);
+    try {
+      // Nothing follows a request that ends with its headers; there is no other word of it.
+      if (isEnd) this.data(noBytes, 0, 0, true);
+      // A small body comes along with its headers, as a rule: at the end of this turn it is there.
+      else await undefined;
+      const response = await answerTo(() => this.#request(), handler, peer);
+      try {
+        await this.#answer(response);
+      } finally {
+        wasWritten(response);
+      }
+    } catch (error) {
+      log.warn("a response was cut off", { path: loggedPath(this.#head.path), error: describeError(error) });
+      this.#http2.reset(this.#stream, errorCode.internalError);
+    } finally {
+      this.#body.end("The response was sent before the request body was read");
+      count(-1);
+    }
+  }
+
+  #request(): Request {
+    const { method, path, authority } = this.#head;
+    const url = urlOf(this.#headers.get("host") ?? authority, path);
+    const init = { method, headers: this.#headers, signal: this.#gone.signal };
+    if (method === "GET" || method === "HEAD") return new Request(url, init);
+    const whole = this.#body.takeWhole();
+    if (whole) return new Request(url, whole.length === 0 ? init : { ...init, body: whole });
+    const streamed: RequestInit & { duplex: "half" } = { ...init, body: this.#body.stream(), duplex: "half" };
+    return new Request(url, streamed);
+  }
+
+  async #answer(response: Response): Promise<void> {
+    const [http2, stream] = [this.#http2, this.#stream];
+    const headers = encodeHeaders(headersOf(response));
+    if (this.#head.method === "HEAD" || stream.isOver) {
+      await response.body?.cancel();
+      http2.answerWhole(stream, headers, noBytes);
+    } else if (isWhole(response)) http2.answerWhole(stream, headers, new Uint8Array(await response.arrayBuffer()));
+    else if (response.body) {
+      http2.sendHeaders(stream, headers);
+      canBeCutOff(response, () => {
+        http2.reset(stream, errorCode.cancel);
+        this.closed();
+      });
+      await this.#pass(response.body);
+    } else http2.answerWhole(stream, headers, noBytes);
+    if (!stream.isOver)
+      await new Promise<void>((resolve) => {
+        stream.whenSent = resolve;
+      });
+  }
+
+  /** As fast as the client takes it. */
+  async #pass(body: ReadableStream<Uint8Array>): Promise<void> {
+    const [http2, stream] = [this.#http2, this.#stream];
+    const reader = body.getReader();
+    stream.whenSent = () => void reader.cancel().catch(() => undefined);
+    const turnAfter = turnsBetweenPieces();
+    for (;;) {
+      const { done, value } = await reader.read();
+      if (done || stream.isOver) break;
+      http2.send(stream, value);
+      const turn = turnAfter(value.length);
+      if (turn) await turn;
+      if (stream.wasHigh && !stream.isOver)
+        await new Promise<void>((resolve) => {
+          this.#wake = resolve;
+        });
+    }
+    stream.whenSent = undefined;
+    http2.finish(stream, "end");
+  }
+
+  /** Trailers, which nobody reads. */
+  headers(_headers: HeaderList, isEnd: boolean): void {
+    if (isEnd) this.data(noBytes, 0, 0, true);
+  }
+
+  data(bytes: Uint8Array, from: number, to: number, isEnd: boolean): void {
+    if (to > from) this.#body.push(bytes.subarray(from, to));
+    if (!isEnd) return;
+    const said = this.#headers.get("content-length");
+    if (said === null || Number(said) === this.#body.size) this.#body.end();
+    else {
+      // RFC 9113, 8.1.1: of a request that others would cut differently nothing may be believed.
+      this.#body.end(`The body has ${this.#body.size} bytes, but its Content-Length is ${said}`);
+      this.#http2.reset(this.#stream, errorCode.protocolError);
+      this.closed();
+    }
+  }
+
+  closed(): void {
+    this.#body.end("The client disconnected");
+    this.#gone.abort();
+    this.writable();
+  }
+
+  writable(): void {
+    this.#wake?.();
+    this.#wake = undefined;
+  }
+}
+
+/** A request's body: what has come and was not read yet, which the windows bound. */
+class IncomingBody {
+  size = 0;
+  readonly #hasRead: (bytes: number) => void;
+  #chunks: Uint8Array[] = [];
+  #isOver = false;
+  #failure: string | undefined;
+  #wake: (() => void) | undefined;
+
+  constructor(hasRead: (bytes: number) => void) {
+    this.#hasRead = hasRead;
+  }
+
+  push(chunk: Uint8Array): void {
+    this.size += chunk.length;
+    if (this.#isOver) this.#hasRead(chunk.length);
+    else this.#keep(chunk);
+    this.#wake?.();
+  }
+
+  /** A client may send a byte in each frame, and the windows count no more than that. */
+  #keep(chunk: Uint8Array): void {
+    const last = this.#chunks.length - 1;
+    const before = this.#chunks[last];
+    if (before === undefined || before.length + chunk.length > smallBytes) this.#chunks.push(chunk);
+    else this.#chunks[last] = Buffer.concat([before, chunk]);
+  }
+
+  /** Nothing follows, or `failure` says why it is not whole. The first call counts. */
+  end(failure?: string): void {
+    if (this.#isOver) return;
+    this.#isOver = true;
+    this.#failure = failure;
+    this.#wake?.();
+  }
+
+  /** All of it, if it is there and in one piece. */
+  takeWhole(): Uint8Array<ArrayBuffer> | undefined {
+    if (!this.#isOver || this.#failure || this.#chunks.length > 1) return undefined;
+    const [chunk = noBytes] = this.#chunks;
+    this.#hasRead(chunk.length);
+    return new Uint8Array(chunk);
+  }
+
+  /** Reads no further than its consumer does. */
+  stream(): ReadableStream<Uint8Array> {
+    return new ReadableStream<Uint8Array>(
+      {
+        pull: async (controller) => {
+          while (this.#chunks.length === 0 && !this.#isOver)
+            await new Promise<void>((resolve) => {
+              this.#wake = resolve;
+            });
+          const chunk = this.#chunks.shift();
+          if (this.#failure !== undefined) throw new Error(this.#failure);
+          if (chunk === undefined) return controller.close();
+          this.#hasRead(chunk.length);
+          controller.enqueue(chunk);
+        },
+        cancel: () => {
+          for (const chunk of this.#chunks.splice(0)) this.#hasRead(chunk.length);
+          this.end();
+        },
+      },
+      { highWaterMark: 0 },
+    );
+  }
+}
+
+/** undefined: a name or value has characters that none may have. */
+function regularHeaders(list: HeaderList, from: number): Headers | undefined {
+  const headers = new Headers();
+  try {
+    for (let at = from; at < list.length; at += 2) addHeader(headers, list[at] ?? "", list[at + 1] ?? "");
+  } catch {
+    return undefined;
+  }
+  return headers;
+}
+
+let date = { seconds: 0, text: "" };
+
+function* headersOf(response: Response): Generator<readonly [string, string]> {
+  const seconds = Math.floor(Date.now() / 1000);
+  if (seconds !== date.seconds) date = { seconds, text: new Date(seconds * 1000).toUTCString() };
+  yield [":status", String(response.status)];
+  for (const header of response.headers) if (!connectionHeaders.has(header[0])) yield header;
+  if (!response.headers.has("date")) yield ["date", date.text];
+}

@@ -1,0 +1,76 @@
+import { expect, test } from "bun:test";
+import { execFile } from "node:child_process";
+import { createServer as createHttpServer } from "node:http";
+import { createServer as createHttpsServer } from "node:https";
+import { type AddressInfo, connect, createServer, type Server } from "node:net";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { WebSocketServer } from "ws";
+import { realClock } from "../clock.ts";
+import { realPki } from "../pki/pki.ts";
+import { realRandom } from "../random.ts";
+
+const deno = join(import.meta.dirname, "../../../../node_modules/@deno/linux-x64-glibc/deno");
+
+async function portOf(server: Server): Promise<number> {
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  return (server.address() as AddressInfo).port;
+}
+
+/** The only one who knows where boat.invalid is: on this machine. */
+function proxy(): Server {
+  return createServer((client) => {
+    client.once("data", (head) => {
+      const [, method, port] = /^(\w+) \S*boat\.invalid:(\d+)/.exec(head.toString()) ?? [];
+      if (port === undefined) return void client.destroy();
+      const server = connect(Number(port), "127.0.0.1");
+      if (method === "CONNECT") client.write("HTTP/1.1 200 Connected\r\n\r\n");
+      else server.write(head);
+      for (const socket of [client, server]) socket.on("error", () => socket.destroy());
+      client.pipe(server).pipe(client);
+    });
+  });
+}
+
+test.each([
+  ["Bun", process.execPath, []],
+  ["Deno", deno, ["run", "--allow-all"]],
+])(
+  "on %s requests, relays and WebSockets of commands go through the proxy of the environment",
+  async (_, runtime, flags) => {
+    const pki = realPki(realClock, realRandom);
+    const authority = await pki.createAuthority("ca", 1);
+    const own = await pki.issue(authority, {
+      commonName: "boat",
+      dnsNames: ["boat.invalid"],
+      usages: ["server"],
+      validDays: 1,
+    });
+    const plain = createHttpServer((_, answer) => answer.end("page"));
+    const secure = createHttpsServer({ cert: own.certificatePem, key: own.privateKeyPem }, (_, answer) =>
+      answer.end("page"),
+    );
+    for (const server of [plain, secure])
+      new WebSocketServer({ server }).on("connection", (socket) => {
+        socket.send(Buffer.from("message"));
+        socket.close();
+      });
+    const between = proxy();
+    try {
+      const address = `http://127.0.0.1:${await portOf(between)}`;
+      const env = {
+        HTTP_PROXY: address,
+        HTTPS_PROXY: address,
+        DENO_NO_UPDATE_CHECK: "1",
+        AUTHORITY: authority.certificatePem,
+      };
+      const urls = [`http://boat.invalid:${await portOf(plain)}/`, `https://boat.invalid:${await portOf(secure)}/`];
+      const walk = join(import.meta.dirname, "testdata/proxy_scenario.ts");
+      const { stdout } = await promisify(execFile)(runtime, [...flags, walk, ...urls], { env });
+      expect(stdout.trim()).toBe("page,page,page,page,message,page,page,page,page,message,page,refused");
+    } finally {
+      for (const server of [plain, secure, between]) server.close();
+    }
+  },
+  60_000,
+);

@@ -1,0 +1,29 @@
+import type { Duplex } from "node:stream";
+import type { RawConnection } from "../../http.ts";
+
+/** Wraps a socket as a bidirectional byte stream. `head` holds the bytes that were read along with the upgrade. */
+export function rawConnection(socket: Duplex, head?: Uint8Array): RawConnection {
+  return {
+    input: received(socket, head),
+    write: (bytes) =>
+      new Promise((done, failed) => {
+        socket.write(bytes, (error) => (error ? failed(error) : done()));
+      }),
+    end: () => {
+      socket.end();
+    },
+    close: () => {
+      socket.destroy();
+    },
+  };
+}
+
+/** What comes in, as fast as it is taken. A connection that was cut ends it. */
+async function* received(socket: Duplex, head?: Uint8Array): AsyncGenerator<Uint8Array> {
+  if (head !== undefined && head.length > 0) yield head;
+  try {
+    for await (const chunk of socket) yield chunk;
+  } catch (error) {
+    if (!socket.destroyed) throw error;
+  }
+}

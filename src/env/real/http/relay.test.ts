@@ -1,0 +1,75 @@
+import { afterEach, expect, test } from "bun:test";
+import { createServer, type Server } from "node:http";
+import { gzipSync } from "node:zlib";
+import type { RelayedRequest } from "../../http.ts";
+import { realHttpRelay } from "./relay.ts";
+
+let server: Server | undefined;
+afterEach(() => {
+  server?.closeAllConnections();
+  server?.close();
+});
+
+async function serve(made: Server): Promise<string> {
+  server = made;
+  await new Promise<void>((resolve) => made.listen(0, "127.0.0.1", resolve));
+  const address = made.address();
+  if (typeof address !== "object" || address === null) throw new Error("the server has no port");
+  return `http://127.0.0.1:${address.port}`;
+}
+
+const asked = (url: string, more: Partial<RelayedRequest> = {}): RelayedRequest => ({
+  url,
+  method: "GET",
+  headers: new Headers(),
+  body: null,
+  signal: new AbortController().signal,
+  ...more,
+});
+const textOf = (body: ReadableStream<Uint8Array> | null) => new Response(body).text();
+
+test("a request and its answer pass as they are: redirects, repeated headers, compressed bytes, a body as it comes", async () => {
+  const url = await serve(
+    createServer((request, response) => {
+      if (request.url === "/zipped") {
+        response.writeHead(200, { "content-encoding": "gzip" });
+        response.end(gzipSync("small"));
+        return;
+      }
+      response.writeHead(302, { location: "/next", "set-cookie": ["a=1", "b=2"] });
+      request.on("data", (chunk: Buffer) => response.write(`${request.method} ${request.url} ${chunk}`));
+      request.on("end", () => response.end());
+    }),
+  );
+  const answer = await realHttpRelay.send(
+    asked(`${url}/a%2Fb?c=d`, { method: "PATCH", body: new Response("hello").body }),
+  );
+  expect(answer.status).toBe(302);
+  expect(answer.headers.get("location")).toBe("/next");
+  expect(answer.headers.getSetCookie()).toEqual(["a=1", "b=2"]);
+  expect(await textOf(answer.body)).toBe("PATCH /a%2Fb?c=d hello");
+
+  const zipped = await realHttpRelay.send(asked(`${url}/zipped`));
+  expect(new Uint8Array(await new Response(zipped.body).arrayBuffer())).toEqual(new Uint8Array(gzipSync("small")));
+});
+
+test("a switch of protocols gives the connection, with what came right behind the answer", async () => {
+  const made = createServer();
+  made.on("upgrade", (_request, socket) => {
+    socket.write("HTTP/1.1 101 Switching Protocols\r\nUpgrade: echo\r\nConnection: Upgrade\r\n\r\nhi ");
+    socket.on("data", (chunk: Buffer) => socket.end(chunk));
+  });
+  const headers = new Headers({ connection: "Upgrade", upgrade: "echo" });
+  const { status, switched } = await realHttpRelay.send(asked(await serve(made), { headers }));
+  expect(status).toBe(101);
+  await switched?.write(new TextEncoder().encode("there"));
+  let text = "";
+  for await (const bytes of switched?.input ?? []) text += new TextDecoder().decode(bytes);
+  expect(text).toBe("hi there");
+});
+
+test("a server that is not there is told in Go's words", async () => {
+  const url = await serve(createServer());
+  await new Promise((resolve) => server?.close(resolve));
+  expect(realHttpRelay.send(asked(url))).rejects.toThrow(/^dial tcp 127.0.0.1:\d+: connect: connection refused$/);
+});

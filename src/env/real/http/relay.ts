@@ -1,0 +1,96 @@
+import { type Agent, type ClientRequest, type IncomingMessage, request as plainRequest } from "node:http";
+import { type RequestOptions, request as secureRequest } from "node:https";
+import { bodyChunks, type HttpRelay, type RelayedAnswer, type RelayedRequest } from "../../http.ts";
+import { dialFailure } from "../net/pod_dialer.ts";
+import { proxyAgent } from "./proxy_agent.ts";
+import { proxyFor } from "./proxy_from_env.ts";
+import { rawConnection } from "./raw_connection.ts";
+import { streamOf } from "./readable_stream.ts";
+import { trustIn } from "../pki/trust.ts";
+
+/** The connect timeout. The response has no timeout. */
+const dialLimitMs = 10_000;
+
+/** On node:http, which takes a request as it is; fetch would follow, decompress and refuse to upgrade. */
+export const realHttpRelay: HttpRelay = { send: (relayed) => send(relayed, false) };
+
+/** For commands: through the proxy that the environment names (proxy_from_env.ts). */
+export const commandHttpRelay: HttpRelay = {
+  async send(relayed) {
+    const proxy = proxyFor(relayed.url, process.env);
+    return send(relayed, proxy !== undefined && (await proxyAgent(proxy, relayed.url, relayed.headers.has("upgrade"))));
+  },
+};
+
+/** Without an agent it has a connection of its own: a kept one that its server has just closed would fail a request that cannot be repeated. */
+function send(relayed: RelayedRequest, agent: Agent | false): Promise<RelayedAnswer> {
+  return new Promise((resolve, reject) => {
+    const { url, signal, body } = relayed;
+    const target = new URL(url);
+    const secure = target.protocol === "https:";
+    const port = target.port === "" ? (secure ? 443 : 80) : Number(target.port);
+    const request = (secure ? secureRequest : plainRequest)(target, { ...optionsOf(relayed), agent });
+    const late = setTimeout(() => request.destroy(new Error("i/o timeout")), dialLimitMs);
+    request.once("socket", (socket) => {
+      const reached = () => clearTimeout(late);
+      if (!socket.connecting) reached();
+      socket.once(secure ? "secureConnect" : "connect", reached);
+    });
+    request.on("error", (cause) => {
+      clearTimeout(late);
+      const host = target.hostname;
+      reject(new Error(`dial tcp ${host}:${port}: ${dialFailure(cause)}`, { cause }));
+    });
+    request.once("response", (incoming) => {
+      clearTimeout(late);
+      resolve(answerOf(incoming, relayed.method));
+    });
+    request.once("upgrade", (incoming, socket, head) => {
+      clearTimeout(late);
+      socket.on("error", () => socket.destroy());
+      resolve({ ...headOf(incoming), body: null, switched: rawConnection(socket, head) });
+    });
+    signal.addEventListener("abort", () => request.destroy(), { once: true });
+    if (body === null) request.end();
+    else void sendBody(body, request).catch((error: Error) => request.destroy(error));
+  });
+}
+
+function optionsOf({ method, headers, repeated = {}, tls = {} }: RelayedRequest): RequestOptions {
+  const sent: Record<string, string | string[]> = {};
+  for (const [name, value] of headers) sent[name] = value;
+  for (const [name, values] of Object.entries(repeated)) sent[name] = [...values];
+  return {
+    method,
+    headers: sent,
+    ...trustIn(tls.caPem),
+    ...(tls.certificatePem === undefined ? {} : { cert: tls.certificatePem }),
+    ...(tls.privateKeyPem === undefined ? {} : { key: tls.privateKeyPem }),
+    ...(tls.serverName === undefined ? {} : { servername: tls.serverName }),
+    ...(tls.insecureSkipVerify === true ? { rejectUnauthorized: false } : {}),
+  };
+}
+
+/** As fast as the server takes it. */
+async function sendBody(body: ReadableStream<Uint8Array>, request: ClientRequest): Promise<void> {
+  const closed = new Promise<void>((resolve) => request.once("close", resolve));
+  for await (const chunk of bodyChunks(body)) {
+    if (request.destroyed) return;
+    if (!request.write(chunk))
+      await Promise.race([closed, new Promise<void>((resolve) => request.once("drain", resolve))]);
+  }
+  request.end();
+}
+
+function headOf({ statusCode = 502, rawHeaders }: IncomingMessage): Pick<RelayedAnswer, "status" | "headers"> {
+  const headers = new Headers();
+  for (let at = 0; at + 1 < rawHeaders.length; at += 2) headers.append(rawHeaders[at] ?? "", rawHeaders[at + 1] ?? "");
+  return { status: statusCode, headers };
+}
+
+function answerOf(incoming: IncomingMessage, method: string): RelayedAnswer {
+  const head = headOf(incoming);
+  const empty = head.status === 204 || head.status === 304 || method === "HEAD";
+  if (empty) incoming.resume();
+  return { ...head, body: empty ? null : streamOf(incoming) };
+}

@@ -1,0 +1,618 @@
+import { afterEach, beforeAll, expect, test } from "bun:test";
+import { connect as connectHttp2 } from "node:http2";
+import { connect as connectTls, type TLSSocket } from "node:tls";
+import { WebSocket } from "ws";
+import {
+  cutOff,
+  type HttpHandler,
+  headerOf,
+  type Listening,
+  type Peer,
+  valuesOf,
+  type WebSocketAccept,
+} from "../../http.ts";
+import { encodeHeaders } from "../../../protocols/http2/hpack.ts";
+import { frame, settingsPayload, uint32 } from "../../../protocols/http2/http2.test_support.ts";
+import { defaultWindowBytes, frameType, maxWindowBytes, preface, setting } from "../../../protocols/http2/frames.ts";
+import type { Log } from "../../log.ts";
+import type { KeyPair } from "../../pki.ts";
+import { realClock } from "../clock.ts";
+import { realHttpClient } from "./client.ts";
+import { realHttpServer } from "./server.ts";
+import { realPki } from "../pki/pki.ts";
+import { realRandom } from "../random.ts";
+import { until } from "../real.test_support.ts";
+import { realWebSocketClient } from "./websocket_client.ts";
+
+const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
+const pki = realPki(realClock, realRandom);
+let authority: KeyPair;
+let stranger: KeyPair;
+let server: KeyPair;
+let client: KeyPair;
+let listening: Listening | undefined;
+
+const serverRequest = { commonName: "s", ipAddresses: ["127.0.0.1"], usages: ["server"], validDays: 1 } as const;
+const clientRequest = { commonName: "ann", organizations: ["devs", "ops"], usages: ["client"], validDays: 1 } as const;
+
+beforeAll(async () => {
+  authority = await pki.createAuthority("test-ca", 1);
+  stranger = await pki.createAuthority("other-ca", 1);
+  server = await pki.issue(authority, serverRequest);
+  client = await pki.issue(authority, clientRequest);
+});
+afterEach(async () => {
+  await listening?.close(0);
+  listening = undefined;
+});
+
+const refuse: HttpHandler["upgrade"] = async () => new Response("no", { status: 403 });
+
+async function start(handler: Partial<HttpHandler>): Promise<string> {
+  listening = await realHttpServer(silent).listen(
+    { address: "127.0.0.1", port: 0, tls: { ...server, clientCaPem: authority.certificatePem } },
+    { fetch: async () => new Response("ok"), upgrade: refuse, ...handler },
+  );
+  return `https://127.0.0.1:${listening.port}`;
+}
+
+function peerEcho(): Partial<HttpHandler> {
+  return { fetch: async (_request: Request, peer: Peer) => Response.json(peer) };
+}
+
+test("a dual-stack listener serves IPv6 and IPv4, and reports IPv4 peers as IPv4", async () => {
+  const handler = { fetch: async (_request: Request, peer: Peer) => new Response(peer.address), upgrade: refuse };
+  listening = await realHttpServer(silent).listen({ address: "0.0.0.0", dualStack: true, port: 0 }, handler);
+  const peerVia = async (host: string) => (await fetch(`http://${host}:${listening?.port}/`)).text();
+  expect([await peerVia("127.0.0.1"), await peerVia("[::1]")]).toEqual(["127.0.0.1", "::1"]);
+  const second = realHttpServer(silent).listen({ address: "0.0.0.0", dualStack: true, port: listening.port }, handler);
+  await expect(second).rejects.toThrow(`Cannot listen on 0.0.0.0:${listening.port}`);
+});
+
+test("a certificate of our authority is an identity, one of another authority or none is not", async () => {
+  const url = await start(peerEcho());
+  const caPem = authority.certificatePem;
+  const ask = async (tls: object) => (await realHttpClient.fetch(url, { tls: { caPem, ...tls } })).json();
+  expect(await ask(client)).toMatchObject({ certificate: { commonName: "ann", organizations: ["devs", "ops"] } });
+  expect((await ask({})).certificate).toBeUndefined();
+  const forged = await pki.issue(stranger, clientRequest);
+  expect((await ask(forged)).certificate).toBeUndefined();
+});
+
+test("a body goes in and a stream comes out as it is made, over HTTP/1.1 and HTTP/2", async () => {
+  let release = () => {};
+  const url = await start({
+    async fetch(request) {
+      const asked = await request.text();
+      return new Response(
+        new ReadableStream({
+          async start(controller) {
+            controller.enqueue(new TextEncoder().encode(asked));
+            await new Promise<void>((resolve) => {
+              release = resolve;
+            });
+            controller.enqueue(new TextEncoder().encode(" and done"));
+            controller.close();
+          },
+        }),
+      );
+    },
+  });
+  const tls = { caPem: authority.certificatePem };
+  const response = await realHttpClient.fetch(url, { method: "POST", body: "hello", tls });
+  const reader = response.body?.getReader();
+  expect(new TextDecoder().decode((await reader?.read())?.value)).toBe("hello");
+  release();
+  expect(new TextDecoder().decode((await reader?.read())?.value)).toBe(" and done");
+
+  const session = connectHttp2(url, { ca: authority.certificatePem });
+  const stream = session.request({ ":method": "POST", ":path": "/" });
+  let text = "";
+  stream.on("data", (chunk) => {
+    text += String(chunk);
+    if (text === "two") release();
+  });
+  const ended = new Promise((resolve) => stream.once("end", resolve));
+  stream.end("two");
+  await ended;
+  session.close();
+  expect(text).toBe("two and done");
+});
+
+test("several groups to speak for stay several, and one with a comma stays one, whatever way they come", async () => {
+  const groups = ["clerks", "cn=night, o=shop"];
+  const heard: (readonly string[])[] = [];
+  const hear = async (request: Request) => {
+    heard.push(valuesOf(request.headers.get("impersonate-group")));
+    return new Response("ok");
+  };
+  const url = await start({ fetch: hear, upgrade: hear });
+  const tls = { caPem: authority.certificatePem };
+  const headers = { "Impersonate-Group": headerOf(groups) };
+  await realHttpClient.fetch(url, { headers, tls });
+  await realHttpClient.fetch(url, { headers: { "impersonate-group": "cn=night, o=shop" }, tls });
+  const open = (one: string) =>
+    realWebSocketClient.connect(url.replace("https", "wss"), {
+      protocols: [],
+      headers: { "impersonate-group": one },
+      tls,
+    });
+  await expect(open("cn=night, o=shop")).rejects.toThrow("the server responded with HTTP status 200");
+  await expect(open(headerOf(groups))).rejects.toThrow("the server responded with HTTP status 200");
+  const session = connectHttp2(url, { ca: authority.certificatePem });
+  const stream = session.request({ ":path": "/", "impersonate-group": groups });
+  await new Promise((resolve) => stream.once("response", resolve));
+  session.close();
+  expect(heard).toEqual([groups, groups.slice(1), groups.slice(1), groups, groups]);
+});
+
+test("a client that goes away aborts the request and cancels the response's body", async () => {
+  const aborted = Promise.withResolvers<void>();
+  const cancelled = Promise.withResolvers<void>();
+  const url = await start({
+    async fetch(request) {
+      request.signal.addEventListener("abort", () => aborted.resolve());
+      return new Response(
+        new ReadableStream({
+          start: (controller) => controller.enqueue(new Uint8Array([1])),
+          cancel: () => cancelled.resolve(),
+        }),
+      );
+    },
+  });
+  const away = new AbortController();
+  const tls = { caPem: authority.certificatePem };
+  const response = await realHttpClient.fetch(url, { signal: away.signal, tls });
+  const reader = response.body?.getReader();
+  await reader?.read();
+  away.abort();
+  await reader?.read().catch(() => undefined);
+  await aborted.promise;
+  await cancelled.promise;
+});
+
+test("a client that takes nothing can be cut off; over HTTP/2 its other requests go on", async () => {
+  const endless: { readonly response: Response; readonly cancelled: Promise<void> }[] = [];
+  const url = await start({
+    async fetch(request) {
+      if (new URL(request.url).pathname !== "/endless") return new Response("ok");
+      const { promise: cancelled, resolve } = Promise.withResolvers<void>();
+      const body = new ReadableStream(
+        { pull: (controller) => controller.enqueue(new Uint8Array(64 << 10)), cancel: () => resolve() },
+        { highWaterMark: 0 },
+      );
+      const response = new Response(body);
+      endless.push({ response, cancelled });
+      return response;
+    },
+  });
+  const cut = async () => {
+    const one = endless.pop();
+    if (one) cutOff(one.response);
+    await one?.cancelled;
+  };
+  const ca = authority.certificatePem;
+  const socket = connectTls({ host: "127.0.0.1", port: Number(new URL(url).port), ca, ALPNProtocols: ["http/1.1"] });
+  const closed = new Promise((resolve) => socket.once("close", resolve));
+  socket.on("error", () => undefined);
+  socket.write("GET /endless HTTP/1.1\r\nhost: x\r\n\r\n");
+  await new Promise((resolve) => socket.once("data", resolve));
+  socket.pause();
+  await cut();
+  socket.resume();
+  await closed;
+
+  const session = connectHttp2(url, { ca });
+  const stalled = session.request({ ":path": "/endless" });
+  const code = new Promise((resolve) => stalled.once("close", () => resolve(stalled.rstCode)));
+  stalled.on("error", () => undefined);
+  await new Promise((resolve) => stalled.once("response", resolve));
+  await cut();
+  const other = session.request({ ":path": "/" });
+  const status = await new Promise((resolve) => other.once("response", (headers) => resolve(headers[":status"])));
+  stalled.resume();
+  expect([status, await code]).toEqual([200, 8]);
+  session.destroy();
+});
+
+test("answers of known length follow each other on one kept connection", async () => {
+  const url = await start({ fetch: async () => new Response("all of it", { headers: { "content-length": "9" } }) });
+  const port = Number(new URL(url).port);
+  const socket = connectTls({ host: "127.0.0.1", port, ca: authority.certificatePem, ALPNProtocols: ["http/1.1"] });
+  await new Promise((resolve) => socket.once("secureConnect", resolve));
+  let received = "";
+  for (let request = 0; request < 3; request++) {
+    received = "";
+    const whole = new Promise<void>((resolve) => {
+      const take = (chunk: Buffer) => {
+        received += String(chunk);
+        if (!received.endsWith("all of it")) return;
+        socket.off("data", take);
+        resolve();
+      };
+      socket.on("data", take);
+    });
+    socket.write("GET / HTTP/1.1\r\nhost: x\r\n\r\n");
+    await whole;
+    expect(received).toStartWith("HTTP/1.1 200");
+  }
+  socket.destroy();
+});
+
+/** Answers with up to 200 MiB, and counts what it was asked for. */
+function flood() {
+  const made = { mebibytes: 0 };
+  const handler: Partial<HttpHandler> = {
+    fetch: async () =>
+      new Response(
+        new ReadableStream({
+          pull(controller) {
+            made.mebibytes++;
+            controller.enqueue(new Uint8Array(1 << 20));
+            if (made.mebibytes === 200) controller.close();
+          },
+        }),
+      ),
+  };
+  /** Resolves when the writer has stopped. */
+  const stalled = async () => {
+    for (let before = -1; made.mebibytes !== before || made.mebibytes === 0; ) {
+      before = made.mebibytes;
+      await new Promise((resolve) => realClock.schedule(100, () => resolve(undefined)));
+    }
+  };
+  return { made, handler, stalled };
+}
+
+test("a slow reader holds the writer back, over HTTP/1.1", async () => {
+  const { made, handler, stalled } = flood();
+  const url = await start(handler);
+  const socket = connectTls({
+    host: "127.0.0.1",
+    port: Number(new URL(url).port),
+    ca: authority.certificatePem,
+    ALPNProtocols: ["http/1.1"],
+  });
+  await new Promise((resolve) => socket.once("secureConnect", resolve));
+  socket.pause();
+  socket.write("GET / HTTP/1.1\r\nhost: x\r\n\r\n");
+  await stalled();
+  expect(made.mebibytes).toBeLessThan(100);
+  socket.destroy();
+});
+
+test("a slow reader holds the writer back, over HTTP/2", async () => {
+  const { made, handler, stalled } = flood();
+  const session = connectHttp2(await start(handler), { ca: authority.certificatePem });
+  // Nobody reads this stream: its flow-control window stays full.
+  const stream = session.request({ ":path": "/" });
+  await new Promise((resolve) => stream.once("response", resolve));
+  stream.pause();
+  await stalled();
+  expect(made.mebibytes).toBeLessThan(100);
+  session.destroy();
+});
+
+test("a renewed certificate is shown to new connections while an old one goes on", async () => {
+  const url = await start({});
+  const port = Number(new URL(url).port);
+  const connection = () =>
+    new Promise<ReturnType<typeof connectTls>>((resolve) => {
+      const socket = connectTls({ host: "127.0.0.1", port, ca: authority.certificatePem, ALPNProtocols: ["http/1.1"] });
+      socket.once("secureConnect", () => resolve(socket));
+    });
+  const old = await connection();
+  const renewed = await pki.issue(authority, { ...serverRequest, commonName: "renewed" });
+  listening?.renew(renewed);
+  const fresh = await connection();
+  expect(old.getPeerCertificate().subject.CN).toBe("s");
+  expect(fresh.getPeerCertificate().subject.CN).toBe("renewed");
+  const answered = new Promise<string>((resolve) => old.once("data", (chunk: Buffer) => resolve(String(chunk))));
+  old.write("GET / HTTP/1.1\r\nhost: x\r\n\r\n");
+  expect(await answered).toStartWith("HTTP/1.1 200");
+  old.destroy();
+  fresh.destroy();
+});
+
+test("a WebSocket agrees on a protocol with a slash and carries frames both ways until it is closed", async () => {
+  const protocol = "SPDY/3.1+portforward.k8s.io";
+  let served = false;
+  const url = await start({
+    upgrade: async (request) => ({
+      protocol: request.headers.get("sec-websocket-protocol") ?? "",
+      async serve(connection) {
+        for await (const message of connection.messages) {
+          await connection.send(message);
+          if (message[0] === 9) connection.close(1000, "enough");
+        }
+        served = true;
+      },
+    }),
+  });
+  const port = new URL(url).port;
+  const key = "dGhlIHNhbXBsZSBub25jZQ==";
+  const socket = connectTls({ host: "127.0.0.1", port: Number(port), ca: authority.certificatePem });
+  const answer = new Promise<string>((resolve) => socket.once("data", (chunk: Buffer) => resolve(String(chunk))));
+  socket.write(
+    `GET / HTTP/1.1\r\nhost: x\r\nconnection: Upgrade\r\nupgrade: websocket\r\nsec-websocket-version: 13\r\nsec-websocket-key: ${key}\r\nsec-websocket-protocol: ${protocol}\r\n\r\n`,
+  );
+  const head = await answer;
+  expect(head).toStartWith("HTTP/1.1 101");
+  expect(head.toLowerCase()).toContain(`sec-websocket-protocol: ${protocol.toLowerCase()}`);
+  socket.destroy();
+
+  served = false;
+  const webSocket = new WebSocket(`wss://127.0.0.1:${port}/`, { ca: authority.certificatePem });
+  const received: number[] = [];
+  const closed = new Promise<number>((resolve) => webSocket.once("close", resolve));
+  webSocket.on("message", (data: Buffer) => received.push(...data));
+  webSocket.once("open", () => {
+    webSocket.send(new Uint8Array([1, 2]));
+    webSocket.send(new Uint8Array([9]));
+  });
+  expect(await closed).toBe(1000);
+  expect(received).toEqual([1, 2, 9]);
+  expect(served).toBe(true);
+});
+
+test("a WebSocket of text sends text", async () => {
+  const upgrade = async (): Promise<WebSocketAccept> => ({
+    protocol: "",
+    sendsText: true,
+    async serve(connection) {
+      await connection.send(new TextEncoder().encode("ÄÖ"));
+      connection.close(1000);
+    },
+  });
+  const url = await start({ upgrade });
+  const webSocket = new WebSocket(url.replace("https", "wss"), { ca: authority.certificatePem });
+  const frame = new Promise((resolve) =>
+    webSocket.once("message", (data: Buffer, isBinary) => resolve([isBinary, String(data)])),
+  );
+  expect(await frame).toEqual([false, "ÄÖ"]);
+});
+
+test("a refused upgrade is an ordinary response", async () => {
+  const url = await start({});
+  const webSocket = new WebSocket(`wss://127.0.0.1:${new URL(url).port}/`, { ca: authority.certificatePem });
+  const status = await new Promise((resolve) => {
+    webSocket.once("error", (error) => resolve(error.message));
+  });
+  expect(String(status)).toContain("403");
+});
+
+test("closing cuts what has not ended within the grace", async () => {
+  const url = await start({
+    fetch: async () =>
+      new Response(new ReadableStream({ start: (controller) => controller.enqueue(new Uint8Array(1)) })),
+  });
+  const response = await realHttpClient.fetch(url, { tls: { caPem: authority.certificatePem } });
+  const reader = response.body?.getReader();
+  await reader?.read();
+  await listening?.close(20);
+  listening = undefined;
+  const ended = await reader?.read().then(
+    ({ done }) => done,
+    () => true,
+  );
+  expect(ended).toBe(true);
+});
+
+test("closing lets a running request end within the grace", async () => {
+  const entered = Promise.withResolvers<void>();
+  const url = await start({
+    fetch: () => {
+      entered.resolve();
+      return new Promise((resolve) => realClock.schedule(100, () => resolve(new Response("late"))));
+    },
+  });
+  const tls = { caPem: authority.certificatePem };
+  const asked = realHttpClient.fetch(url, { tls });
+  await entered.promise;
+  const closing = listening?.close(5000);
+  expect(await (await asked).text()).toBe("late");
+  await closing;
+  await expect(realHttpClient.fetch(url, { tls })).rejects.toThrow();
+});
+
+test("who connects and says nothing, or half of a request, is let go; who waits for an answer is not", async () => {
+  const patience = { firstRequestMs: 40, idleMs: 40, sweepMs: 10 };
+  let release = () => {};
+  const handler: HttpHandler = {
+    fetch: async (request) => {
+      if (request.url.endsWith("/slow"))
+        await new Promise<void>((resolve) => {
+          release = resolve;
+        });
+      return new Response("ok");
+    },
+    upgrade: refuse,
+  };
+  const tls = { ...server, clientCaPem: authority.certificatePem };
+  listening = await realHttpServer(silent, patience).listen({ address: "127.0.0.1", port: 0, tls }, handler);
+  const { port } = listening;
+  const connection = (sent: string) => {
+    const socket = connectTls({ host: "127.0.0.1", port, ca: authority.certificatePem, ALPNProtocols: ["http/1.1"] });
+    let received = "";
+    socket.on("data", (chunk: Buffer) => {
+      received += String(chunk);
+    });
+    socket.on("error", () => undefined);
+    socket.once("secureConnect", () => socket.write(sent));
+    return new Promise<string>((resolve) => socket.once("close", () => resolve(received)));
+  };
+  const slow = connection("GET /slow HTTP/1.1\r\nhost: x\r\n\r\n");
+  expect(await connection("GET / HTTP/1.1\r\nhost: x\r\nx-half: ")).toBe("");
+  expect(await connection("GET / HTTP/1.1\r\nhost: x\r\n\r\n")).toStartWith("HTTP/1.1 200");
+  release();
+  expect(await slow).toStartWith("HTTP/1.1 200");
+
+  // HTTP/2 is told to go, and goes without an error; but not while a request waits for its answer.
+  const session = connectHttp2(`https://127.0.0.1:${port}`, { ca: authority.certificatePem });
+  const errors: Error[] = [];
+  session.on("error", (error) => errors.push(error));
+  let toldToGo = false;
+  session.once("goaway", () => {
+    toldToGo = true;
+  });
+  const closed = new Promise((resolve) => session.once("close", resolve));
+  const stream = session.request({ ":path": "/slow" });
+  const answered = new Promise((resolve) => stream.once("response", (headers) => resolve(headers[":status"])));
+  stream.resume();
+  stream.end();
+  realClock.schedule(4 * (patience.firstRequestMs + patience.sweepMs), () => release());
+  expect(await answered).toBe(200);
+  await closed;
+  expect([errors, toldToGo]).toEqual([[], true]);
+});
+
+test("a long command line fits into a URL, and what is longer is refused", async () => {
+  const url = await start({ fetch: async (request) => new Response(String(request.url.length > 200_000)) });
+  const tls = { caPem: authority.certificatePem };
+  expect(await (await realHttpClient.fetch(`${url}/?command=${"x".repeat(200_000)}`, { tls })).text()).toBe("true");
+  expect((await realHttpClient.fetch(`${url}/?command=${"x".repeat(1_200_000)}`, { tls })).status).toBe(431);
+});
+
+test("who reads a body that does not end is let go once the request was answered, also when its client is gone", async () => {
+  const ended: string[] = [];
+  const url = await start({
+    async fetch(request) {
+      request.text().then(
+        () => ended.push("whole"),
+        (error: Error) => ended.push(error.message),
+      );
+      return new Response("too late");
+    },
+  });
+  const options = { host: "127.0.0.1", port: Number(new URL(url).port), ca: authority.certificatePem };
+  const socket = connectTls({ ...options, ALPNProtocols: ["http/1.1"] });
+  socket.once("secureConnect", () => socket.write("POST / HTTP/1.1\r\nhost: x\r\ncontent-length: 100\r\n\r\nhalf"));
+  await new Promise((resolve) => socket.once("data", resolve));
+  socket.destroy();
+  await until(() => ended.length > 0, "the end of the reading");
+  expect(ended).toEqual(["the response was sent before the request body had arrived"]);
+});
+
+test("who sends more than is read has to wait, over HTTP/1.1 too, and the connection goes on, read or not", async () => {
+  const read = Promise.withResolvers<void>();
+  const url = await start({
+    async fetch(request) {
+      if (request.url.endsWith("/unread")) return new Response("no");
+      await read.promise;
+      return new Response(String((await request.bytes()).length));
+    },
+  });
+  const options = { host: "127.0.0.1", port: Number(new URL(url).port), ca: authority.certificatePem };
+  const socket = connectTls({ ...options, ALPNProtocols: ["http/1.1"] });
+  await new Promise((resolve) => socket.once("secureConnect", resolve));
+  let heard = "";
+  socket.on("data", (chunk: Buffer) => {
+    heard += chunk.toString();
+  });
+  const size = 50 << 20;
+  const post = (path: string, length: number) =>
+    `POST ${path} HTTP/1.1\r\nhost: x\r\ncontent-length: ${length}\r\n\r\n`;
+  socket.write(post("/", size));
+  let isTaken = false;
+  socket.write(Buffer.alloc(size), () => {
+    isTaken = true;
+  });
+  // Another connection, on which much more is answered meanwhile than it takes to send that much.
+  const tls = { caPem: authority.certificatePem };
+  for (let turn = 0; turn < 100; turn++)
+    await (await realHttpClient.fetch(`${url}/unread`, { method: "POST", body: "x".repeat(1 << 18), tls })).text();
+  expect(isTaken).toBe(false);
+  read.resolve();
+  await until(() => heard.includes(String(size)), "the length");
+  for (const [path, answer] of [
+    ["/unread", "no"],
+    ["/", "200000"],
+  ] as const) {
+    socket.write(post(path, 200_000));
+    socket.write(Buffer.alloc(200_000));
+    await until(() => heard.includes(`\r\n${answer}\r\n`), `the answer to ${path}`);
+  }
+  socket.destroy();
+});
+
+test("a Host that makes no URL is a bad request", async () => {
+  const url = await start({});
+  const socket = connectTls({ host: "127.0.0.1", port: Number(new URL(url).port), ca: authority.certificatePem });
+  socket.once("secureConnect", () => socket.write("GET / HTTP/1.1\r\nhost: a:99999\r\n\r\n"));
+  const answer = await new Promise<Buffer>((resolve) => socket.once("data", resolve));
+  socket.destroy();
+  expect(String(answer)).toStartWith("HTTP/1.1 400");
+});
+
+const protocols = ["h2", "http/1.1"] as const;
+
+/** A connection on which a GET was answered, and nothing of the answer taken yet but its beginning. */
+async function answered(url: string, protocol: (typeof protocols)[number]): Promise<TLSSocket> {
+  const options = { host: "127.0.0.1", port: Number(new URL(url).port), ca: authority.certificatePem };
+  const socket = connectTls({ ...options, ALPNProtocols: [protocol] });
+  await new Promise((resolve) => socket.once("secureConnect", resolve));
+  if (protocol === "http/1.1") socket.write("GET / HTTP/1.1\r\nhost: x\r\n\r\n");
+  else {
+    // Windows as wide as they can be: what holds the server back is the connection alone.
+    const windows = frame(frameType.settings, 0, 0, settingsPayload([setting.initialWindowSize, maxWindowBytes]));
+    const more = frame(frameType.windowUpdate, 0, 0, uint32(maxWindowBytes - defaultWindowBytes));
+    const request = encodeHeaders([
+      [":method", "GET"],
+      [":scheme", "https"],
+      [":path", "/"],
+      [":authority", "x"],
+    ]);
+    socket.write(Buffer.concat([preface, windows, more, frame(frameType.headers, 5, 1, request)]));
+  }
+  await new Promise((resolve) => socket.once("readable", resolve));
+  return socket;
+}
+
+test.each(protocols)(
+  "others are served between the pieces of a long answer, however fast its client takes them, over %s",
+  async (protocol) => {
+    let pieces = 0;
+    const long = () =>
+      new ReadableStream({
+        pull: (controller) => (++pieces > 500 ? controller.close() : controller.enqueue(new Uint8Array(65_536))),
+      });
+    const url = await start({ fetch: async () => new Response(long()) });
+    const reader = await answered(url, protocol);
+    // Client and server share this process: the client hears of the first piece when others have their turn.
+    expect(pieces).toBeLessThan(20);
+    reader.destroy();
+  },
+);
+
+test.each(protocols)("what many readers do not take is not kept for each of them, over %s", async (protocol) => {
+  const chunk = new Uint8Array(16 << 20);
+  const body = () => new ReadableStream({ pull: (controller) => controller.enqueue(chunk) }, { highWaterMark: 0 });
+  const url = await start({ fetch: async () => new Response(body()) });
+  const before = process.memoryUsage.rss();
+  const readers = await Promise.all(Array.from({ length: 50 }, () => answered(url, protocol)));
+  // 50 times 16 MiB would be 800.
+  expect((process.memoryUsage.rss() - before) >> 20).toBeLessThan(400);
+  for (const reader of readers) reader.destroy();
+});
+
+test("a query does not come into the log, for it may hold a command with its passwords", async () => {
+  const lines: string[] = [];
+  const log: Log = { ...silent, warn: (text, fields) => lines.push(`${text} ${JSON.stringify(fields)}`) };
+  const tls = { ...server, clientCaPem: authority.certificatePem };
+  const failing = {
+    fetch: () => Promise.reject(new Error("a bug")),
+    upgrade: () => Promise.reject(new Error("a bug")),
+  };
+  listening = await realHttpServer(log).listen({ address: "127.0.0.1", port: 0, tls }, failing);
+  const url = `https://127.0.0.1:${listening.port}/exec?command=sesame`;
+  await realHttpClient.fetch(url, { tls: { caPem: authority.certificatePem } }).catch(() => undefined);
+  const session = connectHttp2(url, { ca: authority.certificatePem });
+  const stream = session.request({ ":path": "/exec?command=sesame" });
+  await new Promise((resolve) => stream.once("error", resolve));
+  session.destroy();
+  const socket = new WebSocket(url.replace("https", "wss"), { ca: authority.certificatePem });
+  await new Promise((resolve) => socket.once("error", resolve));
+  await until(() => lines.length === 3, "a line for each");
+  expect(lines.join()).toContain("/exec");
+  expect(lines.join()).not.toContain("sesame");
+});

@@ -1,0 +1,402 @@
+import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
+import type { Socket } from "node:net";
+import type { Duplex } from "node:stream";
+import { createServer as createTlsServer, TLSSocket } from "node:tls";
+import {
+  addHeader,
+  canBeCutOff,
+  type HttpHandler,
+  type HttpServer,
+  type Listening,
+  type ListenOptions,
+  type Peer,
+  type ProtocolSwitch,
+  wasWritten,
+} from "../../http.ts";
+import { describeError, type Log } from "../../log.ts";
+import { answerTo, isWhole, loggedPath, pieceBytes, turnsBetweenPieces, urlOf } from "./messages.ts";
+import { Http2Session } from "./http2_server.ts";
+import { stableIpv6Addresses } from "../net/ipv6_addresses.ts";
+import { realKernelFiles } from "../host/kernel_files.ts";
+import { rawConnection } from "./raw_connection.ts";
+import { acceptWebSocket } from "./websocket_server.ts";
+
+/** The idle time after which the kernel starts sending TCP keep-alive probes. */
+const keepAliveMs = 30_000;
+
+/**
+ * HTTP/1.1 and HTTP/2 on one port by node:tls, which on Bun, Deno and Node alike gives client certificates, raw
+ * upgrades and a certificate that is renewed without closing connections.
+ */
+export function realHttpServer(log: Log, silence = patience): HttpServer {
+  return {
+    listen: (options, handler) => listen(options, handler, log, silence),
+    ipv6Addresses: () => stableIpv6Addresses(realKernelFiles.read("/proc/net/if_inet6") ?? ""),
+  };
+}
+
+/** Milliseconds that a connection may be silent. */
+interface Patience {
+  /** Until its first request has come whole. */
+  readonly firstRequestMs: number;
+  /** Between two requests. */
+  readonly idleMs: number;
+  /** Between two looks at all connections. */
+  readonly sweepMs: number;
+}
+
+/** As kube-apiserver has it. */
+const patience: Patience = { firstRequestMs: 32_000, idleMs: 90_000, sweepMs: 5000 };
+/** Of a request's first line and headers together; Go's limit. */
+const maxHeaderBytes = 1 << 20;
+
+async function listen(options: ListenOptions, handler: HttpHandler, log: Log, silence: Patience): Promise<Listening> {
+  const http1 = createServer({ keepAliveTimeout: silence.idleMs, maxHeaderSize: maxHeaderBytes });
+  const secure =
+    options.tls &&
+    createTlsServer({
+      ALPNProtocols: ["h2", "http/1.1"],
+      requestCert: true,
+      rejectUnauthorized: false,
+      cert: options.tls.certificatePem,
+      key: options.tls.privateKeyPem,
+      ca: options.tls.clientCaPem,
+    });
+  const server = secure ?? http1;
+  const connections = new Map<Socket, Use>();
+  const remember = (socket: Socket) => {
+    connections.set(socket, { requests: 0, idleSince: performance.now(), wasUsed: false });
+    socket.setKeepAlive(true, keepAliveMs);
+    // Without a listener, a reset by the peer would end the process.
+    socket.on("error", () => socket.destroy());
+    socket.once("close", () => connections.delete(socket));
+  };
+
+  // Also for HTTP/1.1 over TLS, where no option of node:http counts: who opens connections and says nothing must not keep them.
+  const sweeping = setInterval(() => {
+    const now = performance.now();
+    for (const [socket, use] of connections) {
+      const { requests, idleSince, wasUsed, session } = use;
+      if (requests > 0 || now - idleSince <= (wasUsed ? silence.idleMs : silence.firstRequestMs)) continue;
+      // HTTP/2 says good-bye, so that a request that is on its way is sent again elsewhere.
+      if (session) session.leave("idle for too long");
+      else socket.destroy();
+    }
+  }, silence.sweepMs);
+  sweeping.unref?.();
+
+  let active = 0;
+  let idle: (() => void) | undefined;
+  /** A request has begun, or is over. */
+  const count = (socket: Socket, change: 1 | -1) => {
+    const use = connections.get(socket);
+    if (use) {
+      use.requests += change;
+      use.wasUsed = true;
+      use.idleSince = performance.now();
+    }
+    active += change;
+    if (active === 0) idle?.();
+  };
+
+  secure?.on("secureConnection", (socket) => {
+    remember(socket);
+    if (socket.alpnProtocol !== "h2") return void http1.emit("connection", socket);
+    const use = connections.get(socket);
+    const counted = (change: 1 | -1) => count(socket, change);
+    const session = new Http2Session(socket, { handler, peer: peerOf(socket), log, maxHeaderBytes, count: counted });
+    if (use) use.session = session;
+  });
+  if (!secure) http1.on("connection", remember);
+  http1.on("request", (request, response) => {
+    const { socket } = request;
+    count(socket, 1);
+    serve(handler, request, response)
+      .catch((error) => {
+        log.warn("a response was cut off", { path: loggedPath(request.url), error: describeError(error) });
+        response.destroy();
+      })
+      .finally(() => count(socket, -1));
+  });
+  http1.on("upgrade", (request: IncomingMessage, socket: Duplex, head: Buffer) => {
+    count(request.socket, 1);
+    upgrade(handler, request, socket, head)
+      .catch((error) => {
+        log.warn("an upgraded connection failed", { path: loggedPath(request.url), error: describeError(error) });
+        socket.destroy();
+      })
+      .finally(() => count(request.socket, -1));
+  });
+  secure?.on("tlsClientError", (error: Error) => log.debug("a TLS handshake failed", { error: error.message }));
+  http1.on("clientError", (error: Error, socket: Duplex) => {
+    const isLarge = "code" in error && error.code === "HPE_HEADER_OVERFLOW";
+    const status = isLarge ? "431 Request Header Fields Too Large" : "400 Bad Request";
+    if (socket.writable) socket.end(`HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`);
+    else socket.destroy();
+  });
+
+  const bind = (host: string) =>
+    new Promise<void>((resolve, reject) => {
+      const failed = (cause: Error) => {
+        server.off("listening", resolve);
+        reject(new Error(`Cannot listen on ${host}:${options.port}: ${cause.message}`, { cause }));
+      };
+      server.once("error", failed).once("listening", resolve).listen({ host, port: options.port, ipv6Only: false });
+    });
+  // "::" accepts IPv4 too. It fails if IPv6 is turned off, or if the port is taken, which the second attempt reports.
+  if (options.dualStack && options.address === "0.0.0.0") await bind("::").catch(() => bind(options.address));
+  else await bind(options.address);
+  const address = server.address();
+  const port = typeof address === "object" && address !== null ? address.port : options.port;
+
+  return {
+    port,
+    renew(tls) {
+      if (!secure || !options.tls) throw new Error("Cannot renew the certificate: this listener does not use TLS");
+      secure.setSecureContext({ cert: tls.certificatePem, key: tls.privateKeyPem, ca: options.tls.clientCaPem });
+    },
+    async close(graceMs) {
+      clearInterval(sweeping);
+      const stopped = new Promise<void>((resolve) => server.close(() => resolve()));
+      for (const { session } of connections.values()) session?.leave("the server is shutting down");
+      if (active > 0) {
+        await new Promise<void>((resolve) => {
+          idle = resolve;
+          setTimeout(resolve, graceMs).unref?.();
+        });
+      }
+      for (const socket of connections.keys()) socket.destroy();
+      await stopped;
+    },
+  };
+}
+
+/** What a connection is used for now. */
+interface Use {
+  requests: number;
+  /** Since the last request ended, or it was opened. */
+  idleSince: number;
+  wasUsed: boolean;
+  /** Of HTTP/2. */
+  session?: Http2Session;
+}
+
+async function serve(handler: HttpHandler, incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
+  const gone = new AbortController();
+  outgoing.once("close", () => {
+    // After the whole answer nobody listens any more.
+    if (!outgoing.writableFinished) gone.abort();
+  });
+  const body = new RequestBody(incoming);
+  let response: Response;
+  try {
+    response = await answerTo(() => toRequest(incoming, gone.signal, body), handler, peerOf(incoming.socket));
+  } catch (error) {
+    outgoing.writeHead(500, { "content-type": "text/plain" });
+    outgoing.end("internal error\n");
+    throw error;
+  }
+  try {
+    await write(response, incoming, outgoing);
+  } finally {
+    wasWritten(response);
+    body.answered();
+  }
+}
+
+const peers = new WeakMap<Socket, Peer>();
+
+function peerOf(socket: Socket): Peer {
+  const known = peers.get(socket);
+  if (known) return known;
+  const address = socket.remoteAddress?.replace(/^::ffff:(?=\d+\.)/, "") ?? "";
+  let peer: Peer = { address };
+  if (socket instanceof TLSSocket && socket.authorized) {
+    const { subject, fingerprint256 } = socket.getPeerCertificate() ?? {};
+    const { CN: commonName, O: organizations = [] } = subject ?? {};
+    const sha256 = fingerprint256?.replaceAll(":", "").toLowerCase();
+    if (typeof commonName === "string" && commonName !== "")
+      peer = {
+        address,
+        certificate: { commonName, organizations: [organizations].flat(), ...(sha256 ? { sha256 } : {}) },
+      };
+  }
+  peers.set(socket, peer);
+  return peer;
+}
+
+function toRequest(incoming: IncomingMessage, signal: AbortSignal, body = new RequestBody(incoming)): Request {
+  const headers = new Headers();
+  for (const [name, value] of Object.entries(incoming.headers)) {
+    if (value === undefined) continue;
+    // As they came: Node has joined them.
+    const values = name.startsWith("impersonate-") ? incoming.headersDistinct[name] : undefined;
+    for (const one of values ?? (Array.isArray(value) ? value : [value])) addHeader(headers, name, one);
+  }
+  const url = urlOf(incoming.headers.host, incoming.url ?? "/");
+  const method = incoming.method ?? "GET";
+  if (method === "GET" || method === "HEAD") return new Request(url, { method, headers, signal });
+  const init: RequestInit & { duplex: "half" } = { method, headers, signal, body: body.stream(), duplex: "half" };
+  return new Request(url, init);
+}
+
+/** A request's body as a stream that reads no further than its consumer does. */
+class RequestBody {
+  readonly #incoming: IncomingMessage;
+  /** Its socket waits with it: the message alone would go on taking into memory whatever comes. */
+  readonly #isLong: boolean;
+  #controller: ReadableStreamDefaultController<Uint8Array> | undefined;
+
+  constructor(incoming: IncomingMessage) {
+    this.#incoming = incoming;
+    const { headers } = incoming;
+    this.#isLong = headers["transfer-encoding"] !== undefined || Number(headers["content-length"] ?? 0) > pieceBytes;
+  }
+
+  stream(): ReadableStream<Uint8Array> {
+    const incoming = this.#incoming;
+    return new ReadableStream<Uint8Array>(
+      {
+        start: (controller) => {
+          this.#controller = controller;
+          this.#pause();
+          incoming.on("data", (chunk: Uint8Array) => {
+            controller.enqueue(chunk);
+            if ((controller.desiredSize ?? 0) <= 0) this.#pause();
+          });
+          incoming.once("end", () => {
+            controller.close();
+            this.#resume();
+          });
+          incoming.once("error", (error: Error) => controller.error(error));
+        },
+        pull: () => this.#resume(),
+        cancel: () => this.#drop(),
+      },
+      { highWaterMark: 1 },
+    );
+  }
+
+  /** Who still reads is told that it is in vain: a client that sends byte by byte, or is gone, would keep it for ever. */
+  answered(): void {
+    if (this.#controller === undefined || this.#incoming.readableEnded) return;
+    this.#drop();
+    this.#controller.error(new Error("the response was sent before the request body had arrived"));
+  }
+
+  /** What is left is thrown away, so that the connection can carry the answer and the next request. */
+  #drop(): void {
+    this.#incoming.removeAllListeners("data");
+    this.#incoming.removeAllListeners("end");
+    this.#resume();
+  }
+
+  #pause(): void {
+    this.#incoming.pause();
+    if (this.#isLong) this.#incoming.socket.pause();
+  }
+
+  #resume(): void {
+    if (this.#isLong) this.#incoming.socket.resume();
+    this.#incoming.resume();
+  }
+}
+
+/** Writes headers at once, then the body as fast as the peer takes it. */
+async function write(response: Response, incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
+  const headers: Record<string, string | string[]> = {};
+  for (const [name, value] of response.headers) {
+    const before = headers[name];
+    headers[name] = before === undefined ? value : [...(Array.isArray(before) ? before : [before]), value];
+  }
+  if (outgoing.destroyed) {
+    await response.body?.cancel();
+    return;
+  }
+  outgoing.writeHead(response.status, headers);
+  if (!response.body || incoming.method === "HEAD") {
+    await response.body?.cancel();
+    await end(outgoing);
+    return;
+  }
+  if (isWhole(response)) {
+    // The whole body is there: head and body leave together, in one record of TLS where they fit.
+    await end(outgoing, new Uint8Array(await response.arrayBuffer()));
+    return;
+  }
+  outgoing.flushHeaders();
+  canBeCutOff(response, () => incoming.socket.destroy());
+  const reader = response.body.getReader();
+  const cancel = () => void reader.cancel().catch(() => undefined);
+  outgoing.once("close", cancel);
+  const turnAfter = turnsBetweenPieces();
+  try {
+    for (;;) {
+      const { done, value } = await reader.read();
+      if (done) break;
+      for (let at = 0; at < value.length && !outgoing.destroyed; at += pieceBytes) {
+        const piece = value.subarray(at, at + pieceBytes);
+        if (!outgoing.write(piece)) await drained(outgoing);
+        const turn = turnAfter(piece.length);
+        if (turn) await turn;
+      }
+      if (outgoing.destroyed) break;
+    }
+  } finally {
+    outgoing.off("close", cancel);
+    await end(outgoing);
+  }
+}
+
+/** Resolves when everything is handed to the kernel, or the peer is gone. */
+function end(outgoing: ServerResponse, body?: Uint8Array): Promise<void> {
+  if (outgoing.destroyed) return Promise.resolve();
+  return new Promise((resolve) => {
+    outgoing.once("finish", resolve);
+    outgoing.once("close", resolve);
+    // Head and body are handed to the socket one after the other; corked they leave together.
+    const { socket } = outgoing;
+    socket?.cork();
+    if (body) outgoing.end(body);
+    else outgoing.end();
+    socket?.uncork();
+  });
+}
+
+/** Resolves when the peer has taken what was written, or is gone. */
+function drained(outgoing: ServerResponse): Promise<void> {
+  return new Promise((resolve) => {
+    const done = () => {
+      outgoing.off("drain", done);
+      outgoing.off("close", done);
+      resolve();
+    };
+    outgoing.once("drain", done);
+    outgoing.once("close", done);
+  });
+}
+
+async function switchProtocol(socket: Duplex, head: Buffer, { switchTo, serveRaw }: ProtocolSwitch): Promise<void> {
+  let text = "HTTP/1.1 101 Switching Protocols\r\n";
+  for (const [name, value] of switchTo) text += `${name}: ${value}\r\n`;
+  socket.write(`${text}\r\n`);
+  try {
+    await serveRaw(rawConnection(socket, head));
+  } finally {
+    socket.end(() => socket.destroy());
+  }
+}
+
+async function upgrade(handler: HttpHandler, incoming: IncomingMessage, socket: Duplex, head: Buffer): Promise<void> {
+  socket.on("error", () => socket.destroy());
+  const gone = new AbortController();
+  socket.once("close", () => gone.abort());
+  const answer = await handler.upgrade(toRequest(incoming, gone.signal), peerOf(incoming.socket));
+  if ("protocol" in answer) return acceptWebSocket(incoming, socket, head, answer);
+  if ("switchTo" in answer) return switchProtocol(socket, head, answer);
+
+  const body = new Uint8Array(await answer.arrayBuffer());
+  let headers = `HTTP/1.1 ${answer.status} ${answer.statusText || "Refused"}\r\nconnection: close\r\n`;
+  for (const [name, value] of answer.headers) if (name !== "content-length") headers += `${name}: ${value}\r\n`;
+  socket.end(Buffer.concat([Buffer.from(`${headers}content-length: ${body.length}\r\n\r\n`), body]));
+}

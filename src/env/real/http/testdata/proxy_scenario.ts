@@ -1,0 +1,27 @@
+/** Run by proxy_agent.test.ts, on each runtime: asks the server of its arguments in every way that commands have, and prints the answers. */
+import { headerOf } from "../../../http.ts";
+import { clusterHttpClient, realHttpClient } from "../client.ts";
+import { commandHttpRelay } from "../relay.ts";
+import { commandWebSocketClient } from "../websocket_client.ts";
+
+const [plain = "", secure = "", caPem = ""] = process.argv.slice(2, 4).concat(process.env.AUTHORITY ?? "");
+const tls = { caPem };
+const answers: string[] = [];
+for (const url of [plain, secure]) {
+  for (const headers of [{}, { "impersonate-group": headerOf(["a", "b"]) }])
+    answers.push(await (await realHttpClient.fetch(url, { headers, tls })).text());
+  answers.push(await (await clusterHttpClient().fetch(url, { tls, isOutside: true })).text());
+  const { signal } = new AbortController();
+  const relayed = await commandHttpRelay.send({ url, method: "GET", headers: new Headers(), body: null, tls, signal });
+  answers.push(await new Response(relayed.body).text());
+  const socket = await commandWebSocketClient.connect(url.replace(/^http/, "ws"), { protocols: [], tls });
+  for await (const message of socket.messages) answers.push(new TextDecoder().decode(message));
+}
+// What a server asks inside its cluster goes past the proxy, which knows no such address.
+answers.push(await (await clusterHttpClient().fetch(plain.replace("boat.invalid", "0.0.0.0"))).text());
+// The tunnel is no reason to trust whoever is at its end.
+const headers = { "impersonate-group": headerOf(["a", "b"]) };
+const stranger = realHttpClient.fetch(secure, { headers, tls: { caPem, serverName: "other.invalid" } });
+answers.push(await stranger.then(String, () => "refused"));
+console.log(answers.join());
+process.exit(0);

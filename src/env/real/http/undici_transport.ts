@@ -1,0 +1,148 @@
+/** Sends one HTTP request with undici. Bun replaces the bare specifier "undici" with a stub that ignores TLS options. */
+import { unescape as percentDecode } from "node:querystring";
+import { Readable } from "node:stream";
+import { Agent, type Dispatcher, Pool, ProxyAgent } from "undici/index.js";
+import { type ClientInit, type ClientTls, sentHeader } from "../../http.ts";
+import { OutboundError, type TransportLimits } from "../../outbound.ts";
+import { dialFailure } from "../net/pod_dialer.ts";
+import { streamOf } from "./readable_stream.ts";
+import { tlsOptions } from "../pki/trust.ts";
+
+const uploadChunkBytes = 64 * 1024;
+const maxDispatchers = 16;
+
+/** One for each combination of proxy and TLS settings, least recently used first. */
+const dispatchers = new Map<string, Dispatcher>();
+
+export async function send(
+  url: string,
+  init: ClientInit,
+  limits: TransportLimits,
+  proxy: string | undefined,
+): Promise<Response> {
+  const target = new URL(url);
+  const { method = "GET", tls = {}, signal } = init;
+  const fail = (error: unknown) => (signal?.aborted ? signal.reason : outboundError(error, target, limits, proxy));
+  try {
+    const body = bodyBytes(init.body);
+    const request = dispatcherFor(proxy, tls, limits.connectMs).request({
+      origin: target.origin,
+      path: target.pathname + target.search,
+      method,
+      headers: requestHeaders(target, init, body),
+      // undici restarts the headers timeout after each chunk, so a slow upload does not time out.
+      body: body !== undefined && body.length > uploadChunkBytes ? Readable.from(chunksOf(body)) : (body ?? null),
+      headersTimeout: limits.headersMs,
+      bodyTimeout: limits.bodyIdleMs,
+      signal: signal ?? null,
+    });
+    return responseOf(await (signal ? orAborted(request, signal) : request), method, fail);
+  } catch (error) {
+    throw fail(error);
+  }
+}
+
+function dispatcherFor(proxy: string | undefined, tls: ClientTls, connectMs: number): Dispatcher {
+  const key = JSON.stringify([proxy, tls, connectMs]);
+  const dispatcher = dispatchers.get(key) ?? createDispatcher(proxy, tls, connectMs);
+  dispatchers.delete(key);
+  dispatchers.set(key, dispatcher);
+  for (const [oldestKey, oldest] of dispatchers) {
+    if (dispatchers.size <= maxDispatchers) break;
+    dispatchers.delete(oldestKey);
+    // Requests in flight complete first.
+    oldest.close().catch(() => undefined);
+  }
+  return dispatcher;
+}
+
+/** The number of connections is not limited, so no request waits for another. */
+function createDispatcher(proxy: string | undefined, tls: ClientTls, connectMs: number): Dispatcher {
+  const connect = { timeout: connectMs, autoSelectFamily: true };
+  // NAT gateways silently drop connections that are idle for long.
+  const keepAliveMaxTimeout = 10_000;
+  if (proxy === undefined) return new Agent({ connect: { ...connect, ...tlsOptions(tls) }, keepAliveMaxTimeout });
+  return new ProxyAgent({
+    uri: proxy,
+    // Like curl and Go, use CONNECT only for https URLs.
+    proxyTunnel: false,
+    proxyTls: connect,
+    requestTls: { timeout: connectMs, ...tlsOptions(tls) },
+    clientFactory: (origin, options) => new Pool(origin, { ...options, headersTimeout: connectMs }),
+    keepAliveMaxTimeout,
+  });
+}
+
+function bodyBytes(body: ClientInit["body"]): Uint8Array | undefined {
+  if (body === undefined || body === null) return undefined;
+  if (body instanceof Uint8Array) return body;
+  if (typeof body === "string") return Buffer.from(body);
+  throw new TypeError("Cannot send this body: only strings and bytes are supported");
+}
+
+function* chunksOf(body: Uint8Array): Generator<Uint8Array> {
+  for (let at = 0; at < body.length; at += uploadChunkBytes) yield body.subarray(at, at + uploadChunkBytes);
+}
+
+function requestHeaders(
+  target: URL,
+  init: ClientInit,
+  body: Uint8Array | undefined,
+): Record<string, string | string[]> {
+  const headers: Record<string, string | string[]> = { "user-agent": "wherry", accept: "*/*" };
+  if (target.username !== "" || target.password !== "") {
+    const credentials = `${percentDecode(target.username)}:${percentDecode(target.password)}`;
+    headers.authorization = `Basic ${Buffer.from(credentials).toString("base64")}`;
+  }
+  for (const [name, value] of new Headers(init.headers)) headers[name] = sentHeader(value);
+  if (body !== undefined) headers["content-length"] = String(body.length);
+  return headers;
+}
+
+/** undici notices an abort only after it has connected. */
+function orAborted<T>(request: Promise<T>, signal: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const abort = () => reject(signal.reason);
+    if (signal.aborted) abort();
+    signal.addEventListener("abort", abort, { once: true });
+    request.then(resolve, reject).finally(() => signal.removeEventListener("abort", abort));
+  });
+}
+
+function responseOf(
+  { statusCode: status, headers: received, body }: Dispatcher.ResponseData,
+  method: string,
+  mapError: (error: unknown) => unknown,
+): Response {
+  // The reader of the body gets the error. Without a listener, an error before the first read would be uncaught.
+  body.on("error", () => undefined);
+  const headers = new Headers();
+  for (const [name, values = []] of Object.entries(received))
+    for (const value of [values].flat()) headers.append(name, value);
+  const isEmpty = status === 204 || status === 205 || status === 304 || method === "HEAD";
+  if (isEmpty) body.resume();
+  return new Response(isEmpty ? null : streamOf(body, mapError), { status, headers });
+}
+
+const unsentCodes =
+  /^(ECONNREFUSED|EHOSTUNREACH|ENETUNREACH|EADDRNOTAVAIL|ENOTFOUND|EAI_AGAIN|ESERVFAIL|UND_ERR_PRX_CONN)$/;
+const permanentCodes = /CERT|SIGNATURE|ISSUER|ERR_SSL|ERR_TLS|INVALID|UND_ERR_PRX_TLS|UND_ERR_ABORTED/;
+
+function outboundError(error: unknown, target: URL, limits: TransportLimits, proxy: string | undefined): OutboundError {
+  // With several addresses, the error lists the failure of each.
+  const cause: unknown = error instanceof AggregateError ? error.errors.at(-1) : error;
+  const code = cause instanceof Error && "code" in cause ? String(cause.code) : "";
+  const message = cause instanceof Error ? cause.message : String(cause);
+  const via = proxy !== undefined && URL.canParse(proxy) ? ` via proxy ${new URL(proxy).host}` : "";
+  const address = `${target.hostname}:${target.port || (target.protocol === "https:" ? 443 : 80)}${via}`;
+  const timeout = (what: string, ms: number, kind: OutboundError["kind"]) =>
+    new OutboundError(`${address}: timed out after ${ms / 1000} s ${what}`, "ETIMEDOUT", kind);
+  if (code === "UND_ERR_CONNECT_TIMEOUT") return timeout("while connecting", limits.connectMs, "unsent");
+  if (code === "UND_ERR_HEADERS_TIMEOUT") return timeout("waiting for the response", limits.headersMs, "interrupted");
+  if (code === "UND_ERR_BODY_TIMEOUT")
+    return timeout("waiting for the response body", limits.bodyIdleMs, "interrupted");
+  if (cause instanceof Error && unsentCodes.test(code))
+    return new OutboundError(`dial tcp ${address}: ${dialFailure(cause)}`, code, "unsent");
+  const isPermanent = permanentCodes.test(code) || cause instanceof TypeError || cause instanceof RangeError;
+  return new OutboundError(`${address}: ${message}`, code, isPermanent ? "permanent" : "interrupted");
+}

@@ -1,0 +1,91 @@
+import { expect, test } from "bun:test";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { WebSocketServer } from "ws";
+import { headerOf } from "../../http.ts";
+import { realClock } from "../clock.ts";
+import { realWebSocketClient } from "./websocket_client.ts";
+
+/** The second goes another way on Bun, whose own client has no several headers of one name. */
+const ways = [{}, { "impersonate-group": headerOf(["crew", "cooks"]) }];
+
+test.each(ways)(
+  "what is sent comes back, long or short, and the server's farewell is told (headers %j)",
+  async (headers) => {
+    const http = createServer();
+    new WebSocketServer({ server: http }).on("connection", (socket) => {
+      socket.ping();
+      socket.on("message", (bytes: Buffer) => {
+        if (bytes.length === 0) socket.close(4001, "enough");
+        else socket.send(bytes);
+      });
+    });
+    await new Promise<void>((resolve) => http.listen(0, "127.0.0.1", resolve));
+    const { port } = http.address() as AddressInfo;
+    const connection = await realWebSocketClient.connect(`ws://127.0.0.1:${port}/`, { protocols: [], headers });
+    const sent = [1, 125, 126, 65_535, 65_536, 300_000].map((length) => new Uint8Array(length).fill(length % 251));
+    for (const frame of sent) await connection.send(frame);
+    await connection.send(new Uint8Array());
+    const back: Uint8Array[] = [];
+    for await (const frame of connection.messages) back.push(frame);
+    expect(back.map(({ length }) => length)).toEqual(sent.map(({ length }) => length));
+    expect(back.every((frame, at) => Buffer.compare(frame, sent[at] ?? new Uint8Array()) === 0)).toBe(true);
+    expect(await connection.closed).toEqual({ code: 4001, reason: "enough" });
+    http.close();
+  },
+);
+
+test.each(ways)("a connection that nobody reads can be closed (headers %j)", async (headers) => {
+  const http = createServer();
+  const over = new Promise<void>((resolve) => {
+    new WebSocketServer({ server: http }).on("connection", (socket) => {
+      for (let sent = 0; sent < 100; sent++) socket.send(new Uint8Array(1 << 16));
+      socket.on("close", () => resolve());
+    });
+  });
+  await new Promise<void>((resolve) => http.listen(0, "127.0.0.1", resolve));
+  const { port } = http.address() as AddressInfo;
+  const connection = await realWebSocketClient.connect(`ws://127.0.0.1:${port}/`, { protocols: [], headers });
+  await connection.messages[Symbol.asyncIterator]().next();
+  connection.close(1000);
+  expect((await connection.closed).code).toBe(1000);
+  await over;
+  http.close();
+});
+
+test.each(ways)(
+  "a slow reader holds the server back instead of keeping all of it (headers %j)",
+  async (headers) => {
+    const frame = new Uint8Array(1 << 16);
+    const frames = 1000;
+    let written = 0;
+    const http = createServer();
+    new WebSocketServer({ server: http }).on("connection", (socket) => {
+      const next = () => {
+        if (written === frames) return socket.close();
+        // Called back when the frame has left the process.
+        socket.send(frame, () => {
+          written++;
+          setImmediate(next);
+        });
+      };
+      next();
+    });
+    await new Promise<void>((resolve) => http.listen(0, "127.0.0.1", resolve));
+    const { port } = http.address() as AddressInfo;
+    const { messages } = await realWebSocketClient.connect(`ws://127.0.0.1:${port}/`, { protocols: [], headers });
+    let read = 0;
+    let ahead = 0;
+    for await (const message of messages) {
+      expect(message.length).toBe(frame.length);
+      read++;
+      ahead = Math.max(ahead, written - read);
+      await new Promise<void>((resolve) => realClock.schedule(1, resolve));
+    }
+    http.close();
+    expect(read).toBe(frames);
+    // What both kernels' buffers hold, and some: far from all.
+    expect(ahead).toBeLessThan(frames / 2);
+  },
+  30_000,
+);

@@ -1,0 +1,105 @@
+import { WebSocket } from "ws";
+import { sentHeader, type WebSocketClient, type WebSocketClientConnection, WebSocketRefused } from "../../http.ts";
+import { proxyFor } from "./proxy_from_env.ts";
+import { trustIn } from "../pki/trust.ts";
+
+/** The number of buffered bytes above which backpressure applies, for both sending and receiving. */
+const bufferedLimit = 1 << 20;
+
+/** A WebSocket client on the ws package, which takes PEM and headers on Bun and on Deno. */
+export const realWebSocketClient: WebSocketClient = {
+  async connect(url, options) {
+    const { protocols, headers = {}, tls = {} } = options;
+    const sent = Object.entries(headers).map(([name, value]) => [name, sentHeader(value)] as const);
+    // Bun's would join several headers of one name, such as groups to speak for, into one that names somebody else.
+    if ("Bun" in globalThis && sent.some(([, value]) => Array.isArray(value)))
+      return (await import("./websocket_upgrade.ts")).upgradedWebSocket(url, options);
+    return new Promise((resolve, reject) => {
+      const socket = new WebSocket(url, [...protocols], {
+        headers: Object.fromEntries(sent),
+        ...trustIn(tls.caPem),
+        ...(tls.certificatePem === undefined ? {} : { cert: tls.certificatePem }),
+        ...(tls.privateKeyPem === undefined ? {} : { key: tls.privateKeyPem }),
+        ...(tls.insecureSkipVerify === true ? { rejectUnauthorized: false } : {}),
+      });
+      // Taken before "open": the first frames may come with the answer to the handshake.
+      const connection = connectionOf(socket);
+      socket.once("open", () => resolve(connection));
+      socket.once("error", reject);
+      socket.once("unexpected-response", (_request, response) => {
+        let body = "";
+        response.on("data", (chunk: Buffer) => {
+          body += chunk.toString();
+        });
+        response.on("end", () => reject(new WebSocketRefused(url, response.statusCode ?? 0, body)));
+      });
+    });
+  },
+};
+
+/** For commands: through the proxy that the environment names (proxy_from_env.ts). */
+export const commandWebSocketClient: WebSocketClient = {
+  async connect(url, options) {
+    if (proxyFor(url.replace(/^ws/, "http"), process.env) === undefined)
+      return realWebSocketClient.connect(url, options);
+    const { commandHttpRelay } = await import("./relay.ts");
+    return (await import("./websocket_upgrade.ts")).upgradedWebSocket(url, options, commandHttpRelay);
+  },
+};
+
+function connectionOf(socket: WebSocket): WebSocketClientConnection {
+  const waiting: Uint8Array[] = [];
+  let waitingBytes = 0;
+  let closing = false;
+  let ended = false;
+  let wake: () => void = () => undefined;
+  const closed = new Promise<{ code: number; reason: string }>((resolve) => {
+    socket.on("close", (code, reason) => {
+      ended = true;
+      wake();
+      resolve({ code, reason: reason?.toString() ?? "" });
+    });
+  });
+  socket.on("error", () => undefined);
+  socket.on("message", (frame) => {
+    const bytes = Array.isArray(frame) ? Buffer.concat(frame) : new Uint8Array(frame);
+    waiting.push(bytes);
+    waitingBytes += bytes.length;
+    if (waitingBytes > bufferedLimit && !closing) socket.pause();
+    wake();
+  });
+  return {
+    get protocol() {
+      return socket.protocol;
+    },
+    closed,
+    send: (frame) =>
+      new Promise((resolve) => {
+        const done = () => resolve();
+        if (socket.readyState !== WebSocket.OPEN) return done();
+        // The connection's end is told by `messages`; a failed send is no second story.
+        socket.send(frame, done);
+        if (socket.bufferedAmount < bufferedLimit) done();
+      }),
+    messages: (async function* () {
+      for (;;) {
+        const frame = waiting.shift();
+        if (frame !== undefined) {
+          waitingBytes -= frame.length;
+          if (socket.isPaused && waitingBytes <= bufferedLimit / 2) socket.resume();
+          yield frame;
+        } else if (ended) return;
+        else
+          await new Promise<void>((resolve) => {
+            wake = resolve;
+          });
+      }
+    })(),
+    close(code, reason) {
+      // The peer's farewell comes after what it has sent before.
+      closing = true;
+      socket.resume();
+      socket.close(code, reason);
+    },
+  };
+}

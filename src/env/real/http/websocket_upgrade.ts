@@ -1,0 +1,130 @@
+import { createHash, randomBytes } from "node:crypto";
+import {
+  type HttpRelay,
+  type RawConnection,
+  sentHeader,
+  type WebSocketClientConnection,
+  type WebSocketConnectOptions,
+  WebSocketRefused,
+} from "../../http.ts";
+import { clientFrame, opcodes, serverFrames } from "../../../protocols/websocket/frames.ts";
+import { realHttpRelay } from "./relay.ts";
+
+/** What a server adds to the client's key before it hashes it (RFC 6455, section 1.3). */
+const keySuffix = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
+
+/** A WebSocket whose request may have several headers of one name, which Bun's own client would join into one. */
+export async function upgradedWebSocket(
+  url: string,
+  { protocols, headers = {}, tls }: WebSocketConnectOptions,
+  relay: HttpRelay = realHttpRelay,
+): Promise<WebSocketClientConnection> {
+  const key = randomBytes(16).toString("base64");
+  const repeated = Object.fromEntries(
+    Object.entries(headers).map(([name, value]) => [name, [sentHeader(value)].flat()]),
+  );
+  const answer = await relay.send({
+    url: url.replace(/^ws/, "http"),
+    method: "GET",
+    headers: new Headers({
+      connection: "Upgrade",
+      upgrade: "websocket",
+      "sec-websocket-key": key,
+      "sec-websocket-version": "13",
+      ...(protocols.length === 0 ? {} : { "sec-websocket-protocol": protocols.join(", ") }),
+    }),
+    repeated,
+    body: null,
+    ...(tls === undefined ? {} : { tls }),
+    signal: new AbortController().signal,
+  });
+  const { switched, status } = answer;
+  if (switched === undefined) throw new WebSocketRefused(url, status, await new Response(answer.body).text());
+  const expected = createHash("sha1")
+    .update(key + keySuffix)
+    .digest("base64");
+  if (answer.headers.get("sec-websocket-accept") !== expected) {
+    switched.close();
+    throw new Error(
+      `Cannot open a WebSocket to ${url}: the server's Sec-WebSocket-Accept header does not match the request`,
+    );
+  }
+  return connectionOver(switched, answer.headers.get("sec-websocket-protocol") ?? "");
+}
+
+/** Of what has come before the peer is held back. */
+const waitingLimit = 1 << 20;
+
+function connectionOver(raw: RawConnection, protocol: string): WebSocketClientConnection {
+  const waiting: Uint8Array[] = [];
+  let waitingBytes = 0;
+  let isClosing = false;
+  let hasEnded = false;
+  let wakeReader: () => void = () => undefined;
+  let readOn: () => void = () => undefined;
+  // The connection's end is told by `messages`; a failed send is no second story.
+  const send = (opcode: number, payload: Uint8Array) =>
+    raw.write(clientFrame(opcode, payload, randomBytes(4))).catch(() => undefined);
+  const close = (payload: Uint8Array) => {
+    if (!isClosing) void send(opcodes.close, payload);
+    isClosing = true;
+    // The peer's farewell comes after what it has sent before.
+    readOn();
+  };
+
+  /** Keeps whole messages for whoever reads them. Resolves with the peer's farewell; without one the connection broke. */
+  const listen = async () => {
+    let parts: Uint8Array[] = [];
+    for await (const { opcode, isLast, payload } of serverFrames(raw.input)) {
+      if (opcode === opcodes.ping) await send(opcodes.pong, payload);
+      else if (opcode === opcodes.close) {
+        close(payload);
+        const code = payload.length < 2 ? 1005 : new DataView(payload.buffer, payload.byteOffset).getUint16(0);
+        return { code, reason: new TextDecoder().decode(payload.subarray(2)) };
+      } else if (opcode !== opcodes.pong) {
+        parts.push(payload);
+        if (!isLast) continue;
+        waiting.push(parts.length === 1 ? payload : new Uint8Array(Buffer.concat(parts)));
+        waitingBytes += waiting.at(-1)?.length ?? 0;
+        parts = [];
+        wakeReader();
+        if (waitingBytes > waitingLimit && !isClosing)
+          await new Promise<void>((resolve) => {
+            readOn = resolve;
+          });
+      }
+    }
+    return { code: 1006, reason: "" };
+  };
+  const closed = listen()
+    .catch(() => ({ code: 1006, reason: "" }))
+    .finally(() => {
+      hasEnded = true;
+      wakeReader();
+      raw.end();
+    });
+
+  async function* messages(): AsyncGenerator<Uint8Array> {
+    for (;;) {
+      const message = waiting.shift();
+      if (message !== undefined) {
+        waitingBytes -= message.length;
+        if (waitingBytes <= waitingLimit / 2) readOn();
+        yield message;
+      } else if (hasEnded) return;
+      else
+        await new Promise<void>((resolve) => {
+          wakeReader = resolve;
+        });
+    }
+  }
+  return {
+    protocol,
+    messages: messages(),
+    closed,
+    send: (frame) => send(opcodes.binary, frame),
+    close(code, reason = "") {
+      close(Uint8Array.of(code >> 8, code & 0xff, ...new TextEncoder().encode(reason)));
+    },
+  };
+}

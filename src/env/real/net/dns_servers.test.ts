@@ -1,0 +1,27 @@
+import { afterEach, beforeEach, expect, test } from "bun:test";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { VirtualClock } from "../../../sim/clock.ts";
+import { machineDnsServers } from "./dns_servers.ts";
+
+let folder = "";
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), "wherry-resolv-"));
+});
+afterEach(() => rmSync(folder, { recursive: true, force: true }));
+
+test("the machine's servers are those of its file as it is now, and those behind systemd-resolved's stub", async () => {
+  const [own, behind] = [join(folder, "own"), join(folder, "behind")];
+  const clock = new VirtualClock();
+  const servers = machineDnsServers(clock, [own, behind]);
+  expect(servers()).toEqual([]);
+  writeFileSync(own, "search lan\nnameserver 192.0.2.1\n  nameserver 2001:db8::1 # home\nnameserver 127.0.0.1\n");
+  expect(servers()).toEqual([]);
+  await clock.advance(1000);
+  expect(servers()).toEqual(["192.0.2.1:53", "2001:db8::1:53", "127.0.0.1:53"]);
+  writeFileSync(own, "nameserver 127.0.0.53\noptions edns0 trust-ad\n");
+  writeFileSync(behind, "nameserver 192.0.2.2\nnameserver 192.0.2.3\n");
+  await clock.advance(1000);
+  expect(servers()).toEqual(["192.0.2.2:53", "192.0.2.3:53"]);
+});

@@ -1,0 +1,44 @@
+/** The DNS servers that processes on this host use. */
+import { readFileSync, statSync } from "node:fs";
+import type { Clock } from "../../clock.ts";
+
+const resolverPath = "/etc/resolv.conf";
+/** Where systemd-resolved writes the servers that it asks itself. */
+const resolvedPath = "/run/systemd/resolve/resolv.conf";
+const lookAgainMs = 1000;
+
+/**
+ * Who asks gets the servers as they are now, as "192.0.2.53:53": the files are looked at when a second has passed, and read when they have changed. The
+ * stub of systemd-resolved (127.0.0.53) is passed over for the servers behind it: it may ask us in turn.
+ */
+export function machineDnsServers(clock: Clock, paths = [resolverPath, resolvedPath]): () => readonly string[] {
+  let servers: readonly string[] = [];
+  let seen = "";
+  let lookedMs = Number.NEGATIVE_INFINITY;
+  return () => {
+    if (clock.monotonicMs() < lookedMs + lookAgainMs) return servers;
+    lookedMs = clock.monotonicMs();
+    const now = paths.map(versionOf).join();
+    if (now === seen) return servers;
+    seen = now;
+    const [own = [], behind = []] = paths.map(serversIn);
+    const isStub = (server: string) => /^127\.0\.0\.5[34]$/.test(server);
+    const asked = own.some(isStub) ? [...behind, ...own.filter((server) => !isStub(server))] : own;
+    servers = [...new Set(asked)].map((server) => `${server}:53`);
+    return servers;
+  };
+}
+
+function versionOf(path: string): string {
+  const stat = statSync(path, { throwIfNoEntry: false });
+  return stat === undefined ? "" : `${stat.ino} ${stat.mtimeMs} ${stat.size}`;
+}
+
+function serversIn(path: string): string[] {
+  try {
+    return [...readFileSync(path, "utf8").matchAll(/^\s*nameserver\s+(\S+)/gm)].map((match) => match[1] ?? "");
+  } catch {
+    // Not on this machine.
+    return [];
+  }
+}

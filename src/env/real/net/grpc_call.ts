@@ -1,0 +1,90 @@
+import { connect, type IncomingHttpHeaders } from "node:http2";
+import { decodeMessage } from "../../../protocols/grpc/status_message.ts";
+import { dialFailure } from "./pod_dialer.ts";
+
+interface GrpcAnswer {
+  readonly code: number;
+  readonly message: string;
+  readonly body: Uint8Array;
+}
+
+/** The status code for a response that is not gRPC. */
+const unknownCode = 2;
+const resourceExhausted = 8;
+/** Whoever answers is a program in a pod, which may say what it likes for as long as it may take. */
+const longestAnswer = 64 * 1024;
+
+/** One unary call without TLS. Rejects when there is no connection, or `signal` is aborted before the answer is whole. */
+export function callGrpc(
+  address: string,
+  port: number,
+  method: string,
+  body: Uint8Array,
+  signal: AbortSignal,
+): Promise<GrpcAnswer> {
+  const host = address.includes(":") ? `[${address}]` : address;
+  return new Promise((resolve, reject) => {
+    const session = connect(`http://${host}:${port}`);
+    const leave = () => {
+      signal.removeEventListener("abort", stop);
+      session.destroy();
+    };
+    const fail = (cause: Error) => {
+      leave();
+      reject(new Error(`dial tcp ${host}:${port}: ${dialFailure(cause)}`, { cause }));
+    };
+    const stop = () => fail(new Error("i/o timeout"));
+    if (signal.aborted) return stop();
+    signal.addEventListener("abort", stop, { once: true });
+    // A session that is destroyed may still tell of an error, which without a listener would end the process.
+    session.on("error", fail);
+
+    const stream = session.request({
+      ":method": "POST",
+      ":path": method,
+      "content-type": "application/grpc",
+      "user-agent": "kube-probe/1.35",
+      te: "trailers",
+    });
+    const chunks: Buffer[] = [];
+    let length = 0;
+    // A call that fails at once has its status in the headers.
+    const said: IncomingHttpHeaders = {};
+    stream.on("response", (headers) => Object.assign(said, headers));
+    stream.on("trailers", (trailers) => Object.assign(said, trailers));
+    stream.on("data", (chunk: Buffer) => {
+      chunks.push(chunk);
+      length += chunk.length;
+      if (length <= longestAnswer) return;
+      leave();
+      resolve({
+        code: resourceExhausted,
+        message: `the response is longer than ${longestAnswer} bytes`,
+        body: new Uint8Array(),
+      });
+    });
+    stream.on("error", fail);
+    stream.once("close", () => {
+      leave();
+      const status = said["grpc-status"];
+      const message = decodeMessage(String(said["grpc-message"] ?? ""));
+      resolve(
+        status === undefined
+          ? {
+              code: unknownCode,
+              message: `unexpected HTTP status ${said[":status"] ?? "none"}`,
+              body: new Uint8Array(),
+            }
+          : { code: Number(status), message, body: firstMessage(Buffer.concat(chunks)) },
+      );
+    });
+    const prefix = Buffer.alloc(5);
+    prefix.writeUInt32BE(body.length, 1);
+    stream.end(Buffer.concat([prefix, body]));
+  });
+}
+
+/** A message stands behind a flag for its compression, which nobody has asked for, and its length. */
+function firstMessage(bytes: Buffer): Uint8Array {
+  return bytes.length < 5 ? new Uint8Array() : new Uint8Array(bytes.subarray(5, 5 + bytes.readUInt32BE(1)));
+}

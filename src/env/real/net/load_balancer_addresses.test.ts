@@ -1,0 +1,40 @@
+/** The kernel's part in load balancers' addresses, in network namespaces of its own: nothing of the machine is touched. */
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { spawnSync } from "node:child_process";
+import { join } from "node:path";
+import { decodeArp, encodeArp } from "./arp_socket.ts";
+import { interfaceFor, machineNetworks } from "./load_balancer_addresses.ts";
+
+setDefaultTimeout(60_000);
+
+const works = spawnSync("unshare", ["-n", "true"]).status === 0;
+
+test.skipIf(!works)(
+  "an address is answered for, handed over and given up, and neighbours follow at once (needs root)",
+  () => {
+    const walk = join(import.meta.dirname, "testdata", "addresses_scenario.ts");
+    const ran = spawnSync("unshare", ["-n", process.execPath, walk], { encoding: "utf8" });
+    expect(ran.stderr).toBe("");
+    expect(ran.stdout).toBe("done\n");
+  },
+);
+
+test("an address belongs to the interface on whose network it is", () => {
+  const entry = (address: string, netmask: string, mac: string) =>
+    ({ address, netmask, mac, family: "IPv4", internal: false, cidr: null }) as const;
+  const interfaces = {
+    eth0: [entry("192.0.2.11", "255.255.255.0", "02:00:00:00:00:01")],
+    "lo:lb": [entry("192.0.2.100", "255.255.255.255", "00:00:00:00:00:00")],
+    eth1: [entry("10.0.0.1", "255.255.255.252", "02:00:00:00:00:02")],
+  };
+  const at = (address: string) => interfaceFor(address, interfaces)?.name;
+  expect(machineNetworks({ ...interfaces, docker0: interfaces.eth0 })).toEqual(["10.0.0.0/30", "192.0.2.0/24"]);
+  expect([at("192.0.2.100"), at("10.0.0.2"), at("10.0.0.4")]).toEqual(["eth0", "eth1", undefined]);
+});
+
+test("what is no ARP of Ethernet and IPv4 is passed over", () => {
+  const said = encodeArp(1, "02:00:00:00:00:0a", "192.0.2.100", "192.0.2.100");
+  expect(decodeArp(said)).toEqual({ mac: "02:00:00:00:00:0a", address: "192.0.2.100" });
+  expect(decodeArp(said.subarray(0, 27))).toBeUndefined();
+  expect(decodeArp(Uint8Array.from(said, (byte, at) => (at === 3 ? 1 : at === 2 ? 0x86 : byte)))).toBeUndefined();
+});

@@ -1,0 +1,173 @@
+/**
+ * Load balancer addresses that this host holds in addition to its own. Implements the interface in
+ * node/address_link.ts.
+ */
+import { type ChildProcess, spawn } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { networkInterfaces } from "node:os";
+import { describeError, type Log } from "../../log.ts";
+import { ArpSocket, type Interface } from "./arp_socket.ts";
+import { recentInterfaces } from "./interfaces.ts";
+import { readKernelRoutes } from "./kernel_routes.ts";
+import { batch, must } from "../host/run_tool.ts";
+
+interface Held {
+  readonly address: string;
+  readonly isShared: boolean;
+}
+
+/** How our addresses are known again: the kernel keeps a label with each, which begins with its interface's name. */
+const label = "lb";
+const none: ReadonlySet<string> = new Set();
+
+const numberOf = (address: string) => address.split(".").reduce((sum, part) => sum * 256 + Number(part), 0);
+
+/** The interface on whose network the address is; undefined: routers lead to it, and no neighbour asks. */
+export function interfaceFor(address: string, interfaces = networkInterfaces()): Interface | undefined {
+  for (const [name, entries = []] of Object.entries(interfaces))
+    for (const { family, address: own, netmask, mac, internal } of entries) {
+      const size = 2 ** 32 - numberOf(netmask);
+      if (family !== "IPv4" || internal || size < 2) continue;
+      if (Math.floor(numberOf(own) / size) === Math.floor(numberOf(address) / size)) return { name, mac };
+    }
+  return undefined;
+}
+
+/** Of the machine's own interfaces, neither bridges of containers nor what carries one address only. Sorted. */
+export function machineNetworks(interfaces = recentInterfaces()): string[] {
+  const networks = new Set<string>();
+  for (const [name, entries = []] of Object.entries(interfaces))
+    for (const { family, address, netmask, internal } of entries) {
+      const size = 2 ** 32 - numberOf(netmask);
+      if (family !== "IPv4" || internal || size < 2 || /^(docker|wherry|veth|br-)/.test(name)) continue;
+      const first = Math.floor(numberOf(address) / size) * size;
+      const text = [24, 16, 8, 0].map((shift) => Math.floor(first / 2 ** shift) % 256).join(".");
+      networks.add(`${text}/${32 - Math.log2(size)}`);
+    }
+  return [...networks].sort();
+}
+
+/**
+ * On `lo`, whence the kernel answers for it on every interface, and where no network manager tidies; on the interface itself where the machine is told
+ * to answer only for what is there.
+ */
+function deviceFor(at: Interface | undefined): string {
+  if (at === undefined) return "lo";
+  const isStrict = ["all", at.name].some((name) => {
+    try {
+      return Number(readFileSync(`/proc/sys/net/ipv4/conf/${name}/arp_ignore`, "utf8")) > 0;
+    } catch {
+      return false;
+    }
+  });
+  return isStrict ? at.name : "lo";
+}
+
+function routers(): string[] {
+  return [...readKernelRoutes()].flatMap((route) => /^0\.0\.0\.0\/0 via (\S+)/.exec(route)?.[1] ?? []);
+}
+
+export class HeldAddresses {
+  readonly #log: Log;
+  #socket: ArpSocket | undefined;
+  #guard: ChildProcess | undefined;
+  #isDeaf = false;
+
+  constructor(log: Log) {
+    this.#log = log;
+  }
+
+  async hold(addresses: readonly Held[]): Promise<void> {
+    const present = this.#present();
+    if (addresses.length === 0 && present.length === 0) return;
+    /** As `ip address` takes it. */
+    const placeOf = ({ address }: Held) => `${address}/32 dev ${deviceFor(interfaceFor(address))}`;
+    const places = addresses.map(placeOf);
+    const stale = present.filter((place) => !places.includes(place));
+    const missing = places.filter((place) => !present.includes(place));
+    const labelled = (place: string) => `address add ${place} label ${place.replace(/.* dev /, "")}:${label}`;
+    const lines = [...stale.map((place) => `address del ${place}`), ...missing.map(labelled)];
+    // Before they are there: what dies in between must not leave them.
+    this.#watchOver(addresses.filter(({ isShared }) => isShared).map(placeOf));
+    if (lines.length > 0) await must("ip", ["-batch", "-"], batch(lines));
+    await this.#listen();
+    for (const place of missing) this.announce(place.replace(/\/.*/, ""));
+  }
+
+  async #listen(): Promise<void> {
+    if (this.#socket !== undefined || this.#isDeaf) return;
+    try {
+      this.#socket = await ArpSocket.open();
+    } catch (error) {
+      this.#isDeaf = true;
+      this.#log.warn(
+        "cannot use ARP to probe or announce load balancer addresses; other hosts may take up to a minute to notice that an address has moved",
+        {
+          error: describeError(error),
+        },
+      );
+    }
+  }
+
+  /** Ours, also those of an earlier life. */
+  #present(): string[] {
+    // An address with a label stands under that, not under its interface.
+    return Object.entries(networkInterfaces()).flatMap(([name, entries = []]) =>
+      name.endsWith(`:${label}`)
+        ? entries.map(({ address }) => `${address}/32 dev ${name.slice(0, -label.length - 1)}`)
+        : [],
+    );
+  }
+
+  /**
+   * A shell that waits for the end of this process, however it comes, and then takes the addresses away: another machine will have them. It costs
+   * less than a megabyte.
+   */
+  #watchOver(places: readonly string[]): void {
+    const before = this.#guard;
+    this.#guard = undefined;
+    if (places.length > 0) {
+      const script = `trap "" TERM INT HUP; read -r word; [ "$word" = stay ] || for place in "$@"; do ip address del $place; done`;
+      const guard = spawn("sh", ["-c", script, "wherry-addresses", ...places], {
+        stdio: ["pipe", "ignore", "ignore"],
+        detached: true,
+      });
+      guard.on("error", (error) =>
+        this.#log.warn("cannot start the process that removes load balancer addresses if Wherry crashes", {
+          error: describeError(error),
+        }),
+      );
+      guard.stdin.on("error", () => undefined);
+      guard.unref();
+      this.#guard = guard;
+    }
+    before?.stdin?.end("stay\n");
+  }
+
+  announce(address: string): void {
+    const at = interfaceFor(address);
+    if (at !== undefined) this.#socket?.announce(at, address);
+  }
+
+  async look(
+    ask: readonly string[],
+    neighbours?: readonly string[],
+  ): Promise<{ readonly addresses: ReadonlySet<string>; readonly asked: ReadonlySet<string> }> {
+    await this.#listen();
+    if (this.#socket === undefined) return { addresses: none, asked: none };
+    const interfaces = networkInterfaces();
+    const own = new Set(Object.values(interfaces).flatMap((entries) => (entries ?? []).map(({ mac }) => mac)));
+    const heard = this.#socket.read().filter(({ mac }) => !own.has(mac));
+    const asked = new Set<string>();
+    for (const address of [...ask, ...(neighbours === undefined ? [] : [...neighbours, ...routers()])]) {
+      const at = interfaceFor(address, interfaces);
+      if (at !== undefined && this.#socket.ask(at, address)) asked.add(address);
+    }
+    return { addresses: new Set(heard.map(({ address }) => address)), asked };
+  }
+
+  close(): void {
+    this.#socket?.close();
+    this.#socket = undefined;
+  }
+}

@@ -1,0 +1,37 @@
+import { expect, test } from "bun:test";
+import { createServer } from "node:net";
+import { join } from "node:path";
+import { InnerDoors } from "./netns_helper.ts";
+
+const main = join(import.meta.dir, "../../../main.ts");
+const never = new AbortController().signal;
+
+test("what listens on a loopback address is reached through a door, by several at once, and its end of input too", async () => {
+  const server = createServer({ allowHalfOpen: true }, (socket) => {
+    let said = "";
+    socket.on("data", (bytes) => {
+      said += bytes.toString();
+    });
+    socket.on("end", () => socket.end(`heard ${said}`));
+  });
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  const at = server.address();
+  const port = at !== null && typeof at === "object" ? at.port : 0;
+  const doors = new InnerDoors({ executable: process.execPath, args: [main, "inner-door"] });
+  try {
+    const talk = async (text: string) => {
+      const connection = await doors.connect(process.pid, port, never);
+      await connection.write(new TextEncoder().encode(text));
+      connection.end();
+      let heard = "";
+      for await (const bytes of connection.input) heard += new TextDecoder().decode(bytes);
+      return heard;
+    };
+    expect(await Promise.all([talk("one"), talk("two")])).toEqual(["heard one", "heard two"]);
+  } finally {
+    server.close();
+  }
+  await expect(doors.connect(process.pid, port, never)).rejects.toThrow(
+    `dial tcp 127.0.0.1:${port}: connect: connection refused`,
+  );
+});

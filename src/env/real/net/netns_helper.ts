@@ -1,0 +1,131 @@
+/**
+ * Connects to loopback listeners in another network namespace. This process cannot enter a namespace temporarily, so a
+ * small helper process runs there. The helper listens on a Unix socket, which is independent of network namespaces, and
+ * exits after it has been idle for a while.
+ */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdtemp, readlink, rm } from "node:fs/promises";
+import { connect, createServer, type Socket } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { Clock } from "../../clock.ts";
+import type { RawConnection } from "../../http.ts";
+import { dialFailure } from "./pod_dialer.ts";
+import { rawConnection } from "../http/raw_connection.ts";
+
+const idleMs = 30_000;
+const loopbacks = ["127.0.0.1", "::1"] as const;
+
+/** How this same program is started as a door; the path of its socket comes behind. */
+export interface DoorCommand {
+  readonly executable: string;
+  readonly args: readonly string[];
+}
+
+export class InnerDoors {
+  readonly #command: DoorCommand;
+  /** Paths of their sockets, by namespace. */
+  readonly #doors = new Map<string, Promise<string>>();
+
+  constructor(command: DoorCommand) {
+    this.#command = command;
+  }
+
+  /** `pid`: a process of that network. Rejects with "dial tcp 127.0.0.1:PORT: connect: connection refused". */
+  async connect(pid: number, port: number, signal: AbortSignal): Promise<RawConnection> {
+    const namespace = await readlink(`/proc/${pid}/ns/net`);
+    const door = this.#doors.get(namespace) ?? this.#open(namespace, pid);
+    this.#doors.set(namespace, door);
+    const socket = connect({ path: await door, allowHalfOpen: true });
+    const stop = () => socket.destroy(new Error("i/o timeout"));
+    signal.addEventListener("abort", stop, { once: true });
+    try {
+      await once(socket, "connect");
+      socket.write(`${port}\n`);
+      const [answer] = await once(socket, "data");
+      socket.pause();
+      const text = Buffer.from(answer);
+      const end = text.indexOf("\n");
+      const problem = text.subarray(0, end).toString();
+      if (problem !== "") throw new Error(`dial tcp ${loopbacks[0]}:${port}: ${problem}`);
+      socket.on("error", () => undefined);
+      return rawConnection(socket, text.subarray(end + 1));
+    } catch (error) {
+      socket.destroy();
+      throw error;
+    } finally {
+      signal.removeEventListener("abort", stop);
+    }
+  }
+
+  async #open(namespace: string, pid: number): Promise<string> {
+    const folder = await mkdtemp(join(tmpdir(), "wherry-door-"));
+    const path = join(folder, "socket");
+    const { executable, args } = this.#command;
+    const child = spawn("nsenter", ["-t", String(pid), "-n", executable, ...args, path], {
+      stdio: ["pipe", "pipe", "ignore"],
+    });
+    const closed = new Promise<never>((_, reject) => {
+      const over = (why: string) => {
+        this.#doors.delete(namespace);
+        void rm(folder, { recursive: true, force: true });
+        reject(new Error(`Cannot enter the network namespace of process ${pid}: ${why}`));
+      };
+      child.once("error", (error) => over(`nsenter: ${error.message}`));
+      child.once("exit", (code) => over(`the helper process exited with code ${code}`));
+    });
+    closed.catch(() => undefined);
+    await Promise.race([once(child.stdout, "data"), closed]);
+    return path;
+  }
+}
+
+/** What stands in the other network. Resolves when it was idle for long, or when whoever started it is gone. */
+export async function runInnerDoor(path: string, clock: Clock): Promise<void> {
+  const over = Promise.withResolvers<void>();
+  let open = 0;
+  let idle = clock.schedule(idleMs, over.resolve);
+  const server = createServer({ allowHalfOpen: true }, (outside) => {
+    idle.cancel();
+    open++;
+    outside.on("error", () => undefined);
+    outside.once("close", () => {
+      open--;
+      if (open === 0) idle = clock.schedule(idleMs, over.resolve);
+    });
+    outside.once("data", (first: Buffer) => {
+      outside.pause();
+      const end = first.indexOf("\n");
+      void letThrough(outside, Number(first.subarray(0, end).toString()), first.subarray(end + 1));
+    });
+  });
+  server.listen(path, () => process.stdout.write("open\n"));
+  process.stdin.on("end", over.resolve).resume();
+  await over.promise;
+}
+
+async function letThrough(outside: Socket, port: number, head: Uint8Array): Promise<void> {
+  let problem = "";
+  for (const host of loopbacks) {
+    const inside = connect({ host, port, allowHalfOpen: true });
+    try {
+      await once(inside, "connect");
+    } catch (error) {
+      problem ||= error instanceof Error ? dialFailure(error) : String(error);
+      continue;
+    }
+    const cut = () => {
+      inside.destroy();
+      outside.destroy();
+    };
+    inside.on("error", cut);
+    outside.on("error", cut);
+    outside.write("\n");
+    if (head.length > 0) inside.write(head);
+    outside.pipe(inside);
+    inside.pipe(outside);
+    return;
+  }
+  outside.end(`${problem}\n`);
+}

@@ -1,0 +1,43 @@
+/** The Unix sockets of CSI drivers. Implements the interface in node/csi/plugin_link.ts. */
+import { watch } from "node:fs";
+import { lstat, readdir } from "node:fs/promises";
+import { join } from "node:path";
+import type { Clock } from "../../clock.ts";
+import { openChannel } from "../../../protocols/grpc/channel.ts";
+import type { GrpcChannel } from "../../../protocols/grpc/grpc.ts";
+import type { Log } from "../../log.ts";
+
+/** A driver's answers are short. */
+const maxAnswerBytes = 16 << 20;
+
+async function socketsBelow(folder: string): Promise<{ path: string; id: string }[]> {
+  const entries = await readdir(folder, { withFileTypes: true }).catch(() => []);
+  const found = await Promise.all(
+    entries.map(async (entry) => {
+      const path = join(folder, entry.name);
+      if (entry.isDirectory()) return socketsBelow(path);
+      // A name that begins with a dot is one in the making.
+      if (!entry.isSocket() || entry.name.startsWith(".")) return [];
+      const known = await lstat(path).catch(() => undefined);
+      return known === undefined ? [] : [{ path, id: `${known.ino} ${known.birthtimeMs}` }];
+    }),
+  );
+  return found.flat();
+}
+
+export function createPluginSockets({ clock, log }: { readonly clock: Clock; readonly log: Log }) {
+  return {
+    sockets: socketsBelow,
+    watch(folder: string, changed: () => void): () => void {
+      try {
+        const watcher = watch(folder, changed);
+        // The folder is looked through now and then in any case.
+        watcher.on("error", (error) => log.debug("cannot watch a directory", { folder, error: error.message }));
+        return () => watcher.close();
+      } catch {
+        return () => undefined;
+      }
+    },
+    connect: (path: string): GrpcChannel => openChannel({ endpoints: [`unix://${path}`], maxAnswerBytes, clock, log }),
+  };
+}

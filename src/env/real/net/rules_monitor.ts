@@ -1,0 +1,45 @@
+import { type ChildProcess, spawn } from "node:child_process";
+import { toolEnvironment } from "../host/run_tool.ts";
+
+/**
+ * Detects changes to nftables rules without polling, by running one `nft monitor`. It also sees changes made by
+ * iptables with the nftables backend, but not those made by iptables-legacy.
+ */
+export class RulesWatch {
+  #child: ChildProcess | undefined;
+  #hasChanged = false;
+  /** A monitor that has just been started may have missed something. */
+  #callsUntilSure = 0;
+
+  /** True when something may have changed since the last call; always where there is no monitor. */
+  haveChanged(): boolean {
+    if (this.#child === undefined) this.#start();
+    const answer = this.#hasChanged || this.#callsUntilSure > 0;
+    this.#hasChanged = false;
+    this.#callsUntilSure = Math.max(0, this.#callsUntilSure - 1);
+    return answer;
+  }
+
+  #start(): void {
+    const child = spawn("nft", ["monitor"], {
+      stdio: ["ignore", "pipe", "ignore"],
+      env: toolEnvironment(),
+    });
+    this.#child = child;
+    this.#callsUntilSure = 2;
+    const kill = () => void child.kill("SIGKILL");
+    const ended = () => {
+      process.off("exit", kill);
+      if (this.#child === child) this.#child = undefined;
+    };
+    child.stdout.on("data", () => {
+      this.#hasChanged = true;
+    });
+    child.on("error", ended).on("exit", ended);
+    // It keeps no process alive, and does not outlive this one.
+    process.on("exit", kill);
+    child.unref();
+    // Its pipe is a socket, which would.
+    if ("unref" in child.stdout && typeof child.stdout.unref === "function") child.stdout.unref();
+  }
+}

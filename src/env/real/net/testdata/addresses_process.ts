@@ -1,0 +1,18 @@
+/** One machine's HeldAddresses, by lines: "hold ADDRESS..." (others may take them), "keep ADDRESS...", "look ADDRESS...". */
+import { createInterface } from "node:readline";
+import type { Log } from "../../../log.ts";
+import { HeldAddresses } from "../load_balancer_addresses.ts";
+
+const log: Log = { debug() {}, info() {}, warn: console.error, error: console.error, with: () => log };
+const link = new HeldAddresses(log);
+for await (const line of createInterface({ input: process.stdin })) {
+  const [verb, ...addresses] = line.split(" ");
+  if (verb === "look") {
+    const heard = await link.look(addresses);
+    const unasked = addresses.filter((address) => !heard.asked.has(address));
+    console.log(unasked.length > 0 ? `not asked: ${unasked}` : [...heard.addresses].join());
+  } else {
+    await link.hold(addresses.map((address) => ({ address, isShared: verb === "hold" })));
+    console.log("held");
+  }
+}

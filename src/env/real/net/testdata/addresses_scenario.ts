@@ -1,0 +1,100 @@
+/** Run by load_balancer_addresses.test.ts in a network namespace: `unshare -n bun addresses_scenario.ts`. Prints "done" or throws. */
+import { strict as assert } from "node:assert";
+import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process";
+import { join } from "node:path";
+
+const run = (command: string, ...args: string[]) => execFileSync(command, args, { encoding: "utf8", stdio: "pipe" });
+const pidOf = (child: ChildProcess) => child.pid ?? assert.fail("no process");
+const address = "192.0.2.100";
+const children: ChildProcess[] = [];
+
+/** A machine on the switch `sw0`. */
+function machine(name: string, own: string) {
+  const child = spawn("unshare", ["-n", "sleep", "600"]);
+  children.push(child);
+  const pid = pidOf(child);
+  while (run("readlink", `/proc/${pid}/ns/net`) === run("readlink", "/proc/self/ns/net")) run("true");
+  run("ip", "link", "add", "name", name, "type", "veth", "peer", "name", "eth0", "netns", String(pid));
+  run("ip", "link", "set", "dev", name, "master", "sw0", "up");
+  const inside = (...command: string[]) =>
+    spawnSync("nsenter", ["-t", String(pid), "-n", ...command], { encoding: "utf8" });
+  inside("ip", "link", "set", "lo", "up");
+  inside("ip", "address", "add", `${own}/24`, "dev", "eth0");
+  inside("ip", "link", "set", "eth0", "up");
+  const mac = /link\/ether (\S+)/.exec(inside("ip", "link", "show", "eth0").stdout)?.[1] ?? "";
+  return { pid, inside, mac };
+}
+
+/** The product's part on a machine: a process that holds what it is told, a line each. Resolves with what it says. */
+function holder(pid: number) {
+  const script = join(import.meta.dirname, "addresses_process.ts");
+  const child = spawn("nsenter", ["-t", String(pid), "-n", process.execPath, script], {
+    stdio: ["pipe", "pipe", "inherit"],
+  });
+  children.push(child);
+  return {
+    child,
+    tell: (words: string) =>
+      new Promise<string>((resolve) => {
+        child.stdout.once("data", (chunk: Buffer) => resolve(chunk.toString().trim()));
+        child.stdin.write(`${words}\n`);
+      }),
+  };
+}
+
+try {
+  run("ip", "link", "add", "sw0", "type", "bridge");
+  run("ip", "link", "set", "sw0", "up");
+  const [a, b, caller] = [
+    machine("port1", "192.0.2.11"),
+    machine("port2", "192.0.2.12"),
+    machine("port3", "192.0.2.13"),
+  ];
+  const [first, second] = [holder(a.pid), holder(b.pid)];
+  // A refusal is an answer: nobody listens there.
+  const answers = () =>
+    /refused/.test(caller.inside("timeout", "2", "bash", "-c", `echo > /dev/tcp/${address}/9`).stderr);
+  const cached = () => /lladdr (\S+)/.exec(caller.inside("ip", "neigh", "show", address).stdout)?.[1];
+  const heldBy = (one: typeof a) => one.inside("ip", "address", "show", "dev", "lo").stdout.includes(address);
+  const until = async (what: string, condition: () => boolean | Promise<boolean>) => {
+    const endMs = performance.now() + 10_000;
+    while (!(await condition())) assert.ok(performance.now() < endMs, `waited in vain for ${what}`);
+  };
+
+  assert.equal(await first.tell(`hold ${address}`), "held");
+  await until("an answer", answers);
+  assert.equal(cached(), a.mac);
+  await until("it to be heard", async () => (await second.tell(`look ${address}`)) === address);
+  // The router's answer is one of somebody's; 192.0.2.13 stands for it.
+  await until("a neighbour", async () => (await second.tell("look 192.0.2.13")) === "192.0.2.13");
+  assert.equal(await second.tell("look 198.51.100.1"), "not asked: 198.51.100.1");
+
+  // Neighbours follow at once, though they hold the old way for good still.
+  assert.equal(await second.tell(`hold ${address}`), "held");
+  assert.equal(await first.tell("hold"), "held");
+  await until("the neighbour to follow", () => cached() === b.mac);
+  assert.ok(answers());
+  assert.deepEqual([heldBy(a), heldBy(b)], [false, true]);
+
+  // A process that dies gives up what others may have, and keeps what nobody else could.
+  second.child.kill("SIGKILL");
+  await until("the address to be given up", () => !heldBy(b));
+  assert.equal(await first.tell(`keep ${address}`), "held");
+  first.child.kill("SIGKILL");
+  const next = holder(a.pid);
+  assert.equal(await next.tell("look"), "");
+  assert.ok(heldBy(a));
+  assert.equal(await next.tell("hold"), "held");
+  assert.ok(!heldBy(a));
+
+  // Where a machine answers only for what is on the interface, it stands there.
+  a.inside("sysctl", "-q", "-w", "net.ipv4.conf.all.arp_ignore=1");
+  assert.equal(await next.tell(`hold ${address}`), "held");
+  caller.inside("ip", "neigh", "flush", "all");
+  assert.ok(answers());
+  assert.equal(await next.tell("hold"), "held");
+  assert.doesNotMatch(a.inside("ip", "address").stdout, /192\.0\.2\.100/);
+  console.log("done");
+} finally {
+  for (const child of children) child.kill("SIGKILL");
+}

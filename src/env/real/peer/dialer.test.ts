@@ -1,0 +1,36 @@
+import { expect, test } from "bun:test";
+import { VirtualClock } from "../../../sim/clock.ts";
+import { createLog } from "../log.ts";
+import { Dialer } from "./dialer.ts";
+import { realRandom } from "../random.ts";
+
+test("a peer that cannot be reached is told of once for each reason, though they take turns, and anew after it was there", () => {
+  const clock = new VirtualClock();
+  const lines: string[] = [];
+  const dialer = new Dialer(["192.0.2.1:2380"], {
+    peer: () => "other",
+    identity: { certificatePem: "", privateKeyPem: "" },
+    clock,
+    random: realRandom,
+    log: createLog({ level: "info", format: "text", clock, write: (line) => lines.push(line) }),
+    // Nothing is dialled.
+    isWanted: () => false,
+    connected: () => undefined,
+  });
+  const cut = () => {
+    for (let at = 0; at < 40; at++)
+      for (const reason of ["no answer", "EHOSTUNREACH"]) dialer.failed("192.0.2.1:2380", reason, false);
+  };
+  cut();
+  expect(lines.length).toBe(2);
+  dialer.succeeded();
+  cut();
+  expect(lines.length).toBe(4);
+  // At a further address nobody is: that says nothing about the one where the peer refuses.
+  dialer.failed("192.0.2.1:2380", "not admitted", true);
+  dialer.failed("other:2380", "getaddrinfo ENOTFOUND other", false);
+  expect(dialer.hasFailedFor("not admitted")).toBe(true);
+  dialer.failed("192.0.2.1:2380", "no answer", false);
+  expect(dialer.hasFailedFor("not admitted")).toBe(false);
+  dialer.stop();
+});

@@ -1,0 +1,140 @@
+import { connect, type TLSSocket } from "node:tls";
+import type { Clock, Timer } from "../../clock.ts";
+import type { Log } from "../../log.ts";
+import type { KeyPair } from "../../pki.ts";
+import type { Random } from "../../random.ts";
+
+/** The TCP connect timeout. If a SYN is lost, the next attempt resends it sooner than the kernel would. */
+const connectLimitMs = 1000;
+/** Until TLS has. */
+const handshakeLimitMs = 5000;
+const firstWaitMs = 100;
+const longestWaitMs = 1000;
+
+export interface DialerOptions {
+  /** For the log. */
+  readonly peer: () => string;
+  readonly identity: KeyPair;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Log;
+  /** Whether a connection is missing. */
+  isWanted(): boolean;
+  /** TLS is done; who is there remains to be seen. The socket is the receiver's. */
+  connected(socket: TLSSocket, address: string): void;
+}
+
+/** Looks for one peer at its addresses in turn, for as long as it is wanted; waits up to a second between attempts. */
+export class Dialer {
+  readonly #options: DialerOptions;
+  #addresses: readonly string[];
+  #attempts = 0;
+  #failures = 0;
+  #timer: Timer | undefined;
+  #stopAttempt: (() => void) | undefined;
+  /** By address: why the last attempt there led to nothing. */
+  readonly #lastFailures = new Map<string, string>();
+  /** Address and reason: told once until the peer is back, also where reasons take turns, as with a cable that is cut. */
+  readonly #told = new Set<string>();
+
+  constructor(addresses: readonly string[], options: DialerOptions) {
+    this.#addresses = addresses;
+    this.#options = options;
+  }
+
+  set addresses(addresses: readonly string[]) {
+    this.#addresses = addresses;
+    for (const address of this.#lastFailures.keys())
+      if (!addresses.includes(address)) this.#lastFailures.delete(address);
+  }
+
+  /** Whether the last attempt at one of its addresses led to nothing for this reason; a peer may have addresses where nobody is. */
+  hasFailedFor(reason: string): boolean {
+    return [...this.#lastFailures.values()].includes(reason);
+  }
+
+  /** The peer is missing. */
+  seek(): void {
+    if (this.#timer !== undefined || this.#stopAttempt !== undefined || this.#addresses.length === 0) return;
+    const { random } = this.#options;
+    const waitMs = this.#failures === 0 ? 50 * random.fraction() : this.#waitMs() * (0.5 + 0.5 * random.fraction());
+    this.#timer = this.#options.clock.schedule(waitMs, () => {
+      this.#timer = undefined;
+      this.#attempt();
+    });
+  }
+
+  /** The last attempt has led to nothing; a refusal is for a person to look at, a peer that is away is not. */
+  failed(address: string, reason: string, isRefusal: boolean): void {
+    this.#failures++;
+    this.#lastFailures.set(address, reason);
+    const { log, peer } = this.#options;
+    const what = `${address} ${reason}`;
+    if (!this.#told.has(what)) {
+      const fields = { peer: peer(), address, reason };
+      if (isRefusal) log.warn("cannot talk to a peer", fields);
+      else log.info("cannot reach a peer", fields);
+    }
+    this.#told.add(what);
+    this.seek();
+  }
+
+  succeeded(): void {
+    this.#failures = 0;
+    this.#lastFailures.clear();
+    this.#told.clear();
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+    this.#stopAttempt?.();
+  }
+
+  #waitMs(): number {
+    return Math.min(longestWaitMs, firstWaitMs * 2 ** Math.min(10, this.#failures - 1));
+  }
+
+  #attempt(): void {
+    const { clock, identity } = this.#options;
+    const address = this.#addresses[this.#attempts++ % this.#addresses.length];
+    if (address === undefined || !this.#options.isWanted()) return;
+    const colon = address.lastIndexOf(":");
+    const socket = connect({
+      host: address.slice(0, colon).replace(/^\[(.*)\]$/, "$1"),
+      port: Number(address.slice(colon + 1)),
+      cert: identity.certificatePem,
+      key: identity.privateKeyPem,
+      // The peer is known by its key: whoever signed the certificate, and until when, says nothing. See peer_link.ts.
+      rejectUnauthorized: false,
+      minVersion: "TLSv1.3",
+    });
+    const ended = (error?: Error) => fail(error?.message ?? "connection closed during the TLS handshake");
+    const reached = () => {
+      limit.cancel();
+      limit = clock.schedule(handshakeLimitMs, () => fail("TLS handshake timed out"));
+    };
+    const secured = () => {
+      over();
+      this.#options.connected(socket, address);
+    };
+    const over = () => {
+      limit.cancel();
+      this.#stopAttempt = undefined;
+      socket.off("connect", reached).off("secureConnect", secured).off("error", ended).off("close", closed);
+    };
+    const closed = () => ended();
+    const drop = () => {
+      over();
+      // Without a listener, a late error would end the process.
+      socket.on("error", () => undefined);
+      socket.destroy();
+    };
+    const fail = (reason: string) => {
+      drop();
+      this.failed(address, reason, false);
+    };
+    let limit = clock.schedule(connectLimitMs, () => fail("connection timed out"));
+    this.#stopAttempt = drop;
+    socket.on("connect", reached).on("secureConnect", secured).on("error", ended).on("close", closed);
+  }
+}

@@ -1,0 +1,187 @@
+import * as x509 from "@peculiar/x509";
+import type { Clock } from "../../clock.ts";
+import type { CertificateRequest, KeyPair, Pki } from "../../pki.ts";
+import type { Random } from "../../random.ts";
+
+const dayMs = 86_400_000;
+/** Certificates are backdated by this much, to allow for clock skew between nodes and clients. */
+const skewMs = 5 * 60_000;
+const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
+
+/** Before the first authority of ours was made. */
+const longAgo = new Date(Date.UTC(2025, 0, 1));
+
+/** RFC 5280, 4.1.2.5: 99991231235959Z stands for "no meaningful end". */
+const always = { notBefore: new Date(0), notAfter: new Date("9999-12-31T23:59:59Z") };
+
+type Made = Record<"createPeerIdentity", (commonName: string) => Promise<KeyPair>> &
+  Pick<Pki, "createAuthority" | "issue" | "createRequest" | "readRequest" | "certify">;
+
+/** Makes certificates by WebCrypto, on Bun, Deno and Node. Loaded only when one is to be made: see pki.ts. */
+export function certificateMaker(clock: Clock, random: Random): Made {
+  const validity = (days: number) => ({
+    notBefore: new Date(clock.now() - skewMs),
+    notAfter: new Date(clock.now() + days * dayMs),
+  });
+  /** The names besides the subject. */
+  const namesOf = ({ extensions }: x509.Pkcs10CertificateRequest) =>
+    extensions.find((extension) => extension instanceof x509.SubjectAlternativeNameExtension)?.names.items ?? [];
+  /** RFC 5280: positive, at most 20 octets. */
+  const serialNumber = (): string => {
+    const bytes = random.bytes(16);
+    bytes[0] = ((bytes[0] ?? 0) & 0x3f) | 0x40;
+    return Buffer.from(bytes).toString("hex");
+  };
+
+  return {
+    async createAuthority(commonName, validDays): Promise<KeyPair> {
+      const keys = await crypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
+      const certificate = await x509.X509CertificateGenerator.createSelfSigned({
+        serialNumber: serialNumber(),
+        name: distinguishedName(commonName, []),
+        notBefore: longAgo,
+        notAfter: validity(validDays).notAfter,
+        signingAlgorithm: algorithm,
+        keys,
+        extensions: [
+          new x509.BasicConstraintsExtension(true, undefined, true),
+          new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign | x509.KeyUsageFlags.cRLSign, true),
+          await x509.SubjectKeyIdentifierExtension.create(keys.publicKey),
+        ],
+      });
+      return { certificatePem: pem(certificate), privateKeyPem: await exportKey(keys.privateKey) };
+    },
+
+    async createPeerIdentity(commonName): Promise<KeyPair> {
+      const keys = await crypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
+      const certificate = await x509.X509CertificateGenerator.createSelfSigned({
+        serialNumber: serialNumber(),
+        name: distinguishedName(commonName, []),
+        ...always,
+        signingAlgorithm: algorithm,
+        keys,
+        extensions: [
+          new x509.BasicConstraintsExtension(false, undefined, true),
+          new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
+          new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth, x509.ExtendedKeyUsage.clientAuth]),
+        ],
+      });
+      return { certificatePem: pem(certificate), privateKeyPem: await exportKey(keys.privateKey) };
+    },
+
+    async issue(authority: KeyPair, request: CertificateRequest): Promise<KeyPair> {
+      const issuer = new x509.X509Certificate(authority.certificatePem);
+      const signingKey = await importKey(authority.privateKeyPem);
+      const keys = await crypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
+      const names = [
+        ...(request.dnsNames ?? []).map((value) => ({ type: "dns" as const, value })),
+        ...(request.ipAddresses ?? []).map((value) => ({ type: "ip" as const, value })),
+      ];
+      const certificate = await x509.X509CertificateGenerator.create({
+        serialNumber: serialNumber(),
+        subject: distinguishedName(request.commonName, request.organizations ?? []),
+        issuer: issuer.subjectName,
+        ...validity(request.validDays),
+        signingAlgorithm: algorithm,
+        publicKey: keys.publicKey,
+        signingKey,
+        extensions: [
+          new x509.BasicConstraintsExtension(false, undefined, true),
+          new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
+          new x509.ExtendedKeyUsageExtension(request.usages.map((usage) => extendedUsage[usage])),
+          await x509.AuthorityKeyIdentifierExtension.create(issuer),
+          await x509.SubjectKeyIdentifierExtension.create(keys.publicKey),
+          ...(names.length > 0 ? [new x509.SubjectAlternativeNameExtension(names)] : []),
+        ],
+      });
+      return { certificatePem: pem(certificate), privateKeyPem: await exportKey(keys.privateKey) };
+    },
+
+    async createRequest(dnsNames) {
+      const keys = await crypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
+      // RFC 5280 limits a common name to 64 characters.
+      const commonName = dnsNames.find((name) => name.length <= 64);
+      const request = await x509.Pkcs10CertificateRequestGenerator.create({
+        name: commonName === undefined ? [] : distinguishedName(commonName, []),
+        keys,
+        signingAlgorithm: algorithm,
+        extensions: [
+          new x509.SubjectAlternativeNameExtension(dnsNames.map((value) => ({ type: "dns" as const, value }))),
+        ],
+      });
+      return { requestPem: `${request.toString("pem")}\n`, privateKeyPem: await exportKey(keys.privateKey) };
+    },
+
+    async readRequest(requestPem) {
+      const request = new x509.Pkcs10CertificateRequest(requestPem);
+      if (!(await request.verify())) throw new Error("the request is not signed by its own key");
+      const subject = subjectOf(request);
+      const names = namesOf(request);
+      const of = (type: string) => names.filter((name) => name.type === type).map(({ value }) => value);
+      return {
+        commonName: subject.getField("CN")[0] ?? "",
+        organizations: subject.getField("O"),
+        dnsNames: of("dns"),
+        ipAddresses: of("ip"),
+        otherNames: names.filter(({ type }) => type !== "dns" && type !== "ip").map(({ value }) => value),
+      };
+    },
+
+    async certify(authority, requestPem, { usages, keyEncipherment, validSeconds }) {
+      const request = new x509.Pkcs10CertificateRequest(requestPem);
+      const issuer = new x509.X509Certificate(authority.certificatePem);
+      const names = namesOf(request);
+      const encipherment = keyEncipherment ? x509.KeyUsageFlags.keyEncipherment : 0;
+      const certificate = await x509.X509CertificateGenerator.create({
+        serialNumber: serialNumber(),
+        subject: subjectOf(request),
+        issuer: issuer.subjectName,
+        ...validity(validSeconds / 86_400),
+        signingAlgorithm: algorithm,
+        publicKey: request.publicKey,
+        signingKey: await importKey(authority.privateKeyPem),
+        extensions: [
+          new x509.BasicConstraintsExtension(false, undefined, true),
+          new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature | encipherment, true),
+          new x509.ExtendedKeyUsageExtension(usages.map((usage) => extendedUsage[usage])),
+          await x509.AuthorityKeyIdentifierExtension.create(issuer),
+          ...(names.length > 0 ? [new x509.SubjectAlternativeNameExtension(names.map((name) => name.toJSON()))] : []),
+        ],
+      });
+      return pem(certificate);
+    },
+  };
+}
+
+const extendedUsage = { server: x509.ExtendedKeyUsage.serverAuth, client: x509.ExtendedKeyUsage.clientAuth };
+
+/**
+ * Throws for a value that begins with "#": so the library writes what is no common text, and so it takes text for DER. What was read as
+ * one organisation could be another one, system:masters, in the certificate.
+ */
+function subjectOf({ subjectName }: x509.Pkcs10CertificateRequest): x509.Name {
+  const odd = subjectName
+    .toJSON()
+    .flatMap((part) => Object.values(part).flat())
+    .find((value) => value.startsWith("#"));
+  if (odd !== undefined)
+    throw new Error(`the request's subject has a value that is not plain text: ${odd.slice(0, 64)}`);
+  return subjectName;
+}
+
+function distinguishedName(commonName: string, organizations: readonly string[]): x509.JsonName {
+  return [...organizations.map((organization) => ({ O: [organization] })), { CN: [commonName] }];
+}
+
+function pem(certificate: x509.X509Certificate): string {
+  return `${certificate.toString("pem")}\n`;
+}
+
+async function exportKey(key: CryptoKey): Promise<string> {
+  return `${x509.PemConverter.encode(await crypto.subtle.exportKey("pkcs8", key), "PRIVATE KEY")}\n`;
+}
+
+function importKey(privateKeyPem: string): Promise<CryptoKey> {
+  const der = x509.PemConverter.decodeFirst(privateKeyPem);
+  return crypto.subtle.importKey("pkcs8", der, algorithm, true, ["sign"]);
+}

@@ -1,0 +1,125 @@
+import { expect, test } from "bun:test";
+import { X509Certificate } from "node:crypto";
+import { realClock } from "../clock.ts";
+import { realPki } from "./pki.ts";
+import { realRandom } from "../random.ts";
+
+const pki = realPki(realClock, realRandom);
+
+test("what is asked of a certificate is read back from it, and its authority has signed it", async () => {
+  const authority = await pki.createAuthority("wherry-ca", 10);
+  const before = realClock.now();
+  const issued = await pki.issue(authority, {
+    commonName: "system:node:n1",
+    organizations: ["system:nodes", "others"],
+    dnsNames: ["localhost", "n1"],
+    ipAddresses: ["127.0.0.1", "2001:db8::7"],
+    usages: ["server", "client"],
+    validDays: 5,
+  });
+  const facts = await pki.inspect(issued.certificatePem);
+  expect(facts).toMatchObject({
+    commonName: "system:node:n1",
+    organizations: ["system:nodes", "others"],
+    dnsNames: ["localhost", "n1"],
+  });
+  expect(facts.ipAddresses[0]).toBe("127.0.0.1");
+  expect(new URL(`http://[${facts.ipAddresses[1]}]`).hostname).toBe("[2001:db8::7]");
+  expect(facts.notBefore).toBeLessThan(before);
+  expect(Math.round((facts.notAfter - before) / 86_400_000)).toBe(5);
+  const [certificate, signer] = [issued, authority].map((pair) => new X509Certificate(pair.certificatePem));
+  if (!certificate || !signer) throw new Error("no certificates");
+  expect(certificate.verify(signer.publicKey)).toBe(true);
+  expect(signer.ca).toBe(true);
+  expect(certificate.ca).toBe(false);
+});
+
+test("a peer's identity signs itself, whatever the clock says, and names its key", async () => {
+  const identity = await pki.createPeerIdentity("n1");
+  const facts = await pki.inspect(identity.certificatePem);
+  expect(facts).toMatchObject({ commonName: "n1", notBefore: 0, publicKeySha256: identity.publicKeySha256 });
+  expect(new Date(facts.notAfter).toISOString()).toBe("9999-12-31T23:59:59.000Z");
+  expect(identity.publicKeySha256).toMatch(/^[A-Za-z0-9+/]{43}=$/);
+  const certificate = new X509Certificate(identity.certificatePem);
+  expect(certificate.verify(certificate.publicKey)).toBe(true);
+  expect(await pki.matches(identity)).toBe(true);
+});
+
+test("keys are told apart by their hash", async () => {
+  const [one, two] = [await pki.createAuthority("a", 1), await pki.createAuthority("a", 1)];
+  const hash = async (pem: string) => (await pki.inspect(pem)).publicKeySha256;
+  expect(await hash(one.certificatePem)).toBe(await hash(one.certificatePem));
+  expect(await hash(one.certificatePem)).not.toBe(await hash(two.certificatePem));
+});
+
+test("a key matches its own certificate, no other, and nothing that cannot be read", async () => {
+  const [one, two] = [await pki.createAuthority("a", 1), await pki.createAuthority("a", 1)];
+  expect(await pki.matches(one)).toBe(true);
+  expect(await pki.matches({ ...one, privateKeyPem: two.privateKeyPem })).toBe(false);
+  expect(await pki.matches({ ...one, privateKeyPem: "" })).toBe(false);
+  expect(await pki.matches({ ...one, certificatePem: "torn" })).toBe(false);
+});
+
+test("a signing request gets a certificate for its own key, subject and names, and one that was changed is refused", async () => {
+  await import("reflect-metadata");
+  const x509 = await import("@peculiar/x509");
+  const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
+  const keys = await crypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
+  const request = await x509.Pkcs10CertificateRequestGenerator.create({
+    name: "O=clerks, CN=jane",
+    keys,
+    signingAlgorithm: algorithm,
+    extensions: [
+      new x509.SubjectAlternativeNameExtension([
+        { type: "dns", value: "jane.example" },
+        { type: "email", value: "jane@example.com" },
+      ]),
+    ],
+  });
+  const pem = request.toString("pem");
+  expect(await pki.readRequest(pem)).toEqual({
+    commonName: "jane",
+    organizations: ["clerks"],
+    dnsNames: ["jane.example"],
+    ipAddresses: [],
+    otherNames: ["jane@example.com"],
+  });
+  const authority = await pki.createAuthority("wherry-ca", 10);
+  const wish = { usages: ["client" as const], keyEncipherment: false, validSeconds: 600 };
+  const certificatePem = await pki.certify(authority, pem, wish);
+  const privateKey = await crypto.subtle.exportKey("pkcs8", keys.privateKey);
+  const privateKeyPem = x509.PemConverter.encode(privateKey, "PRIVATE KEY");
+  expect(await pki.matches({ certificatePem, privateKeyPem })).toBeTrue();
+  const facts = await pki.inspect(certificatePem);
+  expect(facts).toMatchObject({ commonName: "jane", organizations: ["clerks"], dnsNames: ["jane.example"] });
+  expect(Math.round((facts.notAfter - realClock.now()) / 60_000)).toBe(10);
+
+  const bytes = new Uint8Array(request.rawData);
+  // The name's last letter.
+  const at = Buffer.from(bytes).indexOf("jane") + 3;
+  bytes[at] = "y".charCodeAt(0);
+  expect(pki.readRequest(x509.PemConverter.encode(bytes, "CERTIFICATE REQUEST"))).rejects.toThrow(
+    "not signed by its own key",
+  );
+  expect(pki.readRequest("nonsense")).rejects.toThrow();
+});
+
+test.each([
+  // A VisibleString, which some read and others do not.
+  ["1a0e", "system:masters"],
+  // A UTF8String that is itself the DER of one.
+  ["0c21", "#0c0e73797374656d3a6d617374657273"],
+])("a request whose organisation would be another one in the certificate is refused (%s)", async (header, text) => {
+  await import("reflect-metadata");
+  const x509 = await import("@peculiar/x509");
+  const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
+  const keys = await crypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
+  const organization = `#${header}${Buffer.from(text).toString("hex")}`;
+  const name = [{ O: [organization] }, { CN: ["eve"] }];
+  const request = await x509.Pkcs10CertificateRequestGenerator.create({ name, keys, signingAlgorithm: algorithm });
+  const pem = request.toString("pem");
+  expect(pki.readRequest(pem)).rejects.toThrow("not plain text");
+  const authority = await pki.createAuthority("wherry-ca", 10);
+  const wish = { usages: ["client" as const], keyEncipherment: false, validSeconds: 600 };
+  expect(pki.certify(authority, pem, wish)).rejects.toThrow("not plain text");
+});

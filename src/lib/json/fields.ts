@@ -1,0 +1,78 @@
+/**
+ * Copies and compares JSON objects with unknown fields. Safe for field names such as `__proto__`, which a client may
+ * send.
+ */
+import { stringifyJson } from "./text.ts";
+
+/** A JSON object whose fields are not known. */
+export type Fields = { [field: string]: unknown };
+
+export function isFields(value: unknown): value is Fields {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
+}
+
+/** A deep copy of JSON, leaving out undefined members. */
+export function copyJson<T>(value: T): T {
+  return copied(value) as T; // Same shape by construction; only undefined members, which mean absent, are gone.
+}
+
+function copied(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(copied);
+  if (!isFields(value)) return value;
+  const copy: Fields = {};
+  for (const key of Object.keys(value)) {
+    const member = value[key];
+    if (member !== undefined) setField(copy, key, copied(member));
+  }
+  return copy;
+}
+
+/** Assignment that holds for every name: `__proto__` from a client is a field like any other. */
+export function setField(target: Fields, key: string, value: unknown): void {
+  if (key === "__proto__")
+    Object.defineProperty(target, key, { value, enumerable: true, writable: true, configurable: true });
+  else target[key] = value;
+}
+
+/** Equality of JSON; an undefined member equals an absent one. */
+export function equalJson(a: unknown, b: unknown): boolean {
+  if (a === b) return true;
+  if (Array.isArray(a)) {
+    if (!Array.isArray(b) || a.length !== b.length) return false;
+    return a.every((item, at) => equalJson(item, b[at]));
+  }
+  // A fraction that happens to be a whole number beyond 2^53 comes back from its text as an integer.
+  if (typeof a === "bigint" || typeof b === "bigint") return stringifyJson(a) === stringifyJson(b);
+  if (!isFields(a) || !isFields(b)) return false;
+  for (const key of Object.keys(a)) if (!equalJson(a[key], ownField(b, key))) return false;
+  for (const key of Object.keys(b)) if (b[key] !== undefined && ownField(a, key) === undefined) return false;
+  return true;
+}
+
+/** The same text for what `equalJson` takes for equal, and for nothing else: what is to be found again among many is found by it. */
+export function jsonText(value: unknown): string {
+  if (Array.isArray(value)) return `[${value.map(jsonText).join(",")}]`;
+  if (!isFields(value)) return stringifyJson(value) ?? "undefined";
+  const members = Object.keys(value).filter((key) => value[key] !== undefined);
+  return `{${members
+    .sort()
+    .map((key) => `${JSON.stringify(key)}:${jsonText(value[key])}`)
+    .join(",")}}`;
+}
+
+/** A field of the object itself, never of its prototype. */
+export function ownField(object: Readonly<Fields>, key: string): unknown {
+  return Object.hasOwn(object, key) ? object[key] : undefined;
+}
+
+/** On JavaScriptCore a frozen list takes four times the memory of another one, and is read six times as slowly: there the types have to do. */
+const freezesLists = process.env.NODE_ENV === "test";
+
+export function deepFreeze<T>(value: T): T {
+  if (typeof value === "object" && value !== null && !Object.isFrozen(value)) {
+    if (freezesLists || !Array.isArray(value)) Object.freeze(value);
+    if (Array.isArray(value)) for (const item of value) deepFreeze(item);
+    else for (const key in value) deepFreeze(value[key]);
+  }
+  return value;
+}

@@ -1,0 +1,21 @@
+import { stringifyJson } from "./text.ts";
+
+/** Keys in order, as Go's encoder writes maps. */
+export function sortedKeys(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(sortedKeys);
+  if (typeof value !== "object" || value === null) return value;
+  return Object.fromEntries(
+    Object.entries(value)
+      .filter(([, member]) => member !== undefined)
+      .sort(([a], [b]) => (a < b ? -1 : 1))
+      .map(([key, member]) => [key, sortedKeys(member)]),
+  );
+}
+
+/** JSON byte for byte as kubectl writes it: sorted keys, and <, >, & and U+2028/9 escaped. */
+export function goJson(value: unknown, indent?: string): string {
+  return stringifyJson(sortedKeys(value), indent).replace(
+    /[<>&\u2028\u2029]/g,
+    (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, "0")}`,
+  );
+}

@@ -1,0 +1,40 @@
+import { expect, test } from "bun:test";
+import { exact, parseJson, stringifyJson } from "./text.ts";
+
+test("what is read is written as it was, beyond what a double can hold", () => {
+  for (const text of [
+    '{"id":123456789012345678,"last":9223372036854775807,"first":-9223372036854775808}',
+    '[9007199254740991,9007199254740993,1.5,"9007199254740993",{"1734460000000000001":[null,true]}]',
+    "{}",
+  ])
+    expect(stringifyJson(parseJson(text))).toBe(text);
+});
+
+test("what Go has no integer for is a double, as there", () => {
+  expect(parseJson("[9223372036854775808,1e+300,1000000000000000000000]")).toEqual([2 ** 63, 1e300, 1e21]);
+  expect(parseJson("[1234567890123456]")).toEqual([1234567890123456]);
+  expect([5n, 2n ** 60n, 2n ** 70n].map(exact)).toEqual([5, 2n ** 60n, 2 ** 70]);
+});
+
+test("it fails as JSON.parse does", () => {
+  expect(() => parseJson('{"a":12345678901234567890')).toThrow(SyntaxError);
+});
+
+test("the language's own JSON stays as it is for everybody else in the process", () => {
+  expect(() => JSON.stringify(2n ** 60n)).toThrow(TypeError);
+  expect(stringifyJson({ b: [2n ** 60n], a: undefined }, "  ")).toBe('{\n  "b": [\n    1152921504606846976\n  ]\n}');
+  const circle: unknown[] = [1n];
+  circle.push(circle);
+  expect(() => stringifyJson(circle)).toThrow(TypeError);
+});
+
+test.each([
+  ["9007199254740993", 9007199254740993n],
+  ["[9007199254740993]", [9007199254740993n]],
+  ["[1,-9007199254740993]", [1, -9007199254740993n]],
+  ['{"a":9007199254740993}', { a: 9007199254740993n }],
+  ['{"a":\r\n\t9007199254740993}', { a: 9007199254740993n }],
+  ['{"a":"f9007199254740993"}', { a: "f9007199254740993" }],
+])("a long integer is found wherever one can stand: %j", (text, value) => {
+  expect(parseJson(text)).toEqual(value);
+});

@@ -1,0 +1,71 @@
+/** Counters and histograms for Prometheus. */
+import type { Family, Labels, Sample } from "./prometheus_text.ts";
+
+interface About {
+  readonly name: string;
+  readonly help: string;
+}
+
+export class Counter {
+  readonly #about: About;
+  readonly #counts = new Map<string, { readonly labels: Labels; value: number }>();
+
+  constructor(name: string, help: string) {
+    this.#about = { name, help };
+  }
+
+  add(labels: Labels = {}, by = 1): void {
+    const key = Object.values(labels).join("\n");
+    const count = this.#counts.get(key);
+    if (count === undefined) this.#counts.set(key, { labels, value: by });
+    else count.value += by;
+  }
+
+  /** What is gone is counted no more, or memory would grow with each that comes. */
+  forget(isGone: (labels: Labels) => boolean): void {
+    for (const [key, { labels }] of this.#counts) if (isGone(labels)) this.#counts.delete(key);
+  }
+
+  family(): Family {
+    return { ...this.#about, type: "counter", samples: [...this.#counts.values()] };
+  }
+}
+
+/** Kubernetes' own, where it names no others. */
+export const commonBuckets: readonly number[] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
+
+export class Histogram {
+  readonly #about: About;
+  readonly #buckets: readonly number[];
+  readonly #figures = new Map<string, { readonly labels: Labels; readonly counts: number[]; sum: number }>();
+
+  /** `buckets`: upper bounds in seconds, the smallest first. */
+  constructor(name: string, help: string, buckets: readonly number[] = commonBuckets) {
+    this.#about = { name, help };
+    this.#buckets = buckets;
+  }
+
+  observe(seconds: number, labels: Labels = {}): void {
+    const key = Object.values(labels).join("\n");
+    const figures = this.#figures.get(key) ?? { labels, counts: new Array(this.#buckets.length + 1).fill(0), sum: 0 };
+    this.#figures.set(key, figures);
+    const at = this.#buckets.findIndex((bound) => seconds <= bound);
+    const place = at < 0 ? this.#buckets.length : at;
+    figures.counts[place] = (figures.counts[place] ?? 0) + 1;
+    figures.sum += seconds;
+  }
+
+  family(): Family {
+    const samples: Sample[] = [];
+    for (const { labels, counts, sum } of this.#figures.values()) {
+      let total = 0;
+      for (const [at, count] of counts.entries()) {
+        total += count;
+        const le = String(this.#buckets[at] ?? "+Inf");
+        samples.push({ suffix: "_bucket", labels: { ...labels, le }, value: total });
+      }
+      samples.push({ suffix: "_sum", labels, value: sum }, { suffix: "_count", labels, value: total });
+    }
+    return { ...this.#about, type: "histogram", samples };
+  }
+}

@@ -1,0 +1,26 @@
+import { expect, test } from "bun:test";
+import { yamlDocuments } from "./documents.ts";
+
+const object = { kind: "ConfigMap", data: { a: "b" } };
+
+test.each(["\n", "\r\n", "\r"])("lines may end in %j", async (end) => {
+  expect(await yamlDocuments(["kind: ConfigMap", "data:", "  a: b", ""].join(end))).toEqual([{ value: object }]);
+});
+
+const causes: readonly [string, string, string][] = [
+  ["a Markdown fence", "```yaml\nkind: ConfigMap\n```\n", "line 1 is a Markdown fence (```), not YAML"],
+  [
+    "a no-break space after a key",
+    "kind: ConfigMap\ndata:\n  a:\u00a0b\n",
+    'line 3: "a:" is followed by a no-break space',
+  ],
+  ["one after the first key", "kind:\u00a0ConfigMap\ndata: {}\n", 'line 1: "kind:" is followed by a no-break space'],
+];
+test.each(causes)("%s is named as the cause", async (_, text, cause) => {
+  expect(await yamlDocuments(text)).toEqual([{ problem: expect.stringContaining(cause) }]);
+});
+
+test("a text that holds such marks itself is read", async () => {
+  const [document] = await yamlDocuments("a: |\n  ```\n  price:\u00a05\nb: 'price:\u00a05'\n");
+  expect(document).toEqual({ value: { a: "```\nprice:\u00a05\n", b: "price:\u00a05" } });
+});

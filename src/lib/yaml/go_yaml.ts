@@ -1,0 +1,252 @@
+import { doubleText } from "../go_number.ts";
+import { numberOf } from "./numbers.ts";
+
+/**
+ * Writes YAML byte for byte as kubectl does: go-yaml's key order, its choice between plain, quoted and literal strings,
+ * and its folding of long lines. Verified against kubectl 1.35.
+ */
+export function goYaml(value: unknown): string {
+  const writer = new Writer();
+  writer.node(value, 0, "document");
+  return writer.text();
+}
+
+/** Columns after which a line is folded at its next space. */
+const widthLimit = 80;
+/** Longer keys are written as "? key". */
+const keyLimit = 128;
+
+type Place = "document" | "value" | "item";
+
+class Writer {
+  #text = "";
+  /** Of the next character, counted in code points. */
+  #column = 0;
+
+  text(): string {
+    return this.#column === 0 ? this.#text : `${this.#text}\n`;
+  }
+
+  #put(text: string): void {
+    this.#text += text;
+    const lineStart = text.lastIndexOf("\n") + 1;
+    this.#column = (lineStart > 0 ? 0 : this.#column) + [...text.slice(lineStart)].length;
+  }
+
+  /** A new line, unless we are on one already. */
+  #line(indent: number): void {
+    if (this.#column > 0) this.#put("\n");
+    this.#put(" ".repeat(indent));
+  }
+
+  /** What stands before it is written, but for a space: "key:", "-". `indent`: of the mapping or list that it is in. */
+  node(value: unknown, indent: number, place: Place): void {
+    const space = place === "document" ? "" : " ";
+    if (Array.isArray(value)) {
+      if (value.length === 0) {
+        this.#put(`${space}[]`);
+        return;
+      }
+      // Of a mapping's value the dashes stand under the key.
+      const inner = place === "item" ? indent + 2 : indent;
+      value.forEach((item: unknown, at) => {
+        if (at === 0 && place === "item") this.#put(" ");
+        else this.#line(inner);
+        this.#put("-");
+        this.node(item ?? null, inner, "item");
+      });
+    } else if (typeof value === "object" && value !== null) {
+      const members = Object.entries(value).filter(([, member]) => member !== undefined);
+      if (members.length === 0) {
+        this.#put(`${space}{}`);
+        return;
+      }
+      const inner = place === "document" ? indent : indent + 2;
+      members
+        .sort(([a], [b]) => naturalOrder(a, b))
+        .forEach(([key, member], at) => {
+          if (at === 0 && place === "item") this.#put(" ");
+          else this.#line(inner);
+          this.#key(key, inner);
+          this.node(member, inner, "value");
+        });
+    } else {
+      this.#put(space);
+      if (typeof value === "string") this.#string(value, indent + 2, false);
+      else this.#put(typeof value === "number" ? numberText(value) : String(value));
+    }
+  }
+
+  #key(key: string, indent: number): void {
+    if (new TextEncoder().encode(key).length <= keyLimit) this.#string(key, indent, true);
+    else {
+      this.#put("? ");
+      this.#string(key, indent + 2, false);
+      this.#line(indent);
+    }
+    this.#put(":");
+  }
+
+  #string(text: string, indent: number, isKey: boolean): void {
+    const traits = traitsOf(text);
+    const style = isKey && text.includes("\n") ? "double" : styleOf(text, traits, isKey);
+    if (style === "literal") this.#literal(text, indent);
+    else if (style === "double") this.#double([...text], indent, !isKey);
+    else this.#flowing([...text], indent, !isKey, style === "single" ? "'" : "");
+  }
+
+  #literal(text: string, indent: number): void {
+    const hint = /^[ \n\u0085\u2028\u2029]/.test(text) ? "2" : "";
+    const chomp = !/[\n\u0085\u2028\u2029]$/.test(text) ? "-" : /^.$|[\n\u0085\u2028\u2029].$/su.test(text) ? "+" : "";
+    this.#put(`|${hint}${chomp}\n`);
+    for (const line of text.match(/[^\n\u0085\u2028\u2029]*[\n\u0085\u2028\u2029]|[^\n\u0085\u2028\u2029]+$/g) ?? [])
+      this.#put(breaks.has(line) ? line : `${" ".repeat(indent)}${line}`);
+  }
+
+  /** Plain, or between single quotes. */
+  #flowing(chars: readonly string[], indent: number, mayFold: boolean, quote: "" | "'"): void {
+    this.#put(quote);
+    let wasSpace = false;
+    let wasBreak = false;
+    chars.forEach((char, at) => {
+      if (char === " ") {
+        const inside = quote === "" || (at > 0 && at < chars.length - 1);
+        if (mayFold && !wasSpace && this.#column > widthLimit && inside && chars[at + 1] !== " ") this.#line(indent);
+        else this.#put(char);
+        wasSpace = true;
+      } else if (breaks.has(char)) {
+        this.#put(char);
+        wasBreak = true;
+      } else {
+        if (wasBreak) this.#line(indent);
+        this.#put(quote !== "" && char === "'" ? "''" : char);
+        wasSpace = false;
+        wasBreak = false;
+      }
+    });
+    this.#put(quote);
+  }
+
+  #double(chars: readonly string[], indent: number, mayFold: boolean): void {
+    this.#put('"');
+    let wasSpace = false;
+    chars.forEach((char, at) => {
+      const inside = at > 0 && at < chars.length - 1;
+      if (char === " " && mayFold && !wasSpace && this.#column > widthLimit && inside) {
+        this.#line(indent);
+        if (chars[at + 1] === " ") this.#put("\\");
+      } else this.#put(isPrintable(char) && !breaks.has(char) && char !== '"' && char !== "\\" ? char : escaped(char));
+      wasSpace = char === " ";
+    });
+    this.#put('"');
+  }
+}
+
+const breaks: ReadonlySet<string> = new Set(["\r", "\n", "\u0085", "\u2028", "\u2029"]);
+
+/** What a YAML reader could take for something else, and so forbids a style. */
+interface Traits {
+  readonly plain: boolean;
+  readonly single: boolean;
+  readonly literal: boolean;
+}
+
+function traitsOf(text: string): Traits {
+  const isOdd = / [\r\n\u0085\u2028\u2029]/.test(text) || !isPrintable(text);
+  const spaceAfterBreak = /[\r\n\u0085\u2028\u2029] /.test(text);
+  const looksLikeMore =
+    /^(?:---|\.\.\.|[#,[\]{}&*!|>'"%@`]|[?:-](?:[ \t\r\n\u0085\u2028\u2029]|$))|:(?:[ \t\r\n\u0085\u2028\u2029]|$)|[ \t\r\n\u0085\u2028\u2029]#/.test(
+      text,
+    );
+  return {
+    plain: !isOdd && !looksLikeMore && !/^ | $|[\r\n\u0085\u2028\u2029]/.test(text),
+    single: !isOdd && !spaceAfterBreak,
+    literal: !isOdd && text !== "" && !text.endsWith(" "),
+  };
+}
+
+function styleOf(text: string, traits: Traits, isKey: boolean): "plain" | "single" | "double" | "literal" {
+  if (text.includes("\n")) return traits.literal && !isKey ? "literal" : "double";
+  if (isOtherType(text)) return "double";
+  if (traits.plain && text !== "") return "plain";
+  return traits.single ? "single" : "double";
+}
+
+/** go-yaml escapes what lies beyond the first plane too. */
+function isPrintable(text: string): boolean {
+  return /^[\n\u0020-\u007e\u00a0-\ud7ff\ue000-\ufefe\uff00-\ufffd]*$/u.test(text);
+}
+
+const shortEscapes: Readonly<Record<string, string>> = {
+  "\0": "0",
+  "\u0007": "a",
+  "\b": "b",
+  "\t": "t",
+  "\n": "n",
+  "\v": "v",
+  "\f": "f",
+  "\r": "r",
+  "\u001b": "e",
+  '"': '"',
+  "\\": "\\",
+  "\u0085": "N",
+  "\u00a0": "_",
+  "\u2028": "L",
+  "\u2029": "P",
+};
+
+function escaped(char: string): string {
+  const short = shortEscapes[char];
+  if (short !== undefined) return `\\${short}`;
+  const code = char.codePointAt(0) ?? 0;
+  const [letter, digits] = code <= 0xff ? ["x", 2] : code <= 0xffff ? ["u", 4] : ["U", 8];
+  return `\\${letter}${code.toString(16).toUpperCase().padStart(digits, "0")}`;
+}
+
+/** Words that YAML 1.1 takes for true, false or nothing. */
+const words = /^(?:y|yes|on|n|no|off|true|false|null)$/i;
+const sexagesimal = /^[-+]?\d[\d_]*(?::[0-5]?\d)+(?:\.[\d_]*)?$/;
+const time =
+  /^\d{4}-(\d{1,2})-(\d{1,2})(?:[Tt]\d{1,2}:\d{1,2}:\d{1,2}(?:\.\d+)?(?:Z|[-+]\d\d:\d\d)| \d{1,2}:\d{1,2}:\d{1,2}(?:\.\d+)?)?$/;
+
+/** Without quotes a reader would take it for a number, a time, true, false or nothing. */
+function isOtherType(text: string): boolean {
+  if (text === "" || text === "~") return true;
+  if (words.test(text) && [text.toLowerCase(), text.toUpperCase()].includes(text)) return true;
+  if (words.test(text) && text === text[0]?.toUpperCase() + text.slice(1).toLowerCase()) return true;
+  if (/^[-+]?\.(?:inf|Inf|INF)$|^\.(?:nan|NaN|NAN)$/.test(text)) return true;
+  if (!/^[-+.\d]/.test(text)) return false;
+  return numberOf(text) !== undefined || sexagesimal.test(text) || time.test(text);
+}
+
+/** Whole ones as they are, others as Go's %g. */
+function numberText(value: number): string {
+  return Number.isInteger(value) && Math.abs(value) < 1e21 ? String(value) : doubleText(value);
+}
+
+const isLetter = (char: string) => /^\p{L}$/u.test(char);
+const isDigit = (char: string | undefined) => char !== undefined && /^\d$/.test(char);
+
+/** Numbers within keys count as such: "disk9" comes before "disk10". Letters come after all others. */
+function naturalOrder(a: string, b: string): number {
+  const [as, bs] = [[...a], [...b]];
+  for (let at = 0; at < as.length && at < bs.length; at++) {
+    const [x = "", y = ""] = [as[at], bs[at]];
+    if (x === y) continue;
+    const [xIsLetter, yIsLetter] = [isLetter(x), isLetter(y)];
+    if (xIsLetter && yIsLetter) return x < y ? -1 : 1;
+    if (xIsLetter || yIsLetter) return yIsLetter ? -1 : 1;
+    // Within a number that has begun, a zero counts.
+    let before = at - 1;
+    while (isDigit(as[before]) && as[before] === "0") before--;
+    const lead = (x === "0" || y === "0") && isDigit(as[before]) ? "1" : "";
+    const numberAt = (chars: readonly string[]) => {
+      let end = at;
+      while (isDigit(chars[end])) end++;
+      return { end, value: Number(lead + chars.slice(at, end).join("")) };
+    };
+    const [left, right] = [numberAt(as), numberAt(bs)];
+    return left.value - right.value || left.end - right.end || (x < y ? -1 : 1);
+  }
+  return as.length - bs.length;
+}

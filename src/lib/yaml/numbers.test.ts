@@ -1,0 +1,41 @@
+import { expect, test } from "bun:test";
+import { parse } from "yaml";
+import { kubernetesTags } from "./numbers.ts";
+
+const read = (word: string): unknown => parse(`a: ${word}`, { version: "1.1", customTags: kubernetesTags }).a;
+
+test("numbers are what kubectl takes for some", () => {
+  const numbers = {
+    "0755": 493,
+    "0o17": 15,
+    "0x1F": 31,
+    "-0b11": -3,
+    "1_000.5": 1000.5,
+    "08": 8,
+    "1e3": 1000,
+    "+.5": 0.5,
+  };
+  for (const [word, value] of Object.entries(numbers)) expect([word, read(word)]).toEqual([word, value]);
+  expect(read("9223372036854775807")).toBe(2n ** 63n - 1n);
+  expect(read("!!int 5")).toBe(5);
+  expect(read(".inf")).toBe(Number.POSITIVE_INFINITY);
+});
+
+test("words that only begin like numbers are texts, as dates and times are", () => {
+  for (const word of [
+    ".",
+    "..",
+    "-.",
+    "e5",
+    ".e3",
+    "+",
+    "0x",
+    "0o8",
+    "1.2.3",
+    "1e400",
+    "1:30",
+    "2024-01-02",
+    "2024-01-02T03:04:05Z",
+  ])
+    expect(read(word)).toBe(word);
+});

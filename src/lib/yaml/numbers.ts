@@ -1,0 +1,47 @@
+import type { ScalarTag, Tags } from "yaml";
+import { exact } from "../json/text.ts";
+
+/**
+ * Tags that make the yaml package read YAML 1.1 scalars (`yes`, `0755`) as Kubernetes does. Dates, times and 1:30 are
+ * strings in every Kubernetes object. The package's own number syntax also differs: it accepts `.` and `e5`.
+ */
+export function kubernetesTags(tags: Tags): Tags {
+  const kept = tags.filter((tag) => typeof tag === "string" || !replaced.has(tag.tag) || isInfinite(tag));
+  return [...kept, numberTag("int"), numberTag("float")];
+}
+
+const replaced = new Set(["int", "float", "timestamp"].map((name) => `tag:yaml.org,2002:${name}`));
+
+/** `.inf` and `.nan`, which JSON does not have, are the library's. */
+function isInfinite(tag: object): boolean {
+  return "test" in tag && tag.test instanceof RegExp && tag.test.test(".inf");
+}
+
+function numberTag(name: "int" | "float"): ScalarTag {
+  return {
+    tag: `tag:yaml.org,2002:${name}`,
+    default: true,
+    test: /^[-+.\d]/,
+    resolve: (text) => numberOf(text) ?? text,
+  };
+}
+
+/** What go-yaml takes for a number when it stands without quotes; undefined: a text. Integers of 64 bits are exact. */
+export function numberOf(text: string): number | bigint | undefined {
+  const plain = text.startsWith(".") ? text : text.replaceAll("_", "");
+  const [, sign = "", digits = ""] = /^([-+]?)(\d[\da-zA-Z]*)$/.exec(plain) ?? [];
+  const integer = digits === "" ? undefined : integerOf(digits);
+  if (integer !== undefined) {
+    const signed = sign === "-" ? -integer : integer;
+    if (BigInt.asIntN(64, signed) === signed || BigInt.asUintN(64, signed) === signed) return exact(signed);
+  }
+  if (!/^[-+]?(?:\.\d+|\d+(?:\.\d*)?)(?:[eE][-+]?\d+)?$/.test(plain)) return undefined;
+  const value = Number(plain);
+  return Number.isFinite(value) ? value : undefined;
+}
+
+/** In one of Go's bases: 10, 0x1f, 0b11, 0o17, 017. */
+function integerOf(digits: string): bigint | undefined {
+  if (/^(?:0|[1-9]\d*|0[xX][\da-fA-F]+|0[bB][01]+|0[oO][0-7]+)$/.test(digits)) return BigInt(digits.toLowerCase());
+  return /^0[0-7]+$/.test(digits) ? BigInt(`0o${digits.slice(1)}`) : undefined;
+}

@@ -1,0 +1,387 @@
+import { afterEach, expect, test } from "bun:test";
+import { createServer, type Server, type Socket } from "node:net";
+import { createServer as createTlsServer } from "node:tls";
+import { silentLog } from "../../store/log.test_support.ts";
+import { frame, prefixed, settingsPayload, uint32 } from "../http2/http2.test_support.ts";
+import { errorCode, frameType, preface, setting } from "../http2/frames.ts";
+import { realClock } from "../../env/real/clock.ts";
+import { until } from "../../env/real/real.test_support.ts";
+import { openChannel } from "./channel.ts";
+import { bytes, failure, startServer, type TestServer, testPki, text } from "./grpc.test_support.ts";
+import { type GrpcChannel, type GrpcError, grpcCodes, type OpenChannelOptions } from "./grpc.ts";
+import { answerHeaders, okTrailers } from "./status.ts";
+
+const cleanups: (() => unknown)[] = [];
+afterEach(async () => {
+  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
+});
+
+async function serve(...options: Parameters<typeof startServer>): Promise<TestServer> {
+  const server = await startServer(...options);
+  cleanups.push(() => server.close());
+  return server;
+}
+
+function open(options: Pick<OpenChannelOptions, "endpoints"> & Partial<OpenChannelOptions>): GrpcChannel {
+  const channel = openChannel({ log: silentLog, clock: realClock, ...options });
+  cleanups.push(() => channel.close());
+  return channel;
+}
+
+interface RawConnection {
+  readonly socket: Socket;
+  /** What the client has sent, its preface included. */
+  heard: Buffer;
+}
+
+/** A server that does what the test says with each connection. */
+async function rawServer(accept: (connection: RawConnection) => void, address = "127.0.0.1") {
+  const connections: RawConnection[] = [];
+  const server: Server = createServer((socket) => {
+    const connection: RawConnection = { socket, heard: Buffer.alloc(0) };
+    connections.push(connection);
+    socket.on("error", () => undefined);
+    socket.on("data", (chunk: Buffer) => {
+      connection.heard = Buffer.concat([connection.heard, chunk]);
+    });
+    accept(connection);
+  });
+  await new Promise<void>((resolve) => server.listen(0, address, resolve));
+  cleanups.push(() => {
+    server.close();
+    for (const { socket } of connections) socket.destroy();
+  });
+  const bound = server.address();
+  if (typeof bound !== "object" || bound === null) throw new Error("no port");
+  return { port: bound.port, url: `http://127.0.0.1:${bound.port}`, connections };
+}
+
+const settingsFrame = frame(frameType.settings, 0, 0);
+const { goaway, rstStream, headers, data } = frameType;
+const answer = (id: number, message: string) =>
+  Buffer.concat([
+    frame(headers, 4, id, answerHeaders),
+    frame(data, 0, id, prefixed(bytes(message))),
+    frame(headers, 5, id, okTrailers),
+  ]);
+/** Whether the client has sent HEADERS for that stream. */
+const hasAsked = ({ heard }: RawConnection, id: number) =>
+  heard.includes(Buffer.concat([Uint8Array.of(1, 4), uint32(id)]));
+
+test("endpoints are tried in turn, and again when the connection was lost", async () => {
+  const [first, second] = [await serve(), await serve()];
+  const dead = (await rawServer(({ socket }) => socket.destroy())).url;
+  const channel = open({ endpoints: [dead, first.url, second.url] });
+  expect(text(await channel.unary("/t.T/Echo", bytes("a")))).toBe("a");
+  const held = failure(channel.unary("/t.T/Hold", bytes("")));
+  await until(() => first.held.length === 1, "the call");
+  await first.server.close(0);
+  expect(await held).toMatchObject({ code: grpcCodes.unavailable, sent: true });
+  expect(text(await channel.unary("/t.T/Echo", bytes("b")))).toBe("b");
+  const again = failure(channel.unary("/t.T/Hold", bytes("")));
+  await until(() => second.held.length === 1, "the call at the other");
+  await second.server.close(0);
+  await again;
+  const error = await failure(channel.unary("/t.T/Echo", bytes("c")));
+  expect(error).toMatchObject({ code: grpcCodes.unavailable, sent: false });
+  for (const url of [dead, first.url, second.url]) expect(error.message).toContain(url);
+});
+
+test("an IPv6 address is an endpoint, and what is none is refused", async () => {
+  const { server } = await serve({ listen: { address: "::1", port: 0 } });
+  const channel = open({ endpoints: [`http://[::1]:${server.port}`] });
+  expect(text(await channel.unary("/t.T/Echo", bytes("six")))).toBe("six");
+  for (const endpoint of [
+    "",
+    "localhost:2379",
+    "ftp://a:1",
+    "http://a",
+    "http://a:1/path",
+    "http://u:p@a:1",
+    "http://a:99999",
+  ])
+    expect(() => openChannel({ endpoints: [endpoint], log: silentLog, clock: realClock })).toThrow(
+      "Cannot use the endpoint",
+    );
+  expect(() => openChannel({ endpoints: [], log: silentLog, clock: realClock })).toThrow("without an endpoint");
+});
+
+test("a server that says nothing is given up, and its calls were not sent", async () => {
+  const silent = await rawServer(() => undefined);
+  const channel = open({ endpoints: [silent.url], connectTimeoutMs: 50 });
+  expect(await failure(channel.unary("/t.T/Echo", bytes("")))).toMatchObject({
+    code: grpcCodes.unavailable,
+    sent: false,
+  });
+  // A call's own time counts while it waits.
+  const slow = open({ endpoints: [silent.url], connectTimeoutMs: 5000 });
+  expect(await failure(slow.unary("/t.T/Echo", bytes(""), { timeoutMs: 30 }))).toMatchObject({
+    code: grpcCodes.deadlineExceeded,
+    sent: false,
+  });
+  expect(silent.connections.every(({ heard }) => !heard.includes("/t.T/Echo"))).toBe(true);
+});
+
+test("a server that falls silent is asked, then given up", async () => {
+  const { url, connections } = await rawServer(({ socket }) => socket.write(settingsFrame));
+  const channel = open({ endpoints: [url], keepAliveMs: 40, keepAliveTimeoutMs: 60 });
+  const error = await failure(channel.unary("/t.T/Echo", bytes("")));
+  expect(error).toMatchObject({ code: grpcCodes.unavailable, sent: true });
+  expect(error.message).toContain("silent for 100 ms");
+  expect(connections[0]?.heard.includes(frame(frameType.ping, 0, 0, Buffer.from("wherry\0\0")))).toBe(true);
+  // One that answers is not.
+  let pings = 0;
+  const living = await rawServer(({ socket }) => {
+    socket.write(settingsFrame);
+    socket.on("data", (chunk: Buffer) => {
+      if (!chunk.includes(frame(frameType.ping, 0, 0, Buffer.from("wherry\0\0")))) return;
+      socket.write(++pings < 5 ? frame(frameType.ping, 1, 0, Buffer.from("wherry\0\0")) : answer(1, "late"));
+    });
+  });
+  const patient = open({ endpoints: [living.url], keepAliveMs: 10, keepAliveTimeoutMs: 2000 });
+  expect(text(await patient.unary("/t.T/Echo", bytes("")))).toBe("late");
+  expect(pings).toBe(5);
+});
+
+test("what a leaving server has not seen is said so, and later calls go over a new connection", async () => {
+  const { url, connections } = await rawServer(({ socket }) => socket.write(settingsFrame));
+  const channel = open({ endpoints: [url] });
+  const calls = [1, 2].map((at) => channel.unary("/t.T/Echo", bytes(`${at}`)));
+  const second = failure(calls[1] ?? Promise.resolve());
+  await until(() => connections[0] !== undefined && hasAsked(connections[0], 3), "both requests");
+  connections[0]?.socket.write(frame(goaway, 0, 0, Buffer.concat([uint32(1, 0), Buffer.from("maintenance")])));
+  expect(await second).toMatchObject({ code: grpcCodes.unavailable, sent: false });
+  expect((await second).message).toContain("maintenance");
+  const third = channel.unary("/t.T/Echo", bytes("3"));
+  await until(() => connections[1] !== undefined && hasAsked(connections[1], 1), "the new connection");
+  connections[1]?.socket.write(answer(1, "third"));
+  connections[0]?.socket.write(answer(1, "first"));
+  expect([text(await third), text((await calls[0]) ?? bytes(""))]).toEqual(["third", "first"]);
+  await until(() => connections[0]?.socket.destroyed === true, "the end of the old one");
+});
+
+test.each<[string, number, number, boolean]>([
+  ["REFUSED_STREAM", errorCode.refusedStream, grpcCodes.unavailable, false],
+  ["ENHANCE_YOUR_CALM", errorCode.enhanceYourCalm, grpcCodes.resourceExhausted, true],
+  ["CANCEL", errorCode.cancel, grpcCodes.cancelled, true],
+  ["INTERNAL_ERROR", errorCode.internalError, grpcCodes.internal, true],
+])("a call that ends with %s", async (_, reset, code, sent) => {
+  const { url, connections } = await rawServer(({ socket }) => socket.write(settingsFrame));
+  const call = failure(open({ endpoints: [url] }).unary("/t.T/Echo", bytes("")));
+  await until(() => connections[0] !== undefined && hasAsked(connections[0], 1), "the request");
+  connections[0]?.socket.write(frame(rstStream, 0, 1, uint32(reset)));
+  expect(await call).toMatchObject({ code, sent });
+});
+
+test("no more calls are open than the server allows; the others wait, and may expire meanwhile", async () => {
+  const { url, connections } = await rawServer(({ socket }) =>
+    socket.write(frame(frameType.settings, 0, 0, settingsPayload([setting.maxConcurrentStreams, 2]))),
+  );
+  const channel = open({ endpoints: [url] });
+  const calls = [1, 3, 5].map((id) => channel.unary("/t.T/Echo", bytes(`${id}`)));
+  const late = failure(channel.unary("/t.T/Echo", bytes("late"), { timeoutMs: 20 }));
+  await until(() => connections[0] !== undefined && hasAsked(connections[0], 3), "two requests");
+  expect(await late).toMatchObject({ code: grpcCodes.deadlineExceeded, sent: false });
+  const [connection] = connections;
+  if (connection === undefined) throw new Error("no connection");
+  expect(hasAsked(connection, 5)).toBe(false);
+  connection.socket.write(answer(3, "three"));
+  await until(() => hasAsked(connection, 5), "the third request");
+  connection.socket.write(Buffer.concat([answer(1, "one"), answer(5, "five")]));
+  expect((await Promise.all(calls)).map(text)).toEqual(["one", "three", "five"]);
+  // The one that expired is never sent.
+  const last = channel.unary("/t.T/Echo", bytes("last"));
+  await until(() => hasAsked(connection, 7), "the last request");
+  connection.socket.write(answer(7, "seven"));
+  expect(text(await last)).toBe("seven");
+  expect(connection.heard.includes("late")).toBe(false);
+});
+
+test.each<[string, Uint8Array, number, string]>([
+  [
+    "no status",
+    Buffer.concat([frame(headers, 4, 1, answerHeaders), frame(data, 1, 1, prefixed(bytes("x")))]),
+    grpcCodes.internal,
+    "ends without a status",
+  ],
+  ["no message", frame(headers, 5, 1, Buffer.concat([answerHeaders, okTrailers])), grpcCodes.internal, "is empty"],
+  [
+    "two messages",
+    Buffer.concat([
+      frame(headers, 4, 1, answerHeaders),
+      frame(data, 0, 1, Buffer.concat([prefixed(bytes("x")), prefixed(bytes("y"))])),
+    ]),
+    grpcCodes.internal,
+    "more than one message",
+  ],
+  [
+    "half a message",
+    Buffer.concat([
+      frame(headers, 4, 1, answerHeaders),
+      frame(data, 0, 1, prefixed(bytes("xyz")).subarray(0, 7)),
+      frame(headers, 5, 1, okTrailers),
+    ]),
+    grpcCodes.internal,
+    "ends in the middle of a message",
+  ],
+  ["data first", frame(data, 0, 1, prefixed(bytes("x"))), grpcCodes.internal, "has no headers"],
+  [
+    "another content type",
+    frame(headers, 4, 1, Uint8Array.of(0x88)),
+    grpcCodes.unknown,
+    "not gRPC: HTTP status 200, content type none",
+  ],
+  [
+    "a compressed message",
+    Buffer.concat([frame(headers, 4, 1, answerHeaders), frame(data, 0, 1, Buffer.from("\x01\0\0\0\x01x", "latin1"))]),
+    grpcCodes.unimplemented,
+    "compressed",
+  ],
+])("an answer with %s is an error", async (_, sent, code, message) => {
+  const { url, connections } = await rawServer(({ socket }) => socket.write(settingsFrame));
+  const call = failure(open({ endpoints: [url] }).unary("/t.T/Echo", bytes("")));
+  await until(() => connections[0] !== undefined && hasAsked(connections[0], 1), "the request");
+  connections[0]?.socket.write(sent);
+  const error = await call;
+  expect(error).toMatchObject({ code, sent: true });
+  expect(error.message).toContain(message);
+});
+
+test("calls that wait for room go over the next connection when theirs is lost", async () => {
+  const { url, connections } = await rawServer(({ socket }) =>
+    socket.write(frame(frameType.settings, 0, 0, settingsPayload([setting.maxConcurrentStreams, 1]))),
+  );
+  const channel = open({ endpoints: [url] });
+  const first = failure(channel.unary("/t.T/Echo", bytes("1")));
+  const second = channel.unary("/t.T/Echo", bytes("2"));
+  await until(() => connections[0] !== undefined && hasAsked(connections[0], 1), "the request");
+  connections[0]?.socket.destroy();
+  expect(await first).toMatchObject({ code: grpcCodes.unavailable, sent: true });
+  await until(() => connections[1] !== undefined && hasAsked(connections[1], 1), "the other request");
+  connections[1]?.socket.write(answer(1, "two"));
+  expect(text(await second)).toBe("two");
+});
+
+test("attempts wait longer and longer, and no more after one that succeeded", async () => {
+  let isGood = false;
+  const { url, connections } = await rawServer(({ socket }) => {
+    if (!isGood) socket.destroy();
+    else {
+      socket.write(settingsFrame);
+      socket.on("data", (chunk: Buffer) => {
+        if (chunk.includes("/t.T/Echo")) socket.write(answer(1, "x"));
+      });
+    }
+  });
+  const delays: number[] = [];
+  const clock = {
+    ...realClock,
+    schedule: (delayMs: number, callback: () => void) => {
+      delays.push(delayMs);
+      return realClock.schedule(delayMs, callback);
+    },
+  };
+  const channel = open({ endpoints: [url], clock });
+  const waits = () => delays.filter((delay) => [50, 100, 200, 400].includes(delay));
+  await failure(channel.unary("/t.T/Echo", bytes("")));
+  expect(waits()).toEqual([]);
+  await failure(channel.unary("/t.T/Echo", bytes("")));
+  expect(waits()).toEqual([50]);
+  isGood = true;
+  await channel.unary("/t.T/Echo", bytes(""));
+  expect(waits()).toEqual([50, 100]);
+  const before = connections.length;
+  // Cut off within a call: the next one finds no connection.
+  const cut = failure(channel.unary("/t.T/Other", bytes("")));
+  connections.at(-1)?.socket.destroy();
+  await cut;
+  await channel.unary("/t.T/Echo", bytes(""));
+  expect(connections).toHaveLength(before + 1);
+  expect(waits()).toEqual([50, 100]);
+});
+
+test("a server that ends a stream first is told that nothing more comes", async () => {
+  const { url, connections } = await rawServer(({ socket }) => socket.write(settingsFrame));
+  const ends: (GrpcError | undefined)[] = [];
+  const stream = open({ endpoints: [url] }).stream("/t.T/Stream", {
+    message: () => undefined,
+    ended: (error) => void ends.push(error),
+  });
+  stream.send(bytes("x"));
+  await until(() => connections[0] !== undefined && hasAsked(connections[0], 1), "the request");
+  connections[0]?.socket.write(answer(1, "bye"));
+  await until(() => ends.length === 1, "the end");
+  await until(() => connections[0]?.heard.includes(frame(rstStream, 0, 1, uint32(0))) === true, "the reset");
+  expect(ends).toEqual([undefined]);
+});
+
+test("a TLS server that does not speak HTTP/2 is no server", async () => {
+  const { server: pem, client } = await testPki();
+  const server = createTlsServer({ cert: pem.certificate, key: pem.key }, (socket) =>
+    socket.on("error", () => undefined),
+  );
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  cleanups.push(() => server.close());
+  const address = server.address();
+  if (typeof address !== "object" || address === null) throw new Error("no port");
+  const channel = open({ endpoints: [`https://127.0.0.1:${address.port}`], tls: client });
+  const error = await failure(channel.unary("/t.T/Echo", bytes("")));
+  expect(error).toMatchObject({ code: grpcCodes.unavailable, sent: false });
+  expect(error.message).toContain("does not support HTTP/2");
+});
+
+test("a stream may be used before there is a connection, and hears of its end once", async () => {
+  const { url } = await serve();
+  const channel = open({ endpoints: [url] });
+  const heard: string[] = [];
+  const ends: (GrpcError | undefined)[] = [];
+  const receiver = {
+    message: (message: Uint8Array) => void heard.push(text(message)),
+    ended: (error: GrpcError | undefined) => void ends.push(error),
+  };
+  const stream = channel.stream("/t.T/Stream", receiver);
+  stream.send(bytes("early"));
+  stream.halfClose();
+  stream.send(bytes("too late"));
+  await until(() => ends.length === 1, "the end");
+  stream.cancel();
+  expect(heard).toEqual(["early"]);
+  expect(ends).toEqual([undefined]);
+
+  const nowhere = open({ endpoints: ["http://127.0.0.1:1"] });
+  nowhere.stream("/t.T/Stream", receiver);
+  await until(() => ends.length === 2, "the failure");
+  expect(ends[1]).toMatchObject({ code: grpcCodes.unavailable, sent: false });
+  nowhere.stream("/t.T/Stream", receiver).cancel();
+  expect(ends[2]).toMatchObject({ code: grpcCodes.cancelled });
+});
+
+test("a channel that is closed ends its calls, and takes no more", async () => {
+  const { url, held } = await serve();
+  const channel = open({ endpoints: [url] });
+  const running = failure(channel.unary("/t.T/Hold", bytes("")));
+  await until(() => held.length === 1, "the call");
+  channel.close();
+  expect(await running).toMatchObject({ code: grpcCodes.unavailable, sent: true });
+  expect(await failure(channel.unary("/t.T/Echo", bytes("")))).toMatchObject({
+    code: grpcCodes.unavailable,
+    sent: false,
+  });
+  const unused = open({ endpoints: [(await rawServer(() => undefined)).url] });
+  const waiting = failure(unused.unary("/t.T/Echo", bytes("")));
+  unused.close();
+  expect(await waiting).toMatchObject({ code: grpcCodes.unavailable, sent: false });
+});
+
+test("the client's first bytes are HTTP/2's preface, and its requests name host and method", async () => {
+  const { url, port, connections } = await rawServer(({ socket }) => socket.write(settingsFrame));
+  const channel = open({ endpoints: [url] });
+  const call = failure(channel.unary("/t.T/Echo", bytes("x"), { timeoutMs: 60_000 }));
+  await until(() => connections[0] !== undefined && hasAsked(connections[0], 1), "the request");
+  const heard = connections[0]?.heard.toString("latin1") ?? "";
+  expect(heard).toStartWith(preface.toString("latin1"));
+  for (const part of ["/t.T/Echo", `127.0.0.1:${port}`, "application/grpc", "trailers", "60000m"])
+    expect(heard).toContain(part);
+  channel.close();
+  await call;
+});

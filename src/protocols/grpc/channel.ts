@@ -1,0 +1,598 @@
+import { Buffer } from "node:buffer";
+import type { Timer } from "../../env/clock.ts";
+import { decodeMessage } from "./status_message.ts";
+import { encodeHeaders } from "../http2/hpack.ts";
+import {
+  type HeaderList,
+  Http2Connection,
+  type Http2ConnectionOwner,
+  type Http2Stream,
+  type StreamOwner,
+} from "../http2/connection.ts";
+import { errorCode } from "../http2/frames.ts";
+import { afterTurn } from "../http2/socket_duplex.ts";
+import { describeError } from "../../env/log.ts";
+import {
+  type ClientReceiver,
+  type ClientStream,
+  GrpcCallError,
+  type GrpcChannel,
+  type GrpcCode,
+  GrpcError,
+  grpcCodes,
+  type OpenChannelOptions,
+} from "./grpc.ts";
+import { ByteBudget, isOneMessage, MessageReader, prefixBytes } from "./message_reader.ts";
+import { connectSocket, type Endpoint, parseEndpoint } from "./sockets.ts";
+import { codeOfHttpStatus, codeOfReset, contentType, grpcCode } from "./status.ts";
+import { Deadlines, type Expiring, formatTimeout } from "./timeouts.ts";
+
+const defaultConnectTimeoutMs = 5000;
+const defaultKeepAliveMs = 10_000;
+const defaultMaxAnswerBytes = 256 << 20;
+/** The buffer budget for the partially received responses of all calls, in addition to the largest one. */
+const partialAnswerBytes = 256 << 20;
+/** An answer that claims to be as long is believed. */
+const trustedAnswerBytes = 16 << 20;
+const streamWindowBytes = 4 << 20;
+const connectionWindowBytes = 16 << 20;
+/** Between rounds of attempts. */
+const firstWaitMs = 50;
+const longestWaitMs = 2000;
+/** Calls that wait for a connection, or for room on it. */
+const maxWaitingCalls = 65_536;
+const maxKnownBlocks = 256;
+
+/** Connects when the first call is made. Throws at an endpoint that is none. */
+export function openChannel(options: OpenChannelOptions): GrpcChannel {
+  return new Channel(options);
+}
+
+/** What may go wrong with a call is told to `over`, once. */
+interface Call {
+  readonly isOver: boolean;
+  begin(link: Link): void;
+  fail(error: GrpcCallError): void;
+}
+
+class Channel implements GrpcChannel {
+  readonly options: OpenChannelOptions;
+  readonly deadlines: Deadlines;
+  readonly budget: ByteBudget;
+  readonly maxAnswerBytes: number;
+  readonly #endpoints: readonly Endpoint[];
+  /** The connection that calls go over. */
+  #link: Link | undefined;
+  /** All that stand, those too that take no more calls. */
+  readonly #links = new Set<Link>();
+  #waiting: Call[] = [];
+  /** The endpoint that is tried next. */
+  #next = 0;
+  #stopAttempt: (() => void) | undefined;
+  #timer: Timer | undefined;
+  #waitMs = 0;
+  #isClosed = false;
+
+  constructor(options: OpenChannelOptions) {
+    this.options = options;
+    this.#endpoints = options.endpoints.map(parseEndpoint);
+    if (this.#endpoints.length === 0) throw new Error("Cannot open a channel without an endpoint");
+    this.deadlines = new Deadlines(options.clock);
+    this.maxAnswerBytes = options.maxAnswerBytes ?? defaultMaxAnswerBytes;
+    this.budget = new ByteBudget(this.maxAnswerBytes + partialAnswerBytes);
+  }
+
+  unary(path: string, request: Uint8Array, options?: { readonly timeoutMs?: number }): Promise<Uint8Array> {
+    return new Promise((resolve, reject) => {
+      this.start(new UnaryCall(this, path, request, options?.timeoutMs, resolve, reject));
+    });
+  }
+
+  stream(path: string, receiver: ClientReceiver): ClientStream {
+    const call = new StreamCall(this, path, receiver);
+    this.start(call);
+    return call;
+  }
+
+  leave(): void {
+    if (this.#endpoints.length < 2 || this.#link === undefined) return;
+    this.#link.http2.leave("switching to another server");
+    this.#link = undefined;
+    this.#next++;
+    if (this.#waiting.length > 0) this.#seek();
+  }
+
+  close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#timer?.cancel();
+    this.#stopAttempt?.();
+    this.#failWaiting(unavailable("The channel was closed", undefined));
+    for (const link of [...this.#links]) link.end("the client closed the connection");
+    this.deadlines.close();
+  }
+
+  start(call: Call): void {
+    const link = this.#usable();
+    if (this.#isClosed) call.fail(unavailable("The channel is closed", undefined));
+    else if (link?.http2.hasRoom && this.#waiting.length === 0) call.begin(link);
+    else if (this.#waiting.length >= maxWaitingCalls)
+      call.fail(new GrpcCallError(grpcCodes.resourceExhausted, "Too many calls are waiting", { sent: false }));
+    else {
+      this.#waiting.push(call);
+      if (link === undefined) this.#seek();
+    }
+  }
+
+  /** The connection for one more call, if there is one. */
+  #usable(): Link | undefined {
+    if (this.#link?.http2.takesStreams === false) {
+      // The server leaves, or the numbers of streams are used up.
+      this.#link.http2.leave("no more streams");
+      this.#link = undefined;
+    }
+    return this.#link;
+  }
+
+  // What a link tells.
+
+  /** There may be room for what waits, or none on it ever again. */
+  changed(link: Link): void {
+    if (this.#link === link && this.#waiting.length === 0 && link.http2.takesStreams) return;
+    const current = this.#usable();
+    if (this.#waiting.length === 0) return;
+    if (current === undefined) {
+      this.#seek();
+      return;
+    }
+    let begun = 0;
+    for (const call of this.#waiting) {
+      if (!current.http2.hasRoom || this.#usable() !== current) break;
+      begun++;
+      if (!call.isOver) call.begin(current);
+    }
+    this.#waiting.splice(0, begun);
+  }
+
+  ended(link: Link): void {
+    this.#links.delete(link);
+    if (this.#link === link) this.#link = undefined;
+    if (this.#waiting.length > 0) this.#seek();
+  }
+
+  // Connecting.
+
+  #seek(): void {
+    if (this.#isClosed || this.#timer !== undefined || this.#stopAttempt !== undefined) return;
+    if (this.#waitMs === 0) this.#attempt(this.#endpoints.length, []);
+    else
+      this.#timer = this.options.clock.schedule(this.#waitMs, () => {
+        this.#timer = undefined;
+        this.#attempt(this.#endpoints.length, []);
+      });
+  }
+
+  #attempt(left: number, reasons: readonly string[]): void {
+    const endpoint = this.#endpoints[this.#next % this.#endpoints.length];
+    if (endpoint === undefined || this.#isClosed) return;
+    this.#waiting = this.#waiting.filter((call) => !call.isOver);
+    const { clock, tls, connectTimeoutMs = defaultConnectTimeoutMs } = this.options;
+    const failed = (reason: string) => {
+      this.#stopAttempt = undefined;
+      limit?.cancel();
+      this.#next++;
+      const all = [...reasons, `${endpoint.url}: ${reason}`];
+      if (left > 1) {
+        this.#attempt(left - 1, all);
+        return;
+      }
+      this.#waitMs = Math.min(longestWaitMs, Math.max(firstWaitMs, this.#waitMs * 2));
+      this.options.log.debug("cannot reach a gRPC server", { reasons: all });
+      this.#failWaiting(unavailable("Cannot connect", all.join("; ")));
+    };
+    let limit: Timer | undefined;
+    this.#stopAttempt = connectSocket(
+      endpoint,
+      tls,
+      connectTimeoutMs,
+      clock,
+      (bytes) => {
+        const link = new Link(this, bytes, endpoint, {
+          greeted: () => {
+            limit?.cancel();
+            this.#stopAttempt = undefined;
+            this.#waitMs = 0;
+            this.#links.add(link);
+            this.#link = link;
+          },
+          refused: failed,
+        });
+        this.#stopAttempt = () => {
+          limit?.cancel();
+          link.end("the client closed the connection");
+        };
+        limit = clock.schedule(connectTimeoutMs, () => link.end(`no SETTINGS within ${connectTimeoutMs} ms`));
+        bytes.feed(link.http2);
+      },
+      failed,
+    );
+  }
+
+  #failWaiting(error: GrpcCallError): void {
+    const waiting = this.#waiting;
+    this.#waiting = [];
+    for (const call of waiting) if (!call.isOver) call.fail(error);
+  }
+}
+
+function unavailable(what: string, why: string | undefined): GrpcCallError {
+  return new GrpcCallError(grpcCodes.unavailable, why === undefined ? what : `${what}: ${why}`, { sent: false });
+}
+
+/** A connection, and what its calls share. */
+class Link implements Http2ConnectionOwner {
+  readonly http2: Http2Connection;
+  readonly channel: Channel;
+  /** Headers that were seen to say status 200 and gRPC, and trailers that were seen to say ok. */
+  knownHeaders: HeaderList | undefined;
+  knownTrailers: HeaderList | undefined;
+  readonly #endpoint: Endpoint;
+  readonly #told: { greeted(): void; refused(reason: string): void };
+  readonly #blocks = new Map<string, Uint8Array>();
+  #hasGreeted = false;
+  #keepAlive: Timer | undefined;
+  #quietTicks = 0;
+
+  constructor(
+    channel: Channel,
+    bytes: ConstructorParameters<typeof Http2Connection>[0],
+    endpoint: Endpoint,
+    told: { greeted(): void; refused(reason: string): void },
+  ) {
+    this.channel = channel;
+    this.#endpoint = endpoint;
+    this.#told = told;
+    const { clock } = channel.options;
+    this.http2 = new Http2Connection(
+      bytes,
+      {
+        role: "client",
+        defer: afterTurn,
+        monotonicMs: () => clock.monotonicMs(),
+        streamWindowBytes,
+        connectionWindowBytes,
+      },
+      this,
+    );
+  }
+
+  end(reason: string): void {
+    this.http2.end(errorCode.noError, reason);
+  }
+
+  opened(): StreamOwner {
+    throw new Error("A server opened a stream");
+  }
+
+  changed(): void {
+    if (!this.#hasGreeted) {
+      if (!this.http2.hasGreeted) return;
+      this.#hasGreeted = true;
+      this.#told.greeted();
+    }
+    this.channel.changed(this);
+  }
+
+  ended(reason: string, isFault: boolean): void {
+    this.#keepAlive?.cancel();
+    if (isFault)
+      this.channel.options.log.warn("closed a gRPC connection after an error", {
+        endpoint: this.#endpoint.url,
+        reason,
+      });
+    if (this.#hasGreeted) this.channel.ended(this);
+    else this.#told.refused(reason);
+  }
+
+  /** The headers of a request, as a block. */
+  block(path: string, timeoutMs: number | undefined, more?: Readonly<Record<string, string>>): Uint8Array {
+    const key = `${path} ${more === undefined ? (timeoutMs ?? "") : "more"}`;
+    const known = this.#blocks.get(key);
+    if (known !== undefined) return known;
+    const { isSecure, authority } = this.#endpoint;
+    const headers: [string, string][] = [
+      [":method", "POST"],
+      [":scheme", isSecure ? "https" : "http"],
+      [":path", path],
+      [":authority", authority],
+      ["te", "trailers"],
+      ["content-type", contentType],
+      ["user-agent", "wherry"],
+    ];
+    if (timeoutMs !== undefined) headers.push(["grpc-timeout", formatTimeout(timeoutMs)]);
+    if (more !== undefined) headers.push(...Object.entries(more));
+    const block = encodeHeaders(headers);
+    if (this.#blocks.size >= maxKnownBlocks) this.#blocks.clear();
+    this.#blocks.set(key, block);
+    return block;
+  }
+
+  /** While calls are open, silence is looked into. */
+  keepAlive(): void {
+    if (this.#keepAlive !== undefined) return;
+    this.http2.takeSignOfLife();
+    this.#quietTicks = 0;
+    this.#tick();
+  }
+
+  /** Ticks are counted, not milliseconds: a stall of our own process is no silence of the server's. */
+  #tick(): void {
+    const { clock, keepAliveMs = defaultKeepAliveMs, keepAliveTimeoutMs = defaultKeepAliveMs } = this.channel.options;
+    const tickMs = Math.min(keepAliveMs, keepAliveTimeoutMs);
+    const askAfter = Math.ceil(keepAliveMs / tickMs);
+    const endAfter = askAfter + Math.ceil(keepAliveTimeoutMs / tickMs);
+    this.#keepAlive = clock.schedule(tickMs, () => {
+      this.#keepAlive = undefined;
+      if (this.http2.isOver || this.http2.size === 0) return;
+      this.#quietTicks = this.http2.takeSignOfLife() ? 0 : this.#quietTicks + 1;
+      if (this.#quietTicks >= endAfter) {
+        this.end(`silent for ${keepAliveMs + keepAliveTimeoutMs} ms`);
+        return;
+      }
+      if (this.#quietTicks === askAfter) this.http2.ping();
+      this.#tick();
+    });
+  }
+}
+
+/** What comes back on a stream. */
+abstract class AnswerReader implements Call, StreamOwner {
+  isOver = false;
+  protected readonly channel: Channel;
+  protected readonly path: string;
+  protected link: Link | undefined;
+  protected stream: Http2Stream | undefined;
+  #hasHeaders = false;
+  #reader: MessageReader | undefined;
+
+  constructor(channel: Channel, path: string) {
+    this.channel = channel;
+    this.path = path;
+  }
+
+  abstract begin(link: Link): void;
+  protected abstract message(message: Uint8Array): void;
+  /** The end of it. `settle` has been called. */
+  protected abstract over(error: GrpcError | undefined): void;
+
+  headers(headers: HeaderList, isEnd: boolean): void {
+    if (this.isOver || this.link === undefined) return;
+    if (isEnd) {
+      if (headers === this.link.knownTrailers) this.#finish(undefined);
+      else this.#trailers(headers);
+    } else if (this.#hasHeaders) this.#broken("it has duplicate headers");
+    else if (headers === this.link.knownHeaders) this.#hasHeaders = true;
+    else this.#firstHeaders(headers);
+  }
+
+  data(bytes: Uint8Array, from: number, to: number, isEnd: boolean): void {
+    if (this.isOver) return;
+    if (!this.#hasHeaders) {
+      this.#broken("it has no headers");
+      return;
+    }
+    const { maxAnswerBytes, budget } = this.channel;
+    try {
+      if (
+        (this.#reader === undefined || !this.#reader.isWithin) &&
+        isOneMessage(bytes, from, to) &&
+        to - from - prefixBytes <= maxAnswerBytes
+      )
+        this.message(bytes.subarray(from + prefixBytes, to));
+      else if (to > from) {
+        this.#reader ??= new MessageReader(maxAnswerBytes, budget, trustedAnswerBytes);
+        this.#reader.read(bytes, from, to, (message) => {
+          this.message(message);
+          return !this.isOver;
+        });
+      }
+    } catch (error) {
+      this.abandon(
+        error instanceof GrpcError
+          ? error
+          : new GrpcError(grpcCodes.internal, "Cannot process a message", { cause: error }),
+      );
+      return;
+    }
+    if (isEnd && !this.isOver) this.#broken("it ends without a status");
+  }
+
+  closed(code: number, reason: string, wasSeen: boolean): void {
+    if (this.isOver) return;
+    const isLost = this.link?.http2.isOver === true || !wasSeen;
+    this.#end(new GrpcCallError(isLost ? grpcCodes.unavailable : codeOfReset(code), reason, { sent: wasSeen }));
+  }
+
+  writable(): void {}
+
+  fail(error: GrpcCallError): void {
+    if (!this.isOver) this.#end(error);
+  }
+
+  /** The server is told that nobody waits any more. */
+  protected abandon(error: GrpcError): void {
+    if (this.isOver) return;
+    const { link, stream } = this;
+    const { code, message } = error;
+    this.#end(new GrpcCallError(code, message, { sent: stream !== undefined, cause: error.cause }));
+    if (link !== undefined && stream !== undefined) link.http2.reset(stream, errorCode.cancel);
+  }
+
+  protected settle(): void {
+    this.isOver = true;
+    this.#reader?.drop();
+  }
+
+  #end(error: GrpcError | undefined): void {
+    this.settle();
+    try {
+      this.over(error);
+    } catch (thrown) {
+      const { log } = this.channel.options;
+      log.error("unexpected error while finishing a gRPC call", { path: this.path, error: describeError(thrown) });
+    }
+  }
+
+  /** The server has ended the stream, perhaps before we have. */
+  #finish(error: GrpcError | undefined): void {
+    if (error === undefined && this.#reader?.isWithin === true) {
+      this.#broken("it ends in the middle of a message");
+      return;
+    }
+    const { link, stream } = this;
+    this.#end(error);
+    if (link !== undefined && stream !== undefined && !stream.localEnded) link.http2.reset(stream, errorCode.noError);
+  }
+
+  #broken(what: string): void {
+    this.abandon(new GrpcError(grpcCodes.internal, `The server's response to ${this.path} is malformed: ${what}`));
+  }
+
+  #firstHeaders(headers: HeaderList): void {
+    const status = find(headers, ":status");
+    if (status?.startsWith("1")) return;
+    const type = find(headers, "content-type");
+    if (status !== "200" || !type?.startsWith(contentType)) {
+      this.abandon(noGrpc(this.path, status, type));
+      return;
+    }
+    if (this.link !== undefined) this.link.knownHeaders = headers;
+    this.#hasHeaders = true;
+  }
+
+  #trailers(headers: HeaderList): void {
+    const status = find(headers, "grpc-status");
+    if (status === undefined) {
+      this.#finish(noGrpc(this.path, find(headers, ":status"), find(headers, "content-type")));
+      return;
+    }
+    if (status === "0") {
+      if (this.link !== undefined) this.link.knownTrailers = headers;
+      this.#finish(undefined);
+      return;
+    }
+    const code: GrpcCode = grpcCode(status);
+    const message = Buffer.from(decodeMessage(find(headers, "grpc-message") ?? "")).toString();
+    this.#finish(new GrpcCallError(code, message, { sent: true }));
+  }
+}
+
+function find(headers: HeaderList, name: string): string | undefined {
+  for (let at = 0; at < headers.length; at += 2) if (headers[at] === name) return headers[at + 1];
+  return undefined;
+}
+
+function noGrpc(path: string, status = "none", type = "none"): GrpcError {
+  return new GrpcCallError(
+    codeOfHttpStatus(status),
+    `The server's response to ${path} is not gRPC: HTTP status ${status}, content type ${type}`,
+    { sent: true },
+  );
+}
+
+class UnaryCall extends AnswerReader implements Expiring {
+  readonly deadlineMs: number;
+  readonly #request: Uint8Array;
+  readonly #timeoutMs: number | undefined;
+  readonly #resolve: (answer: Uint8Array) => void;
+  readonly #reject: (error: GrpcError) => void;
+  #answer: Uint8Array | undefined;
+
+  constructor(
+    channel: Channel,
+    path: string,
+    request: Uint8Array,
+    timeoutMs: number | undefined,
+    resolve: (answer: Uint8Array) => void,
+    reject: (error: GrpcError) => void,
+  ) {
+    super(channel, path);
+    this.#request = request;
+    this.#timeoutMs = timeoutMs;
+    this.#resolve = resolve;
+    this.#reject = reject;
+    this.deadlineMs = timeoutMs === undefined ? 0 : channel.options.clock.monotonicMs() + timeoutMs;
+    if (timeoutMs !== undefined) channel.deadlines.watch(this);
+  }
+
+  override begin(link: Link): void {
+    this.link = link;
+    this.stream = link.http2.request(this, link.block(this.path, this.#timeoutMs), this.#request);
+    link.keepAlive();
+  }
+
+  expired(): void {
+    this.abandon(new GrpcError(grpcCodes.deadlineExceeded, `No response to ${this.path} within ${this.#timeoutMs} ms`));
+  }
+
+  protected override message(message: Uint8Array): void {
+    if (this.#answer !== undefined) throw new GrpcError(grpcCodes.internal, "The response has more than one message");
+    this.#answer = message;
+  }
+
+  protected override settle(): void {
+    super.settle();
+    if (this.#timeoutMs !== undefined) this.channel.deadlines.forget(this);
+  }
+
+  protected override over(error: GrpcError | undefined): void {
+    if (error !== undefined) this.#reject(error);
+    else if (this.#answer !== undefined) this.#resolve(this.#answer);
+    else this.#reject(new GrpcCallError(grpcCodes.internal, `The response to ${this.path} is empty`, { sent: true }));
+  }
+}
+
+class StreamCall extends AnswerReader implements ClientStream {
+  readonly #receiver: ClientReceiver;
+  /** What was sent before there was a connection. */
+  #early: Uint8Array[] = [];
+  #isHalfClosed = false;
+
+  constructor(channel: Channel, path: string, receiver: ClientReceiver) {
+    super(channel, path);
+    this.#receiver = receiver;
+  }
+
+  override begin(link: Link): void {
+    this.link = link;
+    this.stream = link.http2.open(this, link.block(this.path, undefined, this.channel.options.streamHeaders));
+    link.keepAlive();
+    for (const message of this.#early) link.http2.sendMessage(this.stream, message);
+    this.#early = [];
+    if (this.#isHalfClosed) link.http2.finish(this.stream, "end");
+  }
+
+  send(message: Uint8Array): void {
+    if (this.isOver || this.#isHalfClosed) return;
+    if (this.stream === undefined) this.#early.push(message);
+    else this.link?.http2.sendMessage(this.stream, message);
+  }
+
+  halfClose(): void {
+    if (this.isOver || this.#isHalfClosed) return;
+    this.#isHalfClosed = true;
+    if (this.stream !== undefined) this.link?.http2.finish(this.stream, "end");
+  }
+
+  cancel(): void {
+    this.abandon(new GrpcError(grpcCodes.cancelled, "The call was cancelled"));
+  }
+
+  protected override message(message: Uint8Array): void {
+    this.#receiver.message(message);
+  }
+
+  protected override over(error: GrpcError | undefined): void {
+    this.#receiver.ended(error);
+  }
+}

@@ -1,0 +1,230 @@
+/** What the tests of gRPC stand on: certificates, a log that is kept, a server with methods of each sort. */
+
+import { realClock } from "../../env/real/clock.ts";
+import { createLog } from "../../env/real/log.ts";
+import { pki } from "../../env/real/real.test_support.ts";
+import { openChannel } from "./channel.ts";
+import {
+  GrpcCallError,
+  type GrpcChannel,
+  GrpcError,
+  type GrpcMethods,
+  type GrpcServer,
+  grpcCodes,
+  type OpenChannelOptions,
+  type ServeGrpcOptions,
+  type ServerStream,
+  type StreamMethod,
+  type UnaryMethod,
+} from "./grpc.ts";
+import { serveGrpc } from "./server.ts";
+
+export interface Credentials {
+  readonly authority: string;
+  readonly certificate: string;
+  readonly key: string;
+}
+
+export interface TestPki {
+  readonly server: { readonly certificate: string; readonly key: string; readonly clientAuthority: string };
+  readonly client: Credentials;
+  /** Of another authority; it trusts the server all the same. */
+  readonly stranger: Credentials;
+}
+
+let made: Promise<TestPki> | undefined;
+
+/** The same for all tests of a file. */
+export function testPki(): Promise<TestPki> {
+  made ??= (async () => {
+    const [ours, foreign] = [await pki.createAuthority("ours", 1), await pki.createAuthority("foreign", 1)];
+    const server = await pki.issue(ours, {
+      commonName: "etcd",
+      dnsNames: ["localhost", "etcd.example"],
+      ipAddresses: ["127.0.0.1", "::1"],
+      usages: ["server", "client"],
+      validDays: 1,
+    });
+    const request = { commonName: "client", usages: ["client" as const], validDays: 1 };
+    const [client, stranger] = [await pki.issue(ours, request), await pki.issue(foreign, request)];
+    const authority = ours.certificatePem;
+    return {
+      server: { certificate: server.certificatePem, key: server.privateKeyPem, clientAuthority: authority },
+      client: { authority, certificate: client.certificatePem, key: client.privateKeyPem },
+      stranger: { authority, certificate: stranger.certificatePem, key: stranger.privateKeyPem },
+    };
+  })();
+  return made;
+}
+
+/** What the methods below were told, and those that wait for the test. */
+export interface Witness {
+  readonly lines: string[];
+  readonly log: string[];
+  readonly held: { resolve(answer: Uint8Array): void; reject(error: Error): void }[];
+  readonly streams: ServerStream[];
+}
+
+export const text = (message: Uint8Array) => Buffer.from(message).toString();
+export const bytes = (message: string) => new Uint8Array(Buffer.from(message));
+
+/**
+ * /t.T/Echo, EchoLater (asynchronously), Size (the request's), Fail (NOT_FOUND with the request as its text), Bug (throws), Hold
+ * (waits for the test), Stream (echoes each message, ends at the half-close), Give (as many messages as the first one says), Keep
+ * (a stream that is the test's), Reject (opens with an error), Trip (a stream whose receiver throws).
+ */
+export function testMethods(witness: Witness): GrpcMethods {
+  return new Map<string, UnaryMethod | StreamMethod>([
+    ["/t.T/Echo", { kind: "unary", handle: (request) => request }],
+    ["/t.T/EchoLater", { kind: "unary", handle: async (request) => request }],
+    ["/t.T/Size", { kind: "unary", handle: (request) => bytes(String(request.length)) }],
+    [
+      "/t.T/Fail",
+      {
+        kind: "unary",
+        handle: async (request) => {
+          throw new GrpcError(grpcCodes.notFound, text(request));
+        },
+      },
+    ],
+    [
+      "/t.T/Bug",
+      {
+        kind: "unary",
+        handle: () => {
+          throw new TypeError("a bug");
+        },
+      },
+    ],
+    [
+      "/t.T/Hold",
+      {
+        kind: "unary",
+        handle: (_request, call) =>
+          new Promise((resolve, reject) => {
+            witness.held.push({ resolve, reject });
+            call.onCancel(() => witness.lines.push("unary cancelled"));
+          }),
+      },
+    ],
+    [
+      "/t.T/Stream",
+      {
+        kind: "stream",
+        open: (call) => ({
+          message: (message) => void call.send(message),
+          halfClosed: () => call.end(),
+          cancelled: () => witness.lines.push("stream cancelled"),
+        }),
+      },
+    ],
+    [
+      "/t.T/Give",
+      {
+        kind: "stream",
+        open: (call) => ({
+          message: (message) => {
+            const count = Number(text(message));
+            for (let at = 0; at < count; at++) call.send(bytes(String(at)));
+            call.end(new GrpcError(grpcCodes.outOfRange, "no more"));
+          },
+          halfClosed: () => undefined,
+          cancelled: () => undefined,
+        }),
+      },
+    ],
+    [
+      "/t.T/Keep",
+      {
+        kind: "stream",
+        open: (call) => {
+          witness.streams.push(call);
+          return {
+            message: (message) => witness.lines.push(`message ${text(message)}`),
+            halfClosed: () => witness.lines.push("half-closed"),
+            cancelled: () => witness.lines.push("stream cancelled"),
+          };
+        },
+      },
+    ],
+    [
+      "/t.T/Reject",
+      {
+        kind: "stream",
+        open: () => {
+          throw new GrpcError(grpcCodes.permissionDenied, "not for you");
+        },
+      },
+    ],
+    [
+      "/t.T/Trip",
+      {
+        kind: "stream",
+        open: () => ({
+          message: () => {
+            throw new TypeError("tripped");
+          },
+          halfClosed: () => undefined,
+          cancelled: () => witness.lines.push("trip cancelled"),
+        }),
+      },
+    ],
+  ]);
+}
+
+export interface TestServer extends Witness {
+  readonly server: GrpcServer;
+  readonly url: string;
+  open(options?: Partial<OpenChannelOptions>): GrpcChannel;
+  close(): Promise<void>;
+}
+
+/** Over plain text, unless told. */
+export async function startServer(
+  options: Partial<ServeGrpcOptions> & { readonly isSecure?: boolean } = {},
+): Promise<TestServer> {
+  const { isSecure = false, ...more } = options;
+  const witness: Witness = { lines: [], log: [], held: [], streams: [] };
+  const log = createLog({ level: "debug", format: "text", clock: realClock, write: (line) => witness.log.push(line) });
+  const credentials = await testPki();
+  const server = await serveGrpc({
+    listen: { address: "127.0.0.1", port: 0 },
+    tls: isSecure ? credentials.server : undefined,
+    methods: testMethods(witness),
+    log,
+    clock: realClock,
+    ...more,
+  });
+  const url = `${isSecure ? "https" : "http"}://127.0.0.1:${server.port}`;
+  const channels: GrpcChannel[] = [];
+  return {
+    ...witness,
+    server,
+    url,
+    open(options = {}) {
+      const channel = openChannel({
+        endpoints: [url],
+        ...(isSecure ? { tls: credentials.client } : {}),
+        log,
+        clock: realClock,
+        ...options,
+      });
+      channels.push(channel);
+      return channel;
+    },
+    async close() {
+      for (const channel of channels) channel.close();
+      await server.close(0);
+    },
+  };
+}
+
+/** The error that a call ends with. */
+export async function failure(call: Promise<unknown>): Promise<GrpcCallError> {
+  const outcome = await call.then(
+    (answer) => answer,
+    (error: unknown) => error,
+  );
+  if (outcome instanceof GrpcCallError) return outcome;
+  throw new Error(`The call should have failed: ${String(outcome)}`, { cause: outcome });
+}

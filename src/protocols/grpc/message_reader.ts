@@ -1,0 +1,123 @@
+import { Buffer } from "node:buffer";
+import { readUint32 } from "../http2/frames.ts";
+import { GrpcError, grpcCodes } from "./grpc.ts";
+
+/** Messages over HTTP/2's DATA: a flag (compressed), u32 length, the message (PROTOCOL-HTTP2.md, "Length-Prefixed-Message"). */
+
+export const prefixBytes = 5;
+const firstBufferBytes = 4096;
+const growth = 4;
+
+/** Memory that messages which have come in part may take, of all calls together. */
+export class ByteBudget {
+  readonly #limit: number;
+  #used = 0;
+
+  constructor(limit: number) {
+    this.#limit = limit;
+  }
+
+  take(bytes: number): boolean {
+    if (this.#used + bytes > this.#limit) return false;
+    this.#used += bytes;
+    return true;
+  }
+
+  give(bytes: number): void {
+    this.#used -= bytes;
+  }
+}
+
+/** Whether those bytes are one whole message, not compressed: the common case, which needs no reader. */
+export function isOneMessage(bytes: Uint8Array, from: number, to: number): boolean {
+  return to - from >= prefixBytes && bytes[from] === 0 && readUint32(bytes, from + 1) === to - from - prefixBytes;
+}
+
+/** Puts messages together. What a message takes grows with what has come of it, not with the length that it claims. */
+export class MessageReader {
+  readonly #maxMessageBytes: number;
+  readonly #budget: ByteBudget;
+  readonly #trustedBytes: number;
+  readonly #prefix = new Uint8Array(prefixBytes);
+  #prefixFilled = 0;
+  #length = 0;
+  #buffer: Uint8Array | undefined;
+  #filled = 0;
+
+  /** `trustedBytes`: what a message that claims to be as long is given at once. */
+  constructor(maxMessageBytes: number, budget: ByteBudget, trustedBytes = firstBufferBytes) {
+    this.#maxMessageBytes = maxMessageBytes;
+    this.#budget = budget;
+    this.#trustedBytes = trustedBytes;
+  }
+
+  /** Whether a message has begun and not ended. */
+  get isWithin(): boolean {
+    return this.#prefixFilled > 0;
+  }
+
+  /** Calls `give` for each message that is whole now; it says whether more are wanted. Throws GrpcError. */
+  read(bytes: Uint8Array, from: number, to: number, give: (message: Uint8Array) => boolean): void {
+    let at = from;
+    while (at < to || (this.#prefixFilled === prefixBytes && this.#length === 0)) {
+      if (this.#prefixFilled < prefixBytes) {
+        this.#prefix[this.#prefixFilled++] = bytes[at++] ?? 0;
+        if (this.#prefixFilled === prefixBytes) this.#begin();
+        continue;
+      }
+      const taken = Math.min(this.#length - this.#filled, to - at);
+      if (taken === this.#length) {
+        // Whole in these bytes.
+        this.#prefixFilled = 0;
+        if (!give(bytes.subarray(at, at + taken))) return;
+        at += taken;
+        continue;
+      }
+      this.#keep(bytes, at, taken);
+      at += taken;
+      if (this.#filled < this.#length) continue;
+      const message = this.#buffer?.subarray(0, this.#length) ?? bytes.subarray(at, at);
+      this.drop();
+      if (!give(message)) return;
+    }
+  }
+
+  /** Forgets what has come of a message. */
+  drop(): void {
+    if (this.#buffer !== undefined) this.#budget.give(this.#buffer.length);
+    this.#buffer = undefined;
+    this.#filled = 0;
+    this.#prefixFilled = 0;
+  }
+
+  #begin(): void {
+    const isCompressed = this.#prefix[0] !== 0;
+    this.#length = readUint32(this.#prefix, 1);
+    if (isCompressed)
+      throw new GrpcError(
+        grpcCodes.unimplemented,
+        "Cannot read a compressed message: send it with grpc-encoding identity",
+      );
+    if (this.#length > this.#maxMessageBytes)
+      throw new GrpcError(
+        grpcCodes.resourceExhausted,
+        `A message has ${this.#length} bytes, and ${this.#maxMessageBytes} are allowed`,
+      );
+  }
+
+  #keep(bytes: Uint8Array, from: number, taken: number): void {
+    const needed = this.#filled + taken;
+    const old = this.#buffer;
+    if (old === undefined || needed > old.length) {
+      const size = Math.min(this.#length, Math.max(needed, this.#trustedBytes, (old?.length ?? 0) * growth));
+      if (!this.#budget.take(size - (old?.length ?? 0)))
+        throw new GrpcError(grpcCodes.resourceExhausted, "Too many large messages are coming in at once: try again");
+      // All that is shown of it has been overwritten.
+      const grown = Buffer.allocUnsafeSlow(size);
+      if (old !== undefined) grown.set(old.subarray(0, this.#filled));
+      this.#buffer = grown;
+    }
+    this.#buffer?.set(bytes.subarray(from, from + taken), this.#filled);
+    this.#filled = needed;
+  }
+}

@@ -1,0 +1,546 @@
+import { afterEach, describe, expect, test } from "bun:test";
+import { connect } from "node:net";
+import { connect as connectTls } from "node:tls";
+import fc from "fast-check";
+import { silentLog } from "../../store/log.test_support.ts";
+import { encodeHeaders } from "../http2/hpack.ts";
+import { frame, prefixed, uint32 } from "../http2/http2.test_support.ts";
+import type { ByteDuplex } from "../http2/connection.ts";
+import { frameType, preface } from "../http2/frames.ts";
+import { realClock } from "../../env/real/clock.ts";
+import { fastClock, pki, until } from "../../env/real/real.test_support.ts";
+import { bytes, type Credentials, failure, startServer, type TestServer, testPki, text } from "./grpc.test_support.ts";
+import { type GrpcError, grpcCodes } from "./grpc.ts";
+import { Listener } from "./sockets.ts";
+
+const servers: TestServer[] = [];
+afterEach(async () => {
+  for (const server of servers.splice(0)) await server.close();
+});
+
+async function serve(...options: Parameters<typeof startServer>): Promise<TestServer> {
+  const server = await startServer(...options);
+  servers.push(server);
+  return server;
+}
+
+/** A stream's messages and end. */
+function listen() {
+  const heard = { messages: [] as string[], error: undefined as GrpcError | undefined, ends: 0 };
+  return {
+    heard,
+    receiver: {
+      message: (message: Uint8Array) => void heard.messages.push(text(message)),
+      ended: (error: GrpcError | undefined) => {
+        heard.error = error;
+        heard.ends++;
+      },
+    },
+  };
+}
+
+describe.each([false, true])("calls (TLS: %p)", (isSecure) => {
+  test("unary calls are answered, at once and later, in any number", async () => {
+    const channel = (await serve({ isSecure })).open();
+    expect(text(await channel.unary("/t.T/Echo", bytes("hello")))).toBe("hello");
+    expect(text(await channel.unary("/t.T/Echo", bytes("")))).toBe("");
+    const many = await Promise.all(
+      Array.from({ length: 500 }, (_, at) =>
+        channel.unary(at % 2 === 0 ? "/t.T/Echo" : "/t.T/EchoLater", bytes(`${at}`), { timeoutMs: 5000 }),
+      ),
+    );
+    expect(many.map(text)).toEqual(Array.from({ length: 500 }, (_, at) => `${at}`));
+  });
+
+  test("an error's code and its text, whatever characters it has, reach the client", async () => {
+    const { open, log } = await serve({ isSecure });
+    const channel = open();
+    const message = 'key "größe" is 100 % gone\n\u{1F6F6}';
+    expect(await failure(channel.unary("/t.T/Fail", bytes(message)))).toMatchObject({
+      code: grpcCodes.notFound,
+      message,
+      sent: true,
+    });
+    expect(await failure(channel.unary("/t.T/Bug", bytes("")))).toMatchObject({ code: grpcCodes.unknown });
+    expect(log.filter((line) => line.includes("ERROR") || line.includes("error"))).toHaveLength(1);
+    expect(await failure(channel.unary("/t.T/Nothing", bytes("")))).toMatchObject({
+      code: grpcCodes.unimplemented,
+      message: "unknown method Nothing for service t.T",
+    });
+    expect((await failure(channel.unary("/t.X/Echo", bytes("")))).message).toBe("unknown service t.X");
+    expect(text(await channel.unary("/t.T/Echo", bytes("still there")))).toBe("still there");
+  });
+
+  test("large messages pass both ways, and too large ones are refused", async () => {
+    const channel = (await serve({ isSecure, maxRequestBytes: 3_000_000 })).open({ maxAnswerBytes: 2_999_999 });
+    const large = new Uint8Array(2_999_999).fill(7);
+    expect(await channel.unary("/t.T/Echo", large)).toEqual(large);
+    expect(text(await channel.unary("/t.T/Size", new Uint8Array(3_000_000)))).toBe("3000000");
+    expect(await failure(channel.unary("/t.T/Size", new Uint8Array(3_000_001)))).toMatchObject({
+      code: grpcCodes.resourceExhausted,
+      message: "A message has 3000001 bytes, and 3000000 are allowed",
+    });
+    expect(await failure(channel.unary("/t.T/Echo", new Uint8Array(3_000_000)))).toMatchObject({
+      code: grpcCodes.resourceExhausted,
+    });
+  });
+
+  test("streams carry messages both ways, and end with what the server says", async () => {
+    const channel = (await serve({ isSecure })).open();
+    const { heard, receiver } = listen();
+    const stream = channel.stream("/t.T/Stream", receiver);
+    for (const word of ["one", "two", ""]) stream.send(bytes(word));
+    await until(() => heard.messages.length === 3, "the echo");
+    expect(heard.ends).toBe(0);
+    stream.send(bytes("x".repeat(100_000)));
+    stream.halfClose();
+    await until(() => heard.ends > 0, "the end");
+    expect(heard.messages.map((message) => message.length)).toEqual([3, 3, 0, 100_000]);
+    expect(heard.error).toBeUndefined();
+
+    const given = listen();
+    channel.stream("/t.T/Give", given.receiver).send(bytes("5000"));
+    await until(() => given.heard.ends > 0, "the end");
+    expect(given.heard.messages).toEqual(Array.from({ length: 5000 }, (_, at) => `${at}`));
+    expect(given.heard.error).toMatchObject({ code: grpcCodes.outOfRange, message: "no more" });
+
+    const rejected = listen();
+    channel.stream("/t.T/Reject", rejected.receiver);
+    await until(() => rejected.heard.ends > 0, "the refusal");
+    expect(rejected.heard.error).toMatchObject({ code: grpcCodes.permissionDenied, message: "not for you" });
+  });
+});
+
+test("a stream whose receiver throws ends with `unknown`, and its receiver hears of it", async () => {
+  const { open, lines, log } = await serve();
+  const { heard, receiver } = listen();
+  open().stream("/t.T/Trip", receiver).send(bytes("x"));
+  await until(() => heard.ends > 0, "the end");
+  expect(heard.error).toMatchObject({ code: grpcCodes.unknown, message: "tripped" });
+  expect(lines).toEqual(["trip cancelled"]);
+  expect(log.filter((line) => line.includes("tripped"))).toHaveLength(1);
+});
+
+test("a call that the client gives up is cancelled at the server", async () => {
+  const { open, lines, held, streams } = await serve();
+  const channel = open();
+  await channel.unary("/t.T/Echo", bytes(""));
+  expect(await failure(channel.unary("/t.T/Hold", bytes(""), { timeoutMs: 100 }))).toMatchObject({
+    code: grpcCodes.deadlineExceeded,
+    sent: true,
+  });
+  await until(() => lines.length === 1, "the cancel");
+  held[0]?.resolve(bytes("late"));
+  const { heard, receiver } = listen();
+  const stream = channel.stream("/t.T/Keep", receiver);
+  stream.send(bytes("a"));
+  await until(() => lines.includes("message a"), "the message");
+  stream.cancel();
+  expect(heard).toMatchObject({ ends: 1, error: { code: grpcCodes.cancelled } });
+  await until(() => lines.includes("stream cancelled"), "the cancel");
+  expect(streams[0]?.send(bytes("nobody"))).toBe(true);
+  streams[0]?.end();
+  channel.stream("/t.T/Keep", receiver).send(bytes("b"));
+  await until(() => lines.includes("message b"), "the message");
+  channel.close();
+  await until(() => lines.filter((line) => line === "stream cancelled").length === 2, "the cancel of the other");
+  expect(lines[0]).toBe("unary cancelled");
+});
+
+test("work that goes on for nobody counts as a call", async () => {
+  const { open, held, lines } = await serve({ maxConcurrentCalls: 2 });
+  const channel = open();
+  await channel.unary("/t.T/Echo", bytes(""));
+  const given = [1, 2].map(() => failure(channel.unary("/t.T/Hold", bytes(""), { timeoutMs: 100 })));
+  await Promise.all(given);
+  await until(() => lines.length === 2, "the cancels");
+  expect(held).toHaveLength(2);
+  expect(await failure(channel.unary("/t.T/Echo", bytes("")))).toMatchObject({
+    code: grpcCodes.unavailable,
+    sent: false,
+  });
+  held[0]?.resolve(bytes(""));
+  held[1]?.reject(new Error("nobody hears this"));
+  await Promise.resolve();
+  for (let at = 0; at < 3; at++) expect(text(await channel.unary("/t.T/Echo", bytes("again")))).toBe("again");
+});
+
+test("a unary call has one message, neither more nor less", async () => {
+  const channel = (await serve()).open();
+  for (const messages of [[], ["one", "two"]]) {
+    const { heard, receiver } = listen();
+    const stream = channel.stream("/t.T/Echo", receiver);
+    for (const message of messages) stream.send(bytes(message));
+    stream.halfClose();
+    await until(() => heard.ends > 0, "the end");
+    expect(heard.error).toMatchObject({ code: grpcCodes.internal });
+  }
+});
+
+test.each([false, true])(
+  "a slow reader makes `send` say so, and `drained` waits for it (TLS: %p)",
+  async (isSecure) => {
+    const { open, streams } = await serve({ isSecure });
+    const channel = open();
+    const sizes: number[] = [];
+    channel
+      .stream("/t.T/Keep", { message: (message) => void sizes.push(message.length), ended: () => undefined })
+      .send(bytes("go"));
+    await until(() => streams.length === 1, "the stream");
+    const [stream] = streams;
+    if (stream === undefined) throw new Error("no stream");
+    let sent = 0;
+    // In one turn, so that nobody can read meanwhile.
+    do sent++;
+    while (stream.send(new Uint8Array(100_000)) && sent < 1000);
+    expect(sent).toBeLessThan(200);
+    expect(stream.queuedBytes).toBeGreaterThan(200_000);
+    await stream.drained();
+    expect(stream.queuedBytes).toBeLessThan(100_000);
+    await until(() => sizes.length === sent, "all messages");
+  },
+);
+
+describe("who says nothing", () => {
+  /** What a raw connection hears until it is closed. */
+  function hear(port: number, ...says: Uint8Array[]) {
+    const socket = connect(port, "127.0.0.1");
+    const all: Buffer[] = [];
+    socket.on("data", (chunk: Buffer) => all.push(chunk));
+    socket.on("error", () => undefined);
+    for (const bytes of says) socket.write(bytes);
+    return new Promise<Buffer>((resolve) => socket.on("close", () => resolve(Buffer.concat(all))));
+  }
+
+  test("has ten seconds for a greeting", async () => {
+    const { server } = await serve({ clock: fastClock(100) });
+    const [silent, halfway] = [hear(server.port), hear(server.port, preface.subarray(0, 10))];
+    expect((await silent).length).toBe(0);
+    // It had our greeting, and then a GOAWAY.
+    expect((await halfway).includes("no SETTINGS")).toBe(true);
+  });
+
+  test("is asked after half a minute, and given up after most of one; who answers is not", async () => {
+    const { server } = await serve({ clock: fastClock(100) });
+    const greeting = Buffer.concat([preface, frame(frameType.settings, 0, 0)]);
+    const question = frame(frameType.ping, 0, 0, Buffer.from("wherry\0\0"));
+    const socket = connect(server.port, "127.0.0.1");
+    let questions = 0;
+    let isClosed = false;
+    socket.on("data", (chunk: Buffer) => {
+      if (!chunk.includes(question)) return;
+      questions++;
+      socket.write(frame(frameType.ping, 1, 0, Buffer.from("wherry\0\0")));
+    });
+    socket.on("close", () => {
+      isClosed = true;
+    });
+    socket.write(greeting);
+    const heard = await hear(server.port, greeting);
+    expect(heard.includes(question)).toBe(true);
+    expect(heard.includes("silent for too long")).toBe(true);
+    await until(() => questions === 4, "two minutes");
+    expect(isClosed).toBe(false);
+    socket.destroy();
+  });
+
+  test.each([false, true])("does not hold a place for long when many come (TLS: %p)", async (isSecure) => {
+    const { server, client } = await testPki();
+    const accepted: ByteDuplex[] = [];
+    const listener = new Listener({
+      listen: { address: "127.0.0.1", port: 0 },
+      tls: isSecure ? server : undefined,
+      http1: undefined,
+      log: silentLog,
+      clock: realClock,
+      maxStrangers: 3,
+      accept: (duplex) => {
+        accepted.push(duplex);
+        return { receive: () => undefined, drained: () => undefined, lost: () => undefined };
+      },
+    });
+    const port = await listener.listen();
+    let lost = 0;
+    for (let at = 0; at < 10; at++) {
+      // Known ones are not counted.
+      const { authority: ca, certificate: cert, key } = client;
+      const socket = isSecure
+        ? connectTls({ host: "127.0.0.1", port, ca, cert, key, ALPNProtocols: ["h2"] })
+        : connect(port, "127.0.0.1");
+      socket.on("error", () => undefined);
+      socket.on("close", () => lost++);
+      socket.write(preface);
+      await until(() => accepted.length === at + 1, "a connection");
+    }
+    const closed: number[] = [];
+    for (let at = 0; at < 8; at++) void hear(port).then(() => closed.push(at));
+    await until(() => closed.length === 5, "the end of the oldest");
+    expect(lost).toBe(0);
+    listener.stop();
+    await until(() => closed.length === 8, "the end of the others");
+    listener.destroyAll();
+    await listener.empty();
+  });
+});
+
+describe("TLS", () => {
+  test("without a certificate of the authority's nobody is served", async () => {
+    const { server, lines } = await serve({ isSecure: true });
+    const { stranger, client } = await testPki();
+    for (const credentials of [stranger, { ...client, certificate: undefined, key: undefined }]) {
+      const ended = new Promise<string>((resolve) => {
+        let heard = "";
+        const { authority: ca, certificate: cert, key } = credentials;
+        const shown = cert === undefined || key === undefined ? {} : { cert, key };
+        const socket = connectTls({ host: "127.0.0.1", port: server.port, ca, ...shown, ALPNProtocols: ["h2"] });
+        socket.on("data", (chunk: Buffer) => {
+          heard += chunk.toString("latin1");
+        });
+        socket.on("error", () => undefined);
+        socket.on("close", () => resolve(heard));
+        socket.write("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0");
+      });
+      expect(await ended).toBe("");
+    }
+    expect(lines).toEqual([]);
+  });
+
+  test("a client refuses a server of another authority, or of another name", async () => {
+    const { open, url, server } = await serve({ isSecure: true });
+    const { client } = await testPki();
+    const foreign = (await pki.createAuthority("unknown", 1)).certificatePem;
+    for (const tls of [
+      { ...client, authority: foreign },
+      { ...client, serverName: "other.example" },
+    ])
+      expect(await failure(open({ tls }).unary("/t.T/Echo", bytes("")))).toMatchObject({
+        code: grpcCodes.unavailable,
+        sent: false,
+      });
+    const named = open({ endpoints: [url], tls: { ...client, serverName: "etcd.example" } });
+    expect(text(await named.unary("/t.T/Echo", bytes("x")))).toBe("x");
+    const local = open({ endpoints: [`https://localhost:${server.port}`] });
+    expect(text(await local.unary("/t.T/Echo", bytes("x")))).toBe("x");
+  });
+
+  test("a renewed certificate counts for new connections, and old ones go on", async () => {
+    const { server, open } = await serve({ isSecure: true });
+    const { client } = await testPki();
+    const old = open();
+    await old.unary("/t.T/Echo", bytes(""));
+    const authority = await pki.createAuthority("next", 1);
+    const next = await pki.issue(authority, {
+      commonName: "next",
+      ipAddresses: ["127.0.0.1"],
+      usages: ["server", "client"],
+      validDays: 1,
+    });
+    server.setTls({
+      certificate: next.certificatePem,
+      key: next.privateKeyPem,
+      clientAuthority: authority.certificatePem,
+    });
+    expect(text(await old.unary("/t.T/Echo", bytes("old")))).toBe("old");
+    await failure(open().unary("/t.T/Echo", bytes("")));
+    await failure(open({ tls: { ...client, authority: authority.certificatePem } }).unary("/t.T/Echo", bytes("")));
+    const fresh = open({
+      tls: { authority: authority.certificatePem, certificate: next.certificatePem, key: next.privateKeyPem },
+    });
+    expect(text(await fresh.unary("/t.T/Echo", bytes("new")))).toBe("new");
+  });
+});
+
+describe("TLS and HTTP/1.1", () => {
+  test("without a certificate of the authority's nobody is served by HTTP/1.1 either, also once the server's was renewed", async () => {
+    const { server } = await serve({ isSecure: true, http1: (_request, response) => response.end("served") });
+    const { server: tls, client, stranger } = await testPki();
+    const heardBy = ({ certificate, key }: Partial<Credentials>, protocols: string[] | undefined) =>
+      new Promise<string>((resolve) => {
+        let heard = "";
+        const shown = certificate === undefined || key === undefined ? {} : { cert: certificate, key };
+        const alpn = protocols === undefined ? {} : { ALPNProtocols: protocols };
+        const socket = connectTls({ host: "127.0.0.1", port: server.port, ca: client.authority, ...shown, ...alpn });
+        socket.on("data", (chunk: Buffer) => {
+          heard += chunk.toString("latin1");
+        });
+        socket.on("error", () => undefined);
+        socket.on("close", () => resolve(heard));
+        socket.write("GET /health HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
+      });
+    for (const renewed of [false, true]) {
+      if (renewed) server.setTls(tls);
+      for (const protocols of [["http/1.1"], undefined]) {
+        expect(await heardBy({}, protocols)).toBe("");
+        expect(await heardBy(stranger, protocols)).toBe("");
+        expect(await heardBy(client, protocols)).toContain("served");
+      }
+    }
+  });
+});
+
+describe("HTTP/1.1 on the same port", () => {
+  test("a handler that throws ends its connection, and nothing else", async () => {
+    const { url, open, log } = await serve({
+      http1: () => {
+        throw new TypeError("a bug");
+      },
+    });
+    expect(await fetch(url).catch(() => "ended")).toBe("ended");
+    expect(log.filter((line) => line.includes("a bug"))).toHaveLength(1);
+    expect(text(await open().unary("/t.T/Echo", bytes("still")))).toBe("still");
+  });
+
+  const options = {
+    http1: (request: { url?: string | undefined }, response: { end(text: string): void }) =>
+      response.end(`got ${request.url}`),
+  };
+
+  test("ends with the server: idle connections at once, running requests when they are done", async () => {
+    const waiting: { end(text: string): void }[] = [];
+    const { server } = await serve({
+      http1: (request, response) => {
+        if (request.url === "/wait") waiting.push(response);
+        else response.end("done");
+      },
+    });
+    const heard: string[] = [];
+    const hear = (path: string) => {
+      const socket = connect(server.port, "127.0.0.1");
+      socket.on("error", () => undefined);
+      socket.on("data", (chunk: Buffer) => heard.push(chunk.toString()));
+      socket.write(`GET ${path} HTTP/1.1\r\nHost: x\r\n\r\n`);
+      return new Promise<void>((resolve) => socket.on("close", () => resolve()));
+    };
+    const idle = hear("/");
+    await until(() => heard.join("").includes("done"), "the answer");
+    const running = hear("/wait");
+    await until(() => waiting.length === 1, "the request");
+    const closing = server.close(60_000);
+    await idle;
+    waiting[0]?.end("at last");
+    await running;
+    await closing;
+    expect(heard.join("")).toContain("at last");
+  });
+
+  test("is chosen by ALPN, and by the first bytes where there is none", async () => {
+    const { server } = await serve({ ...options, isSecure: true });
+    const { client } = await testPki();
+    const { authority: ca, certificate: cert, key } = client;
+    for (const alpn of [{ ALPNProtocols: ["http/1.1"] }, {}]) {
+      const answer = await new Promise<string>((resolve, reject) => {
+        let heard = "";
+        const socket = connectTls({ host: "127.0.0.1", port: server.port, ca, cert, key, ...alpn });
+        socket.on("data", (chunk: Buffer) => {
+          heard += chunk.toString("latin1");
+        });
+        socket.on("error", reject);
+        socket.on("close", () => resolve(heard));
+        socket.write("GET /v3 HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
+      });
+      expect(answer).toStartWith("HTTP/1.1 200");
+      expect(answer).toEndWith("got /v3");
+    }
+  });
+
+  test("is refused when nobody serves it", async () => {
+    const { server } = await serve();
+    const heard = await new Promise<string>((resolve) => {
+      let all = "";
+      const socket = connect(server.port, "127.0.0.1");
+      socket.on("data", (chunk: Buffer) => {
+        all += chunk.toString("latin1");
+      });
+      socket.on("close", () => resolve(all));
+      socket.on("error", () => undefined);
+      socket.write("GET / HTTP/1.1\r\n\r\n");
+    });
+    expect(heard).toBe("");
+  });
+});
+
+test("random frames harm nobody but their own connection", async () => {
+  const { server, open, log } = await serve();
+  const block = (list: string[][]) => encodeHeaders(list.map(([name = "", value = ""]) => [name, value] as const));
+  const name = fc.constantFrom(":path", ":method", ":scheme", "content-type", "grpc-timeout", "te", "connection", "A");
+  const value = fc.constantFrom(
+    "/t.T/Echo",
+    "/t.T/Stream",
+    "/t.T/Hold",
+    "POST",
+    "application/grpc",
+    "1n",
+    "5S",
+    "",
+    "x",
+  );
+  const usual = [
+    [":method", "POST"],
+    [":scheme", "http"],
+    [":path", "/t.T/Stream"],
+    ["content-type", "application/grpc"],
+  ];
+  const list = fc.oneof(fc.array(fc.array(fc.oneof(name, value), { minLength: 2, maxLength: 2 })), fc.constant(usual));
+  const id = fc.integer({ min: 0, max: 7 });
+  const anyFrame = fc.oneof(
+    fc
+      .tuple(list, id, fc.boolean())
+      .map(([list, id, isEnd]) => frame(frameType.headers, isEnd ? 5 : 4, id * 2 + 1, block(list))),
+    fc
+      .tuple(fc.uint8Array({ maxLength: 20 }), id, fc.integer({ min: 0, max: 2 }))
+      .map(([payload, id, flags]) =>
+        frame(frameType.data, flags, id * 2 + 1, flags === 2 ? payload : prefixed(payload)),
+      ),
+    fc.tuple(id, fc.nat(13)).map(([id, code]) => frame(frameType.rstStream, 0, id * 2 + 1, uint32(code))),
+    fc
+      .tuple(fc.nat(11), fc.nat(255), id, fc.uint8Array({ maxLength: 20 }))
+      .map(([type, flags, id, payload]) => frame(type, flags, id, payload)),
+  );
+  const greeting = Buffer.concat([preface, frame(frameType.settings, 0, 0)]);
+  await fc.assert(
+    fc.asyncProperty(fc.array(anyFrame, { maxLength: 30 }), async (frames) => {
+      const socket = connect(server.port, "127.0.0.1");
+      const closed = new Promise<void>((resolve) => socket.on("close", () => resolve()));
+      socket.on("error", () => undefined);
+      socket.resume();
+      socket.end(Buffer.concat([greeting, ...frames]));
+      await closed;
+    }),
+    { numRuns: 150 },
+  );
+  expect(log.filter((line) => line.includes("unexpected") || line.includes("internal error"))).toEqual([]);
+  expect(text(await open().unary("/t.T/Echo", bytes("well")))).toBe("well");
+});
+
+describe("close", () => {
+  test("lets unary calls end, ends streams, and takes no more", async () => {
+    const { server, open, held, streams, lines, url } = await serve();
+    const channel = open();
+    const running = channel.unary("/t.T/Hold", bytes(""));
+    const { heard, receiver } = listen();
+    channel.stream("/t.T/Keep", receiver);
+    await until(() => held.length === 1 && streams.length === 1, "the calls");
+    const closing = server.close(5000);
+    await until(() => heard.ends > 0, "the stream's end");
+    expect(heard.error).toMatchObject({ code: grpcCodes.unavailable, message: "The server is shutting down" });
+    expect(lines).toEqual(["stream cancelled"]);
+    expect(await failure(open({ endpoints: [url] }).unary("/t.T/Echo", bytes("")))).toMatchObject({
+      code: grpcCodes.unavailable,
+      sent: false,
+    });
+    held[0]?.resolve(bytes("in time"));
+    expect(text(await running)).toBe("in time");
+    await closing;
+  });
+
+  test("cuts off what is not done within its grace", async () => {
+    const { server, open, held, lines } = await serve();
+    const running = failure(open().unary("/t.T/Hold", bytes("")));
+    await until(() => held.length === 1, "the call");
+    await server.close(100);
+    expect(await running).toMatchObject({ code: grpcCodes.unavailable, sent: true });
+    expect(lines).toEqual(["unary cancelled"]);
+    held[0]?.reject(new Error("nobody hears this"));
+    await server.close();
+  });
+});

@@ -1,0 +1,526 @@
+import type { Timer } from "../../env/clock.ts";
+import {
+  type ByteDuplex,
+  type HeaderList,
+  Http2Connection,
+  type Http2ConnectionOwner,
+  type Http2Stream,
+  highWaterBytes,
+  nobody,
+  oversizedHeaders,
+  type StreamOwner,
+} from "../http2/connection.ts";
+import { errorCode } from "../http2/frames.ts";
+import { readRequestHead } from "../http2/request_head.ts";
+import { afterTurn, type ByteReceiver } from "../http2/socket_duplex.ts";
+import { describeError } from "../../env/log.ts";
+import {
+  GrpcError,
+  type GrpcMethods,
+  type GrpcServer,
+  type GrpcServerTls,
+  grpcCodes,
+  type ServeGrpcOptions,
+  type ServerStream,
+  type StreamMethod,
+  type StreamReceiver,
+  type UnaryCall,
+  type UnaryMethod,
+} from "./grpc.ts";
+import { ByteBudget, isOneMessage, MessageReader, prefixBytes } from "./message_reader.ts";
+import { Listener } from "./sockets.ts";
+import { answerHeaders, contentType, errorAnswer, errorTrailers, httpAnswer, okTrailers } from "./status.ts";
+import { Deadlines, type Expiring, parseTimeout } from "./timeouts.ts";
+
+/** etcd's limit is 1.5 MiB, and its client's is 2. */
+const defaultMaxRequestBytes = 2 << 20;
+/** For requests of all clients that have come in part. */
+const partialRequestBytes = 128 << 20;
+/** Connections are looked after that often: those that were silent for three ticks are asked, for five ended. */
+const tickMs = 10_000;
+const askAfterTicks = 3;
+const deadAfterTicks = 5;
+const defaultGraceMs = 1000;
+
+/** Serves gRPC until `close`. Rejects when it cannot listen. */
+export async function serveGrpc(options: ServeGrpcOptions): Promise<GrpcServer> {
+  const server = new Server(options);
+  await server.listen();
+  return server;
+}
+
+/** What all calls of a server share. */
+interface Shared {
+  readonly options: ServeGrpcOptions;
+  readonly methods: GrpcMethods;
+  readonly services: ReadonlySet<string>;
+  readonly maxRequestBytes: number;
+  readonly budget: ByteBudget;
+  readonly deadlines: Deadlines;
+}
+
+class Server implements GrpcServer {
+  readonly #shared: Shared;
+  readonly #listener: Listener;
+  readonly #connections = new Set<ServerConnection>();
+  #port = 0;
+  #ticker: Timer | undefined;
+  #closed: Promise<void> | undefined;
+
+  constructor(options: ServeGrpcOptions) {
+    const { methods, clock, log, listen, tls, http1 } = options;
+    this.#shared = {
+      options,
+      methods,
+      services: new Set([...methods.keys()].map((path) => path.split("/")[1] ?? "")),
+      maxRequestBytes: options.maxRequestBytes ?? defaultMaxRequestBytes,
+      budget: new ByteBudget(partialRequestBytes),
+      deadlines: new Deadlines(clock),
+    };
+    this.#listener = new Listener({ listen, tls, http1, log, clock, accept: (bytes) => this.#accept(bytes) });
+  }
+
+  async listen(): Promise<void> {
+    this.#port = await this.#listener.listen();
+    this.#tick();
+  }
+
+  get port(): number {
+    return this.#port;
+  }
+
+  setTls(tls: GrpcServerTls): void {
+    this.#listener.setTls(tls);
+  }
+
+  close(graceMs = defaultGraceMs): Promise<void> {
+    this.#closed ??= this.#close(graceMs);
+    return this.#closed;
+  }
+
+  async #close(graceMs: number): Promise<void> {
+    const { clock } = this.#shared.options;
+    this.#ticker?.cancel();
+    this.#listener.stop();
+    for (const connection of [...this.#connections]) connection.leave();
+    const limit = clock.schedule(graceMs, () => {
+      for (const connection of [...this.#connections])
+        connection.http2.end(errorCode.noError, "the server is shutting down");
+      this.#listener.destroyAll();
+    });
+    await this.#listener.empty();
+    limit.cancel();
+    this.#shared.deadlines.close();
+  }
+
+  #accept(bytes: ByteDuplex): ByteReceiver {
+    const connection = new ServerConnection(bytes, this.#shared, () => this.#connections.delete(connection));
+    this.#connections.add(connection);
+    return connection.http2;
+  }
+
+  #tick(): void {
+    this.#ticker = this.#shared.options.clock.schedule(tickMs, () => {
+      for (const connection of [...this.#connections]) connection.tick();
+      this.#tick();
+    });
+  }
+}
+
+/** What a request's headers say. */
+interface RequestHead {
+  readonly path: string;
+  readonly method: UnaryMethod | StreamMethod | undefined;
+  readonly timeoutMs: number | undefined;
+  readonly headers: HeaderList;
+  /** It cannot be called: this is the answer, or undefined for a reset. */
+  readonly refusal: Uint8Array | undefined;
+  /** No gRPC, but perhaps something that is served over HTTP/1.1: clients that understand the reset try it so (RFC 9113, 7). */
+  readonly isForHttp1?: boolean;
+}
+
+const malformed: RequestHead = { path: "", method: undefined, timeoutMs: undefined, headers: [], refusal: undefined };
+
+class ServerConnection implements Http2ConnectionOwner {
+  readonly http2: Http2Connection;
+  readonly shared: Shared;
+  readonly calls = new Set<StreamCall>();
+  readonly #ended: () => void;
+  #knownHeaders: HeaderList | undefined;
+  #knownHead: RequestHead = malformed;
+  #quietTicks = 0;
+
+  constructor(bytes: ByteDuplex, shared: Shared, ended: () => void) {
+    this.shared = shared;
+    this.#ended = ended;
+    const { clock, maxConcurrentCalls } = shared.options;
+    this.http2 = new Http2Connection(
+      bytes,
+      {
+        role: "server",
+        defer: afterTurn,
+        monotonicMs: () => clock.monotonicMs(),
+        ...(maxConcurrentCalls === undefined ? {} : { maxStreams: maxConcurrentCalls }),
+      },
+      this,
+    );
+  }
+
+  opened(stream: Http2Stream, headers: HeaderList, isEnd: boolean): StreamOwner {
+    if (headers !== this.#knownHeaders) {
+      this.#knownHead = this.#parse(headers);
+      this.#knownHeaders = headers;
+    }
+    const head = this.#knownHead;
+    const { method } = head;
+    if (method === undefined) {
+      if (head.refusal === undefined)
+        this.http2.reset(stream, head.isForHttp1 ? errorCode.http11Required : errorCode.protocolError);
+      else this.http2.finish(stream, head.refusal);
+      return nobody;
+    }
+    const call =
+      method.kind === "unary"
+        ? new UnaryServerCall(this, stream, head, method)
+        : new StreamCall(this, stream, head, method);
+    call.begin();
+    if (isEnd) call.data(noBytes, 0, 0, true);
+    return call;
+  }
+
+  changed(): void {}
+
+  ended(reason: string, isFault: boolean): void {
+    this.#ended();
+    if (isFault) this.shared.options.log.warn("closed a gRPC client's connection after an error", { reason });
+  }
+
+  leave(): void {
+    this.http2.leave("the server is shutting down");
+    for (const call of [...this.calls]) call.stop();
+  }
+
+  /** Ticks are counted, not milliseconds: a stall of our own process is no silence of the client's. */
+  tick(): void {
+    if (this.http2.takeSignOfLife()) {
+      this.#quietTicks = 0;
+      return;
+    }
+    this.#quietTicks++;
+    if (this.#quietTicks >= deadAfterTicks) this.http2.end(errorCode.noError, "silent for too long");
+    else if (!this.http2.hasGreeted) this.http2.end(errorCode.settingsTimeout, "no SETTINGS");
+    else if (this.#quietTicks >= askAfterTicks) this.http2.ping();
+  }
+
+  #parse(headers: HeaderList): RequestHead {
+    if (headers === oversizedHeaders)
+      return {
+        ...malformed,
+        refusal: errorAnswer(new GrpcError(grpcCodes.resourceExhausted, "The headers are too large")),
+      };
+    const head = readRequestHead(headers);
+    if (head === undefined) return malformed;
+    const { method: httpMethod, path } = head;
+    let type = "";
+    let timeoutMs: number | undefined;
+    for (let at = head.rest; at < headers.length; at += 2) {
+      const value = headers[at + 1] ?? "";
+      if (headers[at] === "content-type") type = value;
+      else if (headers[at] === "grpc-timeout") {
+        timeoutMs = parseTimeout(value);
+        if (timeoutMs === undefined)
+          return {
+            ...malformed,
+            refusal: errorAnswer(new GrpcError(grpcCodes.internal, `"${value}" is not a valid grpc-timeout`)),
+          };
+      }
+    }
+    const isGrpc = type === contentType || /^application\/grpc[+;]/.test(type);
+    if (!isGrpc && this.shared.options.http1 !== undefined) return { ...malformed, path, isForHttp1: true };
+    if (httpMethod !== "POST") return { ...malformed, path, refusal: httpAnswer(405) };
+    if (!isGrpc) return { ...malformed, path, refusal: httpAnswer(415) };
+    const method = this.shared.methods.get(path);
+    return { path, method, timeoutMs, headers, refusal: method === undefined ? this.#unknown(path) : undefined };
+  }
+
+  #unknown(path: string): Uint8Array {
+    const [, service = "", method = ""] = path.split("/");
+    const what = this.shared.services.has(service)
+      ? `unknown method ${method} for service ${service}`
+      : `unknown service ${service}`;
+    return errorAnswer(new GrpcError(grpcCodes.unimplemented, what));
+  }
+}
+
+const noBytes = new Uint8Array();
+
+/** A call until it has been answered, or was cut off. */
+abstract class ServerCall implements StreamOwner, Expiring {
+  deadlineMs = 0;
+  protected readonly connection: ServerConnection;
+  protected readonly stream: Http2Stream;
+  protected isOver = false;
+  protected readonly path: string;
+  readonly #headers: HeaderList;
+  readonly #timeoutMs: number | undefined;
+  #reader: MessageReader | undefined;
+
+  constructor(connection: ServerConnection, stream: Http2Stream, head: RequestHead) {
+    this.connection = connection;
+    this.stream = stream;
+    this.path = head.path;
+    this.#headers = head.headers;
+    this.#timeoutMs = head.timeoutMs;
+  }
+
+  begin(): void {
+    if (this.#timeoutMs === undefined) return;
+    const { options, deadlines } = this.connection.shared;
+    this.deadlineMs = options.clock.monotonicMs() + this.#timeoutMs;
+    deadlines.watch(this);
+  }
+
+  header(name: string): string | undefined {
+    const headers = this.#headers;
+    for (let at = 0; at < headers.length; at += 2) if (headers[at] === name) return headers[at + 1];
+    return undefined;
+  }
+
+  protected abstract message(message: Uint8Array): void;
+  protected abstract halfClosed(): void;
+  /** Nobody waits for it any more. */
+  protected abstract cancelled(): void;
+  protected abstract fail(error: GrpcError): void;
+
+  data(bytes: Uint8Array, from: number, to: number, isEnd: boolean): void {
+    if (this.isOver) return;
+    const { maxRequestBytes, budget } = this.connection.shared;
+    try {
+      if (
+        (this.#reader === undefined || !this.#reader.isWithin) &&
+        isOneMessage(bytes, from, to) &&
+        to - from - prefixBytes <= maxRequestBytes
+      )
+        this.message(bytes.subarray(from + prefixBytes, to));
+      else if (to > from) {
+        this.#reader ??= new MessageReader(maxRequestBytes, budget);
+        this.#reader.read(bytes, from, to, (message) => {
+          this.message(message);
+          return !this.isOver;
+        });
+      }
+      if (!isEnd || this.isOver) return;
+      if (this.#reader?.isWithin)
+        throw new GrpcError(grpcCodes.internal, "The request ends in the middle of a message");
+      this.halfClosed();
+    } catch (error) {
+      this.failUnexpected(error);
+      this.tellCancelled();
+    }
+  }
+
+  /** Trailers of a client's: gRPC has none. */
+  headers(_headers: HeaderList, isEnd: boolean): void {
+    if (isEnd) this.data(noBytes, 0, 0, true);
+  }
+
+  closed(): void {
+    if (!this.isOver) this.#cancel();
+  }
+
+  writable(): void {}
+
+  expired(): void {
+    if (this.isOver) return;
+    this.fail(new GrpcError(grpcCodes.deadlineExceeded, "The call's deadline was exceeded"));
+    this.tellCancelled();
+  }
+
+  protected failUnexpected(error: unknown): void {
+    if (error instanceof GrpcError) {
+      this.fail(error);
+      return;
+    }
+    this.connection.shared.options.log.error("unexpected error in a gRPC call", {
+      path: this.path,
+      error: describeError(error),
+    });
+    this.fail(new GrpcError(grpcCodes.unknown, describeError(error)));
+  }
+
+  /** Nothing is sent or told after this. */
+  protected settle(): void {
+    this.isOver = true;
+    this.#reader?.drop();
+    if (this.#timeoutMs !== undefined) this.connection.shared.deadlines.forget(this);
+  }
+
+  #cancel(): void {
+    this.settle();
+    this.tellCancelled();
+  }
+
+  protected tellCancelled(): void {
+    try {
+      this.cancelled();
+    } catch (error) {
+      this.connection.shared.options.log.error("unexpected error while finishing a gRPC call", {
+        path: this.path,
+        error: describeError(error),
+      });
+    }
+  }
+}
+
+class UnaryServerCall extends ServerCall implements UnaryCall {
+  readonly #method: UnaryMethod;
+  #request: Uint8Array | undefined;
+  #isRunning = false;
+  #listener: (() => void) | undefined;
+
+  constructor(connection: ServerConnection, stream: Http2Stream, head: RequestHead, method: UnaryMethod) {
+    super(connection, stream, head);
+    this.#method = method;
+  }
+
+  onCancel(listener: () => void): void {
+    this.#listener = listener;
+  }
+
+  protected override message(message: Uint8Array): void {
+    if (this.#request !== undefined) throw new GrpcError(grpcCodes.internal, "The request has more than one message");
+    this.#request = message;
+  }
+
+  protected override halfClosed(): void {
+    const request = this.#request;
+    if (request === undefined) throw new GrpcError(grpcCodes.internal, "The request has no message");
+    const answer = this.#method.handle(request, this);
+    if (answer instanceof Uint8Array) {
+      this.#answer(answer);
+      return;
+    }
+    this.#isRunning = true;
+    answer.then(
+      (message) => {
+        if (this.#hasStopped()) this.#answer(message);
+      },
+      (error: unknown) => {
+        if (this.#hasStopped()) this.failUnexpected(error);
+      },
+    );
+  }
+
+  #answer(message: Uint8Array): void {
+    this.settle();
+    this.connection.http2.answer(this.stream, answerHeaders, message, okTrailers);
+  }
+
+  protected override fail(error: GrpcError): void {
+    this.settle();
+    this.connection.http2.finish(this.stream, errorAnswer(error));
+  }
+
+  protected override cancelled(): void {
+    if (this.#isRunning) this.connection.http2.lingering++;
+    this.#listener?.();
+  }
+
+  /** True: somebody still waits for what has come out. */
+  #hasStopped(): boolean {
+    this.#isRunning = false;
+    if (this.isOver) this.connection.http2.lingering--;
+    return !this.isOver;
+  }
+}
+
+class StreamCall extends ServerCall implements ServerStream {
+  readonly #method: StreamMethod;
+  #receiver: StreamReceiver | undefined;
+  #hasHeaders = false;
+  #waiters: (() => void)[] = [];
+
+  constructor(connection: ServerConnection, stream: Http2Stream, head: RequestHead, method: StreamMethod) {
+    super(connection, stream, head);
+    this.#method = method;
+  }
+
+  override begin(): void {
+    super.begin();
+    this.connection.calls.add(this);
+    try {
+      this.#receiver = this.#method.open(this);
+    } catch (error) {
+      this.failUnexpected(error);
+    }
+  }
+
+  /** The server leaves. */
+  stop(): void {
+    if (this.isOver) return;
+    const { stopText = "The server is shutting down" } = this.connection.shared.options;
+    this.fail(new GrpcError(grpcCodes.unavailable, stopText));
+    this.tellCancelled();
+  }
+
+  get queuedBytes(): number {
+    return this.isOver ? 0 : this.stream.waitingBytes;
+  }
+
+  send(message: Uint8Array): boolean {
+    if (this.isOver) return true;
+    this.#sendHeaders();
+    this.connection.http2.sendMessage(this.stream, message);
+    return this.stream.waitingBytes <= highWaterBytes;
+  }
+
+  drained(): Promise<void> {
+    if (this.isOver || !this.stream.wasHigh) return Promise.resolve();
+    return new Promise((resolve) => this.#waiters.push(resolve));
+  }
+
+  end(error?: GrpcError): void {
+    if (this.isOver) return;
+    this.settle();
+    const { http2 } = this.connection;
+    if (error === undefined) this.#sendHeaders();
+    http2.finish(
+      this.stream,
+      error === undefined ? okTrailers : this.#hasHeaders ? errorTrailers(error) : errorAnswer(error),
+    );
+  }
+
+  override writable(): void {
+    const waiters = this.#waiters;
+    this.#waiters = [];
+    for (const resolve of waiters) resolve();
+  }
+
+  protected override message(message: Uint8Array): void {
+    this.#receiver?.message(message);
+  }
+
+  protected override halfClosed(): void {
+    this.#receiver?.halfClosed();
+  }
+
+  protected override cancelled(): void {
+    this.#receiver?.cancelled();
+  }
+
+  protected override fail(error: GrpcError): void {
+    this.end(error);
+  }
+
+  protected override settle(): void {
+    super.settle();
+    this.connection.calls.delete(this);
+    this.writable();
+  }
+
+  #sendHeaders(): void {
+    if (this.#hasHeaders) return;
+    this.#hasHeaders = true;
+    this.connection.http2.sendHeaders(this.stream, answerHeaders);
+  }
+}

@@ -1,0 +1,322 @@
+import { createServer as createHttpServer, type IncomingMessage, type ServerResponse } from "node:http";
+import { connect as connectTcp, createServer as createTcpServer, isIP, type Server, type Socket } from "node:net";
+import { connect as connectTls, createServer as createTlsServer, TLSSocket } from "node:tls";
+import type { Clock, Timer } from "../../env/clock.ts";
+import type { ByteDuplex } from "../http2/connection.ts";
+import { type ByteReceiver, SocketBytes } from "../http2/socket_duplex.ts";
+import { describeError, type Log } from "../../env/log.ts";
+import type { GrpcServerTls, OpenChannelOptions, ServeGrpcOptions } from "./grpc.ts";
+import { connectUnix } from "./unix_socket.ts";
+
+/** The TCP and TLS sockets underneath gRPC connections. This file does real I/O. */
+
+/** Until TLS is done and the first bytes are there. */
+const greetingLimitMs = 10_000;
+/** Strangers may open connections, but not hold more than these; the oldest goes. */
+const maxStrangers = 1024;
+const maxConnections = 16_384;
+/** How long a connection may be silent before the kernel asks whether its peer is still there. */
+const kernelKeepAliveMs = 30_000;
+
+export interface ListenerOptions {
+  readonly listen: ServeGrpcOptions["listen"];
+  readonly tls: GrpcServerTls | undefined;
+  readonly http1: ((request: IncomingMessage, response: ServerResponse) => void) | undefined;
+  readonly log: Log;
+  readonly clock: Clock;
+  /** 1024 unless told. */
+  readonly maxStrangers?: number;
+  /** An HTTP/2 connection; its receiver is told what comes. */
+  accept(bytes: ByteDuplex): ByteReceiver;
+}
+
+/** Listens, and finds out which protocol a connection speaks. */
+export class Listener {
+  readonly #options: ListenerOptions;
+  readonly #server: Server;
+  readonly #setContext: ((tls: GrpcServerTls) => void) | undefined;
+  readonly #sockets = new Set<Socket>();
+  /** What has not said yet what it is, by `strangerKey`. */
+  readonly #strangers = new Map<string | Socket, { readonly socket: Socket; readonly limit: Timer }>();
+  readonly #http1 = createHttpServer();
+  /** HTTP/1.1's connections, and how many requests run on each. */
+  readonly #requests = new Map<Socket, number>();
+  #whenEmpty: (() => void) | undefined;
+  #isClosing = false;
+
+  constructor(options: ListenerOptions) {
+    this.#options = options;
+    const { tls, http1 } = options;
+    if (tls === undefined) {
+      this.#server = createTcpServer((socket) => {
+        this.#began(socket);
+        this.#remember(socket);
+        this.#sniff(socket);
+      });
+    } else {
+      const server = createTlsServer({
+        ...serverContext(tls),
+        requestCert: true,
+        rejectUnauthorized: true,
+        ALPNProtocols: http1 === undefined ? ["h2"] : ["h2", "http/1.1"],
+      });
+      server.on("connection", (socket) => this.#began(socket));
+      server.on("secureConnection", (socket) => this.#secured(socket));
+      server.on("tlsClientError", (error, socket) => {
+        options.log.debug("a client's TLS handshake failed", { error: error.message });
+        socket.destroy();
+      });
+      this.#setContext = (renewed) => server.setSecureContext(serverContext(renewed));
+      this.#server = server;
+    }
+    this.#http1.on("request", (request: IncomingMessage, response: ServerResponse) => this.#request(request, response));
+    this.#http1.on("clientError", (_error: Error, socket: Socket) => {
+      if (socket.writable) socket.end("HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Length: 0\r\n\r\n");
+      else socket.destroy();
+    });
+  }
+
+  async listen(): Promise<number> {
+    const { listen } = this.#options;
+    const where = "path" in listen ? listen.path : `${listen.address}:${listen.port}`;
+    await new Promise<void>((resolve, reject) => {
+      this.#server.once("error", (cause) =>
+        reject(new Error(`Cannot listen on ${where}: ${cause.message}`, { cause })),
+      );
+      if ("path" in listen) this.#server.listen(listen.path, resolve);
+      else this.#server.listen(listen.port, listen.address, resolve);
+    });
+    this.#server.on("error", (error) => this.#options.log.warn("a listener failed", { error: error.message }));
+    const bound = this.#server.address();
+    return typeof bound === "object" && bound !== null ? (bound.port ?? 0) : 0;
+  }
+
+  setTls(tls: GrpcServerTls): void {
+    if (this.#setContext === undefined) throw new Error("Cannot set a certificate: this listener does not use TLS");
+    this.#setContext(tls);
+  }
+
+  /** Takes no more connections, and ends those that nobody uses. */
+  stop(): void {
+    this.#isClosing = true;
+    this.#server.close();
+    for (const { socket } of this.#strangers.values()) socket.destroy();
+    for (const [socket, running] of this.#requests) if (running === 0) socket.destroy();
+  }
+
+  /** Resolves when no connection is left. */
+  empty(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#whenEmpty = resolve;
+      if (this.#sockets.size === 0) resolve();
+    });
+  }
+
+  destroyAll(): void {
+    for (const socket of this.#sockets) socket.destroy();
+  }
+
+  #remember(socket: Socket): void {
+    if (this.#sockets.size >= maxConnections || this.#isClosing) {
+      socket.on("error", () => undefined);
+      socket.destroy();
+      return;
+    }
+    this.#sockets.add(socket);
+    // Without a listener, a reset by the peer would end the process.
+    socket.on("error", () => socket.destroy());
+    socket.once("close", () => {
+      this.#sockets.delete(socket);
+      if (this.#sockets.size === 0) this.#whenEmpty?.();
+    });
+  }
+
+  #began(socket: Socket): void {
+    const from = strangerKey(socket);
+    const limit = this.#options.clock.schedule(greetingLimitMs, () => socket.destroy());
+    this.#strangers.set(from, { socket, limit });
+    socket.on("error", () => socket.destroy());
+    socket.once("close", () => {
+      limit.cancel();
+      if (this.#strangers.get(from)?.socket === socket) this.#strangers.delete(from);
+    });
+    const [oldest] = this.#strangers;
+    if (this.#strangers.size <= (this.#options.maxStrangers ?? maxStrangers) || oldest === undefined) return;
+    this.#strangers.delete(oldest[0]);
+    oldest[1].socket.destroy();
+  }
+
+  #hasGreeted(socket: Socket): void {
+    const from = strangerKey(socket);
+    this.#strangers.get(from)?.limit.cancel();
+    this.#strangers.delete(from);
+  }
+
+  #secured(socket: TLSSocket): void {
+    this.#remember(socket);
+    if (socket.destroyed) return;
+    if (!socket.authorized) {
+      this.#options.log.warn("rejected a client", {
+        address: socket.remoteAddress,
+        reason: "no trusted client certificate",
+      });
+      socket.destroy();
+    } else if (socket.alpnProtocol === "h2") this.#http2(socket, undefined);
+    else if (socket.alpnProtocol === "http/1.1") this.#useHttp1(socket, undefined);
+    else this.#sniff(socket);
+  }
+
+  /** Without ALPN: HTTP/2's preface begins as no method does. */
+  #sniff(socket: Socket): void {
+    if (socket.destroyed) return;
+    let first: Buffer = Buffer.alloc(0);
+    const read = (chunk: Buffer) => {
+      first = first.length === 0 ? chunk : Buffer.concat([first, chunk]);
+      if (first.length < 3) return;
+      socket.off("data", read);
+      if (first.toString("latin1", 0, 3) === "PRI") this.#http2(socket, first);
+      else this.#useHttp1(socket, first);
+    };
+    socket.on("data", read);
+  }
+
+  #http2(socket: Socket, first: Uint8Array | undefined): void {
+    this.#hasGreeted(socket);
+    socket.setNoDelay(true);
+    socket.setKeepAlive(true, kernelKeepAliveMs);
+    const bytes = new SocketBytes(socket, this.#options.clock);
+    bytes.feed(this.#options.accept(bytes), first);
+  }
+
+  #useHttp1(socket: Socket, first: Uint8Array | undefined): void {
+    this.#hasGreeted(socket);
+    if (this.#options.http1 === undefined) {
+      socket.destroy();
+      return;
+    }
+    socket.setKeepAlive(true, kernelKeepAliveMs);
+    this.#requests.set(socket, 0);
+    socket.once("close", () => this.#requests.delete(socket));
+    if (first !== undefined) {
+      socket.pause();
+      socket.unshift(first);
+    }
+    this.#http1.emit("connection", socket);
+    if (first !== undefined) socket.resume();
+  }
+
+  #request(request: IncomingMessage, response: ServerResponse): void {
+    const { socket } = request;
+    const count = (change: number) => {
+      const running = (this.#requests.get(socket) ?? 0) + change;
+      if (this.#requests.has(socket)) this.#requests.set(socket, running);
+      return running;
+    };
+    count(1);
+    response.once("close", () => {
+      if (count(-1) === 0 && this.#isClosing) socket.destroy();
+    });
+    try {
+      this.#options.http1?.(request, response);
+    } catch (error) {
+      this.#options.log.error("an HTTP/1.1 request failed", { path: request.url, error: describeError(error) });
+      socket.destroy();
+    }
+  }
+}
+
+/** The socket under TLS is another object than that of TLS, but has the same other end; on a Unix socket that has no name. */
+function strangerKey(socket: Socket): string | Socket {
+  return socket.remotePort === undefined ? socket : `${socket.remoteAddress} ${socket.remotePort}`;
+}
+
+function serverContext(tls: GrpcServerTls) {
+  return { cert: tls.certificate, key: tls.key, ca: tls.clientAuthority, minVersion: "TLSv1.2" } as const;
+}
+
+/** Where a channel connects to. */
+export interface Endpoint {
+  readonly url: string;
+  readonly isSecure: boolean;
+  /** Of requests, as HTTP has it. */
+  readonly authority: string;
+  readonly to: { readonly host: string; readonly port: number } | { readonly path: string };
+}
+
+export function parseEndpoint(url: string): Endpoint {
+  // gRPC's clients say "localhost" there.
+  if (/^unix:\/\/\/./.test(url))
+    return { url, isSecure: false, authority: "localhost", to: { path: url.slice("unix://".length) } };
+  const parsed = URL.canParse(url) ? new URL(url) : undefined;
+  const found = /^(https?):\/\/(?:\[([0-9a-fA-F:.]+)\]|([^/:@[\]]+)):(\d{1,5})\/?$/.exec(url);
+  const host = found?.[2] ?? found?.[3];
+  if (parsed === undefined || found === null || host === undefined)
+    throw new Error(`Cannot use the endpoint "${url}": it should look like https://host:2379 or https://[::1]:2379`);
+  const port = Number(found[4]);
+  const authority = host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
+  return { url, isSecure: found[1] === "https", authority, to: { host, port } };
+}
+
+function connect({ isSecure, to }: Endpoint, tls: OpenChannelOptions["tls"]): Socket {
+  if ("path" in to) return connectUnix(to.path);
+  const { host, port } = to;
+  if (!isSecure) return connectTcp({ host, port });
+  const serverName = tls?.serverName ?? (isIP(host) === 0 ? host : undefined);
+  return connectTls({
+    host,
+    port,
+    ...(serverName === undefined ? {} : { servername: serverName }),
+    ...(tls?.authority === undefined ? {} : { ca: tls.authority }),
+    ...(tls?.certificate === undefined ? {} : { cert: tls.certificate }),
+    ...(tls?.key === undefined ? {} : { key: tls.key }),
+    ALPNProtocols: ["h2"],
+    minVersion: "TLSv1.2",
+  });
+}
+
+/**
+ * Calls `connected` once TCP, and TLS if wanted, stand, or `failed`; neither after what it returns was called, which gives the
+ * attempt up.
+ */
+export function connectSocket(
+  endpoint: Endpoint,
+  tls: OpenChannelOptions["tls"],
+  limitMs: number,
+  clock: Clock,
+  connected: (bytes: SocketBytes) => void,
+  failed: (reason: string) => void,
+): () => void {
+  const socket = connect(endpoint, tls);
+  const settle = () => {
+    limit.cancel();
+    socket.off("secureConnect", ready).off("connect", ready).off("error", broken).off("close", closed);
+  };
+  const giveUp = () => {
+    settle();
+    // Without a listener, a late error would end the process.
+    socket.on("error", () => undefined);
+    socket.destroy();
+  };
+  const fail = (reason: string) => {
+    giveUp();
+    failed(reason);
+  };
+  const broken = (error: Error) => fail(error.message);
+  const closed = () => fail("connection closed during the handshake");
+  const limit = clock.schedule(limitMs, () => fail(`no response within ${limitMs} ms`));
+  const ready = () => {
+    if (socket instanceof TLSSocket && socket.alpnProtocol !== "h2") {
+      fail("the server does not support HTTP/2");
+      return;
+    }
+    settle();
+    if ("port" in endpoint.to) {
+      socket.setNoDelay(true);
+      socket.setKeepAlive(true, kernelKeepAliveMs);
+    }
+    connected(new SocketBytes(socket, clock));
+  };
+  socket.on(endpoint.isSecure ? "secureConnect" : "connect", ready);
+  socket.on("error", broken).on("close", closed);
+  return giveUp;
+}

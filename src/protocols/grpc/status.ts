@@ -1,0 +1,62 @@
+import { encodeMessage } from "./status_message.ts";
+import { encodeHeaders } from "../http2/hpack.ts";
+import { errorCode } from "../http2/frames.ts";
+import { type GrpcCode, type GrpcError, grpcCodes } from "./grpc.ts";
+
+/** Encodes and decodes a call's status (PROTOCOL-HTTP2.md, "Responses" and "Errors"). */
+
+export const contentType = "application/grpc";
+
+export const answerHeaders = encodeHeaders([
+  [":status", "200"],
+  ["content-type", contentType],
+]);
+export const okTrailers = encodeHeaders([["grpc-status", "0"]]);
+
+function statusHeaders({ code, message }: GrpcError): [string, string][] {
+  const headers: [string, string][] = [["grpc-status", String(code)]];
+  if (message !== "") headers.push(["grpc-message", encodeMessage(message)]);
+  return headers;
+}
+
+export function errorTrailers(error: GrpcError): Uint8Array {
+  return encodeHeaders(statusHeaders(error));
+}
+
+/** "Trailers-Only": an answer that is nothing but its end. */
+export function errorAnswer(error: GrpcError): Uint8Array {
+  return encodeHeaders([[":status", "200"], ["content-type", contentType], ...statusHeaders(error)]);
+}
+
+/** Answers what is no gRPC. */
+export function httpAnswer(status: number): Uint8Array {
+  return encodeHeaders([
+    [":status", String(status)],
+    ["content-length", "0"],
+  ]);
+}
+
+const codes: readonly GrpcCode[] = Object.values(grpcCodes);
+
+export function grpcCode(text: string): GrpcCode {
+  return (/^\d{1,2}$/.test(text) ? codes[Number(text)] : undefined) ?? grpcCodes.unknown;
+}
+
+/** Of an answer without grpc-status (grpc/doc/http-grpc-status-mapping.md). */
+export function codeOfHttpStatus(status: string): GrpcCode {
+  if (status === "400") return grpcCodes.internal;
+  if (status === "401") return grpcCodes.unauthenticated;
+  if (status === "403") return grpcCodes.permissionDenied;
+  if (status === "404") return grpcCodes.unimplemented;
+  if (status === "429" || status === "502" || status === "503" || status === "504") return grpcCodes.unavailable;
+  return grpcCodes.unknown;
+}
+
+/** Of RST_STREAM (PROTOCOL-HTTP2.md, "HTTP2 Transport Mapping"). */
+export function codeOfReset(code: number): GrpcCode {
+  if (code === errorCode.refusedStream) return grpcCodes.unavailable;
+  if (code === errorCode.cancel) return grpcCodes.cancelled;
+  if (code === errorCode.enhanceYourCalm) return grpcCodes.resourceExhausted;
+  if (code === errorCode.inadequateSecurity) return grpcCodes.permissionDenied;
+  return grpcCodes.internal;
+}

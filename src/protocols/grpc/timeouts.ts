@@ -1,0 +1,77 @@
+import type { Clock, Timer } from "../../env/clock.ts";
+
+/** Milliseconds of each unit of grpc-timeout (PROTOCOL-HTTP2.md, "Timeout"). */
+const units: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1000, m: 1, u: 0.001, n: 0.000001 };
+
+/** In milliseconds; undefined when it is none. */
+export function parseTimeout(text: string): number | undefined {
+  if (!/^\d{1,8}[HMSmun]$/.test(text)) return undefined;
+  return Number(text.slice(0, -1)) * (units[text.slice(-1)] ?? 0);
+}
+
+/** At most eight digits are allowed, so that long ones lose precision. */
+export function formatTimeout(timeoutMs: number): string {
+  const ms = Math.max(0, Math.ceil(timeoutMs));
+  if (ms < 1e8) return `${ms}m`;
+  return ms < 1e11 ? `${Math.ceil(ms / 1000)}S` : "99999999S";
+}
+
+export interface Expiring {
+  /** On the monotonic clock. */
+  readonly deadlineMs: number;
+  /** Its time is over. It is watched no more. */
+  expired(): void;
+}
+
+/** A timer is late by this much at most, so that many short time-outs do not cost a timer each. */
+const granularityMs = 5;
+
+/** Deadlines of many calls, of which most are over long before: one timer, and no order among them. */
+export class Deadlines {
+  readonly #clock: Clock;
+  readonly #watched = new Set<Expiring>();
+  #timer: Timer | undefined;
+  #firesAt = Number.POSITIVE_INFINITY;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  watch(call: Expiring): void {
+    this.#watched.add(call);
+    if (call.deadlineMs < this.#firesAt - granularityMs || this.#timer === undefined) this.#arm(call.deadlineMs);
+  }
+
+  forget(call: Expiring): void {
+    this.#watched.delete(call);
+  }
+
+  /** All are forgotten. */
+  close(): void {
+    this.#watched.clear();
+    this.#timer?.cancel();
+    this.#timer = undefined;
+  }
+
+  #arm(deadlineMs: number): void {
+    this.#timer?.cancel();
+    this.#firesAt = deadlineMs;
+    const delayMs = Math.max(granularityMs, deadlineMs - this.#clock.monotonicMs());
+    this.#timer = this.#clock.schedule(delayMs, () => this.#fire());
+  }
+
+  #fire(): void {
+    this.#timer = undefined;
+    this.#firesAt = Number.POSITIVE_INFINITY;
+    const now = this.#clock.monotonicMs();
+    const late: Expiring[] = [];
+    let next = Number.POSITIVE_INFINITY;
+    for (const call of this.#watched) {
+      if (call.deadlineMs <= now) late.push(call);
+      else if (call.deadlineMs < next) next = call.deadlineMs;
+    }
+    for (const call of late) this.#watched.delete(call);
+    if (this.#watched.size > 0) this.#arm(next);
+    for (const call of late) call.expired();
+  }
+}

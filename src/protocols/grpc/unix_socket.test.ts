@@ -1,0 +1,71 @@
+import { afterEach, expect, test } from "bun:test";
+import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { silentLog } from "../../store/log.test_support.ts";
+import { realClock } from "../../env/real/clock.ts";
+import { openChannel } from "./channel.ts";
+import { bytes, failure, text } from "./grpc.test_support.ts";
+import { grpcCodes, type UnaryMethod } from "./grpc.ts";
+import { serveGrpc } from "./server.ts";
+
+const cleanups: (() => unknown)[] = [];
+afterEach(async () => {
+  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
+});
+
+function folder(): string {
+  const path = mkdtempSync(join(tmpdir(), "wherry-unix-"));
+  cleanups.push(() => rmSync(path, { recursive: true }));
+  return path;
+}
+
+const echo: UnaryMethod = { kind: "unary", handle: (request) => request };
+const common = { log: silentLog, clock: realClock };
+
+async function serve(path: string): Promise<void> {
+  const methods = new Map([["/t.T/Echo", echo]]);
+  const server = await serveGrpc({ listen: { path }, tls: undefined, methods, ...common });
+  cleanups.push(() => server.close(0));
+}
+
+function open(path: string) {
+  const channel = openChannel({ endpoints: [`unix://${path}`], ...common });
+  cleanups.push(() => channel.close());
+  return channel;
+}
+
+test("calls go over a Unix socket, from several clients at once", async () => {
+  const path = join(folder(), "a.sock");
+  await serve(path);
+  const answers = await Promise.all(["a", "b", "c"].map((name) => open(path).unary("/t.T/Echo", bytes(name))));
+  expect(answers.map(text)).toEqual(["a", "b", "c"]);
+});
+
+test("a socket may lie deeper than the kernel's paths for sockets are long", async () => {
+  const top = folder();
+  const deep = join(top, "d".repeat(100), "e".repeat(100));
+  mkdirSync(deep, { recursive: true });
+  // Its server names it from nearby, as a container does that has the folder mounted.
+  const here = process.cwd();
+  process.chdir(deep);
+  await serve("a.sock").finally(() => process.chdir(here));
+  expect(text(await open(join(deep, "a.sock")).unary("/t.T/Echo", bytes("far")))).toBe("far");
+  expect(await failure(open(join(deep, "none.sock")).unary("/t.T/Echo", bytes("")))).toMatchObject({
+    code: grpcCodes.unavailable,
+  });
+  expect(await failure(open(join(top, "f".repeat(120), "a.sock")).unary("/t.T/Echo", bytes("")))).toMatchObject({
+    code: grpcCodes.unavailable,
+  });
+});
+
+test("a socket that nobody serves is unavailable, and works once somebody does", async () => {
+  const path = join(folder(), "a.sock");
+  const channel = open(path);
+  expect(await failure(channel.unary("/t.T/Echo", bytes("")))).toMatchObject({
+    code: grpcCodes.unavailable,
+    sent: false,
+  });
+  await serve(path);
+  expect(text(await channel.unary("/t.T/Echo", bytes("a")))).toBe("a");
+});

@@ -1,0 +1,816 @@
+import { describe, expect, test } from "bun:test";
+import fc from "fast-check";
+import { encodeHeaders } from "./hpack.ts";
+import {
+  EchoOwner,
+  frame,
+  greetedServer,
+  headersOf,
+  prefixed,
+  rawServer,
+  requestHeaders,
+  settingsPayload,
+  Turns,
+  uint32,
+  Wire,
+} from "./http2.test_support.ts";
+import {
+  type ByteDuplex,
+  defaultHeaderListBytes,
+  Http2Connection,
+  type Http2ConnectionOwner,
+  type Http2Stream,
+} from "./connection.ts";
+import { errorCode, flag, frameType, preface, readUint32, setting } from "./frames.ts";
+
+const { data, headers, priority, rstStream, settings, pushPromise, ping, goaway, windowUpdate, continuation } =
+  frameType;
+const { endStream, endHeaders, padded } = flag;
+const open = (id: number, flags = 0) => frame(headers, flags | endHeaders, id, requestHeaders);
+
+test("a server greets, and answers the client's settings and pings", () => {
+  const { wire, receive } = rawServer({ maxStreams: 7 });
+  receive(preface, frame(settings, 0, 0), frame(ping, 0, 0, Buffer.from("12345678")));
+  expect(wire.frames.map(({ type, flags }) => [type, flags])).toEqual([
+    [settings, 0],
+    [windowUpdate, 0],
+    [settings, flag.ack],
+    [ping, flag.ack],
+  ]);
+  expect(wire.frames[3]?.payload.toString()).toBe("12345678");
+  const values = new Map<number, number>();
+  const payload = wire.frames[0]?.payload ?? Buffer.alloc(0);
+  for (let at = 0; at < payload.length; at += 6) values.set(payload.readUInt16BE(at), payload.readUInt32BE(at + 2));
+  expect(values.get(setting.maxConcurrentStreams)).toBe(7);
+  expect(values.get(setting.maxHeaderListSize)).toBe(defaultHeaderListBytes);
+});
+
+test("what one turn sends goes out in one write", () => {
+  const { wire, receive, connection, turns } = greetedServer();
+  const before = wire.writes;
+  receive(
+    Buffer.concat(
+      Array.from({ length: 50 }, (_, at) =>
+        Buffer.concat([open(at * 2 + 1), frame(data, endStream, at * 2 + 1, Buffer.from("x"))]),
+      ),
+    ),
+  );
+  expect(wire.of(data)).toHaveLength(50);
+  expect(wire.writes).toBe(before + 1);
+  connection.ping();
+  connection.ping();
+  turns.run();
+  expect(wire.writes).toBe(before + 2);
+});
+
+test("a stream's life: opened, data, the end, an answer with trailers", () => {
+  const { wire, receive, owner, connection } = greetedServer();
+  receive(open(1), frame(data, 0, 1, Buffer.from("ab")), frame(data, endStream, 1));
+  expect(owner.lines).toEqual(["1 opened 6", "1 data 2", "1 data 0 end"]);
+  expect(wire.of(data)[0]?.payload.toString()).toBe("ab");
+  expect(wire.of(headers).map(headersOf)).toEqual([["grpc-status: 0"]]);
+  expect(wire.of(headers)[0]?.flags).toBe(endStream | endHeaders);
+  expect(connection.size).toBe(0);
+  expect(wire.resets().size).toBe(0);
+});
+
+test("an answer that is whole before the request tells the client to stop", () => {
+  const { wire, receive, owner, connection } = greetedServer();
+  receive(open(1));
+  const [stream] = owner.streams;
+  if (stream) connection.answer(stream, requestHeaders, Buffer.from("x"), encodeHeaders([["grpc-status", "0"]]));
+  receive(
+    frame(data, 0, 1, Buffer.from("late")),
+    frame(windowUpdate, 0, 1, uint32(5)),
+    frame(rstStream, 0, 1, uint32(8)),
+  );
+  expect(wire.resets()).toEqual(new Map([[1, errorCode.noError]]));
+  expect(owner.lines).toEqual(["1 opened 6"]);
+  expect(wire.goaway).toBeUndefined();
+});
+
+test("padding and priorities are passed over", () => {
+  const { receive, owner, wire } = greetedServer();
+  const padding = Buffer.alloc(4);
+  const dependency = Buffer.alloc(5);
+  receive(
+    frame(
+      headers,
+      endHeaders | padded | flag.priority,
+      1,
+      Buffer.concat([Uint8Array.of(4), dependency, requestHeaders, padding]),
+    ),
+    frame(priority, 0, 9, dependency),
+    frame(data, padded | endStream, 1, Buffer.concat([Uint8Array.of(4), Buffer.from("abc"), padding])),
+    frame(0xfe, 0xff, 77, Buffer.from("unknown")),
+  );
+  expect(owner.lines).toEqual(["1 opened 6", "1 data 3 end"]);
+  expect(wire.goaway).toBeUndefined();
+});
+
+test("equal blocks mean what the table says at the time", () => {
+  const { receive, owner } = greetedServer();
+  const insert = (letter: string) => Buffer.concat([Uint8Array.of(0x40, 1), Buffer.from(letter), Uint8Array.of(0)]);
+  const newest = Uint8Array.of(0xbe);
+  const blocks = [
+    insert("a"),
+    newest,
+    newest,
+    insert("b"),
+    newest,
+    insert("b"),
+    Uint8Array.of(0xc0),
+    insert("c"),
+    newest,
+  ];
+  receive(...blocks.map((block, at) => frame(headers, endHeaders, at * 2 + 1, block)));
+  expect(owner.headers.map(([name]) => name)).toEqual(["a", "a", "a", "b", "b", "b", "a", "c", "c"]);
+  // And the same list stands for the same block.
+  expect(owner.headers[2]).toBe(owner.headers[1]);
+});
+
+test("a header block may come in parts", () => {
+  const { receive, owner } = greetedServer();
+  receive(
+    frame(headers, endStream, 1, requestHeaders.subarray(0, 10)),
+    frame(continuation, 0, 1, requestHeaders.subarray(10, 11)),
+    frame(continuation, endHeaders, 1, requestHeaders.subarray(11)),
+  );
+  expect(owner.lines).toEqual(["1 opened 6 end"]);
+});
+
+describe("a broken peer is told GOAWAY", () => {
+  const { protocolError, frameSizeError, flowControlError, compressionError } = errorCode;
+  test.each<[string, number, Uint8Array[]]>([
+    ["DATA on an idle stream", protocolError, [frame(data, 0, 5, Buffer.from("x"))]],
+    ["DATA on stream 0", protocolError, [frame(data, 0, 0, Buffer.from("x"))]],
+    ["DATA on a stream of the server's", protocolError, [frame(data, 0, 2, Buffer.from("x"))]],
+    ["more padding than payload", protocolError, [open(1), frame(data, padded, 1, Uint8Array.of(3, 0, 0))]],
+    ["padding without its length", protocolError, [open(1), frame(data, padded, 1)]],
+    ["HEADERS on stream 0", protocolError, [open(0)]],
+    ["HEADERS on an even stream", protocolError, [open(2)]],
+    [
+      "HEADERS cut off in their priority",
+      frameSizeError,
+      [frame(headers, endHeaders | flag.priority, 1, Buffer.alloc(4))],
+    ],
+    ["a broken header block", compressionError, [frame(headers, endHeaders, 1, Uint8Array.of(0x80))]],
+    [
+      "a frame within a header block",
+      protocolError,
+      [frame(headers, 0, 1, requestHeaders), frame(ping, 0, 0, Buffer.alloc(8))],
+    ],
+    [
+      "CONTINUATION of another stream",
+      protocolError,
+      [frame(headers, 0, 1, requestHeaders), frame(continuation, 0, 3)],
+    ],
+    ["CONTINUATION from nowhere", protocolError, [frame(continuation, endHeaders, 1, requestHeaders)]],
+    ["RST_STREAM on an idle stream", protocolError, [frame(rstStream, 0, 1, uint32(8))]],
+    ["RST_STREAM of another length", frameSizeError, [open(1), frame(rstStream, 0, 1, Buffer.alloc(5))]],
+    ["SETTINGS on a stream", protocolError, [frame(settings, 0, 1)]],
+    ["SETTINGS of a broken length", frameSizeError, [frame(settings, 0, 0, Buffer.alloc(5))]],
+    ["an acknowledgement with settings", frameSizeError, [frame(settings, flag.ack, 0, settingsPayload([3, 1]))]],
+    [
+      "a window above 2^31 - 1",
+      flowControlError,
+      [frame(settings, 0, 0, settingsPayload([setting.initialWindowSize, 2 ** 31]))],
+    ],
+    ["frames too small", protocolError, [frame(settings, 0, 0, settingsPayload([setting.maxFrameSize, 16383]))]],
+    ["frames too large", protocolError, [frame(settings, 0, 0, settingsPayload([setting.maxFrameSize, 2 ** 24]))]],
+    ["ENABLE_PUSH of 2", protocolError, [frame(settings, 0, 0, settingsPayload([setting.enablePush, 2]))]],
+    ["PING on a stream", protocolError, [frame(ping, 0, 1, Buffer.alloc(8))]],
+    ["PING of another length", frameSizeError, [frame(ping, 0, 0, Buffer.alloc(7))]],
+    ["GOAWAY on a stream", protocolError, [frame(goaway, 0, 1, Buffer.alloc(8))]],
+    ["GOAWAY too short", frameSizeError, [frame(goaway, 0, 0, Buffer.alloc(7))]],
+    ["PUSH_PROMISE", protocolError, [open(1), frame(pushPromise, endHeaders, 1, Buffer.alloc(4))]],
+    ["WINDOW_UPDATE of another length", frameSizeError, [frame(windowUpdate, 0, 0, Buffer.alloc(3))]],
+    ["WINDOW_UPDATE by 0", protocolError, [frame(windowUpdate, 0, 0, uint32(0))]],
+    ["WINDOW_UPDATE on an idle stream", protocolError, [frame(windowUpdate, 0, 1, uint32(1))]],
+    ["a connection's window above 2^31 - 1", flowControlError, [frame(windowUpdate, 0, 0, uint32(2 ** 31 - 1))]],
+    ["a frame larger than allowed", frameSizeError, [frame(data, 0, 1, Buffer.alloc(16_385))]],
+  ])("%s", (_, code, frames) => {
+    const { wire, receive, owner, connection } = greetedServer();
+    receive(...frames);
+    expect(wire.goaway).toBe(code);
+    expect(wire.isEnded).toBe(true);
+    expect(connection.isOver).toBe(true);
+    expect(owner.endings).toHaveLength(1);
+    expect(owner.endings[0]).toStartWith("fault: ");
+    for (const { id } of owner.streams) expect(owner.lines.at(-1)).toBe(`${id} closed ${code} true`);
+    // Nothing more is said or heard.
+    const written = wire.bytesWritten;
+    receive(open(99));
+    expect(wire.bytesWritten).toBe(written);
+  });
+
+  test("and so is one that speaks no HTTP/2, or no SETTINGS first", () => {
+    const http1 = rawServer();
+    http1.receive(Buffer.from("GET / HTTP/1.1\r\n\r\n"));
+    expect(http1.wire.goaway).toBe(protocolError);
+    const hasty = rawServer();
+    hasty.receive(preface, open(1));
+    expect(hasty.wire.goaway).toBe(protocolError);
+  });
+});
+
+describe("a broken stream is reset, and the others go on", () => {
+  test.each<[string, number, Uint8Array[]]>([
+    ["DATA after the end", errorCode.streamClosed, [frame(data, endStream, 1), frame(data, 0, 1, Buffer.from("x"))]],
+    ["HEADERS after the end", errorCode.streamClosed, [frame(data, endStream, 1), open(1)]],
+    ["WINDOW_UPDATE by 0", errorCode.protocolError, [frame(windowUpdate, 0, 1, uint32(0))]],
+    ["a window above 2^31 - 1", errorCode.flowControlError, [frame(windowUpdate, 0, 1, uint32(2 ** 31 - 1))]],
+  ])("%s", (_, code, frames) => {
+    const server = greetedServer();
+    server.owner.isEcho = false;
+    server.receive(open(1), ...frames);
+    expect(server.wire.resets()).toEqual(new Map([[1, code]]));
+    expect(server.owner.lines.at(-1)).toBe(`1 closed ${code} true`);
+    server.owner.isEcho = true;
+    server.receive(open(3), frame(data, endStream, 3, Buffer.from("x")));
+    expect(server.wire.of(data)).toHaveLength(1);
+    expect(server.wire.goaway).toBeUndefined();
+  });
+});
+
+describe("a peer that costs more than it should is told to calm down", () => {
+  const empty = new Uint8Array();
+  const block = (id: number) => open(id, endStream);
+  test.each<[string, (at: number) => Uint8Array[]]>([
+    ["PING", () => [frame(ping, 0, 0, Buffer.alloc(8))]],
+    ["SETTINGS", () => [frame(settings, 0, 0)]],
+    ["empty DATA", () => [frame(data, 0, 1)]],
+    ["WINDOW_UPDATE", () => [frame(windowUpdate, 0, 0, uint32(1))]],
+    ["PRIORITY", () => [frame(priority, 0, 1, Buffer.alloc(5))]],
+    ["frames of an unknown type", () => [frame(99, 0, 0)]],
+    ["GOAWAY", () => [frame(goaway, 0, 0, Buffer.alloc(8))]],
+    [
+      "DATA on a stream that is over",
+      (at) => (at === 0 ? [frame(rstStream, 0, 1, uint32(8))] : [frame(data, 0, 1, Buffer.from("x"))]),
+    ],
+    ["requests that are taken back", (at) => [block(at * 2 + 3), frame(rstStream, 0, at * 2 + 3, uint32(8))]],
+  ])("%s without end", (_, frames) => {
+    const { wire, receive, owner, time } = greetedServer();
+    owner.isEcho = false;
+    receive(open(1));
+    let sent = 0;
+    for (; sent < 10_000 && wire.goaway === undefined; sent++) receive(...frames(sent));
+    expect(wire.goaway).toBe(errorCode.enhanceYourCalm);
+    expect(sent).toBeGreaterThan(1000);
+    expect(sent).toBeLessThan(6000);
+    expect(time.now).toBe(0);
+  });
+
+  test("the same, spread over time, is nothing", () => {
+    const { wire, receive, time } = greetedServer();
+    for (let sent = 0; sent < 10_000; sent++) {
+      time.now += 5;
+      receive(frame(ping, 0, 0, Buffer.alloc(8)));
+      receive(block(sent * 2 + 1), frame(rstStream, 0, sent * 2 + 1, uint32(8)));
+    }
+    expect(wire.goaway).toBeUndefined();
+  });
+
+  test("a header block of too many bytes or parts", () => {
+    const parts = greetedServer();
+    parts.receive(
+      frame(headers, 0, 1, requestHeaders),
+      ...Array.from({ length: 40 }, () => frame(continuation, 0, 1, empty)),
+    );
+    expect(parts.wire.goaway).toBe(errorCode.enhanceYourCalm);
+    const large = greetedServer();
+    large.receive(
+      frame(headers, 0, 1, requestHeaders),
+      frame(continuation, 0, 1, Buffer.alloc(defaultHeaderListBytes)),
+    );
+    expect(large.wire.goaway).toBe(errorCode.enhanceYourCalm);
+  });
+
+  test("headers that decode to more than is allowed are not kept", () => {
+    const { receive, owner, wire } = greetedServer();
+    // One entry of 4000 bytes, then named by one byte each.
+    const bomb = Buffer.concat([
+      Uint8Array.of(0x40, 1),
+      Buffer.from("a"),
+      Uint8Array.of(0x7f, 0xa1, 0x1e),
+      Buffer.alloc(4000, "b"),
+      Buffer.alloc(10_000, 0xbe),
+    ]);
+    receive(frame(headers, endHeaders | endStream, 1, bomb));
+    expect(owner.lines[0]).toBe("1 opened 0 end");
+    receive(open(3));
+    expect(owner.lines.at(-1)).toBe("3 opened 6");
+    expect(wire.goaway).toBeUndefined();
+  });
+
+  test("streams beyond the limit are refused, those too whose work goes on after a reset", () => {
+    const { receive, owner, wire, connection } = greetedServer({ maxStreams: 2 });
+    receive(open(1), open(3), open(5));
+    expect(wire.resets()).toEqual(new Map([[5, errorCode.refusedStream]]));
+    receive(frame(rstStream, 0, 1, uint32(8)));
+    connection.lingering++;
+    receive(open(7));
+    expect(wire.resets().get(7)).toBe(errorCode.refusedStream);
+    connection.lingering--;
+    receive(open(9));
+    expect(owner.streams.map(({ id }) => id)).toEqual([1, 3, 9]);
+  });
+
+  test("a peer that does not read is not read from", () => {
+    const { receive, wire, connection } = greetedServer({}, [setting.initialWindowSize, 2 ** 31 - 1]);
+    receive(frame(windowUpdate, 0, 0, uint32(2 ** 30)));
+    wire.isStuck = true;
+    const part = Buffer.alloc(16_384);
+    for (let id = 1; id < 200; id += 2) receive(open(id), frame(data, 0, id, part), frame(data, endStream, id, part));
+    // Of 3 MB, messages wait in their streams from 512 KB on; what is no message goes on, up to 1 MB.
+    expect(wire.bufferedAmount).toBeGreaterThan(500_000);
+    expect(wire.bufferedAmount).toBeLessThan(600_000);
+    expect(wire.isPaused).toBe(false);
+    wire.bufferedAmount = 1 << 20;
+    receive(frame(ping, 0, 0, Buffer.alloc(8)));
+    expect(wire.isPaused).toBe(true);
+    wire.bufferedAmount = 0;
+    wire.isStuck = false;
+    connection.drained();
+    receive();
+    expect(wire.isPaused).toBe(false);
+    expect(wire.of(headers)).toHaveLength(100);
+  });
+});
+
+describe("flow control", () => {
+  test("nothing is sent beyond the windows of stream and connection", () => {
+    const { receive, wire, owner } = greetedServer({}, [setting.initialWindowSize, 10]);
+    owner.isEcho = false;
+    receive(open(1));
+    const [stream] = owner.streams;
+    const connection = owner.connection;
+    if (!stream || !connection) throw new Error("no stream");
+    connection.sendMessage(stream, Buffer.from("abcdefghijklmno"));
+    connection.finish(stream, encodeHeaders([["grpc-status", "0"]]));
+    const sizes = () => wire.of(data).map(({ payload }) => payload.length);
+    receive();
+    expect(sizes()).toEqual([10]);
+    receive(frame(windowUpdate, 0, 1, uint32(3)));
+    expect(sizes()).toEqual([10, 3]);
+    // A smaller initial window makes what is left negative (RFC 9113, 6.9.2).
+    receive(
+      frame(settings, 0, 0, settingsPayload([setting.initialWindowSize, 4])),
+      frame(windowUpdate, 0, 1, uint32(6)),
+    );
+    expect(sizes()).toEqual([10, 3]);
+    receive(frame(settings, 0, 0, settingsPayload([setting.initialWindowSize, 6])));
+    expect(sizes()).toEqual([10, 3, 2]);
+    expect(wire.of(headers)).toHaveLength(0);
+    receive(frame(windowUpdate, 0, 1, uint32(100)));
+    expect(sizes()).toEqual([10, 3, 2, 5]);
+    const whole = Buffer.concat(wire.of(data).map(({ payload }) => payload));
+    expect(whole.equals(prefixed(Buffer.from("abcdefghijklmno")))).toBe(true);
+    expect(wire.of(headers)).toHaveLength(1);
+  });
+
+  test("what is left of the connection's window is used to the last byte", () => {
+    const { receive, wire, owner, connection } = greetedServer({}, [setting.initialWindowSize, 1 << 20]);
+    owner.isEcho = false;
+    receive(open(1), open(3));
+    const [first, second] = owner.streams;
+    if (!first || !second) throw new Error("no streams");
+    for (const size of [16_384, 16_384, 16_384, 16_373]) connection.sendMessage(first, Buffer.alloc(size - 5));
+    connection.sendMessage(second, Buffer.from("hello"));
+    connection.sendMessage(first, Buffer.alloc(0));
+    receive();
+    expect(wire.of(data).map(({ payload }) => payload.length)).toEqual([16_384, 16_384, 16_384, 16_373, 10]);
+    receive(frame(windowUpdate, 0, 0, uint32(4)));
+    expect(
+      wire
+        .of(data)
+        .slice(5)
+        .map(({ streamId, payload }) => [streamId, payload.length]),
+    ).toEqual([[1, 4]]);
+  });
+
+  test("nobody overtakes those who wait for the transport", () => {
+    const { receive, wire, owner, connection } = greetedServer();
+    owner.isEcho = false;
+    receive(open(1), open(3));
+    const [first, second] = owner.streams;
+    if (!first || !second) throw new Error("no streams");
+    wire.bufferedAmount = 600_000;
+    connection.sendMessage(first, Buffer.from("first"));
+    wire.bufferedAmount = 0;
+    connection.sendMessage(second, Buffer.from("second"));
+    receive();
+    expect(wire.of(data).map(({ streamId }) => streamId)).toEqual([1, 3]);
+  });
+
+  test("streams that wait for the connection's window take turns", () => {
+    const { receive, wire, owner, connection } = greetedServer({}, [setting.initialWindowSize, 1 << 20]);
+    owner.isEcho = false;
+    receive(open(1), open(3));
+    for (const stream of owner.streams) connection.sendMessage(stream, Buffer.alloc(100_000));
+    receive();
+    const sent = () => wire.of(data).map(({ streamId }) => streamId);
+    expect(sent()).toEqual([1, 1, 1, 1]);
+    receive(frame(windowUpdate, 0, 0, uint32(1 << 20)));
+    expect(new Set(sent().slice(4, 6))).toEqual(new Set([1, 3]));
+    expect(wire.of(data).reduce((sum, { payload }) => sum + payload.length, 0)).toBe(200_010);
+  });
+
+  test("a peer that sends more than it may is stopped", () => {
+    const small = greetedServer({ streamWindowBytes: 1000 });
+    small.owner.isEcho = false;
+    small.receive(open(1), frame(data, 0, 1, Buffer.alloc(400)), frame(data, 0, 1, Buffer.alloc(600)));
+    expect(
+      small.wire
+        .of(windowUpdate)
+        .slice(1)
+        .map(({ streamId, payload }) => [streamId, readUint32(payload, 0)]),
+    ).toEqual([[1, 1000]]);
+    small.receive(frame(data, 0, 1, Buffer.alloc(1001)));
+    expect(small.wire.resets()).toEqual(new Map([[1, errorCode.flowControlError]]));
+  });
+
+  test("what nobody has read is not made room for, until its stream is over", () => {
+    const limits = { isPaced: true, streamWindowBytes: 100_000, connectionWindowBytes: 100_000 };
+    const { receive, wire, owner, connection, turns } = greetedServer(limits);
+    owner.isEcho = false;
+    receive(open(1), open(3));
+    const opened = (id: number) =>
+      wire
+        .of(windowUpdate)
+        .reduce((sum, { streamId, payload }) => sum + (streamId === id ? readUint32(payload, 0) : 0), 0);
+    const before = opened(0);
+    for (let sent = 0; sent < 9; sent++) receive(frame(data, 0, 1, Buffer.alloc(10_000)));
+    expect([opened(0) - before, opened(1)]).toEqual([0, 0]);
+    const read = (index: number, bytes: number) => {
+      const stream = owner.streams[index];
+      if (stream) connection.hasRead(stream, bytes);
+      turns.run();
+      return stream;
+    };
+    const first = read(0, 60_000);
+    expect([opened(0) - before, opened(1)]).toEqual([60_000, 60_000]);
+    // The rest is given up with its stream.
+    if (first) connection.reset(first, errorCode.cancel);
+    for (let sent = 0; sent < 3; sent++) receive(frame(data, 0, 3, Buffer.alloc(10_000)));
+    read(1, 30_000);
+    expect(opened(0) - before).toBe(120_000);
+  });
+
+  test("windows are opened again in large steps", () => {
+    const { receive, wire, owner } = greetedServer({ connectionWindowBytes: 100_000 });
+    owner.isEcho = false;
+    receive(open(1));
+    for (let sent = 0; sent < 100; sent++) receive(frame(data, 0, 1, Buffer.alloc(10_000)));
+    const updates = wire.of(windowUpdate).filter(({ streamId }) => streamId === 0);
+    expect(wire.goaway).toBeUndefined();
+    expect(updates.length).toBeLessThan(25);
+    expect(updates.reduce((sum, { payload }) => sum + readUint32(payload, 0), 0)).toBeGreaterThan(950_000);
+  });
+});
+
+test("a table that the peer made smaller is acknowledged once, before the next headers", () => {
+  const { receive, wire } = greetedServer({}, [setting.headerTableSize, 0]);
+  receive(open(1), frame(data, endStream, 1), open(3), frame(data, endStream, 3));
+  expect(wire.of(headers).map(({ payload }) => payload[0] === 0x20)).toEqual([true, false]);
+  expect(wire.of(headers).map(headersOf)).toEqual([["grpc-status: 0"], ["grpc-status: 0"]]);
+});
+
+test("headers larger than a frame go out in parts", () => {
+  const { receive, wire, owner, connection } = greetedServer({}, [setting.headerTableSize, 0]);
+  owner.isEcho = false;
+  receive(open(1));
+  const [stream] = owner.streams;
+  if (stream) connection.finish(stream, encodeHeaders([["grpc-message", "x".repeat(40_000)]]));
+  receive();
+  expect(wire.of(headers).map(({ flags }) => flags)).toEqual([endStream]);
+  expect(wire.of(continuation).map(({ flags }) => flags)).toEqual([0, endHeaders]);
+  const block = Buffer.concat([...wire.of(headers), ...wire.of(continuation)].map(({ payload }) => payload));
+  expect(headersOf({ type: 1, flags: 0, streamId: 1, payload: block })).toEqual([
+    `grpc-message: ${"x".repeat(40_000)}`,
+  ]);
+});
+
+describe("leaving", () => {
+  test("a server that leaves ends what is open and ignores what comes", () => {
+    const { receive, wire, owner, connection } = greetedServer();
+    receive(open(1));
+    connection.leave("over");
+    receive(open(3), frame(data, endStream, 3, Buffer.from("x")));
+    expect(wire.of(goaway).map(({ payload }) => readUint32(payload, 0))).toEqual([1]);
+    expect(owner.lines).toEqual(["1 opened 6"]);
+    expect(wire.isEnded).toBe(false);
+    receive(frame(data, endStream, 1, Buffer.from("y")));
+    expect(wire.of(headers)).toHaveLength(1);
+    expect(wire.isEnded).toBe(true);
+    expect(owner.endings).toEqual(["no stream is left"]);
+  });
+
+  test("a transport that ends tells all streams, then the owner", () => {
+    const { receive, owner, connection } = greetedServer();
+    receive(open(1), open(3));
+    connection.lost("reset");
+    connection.lost("again");
+    expect(owner.lines.slice(2)).toEqual(["1 closed 0 true", "3 closed 0 true"]);
+    expect(owner.endings).toEqual(["reset"]);
+  });
+});
+
+test("what a transport has not taken yet is not written over by what follows", () => {
+  const written: { readonly bytes: Uint8Array; readonly taken: (() => void) | undefined }[] = [];
+  const { receive, wire, owner, connection } = greetedServer({}, [setting.initialWindowSize, 1 << 20]);
+  wire.write = (bytes: Uint8Array, taken?: () => void) => void written.push({ bytes, taken });
+  owner.isEcho = false;
+  receive(frame(windowUpdate, 0, 0, uint32(1 << 20)), open(1));
+  const [stream] = owner.streams;
+  if (!stream) throw new Error("no stream");
+  const long = (letter: string) => Buffer.alloc(60_000, letter);
+  const sent = (letter: string) => {
+    connection.send(stream, long(letter));
+    receive();
+    const last = written.at(-1);
+    if (!last) throw new Error("nothing was written");
+    return last;
+  };
+  const first = sent("a");
+  const second = sent("b");
+  const has = ({ bytes }: typeof first, letter: string) => Buffer.from(bytes).includes(long(letter).subarray(0, 9000));
+  expect([has(first, "a"), has(second, "b")]).toEqual([true, true]);
+  first.taken?.();
+  // Its room is used again.
+  expect(sent("c").bytes.buffer).toBe(first.bytes.buffer);
+  expect([has(first, "a"), has(first, "c"), has(second, "b")]).toEqual([false, true, true]);
+});
+
+/** Two connections and the bytes between them, which go in pieces and order that the test decides. */
+function pair(
+  options: { serverWindow: number; clientWindow: number; connectionWindow: number },
+  choose: (below: number) => number,
+) {
+  const turns = new Turns();
+  const queue = { toServer: [] as Uint8Array[], toClient: [] as Uint8Array[] };
+  const duplex = (bytes: Uint8Array[]): ByteDuplex => ({
+    write: (chunk) => void bytes.push(chunk),
+    end: () => undefined,
+    pause: () => undefined,
+    resume: () => undefined,
+    get bufferedAmount() {
+      return bytes.reduce((sum, { length }) => sum + length, 0);
+    },
+  });
+  const serverOwner = new EchoOwner();
+  const common = { defer: turns.defer, monotonicMs: () => 0, connectionWindowBytes: options.connectionWindow };
+  const server = new Http2Connection(
+    duplex(queue.toClient),
+    { role: "server", ...common, streamWindowBytes: options.serverWindow },
+    serverOwner,
+  );
+  const clientOwner: Http2ConnectionOwner = {
+    opened: () => {
+      throw new Error("a server opens no streams");
+    },
+    changed: () => undefined,
+    ended: (reason) => {
+      throw new Error(`The client's connection ended: ${reason}`);
+    },
+  };
+  const client = new Http2Connection(
+    duplex(queue.toServer),
+    { role: "client", ...common, streamWindowBytes: options.clientWindow },
+    clientOwner,
+  );
+  /** Moves bytes until none are left. */
+  const run = () => {
+    for (let steps = 0; ; steps++) {
+      turns.run();
+      const directions = [queue.toServer, queue.toClient].filter((bytes) => bytes.length > 0);
+      const bytes = directions[choose(directions.length)];
+      if (bytes === undefined) return;
+      if (steps > 1_000_000) throw new Error("It never ends");
+      const all = Buffer.concat(bytes.splice(0));
+      const length = 1 + choose(all.length);
+      if (length < all.length) bytes.push(all.subarray(length));
+      const receiver = bytes === queue.toServer ? server : client;
+      const sender = bytes === queue.toServer ? client : server;
+      receiver.receive(Uint8Array.from(all.subarray(0, length)));
+      sender.drained();
+    }
+  };
+  return { server, client, serverOwner, run };
+}
+
+test("a client and a server understand each other, whatever the windows and however the bytes are cut", () => {
+  const size = fc.oneof(fc.integer({ min: 0, max: 200 }), fc.integer({ min: 0, max: 60_000 }));
+  const window = fc.oneof(fc.integer({ min: 1, max: 300 }), fc.constant(65_535), fc.constant(1 << 20));
+  fc.assert(
+    fc.property(
+      fc.array(fc.array(size, { minLength: 1, maxLength: 3 }), { minLength: 1, maxLength: 6 }),
+      fc.record({ serverWindow: window, clientWindow: window, connectionWindow: fc.constantFrom(65_535, 200_000) }),
+      fc.integer({ min: 1, max: 2 ** 31 }),
+      fc.boolean(),
+      (streams, windows, seed, isCoarse) => {
+        // Tiny windows make tiny frames: keep the sizes within what ends in time.
+        const isTiny = Math.min(windows.serverWindow, windows.clientWindow) < 1000;
+        let state = seed;
+        const choose = (below: number) => {
+          state = (Math.imul(state, 1_103_515_245) + 12_345) & 0x7fffffff;
+          return Math.floor((isCoarse ? 1 - (state / 2 ** 31) ** 4 : state / 2 ** 31) * below * 0.999999);
+        };
+        const { client, serverOwner, server, run } = pair(windows, choose);
+        serverOwner.connection = server;
+        run();
+        const results = streams.map((sizes) => {
+          const result = {
+            sent: 0,
+            received: 0,
+            hasStatus: false,
+            stream: undefined as Http2Stream | undefined,
+          };
+          result.stream = client.open(
+            {
+              headers: (list, isEnd) => {
+                result.hasStatus = isEnd && list[0] === "grpc-status";
+              },
+              data: (_, from, to) => {
+                result.received += to - from;
+              },
+              closed: (_, reason) => {
+                throw new Error(`A stream was closed: ${reason}`);
+              },
+              writable: () => undefined,
+            },
+            requestHeaders,
+          );
+          for (const size of sizes) {
+            const message = new Uint8Array(isTiny ? size % 500 : size).fill(size);
+            // It comes back with its prefix.
+            result.sent += message.length + 5;
+            client.sendMessage(result.stream, message);
+          }
+          client.finish(result.stream, "end");
+          return result;
+        });
+        run();
+        for (const { sent, received, hasStatus, stream } of results) {
+          expect(received).toBe(sent);
+          expect(hasStatus).toBe(true);
+          expect(stream?.isOver).toBe(true);
+        }
+        expect([client.size, server.size]).toEqual([0, 0]);
+      },
+    ),
+    { numRuns: 60 },
+  );
+}, 120_000);
+
+describe("a client", () => {
+  function rawClient() {
+    const wire = new Wire(preface.length);
+    const turns = new Turns();
+    const told: string[] = [];
+    const connection = new Http2Connection(
+      wire,
+      { role: "client", defer: turns.defer, monotonicMs: () => 0 },
+      {
+        opened: () => {
+          throw new Error("a server opens no streams");
+        },
+        changed: () => void told.push(`changed ${connection.takesStreams} ${connection.hasRoom}`),
+        ended: (reason) => void told.push(`ended ${reason}`),
+      },
+    );
+    const start = (name: string) =>
+      connection.request(
+        {
+          headers: (_, isEnd) => void told.push(`${name} headers${isEnd ? " end" : ""}`),
+          data: (_, from, to) => void told.push(`${name} data ${to - from}`),
+          closed: (code, _, wasSeen) => void told.push(`${name} closed ${code} ${wasSeen}`),
+          writable: () => undefined,
+        },
+        requestHeaders,
+        Buffer.from("request"),
+      );
+    const receive = (...frames: Uint8Array[]) => {
+      for (const bytes of frames) connection.receive(bytes);
+      turns.run();
+    };
+    return { wire, connection, told, start, receive };
+  }
+
+  test("sends a request as two frames, and hears the answer", () => {
+    const { wire, told, start, receive, connection } = rawClient();
+    start("a");
+    receive(frame(settings, 0, 0, settingsPayload([setting.maxConcurrentStreams, 2])));
+    expect(wire.frames.map(({ type }) => type)).toEqual([settings, windowUpdate, headers, data, settings]);
+    start("b");
+    expect(connection.hasRoom).toBe(false);
+    receive(open(1), frame(data, 0, 1, prefixed(Buffer.from("x"))), open(1, endStream));
+    expect(told).toEqual(["changed true true", "a headers", "a data 6", "a headers end", "changed true true"]);
+  });
+
+  test("knows which requests a server that leaves has not seen", () => {
+    const { told, start, receive, wire } = rawClient();
+    for (const name of ["a", "b", "c"]) start(name);
+    receive(frame(settings, 0, 0), frame(rstStream, 0, 5, uint32(errorCode.refusedStream)));
+    receive(frame(goaway, 0, 0, Buffer.concat([uint32(1, 0), Buffer.from("bye")])));
+    expect(told.filter((line) => line.includes("closed"))).toEqual([
+      `c closed ${errorCode.refusedStream} false`,
+      `b closed ${errorCode.refusedStream} false`,
+    ]);
+    expect(told.at(-1)).toBe("changed false true");
+    receive(open(1, endStream));
+    expect(told.slice(-3)).toEqual(["a headers end", "changed false true", "ended no stream is left"]);
+    expect(wire.isEnded).toBe(true);
+  });
+
+  test.each<[string, Uint8Array]>([
+    ["a stream of the server's own", frame(headers, endHeaders, 2, requestHeaders)],
+    ["HEADERS on an idle stream", frame(headers, endHeaders, 9, requestHeaders)],
+    ["a push", frame(pushPromise, endHeaders, 1, Buffer.concat([uint32(2), requestHeaders]))],
+    ["a wish for pushes", frame(settings, 0, 0, settingsPayload([setting.enablePush, 1]))],
+  ])("refuses %s", (_, bytes) => {
+    const { start, receive, wire, told } = rawClient();
+    start("a");
+    receive(frame(settings, 0, 0), bytes);
+    expect(wire.goaway).toBe(errorCode.protocolError);
+    expect(told).toContain(`a closed ${errorCode.protocolError} true`);
+  });
+});
+
+describe("any bytes", () => {
+  const type = fc.integer({ min: 0, max: 11 });
+  const anyFrame = fc
+    .tuple(
+      type,
+      fc.integer({ min: 0, max: 255 }),
+      fc.oneof(fc.integer({ min: 0, max: 9 }), fc.nat(2 ** 31 - 1)),
+      fc.oneof(fc.uint8Array({ maxLength: 40 }), fc.constant(Uint8Array.from(requestHeaders))),
+    )
+    .map(([type, flags, id, payload]) => frame(type, flags, id, payload));
+  const usual = fc.constantFrom(
+    open(1),
+    open(3),
+    open(5, endStream),
+    frame(data, 0, 1, prefixed(Buffer.from("abc"))),
+    frame(data, endStream, 3),
+    frame(rstStream, 0, 1, uint32(8)),
+    frame(windowUpdate, 0, 0, uint32(1000)),
+  );
+
+  test("neither throw nor grow without bound", () => {
+    fc.assert(
+      fc.property(
+        fc.array(fc.oneof(usual, anyFrame, fc.uint8Array({ maxLength: 30 })), { maxLength: 40 }),
+        fc.integer({ min: 1, max: 100 }),
+        (frames, cut) => {
+          const { wire, connection, turns, owner } = greetedServer();
+          const bytes = Buffer.concat(frames);
+          for (let at = 0; at < bytes.length; at += cut)
+            connection.receive(Uint8Array.from(bytes.subarray(at, at + cut)));
+          turns.run();
+          expect(wire.bytesWritten).toBeLessThan(1000 + 4 * bytes.length + 40 * frames.length);
+          expect(owner.endings.length).toBe(connection.isOver ? 1 : 0);
+          for (const ending of owner.endings) expect(ending).not.toContain("internal error:");
+          connection.lost("the end");
+          expect(connection.size).toBe(0);
+        },
+      ),
+      { numRuns: 500 },
+    );
+  });
+
+  test("nor to a client", () => {
+    fc.assert(
+      fc.property(fc.array(fc.oneof(usual, anyFrame), { maxLength: 40 }), (frames) => {
+        const wire = new Wire(preface.length);
+        const turns = new Turns();
+        const endings: string[] = [];
+        const connection = new Http2Connection(
+          wire,
+          { role: "client", defer: turns.defer, monotonicMs: () => 0 },
+          {
+            opened: () => {
+              throw new Error("a server opens no streams");
+            },
+            changed: () => undefined,
+            ended: (reason) => void endings.push(reason),
+          },
+        );
+        const nothing = {
+          headers: () => undefined,
+          data: () => undefined,
+          closed: () => undefined,
+          writable: () => undefined,
+        };
+        for (let at = 0; at < 4; at++) connection.request(nothing, requestHeaders, Buffer.from("x"));
+        connection.receive(frame(settings, 0, 0));
+        for (const bytes of frames) connection.receive(bytes);
+        turns.run();
+        for (const ending of endings) expect(ending).not.toContain("internal error:");
+        connection.lost("the end");
+        expect(endings).toHaveLength(1);
+      }),
+      { numRuns: 300 },
+    );
+  });
+});

@@ -1,0 +1,1154 @@
+import { Buffer } from "node:buffer";
+import type { Clock } from "../../env/clock.ts";
+import { UnderWay } from "../../lib/in_flight_map.ts";
+import { ClosedStreams } from "./closed_streams.ts";
+import { emptyTable, entryOverheadBytes, type HeaderList, type HeaderSink, HpackDecoder, HpackError } from "./hpack.ts";
+import {
+  defaultFrameBytes,
+  defaultWindowBytes,
+  errorCode,
+  errorName,
+  FrameReader,
+  type FrameSink,
+  flag,
+  frameHeaderBytes,
+  frameType,
+  Http2Error,
+  lastStreamId,
+  maxWindowBytes,
+  preface,
+  putFrameHeader,
+  putUint32,
+  readUint32,
+  setting,
+} from "./frames.ts";
+import { giveLongBuffer, longBytes, takeLongBuffer } from "./buffer_pool.ts";
+import { declaredLength, hasPseudoHeader } from "./request_head.ts";
+import { TokenBucket } from "../../lib/token_bucket.ts";
+
+/** The transport under a connection. Its owner feeds `receive`, `drained` and `lost`. */
+export interface ByteDuplex {
+  /** Takes all of it; the bytes are its own from now on, or until it calls `taken`. */
+  write(bytes: Uint8Array, taken?: () => void): void;
+  /** After what was written. The other direction may go on for a moment. */
+  end(): void;
+  /** Nothing is received until `resume`, or little. */
+  pause(): void;
+  resume(): void;
+  /** Written, and not taken by the kernel yet. `drained` is called once it is little again. */
+  readonly bufferedAmount: number;
+}
+
+export interface Http2Options {
+  readonly role: "server" | "client";
+  /** Runs the callback once this turn of the event loop has done what it can: what was written meanwhile goes out together. */
+  defer(callback: () => void): void;
+  monotonicMs(): number;
+  /** Of the streams that the peer may open (server). */
+  readonly maxStreams?: number;
+  /** What a peer may send on a stream, and on all of them, before it hears that it was read. */
+  readonly streamWindowBytes?: number;
+  readonly connectionWindowBytes?: number;
+  /** What has come counts against the windows until its owner says by `hasRead` that it was taken. Else it counts as read at once. */
+  readonly isPaced?: boolean;
+  /** While the transport holds this much, what is sent waits in its stream. */
+  readonly transportBytes?: number;
+  /** Of a request's or an answer's headers, as they come and decoded. */
+  readonly maxHeaderListBytes?: number;
+  /**
+   * Server: with a clock, an upload that outlasts its response is discarded for `discardMs` before the stream is reset.
+   * Without one, the reset follows the response immediately, which is what gRPC clients expect.
+   */
+  readonly clock?: Pick<Clock, "schedule">;
+}
+
+export type { HeaderList };
+
+/** Stands for a list that is larger than is allowed. */
+export const oversizedHeaders: HeaderList = [];
+
+export interface Http2ConnectionOwner {
+  /** The peer has opened a stream. `headers` is the same object as before when it has the same content as before. */
+  opened(stream: Http2Stream, headers: HeaderList, isEnd: boolean): StreamOwner;
+  /** More streams may be opened than before, or no more at all. */
+  changed(): void;
+  /** Nothing follows; all streams were told. `isFault`: the peer broke the protocol, or we did. */
+  ended(reason: string, isFault: boolean): void;
+}
+
+/** What a stream's owner is told, in order. */
+export interface StreamOwner {
+  headers(headers: HeaderList, isEnd: boolean): void;
+  /** A view, of part of a message perhaps. */
+  data(bytes: Uint8Array, from: number, to: number, isEnd: boolean): void;
+  /** The stream is over before both sides have ended it. `wasSeen` false: the peer has surely not acted on it. Nothing follows. */
+  closed(code: number, reason: string, wasSeen: boolean): void;
+  /** So much was waiting that the owner should have waited too; now it is little. */
+  writable(): void;
+}
+
+/** Headers of a request or answer unless told otherwise: of their block, and decoded (names, values, 32 bytes each). */
+export const defaultHeaderListBytes = 16_384;
+/** Of a header block, beyond those that its bytes need. */
+const maxContinuations = 31;
+const maxKnownBlocks = 4;
+const defaultMaxStreams = 4096;
+const streamWindowBytes = 1 << 20;
+const connectionWindowBytes = 8 << 20;
+const defaultTransportBytes = 512 << 10;
+/** While it holds this much, a server reads nothing more: it would have to answer. */
+const pauseBytes = 1 << 20;
+/** Waiting bytes of one stream, below which its owner is told `drained`, and above which it should wait. */
+const lowWaterBytes = 64 << 10;
+export const highWaterBytes = 256 << 10;
+/** Frames that cost us more than their sender: that many at once, and a second. Traffic of use earns more. */
+const nuisanceBurst = 4096;
+const nuisancesPerSecond = 500;
+/**
+ * Streams that the client resets (CVE-2023-44487) or makes the server reset (CVE-2025-8671), per second. The burst is
+ * the stream limit.
+ */
+const resetsPerSecond = 200;
+/** When this much waits in all streams together, every stream that has to queue data applies backpressure. */
+export const connectionHighWaterBytes = 1 << 20;
+/** Per SETTINGS frame, as in Go's server. An entry can cost a pass over all streams. */
+const maxSettings = 100;
+/**
+ * curl 7.88 drops a response that arrives together with RST_STREAM. Browsers show an early response only after the
+ * reset, so the wait is short.
+ */
+export const discardMs = 2000;
+
+const nothing = new Uint8Array();
+const pingPayload = Buffer.from("wherry\0\0", "latin1");
+const messagePrefixBytes = 5;
+const priorityBytes = 5;
+
+/** One stream (RFC 9113, 5.1). It is open until both sides have ended it or one has reset it; idle and closed ones have no object. */
+export class Http2Stream {
+  readonly id: number;
+  owner: StreamOwner;
+  /** May go below 0 (RFC 9113, 6.9.2). */
+  sendWindow: number;
+  receiveWindow: number;
+  localEnded = false;
+  remoteEnded = false;
+  isOver = false;
+  /** What waits to be sent; the first of it from `waitingFrom` on. */
+  waiting: Uint8Array[] | undefined;
+  waitingFrom = 0;
+  waitingBytes = 0;
+  /** What follows it: trailers, or the end of the stream. */
+  last: Uint8Array | "end" | undefined;
+  /** True while the owner should stop sending and wait for `writable`. */
+  wasHigh = false;
+  /** Server: request body bytes that Content-Length still promises. Undefined without that header. */
+  expectedBytes: number | undefined;
+  /** Of what has come; only where reading is paced. */
+  unreadBytes = 0;
+  /** Called once, when nothing of this side's is left to send, or will be sent. */
+  whenSent: (() => void) | undefined;
+
+  constructor(id: number, owner: StreamOwner, sendWindow: number, receiveWindow: number) {
+    this.id = id;
+    this.owner = owner;
+    this.sendWindow = sendWindow;
+    this.receiveWindow = receiveWindow;
+  }
+}
+
+/** Of a stream that nobody asks for any more. */
+export const nobody: StreamOwner = {
+  headers: () => undefined,
+  data: () => undefined,
+  closed: () => undefined,
+  writable: () => undefined,
+};
+
+/** One side of an HTTP/2 connection (RFC 9113). Priorities, push and upgrades are left out. */
+export class Http2Connection implements FrameSink, HeaderSink {
+  /** Streams that are over and still cost something: they count as open ones against `maxStreams`. */
+  lingering = 0;
+  readonly #bytes: ByteDuplex;
+  readonly #options: Http2Options;
+  readonly #owner: Http2ConnectionOwner;
+  readonly #isServer: boolean;
+  readonly #reader = new FrameReader();
+  readonly #decoder = new HpackDecoder();
+  readonly #streams = new UnderWay<Http2Stream>();
+  readonly #maxStreams: number;
+  readonly #streamWindow: number;
+  readonly #connectionWindow: number;
+  readonly #transportBytes: number;
+  readonly #maxHeaderListBytes: number;
+  readonly #nuisances: TokenBucket;
+  readonly #resets: TokenBucket;
+  readonly #closed = new ClosedStreams();
+  #hasTooManyResets = false;
+
+  /** Bytes of the preface that have come. */
+  #prefaceBytes: number;
+  #hasPeerSettings = false;
+  /** What a new stream of the peer's may send: it does not know our setting before it has acknowledged it. */
+  #newWindow: number;
+  /** The last stream that was opened, by the client, whichever side it is. */
+  #lastOpened: number;
+  #peerFrameBytes = defaultFrameBytes;
+  #peerStreamWindow = defaultWindowBytes;
+  #peerMaxStreams = Number.POSITIVE_INFINITY;
+  #sendWindow = defaultWindowBytes;
+  #receiveWindow: number;
+  #unreadBytes = 0;
+  #waitingBytes = 0;
+  #owesTableSize = false;
+  /** Of streams that could send now, if the connection could. */
+  readonly #ready = new Set<Http2Stream>();
+
+  /** GOAWAY was said, by either side: no more streams. */
+  #isLeaving = false;
+  #isOver = false;
+  #isPaused = false;
+  #hasReceived = false;
+
+  /** Of a header block that is coming in: its stream, and whether it ends it. */
+  #blockStream = 0;
+  #blockIsEnd = false;
+  #block: Uint8Array[] = [];
+  #blockBytes = 0;
+  /** Blocks that came in lately and their headers; true while the table's state is `#knownChanges`. */
+  #known: KnownBlock[] = [];
+  #knownChanges = -1;
+  #nextKnown = 0;
+  #headers: string[] = [];
+  #headersBytes = 0;
+
+  #out: Uint8Array = nothing;
+  #outBytes = 0;
+  #lastOutBytes = 0;
+  #isFlushDue = false;
+
+  constructor(bytes: ByteDuplex, options: Http2Options, owner: Http2ConnectionOwner) {
+    this.#bytes = bytes;
+    this.#options = options;
+    this.#owner = owner;
+    this.#isServer = options.role === "server";
+    this.#prefaceBytes = this.#isServer ? 0 : preface.length;
+    this.#lastOpened = this.#isServer ? 0 : -1;
+    this.#maxStreams = options.maxStreams ?? defaultMaxStreams;
+    this.#streamWindow = options.streamWindowBytes ?? streamWindowBytes;
+    this.#newWindow = Math.max(defaultWindowBytes, this.#streamWindow);
+    // It cannot be made smaller than it is at first (RFC 9113, 6.9.2).
+    this.#connectionWindow = Math.max(defaultWindowBytes, options.connectionWindowBytes ?? connectionWindowBytes);
+    this.#receiveWindow = this.#connectionWindow;
+    this.#transportBytes = options.transportBytes ?? defaultTransportBytes;
+    this.#maxHeaderListBytes = options.maxHeaderListBytes ?? defaultHeaderListBytes;
+    const now = options.monotonicMs;
+    this.#nuisances = new TokenBucket(nuisanceBurst, nuisancesPerSecond, now);
+    this.#resets = new TokenBucket(this.#maxStreams, resetsPerSecond, now);
+    this.#greet();
+  }
+
+  #greet(): void {
+    const settings: [number, number][] = [[setting.initialWindowSize, this.#streamWindow]];
+    if (this.#isServer) settings.push([setting.maxConcurrentStreams, this.#maxStreams]);
+    else settings.push([setting.enablePush, 0]);
+    settings.push([setting.maxHeaderListSize, this.#maxHeaderListBytes]);
+    if (!this.#isServer) {
+      const at = this.#reserve(preface.length);
+      this.#out.set(preface, at);
+    }
+    let at = this.#reserve(frameHeaderBytes + settings.length * 6);
+    putFrameHeader(this.#out, at, settings.length * 6, frameType.settings, 0, 0);
+    at += frameHeaderBytes;
+    for (const [name, value] of settings) {
+      this.#out[at] = name >> 8;
+      this.#out[at + 1] = name;
+      putUint32(this.#out, at + 2, value);
+      at += 6;
+    }
+    if (this.#receiveWindow > defaultWindowBytes) this.#sendWindowUpdate(0, this.#receiveWindow - defaultWindowBytes);
+  }
+
+  /** Streams that are open. */
+  get size(): number {
+    return this.#streams.size;
+  }
+
+  /** Bytes held for this connection: queued in streams, queued in the transport, and received but not read. */
+  get bufferedBytes(): number {
+    return this.#waitingBytes + this.#outBytes + this.#bytes.bufferedAmount + this.#unreadBytes;
+  }
+
+  get isOver(): boolean {
+    return this.#isOver;
+  }
+
+  /** False: no stream will be opened any more. */
+  get takesStreams(): boolean {
+    return !this.#isLeaving && !this.#isOver && this.#lastOpened + 2 < lastStreamId;
+  }
+
+  /** Client: whether the server takes one more stream now. */
+  get hasRoom(): boolean {
+    return this.#streams.size < this.#peerMaxStreams;
+  }
+
+  get hasGreeted(): boolean {
+    return this.#hasPeerSettings;
+  }
+
+  /** Whether anything has come in since this was asked last. */
+  takeSignOfLife(): boolean {
+    const had = this.#hasReceived;
+    this.#hasReceived = false;
+    return had;
+  }
+
+  // What the transport tells.
+
+  receive(chunk: Uint8Array): void {
+    if (this.#isOver) return;
+    this.#hasReceived = true;
+    try {
+      const from = this.#prefaceBytes < preface.length ? this.#readPreface(chunk) : 0;
+      this.#reader.read(from === 0 ? chunk : chunk.subarray(from), this);
+    } catch (error) {
+      if (error instanceof Http2Error) this.#fail(error.code, error.message);
+      else if (error instanceof HpackError) this.#fail(errorCode.compressionError, error.message);
+      else this.#fail(errorCode.internalError, `internal error: ${String(error)}`);
+    }
+    if (!this.#isServer || this.#isPaused || this.#isOver || this.#bytes.bufferedAmount < pauseBytes) return;
+    this.#isPaused = true;
+    this.#bytes.pause();
+  }
+
+  /** The transport holds little. */
+  drained(): void {
+    if (this.#isPaused && !this.#isOver) {
+      this.#isPaused = false;
+      this.#bytes.resume();
+    }
+    this.#pump();
+  }
+
+  /** The transport has ended. */
+  lost(reason: string): void {
+    this.#finish(errorCode.noError, reason, false);
+  }
+
+  // What the owner does.
+
+  ping(): void {
+    const at = this.#reserve(frameHeaderBytes + 8);
+    putFrameHeader(this.#out, at, 8, frameType.ping, 0, 0);
+    this.#out.set(pingPayload, at + frameHeaderBytes);
+  }
+
+  /**
+   * Server: asks the client to take its next requests elsewhere. What it has sent meanwhile is still served (RFC 9113, 6.8); `leave` follows when it
+   * must have heard.
+   */
+  announceLeave(reason: string): void {
+    if (!this.#isLeaving && !this.#isOver) this.#goaway(errorCode.noError, reason, lastStreamId);
+  }
+
+  /** No more streams of the peer's; those that are there go on, and the connection ends with the last of them. */
+  leave(reason: string): void {
+    if (this.#isLeaving || this.#isOver) return;
+    this.#isLeaving = true;
+    this.#goaway(errorCode.noError, reason);
+    this.#endIfEmpty();
+  }
+
+  /** Ends all at once. */
+  end(code: number, reason: string): void {
+    if (this.#isOver) return;
+    this.#goaway(code, reason);
+    this.#finish(code, reason, false);
+  }
+
+  /** Client: opens a stream by a block of headers. Asks `takesStreams` and `hasRoom` first. */
+  open(owner: StreamOwner, headers: Uint8Array): Http2Stream {
+    const stream = this.#newOwn(owner);
+    this.#headersFrame(stream.id, headers, 0);
+    return stream;
+  }
+
+  /** Client: opens a stream, sends its only message, and ends this side of it. */
+  request(owner: StreamOwner, headers: Uint8Array, message: Uint8Array): Http2Stream {
+    const stream = this.#newOwn(owner);
+    this.#headersFrame(stream.id, headers, 0);
+    if (this.#fits(stream, messagePrefixBytes + message.length)) {
+      this.#dataFrame(stream, messagePrefixBytes, message, flag.endStream);
+      stream.localEnded = true;
+    } else {
+      this.sendMessage(stream, message);
+      this.finish(stream, "end");
+    }
+    return stream;
+  }
+
+  sendHeaders(stream: Http2Stream, headers: Uint8Array): void {
+    if (!stream.isOver && !stream.localEnded) this.#headersFrame(stream.id, headers, 0);
+  }
+
+  /** The bytes are the connection's own from now on. */
+  send(stream: Http2Stream, bytes: Uint8Array): void {
+    if (stream.isOver || stream.localEnded || stream.last !== undefined || bytes.length === 0) return;
+    if (this.#fits(stream, bytes.length)) this.#dataFrame(stream, 0, bytes, 0);
+    else this.#wait(stream, bytes);
+  }
+
+  /** The same with gRPC's prefix, which costs no copy here. */
+  sendMessage(stream: Http2Stream, message: Uint8Array): void {
+    if (stream.isOver || stream.localEnded || stream.last !== undefined) return;
+    if (this.#fits(stream, messagePrefixBytes + message.length)) {
+      this.#dataFrame(stream, messagePrefixBytes, message, 0);
+      return;
+    }
+    const prefix = new Uint8Array(messagePrefixBytes);
+    putUint32(prefix, 1, message.length);
+    this.#wait(stream, prefix, message);
+  }
+
+  get #isCongested(): boolean {
+    return this.#waitingBytes > connectionHighWaterBytes;
+  }
+
+  #wait(stream: Http2Stream, ...parts: readonly Uint8Array[]): void {
+    stream.waiting ??= [];
+    for (const part of parts) {
+      if (part.length > 0) stream.waiting.push(part);
+      stream.waitingBytes += part.length;
+      this.#waitingBytes += part.length;
+    }
+    if (stream.waitingBytes > highWaterBytes || this.#isCongested) stream.wasHigh = true;
+    this.#ready.add(stream);
+    this.#pump();
+  }
+
+  /** Ends this side of a stream, after what waits: by trailers or without. */
+  finish(stream: Http2Stream, last: Uint8Array | "end"): void {
+    if (stream.isOver || stream.localEnded || stream.last !== undefined) return;
+    stream.last = last;
+    if (stream.waitingBytes === 0) this.#sendLast(stream);
+  }
+
+  /** Server: headers, one message, trailers. */
+  answer(stream: Http2Stream, headers: Uint8Array, message: Uint8Array, trailers: Uint8Array): void {
+    if (stream.isOver || stream.localEnded) return;
+    this.#headersFrame(stream.id, headers, 0);
+    this.sendMessage(stream, message);
+    this.finish(stream, trailers);
+  }
+
+  /** Server: headers and a body that is there as a whole. */
+  answerWhole(stream: Http2Stream, headers: Uint8Array, body: Uint8Array): void {
+    if (stream.isOver || stream.localEnded) return;
+    const isEmpty = body.length === 0;
+    this.#headersFrame(stream.id, headers, isEmpty ? flag.endStream : 0);
+    if (isEmpty) this.#ended(stream);
+    else if (this.#fits(stream, body.length)) {
+      this.#dataFrame(stream, 0, body, flag.endStream);
+      this.#ended(stream);
+    } else {
+      stream.last = "end";
+      this.#wait(stream, body);
+    }
+  }
+
+  /** The owner has taken so much of what has come: the peer may send as much again. */
+  hasRead(stream: Http2Stream, bytes: number): void {
+    // What a stream that is over had not read was given back with it.
+    if (stream.isOver) return;
+    stream.unreadBytes -= bytes;
+    this.#unreadBytes -= bytes;
+    this.#reopenStream(stream);
+    this.#reopen();
+  }
+
+  /** The owner is not told. */
+  reset(stream: Http2Stream, code: number): void {
+    if (stream.isOver) return;
+    if (code === errorCode.protocolError) this.#countReset();
+    this.#resetFrame(stream.id, code);
+    this.#forget(stream);
+  }
+
+  // Output.
+
+  /** Where `size` bytes of output may be put. */
+  #reserve(size: number): number {
+    if (this.#outBytes + size > this.#out.length) this.#grow(size);
+    const at = this.#outBytes;
+    this.#outBytes = at + size;
+    if (!this.#isFlushDue) {
+      this.#isFlushDue = true;
+      this.#options.defer(this.#flush);
+    }
+    return at;
+  }
+
+  #grow(size: number): void {
+    if (this.#outBytes + size > longBytes) this.#handOver();
+    const needed = this.#outBytes + size;
+    // As much as the last time, as a rule.
+    let length = Math.max(256, this.#lastOutBytes, this.#out.length * 2);
+    while (length < needed) length *= 2;
+    // No frame is longer than a long buffer.
+    const out = length > longBytes / 2 ? takeLongBuffer() : Buffer.allocUnsafe(length);
+    if (this.#outBytes > 0) out.set(this.#out.subarray(0, this.#outBytes));
+    this.#out = out;
+  }
+
+  #handOver(): void {
+    if (this.#outBytes === 0) return;
+    const buffer = this.#out;
+    const out = this.#outBytes === buffer.length ? buffer : buffer.subarray(0, this.#outBytes);
+    this.#lastOutBytes = this.#outBytes;
+    this.#out = nothing;
+    this.#outBytes = 0;
+    if (buffer.length === longBytes) this.#bytes.write(out, () => giveLongBuffer(buffer));
+    else this.#bytes.write(out);
+  }
+
+  readonly #flush = (): void => {
+    this.#isFlushDue = false;
+    this.#handOver();
+  };
+
+  #headersFrame(streamId: number, block: Uint8Array, flags: number): void {
+    let extra = 0;
+    if (this.#owesTableSize) {
+      this.#owesTableSize = false;
+      extra = 1;
+    }
+    const length = block.length + extra;
+    if (length > this.#peerFrameBytes) {
+      this.#headersInParts(streamId, block, flags, extra);
+      return;
+    }
+    const at = this.#reserve(frameHeaderBytes + length);
+    putFrameHeader(this.#out, at, length, frameType.headers, flags | flag.endHeaders, streamId);
+    if (extra > 0) this.#out[at + frameHeaderBytes] = emptyTable;
+    this.#out.set(block, at + frameHeaderBytes + extra);
+  }
+
+  #headersInParts(streamId: number, block: Uint8Array, flags: number, extra: number): void {
+    let from = -extra;
+    while (from < block.length) {
+      const to = Math.min(block.length, from + this.#peerFrameBytes);
+      const isFirst = from === -extra;
+      const type = isFirst ? frameType.headers : frameType.continuation;
+      const frameFlags = (isFirst ? flags : 0) | (to === block.length ? flag.endHeaders : 0);
+      const at = this.#reserve(frameHeaderBytes + to - from);
+      putFrameHeader(this.#out, at, to - from, type, frameFlags, streamId);
+      if (from < 0) this.#out[at + frameHeaderBytes] = emptyTable;
+      const skipped = from < 0 ? 1 : 0;
+      this.#out.set(block.subarray(from + skipped, to), at + frameHeaderBytes + skipped);
+      from = to;
+    }
+  }
+
+  /** Whether so many bytes can go out at once in one frame. */
+  #fits(stream: Http2Stream, length: number): boolean {
+    return (
+      stream.waitingBytes === 0 &&
+      length <= stream.sendWindow &&
+      length <= this.#sendWindow &&
+      length <= this.#peerFrameBytes &&
+      this.#ready.size === 0 &&
+      this.#bytes.bufferedAmount < this.#transportBytes
+    );
+  }
+
+  /** `prefixBytes`: those of gRPC's messages, or none. */
+  #dataFrame(stream: Http2Stream, prefixBytes: 0 | typeof messagePrefixBytes, bytes: Uint8Array, flags: number): void {
+    const length = prefixBytes + bytes.length;
+    const at = this.#reserve(frameHeaderBytes + length);
+    const out = this.#out;
+    putFrameHeader(out, at, length, frameType.data, flags, stream.id);
+    if (prefixBytes > 0) {
+      out[at + frameHeaderBytes] = 0;
+      putUint32(out, at + frameHeaderBytes + 1, bytes.length);
+    }
+    out.set(bytes, at + frameHeaderBytes + prefixBytes);
+    this.#sent(stream, length);
+  }
+
+  #sent(stream: Http2Stream, length: number): void {
+    stream.sendWindow -= length;
+    this.#sendWindow -= length;
+    // Some clients open their windows again at every few kilobytes.
+    this.#nuisances.earn(2 + (length >> 10));
+  }
+
+  /** This side has said all. */
+  #ended(stream: Http2Stream): void {
+    stream.localEnded = true;
+    if (stream.remoteEnded) this.#forget(stream);
+    else if (this.#isServer) this.#discardUpload(stream);
+    else this.#tellSent(stream);
+  }
+
+  /**
+   * The response is complete before the request (RFC 9113, 8.1). The stream is over for its owner; a stand-in with the
+   * same ID keeps it half-closed for the client, and counts against the stream limit.
+   */
+  #discardUpload(stream: Http2Stream): void {
+    const { clock } = this.#options;
+    if (clock === undefined) {
+      this.reset(stream, errorCode.noError);
+      return;
+    }
+    const standIn = new Http2Stream(stream.id, nobody, stream.sendWindow, stream.receiveWindow);
+    standIn.localEnded = true;
+    standIn.expectedBytes = stream.expectedBytes;
+    const timer = clock.schedule(discardMs, () => this.reset(standIn, errorCode.noError));
+    standIn.whenSent = () => timer.cancel();
+    standIn.owner = { ...nobody, data: () => this.hasRead(standIn, standIn.unreadBytes) };
+    // After a 2xx response curl 7.88 goes on uploading but reads no more frames, so it gets all its credit now.
+    if (standIn.receiveWindow < this.#connectionWindow) {
+      this.#sendWindowUpdate(standIn.id, this.#connectionWindow - standIn.receiveWindow);
+      standIn.receiveWindow = this.#connectionWindow;
+    }
+    this.#drop(stream, standIn);
+    this.#reopen(0);
+  }
+
+  #tellSent(stream: Http2Stream): void {
+    const { whenSent } = stream;
+    stream.whenSent = undefined;
+    whenSent?.();
+  }
+
+  #sendLast(stream: Http2Stream): void {
+    const { last } = stream;
+    if (last === undefined) return;
+    stream.last = undefined;
+    if (last !== "end") this.#headersFrame(stream.id, last, flag.endStream);
+    else {
+      const at = this.#reserve(frameHeaderBytes);
+      putFrameHeader(this.#out, at, 0, frameType.data, flag.endStream, stream.id);
+    }
+    this.#ended(stream);
+  }
+
+  #resetFrame(streamId: number, code: number): void {
+    if (this.#isServer) this.#closed.reset(streamId);
+    const at = this.#reserve(frameHeaderBytes + 4);
+    putFrameHeader(this.#out, at, 4, frameType.rstStream, 0, streamId);
+    putUint32(this.#out, at + frameHeaderBytes, code);
+  }
+
+  #sendWindowUpdate(streamId: number, bytes: number): void {
+    const at = this.#reserve(frameHeaderBytes + 4);
+    putFrameHeader(this.#out, at, 4, frameType.windowUpdate, 0, streamId);
+    putUint32(this.#out, at + frameHeaderBytes, bytes);
+  }
+
+  #goaway(code: number, reason: string, last = this.#isServer ? this.#lastOpened : 0): void {
+    const text = Buffer.from(reason.slice(0, 200));
+    const at = this.#reserve(frameHeaderBytes + 8 + text.length);
+    putFrameHeader(this.#out, at, 8 + text.length, frameType.goaway, 0, 0);
+    putUint32(this.#out, at + frameHeaderBytes, last);
+    putUint32(this.#out, at + frameHeaderBytes + 4, code);
+    this.#out.set(text, at + frameHeaderBytes + 8);
+  }
+
+  /** Sends what waits in streams, a frame each in turn, as far as windows and the transport allow. */
+  #pump(): void {
+    // A stream that comes to the end of the set anew is met again by this very loop.
+    for (const stream of this.#ready) {
+      if (this.#sendWindow <= 0 || this.#isOver || this.#bytes.bufferedAmount >= this.#transportBytes) return;
+      this.#ready.delete(stream);
+      this.#sendWaiting(stream);
+    }
+  }
+
+  #sendWaiting(stream: Http2Stream): void {
+    const { waiting } = stream;
+    let length = Math.min(this.#peerFrameBytes, stream.sendWindow, this.#sendWindow, stream.waitingBytes);
+    // Its window is shut: it comes back with a WINDOW_UPDATE.
+    if (length <= 0 || waiting === undefined) return;
+    const isLast = length === stream.waitingBytes;
+    const ends = isLast && stream.last === "end";
+    let at = this.#reserve(frameHeaderBytes + length);
+    putFrameHeader(this.#out, at, length, frameType.data, ends ? flag.endStream : 0, stream.id);
+    at += frameHeaderBytes;
+    stream.waitingBytes -= length;
+    this.#waitingBytes -= length;
+    this.#sent(stream, length);
+    let whole = 0;
+    while (length > 0) {
+      const next = waiting[whole];
+      if (next === undefined) break;
+      const to = Math.min(next.length, stream.waitingFrom + length);
+      this.#out.set(next.subarray(stream.waitingFrom, to), at);
+      at += to - stream.waitingFrom;
+      length -= to - stream.waitingFrom;
+      if (to === next.length) {
+        whole++;
+        stream.waitingFrom = 0;
+      } else stream.waitingFrom = to;
+    }
+    if (whole > 0) waiting.splice(0, whole);
+    if (ends) {
+      stream.last = undefined;
+      this.#ended(stream);
+    } else if (isLast) this.#sendLast(stream);
+    else this.#ready.add(stream);
+    if (stream.wasHigh && !stream.isOver && (isLast || (stream.waitingBytes < lowWaterBytes && !this.#isCongested))) {
+      stream.wasHigh = false;
+      stream.owner.writable();
+    }
+  }
+
+  // Streams.
+
+  #newOwn(owner: StreamOwner): Http2Stream {
+    this.#lastOpened += 2;
+    const stream = new Http2Stream(this.#lastOpened, owner, this.#peerStreamWindow, this.#newWindow);
+    this.#streams.add(stream.id, stream);
+    return stream;
+  }
+
+  /** It is over, and its owner knows. */
+  #forget(stream: Http2Stream): void {
+    this.#drop(stream);
+    this.#dropped();
+  }
+
+  #drop(stream: Http2Stream, standIn?: Http2Stream): void {
+    stream.isOver = true;
+    stream.waiting = undefined;
+    this.#waitingBytes -= stream.waitingBytes;
+    stream.waitingBytes = 0;
+    this.#streams.delete(stream.id);
+    if (standIn !== undefined) this.#streams.add(standIn.id, standIn);
+    if (this.#ready.size > 0) this.#ready.delete(stream);
+    if (stream.unreadBytes > 0) {
+      this.#unreadBytes -= stream.unreadBytes;
+      this.#reopen();
+    }
+    this.#tellSent(stream);
+  }
+
+  #dropped(): void {
+    if (!this.#isServer) this.#owner.changed();
+    if (this.#isLeaving) this.#endIfEmpty();
+  }
+
+  #cutOff(stream: Http2Stream, code: number, reason: string, wasSeen: boolean): void {
+    this.#drop(stream);
+    stream.owner.closed(code, reason, wasSeen);
+    this.#dropped();
+  }
+
+  #endIfEmpty(): void {
+    if (this.#streams.size === 0 && !this.#isOver) this.#finish(errorCode.noError, "no stream is left", false);
+  }
+
+  /** A stream that the peer broke. */
+  #breakStream(stream: Http2Stream, code: number, reason: string): void {
+    this.#countReset();
+    this.#resetFrame(stream.id, code);
+    this.#cutOff(stream, code, reason, true);
+  }
+
+  /** A client that exceeds the limit loses its connection when it opens the next stream. */
+  #countReset(): void {
+    if (this.#isServer && !this.#resets.take()) this.#hasTooManyResets = true;
+  }
+
+  #fail(code: number, reason: string): void {
+    if (this.#isOver) return;
+    this.#goaway(code, reason);
+    this.#finish(code, `${errorName(code)}: ${reason}`, true);
+  }
+
+  #finish(code: number, reason: string, isFault: boolean): void {
+    if (this.#isOver) return;
+    this.#isOver = true;
+    this.#isLeaving = true;
+    this.#handOver();
+    this.#bytes.end();
+    this.#ready.clear();
+    this.#waitingBytes = 0;
+    this.#unreadBytes = 0;
+    const streams = this.#streams.list();
+    this.#streams.clear();
+    for (const stream of streams) {
+      stream.isOver = true;
+      stream.waiting = undefined;
+      stream.waitingBytes = 0;
+    }
+    for (const stream of streams) {
+      this.#tellSent(stream);
+      stream.owner.closed(code, reason, true);
+    }
+    this.#owner.ended(reason, isFault);
+  }
+
+  // Input.
+
+  #readPreface(chunk: Uint8Array): number {
+    let at = 0;
+    while (this.#prefaceBytes < preface.length && at < chunk.length)
+      if (chunk[at++] !== preface[this.#prefaceBytes++])
+        throw new Http2Error(errorCode.protocolError, "invalid HTTP/2 connection preface");
+    return at;
+  }
+
+  frame(type: number, flags: number, streamId: number, bytes: Uint8Array, from: number, to: number): boolean {
+    if (this.#blockStream !== 0 && type !== frameType.continuation)
+      throw new Http2Error(errorCode.protocolError, "a frame within a header block");
+    if (!this.#hasPeerSettings && type !== frameType.settings)
+      throw new Http2Error(errorCode.protocolError, "no SETTINGS at the beginning");
+    if (type === frameType.data) this.#data(flags, streamId, bytes, from, to);
+    else if (type === frameType.headers) this.#headersBegin(flags, streamId, bytes, from, to);
+    else if (type === frameType.windowUpdate) this.#windowUpdate(streamId, bytes, from, to);
+    else if (type === frameType.continuation) this.#continuation(flags, streamId, bytes, from, to);
+    else if (type === frameType.rstStream) this.#rstStream(streamId, bytes, from, to);
+    else if (type === frameType.ping) this.#ping(flags, streamId, bytes, from, to);
+    else if (type === frameType.settings) this.#settings(flags, streamId, bytes, from, to);
+    else if (type === frameType.goaway) this.#goneAway(streamId, bytes, from, to);
+    else if (type === frameType.pushPromise)
+      throw new Http2Error(errorCode.protocolError, "PUSH_PROMISE, but push is disabled");
+    else if (type === frameType.priority) this.#priority(streamId, bytes, from, to);
+    // Unknown frame types are ignored (RFC 9113, 4.1).
+    else this.#nuisance();
+    return !this.#isOver;
+  }
+
+  #nuisance(): void {
+    if (!this.#nuisances.take()) throw new Http2Error(errorCode.enhanceYourCalm, "too many control or empty frames");
+  }
+
+  /** Where the payload ends without its padding. The pad's length is the first byte. */
+  #unpadded(flags: number, bytes: Uint8Array, from: number, to: number): number {
+    if ((flags & flag.padded) === 0) return to;
+    const end = to - (bytes[from] ?? 0);
+    if (end < from + 1) throw new Http2Error(errorCode.protocolError, "more padding than payload");
+    return end;
+  }
+
+  #data(flags: number, streamId: number, bytes: Uint8Array, from: number, to: number): void {
+    const length = to - from;
+    this.#receiveWindow -= length;
+    if (this.#receiveWindow < 0) throw new Http2Error(errorCode.flowControlError, "more DATA than the window allows");
+    const end = this.#unpadded(flags, bytes, from, to);
+    const isEnd = (flags & flag.endStream) !== 0;
+    const start = (flags & flag.padded) === 0 ? from : from + 1;
+    if (start === end && !isEnd) this.#nuisance();
+    const stream = this.#streams.get(streamId);
+    if (stream !== undefined && !stream.remoteEnded && this.#options.isPaced === true) {
+      stream.unreadBytes += end - start;
+      this.#unreadBytes += end - start;
+    }
+    this.#reopen();
+    if (stream === undefined) {
+      this.#isKnown(streamId, "DATA");
+      if (this.#wasClosedByClient(streamId)) this.#resetFrame(streamId, errorCode.streamClosed);
+      return;
+    }
+    if (stream.remoteEnded) {
+      this.#breakStream(stream, errorCode.streamClosed, "DATA after END_STREAM");
+      return;
+    }
+    stream.receiveWindow -= length;
+    if (stream.receiveWindow < 0) {
+      this.#breakStream(stream, errorCode.flowControlError, "more DATA than the stream's window allows");
+      return;
+    }
+    if (!this.#fitsContentLength(stream, end - start, isEnd)) return;
+    if (isEnd) stream.remoteEnded = true;
+    else this.#reopenStream(stream);
+    // An owner with a backlog keeps the view, and with it the whole chunk, of which the windows count only the payload.
+    if (stream.unreadBytes > end - start && (end - start) * 8 < bytes.length)
+      stream.owner.data(copyOf(bytes, start, end), 0, end - start, isEnd);
+    else stream.owner.data(bytes, start, end, isEnd);
+    if (isEnd && stream.localEnded && !stream.isOver) this.#forget(stream);
+  }
+
+  /** Resets the stream and returns false if the body contradicts Content-Length (RFC 9113, 8.1.1). */
+  #fitsContentLength(stream: Http2Stream, bytes: number, isEnd: boolean): boolean {
+    if (stream.expectedBytes === undefined) return true;
+    stream.expectedBytes -= bytes;
+    if (isEnd ? stream.expectedBytes === 0 : stream.expectedBytes >= 0) return true;
+    this.#breakStream(stream, errorCode.protocolError, "the request body does not match its Content-Length");
+    return false;
+  }
+
+  /** Server: true if the client knew that the stream was closed, so that a frame on it cannot have been in flight. */
+  #wasClosedByClient(streamId: number): boolean {
+    return this.#isServer && streamId <= this.#lastOpened && !this.#closed.mayHaveBeenReset(streamId);
+  }
+
+  /** Priorities are validated and then ignored (RFC 9113, 5.3.2). */
+  #priority(streamId: number, bytes: Uint8Array, from: number, to: number): void {
+    if (streamId === 0) throw new Http2Error(errorCode.protocolError, "PRIORITY on stream 0");
+    if (to - from !== priorityBytes) throw new Http2Error(errorCode.frameSizeError, `PRIORITY of ${to - from} bytes`);
+    checkDependency(streamId, bytes, from);
+    this.#nuisance();
+  }
+
+  /** Refills the connection's window if it has shrunk by more than `threshold` bytes. */
+  #reopen(threshold = this.#connectionWindow / 2): void {
+    const bytes = this.#connectionWindow - this.#receiveWindow - this.#unreadBytes;
+    if (bytes <= threshold || this.#isOver) return;
+    this.#sendWindowUpdate(0, bytes);
+    this.#receiveWindow += bytes;
+  }
+
+  #reopenStream(stream: Http2Stream): void {
+    const bytes = this.#streamWindow - stream.receiveWindow - stream.unreadBytes;
+    if (bytes <= this.#streamWindow / 2 || stream.remoteEnded) return;
+    this.#sendWindowUpdate(stream.id, bytes);
+    stream.receiveWindow += bytes;
+  }
+
+  /** Of a stream without an object: it was there once, or the frame is an error (RFC 9113, 5.1). */
+  #isKnown(streamId: number, what: string): void {
+    // Beyond GOAWAY's last stream no object is made.
+    const isIgnored = this.#isServer && this.#isLeaving;
+    if (streamId === 0 || streamId % 2 === 0 || (streamId > this.#lastOpened && !isIgnored))
+      throw new Http2Error(errorCode.protocolError, `${what} on stream ${streamId}, which is idle`);
+    this.#nuisance();
+  }
+
+  #headersBegin(flags: number, streamId: number, bytes: Uint8Array, from: number, to: number): void {
+    const end = this.#unpadded(flags, bytes, from, to);
+    const start = from + ((flags & flag.padded) === 0 ? 0 : 1) + ((flags & flag.priority) === 0 ? 0 : priorityBytes);
+    if (start > end) throw new Http2Error(errorCode.frameSizeError, "HEADERS too short for their flags");
+    if (streamId === 0 || streamId % 2 === 0)
+      throw new Http2Error(errorCode.protocolError, `HEADERS on stream ${streamId}`);
+    if ((flags & flag.priority) !== 0) checkDependency(streamId, bytes, start - priorityBytes);
+    const isEnd = (flags & flag.endStream) !== 0;
+    if ((flags & flag.endHeaders) !== 0) {
+      this.#headersWhole(streamId, isEnd, bytes, start, end);
+      return;
+    }
+    this.#blockStream = streamId;
+    this.#blockIsEnd = isEnd;
+    this.#block = [copyOf(bytes, start, end)];
+    this.#blockBytes = end - start;
+  }
+
+  #continuation(flags: number, streamId: number, bytes: Uint8Array, from: number, to: number): void {
+    if (this.#blockStream === 0 || streamId !== this.#blockStream)
+      throw new Http2Error(errorCode.protocolError, `CONTINUATION on stream ${streamId} without its HEADERS`);
+    this.#blockBytes += to - from;
+    const maxParts = maxContinuations + this.#maxHeaderListBytes / defaultFrameBytes;
+    if (this.#blockBytes > this.#maxHeaderListBytes || this.#block.length > maxParts)
+      throw new Http2Error(errorCode.enhanceYourCalm, `a header block has more than ${this.#maxHeaderListBytes} bytes`);
+    this.#block.push(copyOf(bytes, from, to));
+    if ((flags & flag.endHeaders) === 0) return;
+    const block = Buffer.concat(this.#block);
+    this.#blockStream = 0;
+    this.#block = [];
+    this.#headersWhole(streamId, this.#blockIsEnd, block, 0, block.length);
+  }
+
+  #headersWhole(streamId: number, isEnd: boolean, bytes: Uint8Array, from: number, to: number): void {
+    const headers = this.#decode(bytes, from, to);
+    const stream = this.#streams.get(streamId);
+    if (stream !== undefined) {
+      if (stream.remoteEnded) this.#breakStream(stream, errorCode.streamClosed, "HEADERS after END_STREAM");
+      else if (this.#isServer && (!isEnd || headers === oversizedHeaders || hasPseudoHeader(headers)))
+        this.#breakStream(stream, errorCode.protocolError, "malformed or oversized request trailers");
+      else if (this.#fitsContentLength(stream, 0, isEnd)) {
+        if (isEnd) stream.remoteEnded = true;
+        stream.owner.headers(headers, isEnd);
+        if (isEnd && stream.localEnded && !stream.isOver) this.#forget(stream);
+      }
+      return;
+    }
+    if (!this.#isServer || streamId <= this.#lastOpened) {
+      this.#isKnown(streamId, "HEADERS");
+      if (!this.#wasClosedByClient(streamId)) return;
+      const code = this.#closed.mayHaveBeenSkipped(streamId) ? errorCode.protocolError : errorCode.streamClosed;
+      throw new Http2Error(code, `HEADERS on stream ${streamId}, which is closed`);
+    }
+    // Beyond GOAWAY's last stream: the client knows that the request is ignored.
+    if (this.#isLeaving) {
+      this.#nuisance();
+      return;
+    }
+    if (this.#hasTooManyResets) throw new Http2Error(errorCode.enhanceYourCalm, "too many malformed streams");
+    if (streamId > this.#lastOpened + 2) this.#closed.skipped(streamId - 2);
+    this.#lastOpened = streamId;
+    if (this.#streams.size + this.lingering >= this.#maxStreams) {
+      this.#nuisance();
+      this.#resetFrame(streamId, errorCode.refusedStream);
+      return;
+    }
+    const opened = new Http2Stream(streamId, nobody, this.#peerStreamWindow, this.#newWindow);
+    opened.remoteEnded = isEnd;
+    if (!isEnd) opened.expectedBytes = declaredLength(headers);
+    this.#streams.add(streamId, opened);
+    this.#nuisances.earn(2);
+    opened.owner = this.#owner.opened(opened, headers, isEnd);
+  }
+
+  #decode(bytes: Uint8Array, from: number, to: number): HeaderList {
+    const { changes } = this.#decoder;
+    if (this.#knownChanges === changes) {
+      for (const known of this.#known) if (isEqual(known.block, bytes, from, to)) return known.headers;
+    } else {
+      this.#known = [];
+      this.#nextKnown = 0;
+      this.#knownChanges = changes;
+    }
+    this.#headers = [];
+    this.#headersBytes = 0;
+    this.#decoder.decode(bytes, from, to, this);
+    const headers = this.#headersBytes > this.#maxHeaderListBytes ? oversizedHeaders : this.#headers;
+    this.#headers = [];
+    if (changes === this.#decoder.changes) {
+      this.#known[this.#nextKnown] = { block: copyOf(bytes, from, to), headers };
+      this.#nextKnown = (this.#nextKnown + 1) % maxKnownBlocks;
+    }
+    return headers;
+  }
+
+  /** The decoder's. */
+  header(name: string, value: string): void {
+    this.#headersBytes += name.length + value.length + entryOverheadBytes;
+    if (this.#headersBytes <= this.#maxHeaderListBytes) this.#headers.push(name, value);
+  }
+
+  #windowUpdate(streamId: number, bytes: Uint8Array, from: number, to: number): void {
+    if (to - from !== 4) throw new Http2Error(errorCode.frameSizeError, "WINDOW_UPDATE with a length other than 4");
+    const increment = readUint32(bytes, from) & maxWindowBytes;
+    this.#nuisance();
+    if (streamId === 0) {
+      if (increment === 0) throw new Http2Error(errorCode.protocolError, "WINDOW_UPDATE by 0");
+      this.#sendWindow += increment;
+      if (this.#sendWindow > maxWindowBytes)
+        throw new Http2Error(errorCode.flowControlError, "a window above 2^31 - 1");
+      this.#pump();
+      return;
+    }
+    const stream = this.#streams.get(streamId);
+    if (stream === undefined) {
+      this.#isKnown(streamId, "WINDOW_UPDATE");
+      return;
+    }
+    stream.sendWindow += increment;
+    if (increment === 0) this.#breakStream(stream, errorCode.protocolError, "WINDOW_UPDATE by 0");
+    else if (stream.sendWindow > maxWindowBytes)
+      this.#breakStream(stream, errorCode.flowControlError, "a window above 2^31 - 1");
+    else if (stream.waitingBytes > 0) {
+      this.#ready.add(stream);
+      this.#pump();
+    }
+  }
+
+  #rstStream(streamId: number, bytes: Uint8Array, from: number, to: number): void {
+    if (to - from !== 4) throw new Http2Error(errorCode.frameSizeError, "RST_STREAM with a length other than 4");
+    const stream = this.#streams.get(streamId);
+    if (stream === undefined) {
+      this.#isKnown(streamId, "RST_STREAM");
+      return;
+    }
+    if (this.#isServer && !this.#resets.take())
+      throw new Http2Error(errorCode.enhanceYourCalm, "too many cancelled requests");
+    const code = readUint32(bytes, from);
+    this.#cutOff(stream, code, `${errorName(code)} from the peer`, code !== errorCode.refusedStream);
+  }
+
+  #ping(flags: number, streamId: number, bytes: Uint8Array, from: number, to: number): void {
+    if (to - from !== 8) throw new Http2Error(errorCode.frameSizeError, "PING with a length other than 8");
+    if (streamId !== 0) throw new Http2Error(errorCode.protocolError, "PING on a stream");
+    this.#nuisance();
+    if ((flags & flag.ack) !== 0) return;
+    const at = this.#reserve(frameHeaderBytes + 8);
+    putFrameHeader(this.#out, at, 8, frameType.ping, flag.ack, 0);
+    this.#out.set(bytes.subarray(from, to), at + frameHeaderBytes);
+  }
+
+  #settings(flags: number, streamId: number, bytes: Uint8Array, from: number, to: number): void {
+    if (streamId !== 0) throw new Http2Error(errorCode.protocolError, "SETTINGS on a stream");
+    const isAck = (flags & flag.ack) !== 0;
+    if ((to - from) % 6 !== 0 || (isAck && to !== from))
+      throw new Http2Error(errorCode.frameSizeError, `SETTINGS of ${to - from} bytes`);
+    if (to - from > 6 * maxSettings)
+      throw new Http2Error(errorCode.enhanceYourCalm, `SETTINGS with more than ${maxSettings} entries`);
+    if (isAck && !this.#hasPeerSettings)
+      throw new Http2Error(errorCode.protocolError, "SETTINGS acknowledged before they were sent");
+    this.#nuisance();
+    if (isAck) {
+      this.#newWindow = this.#streamWindow;
+      return;
+    }
+    for (let at = from; at < to; at += 6)
+      this.#set(((bytes[at] ?? 0) << 8) | (bytes[at + 1] ?? 0), readUint32(bytes, at + 2));
+    const at = this.#reserve(frameHeaderBytes);
+    putFrameHeader(this.#out, at, 0, frameType.settings, flag.ack, 0);
+    this.#hasPeerSettings = true;
+    this.#pump();
+    this.#owner.changed();
+  }
+
+  #set(name: number, value: number): void {
+    if (name === setting.initialWindowSize) {
+      if (value > maxWindowBytes) throw new Http2Error(errorCode.flowControlError, "a window above 2^31 - 1");
+      const more = value - this.#peerStreamWindow;
+      this.#peerStreamWindow = value;
+      for (const stream of this.#streams.list()) {
+        stream.sendWindow += more;
+        if (stream.sendWindow > maxWindowBytes)
+          throw new Http2Error(errorCode.flowControlError, "a window above 2^31 - 1");
+        if (stream.waitingBytes > 0 && stream.sendWindow > 0) this.#ready.add(stream);
+      }
+    } else if (name === setting.maxFrameSize) {
+      if (value < defaultFrameBytes || value >= 2 ** 24)
+        throw new Http2Error(errorCode.protocolError, `SETTINGS_MAX_FRAME_SIZE of ${value}`);
+      this.#peerFrameBytes = Math.min(value, longBytes - frameHeaderBytes);
+    } else if (name === setting.headerTableSize) this.#owesTableSize = true;
+    else if (name === setting.maxConcurrentStreams) this.#peerMaxStreams = value;
+    else if (name === setting.enablePush && (value > 1 || (value === 1 && !this.#isServer)))
+      throw new Http2Error(errorCode.protocolError, `SETTINGS_ENABLE_PUSH of ${value}`);
+  }
+
+  #goneAway(streamId: number, bytes: Uint8Array, from: number, to: number): void {
+    if (streamId !== 0) throw new Http2Error(errorCode.protocolError, "GOAWAY on a stream");
+    if (to - from < 8) throw new Http2Error(errorCode.frameSizeError, "GOAWAY too short");
+    this.#nuisance();
+    const last = readUint32(bytes, from) & lastStreamId;
+    const code = readUint32(bytes, from + 4);
+    const text = Buffer.prototype.latin1Slice.call(bytes, from + 8, Math.min(to, from + 208));
+    this.#isLeaving = true;
+    if (!this.#isServer) {
+      const unseen = this.#streams.list().filter(({ id }) => id > last);
+      const reason = `the server sent GOAWAY (${errorName(code)}${text === "" ? "" : `: ${text}`})`;
+      for (const stream of unseen) this.#cutOff(stream, errorCode.refusedStream, reason, false);
+    }
+    if (this.#isOver) return;
+    this.#owner.changed();
+    this.#endIfEmpty();
+  }
+}
+
+interface KnownBlock {
+  readonly block: Uint8Array;
+  readonly headers: HeaderList;
+}
+
+/** RFC 7540, 5.3.1. */
+function checkDependency(streamId: number, bytes: Uint8Array, at: number): void {
+  if ((readUint32(bytes, at) & lastStreamId) === streamId)
+    throw new Http2Error(errorCode.protocolError, `stream ${streamId} depends on itself`);
+}
+
+/** Not `slice`, which of a Buffer is a view and would hold all that came in with it. */
+function copyOf(bytes: Uint8Array, from: number, to: number): Uint8Array {
+  return new Uint8Array(bytes.subarray(from, to));
+}
+
+function isEqual(known: Uint8Array, bytes: Uint8Array, from: number, to: number): boolean {
+  if (known.length !== to - from) return false;
+  for (let at = 0; at < known.length; at++) if (known[at] !== bytes[from + at]) return false;
+  return true;
+}

@@ -1,0 +1,198 @@
+/** HTTP/2 connections without sockets: over bytes in memory, in turns that the test decides. */
+
+import { encodeHeaders, HpackDecoder } from "./hpack.ts";
+import {
+  type ByteDuplex,
+  type HeaderList,
+  Http2Connection,
+  type Http2ConnectionOwner,
+  type Http2Options,
+  type Http2Stream,
+  type StreamOwner,
+} from "./connection.ts";
+import { FrameReader, frameType, preface, readUint32 } from "./frames.ts";
+
+export function frame(type: number, flags: number, streamId: number, payload: Uint8Array = new Uint8Array()): Buffer {
+  const bytes = Buffer.alloc(9 + payload.length);
+  bytes.writeUIntBE(payload.length, 0, 3);
+  bytes[3] = type;
+  bytes[4] = flags;
+  bytes.writeUInt32BE(streamId, 5);
+  bytes.set(payload, 9);
+  return bytes;
+}
+
+export function uint32(...values: number[]): Buffer {
+  const bytes = Buffer.alloc(values.length * 4);
+  for (const [at, value] of values.entries()) bytes.writeUInt32BE(value >>> 0, at * 4);
+  return bytes;
+}
+
+export function settingsPayload(...settings: [name: number, value: number][]): Buffer {
+  const bytes = Buffer.alloc(settings.length * 6);
+  for (const [at, [name, value]] of settings.entries()) {
+    bytes.writeUInt16BE(name, at * 6);
+    bytes.writeUInt32BE(value, at * 6 + 2);
+  }
+  return bytes;
+}
+
+/** With gRPC's prefix. */
+export function prefixed(message: Uint8Array): Buffer {
+  return Buffer.concat([Uint8Array.of(0), uint32(message.length), message]);
+}
+
+export const requestHeaders = encodeHeaders([
+  [":method", "POST"],
+  [":scheme", "http"],
+  [":path", "/t.T/Echo"],
+  [":authority", "test"],
+  ["content-type", "application/grpc"],
+  ["te", "trailers"],
+]);
+
+export interface Frame {
+  readonly type: number;
+  readonly flags: number;
+  readonly streamId: number;
+  readonly payload: Buffer;
+}
+
+/** What a connection writes, as frames; a wire of which the test decides how much it takes. */
+export class Wire implements ByteDuplex {
+  readonly frames: Frame[] = [];
+  writes = 0;
+  bytesWritten = 0;
+  bufferedAmount = 0;
+  /** How much of what is written stays in `bufferedAmount`. */
+  isStuck = false;
+  isEnded = false;
+  isPaused = false;
+  readonly #reader = new FrameReader(1 << 20);
+  #skip: number;
+
+  constructor(skip = 0) {
+    this.#skip = skip;
+  }
+
+  write(bytes: Uint8Array): void {
+    this.writes++;
+    this.bytesWritten += bytes.length;
+    if (this.isStuck) this.bufferedAmount += bytes.length;
+    const skipped = Math.min(this.#skip, bytes.length);
+    this.#skip -= skipped;
+    this.#reader.read(bytes.subarray(skipped), {
+      frame: (type, flags, streamId, chunk, from, to) => {
+        this.frames.push({ type, flags, streamId, payload: Buffer.from(chunk.subarray(from, to)) });
+        return true;
+      },
+    });
+  }
+
+  end(): void {
+    this.isEnded = true;
+  }
+
+  pause(): void {
+    this.isPaused = true;
+  }
+
+  resume(): void {
+    this.isPaused = false;
+  }
+
+  of(type: number): Frame[] {
+    return this.frames.filter((frame) => frame.type === type);
+  }
+
+  /** GOAWAY's code, once it was said. */
+  get goaway(): number | undefined {
+    const [last] = this.of(frameType.goaway).slice(-1);
+    return last === undefined ? undefined : readUint32(last.payload, 4);
+  }
+
+  resets(): Map<number, number> {
+    return new Map(this.of(frameType.rstStream).map(({ streamId, payload }) => [streamId, readUint32(payload, 0)]));
+  }
+}
+
+/** Callbacks that wait for the end of a turn. */
+export class Turns {
+  #callbacks: (() => void)[] = [];
+  readonly defer = (callback: () => void): void => void this.#callbacks.push(callback);
+  run(): void {
+    while (this.#callbacks.length > 0) for (const callback of this.#callbacks.splice(0)) callback();
+  }
+}
+
+/** Echoes what comes on each stream, and keeps what it hears. */
+export class EchoOwner implements Http2ConnectionOwner {
+  readonly streams: Http2Stream[] = [];
+  /** Of each stream that was opened. */
+  readonly headers: HeaderList[] = [];
+  readonly lines: string[] = [];
+  readonly endings: string[] = [];
+  isEcho = true;
+  connection: Http2Connection | undefined;
+
+  opened(stream: Http2Stream, headers: HeaderList, isEnd: boolean): StreamOwner {
+    this.streams.push(stream);
+    this.headers.push(headers);
+    this.lines.push(`${stream.id} opened ${headers.length / 2}${isEnd ? " end" : ""}`);
+    return {
+      headers: (_headers, isEnd) => void this.lines.push(`${stream.id} headers${isEnd ? " end" : ""}`),
+      data: (bytes, from, to, isEnd) => {
+        this.lines.push(`${stream.id} data ${to - from}${isEnd ? " end" : ""}`);
+        if (this.isEcho && to > from) this.connection?.send(stream, bytes.slice(from, to));
+        if (this.isEcho && isEnd) this.connection?.finish(stream, encodeHeaders([["grpc-status", "0"]]));
+      },
+      closed: (code, _reason, wasSeen) => void this.lines.push(`${stream.id} closed ${code} ${wasSeen}`),
+      writable: () => void this.lines.push(`${stream.id} writable`),
+    };
+  }
+
+  changed(): void {}
+
+  ended(reason: string, isFault: boolean): void {
+    this.endings.push(`${isFault ? "fault: " : ""}${reason}`);
+  }
+}
+
+/** A server's connection whose client is the test. */
+export function rawServer(options: Partial<Http2Options> = {}) {
+  const wire = new Wire();
+  const owner = new EchoOwner();
+  const turns = new Turns();
+  const time = { now: 0 };
+  const connection = new Http2Connection(
+    wire,
+    { role: "server", defer: turns.defer, monotonicMs: () => time.now, ...options },
+    owner,
+  );
+  owner.connection = connection;
+  const receive = (...frames: Uint8Array[]) => {
+    for (const frame of frames) connection.receive(frame);
+    turns.run();
+  };
+  return { wire, owner, connection, receive, turns, time };
+}
+
+/** The same, after the client's preface and SETTINGS. */
+export function greetedServer(options: Partial<Http2Options> = {}, ...settings: [number, number][]) {
+  const server = rawServer(options);
+  server.receive(
+    preface,
+    frame(frameType.settings, 0, 0, settingsPayload(...settings)),
+    frame(frameType.settings, 1, 0),
+  );
+  return server;
+}
+
+/** Decodes the headers of a frame; the connection's encoder uses no table. */
+export function headersOf({ payload }: Frame): string[] {
+  const headers: string[] = [];
+  new HpackDecoder().decode(payload, 0, payload.length, {
+    header: (name, value) => void headers.push(`${name}: ${value}`),
+  });
+  return headers;
+}

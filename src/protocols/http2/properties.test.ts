@@ -1,0 +1,264 @@
+/** Seeded properties of the frame layer and HPACK. node:http2 is the independent implementation. */
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { once } from "node:events";
+import { type ClientHttp2Session, connect } from "node:http2";
+import { createServer, type Server } from "node:net";
+import fc from "fast-check";
+import { VirtualClock } from "../../sim/clock.ts";
+import { realClock } from "../../env/real/clock.ts";
+import { encodeHeaderList, HpackDecoder, HpackError } from "./hpack.ts";
+import { frame, greetedServer, requestHeaders, settingsPayload, uint32 } from "./http2.test_support.ts";
+import { Http2Connection, nobody } from "./connection.ts";
+import { flag, frameType } from "./frames.ts";
+import { huffmanCodes } from "./huffman.ts";
+import { afterTurn, SocketBytes } from "./socket_duplex.ts";
+
+const seed = 21;
+const { data, headers, continuation, rstStream, windowUpdate, settings, ping, priority } = frameType;
+
+describe("HPACK", () => {
+  function integer(flags: number, prefix: number, value: number): number[] {
+    if (value < prefix) return [flags | value];
+    const bytes = [flags | prefix];
+    let rest = value - prefix;
+    for (; rest >= 128; rest >>= 7) bytes.push(128 | (rest & 127));
+    return [...bytes, rest];
+  }
+
+  function string(text: string, isHuffman: boolean): number[] {
+    const plain = [...Buffer.from(text, "latin1")];
+    if (!isHuffman) return [...integer(0, 127, plain.length), ...plain];
+    const bits = plain.map((byte) => huffmanCodes[byte]?.code.toString(2).padStart(huffmanCodes[byte].bits, "0"));
+    const bytes = (bits.join("").match(/.{1,8}/g) ?? []).map((byte) => Number.parseInt(byte.padEnd(8, "1"), 2));
+    return [...integer(128, 127, bytes.length), ...bytes];
+  }
+
+  const text = fc.uint8Array({ maxLength: 200, size: "medium" }).map((bytes) => Buffer.from(bytes).toString("latin1"));
+  const field = fc.record({
+    kind: fc.constantFrom("indexed", "insert", "insert", "plain", "never"),
+    entry: fc.option(fc.nat()),
+    name: text,
+    value: text,
+    isHuffman: fc.boolean(),
+  });
+  const block = fc.record({ resize: fc.option(fc.nat(4096), { freq: 2 }), fields: fc.array(field, { maxLength: 20 }) });
+
+  test("the decoder agrees with a plain model of the dynamic table", () => {
+    fc.assert(
+      fc.property(fc.array(block, { maxLength: 12 }), (blocks) => {
+        const decoder = new HpackDecoder();
+        const table: [string, string][] = [];
+        let limit = 4096;
+        const evict = () => {
+          while (table.flat().join("").length + 32 * table.length > limit) table.pop();
+        };
+        for (const { resize, fields } of blocks) {
+          const bytes = resize === null ? [] : integer(32, 31, resize);
+          limit = resize ?? limit;
+          evict();
+          const expected = fields.flatMap(({ kind, entry, isHuffman, ...given }) => {
+            const at = entry === null ? -1 : entry % table.length;
+            const known = table[at];
+            if (kind === "indexed" && known !== undefined) {
+              bytes.push(...integer(128, 127, 62 + at));
+              return known;
+            }
+            const pair: [string, string] = [known?.[0] ?? given.name, given.value];
+            const index = known === undefined ? 0 : 62 + at;
+            bytes.push(...(kind === "insert" ? integer(64, 63, index) : integer(kind === "never" ? 16 : 0, 15, index)));
+            bytes.push(...(index === 0 ? string(pair[0], isHuffman) : []), ...string(pair[1], isHuffman));
+            if (kind === "insert") table.unshift(pair);
+            evict();
+            return pair;
+          });
+          const actual: string[] = [];
+          const sink = { header: (...pair: string[]) => void actual.push(...pair) };
+          // Bytes around the block must not be read.
+          decoder.decode(Uint8Array.of(255, ...bytes, 255), 1, bytes.length + 1, sink);
+          expect(actual).toEqual(expected);
+          const beyond = Uint8Array.from(integer(128, 127, 62 + table.length));
+          expect(() => decoder.decode(beyond, 0, beyond.length, sink)).toThrow(HpackError);
+        }
+      }),
+      { seed, numRuns: 60 },
+    );
+  });
+});
+
+describe("a server that receives any frames", () => {
+  const id = fc.constantFrom(1, 3, 5, 7, 9);
+  const end = fc.constantFrom(0, 0, flag.endStream);
+  const payload = fc.oneof(fc.nat(20), fc.nat(16_000)).map((length) => Buffer.alloc(length, length));
+  const withLength = (length: number) =>
+    Buffer.concat([requestHeaders, encodeHeaderList(["content-length", String(length)])]);
+  const block = fc.oneof(
+    fc.constant(requestHeaders),
+    fc.nat(20).map(withLength),
+    fc.constant(encodeHeaderList(["a", "b"])),
+  );
+  const plausible = fc.oneof(
+    fc.tuple(id, end, block).map(([id, end, block]) => frame(headers, end | flag.endHeaders, id, block)),
+    fc
+      .tuple(id, end, block, fc.nat(30))
+      .map(([id, end, block, cut]) =>
+        Buffer.concat([
+          frame(headers, end, id, block.subarray(0, cut)),
+          frame(continuation, flag.endHeaders, id, block.subarray(cut)),
+        ]),
+      ),
+    { weight: 8, arbitrary: fc.tuple(id, end, payload).map(([id, end, bytes]) => frame(data, end, id, bytes)) },
+    fc
+      .tuple(id, payload, fc.nat(255))
+      .map(([id, bytes, pad]) =>
+        frame(data, flag.padded, id, Buffer.concat([Uint8Array.of(pad), bytes, Buffer.alloc(pad)])),
+      ),
+    id.map((id) => frame(rstStream, 0, id, uint32(8))),
+    fc.tuple(fc.oneof(id, fc.constant(0)), fc.nat(70_000)).map(([id, by]) => frame(windowUpdate, 0, id, uint32(by))),
+    fc
+      .tuple(fc.constantFrom(1, 3, 4, 6, 99), fc.nat(70_000))
+      .map((pair) => frame(settings, 0, 0, settingsPayload(pair))),
+    fc.constantFrom(frame(ping, 0, 0, Buffer.alloc(8)), frame(priority, 0, 11, Buffer.alloc(5))),
+  );
+  const wild = fc
+    .tuple(fc.nat(11), fc.nat(255), fc.nat(12), fc.uint8Array({ maxLength: 12 }))
+    .map((parts) => frame(...parts));
+  /** The streams are opened first, so that most inputs get past the first frames. */
+  const input = fc
+    .tuple(
+      fc.array(fc.tuple(end, block), { minLength: 5, maxLength: 5 }),
+      fc.array(fc.oneof({ weight: 30, arbitrary: plausible }, wild), { maxLength: 60, size: "max" }),
+    )
+    .map(([opened, rest]) =>
+      Buffer.concat([
+        ...opened.map(([end, block], at) => frame(headers, end | flag.endHeaders, 2 * at + 1, block)),
+        ...rest,
+      ]),
+    );
+  const cuts = fc.array(fc.oneof(fc.integer({ min: 1, max: 12 }), fc.integer({ min: 1, max: 20_000 })), {
+    minLength: 1,
+  });
+  const windowBytes = 65_535;
+
+  /** Stream 1 is read and echoed, stream 3 gets an early response, and the others are never read. */
+  function run(bytes: Uint8Array, sizes: readonly number[]) {
+    const limits = { maxStreams: 4, streamWindowBytes: windowBytes, connectionWindowBytes: 2 * windowBytes };
+    const server = greetedServer({ ...limits, isPaced: true, clock: new VirtualClock() });
+    const { connection, owner, wire, turns } = server;
+    const opened = owner.opened.bind(owner);
+    const unread = new Map<{ isOver: boolean }, number>();
+    const bodies = new Bun.CryptoHasher("sha1");
+    owner.opened = (stream, list, isEnd) => {
+      const echo = opened(stream, list, isEnd);
+      if (stream.id === 3) connection.answerWhole(stream, encodeHeaderList([":status", "413"]), new Uint8Array(9));
+      return {
+        ...echo,
+        data(chunk, from, to, isLast) {
+          expect(stream.isOver).toBe(false);
+          bodies.update(chunk.subarray(from, to));
+          owner.isEcho = stream.id === 1;
+          if (owner.isEcho) connection.hasRead(stream, to - from);
+          else unread.set(stream, (unread.get(stream) ?? 0) + to - from);
+          const held = [...unread].reduce((sum, [one, count]) => sum + (one.isOver ? 0 : count), 0);
+          expect(held).toBeLessThanOrEqual(2 * windowBytes);
+          echo.data(chunk, from, to, isLast);
+        },
+      };
+    };
+    for (let at = 0, turn = 0; at < bytes.length; turn++) {
+      const size = Math.max(sizes[turn % sizes.length] ?? 1, turn > 500 ? 1000 : 1);
+      connection.receive(Uint8Array.from(bytes.subarray(at, at + size)));
+      turns.run();
+      at += size;
+    }
+    // Everything that is counted as buffered belongs to a stream that is still open.
+    for (const stream of owner.streams) connection.reset(stream, 8);
+    turns.run();
+    expect(connection.bufferedBytes).toBe(0);
+    expect(wire.bytesWritten).toBeLessThan(500 + 3 * bytes.length);
+    expect(owner.endings.join()).not.toContain("internal error:");
+    return { frames: wire.frames, lines: owner.lines, heads: owner.headers, bodies: bodies.digest("hex") };
+  }
+
+  test("behaves the same for any split of the input, within its windows, and leaks no buffered bytes", () => {
+    fc.assert(
+      fc.property(input, cuts, (bytes, sizes) => {
+        expect(run(bytes, sizes)).toEqual(run(bytes, [bytes.length]));
+      }),
+      { seed, numRuns: 200 },
+    );
+  });
+});
+
+describe("with node:http2 as the client", () => {
+  let server: Server;
+  let session: ClientHttp2Session;
+
+  /** Echoes the x- headers, the body and the trailers. */
+  beforeAll(async () => {
+    server = createServer({ noDelay: true }, (socket) => {
+      const bytes = new SocketBytes(socket, realClock);
+      const options = { defer: afterTurn, monotonicMs: realClock.monotonicMs, maxHeaderListBytes: 60_000 };
+      const connection: Http2Connection = new Http2Connection(
+        bytes,
+        { ...options, role: "server", isPaced: true, streamWindowBytes: 65_535 },
+        {
+          opened(stream, list) {
+            const custom = list.filter((_, at) => list[at - (at % 2)]?.startsWith("x-"));
+            connection.sendHeaders(stream, encodeHeaderList([":status", "200", ...custom]));
+            return {
+              ...nobody,
+              headers: (trailers) => connection.finish(stream, encodeHeaderList(trailers)),
+              data(chunk, from, to) {
+                connection.send(stream, Uint8Array.from(chunk.subarray(from, to)));
+                connection.hasRead(stream, to - from);
+              },
+            };
+          },
+          changed() {},
+          ended() {},
+        },
+      );
+      bytes.feed(connection);
+    });
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    const address = server.address();
+    session = connect(`http://127.0.0.1:${typeof address === "object" ? address?.port : 0}`);
+    await once(session, "remoteSettings");
+  });
+
+  afterAll(() => {
+    session.destroy();
+    server.close();
+  });
+
+  const name = fc.oneof(fc.constantFrom("x-a", "x-b"), fc.stringMatching(/^x-[a-z0-9_.-]{1,20}$/));
+  const visible = fc.stringMatching(/^[!-~]{1,40}$/);
+  const value = fc.oneof(
+    fc.constant("same"),
+    visible,
+    visible.map((text) => text.repeat(150)),
+  );
+  const fields = fc.dictionary(name, value, { minKeys: 1, maxKeys: 8, noNullPrototype: true });
+  const request = fc.record({ sent: fields, trailers: fields, length: fc.oneof(fc.nat(100), fc.nat(200_000)) });
+
+  test("concurrent requests keep their headers, bodies and trailers on one long-lived connection", async () => {
+    await fc.assert(
+      fc.asyncProperty(fc.array(request, { minLength: 1, maxLength: 5 }), async (requests) => {
+        await Promise.all(
+          requests.map(async ({ sent, trailers, length }) => {
+            const body = Buffer.alloc(length, JSON.stringify(sent));
+            const stream = session.request({ ":method": "POST", ":path": "/", ...sent }, { waitForTrailers: true });
+            const chunks: Buffer[] = [];
+            stream.on("data", (chunk: Buffer) => chunks.push(chunk));
+            stream.on("wantTrailers", () => stream.sendTrailers(trailers));
+            stream.end(body);
+            const events = await Promise.all(["response", "trailers", "end"].map((event) => once(stream, event)));
+            expect([events[0]?.[0], events[1]?.[0]]).toMatchObject([sent, trailers]);
+            expect(Buffer.concat(chunks).equals(body)).toBe(true);
+          }),
+        );
+      }),
+      { seed, numRuns: 25 },
+    );
+  });
+});

@@ -1,0 +1,248 @@
+/** Stream states, malformed requests and resource limits of a connection that faces the internet. */
+import { describe, expect, test } from "bun:test";
+import { VirtualClock } from "../../sim/clock.ts";
+import { encodeHeaderList } from "./hpack.ts";
+import { frame, greetedServer, requestHeaders, settingsPayload, uint32 } from "./http2.test_support.ts";
+import { connectionHighWaterBytes, discardMs, type Http2Options, type Http2Stream } from "./connection.ts";
+import { errorCode, flag, frameType, readUint32, setting } from "./frames.ts";
+import { readRequestHead } from "./request_head.ts";
+
+const { data, headers, priority, rstStream, settings, windowUpdate } = frameType;
+const { endStream, endHeaders } = flag;
+const { protocolError, streamClosed, enhanceYourCalm } = errorCode;
+const open = (id: number, flags = 0) => frame(headers, flags | endHeaders, id, requestHeaders);
+const openWithLength = (id: number, length: number) =>
+  frame(headers, endHeaders, id, Buffer.concat([requestHeaders, encodeHeaderList(["content-length", String(length)])]));
+const body = (id: number, length: number, flags = 0) => frame(data, flags, id, Buffer.alloc(length));
+const cancel = (id: number) => frame(rstStream, 0, id, uint32(errorCode.cancel));
+const dependsOn = (id: number) => Buffer.concat([uint32(id), Uint8Array.of(16)]);
+
+/** A server that responds only when the test does. */
+function server(options: Partial<Http2Options> = {}, ...peerSettings: [number, number][]) {
+  const greeted = greetedServer(options, ...peerSettings);
+  greeted.owner.isEcho = false;
+  const latest = (): Http2Stream => {
+    const stream = greeted.owner.streams.at(-1);
+    if (stream === undefined) throw new Error("no stream was opened");
+    return stream;
+  };
+  const respond = () => {
+    greeted.connection.answerWhole(latest(), encodeHeaderList([":status", "413"]), Buffer.from("too large"));
+    greeted.turns.run();
+  };
+  return { ...greeted, latest, respond };
+}
+
+test.each<[string, number, Uint8Array[]]>([
+  ["PRIORITY on stream 0", protocolError, [frame(priority, 0, 0, dependsOn(1))]],
+  ["PRIORITY of 4 bytes", errorCode.frameSizeError, [frame(priority, 0, 1, uint32(0))]],
+  ["PRIORITY that depends on itself", protocolError, [frame(priority, 0, 1, dependsOn(2 ** 31 + 1))]],
+  [
+    "HEADERS that depend on themselves",
+    protocolError,
+    [frame(headers, endHeaders | flag.priority, 1, Buffer.concat([dependsOn(1), requestHeaders]))],
+  ],
+  ["a stream ID below the previous one", protocolError, [open(5), open(3)]],
+  ["HEADERS after the client's RST_STREAM", streamClosed, [open(1), cancel(1), open(1)]],
+  [
+    "SETTINGS with thousands of entries",
+    enhanceYourCalm,
+    [frame(settings, 0, 0, Buffer.concat(new Array(2000).fill(settingsPayload([setting.initialWindowSize, 1]))))],
+  ],
+])("%s is a connection error", (_, code, frames) => {
+  const { wire, receive } = server();
+  receive(...frames);
+  expect(wire.goaway).toBe(code);
+});
+
+describe("closed streams", () => {
+  test("DATA after the client closed the stream gets one STREAM_CLOSED", () => {
+    const { wire, receive, respond } = server();
+    receive(open(1), cancel(1), open(3, endStream));
+    respond();
+    receive(body(1, 1), body(1, 1), body(3, 1));
+    expect(wire.of(rstStream).map(({ streamId, payload }) => [streamId, readUint32(payload, 0)])).toEqual([
+      [1, streamClosed],
+      [3, streamClosed],
+    ]);
+    expect(wire.goaway).toBeUndefined();
+  });
+
+  test("a completed stream cannot be opened again", () => {
+    const { wire, receive, respond, owner } = server();
+    receive(open(1, endStream));
+    respond();
+    receive(open(1, endStream));
+    expect([wire.goaway, owner.streams.length]).toEqual([streamClosed, 1]);
+  });
+
+  test("frames in flight when the server reset a stream are ignored, however many resets follow", () => {
+    const { wire, receive, connection, latest } = server();
+    for (let id = 1; id < 1000; id += 2) {
+      receive(open(id));
+      connection.reset(latest(), errorCode.internalError);
+    }
+    for (let id = 1; id < 1000; id += 2) receive(body(id, 1), frame(headers, endHeaders | endStream, id));
+    expect([wire.goaway, wire.of(rstStream).length]).toEqual([undefined, 500]);
+  });
+});
+
+describe("malformed requests", () => {
+  const trailers = (flags: number, ...list: string[]) => frame(headers, endHeaders | flags, 1, encodeHeaderList(list));
+  const oversized = new Array<string[]>(600).fill(["accept", ""]).flat();
+  test.each<[string, Uint8Array[]]>([
+    ["trailers without END_STREAM", [open(1), trailers(0, "x", "y")]],
+    ["a pseudo-header in trailers", [open(1), trailers(endStream, "x", "y", ":path", "/")]],
+    ["oversized trailers", [open(1), trailers(endStream, ...oversized)]],
+    ["a body longer than Content-Length", [openWithLength(1, 3), body(1, 4)]],
+    ["a body shorter than Content-Length", [openWithLength(1, 3), body(1, 2, endStream)]],
+    ["trailers before the declared body", [openWithLength(1, 3), trailers(endStream, "x", "y")]],
+  ])("%s: the stream is reset before its owner sees the frame", (_, frames) => {
+    const { wire, receive, owner } = server();
+    receive(...frames);
+    expect(wire.resets()).toEqual(new Map([[1, protocolError]]));
+    expect(owner.lines.slice(1)).toEqual([`1 closed ${protocolError} true`]);
+    expect(wire.goaway).toBeUndefined();
+  });
+
+  const valid = [":method", "GET", ":scheme", "https", ":path", "/"];
+  test.each<[string, string[]]>([
+    ["no :scheme", [":method", "GET", ":path", "/"]],
+    ["an empty :path", valid.with(5, "")],
+    ["an empty :method", valid.with(1, "")],
+    ["TE other than trailers", [...valid, "te", "trailers, deflate"]],
+  ])("%s: the request head is rejected", (_, list) => {
+    expect(readRequestHead([...valid, "te", "trailers"])).toMatchObject({ method: "GET", path: "/" });
+    expect(readRequestHead(list)).toBeUndefined();
+  });
+});
+
+describe("a response that is complete before the upload", () => {
+  function earlyResponse(options: Partial<Http2Options> = {}) {
+    const clock = new VirtualClock();
+    const early = server({
+      clock,
+      isPaced: true,
+      streamWindowBytes: 65_535,
+      connectionWindowBytes: 65_535,
+      ...options,
+    });
+    early.receive(open(1), body(1, 16_000), body(1, 16_000), body(1, 16_000), body(1, 16_000));
+    early.respond();
+    return { ...early, clock };
+  }
+
+  test("is not followed by a reset while the client finishes, and the upload is discarded", async () => {
+    const { wire, receive, owner, connection, clock, turns, latest } = earlyResponse();
+    expect(latest().isOver).toBe(true);
+    const lines = owner.lines.length;
+    for (let count = 0; count < 100; count++) receive(body(1, 16_000));
+    expect(connection.bufferedBytes).toBe(0);
+    receive(body(1, 0, endStream));
+    expect(connection.size).toBe(0);
+    await clock.advance(discardMs);
+    turns.run();
+    expect([wire.resets().size, wire.goaway, owner.lines.length]).toEqual([0, undefined, lines]);
+  });
+
+  test("comes with a full connection window for the rest of the upload", () => {
+    const { wire } = earlyResponse({ connectionWindowBytes: 1 << 20 });
+    const last = wire.frames.slice(-3);
+    expect(last.map(({ type, streamId }) => [type, streamId])).toEqual([
+      [data, 1],
+      [windowUpdate, 1],
+      [windowUpdate, 0],
+    ]);
+    expect(last.slice(1).map(({ payload }) => readUint32(payload, 0))).toEqual([(1 << 20) - (65_535 - 64_000), 64_000]);
+  });
+
+  test("ends an endless upload after a fixed time", async () => {
+    const { wire, receive, connection, clock } = earlyResponse();
+    await clock.advance(discardMs - 1);
+    receive(body(1, 1));
+    expect(wire.resets().size).toBe(0);
+    await clock.advance(1);
+    receive(body(1, 1));
+    expect(wire.resets()).toEqual(new Map([[1, errorCode.noError]]));
+    expect(connection.size).toBe(0);
+  });
+
+  test("counts against the stream limit, and delays a graceful shutdown until the upload ends", () => {
+    const { wire, receive, connection } = earlyResponse({ maxStreams: 1 });
+    receive(open(3));
+    expect(wire.resets()).toEqual(new Map([[3, errorCode.refusedStream]]));
+    connection.leave("shutdown");
+    expect(wire.isEnded).toBe(false);
+    receive(cancel(1));
+    expect(wire.isEnded).toBe(true);
+  });
+});
+
+describe("floods", () => {
+  test.each<[string, (id: number) => Uint8Array[]]>([
+    ["WINDOW_UPDATE by 0", (id) => [open(id), frame(windowUpdate, 0, id, uint32(0))]],
+    ["a window overflow", (id) => [open(id), frame(windowUpdate, 0, id, uint32(2 ** 31 - 1))]],
+    ["DATA after END_STREAM", (id) => [open(id, endStream), body(id, 1)]],
+    ["HEADERS after END_STREAM", (id) => [open(id, endStream), open(id)]],
+    ["a wrong Content-Length", (id) => [openWithLength(id, 1), body(id, 2)]],
+  ])("streams that the client has the server reset by %s count as rapid resets", (_, frames) => {
+    const { wire, receive, owner } = server({ maxStreams: 100 });
+    for (let id = 1; id < 2000; id += 2) receive(...frames(id));
+    expect([wire.goaway, owner.streams.length]).toEqual([enhanceYourCalm, 101]);
+  });
+
+  test("so do requests that the owner resets as malformed", () => {
+    const { wire, receive, connection, latest } = server({ maxStreams: 100 });
+    for (let id = 1; id < 2000; id += 2) {
+      receive(open(id));
+      connection.reset(latest(), protocolError);
+    }
+    expect(wire.goaway).toBe(enhanceYourCalm);
+  });
+
+  test.each<[string, (count: number) => Uint8Array]>([
+    ["DATA frames of padding only", () => frame(data, flag.padded, 1, Uint8Array.of(0))],
+    ["requests after GOAWAY", (count) => open(2 * count + 3)],
+  ])("%s end the connection", (_, next) => {
+    const { wire, receive, connection } = server();
+    receive(open(1));
+    connection.leave("shutdown");
+    for (let count = 0; count < 5000; count++) receive(next(count));
+    expect(wire.goaway).toBe(enhanceYourCalm);
+  });
+});
+
+describe("memory", () => {
+  test("a client that opens no window holds one budget for all its streams, and each resumes when it drains", () => {
+    const { receive, connection, owner, latest } = server({}, [setting.initialWindowSize, 0]);
+    const piece = new Uint8Array(16_384);
+    for (let id = 1; id < 256; id += 2) {
+      receive(open(id, endStream));
+      while (!latest().wasHigh) connection.send(latest(), piece);
+    }
+    expect(connection.bufferedBytes).toBeGreaterThan(connectionHighWaterBytes);
+    expect(connection.bufferedBytes).toBeLessThanOrEqual(connectionHighWaterBytes + 128 * piece.length);
+    // The stalled streams do not block one that the client reads.
+    receive(frame(windowUpdate, 0, 255, uint32(piece.length)));
+    expect(owner.lines.at(-1)).toBe("255 writable");
+    receive(frame(windowUpdate, 0, 0, uint32(2 ** 30)));
+    receive(frame(settings, 0, 0, settingsPayload([setting.initialWindowSize, 2 ** 20])));
+    expect(owner.lines.filter((line) => line.endsWith("writable"))).toHaveLength(128);
+    expect(connection.bufferedBytes).toBe(0);
+  });
+
+  test("small unread DATA frames do not retain the large chunks that carried them", () => {
+    const { receive, latest } = server({ isPaced: true });
+    receive(open(1));
+    let retained = 0;
+    latest().owner = {
+      ...latest().owner,
+      data: (bytes) => {
+        retained += bytes.length;
+      },
+    };
+    for (let count = 0; count < 200; count++)
+      receive(Buffer.concat([body(1, 300), frame(0xfe, 0, 0, Buffer.alloc(16_000))]));
+    expect(retained).toBeLessThan(2 * 200 * 300);
+  });
+});
