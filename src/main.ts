@@ -56,7 +56,7 @@ async function innerDoor([path]: readonly string[]): Promise<number> {
     );
     return 2;
   }
-  const { runInnerDoor } = await import("./env/real/net/netns_helper.ts");
+  const { runInnerDoor } = await import("./env/real/net/netns_dialer.ts");
   await runInnerDoor(path, (await import("./env/real/clock.ts")).realClock);
   return 0;
 }

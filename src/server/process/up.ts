@@ -11,7 +11,7 @@ import { realEnv } from "../../env/real/env.ts";
 import { callGrpc } from "../../env/real/net/grpc_call.ts";
 import { HeldAddresses, machineNetworks } from "../../env/real/net/load_balancer_addresses.ts";
 import { readHostFacts } from "../../env/real/host/host_info.ts";
-import { InnerDoors } from "../../env/real/net/netns_helper.ts";
+import { InnerDoors } from "../../env/real/net/netns_dialer.ts";
 import { recentInterfaces } from "../../env/real/net/interfaces.ts";
 import { realKernelFiles } from "../../env/real/host/kernel_files.ts";
 import { compileLaterAtStart } from "../../env/real/host/jit_delay.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { createServer } from "node:net";
 import { join } from "node:path";
-import { InnerDoors } from "./netns_helper.ts";
+import { InnerDoors } from "./netns_dialer.ts";
 
 const main = join(import.meta.dir, "../../../main.ts");
 const never = new AbortController().signal;
