@@ -17,9 +17,9 @@ import { tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import type { BunPlugin } from "bun";
+import { collectNotices } from "../packaging/notices.ts";
+import { writePackages } from "../packaging/packages.ts";
 import { bundleConsole } from "../src/server/process/bundled_console.ts";
-import { collectNotices } from "./notices.ts";
-import { writePackages } from "./packages.ts";
 
 const root = join(import.meta.dirname, "..");
 const { values } = parseArgs({

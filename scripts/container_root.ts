@@ -6,7 +6,7 @@
 import { execFileSync } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, realpathSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { installMissing, nodePrograms } from "./engine.ts";
+import { installMissing, nodePrograms } from "./docker.ts";
 
 const root = join(import.meta.dirname, "..");
 const target = join(root, "dist", "root");

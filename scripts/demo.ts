@@ -10,7 +10,7 @@ import { createInterface } from "node:readline/promises";
 import { setTimeout as delay } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import Docker from "dockerode";
-import { engineAnswers, ensureEngine, installMissing, nodePrograms } from "./engine.ts";
+import { engineAnswers, ensureEngine, installMissing, nodePrograms } from "./docker.ts";
 import { loadTestImages } from "./test_images.ts";
 
 const root = join(import.meta.dirname, "..");

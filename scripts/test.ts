@@ -1,7 +1,7 @@
 /** The test runner behind `./scripts/test.sh`. See `usage` below. */
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
-import { ensureEngine, installMissing, nodePrograms } from "./engine.ts";
+import { ensureEngine, installMissing, nodePrograms } from "./docker.ts";
 import { type Result, run, runTasks } from "./test_runner/processes.ts";
 import { counts, type Outcome, stepOutcome, suiteOutcome, summary, total } from "./test_runner/tally.ts";
 import { findTestFiles, type TestFile, type TestKind, unprivilegedTests } from "./test_runner/test_files.ts";

@@ -1,4 +1,4 @@
-/** `.env` and `env_file`, read as Docker Compose reads them. scripts/e2e/compose_values.test.ts compares the two. */
+/** `.env` and `env_file`, read as Docker Compose reads them. test/e2e/compose_values.test.ts compares the two. */
 import { ComposeError } from "./compose_error.ts";
 import { interpolate, lookUp, type Variables } from "./interpolation.ts";
 

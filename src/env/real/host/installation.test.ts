@@ -15,7 +15,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { installedFiles, removeInstallation } from "./installation.ts";
 
-const script = join(import.meta.dirname, "../../../../scripts/install.sh");
+const script = join(import.meta.dirname, "../../../../packaging/install.sh");
 let folder = "";
 let root = "";
 

@@ -3,7 +3,7 @@ import { readFile, rm, rmdir } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { run } from "./run_tool.ts";
 
-/** The list of files that scripts/install.sh installed on this host, one path per line. */
+/** The list of files that packaging/install.sh installed on this host, one path per line. */
 const record = "/usr/local/share/wherry/installed";
 /** Where `wherry doctor --fix` raises limits of the kernel. */
 const kernelLimits = "/etc/sysctl.d/60-wherry.conf";

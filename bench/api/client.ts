@@ -1,0 +1,155 @@
+/** A process of clients that load the API: `bun client.ts SERVER`, by questions on stdin. */
+import { z } from "zod";
+import { answerQuestions } from "../child.ts";
+import { Histogram } from "../histogram.ts";
+import { type ClientAnswer, ClientQuestion, type OperationName } from "./commands.ts";
+import { ApiConnection } from "./connection.ts";
+
+const Server = z.object({ port: z.int(), authority: z.string(), token: z.string() });
+const json = "application/json";
+const server = Server.parse(JSON.parse(process.argv[2] ?? ""));
+let connections: ApiConnection[] = [];
+let made = 0;
+
+const pathOf = (namespace: string) => `/api/v1/namespaces/${namespace}/configmaps`;
+const configMap = (name: string) =>
+  JSON.stringify({
+    apiVersion: "v1",
+    kind: "ConfigMap",
+    metadata: { name, labels: { app: "bench" } },
+    data: { k: "v" },
+  });
+
+/** One for each client; eight share a connection, as the parts of a program do that uses client-go. */
+async function connect(clients: number): Promise<readonly ApiConnection[]> {
+  connections = connections.filter(({ isOpen }) => isOpen);
+  while (connections.length < clients / 8) connections.push(await ApiConnection.open(server));
+  return Array.from({ length: clients }, (_, at) => connections[at % connections.length]).filter(
+    (connection) => connection !== undefined,
+  );
+}
+
+/** What one client does again and again. `churn`: as a busy cluster does, and in the end as much is there as before. */
+function operationOf(name: OperationName, namespace: string) {
+  const path = pathOf(namespace);
+  const patch = (connection: ApiConnection, object: string) =>
+    connection.ask("PATCH", `${path}/${object}`, "application/merge-patch+json", `{"data":{"k":"${made++}"}}`);
+  return async (connection: ApiConnection, client: number): Promise<void> => {
+    if (name === "get") await connection.ask("GET", `${path}/c-0`);
+    else if (name === "list") await connection.ask("GET", path);
+    else if (name === "create") await connection.ask("POST", path, json, configMap(`made-${made++}`));
+    else if (name === "patch") await patch(connection, `c-${client}`);
+    else {
+      const object = `churned-${made++}`;
+      await connection.ask("POST", path, json, configMap(object));
+      await patch(connection, object);
+      await connection.ask("GET", `${path}/${object}`);
+      await connection.ask("DELETE", `${path}/${object}`);
+    }
+  };
+}
+
+async function measured(load: (times: Histogram) => Promise<number>): Promise<ClientAnswer> {
+  const times = new Histogram();
+  const before = process.cpuUsage();
+  const from = performance.now();
+  const done = await load(times);
+  const { user, system } = process.cpuUsage(before);
+  const seconds = (performance.now() - from) / 1000;
+  return { done, seconds, times: times.toJSON(), processorSeconds: (user + system) / 1e6 };
+}
+
+/** Watchers of one object, spread over the connections. */
+class Audience {
+  readonly #path = `${pathOf("default")}/watched`;
+  readonly #watchers: number;
+  #seen = 0;
+  #all = () => {};
+
+  private constructor(watchers: number) {
+    this.#watchers = watchers;
+  }
+
+  static async gather(watchers: number): Promise<Audience> {
+    const clients = await connect(64);
+    const audience = new Audience(watchers);
+    for (let at = 0; at < watchers; at++)
+      clients[at % clients.length]?.watch(
+        `${pathOf("default")}?watch=true&fieldSelector=metadata.name%3Dwatched`,
+        () => {
+          if (++audience.#seen % watchers === 0) audience.#all();
+        },
+      );
+    await audience.#hears(() => clients[0]?.ask("POST", pathOf("default"), json, configMap("watched")));
+    return audience;
+  }
+
+  /** Resolves when every watcher has been told of a change. */
+  async #hears(change: () => Promise<unknown> | undefined): Promise<void> {
+    const everybody = new Promise<void>((resolve) => {
+      this.#all = resolve;
+    });
+    await change();
+    await everybody;
+  }
+
+  async load(times: Histogram, seconds: number): Promise<number> {
+    const [client] = await connect(1);
+    const from = performance.now();
+    let changes = 0;
+    for (let now = from; now - from < seconds * 1000; changes++) {
+      const body = `{"data":{"k":"${made++}"}}`;
+      await this.#hears(() => client?.ask("PATCH", this.#path, "application/merge-patch+json", body));
+      const after = performance.now();
+      times.add(after - now);
+      now = after;
+    }
+    return changes * this.#watchers;
+  }
+}
+
+let audience: Audience | undefined;
+
+await answerQuestions(async (text) => {
+  const question = ClientQuestion.parse(text);
+  if (question.ask === "watch") {
+    audience ??= await Audience.gather(question.watchers);
+    const gathered = audience;
+    return measured((times) => gathered.load(times, question.seconds));
+  }
+  if (question.ask === "fetch") {
+    const [connection] = await connect(1);
+    return { size: await connection?.ask("GET", question.path) };
+  }
+  if (question.ask === "fill") {
+    const { namespace, size } = question;
+    const clients = await connect(64);
+    if (namespace !== "default")
+      await clients[0]?.ask("POST", "/api/v1/namespaces", json, JSON.stringify({ metadata: { name: namespace } }));
+    let next = 0;
+    await Promise.all(
+      clients.map(async (client) => {
+        while (next < size) await client.ask("POST", pathOf(namespace), json, configMap(`c-${next++}`));
+      }),
+    );
+    return {};
+  }
+  const clients = await connect(question.clients);
+  const operation = operationOf(question.operation, question.namespace);
+  return measured(async (times) => {
+    const from = performance.now();
+    let done = 0;
+    await Promise.all(
+      clients.map(async (connection, client) => {
+        for (let now = from; now - from < question.seconds * 1000; done++) {
+          await operation(connection, client);
+          const after = performance.now();
+          times.add(after - now);
+          now = after;
+        }
+      }),
+    );
+    return done;
+  });
+});
+process.exit(0);

@@ -1,0 +1,181 @@
+/**
+ * The API without a socket, for main.ts: `bun bench/api/in_process.ts CHECKOUT` runs the handler of that checkout with a core and a
+ * store of its own (on the real disk) and prints figures as JSON: how many of each request a second with 64 clients, the 50th and 99th
+ * hundredth of their times, and what 1,000 watchers are given of changes.
+ */
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+const clients = 64;
+const roundMs = 1000;
+const watchers = 1000;
+const kept = 5000;
+const configMaps = "/api/v1/namespaces/default/configmaps";
+
+/** By name: a rate, processor time in µs, p50 and p99 in ms. */
+const figures: Record<string, number> = {};
+
+/** A span of time, and what this process computed in it. */
+class Span {
+  readonly #from = performance.now();
+  readonly #before = process.cpuUsage();
+
+  get ms(): number {
+    return performance.now() - this.#from;
+  }
+  /** Rate and times depend on who else is busy; the processor time hardly does. */
+  note(name: string, done: number, times: number[]): void {
+    const { user, system } = process.cpuUsage(this.#before);
+    figures[`${name} a second`] = (done / this.ms) * 1000;
+    figures[`${name} processor`] = (user + system) / done;
+    spread(name, times);
+  }
+}
+
+function spread(name: string, times: number[]): void {
+  times.sort((a, b) => a - b);
+  figures[`${name} p50`] = times[Math.floor(times.length * 0.5)] ?? Number.NaN;
+  figures[`${name} p99`] = times[Math.floor(times.length * 0.99)] ?? Number.NaN;
+}
+
+async function measure(name: string, operation: () => Promise<unknown>, atOnce = clients): Promise<void> {
+  for (const isWarm of [false, true]) {
+    const span = new Span();
+    const times: number[] = [];
+    const one = async () => {
+      while (span.ms < roundMs) {
+        const began = performance.now();
+        await operation();
+        times.push(performance.now() - began);
+      }
+    };
+    await Promise.all(Array.from({ length: atOnce }, one));
+    if (isWarm) span.note(name, times.length, times);
+  }
+}
+
+async function main(checkout: string): Promise<void> {
+  const source = (path: string) => import(join(checkout, "src", path));
+  const { realEnv } = await source("env/real/env.ts");
+  const { openEmbeddedStore } = await source("store/embedded_store.ts");
+  const { createApiCore } = await source("api/registry/api_core.ts");
+  const { ensureSystemObjects } = await source("api/registry/system_objects.ts");
+  const { createJsonBytes } = await source("api/registry/json_bytes.ts");
+  const { createHttpHandler } = await source("api/http/app.ts");
+  const { KindRegistry } = await source("kinds/registry.ts");
+  const { allKinds } = await source("kinds/all.ts");
+  const env = realEnv({ logLevel: "warn", logFormat: "text" });
+  const directory = mkdtempSync(join(tmpdir(), "wherry-bench-api-"));
+  const store = await openEmbeddedStore({ ...env, directory: join(directory, "store"), onFailure: () => {} });
+  const kinds = new KindRegistry(allKinds);
+  const authorizer = { decide: () => ({ allowed: true }) };
+  const serviceCidr = "10.43.0.0/16";
+  const nodePortRange = { first: 30000, last: 32767 };
+  const core = createApiCore({ ...env, store, kinds, authorizer, serviceCidr, nodePortRange });
+  await ensureSystemObjects(core, { serviceCidr, addresses: ["192.0.2.7"], port: 6443 });
+  const handler = createHttpHandler({
+    ...env,
+    core,
+    kinds,
+    authenticate: () => ({ name: "admin", groups: ["system:masters"] }),
+    authorizer,
+    kubelets: () => undefined,
+    build: { version: "0.0.0" },
+    jsonBytes: createJsonBytes(),
+  });
+
+  const headers = { "user-agent": "bench/1", accept: "application/json" };
+  const open = async (expected: number, path: string, init: RequestInit = {}): Promise<Response> => {
+    const request = new Request(`https://localhost${path}`, { ...init, headers: { ...headers, ...init.headers } });
+    const response: Response = await handler.fetch(request, { address: "127.0.0.1" });
+    if (response.status !== expected) throw new Error(`${path} was answered with ${response.status}`);
+    return response;
+  };
+  const ask = async (expected: number, path: string, init?: RequestInit) =>
+    (await open(expected, path, init)).arrayBuffer();
+  const send = (method: string, path: string, type: string, body: unknown, expected = 200) =>
+    ask(expected, path, { method, headers: { "content-type": type }, body: JSON.stringify(body) });
+  const create = (name: string, namespace = "default") => {
+    const metadata = { name, labels: { app: "bench" } };
+    const body = { apiVersion: "v1", kind: "ConfigMap", metadata, data: { k: "v" } };
+    return send("POST", `/api/v1/namespaces/${namespace}/configmaps`, "application/json", body, 201);
+  };
+
+  let made = 0;
+  await create("one");
+  await measure("get", () => ask(200, `${configMaps}/one`));
+  await measure("create", () => create(`made-${made++}`));
+  let turn = 0;
+  await measure("patch", () => {
+    const name = `made-${turn++ % clients}`;
+    return send("PATCH", `${configMaps}/${name}`, "application/merge-patch+json", { data: { k: String(turn) } });
+  });
+
+  for (const [namespace, size] of [
+    ["hundred", 100],
+    ["many", kept],
+  ] as const) {
+    await send("POST", "/api/v1/namespaces", "application/json", { metadata: { name: namespace } }, 201);
+    for (let at = 0; at < size; at += clients)
+      await Promise.all(
+        Array.from({ length: Math.min(clients, size - at) }, (_, more) => create(`c-${at + more}`, namespace)),
+      );
+    // A few clients that list all at once are many.
+    await measure(`list of ${size}`, () => ask(200, `/api/v1/namespaces/${namespace}/configmaps`), 4);
+  }
+
+  await watch(open, send);
+  figures["memory in use"] = process.memoryUsage().rss / 1e6;
+  console.log(JSON.stringify(figures));
+  await store.close();
+  rmSync(directory, { recursive: true, force: true });
+}
+
+/** Changes of one object, one after the other, until each of many watchers has been given all of them. */
+async function watch(
+  open: (expected: number, path: string, init?: RequestInit) => Promise<Response>,
+  send: (method: string, path: string, type: string, body: unknown) => Promise<unknown>,
+): Promise<void> {
+  const { metadata } = (await (await open(200, `${configMaps}?limit=1`)).json()) as {
+    metadata: { resourceVersion: string };
+  };
+  const path = `${configMaps}?watch=true&resourceVersion=${metadata.resourceVersion}`;
+  const streams = await Promise.all(Array.from({ length: watchers }, () => open(200, path)));
+  let seen = 0;
+  let wanted = 0;
+  let all = () => {};
+  const readers = streams.map(({ body }) => {
+    if (body === null) throw new Error("a watch has no body");
+    const reader = body.getReader();
+    void (async () => {
+      for (;;) {
+        const { done, value } = await reader.read();
+        if (done) return;
+        for (let at = value.indexOf(0x0a); at >= 0; at = value.indexOf(0x0a, at + 1)) seen++;
+        if (seen >= wanted) all();
+      }
+    })().catch(() => undefined);
+    return reader;
+  });
+  const times: number[] = [];
+  const span = new Span();
+  let delivered = 0;
+  while (span.ms < 3 * roundMs) {
+    wanted = seen + watchers;
+    const arrived = new Promise<void>((resolve) => {
+      all = resolve;
+    });
+    const began = performance.now();
+    const body = { data: { k: String(began) } };
+    await send("PATCH", `${configMaps}/one`, "application/merge-patch+json", body);
+    await arrived;
+    times.push(performance.now() - began);
+    delivered += watchers;
+  }
+  span.note(`event to ${watchers} watchers`, delivered, times);
+  for (const reader of readers) await reader.cancel();
+}
+
+await main(process.argv[2] ?? join(import.meta.dirname, "..", ".."));
+process.exit(0);

@@ -1,0 +1,225 @@
+/** Figures of the API. `--help` says what there is. */
+import { spawn } from "node:child_process";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { parseArgs } from "node:util";
+import { freePort } from "../../src/env/real/real.test_support.ts";
+import { Child } from "../child.ts";
+import { Histogram } from "../histogram.ts";
+import { anonymousMemory, type Figure, median, print, processorSeconds } from "../stats.ts";
+import { ClientAnswer, type ClientQuestion } from "./commands.ts";
+import { type ServerUnderLoad, startKubernetes } from "./kubernetes.ts";
+
+const usage = `Figures of the API: a node without kubelet and proxy, its store on the real disk, answers 64 clients over HTTP/2 and TLS, as client-go
+speaks it, from a process of their own; the same handler with a store of its own is asked within one process, without a socket.
+
+bun run bench api [OPTIONS]           about three minutes
+  --rounds 5                          of a second for each load
+  --operations get,create,...         of: get, create, patch, list of 100, list of 5000, event to 1000 watchers
+  --no-in-process
+  --against kubernetes                the real API server with its etcd, in the same run, round by round in turn
+  --against CHECKOUT                  the same with other sources of Wherry
+  --json
+bun run bench watch [OPTIONS]         the watchers alone
+bun run bench api --minutes 10        one node under load for so long, weighed each half minute: memory must not grow`;
+
+const { values: options } = parseArgs({
+  options: {
+    help: { type: "boolean", default: false },
+    rounds: { type: "string", default: "5" },
+    operations: { type: "string" },
+    "no-in-process": { type: "boolean", default: false },
+    against: { type: "string" },
+    minutes: { type: "string" },
+    json: { type: "boolean", default: false },
+  },
+});
+const roundSeconds = 1;
+const quietMs = 15_000;
+const clients = 64;
+const own = join(import.meta.dirname, "..", "..");
+const kubernetes = "kubernetes";
+
+type Load = Extract<ClientQuestion, { ask: "load" | "watch" }>;
+const load = (operation: "get" | "create" | "patch" | "list" | "churn", namespace: string, more = {}): Load => ({
+  ask: "load",
+  operation,
+  clients,
+  seconds: roundSeconds,
+  namespace,
+  ...more,
+});
+const loads: Readonly<Record<string, Load>> = {
+  get: load("get", "hundred"),
+  create: load("create", "default"),
+  patch: load("patch", "hundred"),
+  // A few clients that list all at once are many.
+  "list of 100": load("list", "hundred", { clients: 4 }),
+  "list of 5000": load("list", "many", { clients: 4 }),
+  "event to 1000 watchers": { ask: "watch", watchers: 1000, seconds: roundSeconds },
+};
+
+const asked = options.operations?.split(",") ?? Object.keys(loads);
+const unknown = asked.find((name) => !Object.hasOwn(loads, name));
+if (options.help || unknown !== undefined) {
+  if (unknown !== undefined) console.error(`bench api: no operation "${unknown}"`);
+  console.log(usage);
+  process.exit(unknown === undefined ? 0 : 2);
+}
+
+async function startWherry(checkout: string): Promise<ServerUnderLoad> {
+  const directory = mkdtempSync(join(tmpdir(), "wherry-bench-api-"));
+  const port = await freePort();
+  const flags = ["--data-dir", directory, "--https-listen-port", String(port), "--bind-address", "127.0.0.1"];
+  const alone = ["--node-ip", "192.0.2.7", "--log-level", "warn", "--disable", "kubelet,proxy,controllers,scheduler"];
+  const node = spawn(process.execPath, [join(checkout, "src", "main.ts"), "up", ...flags, ...alone], {
+    stdio: ["ignore", "pipe", "inherit"],
+  });
+  await new Promise<void>((resolve, reject) => {
+    node.stdout.once("data", () => resolve());
+    node.once("exit", (code) => reject(new Error(`the node of ${checkout} ended with ${code}`)));
+  });
+  return {
+    port,
+    authority: readFileSync(join(directory, "pki", "ca.crt"), "utf8"),
+    token: readFileSync(join(directory, "pki", "admin.token"), "utf8").trim(),
+    pids: [node.pid ?? 0],
+    async stop() {
+      const gone = new Promise((resolve) => node.once("exit", resolve));
+      node.kill("SIGTERM");
+      await gone;
+      rmSync(directory, { recursive: true, force: true });
+    },
+  };
+}
+
+/** `what`: a checkout, or "kubernetes". */
+async function startNode(what: string) {
+  const server = what === kubernetes ? await startKubernetes() : await startWherry(what);
+  if (server === undefined) {
+    console.error("no kube-apiserver and etcd on the PATH or in KUBERNETES_BIN: nothing to measure against");
+    process.exit(1);
+  }
+  const { port, authority, token, pids, stop } = server;
+  const startClient = () =>
+    new Child("the clients", join(import.meta.dirname, "client.ts"), { port, authority, token });
+  const total = (of: (pid: number) => number) => pids.reduce((sum, pid) => sum + of(pid), 0);
+  const used = () => total(processorSeconds);
+  return {
+    startClient,
+    memory: () => total(anonymousMemory) / 1e6,
+    /** By name: a rate, processor time in µs, p50 and p99 in ms. */
+    async measure(client: Child, question: Load): Promise<Record<string, number>> {
+      const before = used();
+      const { done, seconds, times, processorSeconds } = await client.ask(question, (text) => ClientAnswer.parse(text));
+      const spread = new Histogram(times);
+      return {
+        "a second": done / seconds,
+        p50: spread.quantile(0.5),
+        p99: spread.quantile(0.99),
+        processor: ((used() - before) / done) * 1e6,
+        "processor of the clients": (processorSeconds / done) * 1e6,
+      };
+    },
+    stop,
+  };
+}
+type Node = Awaited<ReturnType<typeof startNode>>;
+
+const fill = (client: Child, namespace: string, size: number) =>
+  client.ask({ ask: "fill", namespace, size } satisfies ClientQuestion, () => undefined);
+
+function inProcessFigures(checkout: string): Promise<Record<string, number>> {
+  return new Promise((resolve, reject) => {
+    const child = spawn(process.execPath, [join(import.meta.dirname, "in_process.ts"), checkout], {
+      stdio: ["ignore", "pipe", "inherit"],
+    });
+    let text = "";
+    child.stdout.on("data", (chunk: Buffer) => {
+      text += chunk.toString();
+    });
+    child.once("close", (code) =>
+      code === 0 ? resolve(JSON.parse(text)) : reject(new Error(`in process, ${checkout} ended with ${code}`)),
+    );
+  });
+}
+
+async function compare(checkouts: readonly string[], rounds: number): Promise<void> {
+  const measured = checkouts.map(() => new Map<string, number[]>());
+  const note = (index: number, name: string, value: number) => {
+    const values = measured[index]?.get(name) ?? [];
+    measured[index]?.set(name, [...values, value]);
+  };
+  for (let round = 0; round < rounds && !options["no-in-process"]; round++)
+    for (const [index, checkout] of checkouts.entries())
+      if (checkout !== kubernetes)
+        for (const [name, value] of Object.entries(await inProcessFigures(checkout)))
+          note(index, `${name}, in process`, value);
+
+  const sides: { readonly node: Node; readonly client: Child }[] = [];
+  for (const [index, checkout] of checkouts.entries()) {
+    const node = await startNode(checkout);
+    const client = node.startClient();
+    sides.push({ node, client });
+    note(index, "memory (anonymous) after the start", node.memory());
+    await fill(client, "default", 1000);
+    for (const path of ["/openapi/v3", "/openapi/v3/api/v1", "/openapi/v3/apis/apps/v1", "/openapi/v2"])
+      await client.ask({ ask: "fetch", path } satisfies ClientQuestion, () => undefined);
+    note(index, "memory with 1,000 objects more, right after OpenAPI", node.memory());
+    // Bun gives pages back when it has had nothing to do for some seconds.
+    await new Promise((resolve) => setTimeout(resolve, quietMs));
+    note(index, `memory ${quietMs / 1000} s later`, node.memory());
+    await fill(client, "hundred", 100);
+    await fill(client, "many", 5000);
+  }
+  for (const [name, question] of Object.entries(loads)) {
+    if (!asked.includes(name)) continue;
+    for (const { node, client } of sides) await node.measure(client, question);
+    for (let round = 0; round < rounds; round++)
+      for (const [index, { node, client }] of sides.entries())
+        for (const [what, value] of Object.entries(await node.measure(client, question)))
+          note(index, `${name} ${what}, over TLS`, value);
+  }
+  for (const { node, client } of sides) {
+    await client.end();
+    await node.stop();
+  }
+
+  const [mine = new Map<string, number[]>(), other] = measured;
+  const figures: Figure[] = [...mine].map(([name, values]) => ({
+    name,
+    value: median(values),
+    unit: unitOf(name),
+    ...(other?.has(name) ? { against: `${options.against}: ${short(median(other.get(name) ?? []))}` } : {}),
+  }));
+  print("api", figures, options.json);
+}
+
+async function soak(minutes: number): Promise<void> {
+  const node = await startNode(own);
+  const client = node.startClient();
+  await fill(client, "default", 1000);
+  const figures: Figure[] = [];
+  for (let half = 1; half <= minutes * 2; half++) {
+    const { "a second": rate = 0, p99 = 0 } = await node.measure(client, load("churn", "default", { seconds: 30 }));
+    const name = `after ${half / 2} minutes, ${Math.round(rate * 4)} requests a second, memory`;
+    figures.push({ name, value: node.memory(), unit: "MB", against: `p99 of four requests ${short(p99)} ms` });
+    if (!options.json) print("api under load", figures.slice(-1), false);
+  }
+  if (options.json) print("api under load", figures, true);
+  await client.end();
+  await node.stop();
+}
+
+const short = (value: number) => value.toFixed(value < 10 ? 2 : 0);
+
+function unitOf(name: string): string {
+  if (name.startsWith("memory")) return "MB";
+  if (/ p(50|99)\b/.test(name)) return "ms";
+  return name.includes("processor") ? "µs" : "/s";
+}
+
+if (options.minutes !== undefined) await soak(Number(options.minutes));
+else await compare(options.against === undefined ? [own] : [own, options.against], Number(options.rounds));
+process.exit(0);

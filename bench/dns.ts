@@ -1,0 +1,183 @@
+/**
+ * `bun bench/dns.ts [--against coredns] [--seconds S] [--runs N] [--json]`: the cluster's DNS server beside CoreDNS with the cache and the
+ * order of kubeadm's Corefile, for the same names, in a network namespace of its own, in turn; medians of N runs. CoreDNS answers from its cache, as it does in
+ * a cluster too. Who asks shares the machine's processors: read ratios, and the processor time that an answer took. COREDNS names the executable where it is
+ * not on PATH.
+ */
+import { spawnSync } from "node:child_process";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { encode, type Packet, RECURSION_DESIRED } from "dns-packet";
+import type { NamedService } from "../src/dns/cluster_names.ts";
+import { realClock } from "../src/env/real/clock.ts";
+import { proxyState } from "../src/proxy/state.test_support.ts";
+import type { ProxyState } from "../src/proxy/state.ts";
+import { BenchNamespaces, numberOption } from "./namespaces.ts";
+import { runBenchProxy } from "./proxy_process.ts";
+import { type Figure, median, print, processorSeconds, proportionalSetSize } from "./stats.ts";
+
+const [role, ...words] = process.argv.slice(2);
+const domain = "cluster.local";
+const serverAddress = "10.43.0.10";
+const coreDnsPort = 10_053;
+const serviceCount = 500;
+const clients = 32;
+
+/** What pods ask: Services by their names, found or not on the way of the search path, both address families; a headless one now and then. */
+function questions(): Uint8Array[] {
+  const asked: Packet[] = [];
+  for (let n = 0; n < serviceCount; n++)
+    for (const type of ["A", "AAAA"] as const)
+      for (const name of [
+        `s${n}.default.svc`,
+        `s${n}.other.svc.default.svc`,
+        ...(n % 10 === 0 ? ["all.default.svc"] : []),
+      ])
+        asked.push({ questions: [{ type, name: `${name}.${domain}` }] });
+  return asked.map((packet) => encode({ type: "query", flags: RECURSION_DESIRED, ...packet }));
+}
+
+/** `clients` sockets with one question under way each, as resolvers ask. Prints answers a second and the 99th percentile of their times in µs. */
+async function load(address: string, port: number, seconds: number): Promise<void> {
+  const asked = questions();
+  let next = 0;
+  let isCounting = false;
+  const times: number[] = [];
+  const ask = async () => {
+    let sentMs = 0;
+    const send = () => {
+      next = (next + 7) % asked.length;
+      const question = asked[next];
+      sentMs = realClock.monotonicMs();
+      if (question !== undefined) socket.send(question);
+    };
+    const socket = await Bun.udpSocket({
+      connect: { hostname: address, port },
+      socket: {
+        data() {
+          if (isCounting) times.push(realClock.monotonicMs() - sentMs);
+          send();
+        },
+        error() {},
+      },
+    });
+    send();
+  };
+  for (let n = 0; n < clients; n++) await ask();
+  const sleep = (ms: number) => new Promise<void>((resolve) => realClock.schedule(ms, resolve));
+  await sleep(300);
+  isCounting = true;
+  const from = realClock.monotonicMs();
+  await sleep(seconds * 1000);
+  const perSecond = (times.length * 1000) / (realClock.monotonicMs() - from);
+  times.sort((a, b) => a - b);
+  console.log(`${perSecond} ${(times[Math.floor(times.length * 0.99)] ?? Number.NaN) * 1000}`);
+  process.exit(0);
+}
+
+const addressOf = (n: number) => `10.43.${1 + Math.floor(n / 200)}.${1 + (n % 200)}`;
+const podAddresses = Array.from({ length: 10 }, (_, n) => `10.42.0.${n + 2}`);
+
+function wherryState(): ProxyState {
+  const ports = [{ name: "http", protocol: "tcp", port: 80 }];
+  const services: NamedService[] = Array.from({ length: serviceCount }, (_, n) => ({
+    namespace: "default",
+    name: `s${n}`,
+    addresses: [addressOf(n)],
+    ports,
+    endpoints: [{ ports, members: [{ address: podAddresses[n % 10] ?? "" }] }],
+  }));
+  const members = podAddresses.map((address) => ({ address }));
+  services.push({ namespace: "default", name: "all", ports, endpoints: [{ ports, members }] });
+  return proxyState({ names: { domain, addresses: [serverAddress], namespaces: ["default"], services } });
+}
+
+function coreDnsFiles(directory: string): string {
+  const records = [
+    ...Array.from({ length: serviceCount }, (_, n) => `s${n}.default.svc 5 IN A ${addressOf(n)}`),
+    ...podAddresses.map((address) => `all.default.svc 5 IN A ${address}`),
+  ];
+  const soa = `@ 5 IN SOA ns.dns hostmaster 1 7200 1800 86400 5`;
+  writeFileSync(join(directory, "zone"), [`$ORIGIN ${domain}.`, soa, ...records, ""].join("\n"));
+  const path = join(directory, "Corefile");
+  writeFileSync(
+    path,
+    `.:${coreDnsPort} {\n  errors\n  cache 30\n  loadbalance\n  file ${join(directory, "zone")} ${domain}\n}\n`,
+  );
+  return path;
+}
+
+async function main(): Promise<void> {
+  const seconds = numberOption("--seconds", 2);
+  const runs = numberOption("--runs", 5);
+  const json = process.argv.includes("--json");
+  if (process.getuid?.() !== 0) {
+    console.log("bench dns: skipped, because network namespaces need root");
+    return;
+  }
+  const coreDns = process.env.COREDNS ?? "coredns";
+  const hasCoreDns = spawnSync(coreDns, ["-version"]).status === 0;
+  if (!hasCoreDns)
+    console.log("bench dns: no coredns on PATH, nor where COREDNS says (conda-forge has it): its figures are left out");
+
+  const namespaces = new BenchNamespaces();
+  const { directory } = namespaces;
+  try {
+    const self = [process.execPath, import.meta.filename];
+    writeFileSync(join(directory, "state.json"), JSON.stringify(wherryState()));
+    const wherry = await namespaces.started([...self, "server", directory], /Proxy serving/);
+    const targets = [{ name: "Wherry", address: serverAddress, port: 53, pid: wherry.pid }];
+    if (hasCoreDns) {
+      const peer = await namespaces.started([coreDns, "-conf", coreDnsFiles(directory)], /CoreDNS-/);
+      targets.unshift({ name: "CoreDNS", address: "127.0.0.1", port: coreDnsPort, pid: peer.pid });
+    }
+    const results = new Map(targets.map(({ name }) => [name, { rate: [], late: [], cost: [] } as Results]));
+    for (let round = 0; round < runs; round++)
+      for (const { name, address, port, pid } of targets) {
+        const before = processorSeconds(pid);
+        const args = ["load", address, String(port), String(seconds)];
+        const said = namespaces.ran([...self, ...args]);
+        const [rate = Number.NaN, late = Number.NaN] = said.split(" ").map(Number);
+        if (!(rate > 0)) throw new Error(`load on ${name}: ${said}`);
+        const result = results.get(name);
+        result?.rate.push(rate);
+        result?.late.push(late);
+        result?.cost.push(((processorSeconds(pid) - before) / (rate * (seconds + 0.3))) * 1e6);
+      }
+    const figures: Figure[] = [];
+    const peer = results.get("CoreDNS");
+    const beside = (ours: number, theirs: number | undefined) =>
+      theirs === undefined ? {} : { against: `${(ours / theirs).toFixed(2)} × CoreDNS` };
+    for (const { name, pid } of targets) {
+      const { rate = [], late = [], cost = [] } = results.get(name) ?? {};
+      const add = (what: string, key: keyof Results, value: number, unit: string) =>
+        figures.push({
+          name: `${what}: ${name}`,
+          value,
+          unit,
+          ...(name === "CoreDNS" ? {} : beside(value, peer && median(peer[key]))),
+        });
+      add("answers", "rate", median(rate), "/s");
+      add("99th percentile", "late", median(late), "µs");
+      add("processor time an answer", "cost", median(cost), "µs");
+      figures.push({
+        name: `memory after that (PSS): ${name}`,
+        value: proportionalSetSize(pid) / 2 ** 20,
+        unit: "MiB",
+      });
+    }
+    print(`dns (${clients} clients, medians of ${runs} runs of ${seconds} s)`, figures, json);
+  } finally {
+    namespaces.close();
+  }
+}
+
+interface Results {
+  readonly rate: number[];
+  readonly late: number[];
+  readonly cost: number[];
+}
+
+if (role === "load") await load(words[0] ?? "", Number(words[1]), Number(words[2]));
+else if (role === "server") await runBenchProxy(words[0]);
+else await main();

@@ -1,0 +1,223 @@
+/**
+ * `bun run bench ingress [--against haproxy,nginx] [--seconds S] [--runs N] [--json]`: the HTTP engine behind Ingresses beside others, each with one thread,
+ * in turn on the same back end; medians of N runs. h2load (Debian: nghttp2-client) asks over TLS. Load, proxy and back end share the machine's
+ * processors: read ratios, and the processor time that a request took.
+ */
+import { type ChildProcess, spawn, spawnSync } from "node:child_process";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { parseArgs } from "node:util";
+import { realClock } from "../../src/env/real/clock.ts";
+import { createLog } from "../../src/env/real/log.ts";
+import { freePort } from "../../src/env/real/real.test_support.ts";
+import { ProxyDirectory } from "../../src/proxy/dataplane/directory.ts";
+import { selfSigned } from "../../src/proxy/dataplane/http/self_signed.ts";
+import { connectProxy } from "../../src/proxy/dataplane/spawn.ts";
+import { proxyState } from "../../src/proxy/state.test_support.ts";
+import type { ProxyState } from "../../src/proxy/state.ts";
+import { runBenchProxy } from "../proxy_process.ts";
+import { type Figure, median, print, processorSeconds, proportionalSetSize } from "../stats.ts";
+import { peers } from "./baselines.ts";
+
+const host = "shop.example";
+const page = "x".repeat(1024);
+const answer = `HTTP/1.1 200 OK\r\nDate: Thu, 01 Jan 2026 00:00:00 GMT\r\nContent-Type: text/html; charset=utf-8\r\nContent-Length: ${page.length}\r\nETag: "5f3"\r\n\r\n${page}`;
+
+/** Answers each request with the same kilobyte, and does as little else as it can. */
+function backend(port: number): void {
+  const reply = Buffer.from(answer);
+  Bun.listen({
+    hostname: "127.0.0.1",
+    port,
+    socket: {
+      data(socket, chunk) {
+        for (let at = chunk.indexOf("\r\n\r\n"); at >= 0; at = chunk.indexOf("\r\n\r\n", at + 4)) socket.write(reply);
+      },
+    },
+  });
+}
+
+interface Load {
+  readonly name: string;
+  readonly options: readonly string[];
+  /** Requests in all; absent: as many as fit into the time. */
+  readonly requests?: number;
+}
+
+const loads: readonly Load[] = [
+  { name: "HTTP/1.1, 64 connections", options: ["--h1", "-c64"] },
+  { name: "HTTP/2, 16 connections with 16 requests each at once", options: ["-c16", "-m16"] },
+  {
+    name: "new connections, 64 at a time",
+    options: ["--h1", "-c2000", "--rate=64", "--rate-period=10ms"],
+    requests: 2000,
+  },
+];
+
+interface Outcome {
+  readonly perSecond: number;
+  readonly p99Ms: number;
+  readonly processorUs: number;
+}
+
+function measure(load: Load, port: number, pid: number, seconds: number, folder: string): Outcome {
+  const logPath = join(folder, "requests.log");
+  rmSync(logPath, { force: true });
+  const amount = load.requests === undefined ? ["-D", String(seconds)] : ["-n", String(load.requests)];
+  const before = processorSeconds(pid);
+  const { stdout, stderr } = spawnSync(
+    "h2load",
+    [
+      ...load.options,
+      ...amount,
+      `--log-file=${logPath}`,
+      `--connect-to=127.0.0.1:${port}`,
+      `https://${host}/products?page=2`,
+    ],
+    { encoding: "utf8", maxBuffer: 1 << 26, timeout: (seconds + 60) * 1000 },
+  );
+  const used = processorSeconds(pid) - before;
+  const done = Number(/requests: \d+ total, \d+ started, \d+ done, (\d+) succeeded/.exec(stdout)?.[1]);
+  const failed = Number(/(\d+) failed/.exec(stdout)?.[1]);
+  if (!(done > 0) || failed > 0) throw new Error(`h2load on port ${port}: ${stdout}${stderr}`);
+  const took = Number(/finished in ([\d.]+)(m?s)/.exec(stdout)?.[1]) / (/finished in [\d.]+ms/.test(stdout) ? 1000 : 1);
+  const times = readFileSync(logPath, "utf8")
+    .trim()
+    .split("\n")
+    .map((line) => Number(line.split("\t")[2]))
+    .sort((a, b) => a - b);
+  return {
+    perSecond: done / took,
+    p99Ms: (times[Math.floor(times.length * 0.99)] ?? 0) / 1000,
+    processorUs: (used / done) * 1e6,
+  };
+}
+
+function stateFor(port: number, backendPort: number, pair: { certificate: string; key: string }): ProxyState {
+  const backends = [
+    { key: "default/shop:80", weight: 1, endpoints: [{ address: "127.0.0.1", port: backendPort }], protocol: "http" },
+  ] as const;
+  const path = { type: "prefix", value: "/" } as const;
+  return proxyState({
+    http: {
+      listeners: [
+        { port, tls: true, hosts: [{ name: host, routes: [{ key: "ingress/default/shop/0", path, backends }] }] },
+      ],
+      certificates: [{ hosts: [host], ...pair }],
+    },
+  });
+}
+
+async function main(): Promise<void> {
+  const { values } = parseArgs({
+    options: {
+      against: { type: "string", default: "haproxy" },
+      seconds: { type: "string", default: "5" },
+      runs: { type: "string", default: "3" },
+      json: { type: "boolean", default: false },
+      only: { type: "string", default: "" },
+    },
+  });
+  if (spawnSync("h2load", ["--version"]).status !== 0) {
+    console.log("bench ingress: skipped, because h2load is missing (apt-get install nghttp2-client)");
+    return;
+  }
+  const folder = mkdtempSync(join(tmpdir(), "wherry-bench-"));
+  const children: ChildProcess[] = [];
+  const start = (command: string, args: readonly string[]): ChildProcess => {
+    const child = spawn(command, args, { stdio: ["ignore", "inherit", "inherit"] });
+    children.push(child);
+    return child;
+  };
+  const backendPort = await freePort();
+  const pair = selfSigned(host, realClock.now());
+  const self = [process.execPath, import.meta.filename] as const;
+  let proxyPid = 0;
+  try {
+    start(self[0], [self[1], "backend", String(backendPort)]);
+    const targets: { name: string; port: number; pid: number }[] = [];
+    for (const peer of peers.filter(({ program }) => values.against.split(",").includes(program))) {
+      if (spawnSync(peer.program, ["-v"]).status !== 0) {
+        console.log(`bench ingress: no ${peer.name} here (apt-get install ${peer.program}): its figures are left out`);
+        continue;
+      }
+      const place = { folder: join(folder, peer.program), port: await freePort(), backendPort };
+      mkdirSync(place.folder);
+      writeFileSync(join(place.folder, "tls.crt"), pair.certificate);
+      writeFileSync(join(place.folder, "tls.key"), pair.key);
+      writeFileSync(join(place.folder, "tls.pem"), pair.certificate + pair.key);
+      const configPath = join(place.folder, "config");
+      writeFileSync(configPath, peer.config(place));
+      const child = start(peer.program, peer.command(configPath, place));
+      targets.push({ name: peer.name, port: place.port, pid: child.pid ?? 0 });
+    }
+    const port = await freePort();
+    const log = createLog({ level: "warn", format: "text", clock: realClock, write: (line) => console.error(line) });
+    const options = { clock: realClock, log, version: "bench" };
+    const proxy = await connectProxy({
+      ...options,
+      directory: join(folder, "wherry"),
+      executable: self[0],
+      args: [self[1], "proxy"],
+    });
+    proxyPid = proxy.pid;
+    await proxy.apply(stateFor(port, backendPort, pair));
+    targets.push({ name: "Wherry", port, pid: proxyPid });
+    await new Promise<void>((resolve) => realClock.schedule(500, resolve));
+
+    const figures: Figure[] = [];
+    for (const load of loads.filter(({ name }) => name.includes(values.only))) {
+      const outcomes = new Map<string, Outcome[]>(targets.map(({ name }) => [name, []]));
+      // Not counted: a runtime compiles what it does often.
+      for (const { port, pid } of targets) measure(load, port, pid, 2, folder);
+      for (let run = 0; run < Number(values.runs); run++)
+        for (const { name, port, pid } of targets)
+          outcomes.get(name)?.push(measure(load, port, pid, Number(values.seconds), folder));
+      const rate = (name: string | undefined) =>
+        median((outcomes.get(name ?? "") ?? []).map(({ perSecond }) => perSecond));
+      const first = targets[0]?.name;
+      for (const [name, all] of outcomes) {
+        const ratio = name === first ? "" : `${(rate(name) / rate(first)).toFixed(2)} × ${first}, `;
+        const p99 = median(all.map(({ p99Ms }) => p99Ms)).toFixed(1);
+        const cost = median(all.map(({ processorUs }) => processorUs)).toFixed(0);
+        figures.push({
+          name: `${load.name}: ${name}`,
+          value: rate(name),
+          unit: "/s",
+          against: `${ratio}p99 ${p99} ms, ${cost} µs of processor each`,
+        });
+      }
+    }
+    for (const { name, pid } of targets)
+      figures.push({
+        name: `memory after all that (PSS): ${name}`,
+        value: proportionalSetSize(pid) / 2 ** 20,
+        unit: "MiB",
+      });
+    print(`ingress (medians of ${values.runs} runs of ${values.seconds} s)`, figures, values.json);
+    proxy.close();
+  } finally {
+    for (const child of children) child.kill("SIGTERM");
+    if (proxyPid > 0) process.kill(proxyPid, "SIGKILL");
+    // With its keys, which are elsewhere.
+    new ProxyDirectory(join(folder, "wherry")).remove();
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
+
+const [role, ...words] = process.argv.slice(2);
+if (role === "backend") backend(Number(words[0]));
+else if (role === "proxy") {
+  const network = {
+    prepare: async () => {},
+    apply: async () => {},
+    restore: async () => [],
+    remove: async () => {},
+    canCarry: async () => false,
+  };
+  await runBenchProxy(words[1], { network, privateAddress: "127.0.0.1" });
+} else {
+  await main();
+  process.exit(0);
+}

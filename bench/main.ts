@@ -1,0 +1,91 @@
+/** Figures, side by side with others' in one run. `--help` says what there is; `bun run bench store` and `bun run bench api` have options of their own. */
+import { spawnSync } from "node:child_process";
+import { join } from "node:path";
+import { parseArgs } from "node:util";
+import { benchIdle, benchPods, benchStart } from "./node.ts";
+
+/** Benchmarks that run in a separate process. */
+const scripts: Readonly<Record<string, string>> = {
+  raft: join(import.meta.dirname, "raft.ts"),
+  store: join(import.meta.dirname, "store", "main.ts"),
+  api: join(import.meta.dirname, "api", "main.ts"),
+  proxy: join(import.meta.dirname, "proxy", "main.ts"),
+  ingress: join(import.meta.dirname, "ingress", "main.ts"),
+  dns: join(import.meta.dirname, "dns.ts"),
+  scheduler: join(import.meta.dirname, "scheduler.ts"),
+  failover: join(import.meta.dirname, "failover.ts"),
+};
+const known = ["start", "idle", "pods", ...Object.keys(scripts)];
+const usage = `Usage: bun run bench [NAME...] [--runs N] [--minutes M] [--pods N] [--against PEER] [--json]
+
+NAME is ${known.join(", ")} or watch; all but watch unless told.
+  --runs N        of start, pods and failover (20)
+  --minutes M     of idle (30)
+  --pods N        that rest in idle (10), that start at once in pods (1)
+  --against PEER  beside a real one, where a bench has one
+  --json
+bun run bench store --help, bun run bench api --help: what those two have besides.`;
+
+function wrong(text: string): never {
+  console.error(`error: ${text}\n\n${usage}`);
+  process.exit(2);
+}
+
+const args = process.argv.slice(2);
+// Watchers are one of the loads of the API's bench.
+if (args[0] === "watch") args.splice(0, 1, "api", "--no-in-process", "--operations", "event to 1000 watchers");
+if (args[0] === "store" || args[0] === "api") {
+  const script = scripts[args[0]] ?? "";
+  process.exit(spawnSync(process.execPath, [script, ...args.slice(1)], { stdio: "inherit" }).status ?? 1);
+}
+
+function parse() {
+  return parseArgs({
+    args,
+    allowPositionals: true,
+    options: {
+      runs: { type: "string", default: "20" },
+      minutes: { type: "string", default: "30" },
+      pods: { type: "string" },
+      against: { type: "string" },
+      json: { type: "boolean", default: false },
+      help: { type: "boolean", short: "h", default: false },
+    },
+  });
+}
+let parsed: ReturnType<typeof parse>;
+try {
+  parsed = parse();
+} catch (error) {
+  wrong(error instanceof Error ? error.message : String(error));
+}
+const { values, positionals: names } = parsed;
+if (values.help) {
+  console.log(usage);
+  process.exit(0);
+}
+const { against, json } = values;
+const numberOf = (name: "runs" | "minutes" | "pods"): number => {
+  const value = Number(values[name]);
+  return value > 0 ? value : wrong(`--${name} "${values[name]}" must be a number above 0`);
+};
+const [runs, minutes] = [numberOf("runs"), numberOf("minutes")];
+const pods = values.pods === undefined ? undefined : numberOf("pods");
+for (const name of names) if (!known.includes(name)) wrong(`there is no bench "${name}"`);
+
+for (const name of names.length > 0 ? names : known) {
+  if (name === "start") await benchStart(runs, json);
+  else if (name === "idle") await benchIdle(minutes, pods ?? 10, json);
+  else if (name === "pods") await benchPods(runs, pods ?? 1, json);
+  else {
+    const script = scripts[name] ?? "";
+    const more = [
+      ...(name === "failover" ? [String(runs)] : []),
+      ...(against === undefined ? [] : ["--against", against]),
+      ...(json ? ["--json"] : []),
+    ];
+    const { status } = spawnSync(process.execPath, [script, ...more], { stdio: "inherit" });
+    if (status !== 0) process.exit(status ?? 1);
+  }
+}
+process.exit(0);

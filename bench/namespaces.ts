@@ -1,0 +1,81 @@
+/** Network namespaces for one bench, and what runs in them; all of it goes with `close`. */
+import { type ChildProcess, spawn, spawnSync } from "node:child_process";
+import { mkdtempSync, realpathSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { processesOf } from "./stats.ts";
+
+export const builtExecutable = join(import.meta.dirname, "..", "dist", "wherry");
+
+interface Started {
+  readonly pid: number;
+  readonly said: string;
+}
+
+export class BenchNamespaces {
+  /** For files of this bench. */
+  readonly directory = mkdtempSync(join(tmpdir(), "wherry-bench-"));
+  readonly #prefix: string;
+  readonly #names = new Set<string>();
+  readonly #children: ChildProcess[] = [];
+
+  constructor(prefix = "") {
+    this.#prefix = `wbench${prefix}${process.pid.toString(36)}`;
+  }
+
+  /** Made when it is asked for first, with its loopback up. */
+  name(which = ""): string {
+    const name = this.#prefix + which;
+    if (!this.#names.has(name)) {
+      this.#names.add(name);
+      this.ip("netns", "add", name);
+      this.ip("-n", name, "link", "set", "lo", "up");
+    }
+    return name;
+  }
+
+  ip(...args: string[]): void {
+    const { status, stderr } = spawnSync("ip", args, { encoding: "utf8" });
+    if (status !== 0) throw new Error(`ip ${args.join(" ")}: ${stderr}`);
+  }
+
+  /** Starts a program; resolves with what it has said when that is `ready`. */
+  started(command: readonly string[], ready: RegExp, which = ""): Promise<Started> {
+    const child = spawn("ip", ["netns", "exec", this.name(which), ...command], { stdio: ["ignore", "pipe", "pipe"] });
+    this.#children.push(child);
+    return new Promise((resolve, reject) => {
+      let text = "";
+      const read = (chunk: unknown) => {
+        text = (text + chunk).slice(-100_000);
+        if (ready.test(text)) resolve({ pid: child.pid ?? 0, said: text });
+      };
+      child.stdout.on("data", read);
+      child.stderr.on("data", read);
+      child.on("exit", (code) => reject(new Error(`${command.join(" ")} ended with ${code}: ${text}`)));
+    });
+  }
+
+  /** Runs a program to its end; returns what it printed. */
+  ran(command: readonly string[], which = ""): string {
+    const options = { encoding: "utf8", maxBuffer: 2 ** 26 } as const;
+    const { status, stdout, stderr } = spawnSync("ip", ["netns", "exec", this.name(which), ...command], options);
+    if (status !== 0) throw new Error(`${command.join(" ")} ended with ${status}: ${stdout}${stderr}`);
+    if (stderr !== "") process.stderr.write(stderr);
+    return stdout;
+  }
+
+  close(): void {
+    for (const child of this.#children) child.kill("SIGKILL");
+    // Proxies outlive whoever starts them.
+    for (const program of [realpathSync(process.execPath), builtExecutable])
+      for (const pid of processesOf(program, this.directory)) process.kill(pid, "SIGKILL");
+    for (const name of this.#names) spawnSync("ip", ["netns", "del", name]);
+    rmSync(this.directory, { recursive: true, force: true });
+  }
+}
+
+/** The number behind `name` on the command line. */
+export function numberOption(name: string, fallback: number): number {
+  const at = process.argv.indexOf(name);
+  return at >= 0 ? Number(process.argv[at + 1]) : fallback;
+}

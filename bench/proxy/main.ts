@@ -1,0 +1,214 @@
+/**
+ * `bun bench/proxy/main.ts [--against haproxy,kube-proxy] [--seconds S] [--runs N] [--json]`: Services carried by the kernel and in user space, beside
+ * kube-proxy's nftables mode, HAProxy (mode tcp, one thread) and no proxy at all. A client and a back end stand in network namespaces of their own, as two pods of a node
+ * do, and call through a third one, the node; kube-proxy has a node of its own. They take turns; medians of N runs. All of them share the machine's processors: read
+ * ratios. Needs dist/wherry. KUBE_PROXY names the executable where it is not in /opt/k8s/bin (conda-forge: kubernetes-server).
+ */
+import { existsSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { realClock } from "../../src/env/real/clock.ts";
+import { BenchNamespaces, builtExecutable, numberOption } from "../namespaces.ts";
+import { anonymousSize, type Figure, median, print, processorSeconds, proportionalSetSize } from "../stats.ts";
+import { backend, type LoadKind, load, serveBackend } from "./load.ts";
+import { runRival } from "./proxies.ts";
+import { called, servicePorts } from "./services.ts";
+
+const [role, ...words] = process.argv.slice(2);
+const self = [process.execPath, import.meta.filename];
+const kubeProxy = process.env.KUBE_PROXY ?? "/opt/k8s/bin/kube-proxy";
+const haproxyPorts = { reply: 18180, bulk: 18181, udp: undefined };
+const manyServices = 5000;
+
+interface Target {
+  readonly name: string;
+  readonly node: BenchNamespaces;
+  readonly address: string;
+  readonly ports: Readonly<Record<"reply" | "bulk" | "udp", number | undefined>>;
+  /** Of the process that carries the bytes; 0: the kernel does. */
+  readonly pid: number;
+}
+
+const loads: readonly {
+  readonly kind: LoadKind;
+  readonly name: string;
+  readonly port: "reply" | "bulk" | "udp";
+  readonly streams: number;
+  readonly unit: string;
+}[] = [
+  { kind: "bulk", name: "one bulk stream", port: "bulk", streams: 1, unit: "MiB/s" },
+  { kind: "bulk", name: "8 bulk streams", port: "bulk", streams: 8, unit: "MiB/s" },
+  { kind: "requests", name: "requests on 64 kept connections", port: "reply", streams: 64, unit: "/s" },
+  { kind: "connections", name: "new connections, 64 at a time", port: "reply", streams: 64, unit: "/s" },
+  { kind: "udp", name: "UDP echo, 16 clients", port: "udp", streams: 16, unit: "/s" },
+];
+
+/** A node with a client and a back end, which reach each other through it. */
+async function makeNode(which: string): Promise<BenchNamespaces> {
+  const node = new BenchNamespaces(which);
+  const host = node.name();
+  // A client port is free again soon: the bench opens more connections than there are ports.
+  const settings = ["net.ipv4.ip_forward=1", "net.ipv4.tcp_max_tw_buckets=1000"];
+  node.ran(["sysctl", "-qw", ...settings]);
+  for (const [pod, address] of [
+    ["b", backend.address],
+    ["c", "10.42.0.6"],
+  ] as const) {
+    const name = node.name(pod);
+    node.ran(["sysctl", "-qw", "net.ipv4.ip_local_port_range=20000 65000", "net.ipv4.tcp_max_tw_buckets=1000"], pod);
+    node.ip("-n", host, "link", "add", `to-${pod}`, "type", "veth", "peer", "name", "eth0", "netns", name);
+    node.ip("-n", host, "address", "add", "10.42.0.1/32", "dev", `to-${pod}`);
+    node.ip("-n", host, "link", "set", `to-${pod}`, "up");
+    node.ip("-n", host, "route", "add", address, "dev", `to-${pod}`);
+    node.ip("-n", name, "address", "add", address, "dev", "eth0");
+    node.ip("-n", name, "link", "set", "eth0", "up");
+    node.ip("-n", name, "route", "add", "10.42.0.1", "dev", "eth0");
+    node.ip("-n", name, "route", "add", "default", "via", "10.42.0.1");
+  }
+  // So that the node itself can call Services.
+  node.ip("-n", host, "route", "add", "default", "dev", "to-c");
+  await node.started([...self, "backend"], /listening/, "b");
+  return node;
+}
+
+async function main(): Promise<void> {
+  const [seconds, runs] = [numberOption("--seconds", 2), numberOption("--runs", 5)];
+  const json = process.argv.includes("--json");
+  const at = process.argv.indexOf("--against");
+  const against = at >= 0 ? (process.argv[at + 1] ?? "").split(",") : ["haproxy"];
+  if (process.getuid?.() !== 0) {
+    console.log("bench proxy: skipped, because network namespaces need root");
+    return;
+  }
+  if (!existsSync(builtExecutable)) throw new Error(`There is no ${builtExecutable}: run ./scripts/build.sh first`);
+  const withKubeProxy = against.includes("kube-proxy") && existsSync(kubeProxy);
+  if (against.includes("kube-proxy") && !withKubeProxy)
+    console.log(
+      `bench proxy: no kube-proxy at ${kubeProxy} (conda-forge: kubernetes-server): its figures are left out`,
+    );
+  for (const others of [0, ...(withKubeProxy ? [manyServices] : [])]) {
+    const nodes: BenchNamespaces[] = [];
+    try {
+      const figures: Figure[] = [];
+      const rival = async (name: string, command: readonly string[]) => {
+        const node = await makeNode(name.slice(0, 1));
+        nodes.push(node);
+        const rounds = others > 0 ? 10 : 0;
+        const args = ["rival", name, node.directory, String(others), String(rounds), ...command];
+        const { said } = await node.started([...self, ...args], /^ready \d+$/m);
+        const found = /^\{.*\}$/m.exec(said)?.[0];
+        if (found !== undefined) {
+          const { firstMs, changeMs, memoryBytes } = JSON.parse(found);
+          const add = (what: string, value: number, unit: string) =>
+            figures.push({ name: `${what}: ${name}`, value, unit });
+          add("a ready endpoint to its first connection", firstMs, "ms");
+          add("processor time of one change", changeMs, "ms");
+          add("memory (PSS)", memoryBytes / 2 ** 20, "MiB");
+        }
+        return { node, pid: Number(/^ready (\d+)$/m.exec(said)?.[1]) };
+      };
+      const wherry = await rival("wherry", [builtExecutable, "data-plane"]);
+      const targets: Target[] = [
+        { name: "Wherry, kernel", ...wherry, address: called.kernel, ports: servicePorts, pid: 0 },
+        { name: "Wherry, user space", ...wherry, address: called.relayed, ports: servicePorts },
+        { name: "no proxy", ...wherry, ...backend, pid: 0 },
+      ];
+      if (withKubeProxy) {
+        const { node } = await rival("kube-proxy", [kubeProxy]);
+        targets.unshift({ name: "kube-proxy", node, address: called.kernel, ports: servicePorts, pid: 0 });
+      }
+      if (others === 0 && against.includes("haproxy")) {
+        const haproxy = await startHaproxy(wherry.node);
+        if (haproxy !== undefined)
+          targets.unshift({
+            name: "HAProxy",
+            node: wherry.node,
+            address: "10.42.0.1",
+            ports: haproxyPorts,
+            pid: haproxy,
+          });
+      }
+      figures.push(...measure(others === 0 ? loads : loads.slice(2), targets, runs, seconds));
+      if (others === 0)
+        for (const { name, pid } of targets)
+          if (pid > 0)
+            figures.push({
+              name: `memory after all that (PSS): ${name}`,
+              value: proportionalSetSize(pid) / 2 ** 20,
+              unit: "MiB",
+              against: `${(anonymousSize(pid) / 2 ** 20).toFixed(1)} of them not the program's file`,
+            });
+      const beside = others === 0 ? "" : `, beside ${others} Services with ${others * 4} endpoints`;
+      print(`proxy (medians of ${runs} runs of ${seconds} s${beside})`, figures, json);
+    } finally {
+      for (const node of nodes) node.close();
+    }
+  }
+}
+
+function measure(chosen: typeof loads, targets: readonly Target[], runs: number, seconds: number): Figure[] {
+  const figures: Figure[] = [];
+  for (const { kind, name, port, streams, unit } of chosen) {
+    const results = new Map<string, { rate: number[]; late: number[]; cost: number[] }>();
+    for (let round = 0; round < runs; round++)
+      for (const { name: target, node, address, ports, pid } of targets) {
+        const number = ports[port];
+        if (number === undefined) continue;
+        const before = pid > 0 ? processorSeconds(pid) : 0;
+        const said = node.ran([...self, "load", kind, address, String(number), String(streams), String(seconds)], "c");
+        const [rate = Number.NaN, late = Number.NaN] = said.split(" ").map(Number);
+        const used = pid > 0 ? processorSeconds(pid) - before : 0;
+        const result = results.get(target) ?? { rate: [], late: [], cost: [] };
+        results.set(target, result);
+        result.rate.push(rate);
+        result.late.push(late);
+        result.cost.push((used / (rate * (seconds + 0.2))) * 1e6);
+      }
+    for (const [target, { rate, late, cost }] of results) {
+      const peer = target === "Wherry, kernel" ? "kube-proxy" : target === "Wherry, user space" ? "HAProxy" : "";
+      const theirs = results.get(peer);
+      const notes = [
+        ...(theirs === undefined ? [] : [`${(median(rate) / median(theirs.rate)).toFixed(2)} × ${peer}`]),
+        ...(kind === "bulk" ? [] : [`p99 ${median(late).toFixed(2)} ms`]),
+        ...(median(cost) > 0 ? [`${median(cost).toFixed(1)} µs of processor each`] : []),
+      ];
+      figures.push({ name: `${name}: ${target}`, value: median(rate), unit, against: notes.join(", ") });
+    }
+  }
+  return figures;
+}
+
+async function startHaproxy(node: BenchNamespaces): Promise<number | undefined> {
+  const section = (name: "reply" | "bulk") => `
+listen ${name}
+  bind 10.42.0.1:${haproxyPorts[name]}
+  server one ${backend.address}:${backend.ports[name]}
+`;
+  const path = join(node.directory, "haproxy.cfg");
+  writeFileSync(
+    path,
+    `global
+  nbthread 1
+  maxconn 8000
+defaults
+  mode tcp
+  timeout connect 2s
+  timeout client 1m
+  timeout server 1m
+${section("reply")}${section("bulk")}`,
+  );
+  const started = await node.started(["haproxy", "-f", path, "-db", "-V"], /Available polling/).catch(() => undefined);
+  if (started === undefined)
+    console.log("bench proxy: no HAProxy here (apt-get install haproxy): its figures are left out");
+  // It says nothing when it listens.
+  else await new Promise<void>((resolve) => realClock.schedule(500, resolve));
+  return started?.pid;
+}
+
+if (role === "backend") await serveBackend();
+else if (role === "load") {
+  const [kind = "", address = "", port, streams, seconds] = words;
+  await load(kind, address, Number(port), Number(streams), Number(seconds));
+} else if (role === "rival") {
+  const [which = "", directory = "", others, rounds, ...command] = words;
+  await runRival(which, directory, Number(others), Number(rounds), command);
+} else await main();

@@ -1,0 +1,171 @@
+/** Each proxy with what feeds it, in a process of its own: says "ready", then does as it is told on the command line. */
+import { type ChildProcess, spawn } from "node:child_process";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { connect } from "node:net";
+import { join } from "node:path";
+import { Client } from "../../src/client/client.ts";
+import { Informers } from "../../src/client/informers.ts";
+import type { Log } from "../../src/env/log.ts";
+import { realClock } from "../../src/env/real/clock.ts";
+import { realRandom } from "../../src/env/real/random.ts";
+import { serviceKind } from "../../src/kinds/core/service.ts";
+import { type EndpointSlice, endpointSliceKind } from "../../src/kinds/discovery/endpoint_slice.ts";
+import { startProxyController } from "../../src/proxy/controller.ts";
+import { connectProxy } from "../../src/proxy/dataplane/spawn.ts";
+import { version } from "../../src/server/version.ts";
+import { FakeApi } from "../../src/sim/api_fake.ts";
+import { median, proportionalSetSize } from "../stats.ts";
+import { serveApi } from "./fake_api.ts";
+import { backend } from "./load.ts";
+import { benchObjects, called, nodeName, slice } from "./services.ts";
+
+const silent: Log = { debug() {}, info() {}, warn: console.error, error: console.error, with: () => silent };
+const sleep = (ms: number) => new Promise<void>((resolve) => realClock.schedule(ms, resolve));
+
+interface Rival {
+  replace(slice: EndpointSlice): Promise<unknown>;
+  /** What carries its changes out; this process too, where it is a part of that. */
+  readonly pids: readonly number[];
+  /** Of the process that stays without a control plane. */
+  readonly memoryOf: number;
+}
+
+/** The control plane's part runs in this process, over an API in memory, as it does in a server. */
+async function startWherry(directory: string, others: number, command: readonly string[]): Promise<Rival> {
+  const api = new FakeApi(realClock, realRandom);
+  const client = new Client(api);
+  const { services, slices } = benchObjects(others);
+  for (const one of services) await client.create(serviceKind, one);
+  for (const one of slices) await client.create(endpointSliceKind, one);
+  const [executable = "", ...args] = command;
+  const link = await connectProxy({ directory, executable, args, version, clock: realClock, log: silent });
+  const informers = new Informers({ client, clock: realClock, random: realRandom, log: silent });
+  const signal = new AbortController().signal;
+  const controller = startProxyController(
+    {
+      informers,
+      link,
+      clock: realClock,
+      log: silent,
+      nodeName,
+      serviceCidr: "10.43.0.0/16",
+      clusterCidr: "10.42.0.0/16",
+      nodePortRange: { from: 30000, to: 32767 },
+    },
+    signal,
+  );
+  informers.start(signal);
+  await controller.ready;
+  const replace = ({ metadata, endpoints = [] }: EndpointSlice) =>
+    client.patch(
+      endpointSliceKind,
+      { namespace: "default", name: metadata?.name ?? "" },
+      "application/merge-patch+json",
+      { endpoints },
+    );
+  return { replace, pids: [process.pid, link.pid], memoryOf: link.pid };
+}
+
+async function startKubeProxy(directory: string, others: number, executable: string): Promise<Rival> {
+  const api = serveApi(benchObjects(others));
+  const server = `http://127.0.0.1:${api.port}`;
+  const config = {
+    apiVersion: "v1",
+    kind: "Config",
+    "current-context": "c",
+    contexts: [{ name: "c", context: { cluster: "c", user: "u" } }],
+    clusters: [{ name: "c", cluster: { server } }],
+    users: [{ name: "u", user: {} }],
+  };
+  const path = join(directory, "kubeconfig");
+  writeFileSync(path, JSON.stringify(config));
+  const options = [
+    `--kubeconfig=${path}`,
+    "--proxy-mode=nftables",
+    "--cluster-cidr=10.42.0.0/16",
+    `--hostname-override=${nodeName}`,
+    "--conntrack-max-per-core=0",
+  ];
+  const child: ChildProcess = spawn(executable, options, { stdio: ["ignore", "ignore", "pipe"] });
+  let said = "";
+  child.stderr?.on("data", (chunk) => {
+    said = (said + chunk).slice(-4000);
+  });
+  process.on("exit", () => void child.kill("SIGKILL"));
+  process.on("SIGTERM", () => process.exit(0));
+  const giveUpMs = realClock.monotonicMs() + 120_000;
+  while (!(await answers(called.kernel))) {
+    if (realClock.monotonicMs() > giveUpMs || child.exitCode !== null)
+      throw new Error(`kube-proxy does not serve: ${said}`);
+    await sleep(100);
+  }
+  return { replace: async (slice) => api.replace(slice), pids: [child.pid ?? 0], memoryOf: child.pid ?? 0 };
+}
+
+/** Whether a connection comes about within 50 ms. */
+function answers(address: string): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = connect({ host: address, port: 80 });
+    const finish = (answer: boolean) => {
+      limit.cancel();
+      socket.destroy();
+      resolve(answer);
+    };
+    const limit = realClock.schedule(50, () => finish(false));
+    socket.on("connect", () => finish(true)).on("error", () => finish(false));
+  });
+}
+
+/** Milliseconds of processor time, its threads' to the nanosecond, its ended children's in hundredths of a second. */
+function processorMs(pid: number): number {
+  const threads = readdirSync(`/proc/${pid}/task`).map((thread) => {
+    try {
+      return Number(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, "utf8").split(" ")[0]) / 1e6;
+    } catch {
+      return 0;
+    }
+  });
+  const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
+  const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
+  return threads.reduce((sum, one) => sum + one, 0) + (Number(fields[13]) + Number(fields[14])) * 10;
+}
+
+/** How long an endpoint takes from the API to its first connection, and what a change costs. As JSON, on one line. */
+async function measure({ replace, pids, memoryOf }: Rival, rounds: number): Promise<void> {
+  const times: number[] = [];
+  for (let n = 0; n < rounds; n++) {
+    await replace(slice("changing", []));
+    while (await answers(called.changing)) await sleep(10);
+    // kube-proxy does nothing for a second after a change.
+    await sleep(1500);
+    const fromMs = realClock.monotonicMs();
+    await replace(slice("changing", [backend.address]));
+    while (!(await answers(called.changing))) await sleep(2);
+    times.push(realClock.monotonicMs() - fromMs);
+  }
+  const spent = () => pids.reduce((sum, pid) => sum + processorMs(pid), 0);
+  const before = spent();
+  for (let n = 0; n < rounds; n++) {
+    await replace(slice("other-7", ["10.42.9.1", "10.42.9.2", ...(n % 2 === 0 ? ["10.42.9.3"] : [])]));
+    await sleep(1100);
+  }
+  const changeMs = (spent() - before) / rounds;
+  console.log(JSON.stringify({ firstMs: median(times), changeMs, memoryBytes: proportionalSetSize(memoryOf) }));
+}
+
+/** `which`: "wherry" or "kube-proxy". `command` starts the proxy. Without rounds it only serves. */
+export async function runRival(
+  which: string,
+  directory: string,
+  others: number,
+  rounds: number,
+  command: readonly string[],
+): Promise<void> {
+  const rival = await (which === "wherry"
+    ? startWherry(directory, others, command)
+    : startKubeProxy(directory, others, command[0] ?? ""));
+  if (rounds > 0) await measure(rival, rounds);
+  console.log(`ready ${rival.memoryOf}`);
+  // Until it is ended.
+  realClock.schedule(2 ** 31 - 1, () => {});
+}

@@ -1,0 +1,25 @@
+/** A process of clients that load a store through gRPC, by questions on stdin. */
+import { z } from "zod";
+import { answerQuestions } from "../child.ts";
+import { channelTarget } from "./grpc_target.ts";
+import { Loader, LoadQuestion } from "./loader.ts";
+
+const Target = z.object({
+  target: z
+    .object({
+      endpoints: z.array(z.string()).min(1),
+      tls: z.object({ authority: z.string(), certificate: z.string(), key: z.string() }),
+    })
+    .optional(),
+});
+
+let where: z.infer<typeof Target>["target"];
+const loader = new Loader(async (connections) => {
+  if (where === undefined) throw new Error("nobody has said what to load");
+  return channelTarget(where, connections);
+});
+await answerQuestions((question) => {
+  where = Target.parse(question).target ?? where;
+  return loader.answer(LoadQuestion.parse(question));
+});
+process.exit(0);

@@ -1,0 +1,375 @@
+/**
+ * `bun run bench store --against etcd`: both under the same loads, through the same gRPC client, over TLS with client certificates, on
+ * the same disk, in turn; medians of the rounds, and of the rounds' ratios. How to read it is said at the end of what it prints.
+ */
+import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { cpus, tmpdir } from "node:os";
+import { join } from "node:path";
+import { methods } from "../../src/store/etcd/services.ts";
+import { Child } from "../child.ts";
+import { Histogram } from "../histogram.ts";
+import { machineSeconds, median, processorSeconds } from "../stats.ts";
+import { type BenchCluster, type Credentials, makeCredentials, startEtcd, startWherry } from "./cluster.ts";
+import { deviceCounter } from "./device.ts";
+import { channelTarget, openBenchChannel } from "./grpc_target.ts";
+import { fillKeys, keyOf, type OperationName } from "./load.ts";
+import { LoadAnswer } from "./loader.ts";
+import { type MemberMemory, memoryOf } from "./member_memory.ts";
+
+export interface CompareOptions {
+  readonly members: readonly number[];
+  readonly clients: readonly number[];
+  readonly operations: readonly OperationName[];
+  readonly rounds: number;
+  readonly seconds: number;
+  /** How many keys there are; each load is of these. */
+  readonly keys: number;
+  /** What is not counted, before the first round of each load. */
+  readonly warmUpSeconds: number;
+  /** Of clients; fewer for fewer clients. */
+  readonly processes: number;
+  /** Which members the clients talk to. */
+  readonly through: "all" | "leader";
+  /** Also without gRPC. */
+  readonly inProcess: boolean;
+}
+
+/** What one side did in one round, or the median of it. */
+export interface Measured {
+  readonly perSecond: number;
+  readonly p50Ms: number;
+  readonly p99Ms: number;
+  /** Of the members' processes, user and system together, by operation. */
+  readonly serverMicros: number;
+  /** That the device was told to write meanwhile, by operation. */
+  readonly writtenBytes: number;
+  /** Cores in use. */
+  readonly serverCores: number;
+  readonly clientCores: number;
+  /** By whoever else is on the machine: with much of it, figures are noise. */
+  readonly otherCores: number;
+}
+
+export interface Row {
+  readonly members: number;
+  readonly operation: OperationName;
+  readonly clients: number;
+  readonly wherry: Measured;
+  readonly etcd: Measured;
+  /** wherry/etcd, of operations a second: the median of the rounds' ratios. */
+  readonly ratio: number;
+  readonly p99Ratio: number;
+  /** What had no more to give: "clients", "machine", "server" or nothing; "others" when they took much of the machine. */
+  readonly limit: { readonly wherry: string; readonly etcd: string };
+}
+
+/** Wherry's store without gRPC: loops in the process of one of its members. */
+export interface InProcessRow {
+  readonly members: number;
+  readonly operation: OperationName;
+  readonly clients: number;
+  readonly inProcess: Measured;
+}
+
+export interface Memory {
+  readonly members: number;
+  readonly when: string;
+  readonly wherry: MemberMemory;
+  readonly etcd: MemberMemory;
+}
+
+export interface Comparison {
+  readonly rows: readonly Row[];
+  readonly memory: readonly Memory[];
+  readonly inProcess: readonly InProcessRow[];
+}
+
+export type Entry = Row | Memory | InProcessRow;
+
+const nothing = () => ({});
+/** Ten clients share a connection, as in etcd's own published figures (1000 clients, 100 connections). */
+const clientsAConnection = 10;
+/** As Kubernetes' API server and as Wherry itself: some history stays. */
+const keptRevisions = 10_000;
+const cores = cpus().length;
+/** Until both runtimes have given back what the load before took for a moment. */
+const restMs = 12_000;
+
+export async function compareWithEtcd(options: CompareOptions, report: (entry: Entry) => void): Promise<Comparison> {
+  const directory = mkdtempSync(join(process.env.BENCH_DIR ?? tmpdir(), "wherry-compare-"));
+  const rows: Row[] = [];
+  const memory: Memory[] = [];
+  const inProcess: InProcessRow[] = [];
+  try {
+    const credentials = await makeCredentials(directory);
+    for (const count of options.members) {
+      const place = join(directory, String(count));
+      mkdirSync(place);
+      const started = await Promise.allSettled([
+        startWherry(count, place, credentials),
+        startEtcd(count, place, credentials),
+      ]);
+      const clusters = started.flatMap((start) => (start.status === "fulfilled" ? [start.value] : []));
+      try {
+        const [wherry, etcd] = clusters;
+        const failed = started.find(({ status }) => status === "rejected");
+        if (failed?.status === "rejected") throw failed.reason;
+        if (wherry === undefined || etcd === undefined) throw new Error("both are there");
+        const bench = new Bench(options, wherry, etcd);
+        const weigh = async (when: string) => {
+          await Bun.sleep(restMs);
+          const weight = { members: count, when, wherry: memoryOf(wherry.pids), etcd: memoryOf(etcd.pids) };
+          memory.push(weight);
+          report(weight);
+        };
+        for (const cluster of clusters) await fill(cluster, options.keys);
+        await weigh(`${options.keys} keys written once`);
+        for (const operation of options.operations) {
+          for (const clients of options.clients) {
+            const row = await bench.row(operation, clients);
+            rows.push(row);
+            report(row);
+          }
+          await weigh(`after ${operation}`);
+        }
+        await bench.end();
+      } finally {
+        await Promise.all(clusters.map((cluster) => cluster.end()));
+      }
+      if (options.inProcess)
+        for await (const row of runInProcess(options, count, join(place, "in-process"), credentials)) {
+          inProcess.push(row);
+          report(row);
+        }
+    }
+    return { rows, memory, inProcess };
+  } finally {
+    rmSync(directory, { recursive: true, force: true });
+  }
+}
+
+/** One of the two, with the processes that load it. */
+interface Side {
+  readonly cluster: BenchCluster;
+  readonly loaders: readonly Child[];
+}
+
+class Bench {
+  readonly #options: CompareOptions;
+  readonly #wherry: Side;
+  readonly #etcd: Side;
+  readonly #written: () => number;
+
+  constructor(options: CompareOptions, wherry: BenchCluster, etcd: BenchCluster) {
+    this.#options = options;
+    const side = (cluster: BenchCluster): Side => ({
+      cluster,
+      loaders: Array.from(
+        { length: options.processes },
+        (_, at) => new Child(`client ${at} of ${cluster.name}`, join(import.meta.dirname, "client.ts"), {}),
+      ),
+    });
+    this.#wherry = side(wherry);
+    this.#etcd = side(etcd);
+    this.#written = deviceCounter(wherry.directory);
+  }
+
+  get #sides(): readonly Side[] {
+    return [this.#wherry, this.#etcd];
+  }
+
+  async row(operation: OperationName, clients: number): Promise<Row> {
+    const { rounds, seconds, warmUpSeconds } = this.#options;
+    const count = this.#wherry.cluster.pids.length;
+    for (const side of this.#sides) {
+      await this.#prepare(side, operation, clients);
+      await this.#run(side, clients, warmUpSeconds);
+    }
+    const wherry: Measured[] = [];
+    const etcd: Measured[] = [];
+    for (let round = 0; round < rounds; round++)
+      for (const side of round % 2 === 0 ? this.#sides : [...this.#sides].reverse()) {
+        const measured = await this.#run(side, clients, seconds);
+        (side === this.#wherry ? wherry : etcd).push(measured);
+      }
+    for (const { loaders, cluster } of this.#sides) {
+      await Promise.all(loaders.map((loader) => loader.ask({ ask: "drop" }, nothing)));
+      await compact(cluster);
+    }
+    const ratio = (of: (measured: Measured) => number) =>
+      median(wherry.map((measured, at) => of(measured) / (etcd[at] === undefined ? Number.NaN : of(etcd[at]))));
+    const [ours, theirs] = [medianOf(wherry), medianOf(etcd)];
+    return {
+      members: count,
+      operation,
+      clients,
+      wherry: ours,
+      etcd: theirs,
+      ratio: ratio(({ perSecond }) => perSecond),
+      p99Ratio: ratio(({ p99Ms }) => p99Ms),
+      limit: { wherry: this.#limit(ours, clients, count), etcd: this.#limit(theirs, clients, Number.NaN) },
+    };
+  }
+
+  #processesFor(clients: number): number {
+    return Math.max(1, Math.min(this.#options.processes, Math.floor(clients / 8)));
+  }
+
+  async #prepare({ cluster, loaders }: Side, operation: OperationName, clients: number): Promise<void> {
+    const processes = this.#processesFor(clients);
+    // A few clients cannot be spread evenly: it would be chance whether the leader gets them.
+    const toAll = this.#options.through === "all" && clients >= cluster.endpoints.length;
+    const endpoints = toAll ? cluster.endpoints : [await leaderOf(cluster)];
+    const each = Math.ceil(clients / processes);
+    // Every member gets some of the clients, where there are enough of them.
+    const connections = Math.min(each, Math.max(Math.ceil(each / clientsAConnection), endpoints.length));
+    await Promise.all(
+      loaders.slice(0, processes).map((loader, process) =>
+        loader.ask(
+          {
+            ask: "prepare",
+            target: { endpoints, tls: cluster.tls },
+            operation,
+            clients: each,
+            connections,
+            process,
+            processes,
+            keys: this.#options.keys,
+          },
+          nothing,
+        ),
+      ),
+    );
+  }
+
+  #run({ cluster, loaders }: Side, clients: number, seconds: number): Promise<Measured> {
+    return measure(cluster, loaders.slice(0, this.#processesFor(clients)), seconds, this.#written);
+  }
+
+  #limit({ serverCores, clientCores, otherCores }: Measured, clients: number, singleThreaded: number): string {
+    const processes = this.#processesFor(clients);
+    if (otherCores > 0.2 * cores) return "others";
+    if (clientCores > 0.9 * processes) return "clients";
+    if (serverCores + clientCores > 0.9 * cores) return "machine";
+    if (serverCores > 0.9 * singleThreaded) return "server";
+    return "";
+  }
+
+  async end(): Promise<void> {
+    await Promise.all(this.#sides.flatMap(({ loaders }) => loaders.map((loader) => loader.end())));
+  }
+}
+
+async function measure(
+  { pids }: BenchCluster,
+  loaders: readonly Child[],
+  seconds: number,
+  written: () => number,
+): Promise<Measured> {
+  const used = () => pids.reduce((sum, pid) => sum + processorSeconds(pid), 0);
+  const [usedBefore, machineBefore, writtenBefore, from] = [used(), machineSeconds(), written(), performance.now()];
+  const results = await Promise.all(
+    loaders.map((loader) => loader.ask({ ask: "run", seconds }, (answer) => LoadAnswer.parse(answer))),
+  );
+  const tookSeconds = (performance.now() - from) / 1000;
+  const serverSeconds = used() - usedBefore;
+  const machine = machineSeconds() - machineBefore;
+  const writtenBytes = written() - writtenBefore;
+  const times = new Histogram();
+  for (const result of results) times.merge(new Histogram(result.times));
+  const done = results.reduce((sum, result) => sum + result.done, 0);
+  const clientSeconds = results.reduce((sum, result) => sum + result.processorSeconds, 0);
+  return {
+    perSecond: results.reduce((sum, result) => sum + result.done / result.seconds, 0),
+    p50Ms: times.quantile(0.5),
+    p99Ms: times.quantile(0.99),
+    serverMicros: (serverSeconds * 1e6) / done,
+    writtenBytes: writtenBytes / done,
+    serverCores: serverSeconds / tookSeconds,
+    clientCores: clientSeconds / tookSeconds,
+    otherCores: Math.max(0, machine - serverSeconds - clientSeconds) / tookSeconds,
+  };
+}
+
+async function* runInProcess(
+  options: CompareOptions,
+  count: number,
+  directory: string,
+  credentials: Credentials,
+): AsyncIterable<InProcessRow> {
+  mkdirSync(directory);
+  const cluster = await startWherry(count, directory, credentials);
+  try {
+    const [member] = cluster.members;
+    if (member === undefined) throw new Error("there is one member at least");
+    await fill(cluster, options.keys);
+    const written = deviceCounter(directory);
+    for (const operation of options.operations)
+      for (const clients of options.clients) {
+        await member.ask(
+          { ask: "prepare", operation, clients, connections: 1, process: 0, processes: 1, keys: options.keys },
+          nothing,
+        );
+        await measure(cluster, [member], options.warmUpSeconds, written);
+        const inProcess = await measure(cluster, [member], Math.min(1, options.seconds), written);
+        await member.ask({ ask: "drop" }, nothing);
+        await compact(cluster);
+        yield { members: count, operation, clients, inProcess };
+      }
+  } finally {
+    await cluster.end();
+  }
+}
+
+/** Each key is there once. */
+async function fill(cluster: BenchCluster, keys: number): Promise<void> {
+  const target = await channelTarget(cluster, 4);
+  await fillKeys(target, keys);
+  target.close();
+}
+
+function medianOf(rounds: readonly Measured[]): Measured {
+  const of = (key: keyof Measured) => median(rounds.map((measured) => measured[key]));
+  return {
+    perSecond: of("perSecond"),
+    p50Ms: of("p50Ms"),
+    p99Ms: of("p99Ms"),
+    serverMicros: of("serverMicros"),
+    writtenBytes: of("writtenBytes"),
+    serverCores: of("serverCores"),
+    clientCores: of("clientCores"),
+    otherCores: of("otherCores"),
+  };
+}
+
+/** What was superseded long ago is forgotten by both, outside of what is measured. */
+async function compact({ endpoints, tls }: BenchCluster): Promise<void> {
+  const channel = openBenchChannel(endpoints, tls);
+  try {
+    const { header } = methods.range.response.decode(
+      await channel.unary(methods.range.path, methods.range.request.encode({ key: keyOf(0) })),
+    );
+    const revision = (header?.revision ?? 0) - keptRevisions;
+    if (revision > 1) await channel.unary(methods.compact.path, methods.compact.request.encode({ revision }));
+  } catch (error) {
+    // It is compacted further already: Wherry does that by itself.
+    if (!String(error).includes("compacted")) throw error;
+  } finally {
+    channel.close();
+  }
+}
+
+async function leaderOf({ endpoints, tls }: BenchCluster): Promise<string> {
+  for (const endpoint of endpoints) {
+    const channel = openBenchChannel([endpoint], tls);
+    try {
+      const { header, leader } = methods.status.response.decode(
+        await channel.unary(methods.status.path, methods.status.request.encode({})),
+      );
+      if (header?.memberId === leader) return endpoint;
+    } finally {
+      channel.close();
+    }
+  }
+  throw new Error("no member says that it leads");
+}

@@ -1,0 +1,87 @@
+/**
+ * A process that is one member of Wherry's store, as `wherry up` has it, with etcd's face: `bun member.ts SETUP`, by questions on
+ * stdin. It can make loads too: in process, without gRPC.
+ */
+import { z } from "zod";
+import { realClock } from "../../src/env/real/clock.ts";
+import { realDisk } from "../../src/env/real/fs/disk.ts";
+import { createLog } from "../../src/env/real/log.ts";
+import { giveBackAtRest } from "../../src/env/real/host/idle_memory.ts";
+import { realPeerLink } from "../../src/env/real/peer/link.ts";
+import { realRandom } from "../../src/env/real/random.ts";
+import type { Place } from "../../src/store/cluster.ts";
+import { openEmbeddedStore } from "../../src/store/embedded_store.ts";
+import { startEtcdFace } from "../../src/store/etcd/face.ts";
+import { idText, memberText, readIdText, readMemberText } from "../../src/store/members_file.ts";
+import { answerQuestions } from "../child.ts";
+import { Loader, LoadQuestion } from "./loader.ts";
+import { MemberSetup, type PlaceText } from "./member_setup.ts";
+import { storeTarget } from "./store_target.ts";
+
+const Question = z.union([
+  LoadQuestion,
+  z.object({ ask: z.literal("ready") }),
+  z.object({ ask: z.literal("admit"), name: z.string(), publicKey: z.string(), peerPort: z.int() }),
+  z.object({ ask: z.literal("promote") }),
+]);
+
+const setup = MemberSetup.parse(JSON.parse(process.argv[2] ?? ""));
+const log = createLog({
+  level: "warn",
+  format: "text",
+  clock: realClock,
+  write: (line) => void process.stderr.write(`${line}\n`),
+});
+const readPlace = ({ clusterId, memberId, members }: z.infer<typeof PlaceText>): Place => ({
+  clusterId: readIdText(clusterId),
+  memberId: readIdText(memberId),
+  members: members.map(readMemberText),
+});
+const store = await openEmbeddedStore({
+  disk: realDisk,
+  clock: realClock,
+  random: realRandom,
+  log,
+  directory: setup.directory,
+  cluster: {
+    link: realPeerLink({ clock: realClock, random: realRandom, log }),
+    listen: { address: "127.0.0.1", port: setup.peerPort },
+    identity: setup.identity,
+    publicKey: setup.identity.publicKeySha256,
+    self: { name: setup.name, peerAddresses: [`127.0.0.1:${setup.peerPort}`], clientUrls: [] },
+  },
+  ...(setup.place === undefined ? {} : { place: readPlace(setup.place) }),
+});
+const server =
+  setup.face === undefined
+    ? undefined
+    : await startEtcdFace({
+        store,
+        listen: { address: "127.0.0.1", port: setup.face.port },
+        tls: setup.face.tls,
+        clock: realClock,
+        log,
+      });
+giveBackAtRest(realClock);
+const loader = new Loader(async () => storeTarget(store));
+await answerQuestions(async (text) => {
+  const question = Question.parse(text);
+  switch (question.ask) {
+    case "ready":
+      return {};
+    case "admit": {
+      const { name, publicKey, peerPort } = question;
+      const peerAddresses = [`127.0.0.1:${peerPort}`];
+      const member = await store.memberAdd({ name, publicKey, peerAddresses, clientUrls: [], role: "learner" });
+      const members = store.members().map(memberText);
+      return { clusterId: idText(store.status().clusterId), memberId: idText(member.id), members };
+    }
+    case "promote":
+      return store.memberPromote(store.status().memberId);
+    default:
+      return loader.answer(question);
+  }
+});
+await server?.close();
+await store.close();
+process.exit(0);

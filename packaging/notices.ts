@@ -1,0 +1,60 @@
+/** What must be said of the work of others that the executable is made of: their names, copyrights and licences, in one text. */
+import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+
+interface Manifest {
+  readonly name: string;
+  readonly version: string;
+  readonly license?: string;
+  readonly author?: string | { readonly name: string };
+}
+
+const rule = "=".repeat(80);
+const licenceFile = /^(licen[cs]e|copying|notice|unlicense)/i;
+const titled = (title: string, text: string) =>
+  `${rule}\n${title}\n${rule}\n\n${text.replaceAll("\r\n", "\n").trim()}\n`;
+
+/** The licence of a package as it brings it; one that only names it is taken at its word. */
+function noticeOf(folder: string): string {
+  const manifest: Manifest = JSON.parse(readFileSync(join(folder, "package.json"), "utf8"));
+  const files = readdirSync(folder)
+    .filter((name) => licenceFile.test(name))
+    .sort();
+  const { author, license = "unknown" } = manifest;
+  const by = typeof author === "string" ? author : author?.name;
+  const texts = files.map((name) => readFileSync(join(folder, name), "utf8").trim());
+  if (texts.length === 0) texts.push(`Licence: ${license}${by === undefined ? "" : `\nAuthor: ${by}`}`);
+  return titled(`${manifest.name} ${manifest.version} (${license})`, texts.join("\n\n"));
+}
+
+/** Files that were made of what others have published; each says of what. */
+const published = [
+  "src/api/http/openapi_descriptions.json",
+  "src/api/http/openapi_values.json",
+  "src/kinds/gateway/definitions.json",
+];
+
+function publishedNotice(root: string, path: string): string {
+  const { notice }: { readonly notice: string } = JSON.parse(readFileSync(join(root, path), "utf8"));
+  return notice;
+}
+
+/** `packages`: folders below `root`, as "node_modules/zod". Throws where Bun's own notices are missing. */
+export function collectNotices(root: string, packages: readonly string[]): string {
+  const runtime = join(root, "node_modules/bun-types/docs/project/license.mdx");
+  if (!existsSync(runtime)) throw new Error(`Cannot find ${runtime}: run npm ci first`);
+  const withoutFrontMatter = readFileSync(runtime, "utf8").replace(/^---\n.*?\n---\n/s, "");
+  return [
+    titled("Wherry (Apache-2.0)", readFileSync(join(root, "LICENSE"), "utf8")),
+    titled("Bun, with JavaScriptCore and the libraries in it", withoutFrontMatter),
+    titled(
+      "GNU Library General Public License, version 2",
+      readFileSync(join(root, "packaging/licenses/LGPL-2.txt"), "utf8"),
+    ),
+    titled(
+      "Texts of the Kubernetes project (Apache-2.0)",
+      published.map((path) => publishedNotice(root, path)).join("\n\n"),
+    ),
+    ...packages.map((path) => noticeOf(join(root, path))),
+  ].join("\n");
+}

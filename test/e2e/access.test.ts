@@ -1,0 +1,107 @@
+/** Programs in pods speak to the API by themselves, as client-go does it, and see of the machine only what they are given. */
+import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { buildProgramImage, loadTestImages } from "../../scripts/test_images.ts";
+import { eventually } from "./support/command.ts";
+import { NodeUnderTest, stockKubectl } from "./support/node_under_test.ts";
+
+setDefaultTimeout(120_000);
+
+let node: NodeUnderTest;
+
+beforeAll(async () => {
+  await loadTestImages();
+  // A client-go program that everybody has.
+  await buildProgramImage("wherry-kubectl:latest", await stockKubectl());
+  node = await NodeUnderTest.start();
+}, 400_000);
+
+afterAll(async () => {
+  await node?.destroy();
+}, 120_000);
+
+/** What kubectl says in a pod of its own, without a kubeconfig. */
+async function inPod(name: string, ...args: string[]): Promise<string> {
+  const flags = ["--image=wherry-kubectl", "--image-pull-policy=IfNotPresent", "--restart=Never"];
+  await node.mustKubectl(["run", name, ...flags, "--", ...args]);
+  return eventually(
+    `the pod ${name} to end`,
+    async () => {
+      const phase = await node.mustKubectl(["get", "pod", name, "-o", "jsonpath={.status.phase}"]);
+      return /Succeeded|Failed/.test(phase) ? await node.mustKubectl(["logs", name]) : undefined;
+    },
+    60_000,
+  );
+}
+
+describe("a client-go program in a pod", () => {
+  test("is its ServiceAccount, checks the server's certificate, and may do what a role says", async () => {
+    expect(await inPod("who", "auth", "whoami", "-o", "jsonpath={.status.userInfo.username}")).toBe(
+      "system:serviceaccount:default:default",
+    );
+    expect(await inPod("no", "get", "pods")).toContain('cannot list resource "pods"');
+    await node.mustKubectl(["create", "rolebinding", "see", "--clusterrole=view", "--serviceaccount=default:default"]);
+    expect(await inPod("yes", "get", "pods", "-o", "name")).toContain("pod/yes");
+    expect(await inPod("still-no", "get", "secrets")).toContain('cannot list resource "secrets"');
+  });
+});
+
+describe("a subPath", () => {
+  const pod = (name: string, subPath: string, link: string) => ({
+    apiVersion: "v1",
+    kind: "Pod",
+    metadata: { name },
+    spec: {
+      restartPolicy: "Never",
+      volumes: [{ name: "v", emptyDir: {} }],
+      initContainers: [
+        {
+          name: "links",
+          image: "busybox",
+          command: ["sh", "-c", `mkdir /v/inside && echo mine > /v/inside/hostname && ln -s ${link} /v/link`],
+          volumeMounts: [{ name: "v", mountPath: "/v" }],
+        },
+      ],
+      containers: [
+        {
+          name: "reads",
+          image: "busybox",
+          command: ["cat", "/part/hostname"],
+          volumeMounts: [{ name: "v", mountPath: "/part", subPath }],
+        },
+      ],
+    },
+  });
+
+  test("may be a link inside of its volume", async () => {
+    await node.mustKubectl(["apply", "-f", "-"], { input: JSON.stringify(pod("inner", "link", "inside")) });
+    await node.mustKubectl(["wait", "--for=jsonpath={.status.phase}=Succeeded", "pod/inner", "--timeout=60s"]);
+    expect(await node.mustKubectl(["logs", "inner"])).toBe("mine\n");
+  });
+
+  test("shows nothing of the machine through a link that a container made", async () => {
+    await node.mustKubectl(["apply", "-f", "-"], { input: JSON.stringify(pod("outer", "link", "/etc")) });
+    await eventually("the refusal", async () =>
+      (await node.mustKubectl(["get", "events", "--field-selector=involvedObject.name=outer"])).includes(
+        "leaves the volume",
+      ),
+    );
+    expect(await node.mustKubectl(["get", "pod", "outer", "-o", "jsonpath={.status.phase}"])).toBe("Pending");
+  });
+});
+
+test("a pod that ends slowly keeps what it stands on, though its namespace is deleted", async () => {
+  const inNamespace = (...args: string[]) => node.mustKubectl(["--namespace", "leaving", ...args]);
+  await node.mustKubectl(["create", "namespace", "leaving"]);
+  await inNamespace("create", "configmap", "settings", "--from-literal=a=b");
+  const script = "trap 'sleep 10; exit' TERM; while :; do sleep 0.1; done";
+  await inNamespace("run", "slow", "--image=busybox:1.36", "--restart=Never", "--", "sh", "-c", script);
+  await inNamespace("wait", "--for=condition=Ready", "pod/slow", "--timeout=60s");
+  await node.mustKubectl(["delete", "namespace", "leaving", "--wait=false"]);
+  const since = ["-o", "jsonpath={.metadata.deletionTimestamp}"];
+  await eventually("the pod to be told", async () => (await inNamespace("get", "pod", "slow", ...since)) !== "");
+  expect(await inNamespace("get", "configmap,serviceaccount", "-o", "name")).toBe(
+    "configmap/kube-root-ca.crt\nconfigmap/settings\nserviceaccount/default\n",
+  );
+  expect(await inNamespace("get", "pod", "slow", "-o", "name")).toBe("pod/slow\n");
+  await node.mustKubectl(["wait", "--for=delete", "namespace/leaving", "--timeout=60s"]);
+});

@@ -1,0 +1,158 @@
+/**
+ * An ordinary application by the stock Helm on three servers: a web application with PostgreSQL, a queue and its worker, a migration as a hook, a nightly
+ * report, a log agent on each node, a budget and an autoscaler (test/fixtures/shop). It is installed, used, upgraded and scaled; nodes are drained and lost.
+ */
+import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { join } from "node:path";
+import { type Release, stockTool } from "../../scripts/stock_kubectl.ts";
+import { eventually } from "./support/command.ts";
+import { loadDatabaseImages } from "./support/database_images.ts";
+import { EngineInNamespace, Wharf } from "./support/docker_in_namespace.ts";
+import { programImage } from "./support/program_image.ts";
+
+setDefaultTimeout(400_000);
+
+const chart = join(import.meta.dirname, "..", "fixtures", "shop");
+let wharf: Wharf;
+const machines: EngineInNamespace[] = [];
+const first = () => {
+  const [machine] = machines;
+  if (machine === undefined) throw new Error("there is no machine");
+  return machine;
+};
+
+async function must(tool: "helm" | "kubectl", line: string, release: Release = "v35"): Promise<string> {
+  const { code, stdout, stderr } = await first().client(stockTool(tool, release), line.split(" "), {
+    timeoutMs: 390_000,
+  });
+  if (code !== 0) throw new Error(`${tool} ${line} ended with ${code}: ${stderr}${stdout}`);
+  return stdout;
+}
+const kubectl = (line: string) => must("kubectl", line);
+
+/** What the shop answers through its Service, asked from the first machine. */
+async function ask(path: string): Promise<string> {
+  const address = await kubectl("get service shop-web -o jsonpath={.spec.clusterIP}");
+  return first().inside("curl", "-sS", "--fail", "--max-time", "20", `http://${address}${path}`);
+}
+
+/** Asks the shop again and again until `work` is done; resolves to the answers that were none. */
+async function whileAsking(work: () => Promise<unknown>): Promise<{ asked: number; failed: string[] }> {
+  const address = await kubectl("get service shop-web -o jsonpath={.spec.clusterIP}");
+  const failed: string[] = [];
+  let [asked, done] = [0, false];
+  const loop = async () => {
+    while (!done) {
+      asked++;
+      await first()
+        .inside("curl", "-sS", "--fail", "--max-time", "20", `http://${address}/`)
+        .catch((error: unknown) => failed.push(String(error)));
+    }
+  };
+  const loops = [loop(), loop()];
+  try {
+    await work();
+  } finally {
+    done = true;
+    await Promise.all(loops);
+  }
+  return { asked, failed };
+}
+
+const orders = async () => Number(/^(\d+) orders/.exec(await ask("/"))?.[1]);
+const order = async (what: string) => {
+  const before = await orders();
+  await ask(`/order?what=${what}`);
+  await eventually("the order to be kept", async () => (await orders()) === before + 1, 60_000);
+};
+
+beforeAll(async () => {
+  await Promise.all([loadDatabaseImages(), programImage("shop_program")]);
+  wharf = await Wharf.create("wherry-shop");
+  for (const number of [1, 2, 3])
+    machines.push(await EngineInNamespace.create(`wherry-s${number}`, { address: `192.0.2.1${number}`, wharf }));
+  await Promise.all(machines.map((machine) => machine.startEngine()));
+  for (const machine of machines)
+    for (const image of ["busybox:latest", "postgres:test", "redis:test", "wherry-shop-program:latest"])
+      await machine.importImage(image);
+  await first().startNode();
+  const { stdout: token } = await first().wherry("token", "create");
+  for (const machine of machines.slice(1))
+    await machine.startNode({ flags: ["--server", "https://192.0.2.11:6443", "--token", token.trim()] });
+}, 900_000);
+
+afterAll(async () => {
+  for (const machine of machines) await machine.destroy();
+  await wharf?.destroy();
+}, 400_000);
+
+describe("an ordinary application", () => {
+  test("is installed by Helm 4, which waits until all of it is there", async () => {
+    const installed = await must("helm", `install shop ${chart} --wait --timeout 350s`);
+    expect(installed).toContain("STATUS: deployed");
+    expect(await kubectl("get job shop-migrate --no-headers")).toContain(" Complete ");
+    expect(await kubectl("get pvc data-shop-db-0 --no-headers")).toMatch(/ Bound .* local-path /);
+    await order("bread");
+  });
+
+  test("has its nightly job, and its logs where agents look", async () => {
+    await kubectl("create job --from=cronjob/shop-report now");
+    await kubectl("wait --for=condition=complete job/now --timeout=120s");
+    expect(await kubectl("logs job/now")).toBe("report: 1 orders\n");
+    await eventually("the agent to read the worker's log", async () => {
+      const agents = (await kubectl("get pods -l app=shop-logs -o name")).trim().split("\n");
+      expect(agents).toHaveLength(3);
+      const logs = await Promise.all(agents.map((agent) => kubectl(`exec ${agent} -- ls /var/log/containers`)));
+      return logs.join("").includes("_default_shop-");
+    });
+  });
+
+  test("is upgraded, and a node is drained, without one failed request", async () => {
+    const { asked, failed } = await whileAsking(async () => {
+      await must("helm", `upgrade shop ${chart} --set revision=two --wait --timeout 350s`);
+      const database = await kubectl("get pod shop-db-0 -o jsonpath={.spec.nodeName}");
+      const node = machines.find(({ name }) => name !== database && name !== first().name)?.name;
+      await kubectl(`drain ${node} --ignore-daemonsets --delete-emptydir-data --timeout=300s`);
+      await kubectl(`uncordon ${node}`);
+    });
+    expect(failed).toEqual([]);
+    expect(asked).toBeGreaterThan(20);
+  });
+
+  test("is scaled up under load, and down after it", async () => {
+    const replicas = async () => Number(await kubectl("get deployment shop-web -o jsonpath={.spec.replicas}"));
+    let busy = true;
+    const load = [1, 2, 3].map(async () => {
+      while (busy) await ask("/bake?ms=300").catch(() => undefined);
+    });
+    try {
+      await eventually("more replicas", async () => (await replicas()) > 2, 240_000);
+    } finally {
+      busy = false;
+      await Promise.all(load);
+    }
+    await eventually("as few as before", async () => (await replicas()) === 2, 300_000);
+  });
+
+  test("goes on when a node is lost, and has its data when the database's own node comes back", async () => {
+    const database = await kubectl("get pod shop-db-0 -o jsonpath={.spec.nodeName}");
+    const lost = machines.find(({ name }) => name !== database && name !== first().name);
+    if (lost === undefined) throw new Error("every node is needed");
+    const before = await orders();
+    await lost.stopNode("SIGKILL");
+    await wharf.cable(lost.name, "down");
+    await eventually("the shop without the node", async () => (await orders()) === before, 120_000);
+    await order("rope");
+    await wharf.cable(lost.name, "up");
+    await lost.startNode();
+    await kubectl("delete pod shop-db-0 --timeout=120s");
+    await eventually("the same database", async () => (await orders()) === before + 1, 180_000);
+  });
+
+  test("goes with Helm 3, but for its data", async () => {
+    await must("helm", "uninstall shop --wait --timeout 200s", "v30");
+    expect(await kubectl("get pvc -o name")).toBe("persistentvolumeclaim/data-shop-db-0\n");
+    await must("helm", `install shop ${chart} --wait --timeout 350s`, "v30");
+    expect(await orders()).toBe(2);
+  });
+});

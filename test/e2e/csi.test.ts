@@ -1,0 +1,152 @@
+/** Volumes of a storage driver on a real node: its sockets, mounts that it makes from outside, pods that use them, through a restart of Wherry. */
+import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { existsSync } from "node:fs";
+import { mkdir, readdir, rm } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import type { GrpcMethods, GrpcServer } from "../../src/protocols/grpc/grpc.ts";
+import { serveGrpc } from "../../src/protocols/grpc/server.ts";
+import { realClock } from "../../src/env/real/clock.ts";
+import { TestDriver } from "../../src/node/csi/csi_driver.test_support.ts";
+import { KubeletFolder } from "../../src/node/kubelet_folder.ts";
+import { silentLog } from "../../src/store/log.test_support.ts";
+import { capture, eventually, must } from "./support/command.ts";
+import { NodeUnderTest } from "./support/node_under_test.ts";
+
+setDefaultTimeout(120_000);
+
+let node: NodeUnderTest;
+let folder: KubeletFolder;
+let storage: string;
+const servers: GrpcServer[] = [];
+
+async function serve(path: string, methods: GrpcMethods): Promise<void> {
+  await mkdir(dirname(path), { recursive: true });
+  servers.push(await serveGrpc({ listen: { path }, tls: undefined, methods, log: silentLog, clock: realClock }));
+}
+
+const driver = new TestDriver({
+  clock: realClock,
+  mounts: {
+    async mount(source, target) {
+      const [from, to] = [join(storage, source), folder.onMachine(target)];
+      for (const path of [from, to]) await mkdir(path, { recursive: true });
+      await must("mount", ["--bind", from, to]);
+    },
+    async unmount(target) {
+      await capture("umount", [folder.onMachine(target)]);
+    },
+  },
+});
+
+beforeAll(async () => {
+  node = await NodeUnderTest.start();
+  folder = new KubeletFolder(node.dataDir);
+  storage = join(node.directory, "storage");
+  await serve(folder.onMachine(driver.socket), driver.driver);
+  await serve(join(folder.registry, "boats.example.com-reg.sock"), driver.registrar);
+}, 400_000);
+
+afterAll(async () => {
+  await node?.end("SIGTERM");
+  await node?.uninstall();
+  for (const server of servers) await server.close(0);
+  if (node !== undefined) await rm(node.directory, { recursive: true, force: true });
+}, 120_000);
+
+const apply = (...objects: object[]) =>
+  node.mustKubectl(["apply", "-f", "-"], { input: objects.map((object) => JSON.stringify(object)).join("\n---\n") });
+const ready = (pod: string) => node.mustKubectl(["wait", "--for=condition=Ready", `pod/${pod}`, "--timeout=60s"]);
+
+const pod = (name: string, command: string) => ({
+  apiVersion: "v1",
+  kind: "Pod",
+  metadata: { name },
+  spec: {
+    terminationGracePeriodSeconds: 0,
+    containers: [
+      {
+        name: "main",
+        image: "busybox:1.36",
+        command: ["sh", "-c", `${command}; sleep 10000`],
+        volumeMounts: [{ name: "v", mountPath: "/v" }],
+      },
+    ],
+    volumes: [{ name: "v", persistentVolumeClaim: { claimName: "data" } }],
+  },
+});
+
+test("a pod's data is the driver's, outlives pods and a restart of Wherry, and everything is given back", async () => {
+  await eventually("the driver in CSINode", async () =>
+    (await node.mustKubectl(["get", "csinode", node.nodeName, "-o", "yaml"])).includes(driver.name),
+  );
+  const about = { accessModes: ["ReadWriteOnce"], storageClassName: "" };
+  await apply(
+    {
+      apiVersion: "storage.k8s.io/v1",
+      kind: "CSIDriver",
+      metadata: { name: driver.name },
+      spec: { attachRequired: false },
+    },
+    {
+      apiVersion: "v1",
+      kind: "PersistentVolume",
+      metadata: { name: "data" },
+      spec: { ...about, capacity: { storage: "1Gi" }, csi: { driver: driver.name, volumeHandle: "hold-1" } },
+    },
+    {
+      apiVersion: "v1",
+      kind: "PersistentVolumeClaim",
+      metadata: { name: "data" },
+      spec: { ...about, volumeName: "data", resources: { requests: { storage: "1Gi" } } },
+    },
+    pod("first", "echo rum > /v/cargo"),
+  );
+  await ready("first");
+  expect(await readdir(join(storage, "volumes", "hold-1"))).toEqual(["cargo"]);
+
+  await node.end("SIGTERM");
+  await node.launch();
+  await node.mustKubectl(["delete", "pod", "first"]);
+  await apply(pod("second", "true"));
+  await ready("second");
+  expect(await node.mustKubectl(["exec", "second", "--", "cat", "/v/cargo"])).toBe("rum\n");
+  await node.mustKubectl(["delete", "pod", "second"]);
+  await eventually(
+    "nothing of it is mounted",
+    async () => !(await must("cat", ["/proc/mounts"])).includes("kubernetes.io~csi"),
+  );
+  expect(await readdir(join(storage, "volumes", "hold-1"))).toEqual(["cargo"]);
+});
+
+test("what a privileged pod mounts below /var/lib/kubelet is there for the machine and for other pods", async () => {
+  const place = "/var/lib/kubelet/plugins/boats.example.com/shared";
+  const using = (name: string, mountPropagation: string, privileged: boolean, command: string) => ({
+    apiVersion: "v1",
+    kind: "Pod",
+    metadata: { name },
+    spec: {
+      terminationGracePeriodSeconds: 0,
+      containers: [
+        {
+          name: "main",
+          image: "busybox:1.36",
+          command: ["sh", "-c", `${command}; sleep 10000`],
+          securityContext: { privileged },
+          volumeMounts: [{ name: "v", mountPath: dirname(place), mountPropagation }],
+        },
+      ],
+      volumes: [{ name: "v", hostPath: { path: dirname(place), type: "Directory" } }],
+    },
+  });
+  await apply(using("guest", "HostToContainer", false, "true"));
+  await ready("guest");
+  const mount = `mkdir -p ${place} && mount -t tmpfs none ${place} && echo rum > ${place}/cargo`;
+  await apply(using("driver", "Bidirectional", true, mount));
+  await ready("driver");
+  const cargo = join(folder.onMachine(place), "cargo");
+  await eventually("the file on the machine", () => existsSync(cargo));
+  expect(await node.mustKubectl(["exec", "guest", "--", "cat", `${place}/cargo`])).toBe("rum\n");
+  await node.mustKubectl(["exec", "driver", "--", "umount", place]);
+  expect(existsSync(cargo)).toBe(false);
+  await node.mustKubectl(["delete", "pod", "guest", "driver"]);
+});

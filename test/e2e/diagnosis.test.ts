@@ -1,0 +1,184 @@
+/**
+ * Tests `wherry why` and `wherry doctor` against real faults, on two servers with Docker and a witness. WHERRY_SHOW=1
+ * prints their output.
+ */
+import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { join } from "node:path";
+import { realClock } from "../../src/env/real/clock.ts";
+import { realPki } from "../../src/env/real/pki/pki.ts";
+import { realRandom } from "../../src/env/real/random.ts";
+import { must } from "./support/command.ts";
+import { EngineInNamespace, Wharf } from "./support/docker_in_namespace.ts";
+import { executable } from "./support/node_under_test.ts";
+import { ServersBeside } from "./support/sshd_and_registry.ts";
+import { Operator } from "./support/user_shell.ts";
+
+setDefaultTimeout(900_000);
+
+let wharf: Wharf;
+let beside: ServersBeside;
+let first: EngineInNamespace;
+let second: EngineInNamespace;
+let third: EngineInNamespace;
+let operator: Operator;
+let joining: string[];
+
+const show = (text: string) => process.env.WHERRY_SHOW && console.log(text);
+const broken = join(import.meta.dirname, "..", "fixtures", "broken_applications.yaml");
+
+beforeAll(async () => {
+  wharf = await Wharf.create("wherry-dock");
+  beside = await ServersBeside.create();
+  first = await EngineInNamespace.create("wherry-d1", { address: "192.0.2.11", wharf });
+  second = await EngineInNamespace.create("wherry-d2", { address: "192.0.2.12", wharf });
+  third = await EngineInNamespace.create("wherry-d3", { address: "192.0.2.13", wharf });
+  // A disk that can be filled.
+  await must("mount", [
+    "-t",
+    "tmpfs",
+    "-o",
+    "size=400m,nr_inodes=5000,mode=700",
+    "disk",
+    join(first.directory, "data"),
+  ]);
+  await Promise.all([first.startEngine(), second.startEngine()]);
+  operator = await Operator.at(first);
+  await Promise.all([first.importImage("busybox:1.36"), second.importImage("busybox:1.36"), operator.startNode()]);
+  await beside.registry(operator, 5000);
+  joining = ["--server", "https://192.0.2.11:6443", "--token", (await operator.run("wherry token create")).trim()];
+  await (await Operator.at(second)).startNode(joining);
+  await operator.run(`wherry apply -f ${broken}`);
+}, 900_000);
+
+afterAll(async () => {
+  await beside?.destroy();
+  await Promise.all([first, second, third].map((machine) => machine?.destroy()));
+  await wharf?.destroy();
+}, 400_000);
+
+/** Resolves to the command with which it ends. Lines are broken at any space. */
+async function why(words: string, cause: string): Promise<string> {
+  const text = await operator.until(`wherry why ${words}`, new RegExp(`Why: ${cause}`.replaceAll(" ", "\\s+")));
+  show(text);
+  return text.trimEnd().split("\n").at(-1)?.trim() ?? "";
+}
+
+/** Waits until it is among the findings, with its risk and a command. */
+async function found(finding: string): Promise<void> {
+  const pattern = `^(HIGH|MEDIUM|LOW) ${finding}[\\s\\S]*?Risk: `.replaceAll(" ", "\\s+");
+  await operator.until("wherry doctor", new RegExp(pattern, "m"));
+}
+
+describe("why names the cause", () => {
+  const cases = [
+    ["wrong-image", "The image 127.0.0.1:5000/shop:typo of the container main does not exist", "wherry set image"],
+    ["no-secret", "The Secret database, which the container main needs, does not exist", "--from-literal=password="],
+    ["hungry", "The container main exceeded its memory limit of 16Mi", "--limits=memory=32Mi"],
+    ["unwell", "The readiness probe of the container main \\(GET /healthz on port 80\\) is failing", "wherry edit"],
+    ["full", "The container main has no space left in its volume scratch", "wherry edit deployment/full"],
+    ["unclaimed", "The PVC data requests the StorageClass fast, which does not exist", "wherry delete pvc data"],
+  ] as const;
+  for (const [name, cause, remedy] of cases) test(name, async () => expect(await why(name, cause)).toContain(remedy));
+
+  const fixable = [
+    ["service/nobody", "The Service nobody has no endpoints"],
+    ["service/deaf", "The Service deaf targets port 8080, but its pods do not listen on that port"],
+    ["crowd -n small", "The quota few is exhausted"],
+  ] as const;
+  for (const [words, cause] of fixable)
+    test(`${words}, and its command fixes it`, async () => {
+      await operator.run(await why(words, cause));
+      await operator.until(`wherry why ${words}`, "No problems found.");
+    });
+});
+
+describe("doctor finds", () => {
+  test("a cluster without backups, and one that the loss of either server would stop", async () => {
+    await found("the cluster is not backed up");
+    await found("the cluster has an even number of voting members \\(2\\)");
+    const witness = [executable, "witness", "--data-dir", join(third.directory, "data"), ...joining];
+    await beside.listening(await Operator.at(third), 2380, witness);
+    await operator.until("wherry doctor", /^(?![\s\S]*even\s+number\s+of\s+voting)[\s\S]*Checked the cluster/);
+  });
+
+  test("a certificate that ends, a port that is taken, a disk that is nearly full", async () => {
+    const pki = realPki(realClock, realRandom);
+    const soon = await pki.issue(await pki.createAuthority("test", 1), {
+      commonName: "soon",
+      usages: ["server"],
+      validDays: 5,
+    });
+    await Bun.write(join(first.directory, "soon.crt"), soon.certificatePem);
+    await Bun.write(join(first.directory, "soon.key"), soon.privateKeyPem);
+    await operator.run("docker run --detach --name squatter --network host busybox:1.36 httpd -f -p 8099");
+    await operator.run(`wherry create secret tls soon --cert soon.crt --key soon.key
+      wherry expose deployment deaf --name wanted --type LoadBalancer --port 8099 --target-port 80
+      fallocate -l $(( $(df -B1 --output=avail data | tail -1) - 50000000 )) data/ballast
+      mkdir data/crumbs; seq $(( $(df --output=iavail data | tail -1) - 400 )) | (cd data/crumbs; xargs touch)`);
+    await found("the certificate in the Secret default/soon expires on");
+    await found("httpd is listening on port 8099");
+    await found("the disk of \\S+ is 8\\d % full");
+    await found("the disk of \\S+ has only \\d+ free inodes");
+    show((await operator.try("wherry doctor")).stdout);
+    await operator.run("rm -r data/ballast data/crumbs; docker rm --force squatter");
+  });
+
+  test("a node that takes no pods; --fix asks first, and the command fixes it", async () => {
+    await operator.run("wherry cordon wherry-d2");
+    await found("the node wherry-d2 is cordoned");
+    const { stdout } = await operator.answering("wherry doctor --fix", "no\n".repeat(8));
+    expect(stdout).toMatch(/wherry uncordon wherry-d2\s+Run it\?/);
+    expect(await operator.run("wherry uncordon wherry-d2")).toContain("wherry-d2 uncordoned");
+  });
+});
+
+test("the bundle tells what fails, and has no secret: not of Secrets, settings, arguments, logs, probes or hooks", async () => {
+  await operator.until("wherry events", "oar-in-a-probe");
+  await operator.until("wherry events", "FailedPostStartHook");
+  await operator.try("wherry doctor --bundle report.txt");
+  const report = await operator.run("cat report.txt");
+  for (const wanted of ["default/hungry-", "OOMKilled", "Unhealthy", "FailedPostStartHook", "shop:typo"])
+    expect(report).toContain(wanted);
+  const token = (await operator.run("sed -n 's/ *token: //p' data/kubeconfig.yaml")).trim().replaceAll('"', "");
+  for (const secret of ["oar-in-", btoa("oar-in-a-secret"), token, joining.at(-1) ?? "", "PRIVATE KEY"])
+    expect(report).not.toContain(secret);
+});
+
+test("status --watch has the cluster and what fails on one screen, follows a change, and ends at q", async () => {
+  const typing = `(until grep -q default/unwell screen; do sleep 0.5; done; wherry create deployment newcomer --image=Wrong >&2
+    until grep -q default/newcomer screen; do sleep 0.5; done; printf q)`;
+  await operator.run(`wherry delete deployments leaky leaky-hook full no-secret; touch screen
+    ${typing} | script -qfec 'stty rows 50 cols 120; wherry status --watch' screen`);
+  expect(await operator.run("cat screen")).toMatch(/API: +ready/);
+});
+
+test("how an application ended, and its last lines, are told when it is deleted, its events are gone and the server was restarted", async () => {
+  await operator.run("wherry delete deployment hungry");
+  await operator.until("wherry get pods -l app=hungry -o name", /^$/);
+  await first.stopNode("SIGTERM");
+  await operator.startNode();
+  await operator.until("wherry delete events --all --wait=false", "deleted");
+  show(await operator.until("wherry why hungry", /killed for lack of memory[\s\S]*reading the catalogue/));
+});
+
+test("a server that is lost: why names it for its application, and doctor finds it", async () => {
+  await operator.run("wherry rollout status deployment/far");
+  await wharf.cable(second.name, "down");
+  await why("far", "The node wherry-d2 is unreachable");
+  expect(await operator.run("wherry why far")).not.toContain("main: ready");
+  await why("node/wherry-d2", "The node wherry-d2 is unreachable");
+  await found("wherry-d2 is unreachable");
+  await found("the node wherry-d2 is not ready");
+  show((await operator.try("wherry doctor")).stdout);
+});
+
+test("doctor finds Docker away, and the API away", async () => {
+  await first.stopNode("SIGTERM");
+  await operator.run("docker ps --quiet | xargs docker kill || true");
+  await first.stopEngine();
+  operator = operator.with({ WHERRY_DATA_DIR: join(first.directory, "data") });
+  await found("Docker is not responding");
+  await found("the API server is not responding");
+  show((await operator.try("wherry doctor")).stdout);
+  await first.startEngine();
+});

@@ -1,0 +1,61 @@
+/** Every kind that is served, with the stock kubectl: made from its example, read in every form, explained. Needs no Docker. */
+import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { readdirSync } from "node:fs";
+import { join } from "node:path";
+import { eventually } from "./support/command.ts";
+import { NodeUnderTest, root } from "./support/node_under_test.ts";
+
+setDefaultTimeout(120_000);
+
+const examples = join(root, "src/kinds/examples");
+let node: NodeUnderTest;
+let resources: string[];
+
+beforeAll(async () => {
+  node = await NodeUnderTest.start({
+    nodeName: "harbour",
+    flags: ["--disable", "kubelet,proxy"],
+    withoutReady: true,
+  });
+  await eventually("the API answers", async () => (await node.kubectl(["get", "--raw", "/readyz"])).code === 0);
+  resources = (await node.mustKubectl(["api-resources", "--verbs=list", "-o", "name"])).trim().split("\n");
+}, 120_000);
+
+afterAll(async () => {
+  await node?.destroy();
+}, 120_000);
+
+test("kubectl creates an object of each", async () => {
+  // Some examples need a pod called web, and so have another; what can only be read is not created.
+  const expected = /"web" already exists|MethodNotAllowed/;
+  const refused: string[] = [];
+  // A binding that is sent twice, because an answer was lost, is refused the second time.
+  for (const file of readdirSync(examples).filter((name) => !name.startsWith("bindings."))) {
+    const { code, stderr } = await node.kubectl(["create", "-f", join(examples, file)]);
+    if (code !== 0 && !expected.test(stderr)) refused.push(`${file}: ${stderr}`);
+  }
+  expect(refused).toEqual([]);
+});
+
+for (const form of [
+  ["-o", "wide"],
+  ["-o", "yaml"],
+  ["-o", "json"],
+  ["-o", "name"],
+  ["--show-labels", "-L", "app"],
+])
+  test(`kubectl get of all of them, ${form.join(" ")}`, async () => {
+    const { code, stdout, stderr } = await node.kubectl(["get", resources.join(","), "-A", ...form]);
+    expect([code, stderr.replace(/^Warning: .*\n/gm, "")]).toEqual([0, ""]);
+    expect(stdout).toContain("system-node-critical");
+    expect(stdout).not.toMatch(/undefined|\[object|NaN/);
+  });
+
+test("kubectl explain has the descriptions, of a kind and of its fields", async () => {
+  for (const resource of ["pods", "deployments", "storageclasses"]) {
+    const text = await node.mustKubectl(["explain", resource, "--recursive"]);
+    expect(text).toMatch(/DESCRIPTION:\n +\S/);
+    expect(text).toContain("metadata\t<ObjectMeta>");
+  }
+  expect(await node.mustKubectl(["explain", "ingress.spec.rules.host"])).toContain("fully qualified domain name");
+});

@@ -1,0 +1,213 @@
+/**
+ * Two servers on one etcd 3.4 of the distribution's, by mutual TLS: a whole node with its pods, and a second API server. The stock
+ * kubectl sees the same through either, while etcd is started again and the server that leads is killed.
+ */
+import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { type ChildProcess, spawn } from "node:child_process";
+import { existsSync } from "node:fs";
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { realClock } from "../../src/env/real/clock.ts";
+import { realPki } from "../../src/env/real/pki/pki.ts";
+import { realRandom } from "../../src/env/real/random.ts";
+import { RealEtcd } from "../../src/store/etcd/etcd.test_support.ts";
+import { capture, eventually, must } from "./support/command.ts";
+import { executable, NodeUnderTest, stockKubectl } from "./support/node_under_test.ts";
+
+setDefaultTimeout(120_000);
+
+let directory: string;
+let etcd: RealEtcd;
+let flags: string[];
+let first: NodeUnderTest;
+let second: NodeUnderTest;
+const file = (name: string) => join(directory, name);
+
+beforeAll(async () => {
+  directory = await mkdtemp(join(tmpdir(), "wherry-external-"));
+  const pki = realPki(realClock, realRandom);
+  const write = (name: string, content: string) => writeFile(file(name), content, { mode: 0o600 });
+  const authority = await pki.createAuthority("etcd-ca", 30);
+  await write("ca.crt", authority.certificatePem);
+  await write("other.crt", (await pki.createAuthority("other-ca", 30)).certificatePem);
+  const common = { validDays: 30, ipAddresses: ["127.0.0.1"] };
+  for (const [name, usages] of [
+    ["server", ["server", "client"]],
+    ["client", ["client"]],
+  ] as const) {
+    const pair = await pki.issue(authority, { ...common, commonName: name, usages });
+    await write(`${name}.crt`, pair.certificatePem);
+    await write(`${name}.key`, pair.privateKeyPem);
+  }
+  etcd = await RealEtcd.start({
+    tls: { certificate: file("server.crt"), key: file("server.key"), clientAuthority: file("ca.crt") },
+  });
+  flags = [
+    ...["--datastore-endpoint", etcd.url, "--datastore-cafile", file("ca.crt")],
+    ...["--datastore-certfile", file("client.crt"), "--datastore-keyfile", file("client.key")],
+  ];
+  first = await NodeUnderTest.start({ nodeName: "first", flags });
+  second = await NodeUnderTest.start({ nodeName: "second", flags: [...flags, "--disable", "kubelet,proxy"] });
+}, 400_000);
+
+afterAll(async () => {
+  await second?.destroy();
+  await first?.destroy();
+  await etcd?.dispose();
+  await rm(directory, { recursive: true, force: true });
+}, 120_000);
+
+/** What `kubectl get --watch` prints, line by line. */
+class Follower {
+  readonly lines: string[] = [];
+  readonly #child: ChildProcess;
+
+  constructor(child: ChildProcess) {
+    this.#child = child;
+    let rest = "";
+    child.stdout?.on("data", (chunk: Buffer) => {
+      const lines = (rest + chunk.toString()).split("\n");
+      rest = lines.pop() ?? "";
+      this.lines.push(...lines);
+    });
+  }
+
+  static async of(node: NodeUnderTest, ...args: string[]): Promise<Follower> {
+    const env = { ...process.env, ...node.environment() };
+    return new Follower(
+      spawn(await stockKubectl(), ["get", ...args, "--watch"], { env, stdio: ["ignore", "pipe", "pipe"] }),
+    );
+  }
+
+  end(): void {
+    this.#child.kill("SIGKILL");
+  }
+}
+
+const etcdctl = (...args: string[]) =>
+  must(
+    "etcdctl",
+    [
+      ...[
+        "--endpoints",
+        etcd.url,
+        "--cacert",
+        file("ca.crt"),
+        "--cert",
+        file("client.crt"),
+        "--key",
+        file("client.key"),
+      ],
+      ...args,
+    ],
+    { env: { ETCDCTL_API: "3" } },
+  );
+
+test("nothing of a store is on the node's disk, and everything is in etcd", async () => {
+  expect(existsSync(join(first.dataDir, "store"))).toBe(false);
+  expect(existsSync(join(second.dataDir, "store"))).toBe(false);
+  const keys = (await etcdctl("get", "/", "--prefix", "--keys-only")).split("\n");
+  for (const key of ["/registry/core/namespaces/default", "/wherry/leader", "/wherry/servers/second"])
+    expect(keys).toContain(key);
+});
+
+test("a pod runs, and both servers show it; a watch through either goes on while etcd is started again", async () => {
+  const followers = [
+    await Follower.of(first, "configmaps", "-o", "name"),
+    await Follower.of(second, "configmaps", "-o", "name"),
+  ];
+  const see = (name: string) =>
+    eventually(`${name} in both watches`, () => followers.every(({ lines }) => lines.includes(`configmap/${name}`)));
+  await second.mustKubectl(["create", "configmap", "before"]);
+  await see("before");
+  await first.mustKubectl(["create", "deployment", "web", "--image=nginx", "--port=80"]);
+  await first.mustKubectl(["rollout", "status", "deployment/web", "--timeout=60s"]);
+  expect(await second.mustKubectl(["get", "pods", "-o", "jsonpath={.items[*].status.phase}"])).toBe("Running");
+  // The pod is on the other server's node.
+  const version = await second.kubectl(["exec", "deployment/web", "--", "nginx", "-v"]);
+  expect([version.code, version.stderr]).toEqual([0, expect.stringContaining("nginx version: nginx/")]);
+
+  await etcd.kill();
+  const during = await capture(await stockKubectl(), ["create", "configmap", "during", "--request-timeout=3s"], {
+    env: second.environment(),
+  });
+  expect(during.code).not.toBe(0);
+  await etcd.launch();
+  await eventually("a write after etcd's restart", async () => {
+    const { code, stderr } = await first.kubectl(["create", "configmap", "after"]);
+    return code === 0 || stderr.includes("already exists");
+  });
+  await see("after");
+  for (const { lines } of followers) {
+    const own = lines.filter((line) => !line.includes("kube-root-ca"));
+    // One that was in doubt may be there; nothing is shown twice, and nothing out of order.
+    expect(own.filter((line) => line !== "configmap/during")).toEqual(["configmap/before", "configmap/after"]);
+  }
+  for (const follower of followers) follower.end();
+  const pods = await first.mustKubectl([
+    "get",
+    "pods",
+    "-o",
+    "jsonpath={.items[*].status.containerStatuses[*].restartCount}",
+  ]);
+  expect(pods).toBe("0");
+});
+
+test("when the server that leads is killed the other one takes over, and pods go on", async () => {
+  const leader = async () => (await etcdctl("get", "/wherry/leader", "--print-value-only")).trim();
+  expect(await leader()).toBe("first");
+  const before = await first.dockerPs();
+  await first.end("SIGKILL");
+  await eventually("the lead of the other server", async () => (await leader()) === "second");
+  await second.mustKubectl(["create", "deployment", "idle", "--image=nginx", "--replicas=2"]);
+  await eventually("the work of its controllers", async () => {
+    const pods = await second.mustKubectl(["get", "pods", "-l", "app=idle", "-o", "name"]);
+    return pods.trim().split("\n").length === 2;
+  });
+  expect(await first.dockerPs()).toEqual(expect.arrayContaining(before));
+  await first.launch();
+  await second.mustKubectl(["rollout", "status", "deployment/idle", "--timeout=60s"]);
+});
+
+test("commands for members say that the store is an etcd", async () => {
+  for (const command of [
+    ["member", "list"],
+    ["token", "create"],
+  ]) {
+    const { code, stderr } = await second.wherry(command);
+    expect([code, stderr]).toEqual([
+      1,
+      expect.stringContaining("the store is an external etcd (--datastore-endpoint)"),
+    ]);
+  }
+});
+
+test("an etcd that is not trusted, and flags that do not go together, are named", async () => {
+  const start = (...more: string[]) =>
+    capture(executable, [
+      "up",
+      "--data-dir",
+      file("data"),
+      "--node-name",
+      "third",
+      "--disable",
+      "kubelet,proxy",
+      ...more,
+    ]);
+  const untrusted = await start("--datastore-endpoint", etcd.url, "--datastore-cafile", file("other.crt"));
+  expect([untrusted.code, untrusted.stderr]).toEqual([
+    1,
+    expect.stringMatching(/Cannot use the etcd at https:.*certificate/),
+  ]);
+  const clash = await start(...flags, "--server", "https://192.0.2.1:6443");
+  expect([clash.code, clash.stderr]).toEqual([2, expect.stringContaining("--server does not go together with")]);
+  const namesake = await capture(executable, [
+    ...["up", "--data-dir", file("data"), "--node-name", "second", "--disable", "kubelet,proxy"],
+    ...flags,
+  ]);
+  expect([namesake.code, namesake.stderr]).toEqual([
+    1,
+    expect.stringContaining('A server named "second" uses that etcd'),
+  ]);
+});

@@ -1,0 +1,96 @@
+/** The stock Helm 3 and 4 with a chart that has a definition, hooks, a test and a workload, on a node with a Docker Engine. */
+import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { join } from "node:path";
+import { type Release, stockTool } from "../../scripts/stock_kubectl.ts";
+import { EngineInNamespace } from "./support/docker_in_namespace.ts";
+
+setDefaultTimeout(180_000);
+
+const chart = join(import.meta.dirname, "..", "fixtures", "ferry");
+/** Its workloads have images that are not there. */
+const popular = join(import.meta.dirname, "..", "fixtures", "harbour");
+let machine: EngineInNamespace;
+
+beforeAll(async () => {
+  machine = await EngineInNamespace.create("helm");
+  await machine.startEngine();
+  for (const image of ["busybox:latest", "nginx:latest"]) await machine.importImage(image);
+  await machine.startNode();
+}, 400_000);
+
+afterAll(async () => {
+  await machine?.destroy();
+}, 120_000);
+
+for (const [major, release] of [
+  ["4", "v35"],
+  ["3", "v30"],
+] as const satisfies readonly (readonly [string, Release])[])
+  describe(`Helm ${major}`, () => {
+    const name = `ferry${major}`;
+    const said = async (tool: "helm" | "kubectl", line: string): Promise<string> => {
+      const { code, stdout, stderr } = await machine.client(stockTool(tool, release), line.split(" "));
+      if (code !== 0) throw new Error(`${tool} ${line} ended with ${code}: ${stderr}${stdout}`);
+      return stdout;
+    };
+    const helm = (line: string) => said("helm", line);
+    const kubectl = (line: string) => said("kubectl", line);
+    const greeting = () => kubectl(`get configmap ${name}-greeting -o jsonpath={.data.greeting}/{.data.revision}`);
+
+    test("installs a chart with its definition, its hook and its workload, and waits for it", async () => {
+      expect(await helm("version")).toContain(`v${major}.`);
+      expect(await helm(`install ${name} ${chart} --wait --timeout 90s`)).toContain("STATUS: deployed");
+      expect(await greeting()).toBe("ahoy/1");
+      expect(await kubectl(`get deployment ${name} -o jsonpath={.status.readyReplicas}`)).toBe("1");
+      expect(await kubectl(`get boats ${name}`)).toMatch(/^NAME +SEATS\nferry\d +11\n$/);
+      expect(await kubectl("get pods -o name")).not.toContain("before");
+      expect(await kubectl(`logs job/${name}-migrate`)).toBe("revision 1\n");
+      expect(await kubectl(`get job ${name}-migrate --no-headers`)).toContain(" Complete ");
+    });
+
+    test("tests it", async () => {
+      expect(await helm(`test ${name} --timeout 60s`)).toMatch(/Phase: +Succeeded/);
+    });
+
+    test("upgrades, rolls back, shows the history", async () => {
+      const upgrade = `upgrade ${name} ${chart} --set greeting=hello,replicas=2 --wait --timeout 90s`;
+      expect(await helm(upgrade)).toContain("REVISION: 2");
+      expect(await greeting()).toBe("hello/2");
+      expect(await kubectl(`get deployment ${name} -o jsonpath={.status.readyReplicas}`)).toBe("2");
+      expect(await helm(`rollback ${name} 1 --wait --timeout 90s`)).toContain("Rollback was a success");
+      expect(await greeting()).toBe("ahoy/1");
+      expect(await kubectl(`get boat ${name} -o jsonpath={.spec.seats}`)).toBe("11");
+      expect((await helm(`history ${name}`)).trim().split("\n")).toHaveLength(4);
+      expect(await helm("list")).toContain(name);
+    });
+
+    test("takes, upgrades, rolls back and removes all that well-known charts are made of", async () => {
+      const release = `harbour${major}`;
+      const flags = `--namespace ${release}`;
+      expect(await helm(`install ${release} ${popular} ${flags} --dry-run=server`)).toContain("kind: StatefulSet");
+      expect(await helm(`install ${release} ${popular} ${flags} --create-namespace`)).toContain("STATUS: deployed");
+      const password = () => kubectl(`get secret ${release}-db -n ${release} -o jsonpath={.data.password}`);
+      const first = await password();
+      expect(first).not.toBe("");
+      const upgrade = `upgrade --install ${release} ${popular} ${flags} --set serviceType=ClusterIP,minAvailable=50%`;
+      expect(await helm(upgrade)).toContain("STATUS: deployed");
+      expect(await password()).toBe(first);
+      expect(await kubectl(`get service ${release}-controller -n ${release}`)).toContain(" ClusterIP ");
+      expect(await kubectl(`get pdb -n ${release}`)).toContain(" 50% ");
+      expect(await helm(`rollback ${release} 1 ${flags}`)).toContain("Rollback was a success");
+      expect(await kubectl(`get service ${release}-controller -n ${release}`)).toContain("LoadBalancer");
+      expect(await helm(`get all ${release} ${flags}`)).toContain("kind: NetworkPolicy");
+      expect(await helm(`uninstall ${release} ${flags} --wait --timeout 60s`)).toContain("uninstalled");
+      const kinds =
+        "all,secret,pdb,networkpolicy,clusterrole,clusterrolebinding,ingressclass,validatingwebhookconfiguration";
+      expect(await kubectl(`get ${kinds} -n ${release} -o name`)).not.toContain(release);
+    });
+
+    test("uninstalls, and leaves the definition", async () => {
+      expect(await helm(`uninstall ${name} --wait --timeout 90s`)).toBe(`release "${name}" uninstalled\n`);
+      expect(await kubectl(`get deployments,services,configmaps -l app.kubernetes.io/managed-by=Helm -o name`)).toBe(
+        "",
+      );
+      expect(await kubectl("get crd boats.ferry.example.com -o name")).toContain("boats.ferry.example.com");
+    });
+  });

@@ -1,0 +1,171 @@
+/** How images come to nodes: from a laptop by a real sshd, from each other, and from real registries. Two servers and the laptop, each with an Engine. */
+import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { EngineInNamespace, Wharf } from "./support/docker_in_namespace.ts";
+import { registryLogin, ServersBeside } from "./support/sshd_and_registry.ts";
+import { Operator } from "./support/user_shell.ts";
+
+setDefaultTimeout(900_000);
+
+let wharf: Wharf;
+let beside: ServersBeside;
+const machines: EngineInNamespace[] = [];
+let first: Operator;
+let second: Operator;
+let laptop: Operator;
+let secondRegistry: { log(): Promise<string> };
+const [open, closed] = ["127.0.0.1:5000", "127.0.0.1:5001"];
+
+async function operatorOf(name: string, address: string, more = {}): Promise<Operator> {
+  const machine = await EngineInNamespace.create(name, { address, wharf });
+  machines.push(machine);
+  await machine.startEngine();
+  return Operator.at(machine, more);
+}
+
+beforeAll(async () => {
+  wharf = await Wharf.create("wherry-quay");
+  beside = await ServersBeside.create();
+  [first, second, laptop] = await Promise.all([
+    operatorOf("wherry-i1", "192.0.2.11"),
+    operatorOf("wherry-i2", "192.0.2.12"),
+    operatorOf("wherry-laptop", "192.0.2.20", { KUBECONFIG: "" }),
+  ]);
+  await Promise.all([laptop.machine.importImage("busybox:1.36"), first.startNode()]);
+  const token = (await first.run("wherry token create")).trim();
+  await second.startNode(["--server", "https://192.0.2.11:6443", "--token", token]);
+  await beside.ssh(laptop, [first, second]);
+  for (const at of [laptop, first, second]) {
+    secondRegistry = await beside.registry(at, 5000);
+    await beside.registry(at, 5001, true);
+  }
+}, 900_000);
+
+afterAll(async () => {
+  await beside?.destroy();
+  await Promise.all(machines.map((machine) => machine.destroy()));
+  await wharf?.destroy();
+}, 400_000);
+
+/** On the laptop: one more layer on `base`, in which /edition has the words. */
+const build = (image: string, words: string, base = "busybox:1.36") =>
+  laptop.run(
+    `mkdir -p build; cd build; echo ${words} > edition; printf 'FROM ${base}\\nCOPY edition /\\n' > Dockerfile; docker build -q -t ${image} .`,
+  );
+
+/** A pod that says which edition it has, and ends. */
+function start(name: string, on: Operator, image: string, imagePullPolicy = "IfNotPresent", more = {}) {
+  const containers = [{ name: "main", image, imagePullPolicy, command: ["cat", "/edition"] }];
+  const spec = { nodeName: on.machine.name, restartPolicy: "Never", containers, ...more };
+  const input = JSON.stringify({ apiVersion: "v1", kind: "Pod", metadata: { name }, spec });
+  return first.run("wherry create -f -", { input });
+}
+const said = (pod: string, words: string) => first.until(`wherry logs ${pod}`, words);
+const told = (pod: string, words: string | RegExp) => first.until(`wherry events --for pod/${pod}`, words);
+
+describe("a laptop", () => {
+  test("connects by SSH, and keeps the contexts that it had", async () => {
+    await laptop.run("kubectl config set-context work --cluster=work");
+    expect(await laptop.run("wherry connect skipper@192.0.2.11")).toContain("It answers.");
+    expect(await laptop.run("kubectl config get-contexts -o name")).toBe("192.0.2.11\nwork\n");
+    expect(await laptop.run("kubectl get nodes -o name")).toBe("node/wherry-i1\nnode/wherry-i2\n");
+    expect(await laptop.run("stat -c %a .kube/config")).toBe("600\n");
+  });
+
+  test("pushes to every node, and the next time only the layer that is new", async () => {
+    const sent = async () => Number(await laptop.run("awk '/uplink0/ { print $10 }' /proc/net/dev"));
+    await build("shop:1", "one");
+    expect((await laptop.run("wherry push shop:1")).match(/is on wherry-i\d: 2 of 2 layers sent/g)).toHaveLength(2);
+    await build("shop:2", "two", "shop:1");
+    const before = await sent();
+    expect((await laptop.run("wherry push shop:2")).match(/is on wherry-i\d: 1 of 3 layers sent/g)).toHaveLength(2);
+    // The lowest layer alone has more than a megabyte.
+    expect((await sent()) - before).toBeLessThan(500_000);
+    await start("pushed", second, "shop:2", "Never");
+    await said("pushed", "two");
+  });
+
+  test("imports a file, and shows on a terminal how far it is", async () => {
+    await build("stick:1", "carried");
+    await laptop.run("docker save -o stick.tar stick:1");
+    const { stdout } = await laptop.answering("wherry images import stick.tar", "");
+    expect(stdout).toMatch(/wherry-i2: [\d.]+ of [\d.]+ MB/);
+    expect(await second.run("docker image ls stick --format '{{.Tag}}'")).toBe("1\n");
+    await laptop.until("wherry images list", /^stick:1 +[\d.]+ MB +wherry-i1,wherry-i2 +0$/m);
+  });
+});
+
+describe("a node that lacks an image", () => {
+  test("gets what only another one has", async () => {
+    await build("only:1", "handed on");
+    await laptop.run("wherry push only:1 --to skipper@192.0.2.11");
+    await start("handed", second, "only:1");
+    await said("handed", "handed on");
+    await told("handed", 'Successfully pulled image "only:1" from the node 192.0.2.11');
+  });
+
+  test("does not ask the registry for what another one has pulled; with Always it does, and gets the newer one", async () => {
+    const image = `${open}/public:1`;
+    await build(image, "older");
+    await laptop.run(`docker push ${image}`);
+    await start("pulled", first, image);
+    await said("pulled", "older");
+    await build(image, "newer");
+    await laptop.run(`docker push ${image}`);
+    await start("taken", second, image);
+    await said("taken", "older");
+    expect(await secondRegistry.log()).not.toContain("/v2/public/");
+    await start("always", second, image, "Always");
+    await said("always", "newer");
+    expect(await secondRegistry.log()).toContain("/v2/public/");
+  });
+
+  test("gets what needed a pull secret from the registry alone, and only with the secret", async () => {
+    const [image, { user, password }] = [`${closed}/private:1`, registryLogin];
+    await build(image, "for members");
+    await laptop.run(`docker login -u ${user} --password-stdin ${closed}; docker push ${image}`, { input: password });
+    await first.run(
+      `wherry create secret docker-registry login --docker-server=${closed} --docker-username=${user} --docker-password=${password}`,
+    );
+    const withSecret = { imagePullSecrets: [{ name: "login" }] };
+    await start("member", first, image, "IfNotPresent", withSecret);
+    await said("member", "for members");
+    await start("stranger", second, image);
+    await told("stranger", /Failed to pull image .*(no basic auth credentials|unauthorized)/);
+    expect(await second.run(`docker image ls -q ${closed}/private`)).toBe("");
+    await first.run("wherry delete pod stranger");
+    await start("second-member", second, image, "IfNotPresent", withSecret);
+    await said("second-member", "for members");
+  });
+
+  test("gets nothing by the first digits of an id", async () => {
+    await build("hidden:1", "by name only");
+    await laptop.run("wherry push hidden:1 --to skipper@192.0.2.11");
+    const digits = (await first.run("docker image ls -q hidden:1")).trim();
+    await start("by-id", second, `sha256:${digits}`);
+    await told("by-id", "Failed to pull image");
+    expect(await second.run("docker image ls -q")).not.toContain(digits);
+  });
+
+  test("is the only one who may ask: the administrator may not, neither by the node's proxy", async () => {
+    const path = "wherry/v1/image?name=only:1";
+    expect((await laptop.try(`kubectl get --raw '/${path}'`)).stderr).toContain("to the cluster's servers only");
+    expect((await laptop.try(`kubectl get --raw '/api/v1/nodes/wherry-i2/proxy/${path}'`)).stderr).toContain(
+      "NotFound",
+    );
+  });
+});
+
+test("prune removes what a registry gives again and nothing names, and leaves what was pushed", async () => {
+  await first.run("wherry delete pods --all");
+  await first.until("docker ps --all --quiet", /^$/);
+  expect(await laptop.run("wherry images prune --yes")).toContain(`wherry-i1: ${open}/public:1`);
+  const left = await first.run("docker image ls --format '{{.Repository}}:{{.Tag}}'");
+  expect(left).not.toContain("127.0.0.1");
+  for (const image of ["shop:1", "shop:2", "only:1"]) expect(left).toContain(image);
+});
+
+test("uninstall takes the lists of what was pulled along", async () => {
+  expect(await first.run("ls data")).toContain("public-images.json\npulled-images.json\n");
+  await first.machine.stopNode("SIGTERM");
+  await first.run("wherry uninstall --yes --data-dir data; test ! -e data");
+});

@@ -1,0 +1,73 @@
+/** Wherry installed outside its checkout, each way in an empty folder: from the repository and from the packed package by npm, as a Debian package, as an archive. */
+import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { existsSync } from "node:fs";
+import { mkdtemp, readdir, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { writePackages } from "../../packaging/packages.ts";
+import { version } from "../../src/server/version.ts";
+import { must } from "./support/command.ts";
+import { executable, root } from "./support/node_under_test.ts";
+
+setDefaultTimeout(600_000);
+const timeoutMs = 590_000;
+let folder = "";
+
+beforeAll(async () => {
+  folder = await mkdtemp(join(tmpdir(), "wherry-installed-"));
+});
+afterAll(() => rm(folder, { recursive: true, force: true }));
+
+/** From another folder, with nothing but the machine's own programs. */
+const told = (path: string, ...args: string[]) =>
+  must("env", ["-i", "PATH=/usr/bin:/bin", path, ...args], { cwd: folder });
+
+async function installed(source: string): Promise<string> {
+  const place = await mkdtemp(join(folder, "npm-"));
+  const quiet = ["--no-audit", "--no-fund", "--loglevel=error"];
+  await must("npm", ["install", "--prefix", place, ...quiet, source], { cwd: place, timeoutMs });
+  return join(place, "node_modules", ".bin", "wherry");
+}
+
+test("npm gives a command that runs, from the repository and from the package", async () => {
+  await must("npm", ["pack", "--pack-destination", folder, "--loglevel=error"], { cwd: root, timeoutMs });
+  const sources = [join(folder, `wherry-${version}.tgz`)];
+  if (existsSync(join(root, ".git"))) sources.push(`git+file://${root}`);
+  for (const source of sources) {
+    const wherry = await installed(source);
+    expect(await told(wherry, "version", "--client")).toBe(`Client Version: wherry ${version}\n`);
+    expect(await told(wherry, "up", "--help")).toContain("--data-dir");
+  }
+});
+
+test("a Debian package and an archive hold the executable with its unit, completion and notices", async () => {
+  const [debian = "", archive = ""] = writePackages(executable, folder);
+  await must("dpkg-deb", ["-x", debian, join(folder, "debian")], { timeoutMs });
+  await must("tar", ["-C", folder, "-xJf", archive], { timeoutMs });
+  const unpacked = join(folder, `wherry-${version}-linux-amd64`);
+  for (const path of [join(folder, "debian/usr/bin/wherry"), join(unpacked, "wherry")])
+    expect(await told(path, "version", "--client")).toBe(`Client Version: wherry ${version}\n`);
+  expect(await Bun.file(join(folder, "debian/lib/systemd/system/wherry.service")).text()).toContain(
+    "/usr/bin/wherry up",
+  );
+  expect((await readdir(unpacked)).sort()).toEqual([
+    "NOTICES",
+    "completion",
+    "install.sh",
+    "wherry",
+    "wherry.1",
+    "wherry.service",
+  ]);
+  const notices = await Bun.file(join(unpacked, "NOTICES")).text();
+  for (const part of [
+    "zod",
+    "hono",
+    "commander",
+    "ws",
+    "yaml",
+    "@noble/hashes",
+    "JavaScriptCore",
+    "GNU LIBRARY GENERAL",
+  ])
+    expect(notices).toContain(part);
+});

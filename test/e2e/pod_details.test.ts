@@ -1,0 +1,132 @@
+/** What a program finds in its pod on a real Engine, and what its status and logs say of it: each as under Kubernetes' kubelet. */
+import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { EngineInNamespace } from "./support/docker_in_namespace.ts";
+import { Operator } from "./support/user_shell.ts";
+
+setDefaultTimeout(400_000);
+
+let machine: EngineInNamespace;
+let operator: Operator;
+
+beforeAll(async () => {
+  machine = await EngineInNamespace.create("wherry-details");
+  await machine.startEngine();
+  await machine.importImage("busybox:1.36");
+  operator = await Operator.at(machine);
+  await operator.startNode();
+  await operator.until("kubectl get serviceaccount default", "default");
+});
+afterAll(() => machine?.destroy());
+
+const sleeper = { name: "c", image: "busybox:1.36", command: ["sleep", "3600"] };
+
+async function create(name: string, container: object = {}, spec: object = {}): Promise<void> {
+  const whole = { terminationGracePeriodSeconds: 0, containers: [{ ...sleeper, ...container }], ...spec };
+  const pod = { apiVersion: "v1", kind: "Pod", metadata: { name }, spec: whole };
+  await operator.run("kubectl create -f -", { input: JSON.stringify(pod) });
+}
+
+async function start(name: string, container: object = {}, spec: object = {}): Promise<void> {
+  await create(name, container, spec);
+  await operator.run(`kubectl wait --for=condition=Ready pod/${name} --timeout=300s`);
+}
+
+const inside = async (name: string, script: string) =>
+  (await operator.run(`kubectl exec ${name} -c c -- sh -c "$SCRIPT"`, { env: { SCRIPT: script } })).trim();
+const field = (name: string, path: string) => `kubectl get pod ${name} -o jsonpath='{${path}}'`;
+const whyWaiting = (name: string) => field(name, ".status.containerStatuses[0].state.waiting");
+
+test("without links to Services a pod still knows where the API is", async () => {
+  await operator.run("kubectl create service clusterip shop --tcp=80");
+  await start("unlinked", {}, { enableServiceLinks: false });
+  expect(await inside("unlinked", "echo $KUBERNETES_SERVICE_HOST:$KUBERNETES_SERVICE_PORT/$SHOP_PORT")).toBe(
+    "10.43.0.1:443/",
+  );
+});
+
+test("Secrets and tokens lie in memory, an emptyDir there belongs to fsGroup, and the status names what is mounted", async () => {
+  await operator.run("kubectl create secret generic key --from-literal=word=ahoy");
+  const volumes = [
+    { name: "key", secret: { secretName: "key" } },
+    { name: "scratch", emptyDir: { medium: "Memory" } },
+  ];
+  const volumeMounts = volumes.map(({ name }) => ({ name, mountPath: `/${name}` }));
+  await start("mounts", { volumeMounts }, { volumes, securityContext: { fsGroup: 2000 } });
+  const types = "stat -f -c %T /key/word /var/run/secrets/kubernetes.io/serviceaccount/token";
+  expect(await inside("mounts", `${types}; stat -c %g /scratch`)).toBe("tmpfs\ntmpfs\n2000");
+  const mounted = await operator.run(field("mounts", ".status.containerStatuses[0].volumeMounts[*].mountPath"));
+  expect(mounted).toBe("/key /scratch /var/run/secrets/kubernetes.io/serviceaccount");
+});
+
+test("a pod has ::1, and port-forward reaches what listens on its 127.0.0.1 alone", async () => {
+  await start("local", {
+    command: ["sh", "-c", "echo ahoy >/tmp/index.html; exec httpd -f -p 127.0.0.1:8080 -h /tmp"],
+  });
+  expect(await inside("local", "ip address show lo")).toContain("inet6 ::1/128");
+  const forwarding = machine.startKubectl("port-forward", "pod/local", "18080:8080");
+  try {
+    await operator.until("curl -sS http://127.0.0.1:18080/", "ahoy");
+  } finally {
+    forwarding.kill();
+  }
+});
+
+test("a sidecar that is not ready keeps its pod from being ready", async () => {
+  const readinessProbe = { exec: { command: ["test", "-e", "/tmp/ready"] }, periodSeconds: 1 };
+  await create(
+    "sided",
+    {},
+    { initContainers: [{ ...sleeper, name: "side", restartPolicy: "Always", readinessProbe }] },
+  );
+  await operator.until(field("sided", ".status.containerStatuses[0].ready"), "true");
+  expect(await operator.run(field("sided", '.status.conditions[?(@.type=="Ready")].status'))).toBe("False");
+  await operator.run("kubectl exec sided -c side -- touch /tmp/ready");
+  await operator.run("kubectl wait --for=condition=Ready pod/sided --timeout=300s");
+});
+
+test("while a container waits for its next start, logs --previous shows the run that ended last", async () => {
+  const count = { command: ["sh", "-c", "echo >>/runs/all; wc -l </runs/all; exit 1"] };
+  const volumeMounts = [{ name: "runs", mountPath: "/runs" }];
+  await create("crashing", { ...count, volumeMounts }, { volumes: [{ name: "runs", emptyDir: {} }] });
+  const state = field(
+    "crashing",
+    ".status.containerStatuses[0].state.waiting.reason} {.status.containerStatuses[0].restartCount",
+  );
+  // Between two equal looks nothing has started.
+  const seen = await operator.until(
+    `echo $(${state}) $(kubectl logs crashing --previous) $(${state})`,
+    /^(CrashLoopBackOff [1-9]) \d+ \1$/m,
+  );
+  const [, restarts, run] = seen.split(" ");
+  expect(Number(run)).toBe(Number(restarts) + 1);
+  await operator.run("kubectl delete pod crashing");
+});
+
+test("an unknown variable in subPathExpr, and a confinement that the machine lacks, are errors of the container", async () => {
+  const volumeMounts = [{ name: "data", mountPath: "/data", subPathExpr: "$(NOBODY)" }];
+  await create("unknown", { volumeMounts }, { volumes: [{ name: "data", emptyDir: {} }] });
+  await operator.until(whyWaiting("unknown"), /missing value for NOBODY.*CreateContainerConfigError/);
+  // Unmasked is for pods with users of their own only.
+  const unmasked = { securityContext: { procMount: "Unmasked" } };
+  await expect(create("unmasked", unmasked)).rejects.toThrow(/procMount.*hostUsers/);
+  await create("unmasked", unmasked, { hostUsers: false });
+  await operator.until("kubectl describe pod unmasked", "runtime does not support user namespaces");
+  if ((await operator.run("docker info --format {{.SecurityOptions}}")).includes("selinux")) return;
+  await create("labelled", { securityContext: { seLinuxOptions: { level: "s0:c1,c2" } } });
+  await operator.until(whyWaiting("labelled"), /cannot be enforced.*CreateContainerError/);
+});
+
+test("seccomp confines only who asks for it, until --seccomp-default", async () => {
+  const filters = async (name: string, container: object = {}) => {
+    await start(name, container);
+    return Number(await inside(name, "awk '/^Seccomp_filters/ { print $2 }' /proc/1/status"));
+  };
+  // The machine itself may be confined.
+  const ofMachine = Number(await operator.run("awk '/^Seccomp_filters/ { print $2 }' /proc/self/status"));
+  expect(await filters("free")).toBe(ofMachine);
+  const asking = { securityContext: { seccompProfile: { type: "RuntimeDefault" } } };
+  expect(await filters("asking", asking)).toBeGreaterThan(ofMachine);
+  await machine.stopNode("SIGTERM");
+  await operator.startNode(["--seccomp-default"]);
+  expect(await filters("confined")).toBeGreaterThan(ofMachine);
+});

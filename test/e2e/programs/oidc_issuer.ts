@@ -1,0 +1,78 @@
+/**
+ * An issuer of OpenID Connect for the console's test, on loopback: `bun oidc_issuer.ts PORT FOLDER`. It knows one public client and one
+ * person, insists on PKCE, and leaves its authority in FOLDER/issuer.crt once it listens.
+ */
+import { createHash, generateKeyPairSync, randomUUID, sign } from "node:crypto";
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { realClock } from "../../../src/env/real/clock.ts";
+import { realPki } from "../../../src/env/real/pki/pki.ts";
+import { realRandom } from "../../../src/env/real/random.ts";
+
+const [port = "", folder = ""] = process.argv.slice(2);
+const issuer = `https://127.0.0.1:${port}`;
+const { publicKey, privateKey } = generateKeyPairSync("rsa", { modulusLength: 2048 });
+const granted = new Map<string, URLSearchParams>();
+
+function idToken(nonce: string | null): string {
+  const exp = Math.floor(Date.now() / 1000) + 3600;
+  const claims = { iss: issuer, aud: "wherry", sub: "1", email: "ada@example.com", groups: ["staff"], nonce, exp };
+  const signed = [{ alg: "RS256", kid: "one" }, claims]
+    .map((part) => Buffer.from(JSON.stringify(part)).toString("base64url"))
+    .join(".");
+  return `${signed}.${sign("sha256", Buffer.from(signed), privateKey).toString("base64url")}`;
+}
+
+function askPerson(query: URLSearchParams): Response {
+  const code = randomUUID();
+  granted.set(code, query);
+  const back = (answer: string) => `${query.get("redirect_uri")}?state=${query.get("state")}&amp;${answer}`;
+  const links = `<a href="${back(`code=${code}`)}">I am Ada</a> <a href="${back("error=access_denied")}">Deny</a>`;
+  return new Response(`<!doctype html><p>${query.get("scope")}</p>${links}`, {
+    headers: { "content-type": "text/html" },
+  });
+}
+
+function redeem(form: URLSearchParams): Response {
+  const asked = granted.get(form.get("code") ?? "");
+  granted.delete(form.get("code") ?? "");
+  const challenge = createHash("sha256")
+    .update(form.get("code_verifier") ?? "")
+    .digest("base64url");
+  const fits =
+    asked?.get("code_challenge_method") === "S256" &&
+    asked.get("code_challenge") === challenge &&
+    asked.get("redirect_uri") === form.get("redirect_uri") &&
+    form.get("client_id") === "wherry" &&
+    form.get("grant_type") === "authorization_code";
+  return fits
+    ? Response.json({ id_token: idToken(asked.get("nonce")) })
+    : Response.json({ error: "invalid_grant" }, { status: 400 });
+}
+
+const pki = realPki(realClock, realRandom);
+const authority = await pki.createAuthority("the test's issuer", 2);
+const own = await pki.issue(authority, {
+  commonName: "issuer",
+  ipAddresses: ["127.0.0.1"],
+  usages: ["server"],
+  validDays: 1,
+});
+Bun.serve({
+  hostname: "127.0.0.1",
+  port: Number(port),
+  tls: { cert: own.certificatePem, key: own.privateKeyPem },
+  async fetch(request) {
+    const { pathname, searchParams } = new URL(request.url);
+    if (pathname === "/authorize") return askPerson(searchParams);
+    if (pathname === "/token") return redeem(new URLSearchParams(await request.text()));
+    if (pathname === "/keys") return Response.json({ keys: [{ ...publicKey.export({ format: "jwk" }), kid: "one" }] });
+    const endpoints = {
+      authorization_endpoint: `${issuer}/authorize`,
+      token_endpoint: `${issuer}/token`,
+      jwks_uri: `${issuer}/keys`,
+    };
+    return Response.json({ issuer, ...endpoints, scopes_supported: ["openid", "email", "groups"] });
+  },
+});
+await writeFile(join(folder, "issuer.crt"), authority.certificatePem);

@@ -1,0 +1,80 @@
+/**
+ * What earlier releases stored opens in this one, whole. Of each there is a data directory, as `wherry up` left it when it was killed in the middle of its work,
+ * and what its API said of every object then.
+ */
+import { describe, expect, test } from "bun:test";
+import { mkdir, readdir, readFile } from "node:fs/promises";
+import { join } from "node:path";
+import { must } from "./support/command.ts";
+import { NodeUnderTest } from "./support/node_under_test.ts";
+
+const folder = join(import.meta.dirname, "..", "fixtures", "releases");
+const resources = [
+  "namespaces/rel",
+  "secrets",
+  "configmaps",
+  "services",
+  "deployments.apps",
+  "statefulsets.apps",
+  "cronjobs.batch",
+  "ingresses.networking.k8s.io",
+  "networkpolicies.networking.k8s.io",
+  "persistentvolumeclaims",
+  "roles.rbac.authorization.k8s.io",
+  "rolebindings.rbac.authorization.k8s.io",
+  "resourcequotas",
+  "poddisruptionbudgets.policy",
+  "horizontalpodautoscalers.autoscaling",
+  "boats.harbour.example.com",
+  "customresourcedefinitions.apiextensions.k8s.io",
+  "validatingadmissionpolicies.admissionregistration.k8s.io",
+];
+
+interface Stored {
+  readonly kind: string;
+  readonly metadata: { readonly name: string };
+}
+
+async function readAll(node: NodeUnderTest): Promise<Stored[]> {
+  const objects: Stored[] = [];
+  for (const resource of resources) {
+    const args = ["get", resource, "-n", "rel", "-o", "json", "--show-managed-fields"];
+    const { stdout, stderr, code } = await node.wherry(args);
+    if (code !== 0) throw new Error(`${resource}: ${stderr}`);
+    const answer = JSON.parse(stdout);
+    objects.push(...(answer.kind === "List" ? answer.items : [answer]));
+  }
+  return objects.filter(({ metadata }) => metadata.name !== "kube-root-ca.crt");
+}
+
+describe("a data directory of release", () => {
+  const open = async (release: string, ...flags: string[]) =>
+    NodeUnderTest.start({
+      nodeName: "rel1",
+      flags: ["--node-ip", "192.0.2.10", ...flags],
+      prepare: async ({ dataDir }) => {
+        await mkdir(dataDir);
+        await must("tar", ["-C", dataDir, "-xzf", join(folder, `${release}.tar.gz`)]);
+      },
+    });
+
+  test("356f0a1 opens, and every object in it is as it was", async () => {
+    const packed = await readFile(join(folder, "356f0a1.jsonl.gz"));
+    const lines = new TextDecoder().decode(Bun.gunzipSync(packed)).trim().split("\n");
+    const then: Stored[] = lines.map((line) => JSON.parse(line));
+    const node = await open("356f0a1", "--disable", "kubelet,proxy,controllers,scheduler");
+    try {
+      const now = await readAll(node);
+      const place = ({ kind, metadata }: Stored) => `${kind}/${metadata.name}`;
+      expect(now.map(place)).toEqual(then.map(place));
+      for (const [at, object] of then.entries()) expect(now[at]).toEqual(object);
+      expect(now.length).toBeGreaterThan(700);
+    } finally {
+      await node.destroy();
+    }
+  });
+
+  test("each that is kept here has its test", async () => {
+    expect((await readdir(folder)).sort()).toEqual(["356f0a1.jsonl.gz", "356f0a1.tar.gz"]);
+  });
+});

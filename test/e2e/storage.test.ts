@@ -1,0 +1,115 @@
+/** A database's life on a real Docker Engine: its volume outlives pod, node's process and machine's restart, and goes with its claim. */
+import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { existsSync, readdirSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { eventually, must } from "./support/command.ts";
+import { EngineInNamespace } from "./support/docker_in_namespace.ts";
+
+setDefaultTimeout(180_000);
+
+const statefulSet = `
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: db}
+spec:
+  serviceName: db
+  selector: {matchLabels: {app: db}}
+  template:
+    metadata: {labels: {app: db}}
+    spec:
+      terminationGracePeriodSeconds: 1
+      securityContext: {runAsUser: 1000, runAsGroup: 3000, fsGroup: 2000}
+      containers:
+      - name: db
+        image: busybox
+        imagePullPolicy: IfNotPresent
+        # It may write, also in a part of the volume that is not there yet.
+        command: [sh, -c, 'echo started >>/data/log && touch /part/file && exec sleep 3600']
+        volumeMounts: [{name: data, mountPath: /data}, {name: data, mountPath: /part, subPath: a/b}]
+  volumeClaimTemplates:
+  - metadata: {name: data}
+    spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
+`;
+
+let machine: EngineInNamespace;
+const kubectl = async (...args: string[]) => {
+  const { code, stdout, stderr } = await machine.kubectl(args);
+  if (code !== 0) throw new Error(`kubectl ${args.join(" ")}: ${stderr}`);
+  return stdout;
+};
+const starts = async () =>
+  (await machine.kubectl(["exec", "db-0", "--", "cat", "/data/log"])).stdout.split("\n").length - 1;
+
+beforeAll(async () => {
+  machine = await EngineInNamespace.create("wherry-storage");
+  await machine.startEngine();
+  await machine.importImage("busybox:latest");
+  await machine.startNode();
+}, 400_000);
+
+afterAll(async () => {
+  await machine?.destroy();
+}, 120_000);
+
+test("a StatefulSet's volume is there after its pod, the node's process and the Engine were gone, and is removed with its claim", async () => {
+  expect((await machine.kubectl(["apply", "-f", "-"], statefulSet)).stderr).toBe("");
+  await eventually("the first start", async () => (await starts()) === 1, 60_000);
+  const storage = join(machine.directory, "data", "storage");
+  const [folder = ""] = readdirSync(storage);
+  expect(folder).toMatch(/^pvc-[0-9a-f-]{36}_default_data-db-0$/);
+  // Other users of the machine do not get there; the pod's group owns what is in it.
+  expect(statSync(storage).mode & 0o777).toBe(0o700);
+  expect(statSync(join(storage, folder, "log")).gid).toBe(2000);
+  expect(await kubectl("exec", "db-0", "--", "ls", "/data/a/b")).toBe("file\n");
+
+  await kubectl("delete", "pod", "db-0");
+  await eventually("the second start", async () => (await starts()) === 2, 60_000);
+
+  await machine.stopNode("SIGKILL");
+  await machine.stopEngine();
+  await machine.startEngine();
+  await machine.startNode();
+  await eventually("the third start", async () => (await starts()) === 3, 60_000);
+  const { stdout } = await machine.wherry("describe", "pvc", "data-db-0");
+  expect(stdout).toContain(`${storage}/${folder} on node wherry-storage`);
+
+  await kubectl("delete", "pvc", "data-db-0", "--wait=false");
+  expect(existsSync(join(storage, folder, "log"))).toBe(true);
+  await kubectl("delete", "statefulset", "db");
+  await eventually("the end of the data", () => !existsSync(join(storage, folder)), 60_000);
+  await eventually("the end of the volume", async () => (await kubectl("get", "pv", "-o", "name")) === "", 30_000);
+});
+
+test("what the API says in volumes never lies on the disk", async () => {
+  await kubectl("create", "secret", "generic", "key", "--from-literal=word=a-word-that-nobody-else-writes");
+  const pod = {
+    apiVersion: "v1",
+    kind: "Pod",
+    metadata: { name: "reader" },
+    spec: {
+      terminationGracePeriodSeconds: 1,
+      containers: [
+        {
+          name: "reader",
+          image: "busybox",
+          imagePullPolicy: "IfNotPresent",
+          command: ["sleep", "3600"],
+          volumeMounts: [{ name: "key", mountPath: "/key" }],
+        },
+      ],
+      volumes: [{ name: "key", secret: { secretName: "key" } }],
+    },
+  };
+  expect((await machine.kubectl(["create", "-f", "-"], JSON.stringify(pod))).stderr).toBe("");
+  await kubectl("wait", "pod/reader", "--for=condition=Ready", "--timeout=60s");
+  expect(await kubectl("exec", "reader", "--", "cat", "/key/word")).toBe("a-word-that-nobody-else-writes");
+  const data = join(machine.directory, "data");
+  // One file system alone: what is in memory is another.
+  const found = await must("sh", [
+    "-c",
+    `find "$1" -xdev -type f -exec grep -l a-word-that-nobody-else-writes {} + || true`,
+    "sh",
+    data,
+  ]);
+  expect(found).toBe("");
+});

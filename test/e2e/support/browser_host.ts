@@ -1,0 +1,46 @@
+/**
+ * A separate network namespace for the browser, on the servers' network. Chromium aborts all requests when its host's
+ * addresses change, so on a node it would lose them whenever a pod starts or stops.
+ */
+import { chmod, mkdtemp, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { type Browser, chromium } from "playwright-core";
+import { capture, must } from "./command.ts";
+import type { Wharf } from "./docker_in_namespace.ts";
+
+export interface BrowserMachine {
+  readonly name: string;
+  inside(...command: string[]): Promise<string>;
+  destroy(): Promise<void>;
+}
+
+export async function browserMachine(name: string, wharf: Wharf): Promise<BrowserMachine> {
+  const inside = (...command: string[]) => must("nsenter", [`--net=/var/run/netns/${name}`, ...command]);
+  const destroy = async () => void (await capture("ip", ["netns", "del", name]));
+  await destroy();
+  await must("ip", ["netns", "add", name]);
+  await inside("ip", "link", "set", "lo", "up");
+  await inside("ip", "link", "add", "uplink0", "type", "veth", "peer", "name", "browser0", "netns", wharf.name);
+  await wharf.inside("ip", "link", "set", "browser0", "master", "wharf0", "up");
+  // Addresses that come by themselves come seconds later.
+  await inside("ip", "link", "set", "uplink0", "addrgenmode", "none");
+  await inside("ip", "address", "add", "192.0.2.20/24", "dev", "uplink0");
+  await inside("ip", "link", "set", "uplink0", "up");
+  return { name, inside, destroy };
+}
+
+const quiet = ["--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync"];
+
+/** Debian's Chromium in the network namespace of this name. */
+export async function browserOn(machine: string): Promise<Browser> {
+  const directory = await mkdtemp(join(tmpdir(), "wherry-browser-"));
+  const executablePath = join(directory, "browser");
+  await writeFile(executablePath, `#!/bin/sh\nexec nsenter --net=/var/run/netns/${machine} chromium "$@"\n`);
+  await chmod(executablePath, 0o755);
+  try {
+    return await chromium.launch({ executablePath, args: quiet, handleSIGINT: false });
+  } finally {
+    await rm(directory, { recursive: true, force: true });
+  }
+}

@@ -1,0 +1,97 @@
+/**
+ * Images of PostgreSQL and Redis out of the distribution's packages, for tests of whole applications: `postgres:test` runs /bin/start-database, which makes a
+ * database in $PGDATA where there is none; `redis:test` runs redis-server.
+ */
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import Docker from "dockerode";
+import {
+  base,
+  busyboxLayer,
+  libraries,
+  load,
+  program,
+  text,
+  unpack,
+  withFolders,
+} from "../../../scripts/test_images.ts";
+import type { ImageConfig, TarEntry } from "../../../src/node/image_archive.ts";
+
+const start = `#!/bin/sh
+set -e
+if [ ! -d "$PGDATA" ]; then
+  rm -rf "$PGDATA.new"; printf %s "$POSTGRES_PASSWORD" >/tmp/password
+  initdb -D "$PGDATA.new" -U "$POSTGRES_USER" --pwfile=/tmp/password --auth=scram-sha-256 --locale=C -E UTF8
+  echo "host all all all scram-sha-256" >>"$PGDATA.new/pg_hba.conf"
+  mv "$PGDATA.new" "$PGDATA"
+fi
+exec postgres -D "$PGDATA" -c listen_addresses='*' -c unix_socket_directories=/tmp -c jit=off
+`;
+
+/** Every file below a folder of `root`, at its own path. */
+function tree(root: string, folder: string, wanted: (path: string) => boolean = () => true): TarEntry[] {
+  return readdirSync(join(root, folder), { recursive: true, encoding: "utf8" })
+    .map((name) => join(folder, name))
+    .filter((path) => wanted(path) && statSync(join(root, path)).isFile())
+    .map((path) => ({ path, type: "file", mode: 0o755, content: readFileSync(join(root, path)) }) as const);
+}
+
+/** Where the distribution's PostgreSQL lies, installed or unpacked, and its version's folder. */
+function postgres(scratch: string): { readonly root: string; readonly version: string } {
+  const folder = "usr/lib/postgresql";
+  const versions = (root: string) => (existsSync(join(root, folder)) ? readdirSync(join(root, folder)).sort() : []);
+  const installed = versions("/").findLast((version) => existsSync(join("/", folder, version, "bin", "postgres")));
+  if (installed !== undefined) return { root: "/", version: installed };
+  const root = join(scratch, "postgresql");
+  unpack("postgresql", root);
+  const [version] = versions(root);
+  if (version === undefined) throw new Error("Cannot find PostgreSQL in the distribution's package");
+  return { root, version };
+}
+
+function postgresLayer(scratch: string): TarEntry[] {
+  const { root, version } = postgres(scratch);
+  const bin = `usr/lib/postgresql/${version}/bin`;
+  const programs = ["postgres", "initdb", "psql", "pg_isready"];
+  const linked = programs.flatMap((name) => libraries(join(root, bin, name), root));
+  const zone = readFileSync("/usr/share/zoneinfo/UTC");
+  const entries: TarEntry[] = [
+    ...busyboxLayer(scratch).filter(({ path }) => path !== "etc/passwd"),
+    ...new Map(linked.map((entry) => [entry.path, entry])).values(),
+    ...programs.map((name): TarEntry => {
+      return { path: `${bin}/${name}`, type: "file", mode: 0o755, content: readFileSync(join(root, bin, name)) };
+    }),
+    ...programs.map((name): TarEntry => ({ path: `bin/${name}`, type: "symlink", target: `/${bin}/${name}` })),
+    ...tree(root, `usr/lib/postgresql/${version}/lib`, (path) => /(plpgsql|dict_snowball)\.so$/.test(path)),
+    ...tree(root, `usr/share/postgresql/${version}`, (path) => !/\/(man|locale|extension\/(?!plpgsql))/.test(path)),
+    { path: "usr/share/zoneinfo/UTC", type: "file", mode: 0o644, content: zone },
+    { path: "usr/share/zoneinfo/Etc/UTC", type: "file", mode: 0o644, content: zone },
+    text("etc/passwd", "root:x:0:0:root:/root:/bin/sh\npostgres:x:999:999::/tmp:/bin/sh\n"),
+    { path: "bin/start-database", type: "file", mode: 0o755, content: new TextEncoder().encode(start) },
+  ];
+  return withFolders(entries);
+}
+
+function redisLayer(scratch: string): TarEntry[] {
+  const { path, root } = program("/usr/bin/redis-server", "redis-server", scratch);
+  const server: TarEntry = { path: "bin/redis-server", type: "file", mode: 0o755, content: readFileSync(path) };
+  return withFolders([...base, server, ...libraries(path, root)]);
+}
+
+/** Puts both images into the Engine. */
+export async function loadDatabaseImages(docker: Docker = new Docker()): Promise<void> {
+  const { Arch: architecture } = await docker.version();
+  const scratch = mkdtempSync(join(tmpdir(), "wherry-databases-"));
+  const images: readonly [ImageConfig, () => TarEntry[]][] = [
+    [{ tags: ["postgres:test"], architecture, command: ["/bin/start-database"] }, () => postgresLayer(scratch)],
+    [{ tags: ["redis:test"], architecture, command: ["/bin/redis-server"] }, () => redisLayer(scratch)],
+  ];
+  try {
+    for (const [config, layer] of images) await load(docker, config, layer());
+  } finally {
+    rmSync(scratch, { recursive: true, force: true });
+  }
+}
+
+if (import.meta.main) await loadDatabaseImages();

@@ -1,0 +1,103 @@
+/** The distribution's sshd and registry, unpacked and not installed (that would start them on the machine), each in the namespace of a machine of a test. */
+import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
+import { existsSync, openSync, readdirSync } from "node:fs";
+import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { installMissing } from "../../../scripts/docker.ts";
+import { program } from "../../../scripts/test_images.ts";
+import { must } from "./command.ts";
+import type { Operator } from "./user_shell.ts";
+
+export const registryLogin = { user: "skipper", password: "made-for-the-test" } as const;
+
+export class ServersBeside {
+  readonly #folder: string;
+  readonly #running: ChildProcess[] = [];
+  readonly #programs = new Map<string, ReturnType<typeof program>>();
+
+  private constructor(folder: string) {
+    this.#folder = folder;
+  }
+
+  static async create(): Promise<ServersBeside> {
+    return new ServersBeside(await mkdtemp(join(tmpdir(), "wherry-beside-")));
+  }
+
+  /** At 127.0.0.1, the one address at which Docker wants no TLS. All of one port have the same images; with `isPrivate`, for `registryLogin` alone. */
+  async registry(at: Operator, port: number, isPrivate = false): Promise<{ log(): Promise<string> }> {
+    const own = join(this.#folder, `${at.machine.name}-${port}`);
+    const hash = await Bun.password.hash(registryLogin.password, { algorithm: "bcrypt", cost: 4 });
+    await writeFile(`${own}.users`, `${registryLogin.user}:${hash}\n`);
+    const settings = {
+      version: "0.1",
+      storage: { filesystem: { rootdirectory: join(this.#folder, `images-${port}`) } },
+      http: { addr: `127.0.0.1:${port}` },
+      ...(isPrivate ? { auth: { htpasswd: { realm: "test", path: `${own}.users` } } } : {}),
+    };
+    await writeFile(`${own}.yaml`, JSON.stringify(settings));
+    const { path } = this.#program("/usr/bin/docker-registry", "docker-registry");
+    await this.listening(at, port, ["env", "OTEL_TRACES_EXPORTER=none", path, "serve", `${own}.yaml`]);
+    return { log: () => readFile(`${own}.log`, "utf8") };
+  }
+
+  /** From now on `ssh skipper@ADDRESS` of `from` leads to the shell of each of `servers`, with keys and settings of the test alone. */
+  async ssh(from: Operator, servers: readonly Operator[]): Promise<void> {
+    installMissing({ ssh: "openssh-client" }, console.error);
+    const { path, root } = this.#program("/usr/sbin/sshd", "openssh-server");
+    const file = (name: string) => join(this.#folder, name);
+    for (const key of ["host", "user"]) await must("ssh-keygen", ["-q", "-t", "ed25519", "-N", "", "-f", file(key)]);
+    await writeFile(file("known"), `* ${await readFile(file("host.pub"), "utf8")}`);
+    const options = `-F none -o BatchMode=yes -o IdentityAgent=none -o UserKnownHostsFile=${file("known")} -i ${file("user")}`;
+    await writeFile(join(from.machine.directory, "bin", "ssh"), `#!/bin/sh\nexec /usr/bin/ssh ${options} "$@"\n`, {
+      mode: 0o755,
+    });
+    // From OpenSSH 9.8 on it is several programs.
+    const parts = Object.entries({ SshdSessionPath: "sshd-session", SshdAuthPath: "sshd-auth" })
+      .map(([setting, name]) => [setting, join(root, "usr/lib/openssh", name)] as const)
+      .filter(([, part]) => existsSync(part));
+    const libraries = ["lib", "usr/lib"]
+      .map((folder) => join(root, folder))
+      .flatMap((folder) => (existsSync(folder) ? readdirSync(folder).map((name) => join(folder, name)) : []))
+      .filter((folder) => folder.endsWith("-linux-gnu"));
+    for (const server of servers) {
+      const { name, directory } = server.machine;
+      const { PATH, DOCKER_HOST } = server.environment;
+      const settings = [
+        ...[`HostKey ${file("host")}`, `AuthorizedKeysFile ${file("user.pub")}`, "StrictModes no", "PidFile none"],
+        ...["PasswordAuthentication no", `SetEnv "PATH=${PATH}" DOCKER_HOST=${DOCKER_HOST}`],
+        ...parts.map((part) => part.join(" ")),
+      ];
+      await writeFile(file(`${name}.sshd`), `${settings.join("\n")}\n`);
+      await writeFile(file(`${name}.passwd`), `skipper:*:0:0::${directory}:/bin/sh\nsshd:*:999:999::/:/bin/false\n`);
+      // Its users and its folder below /run are seen by nobody else.
+      const line = `mount --bind ${file(`${name}.passwd`)} /etc/passwd && mount -t tmpfs run /run && mkdir /run/sshd && LD_LIBRARY_PATH=${libraries.join(":")} exec ${path} -D -e -f ${file(`${name}.sshd`)}`;
+      await this.listening(server, 22, ["unshare", "--mount", "sh", "-c", line]);
+    }
+  }
+
+  /** Any program; resolves when it listens. */
+  async listening(at: Operator, port: number, words: readonly string[]): Promise<void> {
+    const { name } = at.machine;
+    const path = join(this.#folder, `${name}-${port}.log`);
+    const log = openSync(path, "a");
+    this.#running.push(spawn("nsenter", [`--net=/var/run/netns/${name}`, ...words], { stdio: ["ignore", log, log] }));
+    await at.until(`ss -Hltn 'sport = :${port}'; cat ${path} >&2`, "LISTEN");
+  }
+
+  #program(path: string, packageName: string): ReturnType<typeof program> {
+    const found = this.#programs.get(path) ?? program(path, packageName, join(this.#folder, packageName));
+    this.#programs.set(path, found);
+    return found;
+  }
+
+  async destroy(): Promise<void> {
+    for (const child of this.#running.filter(({ exitCode, signalCode }) => exitCode === null && signalCode === null)) {
+      const gone = once(child, "exit");
+      child.kill("SIGKILL");
+      await gone;
+    }
+    await rm(this.#folder, { recursive: true, force: true });
+  }
+}

@@ -1,0 +1,77 @@
+/** Somebody at a shell on a machine of a test: `wherry`, `kubectl` and `docker` are there, and mean that machine's node and Engine. */
+import { mkdir, symlink } from "node:fs/promises";
+import { join } from "node:path";
+import { type CommandOptions, type CommandResult, eventually } from "./command.ts";
+import type { EngineInNamespace } from "./docker_in_namespace.ts";
+import { executable, stockKubectl } from "./node_under_test.ts";
+
+export class Operator {
+  readonly machine: EngineInNamespace;
+  readonly environment: Readonly<Record<string, string>>;
+
+  private constructor(machine: EngineInNamespace, environment: Readonly<Record<string, string>>) {
+    this.machine = machine;
+    this.environment = environment;
+  }
+
+  /** `more`: variables of his shell. */
+  static async at(machine: EngineInNamespace, more: Readonly<Record<string, string>> = {}): Promise<Operator> {
+    const bin = join(machine.directory, "bin");
+    await mkdir(bin);
+    await symlink(executable, join(bin, "wherry"));
+    await symlink(await stockKubectl(), join(bin, "kubectl"));
+    const own = { PATH: `${bin}:${process.env.PATH}`, DOCKER_HOST: `unix://${machine.socket}` };
+    return new Operator(machine, { ...own, NO_PROXY: "*", no_proxy: "*", ...more });
+  }
+
+  /** Resolves when it is ready, however busy the machine is. */
+  async startNode(flags: readonly string[] = []): Promise<void> {
+    const { machine } = this;
+    const asking = `kubectl get --raw /api/v1/nodes/${machine.name}/proxy/healthz && kubectl get nodes`;
+    const isReady = async () => {
+      // As systemd does: a node gives up when its proxy takes more than ten seconds to start.
+      if (!machine.isRunning) await machine.startNode({ withoutReady: true, flags });
+      await Bun.sleep(500);
+      if (new RegExp(`^${machine.name} +Ready `, "m").test((await this.try(asking)).stdout)) return true;
+      throw new Error(`its log: ${machine.nodeLog().slice(-2000)}`);
+    };
+    await eventually(`the node ${machine.name}`, isReady, 300_000);
+  }
+
+  with(more: Readonly<Record<string, string>>): Operator {
+    return new Operator(this.machine, { ...this.environment, ...more });
+  }
+
+  /** Lines of bash; the first that fails ends them. */
+  try(lines: string, options: CommandOptions = {}): Promise<CommandResult> {
+    const env = { ...this.environment, ...options.env };
+    const how = { cwd: this.machine.directory, timeoutMs: 400_000, ...options, env };
+    return this.machine.client("bash", ["-e", "-o", "pipefail", "-c", lines], how);
+  }
+
+  /** Resolves to what they print, and rejects with that when they fail. */
+  async run(lines: string, options: CommandOptions = {}): Promise<string> {
+    const { code, stdout, stderr } = await this.try(lines, options);
+    if (code !== 0) throw new Error(`${lines}\nended with ${code}: ${stderr}${stdout}`);
+    return stdout;
+  }
+
+  /** Again and again, until they print what is wanted, however they end. Resolves to that. */
+  until(lines: string, wanted: string | RegExp, options: CommandOptions = {}): Promise<string> {
+    const look = async () => {
+      const startedMs = performance.now();
+      const { stdout, stderr } = await this.try(lines, options);
+      if (typeof wanted === "string" ? stdout.includes(wanted) : wanted.test(stdout)) return stdout;
+      // On a busy machine asking must leave room for what is waited for.
+      await Bun.sleep(Math.min(5000, 200 + performance.now() - startedMs));
+      throw new Error(`it printed: ${stdout}${stderr}`);
+    };
+    return eventually(`${wanted} of ${lines}`, look, 300_000);
+  }
+
+  /** One line on a terminal, with what he types then. */
+  answering(line: string, typed: string, options: CommandOptions = {}): Promise<CommandResult> {
+    const env = { ...options.env, LINE: line };
+    return this.try('script -qec "$LINE" /dev/null', { ...options, env, input: typed });
+  }
+}

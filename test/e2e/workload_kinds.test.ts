@@ -1,0 +1,91 @@
+/** The stock kubectl 1.30 and 1.35 with kinds of workloads and storage: no container is needed, and so no Docker Engine. */
+import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { readdirSync } from "node:fs";
+import { join } from "node:path";
+import { type Release, stockTool } from "../../scripts/stock_kubectl.ts";
+import { eventually } from "./support/command.ts";
+import { EngineInNamespace } from "./support/docker_in_namespace.ts";
+
+setDefaultTimeout(120_000);
+
+const examples = join(import.meta.dirname, "..", "..", "src", "kinds", "examples");
+let machine: EngineInNamespace;
+
+beforeAll(async () => {
+  machine = await EngineInNamespace.create("kinds");
+  await machine.startNode({ withoutReady: true, flags: ["--disable", "kubelet,proxy"] });
+  await eventually("the API", async () => (await machine.kubectl(["get", "ns", "default"])).code === 0, 60_000);
+}, 200_000);
+
+afterAll(async () => {
+  await machine?.destroy();
+}, 120_000);
+
+for (const release of ["v30", "v35"] as const satisfies readonly Release[])
+  describe(`kubectl 1.${release.slice(1)}`, () => {
+    const run = async (...args: string[]) => machine.client(stockTool("kubectl", release), args);
+    const kubectl = async (line: string, ...more: string[]): Promise<string> => {
+      const { code, stdout, stderr } = await run(...line.split(" "), ...more);
+      if (code !== 0) throw new Error(`kubectl ${line} ended with ${code}: ${stderr}${stdout}`);
+      return stdout;
+    };
+    const refused = async (...args: string[]) => (await run(...args)).stderr.trim();
+
+    test("creates by every generator, and prints what came of it", async () => {
+      await kubectl("create job sum --image=busybox -- expr 1");
+      await kubectl("create cronjob backup --image=busybox", "--schedule=0 2 * * *");
+      await kubectl("create job now --from=cronjob/backup");
+      await kubectl("create pdb web --selector=app=web --min-available=50%");
+      await kubectl("create deployment web --image=nginx");
+      await kubectl("autoscale deployment web --min=1 --max=5");
+      expect(await kubectl("get job,cronjob,pdb,hpa --no-headers")).toMatch(
+        new RegExp(
+          [
+            "job.batch/now +Running +0/1 .*",
+            "job.batch/sum +Running +0/1 .*",
+            "cronjob.batch/backup +0 2 \\* \\* \\* +<none> +False +0 +<none> .*",
+            "poddisruptionbudget.policy/web +50% +N/A +0 .*",
+            "horizontalpodautoscaler.autoscaling/web +Deployment/web +cpu: <unknown>/80% +1 +5 +0 .*",
+          ].join("\n"),
+        ),
+      );
+      expect(await kubectl("get componentstatuses --no-headers")).toMatch(/^scheduler +Healthy +ok/);
+    });
+
+    test("applies, describes and explains each of them, and applies it again without a change", async () => {
+      const groups = ["apps", "batch", "policy", "autoscaling"];
+      const files = readdirSync(examples).filter(
+        (file) => groups.includes(file.split(".").at(-2) ?? "") || /^(persistent|podtemplates|replicationc)/.test(file),
+      );
+      expect(files.length).toBeGreaterThan(12);
+      for (const file of files) {
+        // Revisions are owned by nothing that there is, and collected at once; a volume belongs to who claims it.
+        if (/^(controllerrevisions|persistentvolumes)\./.test(file)) continue;
+        const path = join(examples, file);
+        await kubectl("delete --ignore-not-found -f", path);
+        expect(await kubectl("apply --server-side -f", path)).toEndWith(" serverside-applied\n");
+        // Controllers write too, maybe between the two looks that diff takes.
+        const isSame = async () => (await run("diff", "--server-side", "-f", path)).code === 0;
+        await eventually(`an unchanged ${file}`, isSame, 30_000);
+        expect(await kubectl("describe -f", path)).toMatch(/^Name: /);
+        expect(await kubectl(`explain ${file.split(".")[0]}`)).toContain("FIELDS:");
+      }
+    });
+
+    test("says in Kubernetes' words what cannot be changed", async () => {
+      expect(await refused("patch", "sts", "db", "-p", '{"spec":{"serviceName":"x"}}')).toStartWith(
+        'The StatefulSet "db" is invalid: spec: Forbidden: updates to statefulset spec for fields other than',
+      );
+      expect(await refused("patch", "cronjob", "backup", "-p", '{"spec":{"schedule":"61 * * * *"}}')).toBe(
+        'The CronJob "backup" is invalid: spec.schedule: Invalid value: "61 * * * *": end of range (61) above maximum (59): 61',
+      );
+    });
+
+    test("scales, and deletes all", async () => {
+      expect(await kubectl("scale sts/db --replicas=3")).toBe("statefulset.apps/db scaled\n");
+      expect(await kubectl("get sts db -o jsonpath={.spec.replicas}")).toBe("3");
+      const all = "deploy,sts,ds,rc,job,cronjob,hpa,pdb,podtemplate,pv,pvc";
+      await kubectl(`delete ${all} --all`);
+      expect(await kubectl(`get ${all} -o name`)).toBe("");
+    });
+  });

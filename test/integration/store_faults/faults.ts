@@ -1,0 +1,119 @@
+import type { SeededRandom } from "../../../src/sim/random.ts";
+import type { MemberProcess } from "./member_process.ts";
+
+export interface RealFault {
+  readonly name: string;
+  /** How long it lasts, in milliseconds. */
+  readonly lasts: readonly [from: number, to: number];
+  /** Returns what ends it; undefined: it cannot be now. */
+  begin(random: SeededRandom, leader: MemberProcess | undefined): Promise<(() => void | Promise<void>) | undefined>;
+}
+
+export const leaderKilled = "leader killed";
+
+/**
+ * Two sequences that go on side by side: of processes and of the network. `heldDown`: who is not to be started again; `mayRot`: whether
+ * what has been acknowledged is on more disks than one.
+ */
+export function faultsOf(
+  members: readonly MemberProcess[],
+  heldDown: Set<MemberProcess>,
+  mayRot: () => Promise<boolean>,
+): readonly (readonly RealFault[])[] {
+  const one = (random: SeededRandom): MemberProcess => {
+    const [first, ...rest] = members;
+    if (first === undefined) throw new Error("There are no members");
+    return random.pick([first, ...rest]);
+  };
+  const kill = async (...killed: MemberProcess[]) => {
+    for (const member of killed) heldDown.add(member);
+    await Promise.all(killed.map((member) => member.kill()));
+    return () => {
+      for (const member of killed) heldDown.delete(member);
+    };
+  };
+  const stop = (member: MemberProcess) => {
+    member.stop();
+    return () => member.goOn();
+  };
+  const unplug = async (member: MemberProcess) => {
+    await member.cable("down");
+    return () => member.cable("up");
+  };
+  const deaf = async (...pairs: (readonly [MemberProcess, MemberProcess])[]) => {
+    for (const [to, from] of pairs) await to.deafTo(from);
+    return async () => {
+      for (const [to] of pairs) await to.hearAll();
+    };
+  };
+  return [
+    [
+      { name: leaderKilled, lasts: [0, 3000], begin: async (_, leader) => leader && kill(leader) },
+      { name: "one killed", lasts: [0, 3000], begin: (random) => kill(one(random)) },
+      { name: "all killed", lasts: [0, 500], begin: () => kill(...members) },
+      {
+        name: "one killed as often as it starts",
+        lasts: [1000, 3000],
+        begin: async (random) => {
+          const killed = one(random);
+          await killed.kill();
+          const again = setInterval(() => void killed.kill(), random.between(100, 1200));
+          return () => clearInterval(again);
+        },
+      },
+      {
+        name: "bits of one's files flipped",
+        lasts: [0, 500],
+        begin: async (random) => {
+          const damaged = one(random);
+          if (!(await mayRot())) return undefined;
+          const end = await kill(damaged);
+          damaged.flipBits(random, 3);
+          return end;
+        },
+      },
+      { name: "leader stopped", lasts: [100, 5000], begin: async (_, leader) => leader && stop(leader) },
+      { name: "one stopped", lasts: [100, 5000], begin: async (random) => stop(one(random)) },
+    ],
+    [
+      { name: "leader cut off", lasts: [500, 6000], begin: async (_, leader) => leader && unplug(leader) },
+      { name: "one cut off", lasts: [500, 6000], begin: (random) => unplug(one(random)) },
+      {
+        name: "two do not reach each other",
+        lasts: [500, 6000],
+        begin: async (random) => {
+          const [a, b] = [one(random), one(random)];
+          return a === b ? undefined : deaf([a, b], [b, a]);
+        },
+      },
+      {
+        name: "one way cut",
+        lasts: [500, 6000],
+        begin: async (random) => {
+          const [a, b] = [one(random), one(random)];
+          return a === b ? undefined : deaf([a, b]);
+        },
+      },
+      {
+        name: "packets lost",
+        lasts: [500, 6000],
+        begin: async (random) => {
+          const chosen = one(random);
+          await chosen.lose(random.between(5, 40));
+          return () => chosen.hearAll();
+        },
+      },
+      {
+        name: "lead handed over",
+        lasts: [0, 0],
+        begin: async (random, leader) => {
+          const to = one(random);
+          const report = await to.call("report", undefined).catch(() => undefined);
+          if (leader === undefined || report === undefined) return undefined;
+          void leader.call("moveLeader", report.status.memberId).catch(() => undefined);
+          return () => undefined;
+        },
+      },
+    ],
+  ];
+}

@@ -1,0 +1,80 @@
+/** Three members of the store as real processes under real faults: `bun run faults [--seed N] [--minutes M] [--members N] [--witness]`. */
+import { parseArgs } from "node:util";
+import { Violation } from "../../../src/sim/verdict.ts";
+import { runFaults } from "./workload.ts";
+
+const usage = `Usage: bun run faults [--seed N] [--minutes M] [--members N] [--witness] [--trace]
+
+Runs members of the store as processes in network namespaces of their own; kills (SIGKILL), stops (SIGSTOP) and cuts them off
+under load, then checks that what clients and watchers saw is one history, and that all agree. Needs root.
+  --seed N     what the faults follow from, as far as real time lets them (1)
+  --minutes M  of load and faults, in runs of at most half a minute (1)
+  --members N  how many (3)
+  --witness    and one that votes and holds no data
+  --trace      say what happens
+Exit: 0, 127 (crash), 128 (liveness), 129 (correctness), 2 (wrong usage)`;
+
+function options() {
+  try {
+    const { values } = parseArgs({
+      options: {
+        seed: { type: "string", default: "1" },
+        minutes: { type: "string", default: "1" },
+        members: { type: "string", default: "3" },
+        witness: { type: "boolean", default: false },
+        trace: { type: "boolean", default: false },
+        help: { type: "boolean", short: "h", default: false },
+      },
+    });
+    if (values.help) {
+      console.log(usage);
+      process.exit(0);
+    }
+    const number = (name: "seed" | "minutes" | "members") => {
+      const value = Number(values[name]);
+      if (!(value > 0)) throw new Error(`--${name} "${values[name]}" must be a number above 0`);
+      return value;
+    };
+    const { witness, trace } = values;
+    return { seed: number("seed"), minutes: number("minutes"), members: number("members"), witness, trace };
+  } catch (error) {
+    console.error(`error: ${error instanceof Error ? error.message : String(error)}\n\n${usage}`);
+    process.exit(2);
+  }
+}
+
+const { seed: firstSeed, minutes, members, witness, trace } = options();
+const times = new Map<string, number[]>();
+const counts = new Map<string, number>();
+let operations = 0;
+let acknowledged = 0;
+const at = (sorted: readonly number[], quantile: number) =>
+  (sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * quantile))] ?? Number.NaN).toFixed(0).padStart(6);
+let left = minutes * 60;
+for (let seed = firstSeed; left > 0; seed++) {
+  const seconds = Math.min(30, left);
+  left -= seconds;
+  try {
+    const note = trace ? (line: string) => console.log(line) : undefined;
+    const result = await runFaults({ seed, seconds, members, witness, ...(note === undefined ? {} : { note }) });
+    const { failoverMs, faults, ...rest } = result;
+    console.log(`seed ${seed}: ${JSON.stringify({ ...rest, convergedMs: Math.round(rest.convergedMs) })}`);
+    operations += result.operations;
+    acknowledged += result.acknowledged;
+    for (const [name, number] of Object.entries(faults)) counts.set(name, (counts.get(name) ?? 0) + number);
+    for (const [name, each] of failoverMs) times.set(name, [...(times.get(name) ?? []), ...each]);
+  } catch (error) {
+    console.error(`seed ${seed}: ${error instanceof Violation ? error.kind : "crash"}:`, error);
+    process.exit(error instanceof Violation ? (error.kind === "liveness" ? 128 : 129) : 127);
+  }
+}
+console.log(
+  `${operations} operations, ${acknowledged} acknowledged, no violation. Faults: ${[...counts].map(([name, number]) => `${name} ${number}`).join(", ")}`,
+);
+console.log("From a fault to the next acknowledged write, ms:       number median    p90    p99    max");
+for (const [name, each] of [...times].sort()) {
+  const sorted = each.sort((a, b) => a - b);
+  console.log(
+    `  ${name.padEnd(50)} ${String(sorted.length).padStart(8)} ${at(sorted, 0.5)} ${at(sorted, 0.9)} ${at(sorted, 0.99)} ${at(sorted, 1)}`,
+  );
+}

@@ -1,0 +1,133 @@
+/** One member of a store, alone in its process: real disk, real link, real clock. Started by member_process.ts. */
+
+import { realClock } from "../../../src/env/real/clock.ts";
+import { realDisk } from "../../../src/env/real/fs/disk.ts";
+import { createLog } from "../../../src/env/real/log.ts";
+import { realPeerLink } from "../../../src/env/real/peer/link.ts";
+import { realRandom } from "../../../src/env/real/random.ts";
+import { changesOf, everything } from "../../../src/sim/store_client.ts";
+import type { ClusterStore } from "../../../src/store/cluster.ts";
+import { startEmbeddedStore } from "../../../src/store/embedded_store.ts";
+import { StoreError } from "../../../src/store/store.ts";
+import { startWitness } from "../../../src/store/witness.ts";
+import { calls, type FromMember, requestTimeoutMs, type Start, toMember } from "./protocol.ts";
+
+const say = (message: FromMember) => void process.send?.(message);
+// Whoever started this is gone, and with it all who could ask for anything.
+process.on("disconnect", () => process.exit(0));
+
+let store: ClusterStore | undefined;
+let breaks: Start["breaks"];
+
+process.on("message", (message) => {
+  const said = toMember.parse(message);
+  if ("start" in said) {
+    breaks = said.start.breaks;
+    start(said.start).catch((error: unknown) => {
+      console.error(error);
+      process.exit(1);
+    });
+    return;
+  }
+  const { id } = said;
+  answer(said.call, said.request).then(
+    (answer) => say({ type: "answer", id, answer }),
+    (error: unknown) => {
+      const { code, message } =
+        error instanceof StoreError ? error : { code: "InvalidArgument", message: String(error) };
+      say({ type: "refusal", id, code, message });
+    },
+  );
+});
+
+async function start({ name, directory, address, identity, place, role }: Start): Promise<void> {
+  const log = createLog({
+    level: "warn",
+    format: "text",
+    write: (line) => process.stderr.write(`${name}: ${line}`),
+    clock: realClock,
+  });
+  const effects = { clock: realClock, random: realRandom, log };
+  const cluster = {
+    link: realPeerLink(effects),
+    listen: { address, port: 2380 },
+    identity,
+    publicKey: identity.publicKeySha256,
+    self: { name, peerAddresses: [`${address}:2380`], clientUrls: [] },
+  };
+  const common = {
+    ...effects,
+    disk: realDisk,
+    directory,
+    cluster,
+    ...(place === undefined ? {} : { place }),
+    onFailure: (error: Error) => {
+      console.error(error);
+      process.exit(1);
+    },
+  };
+  if (role === "witness") {
+    await startWitness(common);
+    say({ type: "open" });
+    say({ type: "ready" });
+    return;
+  }
+  const opened = await startEmbeddedStore({
+    ...common,
+    segmentBytes: 64 * 1024,
+    snapshotBytes: 200_000,
+    compaction: "off",
+    requestTimeoutMs,
+  });
+  store = opened;
+  let told = 0;
+  opened.watch(
+    { ...everything, startRevision: 2 },
+    {
+      events: (revision, events) => {
+        if (breaks === "lost events" && ++told === 20) return;
+        say({ type: "events", revision, changes: changesOf(events) });
+      },
+      ended: () => undefined,
+    },
+  );
+  opened.onLeadership((term) => {
+    if (term !== undefined) say({ type: "leads", term, memberId: opened.status().memberId });
+  });
+  say({ type: "open" });
+  await opened.ready;
+  say({ type: "ready" });
+}
+
+/** Bytes are copied out: what is a view of a larger buffer does not come through the channel whole (Bun 1.4.5). */
+async function answer(call: string, request: unknown): Promise<unknown> {
+  if (store === undefined) throw new StoreError("Unavailable", "The store is not open yet");
+  switch (call) {
+    case "range": {
+      const asked = calls.range.request.parse(request);
+      const { kvs, ...rest } = await store.range(breaks === "stale reads" ? { ...asked, serializable: true } : asked);
+      return {
+        ...rest,
+        kvs: kvs.map((kv) => ({ ...kv, key: Uint8Array.from(kv.key), value: Uint8Array.from(kv.value) })),
+      };
+    }
+    case "txn":
+      return store.txn(calls.txn.request.parse(request));
+    case "leaseGrant":
+      return store.leaseGrant(calls.leaseGrant.request.parse(request));
+    case "leaseList":
+      return store.leaseList();
+    case "memberAdd":
+      return store.memberAdd(calls.memberAdd.request.parse(request));
+    case "memberPromote":
+      return store.memberPromote(calls.memberPromote.request.parse(request));
+    case "moveLeader":
+      return store.moveLeader(calls.moveLeader.request.parse(request));
+    case "hashKv":
+      return store.hashKv(calls.hashKv.request.parse(request));
+    case "report":
+      return { status: store.status(), members: store.members(), alarms: store.alarms() };
+    default:
+      throw new Error(`There is no call "${call}"`);
+  }
+}

@@ -1,0 +1,230 @@
+/** A member's machine as a test holds it: a network namespace, a directory, and at most one process (member.ts). */
+import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { PeerIdentity } from "../../../src/env/pki.ts";
+import type { SeededRandom } from "../../../src/sim/random.ts";
+import type { Change } from "../../../src/sim/store_history.ts";
+import type { Place } from "../../../src/store/cluster.ts";
+import { type Store, StoreError, storeErrorCodes } from "../../../src/store/store.ts";
+import { capture, must } from "../../e2e/support/command.ts";
+import type { Wharf } from "../../e2e/support/docker_in_namespace.ts";
+import {
+  type AnswerOf,
+  type Breakage,
+  type CallName,
+  calls,
+  fromMember,
+  type RequestOf,
+  type Start,
+} from "./protocol.ts";
+
+export interface MemberProcessOptions {
+  readonly name: string;
+  /** The namespace's, and that of its end of the cable. */
+  readonly machine: string;
+  readonly address: string;
+  readonly directory: string;
+  readonly identity: PeerIdentity;
+  readonly role: "data" | "witness";
+  readonly wharf: Wharf;
+  readonly breaks: Breakage | undefined;
+  readonly onLife: () => LifeListener;
+}
+
+/** What is told of one life of the process. */
+export interface LifeListener {
+  events(revision: number, changes: readonly Change[]): void;
+  leads(term: number, memberId: bigint): void;
+}
+
+interface Pending {
+  resolve(answer: unknown): void;
+  reject(error: Error): void;
+}
+
+export class MemberProcess implements Pick<Store, "range" | "txn" | "leaseGrant"> {
+  readonly name: string;
+  readonly address: string;
+  readonly #options: MemberProcessOptions;
+  #child: ChildProcess | undefined;
+  #pending = new Map<number, Pending>();
+  #nextId = 1;
+  /** The store is open, with a quorum or without. */
+  isUp = false;
+  isReady = false;
+  isStopped = false;
+  /** What the process said on its way, newest last. */
+  said = "";
+
+  private constructor(options: MemberProcessOptions) {
+    this.name = options.name;
+    this.address = options.address;
+    this.#options = options;
+  }
+
+  static async create(options: MemberProcessOptions): Promise<MemberProcess> {
+    const { machine, address, wharf, directory } = options;
+    const member = new MemberProcess(options);
+    mkdirSync(directory, { recursive: true });
+    await capture("ip", ["netns", "del", machine]);
+    await must("ip", ["netns", "add", machine]);
+    await member.#inside("ip", "link", "set", "lo", "up");
+    await member.#inside("ip", "link", "add", "uplink0", "type", "veth", "peer", "name", machine, "netns", wharf.name);
+    await wharf.inside("ip", "link", "set", machine, "master", "wharf0", "up");
+    await member.#inside("ip", "address", "add", `${address}/24`, "dev", "uplink0");
+    await member.#inside("ip", "link", "set", "uplink0", "up");
+    await member.#inside("nft", "add table inet cut; add chain inet cut in { type filter hook input priority 0; }");
+    return member;
+  }
+
+  #inside(...command: string[]): Promise<string> {
+    return must("nsenter", [`--net=/var/run/netns/${this.#options.machine}`, ...command]);
+  }
+
+  get isRunning(): boolean {
+    return this.#child !== undefined;
+  }
+
+  start(place?: Place): void {
+    const { name, machine, address, directory, identity, role, breaks } = this.#options;
+    const program = join(import.meta.dirname, "member.ts");
+    const child = spawn("nsenter", [`--net=/var/run/netns/${machine}`, process.execPath, program], {
+      stdio: ["ignore", "ignore", "pipe", "ipc"],
+      serialization: "advanced",
+    });
+    this.#child = child;
+    const life = this.#options.onLife();
+    child.stderr?.on("data", (chunk: Buffer) => {
+      this.said = (this.said + chunk.toString()).slice(-20_000);
+    });
+    child.on("message", (message) => {
+      if (this.#child === child) this.#received(life, message);
+    });
+    child.on("exit", () => {
+      if (this.#child === child) this.#ended();
+    });
+    const start: Start = {
+      name,
+      directory: join(directory, "store"),
+      address,
+      identity: { ...identity },
+      place,
+      role,
+      breaks,
+    };
+    child.send({ start });
+  }
+
+  #received(life: LifeListener, message: unknown): void {
+    const said = fromMember.parse(message);
+    switch (said.type) {
+      case "open":
+        this.isUp = true;
+        return;
+      case "ready":
+        this.isReady = true;
+        return;
+      case "events":
+        life.events(said.revision, said.changes);
+        return;
+      case "leads":
+        life.leads(said.term, said.memberId);
+        return;
+    }
+    const pending = this.#pending.get(said.id);
+    this.#pending.delete(said.id);
+    if (said.type === "answer") {
+      pending?.resolve(said.answer);
+      return;
+    }
+    const code = storeErrorCodes.find((known) => known === said.code) ?? "Unavailable";
+    pending?.reject(new StoreError(code, said.message));
+  }
+
+  #ended(): void {
+    this.#child = undefined;
+    this.isUp = false;
+    this.isReady = false;
+    this.isStopped = false;
+    const pending = [...this.#pending.values()];
+    this.#pending.clear();
+    for (const { reject } of pending) reject(new StoreError("Unavailable", `${this.name} has ended`));
+  }
+
+  call<Name extends CallName>(name: Name, request: RequestOf<Name>): Promise<AnswerOf<Name>>;
+  call(name: CallName, request: unknown): Promise<unknown> {
+    const child = this.#child;
+    // The channel may close before the end of the process is known.
+    if (child?.connected !== true) return Promise.reject(new StoreError("Unavailable", `${this.name} does not run`));
+    const id = this.#nextId++;
+    return new Promise<unknown>((resolve, reject) => {
+      this.#pending.set(id, { resolve, reject });
+      child.send({ id, call: name, request }, (error) => {
+        if (error !== null && this.#pending.delete(id)) reject(new StoreError("Unavailable", error.message));
+      });
+    }).then((answer) => calls[name].answer.parse(answer));
+  }
+
+  range: Store["range"] = (request) => this.call("range", request);
+  txn: Store["txn"] = (request) => this.call("txn", request);
+  leaseGrant: Store["leaseGrant"] = (ttlSeconds) => this.call("leaseGrant", ttlSeconds);
+
+  /** SIGKILL; resolves when the process is gone. */
+  async kill(): Promise<void> {
+    const child = this.#child;
+    if (child === undefined) return;
+    const gone = once(child, "exit");
+    child.kill("SIGKILL");
+    await gone;
+  }
+
+  stop(): void {
+    this.isStopped = this.#child?.kill("SIGSTOP") ?? false;
+  }
+
+  goOn(): void {
+    this.#child?.kill("SIGCONT");
+    this.isStopped = false;
+  }
+
+  cable(state: "up" | "down"): Promise<void> {
+    return this.#options.wharf.cable(this.#options.machine, state);
+  }
+
+  /** Nothing that `other` sends arrives here any more. */
+  async deafTo(other: MemberProcess): Promise<void> {
+    await this.#inside("nft", `add rule inet cut in ip saddr ${other.address} drop`);
+  }
+
+  /** So many of a hundred packets do not arrive here. */
+  async lose(percent: number): Promise<void> {
+    await this.#inside("nft", `add rule inet cut in numgen random mod 100 < ${percent} drop`);
+  }
+
+  async hearAll(): Promise<void> {
+    await this.#inside("nft", "flush chain inet cut in");
+  }
+
+  /** In its log or its snapshot; the process is down. */
+  flipBits(random: SeededRandom, count: number): void {
+    const store = join(this.#options.directory, "store");
+    const directory = random.chance(0.7) ? join(store, "wal") : store;
+    if (!existsSync(directory)) return;
+    const [first, ...rest] = readdirSync(directory).filter((name) => /\.wal$|^snapshot$/.test(name));
+    if (first === undefined) return;
+    const path = join(directory, random.pick([first, ...rest]));
+    const bytes = readFileSync(path);
+    for (let flipped = 0; flipped < count; flipped++) {
+      const at = random.below(Math.min(bytes.length, 8192));
+      bytes.writeUInt8(bytes.readUInt8(at) ^ (1 << random.below(8)), at);
+    }
+    writeFileSync(path, bytes);
+  }
+
+  async destroy(): Promise<void> {
+    await this.kill();
+    await capture("ip", ["netns", "del", this.#options.machine]);
+  }
+}

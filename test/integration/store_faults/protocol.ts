@@ -1,0 +1,75 @@
+/**
+ * What a member's process and whoever started it say to each other, over the channel that the runtime gives parent and child: no
+ * network that is cut cuts this, and SIGSTOP holds it up as it holds up everything. Both ends are this program, so payloads are
+ * taken as they are.
+ */
+import { z } from "zod";
+import type { Change } from "../../../src/sim/store_history.ts";
+import type { Alarm } from "../../../src/store/alarms.ts";
+import type { Member, NewMember, Place, StateHash } from "../../../src/store/cluster.ts";
+import type { RangeRequest, RangeResponse, StoreStatus, TxnRequest, TxnResponse } from "../../../src/store/store.ts";
+
+/** The store's own patience with a request. */
+export const requestTimeoutMs = 5000;
+
+/** What a test spoils on purpose, to see it caught. */
+export type Breakage = "stale reads" | "lost events";
+
+/** The first message to the process. */
+export interface Start {
+  readonly name: string;
+  readonly directory: string;
+  readonly address: string;
+  readonly identity: {
+    readonly certificatePem: string;
+    readonly privateKeyPem: string;
+    readonly publicKeySha256: string;
+  };
+  readonly place: Place | undefined;
+  readonly role: "data" | "witness";
+  readonly breaks: Breakage | undefined;
+}
+
+export interface Report {
+  readonly status: StoreStatus;
+  readonly members: readonly Member[];
+  readonly alarms: readonly Alarm[];
+}
+
+/** Requests and answers by the name of the call. */
+export const calls = {
+  range: { request: z.custom<RangeRequest>(), answer: z.custom<RangeResponse>() },
+  txn: { request: z.custom<TxnRequest>(), answer: z.custom<TxnResponse>() },
+  leaseGrant: { request: z.number(), answer: z.object({ id: z.bigint(), ttlSeconds: z.number() }) },
+  leaseList: { request: z.undefined(), answer: z.array(z.bigint()) },
+  memberAdd: { request: z.custom<NewMember>(), answer: z.custom<Member>() },
+  memberPromote: { request: z.bigint(), answer: z.undefined() },
+  moveLeader: { request: z.bigint(), answer: z.undefined() },
+  hashKv: { request: z.number(), answer: z.custom<StateHash>() },
+  report: { request: z.undefined(), answer: z.custom<Report>() },
+} as const;
+
+export type Calls = typeof calls;
+export type CallName = keyof Calls;
+export type RequestOf<Name extends CallName> = z.infer<Calls[Name]["request"]>;
+export type AnswerOf<Name extends CallName> = z.infer<Calls[Name]["answer"]>;
+
+export const toMember = z.union([
+  z.object({ start: z.custom<Start>() }),
+  z.object({ id: z.number(), call: z.string(), request: z.unknown() }),
+]);
+
+export const fromMember = z.discriminatedUnion("type", [
+  /** The store is open, with a quorum or without. */
+  z.object({ type: z.literal("open") }),
+  /** It has a quorum: a client may come. */
+  z.object({ type: z.literal("ready") }),
+  z.object({ type: z.literal("answer"), id: z.number(), answer: z.unknown() }),
+  /** `code` of a StoreError. */
+  z.object({ type: z.literal("refusal"), id: z.number(), code: z.string(), message: z.string() }),
+  /** The watcher from the first revision on, of this life. */
+  z.object({ type: z.literal("events"), revision: z.number(), changes: z.custom<readonly Change[]>() }),
+  z.object({ type: z.literal("leads"), term: z.number(), memberId: z.bigint() }),
+]);
+
+export type FromMember = z.infer<typeof fromMember>;

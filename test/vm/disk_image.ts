@@ -1,0 +1,118 @@
+/** Debian with systemd, cgroups v2 and Docker as an image of a disk: made once, then the ground of any number of machines. */
+import { createHash } from "node:crypto";
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { must } from "../e2e/support/command.ts";
+
+const mirror = "http://deb.debian.org/debian";
+const always = [
+  ...["systemd-sysv", "udev", "dbus", "kmod", "procps", "ifupdown", "openssh-server"],
+  ...["docker.io", "apparmor", "iproute2", "iptables", "nftables", "conntrack", "ca-certificates", "curl", "xz-utils"],
+];
+/** What a machine adds to it is in interfaces.d, and goes before it: a lower metric. */
+const interfaces = `auto lo
+iface lo inet loopback
+auto eth0
+iface eth0 inet static
+  address 10.0.2.15/24
+  gateway 10.0.2.2
+  metric 1000
+source /etc/network/interfaces.d/*
+`;
+const patienceMs = 3_600_000;
+
+export interface SystemOptions {
+  /** Of Debian: bullseye, bookworm, trixie, forky, sid. */
+  readonly release: string;
+  /** Beside what every machine has. */
+  readonly packages?: readonly string[];
+  /** Units of those packages that do not start with the machine. */
+  readonly disabled?: readonly string[];
+  /** The kernel's package: the cloud one lacks drivers of real hardware, and is half as large. */
+  readonly kernel?: string;
+  /** Where systems are kept, 2 GB each, for the next one who asks for the same: TMPDIR/wherry-machine. */
+  readonly directory?: string;
+}
+
+/** Files of a system: all of them are only read. */
+export interface System {
+  readonly disk: string;
+  readonly kernel: string;
+  readonly initrd: string;
+  /** Root's, by SSH. */
+  readonly key: string;
+}
+
+function filesOf(folder: string): System {
+  const at = (name: string) => join(folder, name);
+  return { disk: at("disk.img"), kernel: at("vmlinuz"), initrd: at("initrd.img"), key: at("key") };
+}
+
+export async function system(options: SystemOptions): Promise<System> {
+  const { release, packages = [], disabled = [], kernel = "linux-image-cloud-amd64" } = options;
+  // From Debian 13 on docker.io only recommends the command.
+  const command = ["bullseye", "bookworm"].includes(release) ? [] : ["docker-cli"];
+  const included = [...new Set([...always, ...command, kernel, ...packages])].sort();
+  const contents = createHash("sha256")
+    .update([release, interfaces, ...included, ...disabled].join("\n"))
+    .digest("hex")
+    .slice(0, 12);
+  const parent = options.directory ?? join(tmpdir(), "wherry-machine");
+  const folder = join(parent, `${release}-${contents}`);
+  if (existsSync(folder)) return filesOf(folder);
+  mkdirSync(parent, { recursive: true, mode: 0o700 });
+  const scratch = mkdtempSync(join(parent, `${release}-new-`));
+  try {
+    await install(scratch, release, included, disabled);
+    // Somebody else may have been faster: theirs is as good.
+    if (!existsSync(folder)) renameSync(scratch, folder);
+  } finally {
+    rmSync(scratch, { recursive: true, force: true });
+  }
+  return filesOf(folder);
+}
+
+async function install(
+  folder: string,
+  release: string,
+  packages: readonly string[],
+  disabled: readonly string[],
+): Promise<void> {
+  console.error(`installing Debian ${release} into an image of a disk: some minutes, once`);
+  const root = join(folder, "root");
+  const write = (path: string, text: string) => {
+    mkdirSync(join(root, path, ".."), { recursive: true });
+    writeFileSync(join(root, path), text);
+  };
+  // Nothing is lost here when the power fails: no package waits for the disk.
+  write("etc/dpkg/dpkg.cfg.d/unsafe-io", "force-unsafe-io\n");
+  const bootstrap = ["--variant=minbase", `--include=${packages.join(",")}`, release, root, mirror];
+  // How a release is installed changes slowly: this debootstrap may be older than it.
+  if (!existsSync(`/usr/share/debootstrap/scripts/${release}`)) bootstrap.push("sid");
+  await must("debootstrap", bootstrap, { timeoutMs: patienceMs });
+  for (const unit of disabled) await must("chroot", [root, "systemctl", "disable", unit]);
+  const files = filesOf(folder);
+  await must("ssh-keygen", ["-q", "-t", "ed25519", "-N", "", "-f", files.key]);
+  write("root/.ssh/authorized_keys", readFileSync(`${files.key}.pub`, "utf8"));
+  write("etc/fstab", "/dev/vda / ext4 defaults 0 1\n");
+  write("etc/network/interfaces", interfaces);
+  const newest = (start: string) => {
+    const name = readdirSync(join(root, "boot")).filter((file) => file.startsWith(start));
+    return join(root, "boot", name.sort().at(-1) ?? start);
+  };
+  await must("cp", [newest("vmlinuz-"), files.kernel]);
+  await must("cp", [newest("initrd.img-"), files.initrd]);
+  rmSync(join(root, "var/cache/apt"), { recursive: true });
+  await must("mke2fs", ["-q", "-t", "ext4", "-d", root, files.disk, "6G"], { timeoutMs: patienceMs });
+  rmSync(root, { recursive: true });
+}

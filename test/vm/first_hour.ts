@@ -1,0 +1,117 @@
+/** From a bare Debian to a shop with a name, TLS and a database, and back: `bun run first-hour [--release NAME]`; needs dist/wherry. */
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { basename, join } from "node:path";
+import { parseArgs } from "node:util";
+import { writePackages } from "../../packaging/packages.ts";
+import { ensureEngine } from "../../scripts/docker.ts";
+import { loadTestImages } from "../../scripts/test_images.ts";
+import { must } from "../e2e/support/command.ts";
+import { loadDatabaseImages } from "../e2e/support/database_images.ts";
+import { executable } from "../e2e/support/node_under_test.ts";
+import { until, untilReady } from "./node_on_vm.ts";
+import { Machine } from "./virtual_machine.ts";
+
+const usage = `Usage: bun run first-hour [--release NAME]
+
+Emulates a Debian server with Docker and without internet, types what its operator types until a shop answers by its name, with TLS and out of its
+database, and counts commands and minutes. Then Wherry is uninstalled, and nothing of it may be left. Wants what bun run power-cut wants.
+  --release NAME    of Debian (trixie)`;
+
+const { values } = parseArgs({
+  options: { release: { type: "string", default: "trixie" }, help: { type: "boolean", short: "h", default: false } },
+});
+if (values.help) {
+  console.log(usage);
+  process.exit(0);
+}
+
+const compose = `name: shop
+services:
+  db:
+    image: postgres:test
+    user: "999"
+    environment: { PGDATA: /data/db, POSTGRES_USER: shop, POSTGRES_PASSWORD: ahoy }
+    volumes: ["data:/data"]
+    healthcheck: { test: [CMD, pg_isready, -h, 127.0.0.1], interval: 10s, timeout: 10s }
+  web:
+    image: postgres:test
+    command: [httpd, -f, -p, "8080", -h, /www]
+    expose: ["8080"]
+    environment: { PGHOST: db, PGUSER: shop, PGPASSWORD: ahoy, PGDATABASE: postgres }
+    configs: [{ source: page, target: /www/cgi-bin/index.cgi, mode: 0o755 }]
+    depends_on: { db: { condition: service_healthy } }
+configs:
+  page:
+    content: |
+      #!/bin/sh
+      printf 'Content-Type: text/plain\\r\\n\\r\\n'
+      psql -Atc "select 'the shop has ' || 6 * 7 || ' oars'"
+volumes:
+  data:
+`;
+
+/** What the operator brings along, as on a USB stick; resolves to the archive's name. */
+async function bringAlong(machine: Machine): Promise<string> {
+  const scratch = mkdtempSync(join(tmpdir(), "wherry-first-hour-"));
+  const engine = await ensureEngine(console.error);
+  try {
+    await loadTestImages();
+    await loadDatabaseImages();
+    const images = join(scratch, "images.tar");
+    await must("docker", ["save", "--output", images, "postgres:test"], { timeoutMs: 600_000 });
+    const archive = writePackages(executable, scratch).find((path) => path.endsWith(".tar.xz")) ?? "";
+    for (const path of [archive, images]) await machine.put(basename(path), readFileSync(path));
+    await machine.put("compose.yaml", compose);
+    return basename(archive);
+  } finally {
+    await engine.stop();
+    rmSync(scratch, { recursive: true, force: true });
+  }
+}
+
+/** Files, links, rules, mounts, containers and processes that bear Wherry's name or are its pods'. */
+const traces = [
+  "find /etc /usr /var/lib /var/log /run -xdev -iname '*wherry*' -prune",
+  "ip -o link | grep -E 'wherry|whr'",
+  "nft list ruleset | grep wherry",
+  "grep wherry /proc/mounts",
+  "docker ps --all --format '{{.Names}}'",
+  "pgrep -a -x wherry",
+].join("; ");
+
+const machine = await Machine.start({ release: values.release });
+try {
+  const archive = await bringAlong(machine);
+  const type = async (command: string) => console.log(`$ ${command}\n${await machine.run(`(${command}) 2>&1`)}`);
+  const commands = [
+    `tar -xJf ${archive}`,
+    `${archive.replace(/\.tar\.xz$/, "")}/install.sh --yes`,
+    "systemctl enable --now wherry",
+    "wherry images import images.tar",
+    "wherry apply -f compose.yaml",
+    "wherry expose web --port 8080 --host shop.test --tls internal",
+    "wherry get configmap wherry-internal-authority -n kube-public -o jsonpath='{.data.ca\\.crt}' > wherry-ca.crt",
+  ];
+  const begun = performance.now();
+  for (const command of commands) {
+    await type(command);
+    // No person types as fast as a script.
+    if (command.startsWith("systemctl")) await untilReady(machine);
+  }
+  const ask =
+    "curl -sS --fail --max-time 60 --cacert wherry-ca.crt --resolve shop.test:443:127.0.0.1 https://shop.test/";
+  await until("the shop", async () => (await machine.run(ask)) === "the shop has 42 oars\n");
+  const minutes = (performance.now() - begun) / 60_000;
+  await type(ask);
+  console.log(`== the shop is open after ${commands.length} commands and ${minutes.toFixed(1)} minutes\n`);
+
+  await type("wherry doctor; true");
+  await type("wherry delete -f compose.yaml --volumes && wherry uninstall --yes");
+  const left = await machine.run(`${traces}; true`);
+  if (left !== "") throw new Error(`wherry uninstall has left:\n${left}`);
+  console.log("== nothing of Wherry is left");
+} finally {
+  await machine.remove();
+}
+process.exit(0);

@@ -1,0 +1,34 @@
+/** Wherry on an emulated server, installed by hand as docs/guides/install.md says. */
+import { readFileSync } from "node:fs";
+import { setTimeout as delay } from "node:timers/promises";
+import Docker from "dockerode";
+import { systemdUnit } from "../../packaging/systemd_unit.ts";
+import { loadTestImages } from "../../scripts/test_images.ts";
+import { eventually } from "../e2e/support/command.ts";
+import { executable } from "../e2e/support/node_under_test.ts";
+import type { Machine } from "./virtual_machine.ts";
+
+/** Asks an emulated server until it is so: with its patience, and with pauses in which it gets on. */
+export function until<T>(what: string, condition: () => Promise<T | undefined | false>): Promise<T> {
+  const unhurried = async () => {
+    await delay(2000);
+    return condition();
+  };
+  return eventually(what, unhurried, 900_000);
+}
+
+export function untilReady(machine: Machine): Promise<string> {
+  return until("the node", () => machine.run("wherry get --raw /readyz"));
+}
+
+/** Executable, unit and test images; resolves when the node runs. `settings` are variables of its environment, such as WHERRY_POD_NETWORK. */
+export async function installNode(machine: Machine, settings: Readonly<Record<string, string>> = {}): Promise<void> {
+  await machine.put("/usr/local/bin/wherry", readFileSync(executable), "755");
+  await machine.put("/etc/systemd/system/wherry.service", systemdUnit());
+  const lines = Object.entries(settings).map(([name, value]) => `Environment=${name}=${value}\n`);
+  await machine.run("mkdir -p /etc/systemd/system/wherry.service.d");
+  await machine.put("/etc/systemd/system/wherry.service.d/settings.conf", `[Service]\n${lines.join("")}`);
+  await loadTestImages(new Docker({ socketPath: await machine.forward("/var/run/docker.sock") }));
+  await machine.run("systemctl daemon-reload && systemctl enable --now wherry");
+  await untilReady(machine);
+}

@@ -1,0 +1,51 @@
+/** What only a distribution's own kernel and systemd can show: `bun run on-debian [--release NAME] [CHECK...]`; needs dist/wherry. */
+import { parseArgs } from "node:util";
+import { describeError } from "../../src/env/log.ts";
+import { emptyScene, furnish } from "./checks/context.ts";
+import { machineChecks } from "./checks/host_checks.ts";
+import { podChecks } from "./checks/pod_checks.ts";
+import { secondServer } from "./checks/second_server.ts";
+
+const checks = [...podChecks, ...machineChecks, secondServer];
+const usage = `Usage: bun run on-debian [--release NAME] [CHECK...]
+
+Emulates a Debian server, installs dist/wherry there, and tries what tests in network namespaces cannot. Half an hour. Wants qemu-system-x86,
+qemu-utils, debootstrap and openssh-client, and root.
+  --release NAME    of Debian: bullseye, bookworm, trixie (trixie)
+
+CHECK, all unless told:
+${checks.map(({ name, says }) => `  ${name.padEnd(10)}  ${says}`).join("\n")}`;
+
+const { values, positionals: names } = parseArgs({
+  allowPositionals: true,
+  options: {
+    release: { type: "string", default: "trixie" },
+    help: { type: "boolean", short: "h", default: false },
+  },
+});
+const unknown = names.find((name) => !checks.some((check) => check.name === name));
+if (values.help || unknown !== undefined) {
+  console.log(unknown === undefined ? usage : `error: there is no check "${unknown}"\n\n${usage}`);
+  process.exit(values.help ? 0 : 2);
+}
+
+const wanted = checks.filter(({ name }) => names.length === 0 || names.includes(name));
+const scene = await emptyScene({ release: values.release });
+let failed = 0;
+try {
+  await furnish(scene);
+  const facts = "{.osImage}, Linux {.kernelVersion}, {.containerRuntimeVersion}".replaceAll("{", "{.status.nodeInfo");
+  console.log(await scene.machine.run(`wherry get node boat -o jsonpath='${facts}, '; nft --version`));
+  for (const { name, says, run } of wanted)
+    try {
+      await run(scene);
+      console.log(`ok    ${name}: ${says}`);
+    } catch (error) {
+      failed++;
+      console.log(`FAIL  ${name}: ${describeError(error)}`);
+    }
+} finally {
+  await scene.machine.remove();
+}
+console.log(`${wanted.length - failed} passed, ${failed} failed`);
+process.exit(failed === 0 ? 0 : 1);

@@ -1,0 +1,73 @@
+/** The power of a real server is cut while it works: `bun run power-cut [--cuts N] [--release NAME] [--directory DIR]`; needs dist/wherry. */
+import { parseArgs } from "node:util";
+import { eventually } from "../e2e/support/command.ts";
+import { installNode, until, untilReady } from "./node_on_vm.ts";
+import { Machine } from "./virtual_machine.ts";
+
+const usage = `Usage: bun run power-cut [--cuts N] [--release NAME] [--directory DIR]
+
+Emulates a Debian server with systemd and Docker, installs dist/wherry there as docs/guides/install.md says, and cuts its power while ConfigMaps are
+written. After each cut what was acknowledged must be there, and the page must be served again, by itself. About ten minutes, and
+five for each cut. Wants qemu-system-x86, debootstrap and openssh-client, and root.
+  --cuts N          how often (2)
+  --release NAME    of Debian: bookworm has Docker 20.10, trixie 26.1, forky 28.5 (bookworm)
+  --directory DIR   where the system is kept for the next time, 2 GB (TMPDIR/wherry-machine)`;
+
+const { values } = parseArgs({
+  options: {
+    cuts: { type: "string", default: "2" },
+    release: { type: "string", default: "bookworm" },
+    directory: { type: "string" },
+    help: { type: "boolean", short: "h", default: false },
+  },
+});
+const cuts = Number(values.cuts);
+if (values.help || !(cuts > 0)) {
+  console.log(usage);
+  process.exit(values.help ? 0 : 2);
+}
+
+const patienceMs = 600_000;
+const { release, directory } = values;
+const machine = await Machine.start({ release, ...(directory === undefined ? {} : { directory }) });
+const page = async () => {
+  const address = await machine.run("wherry get service web --template={{.spec.clusterIP}}");
+  return (await machine.run(`curl -sS --max-time 5 http://${address.trim()}:8080/`)).includes("nginx");
+};
+/** Names of ConfigMaps whose creation was acknowledged. */
+const acknowledged: string[] = [];
+const seconds = (from: number) => Math.round((performance.now() - from) / 1000);
+try {
+  await installNode(machine);
+  await machine.run("wherry create deployment web --image=nginx:latest --port=80 --replicas=2");
+  await machine.run("wherry expose deployment web --port=8080 --target-port=80");
+  await until("the page", page);
+  // Installed by its administrator, who waits until it is on the disk.
+  await machine.run("sync");
+  const facts = "{.items[0].status.nodeInfo.containerRuntimeVersion} {.items[0].status.nodeInfo.kernelVersion}";
+  console.log(`the page is served: ${await machine.run(`wherry get nodes -o jsonpath='${facts}'`)}`);
+
+  for (let cut = 1; cut <= cuts; cut++) {
+    const before = acknowledged.length;
+    const wanted = before + 5 + Math.floor(Math.random() * 20);
+    const create = `wherry create configmap "cut-${cut}-$i" --from-literal=n=$i >/dev/null && echo "cut-${cut}-$i"`;
+    machine.follow(`i=0; while true; do i=$((i + 1)); ${create}; done`, (name) => acknowledged.push(name));
+    await eventually("writes", () => acknowledged.length >= wanted, patienceMs);
+    await machine.cut();
+    const dark = performance.now();
+    await machine.boot();
+    const booted = seconds(dark);
+    await untilReady(machine);
+    const ready = seconds(dark);
+    const present = new Set((await machine.run("wherry get configmaps -o name")).split("\n"));
+    const lost = acknowledged.filter((name) => !present.has(`configmap/${name}`));
+    if (lost.length > 0) throw new Error(`lost although acknowledged: ${lost.join(", ")}`);
+    await until("the page", page);
+    console.log(
+      `cut ${cut}: ${acknowledged.length - before} writes acknowledged before it, none lost; booted after ${booted} s, the API after ${ready} s, the page after ${seconds(dark)} s`,
+    );
+  }
+} finally {
+  await machine.remove();
+}
+process.exit(0);
