@@ -2,11 +2,18 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Cli } from "../src/cli/cli.ts";
-import type { CommandEntry } from "../src/cli/command_table/command_entry.ts";
+import type { CommandEntry } from "../src/cli/command_table/entry.ts";
 import { commandTable } from "../src/cli/command_table.ts";
-import { commandPage, globalFlagSection, globalFlagsNote, groupPage, groups, otherCommands } from "../src/cli/help.ts";
-import type { HelpPage, HelpSection } from "../src/cli/help_page.ts";
-import { wrapped } from "../src/cli/wrapped.ts";
+import {
+  commandPage,
+  globalFlagSection,
+  globalFlagsNote,
+  groupPage,
+  groups,
+  otherCommands,
+} from "../src/cli/help/pages.ts";
+import type { HelpPage, HelpSection } from "../src/cli/help/render.ts";
+import { wrapped } from "../src/cli/output/word_wrap.ts";
 import { upCommand } from "../src/server/process/config.ts";
 import { flagTerm, type ServerCommand, type Setting, settingHelp, variableOf } from "../src/server/process/settings.ts";
 import { witnessCommand } from "../src/server/process/witness_config.ts";
@@ -25,7 +32,7 @@ export interface DocumentedCommand {
 
 const generated = "<!-- Generated from the help texts by `bun scripts/reference_docs.ts`. Do not edit. -->";
 const serverCommands = [upCommand, witnessCommand];
-const manualEntry: Entry = { name: "manual", summary: "", load: () => import("../src/cli/commands/manual.ts") };
+const manualEntry: Entry = { name: "manual", summary: "", load: () => import("../src/cli/commands/admin/manual.ts") };
 
 function unavailable(): never {
   throw new Error("a command must not use the CLI's environment until it runs");

@@ -1,17 +1,17 @@
 import type { Clock } from "../env/clock.ts";
+import type { Programs } from "../env/command_runner.ts";
 import type { Comparer } from "../env/diff_tool.ts";
 import type { Disk } from "../env/disk.ts";
 import type { Editor } from "../env/editor.ts";
+import type { MachineInspector } from "../env/host_inspector.ts";
 import type { HttpClient, HttpRelay, HttpServer, WebSocketClient } from "../env/http.ts";
 import type { LocalFiles } from "../env/local_files.ts";
-import type { MachineInspector } from "../env/host_inspector.ts";
 import type { Pki } from "../env/pki.ts";
-import type { Programs } from "../env/command_runner.ts";
 import type { Random } from "../env/random.ts";
 import type { TcpServer } from "../env/tcp_server.ts";
 import type { Terminal } from "../env/terminal.ts";
 import type { KindRegistry } from "../kinds/registry.ts";
-import type { ApiConnection } from "./api_connection.ts";
+import type { ApiConnection } from "./client/api_connection.ts";
 
 /** All I/O that a command can do. main.ts passes the real implementations, and tests pass fakes. */
 export interface CliEnv {

@@ -1,5 +1,5 @@
 import { type CommandUnknownOpts, InvalidArgumentError, Option } from "@commander-js/extra-typings";
-import { UsageError } from "./failure.ts";
+import { UsageError } from "./errors.ts";
 
 const yes = new Set(["true", "1", "t", "T", "TRUE", "True"]);
 const no = new Set(["false", "0", "f", "F", "FALSE", "False"]);

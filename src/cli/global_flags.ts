@@ -1,6 +1,6 @@
 import { Option } from "@commander-js/extra-typings";
 import type { GlobalFlags } from "./cli.ts";
-import { UsageError } from "./failure.ts";
+import { UsageError } from "./errors.ts";
 import { collect, durationMs } from "./flags.ts";
 
 /** The flags that every command accepts, unless it defines a flag of the same name. */

@@ -3,22 +3,22 @@ import { BrokenPipe } from "../env/terminal.ts";
 import { allKinds } from "../kinds/all.ts";
 import { KindRegistry } from "../kinds/registry.ts";
 import type { Cli, CliEnv, GlobalFlags, Session } from "./cli.ts";
-import type { CommandEntry } from "./command_table/command_entry.ts";
+import type { CommandEntry } from "./command_table/entry.ts";
 import { commandTable } from "./command_table.ts";
-import { ExitWith, failureText, UsageError } from "./failure.ts";
+import { ExitWith, failureText, UsageError } from "./errors.ts";
 import { normaliseFlags } from "./flags.ts";
 import { globalOptions, globalValueFlags, readGlobalFlags } from "./global_flags.ts";
-import { commandPage, groupPage, otherCommands, rootPage } from "./help.ts";
-import { renderHelp } from "./help_page.ts";
-import { nearestWords } from "./nearest.ts";
-import { UnknownKind } from "./resource_args.ts";
+import { commandPage, groupPage, otherCommands, rootPage } from "./help/pages.ts";
+import { renderHelp } from "./help/render.ts";
+import { UnknownKind } from "./objects/resource_args.ts";
+import { textWidth } from "./output/word_wrap.ts";
 import { openSession } from "./session.ts";
-import { textWidth } from "./wrapped.ts";
+import { nearestWords } from "./suggestions.ts";
 
 /** Commands that import the command table, and so cannot be in it. Completion scripts call `__complete`. */
 const aboutTheTable = [
-  { name: "__complete", summary: "", load: () => import("./commands/complete.ts") },
-  { name: "manual", summary: "", load: () => import("./commands/manual.ts") },
+  { name: "__complete", summary: "", load: () => import("./commands/cluster/complete.ts") },
+  { name: "manual", summary: "", load: () => import("./commands/admin/manual.ts") },
 ];
 
 /** A command's words, and the rest of the command line without them. */
@@ -106,7 +106,7 @@ async function execute(
     if (error instanceof CommanderError && error.code === "commander.helpDisplayed")
       return await terminal.write(renderHelp(commandPage(path, choice.entry, command), textWidth(terminal)));
     if (!(error instanceof UnknownKind) || kinds.generation > 1) throw error;
-    const { learnKinds } = await import("./served_kinds.ts");
+    const { learnKinds } = await import("./client/custom_kinds.ts");
     await learnKinds(cli);
     throw new KindsLearned();
   } finally {

@@ -2,9 +2,9 @@ import { DiskError } from "../env/disk.ts";
 import { describeError } from "../env/log.ts";
 import { yamlProblem } from "../lib/yaml/error_message.ts";
 import type { CliEnv, GlobalFlags, Session } from "./cli.ts";
-import { UsageError } from "./failure.ts";
-import { httpConnection } from "./http_connection.ts";
-import { clusterAccess, type KubeconfigSource } from "./kubeconfig_file.ts";
+import { httpConnection } from "./client/http_connection.ts";
+import { UsageError } from "./errors.ts";
+import { clusterAccess, type KubeconfigSource } from "./kubeconfig/parse.ts";
 import { absolutePath, directoryOf } from "./path.ts";
 
 /**

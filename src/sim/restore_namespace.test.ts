@@ -1,10 +1,10 @@
 /** `wherry restore --namespace` against a whole node in virtual time: which volume each claim gets. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { readArchive } from "../backup/archive.ts";
+import { restoreNamespace } from "../cli/backup/restore_namespace.ts";
 import type { Cli } from "../cli/cli.ts";
-import { ExitWith } from "../cli/failure.ts";
-import { httpConnection } from "../cli/http_connection.ts";
-import { restoreNamespace } from "../cli/restore_namespace.ts";
+import { httpConnection } from "../cli/client/http_connection.ts";
+import { ExitWith } from "../cli/errors.ts";
 import { bodyChunks } from "../env/http.ts";
 import { configMapKind } from "../kinds/core/config_map.ts";
 import { namespaceKind } from "../kinds/core/namespace.ts";

@@ -1,6 +1,6 @@
-import { type ApiConnection, query, resourcePath } from "../api_connection.ts";
-import type { Manifest } from "../manifests.ts";
-import { type AnyObject, anyObject } from "../object.ts";
+import { type ApiConnection, query, resourcePath } from "../client/api_connection.ts";
+import { type AnyObject, anyObject } from "../client/object.ts";
+import type { Manifest } from "../objects/manifests.ts";
 
 interface ServerSideOptions {
   readonly manager: string | undefined;

@@ -7,10 +7,10 @@ import type {
 } from "../../kinds/autoscaling/autoscaler.ts";
 import { horizontalPodAutoscalerKind } from "../../kinds/autoscaling/horizontal_pod_autoscaler.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { readObject } from "../object.ts";
+import { readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, longTime, pairLines } from "./lines.ts";
-import type { Subject } from "./subject.ts";
+import type { Subject } from "./target.ts";
 
 export async function describeAutoscaler({ api, namespace, name, nowMs }: Subject): Promise<string[]> {
   const { metadata, spec, status } = await readObject(api, horizontalPodAutoscalerKind, namespace, name);

@@ -2,12 +2,12 @@ import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import type { ReplicaSet } from "../../kinds/apps/replica_set.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { selectorString } from "../../kinds/label_selector.ts";
-import { readObject } from "../object.ts";
-import { revisionAnnotation, revisionsOf } from "../rollout.ts";
+import { readObject } from "../client/object.ts";
+import { revisionAnnotation, revisionsOf } from "../rollout/workload.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, longTime, pairLines } from "./lines.ts";
 import { podTemplateLines } from "./pod_template.ts";
-import type { Subject } from "./subject.ts";
+import type { Subject } from "./target.ts";
 
 export async function describeDeployment({ api, namespace, name, nowMs }: Subject): Promise<string[]> {
   const deployment = await readObject(api, deploymentKind, namespace, name);

@@ -1,5 +1,5 @@
 import type { AnyKind } from "../../kinds/kind.ts";
-import type { Describer } from "./subject.ts";
+import type { Describer } from "./target.ts";
 
 /** Loads a kind's describer on demand. Kinds without one use the generic describer. */
 export async function describerOf(kind: AnyKind): Promise<Describer> {

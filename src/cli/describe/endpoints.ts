@@ -1,9 +1,9 @@
 import { endpointsKind } from "../../kinds/core/endpoints.ts";
 import { endpointSliceKind } from "../../kinds/discovery/endpoint_slice.ts";
-import { readObject } from "../object.ts";
+import { readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, pairLines } from "./lines.ts";
-import type { Subject } from "./subject.ts";
+import type { Subject } from "./target.ts";
 
 interface Port {
   readonly name?: string | undefined;

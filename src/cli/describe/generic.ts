@@ -1,8 +1,8 @@
-import { resourcePath } from "../api_connection.ts";
-import { anyObject, isRecord } from "../object.ts";
+import { resourcePath } from "../client/api_connection.ts";
+import { anyObject, isRecord } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, pairLines } from "./lines.ts";
-import type { Subject } from "./subject.ts";
+import type { Subject } from "./target.ts";
 
 /** Describes any kind: its metadata, then every field under a title derived from the field's name. */
 export async function describeGeneric({ api, kind, namespace, name, nowMs }: Subject): Promise<string[]> {

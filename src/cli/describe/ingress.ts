@@ -2,11 +2,11 @@ import { serviceKind } from "../../kinds/core/service.ts";
 import { type IngressBackend, ingressKind } from "../../kinds/networking/ingress.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { isNotFound } from "../../kinds/status_error.ts";
-import { readObject } from "../object.ts";
+import { readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, pairLines } from "./lines.ts";
 import { endpointsOf } from "./service.ts";
-import type { Subject } from "./subject.ts";
+import type { Subject } from "./target.ts";
 
 export async function describeIngress(subject: Subject): Promise<string[]> {
   const { api, namespace, name, nowMs } = subject;

@@ -1,12 +1,12 @@
 import { cronJobKind } from "../../kinds/batch/cron_job.ts";
 import { jobKind } from "../../kinds/batch/job.ts";
-import { humanDuration } from "../../lib/duration.ts";
 import { selectorString } from "../../kinds/label_selector.ts";
-import { readObject } from "../object.ts";
+import { humanDuration } from "../../lib/duration.ts";
+import { readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, controlledBy, longTime, pairLines } from "./lines.ts";
 import { podTemplateLines } from "./pod_template.ts";
-import type { Subject } from "./subject.ts";
+import type { Subject } from "./target.ts";
 
 export async function describeJob({ api, namespace, name, nowMs }: Subject): Promise<string[]> {
   const { metadata, spec, status } = await readObject(api, jobKind, namespace, name);

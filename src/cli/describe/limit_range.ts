@@ -1,7 +1,7 @@
 import { type LimitRange, limitRangeKind } from "../../kinds/core/limit_range.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { readObject } from "../object.ts";
-import type { Subject } from "./subject.ts";
+import { readObject } from "../client/object.ts";
+import type { Subject } from "./target.ts";
 
 export async function describeLimitRange({ api, namespace, name }: Subject): Promise<string[]> {
   const range = await readObject(api, limitRangeKind, namespace, name);

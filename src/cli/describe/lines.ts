@@ -1,5 +1,5 @@
 import { lastAppliedAnnotation } from "../apply/last_applied.ts";
-import type { AnyMeta } from "../object.ts";
+import type { AnyMeta } from "../client/object.ts";
 
 /** RFC 1123 with a zone, as kubectl writes times: "Mon, 23 Nov 2026 22:05:00 +0000". */
 export function longTime(timestamp: string | undefined): string {

@@ -2,11 +2,11 @@ import { limitRangeKind } from "../../kinds/core/limit_range.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { type ResourceQuota, resourceQuotaKind } from "../../kinds/core/resource_quota.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { readList, readObject } from "../object.ts";
+import { readList, readObject } from "../client/object.ts";
 import { limitLines, limitTitles } from "./limit_range.ts";
 import { annotationLines, pairLines } from "./lines.ts";
 import { amountsOf } from "./quota.ts";
-import type { Subject } from "./subject.ts";
+import type { Subject } from "./target.ts";
 
 export async function describeNamespace({ api, name }: Subject): Promise<string[]> {
   const { metadata, status } = await readObject(api, namespaceKind, undefined, name);

@@ -1,16 +1,16 @@
 import { leaseKind } from "../../kinds/coordination/lease.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
-import { ageOf } from "../../lib/duration.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { formatQuantity, parseQuantity, type Quantity } from "../../kinds/quantity.ts";
 import { isNotFound } from "../../kinds/status_error.ts";
-import type { ApiConnection } from "../api_connection.ts";
-import { readList, readObject } from "../object.ts";
+import { ageOf } from "../../lib/duration.ts";
+import type { ApiConnection } from "../client/api_connection.ts";
+import { readList, readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, longTime, pairLines } from "./lines.ts";
 import { percentOf, podAmount, sumOf } from "./pod_resources.ts";
-import type { Subject } from "./subject.ts";
+import type { Subject } from "./target.ts";
 
 const rolePrefix = "node-role.kubernetes.io/";
 

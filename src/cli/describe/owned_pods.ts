@@ -1,6 +1,6 @@
 import { podKind } from "../../kinds/core/pod.ts";
-import { readList } from "../object.ts";
-import type { Subject } from "./subject.ts";
+import { readList } from "../client/object.ts";
+import type { Subject } from "./target.ts";
 
 /** Counts a controller's pods by phase. */
 export async function podStatusesLine(

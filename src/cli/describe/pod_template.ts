@@ -3,7 +3,7 @@ import type { PodSpec, PodTemplateSpec } from "../../kinds/core/pod_spec.ts";
 import type { Volume } from "../../kinds/core/volume.ts";
 import { integerValue, parseQuantity } from "../../kinds/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { type AnyMeta, isRecord } from "../object.ts";
+import { type AnyMeta, isRecord } from "../client/object.ts";
 import { annotationLines, pairLines } from "./lines.ts";
 
 type ReadonlyContainer = DeepReadonly<Container>;

@@ -1,7 +1,7 @@
 import { type ResourceQuota, resourceQuotaKind } from "../../kinds/core/resource_quota.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { readObject } from "../object.ts";
-import type { Subject } from "./subject.ts";
+import { readObject } from "../client/object.ts";
+import type { Subject } from "./target.ts";
 
 export async function describeQuota({ api, namespace, name }: Subject): Promise<string[]> {
   const quota = await readObject(api, resourceQuotaKind, namespace, name);

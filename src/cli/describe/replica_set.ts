@@ -1,11 +1,11 @@
 import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
 import { selectorString } from "../../kinds/label_selector.ts";
-import { readObject } from "../object.ts";
+import { readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, controlledBy, pairLines } from "./lines.ts";
 import { podStatusesLine } from "./owned_pods.ts";
 import { podTemplateLines } from "./pod_template.ts";
-import type { Subject } from "./subject.ts";
+import type { Subject } from "./target.ts";
 
 export async function describeReplicaSet(subject: Subject): Promise<string[]> {
   const { api, namespace, name, nowMs } = subject;

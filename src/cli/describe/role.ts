@@ -2,10 +2,10 @@ import { clusterRoleKind } from "../../kinds/rbac/cluster_role.ts";
 import { clusterRoleBindingKind } from "../../kinds/rbac/cluster_role_binding.ts";
 import { roleKind } from "../../kinds/rbac/role.ts";
 import { roleBindingKind } from "../../kinds/rbac/role_binding.ts";
-import { accessRows, accessTitles } from "../access_table.ts";
-import { readObject } from "../object.ts";
+import { accessRows, accessTitles } from "../auth/rules_table.ts";
+import { readObject } from "../client/object.ts";
 import { annotationLines, pairLines } from "./lines.ts";
-import type { Subject } from "./subject.ts";
+import type { Subject } from "./target.ts";
 
 /** Describes a Role or a ClusterRole. */
 export async function describeRole({ api, namespace, name }: Subject): Promise<string[]> {

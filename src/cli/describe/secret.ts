@@ -1,7 +1,7 @@
 import { secretKind } from "../../kinds/core/secret.ts";
-import { readObject } from "../object.ts";
+import { readObject } from "../client/object.ts";
 import { annotationLines, pairLines } from "./lines.ts";
-import type { Subject } from "./subject.ts";
+import type { Subject } from "./target.ts";
 
 /** Describes a Secret. Shows the size of each value, never its contents. */
 export async function describeSecret({ api, namespace, name }: Subject): Promise<string[]> {

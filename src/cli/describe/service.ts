@@ -1,11 +1,11 @@
 import { serviceKind } from "../../kinds/core/service.ts";
 import { endpointSliceKind } from "../../kinds/discovery/endpoint_slice.ts";
 import { selectorString } from "../../kinds/label_selector.ts";
-import type { ApiConnection } from "../api_connection.ts";
-import { readList, readObject } from "../object.ts";
+import type { ApiConnection } from "../client/api_connection.ts";
+import { readList, readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, pairLines } from "./lines.ts";
-import type { Subject } from "./subject.ts";
+import type { Subject } from "./target.ts";
 
 /** The number of addresses to list. The rest are only counted. */
 const shownEndpoints = 3;

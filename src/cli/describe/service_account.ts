@@ -1,8 +1,8 @@
 import { serviceAccountKind } from "../../kinds/core/service_account.ts";
-import { readObject } from "../object.ts";
+import { readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, pairLines } from "./lines.ts";
-import type { Subject } from "./subject.ts";
+import type { Subject } from "./target.ts";
 
 export async function describeServiceAccount({ api, namespace, name, nowMs }: Subject): Promise<string[]> {
   const { metadata, imagePullSecrets = [] } = await readObject(api, serviceAccountKind, namespace, name);

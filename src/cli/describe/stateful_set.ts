@@ -1,11 +1,11 @@
 import { statefulSetKind } from "../../kinds/apps/stateful_set.ts";
 import { selectorString } from "../../kinds/label_selector.ts";
-import { readObject } from "../object.ts";
+import { readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, longTime, pairLines } from "./lines.ts";
 import { podStatusesLine } from "./owned_pods.ts";
 import { podTemplateLines } from "./pod_template.ts";
-import type { Subject } from "./subject.ts";
+import type { Subject } from "./target.ts";
 
 export async function describeStatefulSet(subject: Subject): Promise<string[]> {
   const { api, namespace, name, nowMs } = subject;

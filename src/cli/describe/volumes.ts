@@ -8,7 +8,6 @@ import {
 import { volumeSourceOf } from "../../kinds/core/persistent_volume_spec.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { podReferences } from "../../kinds/core/pod_references.ts";
-import { ageOf } from "../../lib/duration.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { addQuantities, formatQuantity, integerValue, parseQuantity } from "../../kinds/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
@@ -16,12 +15,13 @@ import { StatusError } from "../../kinds/status_error.ts";
 import { csiStorageCapacityKind } from "../../kinds/storage/csi_storage_capacity.ts";
 import { localPathPlace } from "../../kinds/storage/local_path.ts";
 import { isDefaultClass, storageClassKind } from "../../kinds/storage/storage_class.ts";
-import type { ApiConnection } from "../api_connection.ts";
-import { type AnyMeta, readList, readObject } from "../object.ts";
+import { ageOf } from "../../lib/duration.ts";
+import type { ApiConnection } from "../client/api_connection.ts";
+import { type AnyMeta, readList, readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, longTime, pairLines } from "./lines.ts";
 import { volumeWords } from "./pod_template.ts";
-import type { Subject } from "./subject.ts";
+import type { Subject } from "./target.ts";
 
 const classOf = ({
   metadata,

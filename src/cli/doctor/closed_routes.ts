@@ -10,9 +10,9 @@ import type { Kind, KubeObject, Observed } from "../../kinds/kind.ts";
 import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
 import { ingressClassKind } from "../../kinds/networking/ingress_class.ts";
 import { isNotFound, StatusError } from "../../kinds/status_error.ts";
-import type { ApiConnection } from "../api_connection.ts";
 import type { Cli } from "../cli.ts";
-import { readList, readObject } from "../object.ts";
+import type { ApiConnection } from "../client/api_connection.ts";
+import { readList, readObject } from "../client/object.ts";
 
 /**
  * Computes the routes as the nodes do, because the events about closed routes expire. Returns nothing if the user may

@@ -1,6 +1,6 @@
 import type { Finding } from "../../diagnosis/finding.ts";
-import { printable } from "../table.ts";
-import { wrapped } from "../wrapped.ts";
+import { printable } from "../output/table.ts";
+import { wrapped } from "../output/word_wrap.ts";
 
 const titles = { high: "HIGH", medium: "MEDIUM", low: "LOW" } as const;
 

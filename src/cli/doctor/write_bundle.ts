@@ -5,7 +5,7 @@ import { rfc3339 } from "../../env/clock.ts";
 import type { MachineFacts } from "../../env/host_inspector.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import type { Cli } from "../cli.ts";
-import { readList } from "../object.ts";
+import { readList } from "../client/object.ts";
 
 interface Found {
   readonly findings: readonly Finding[];

@@ -1,8 +1,8 @@
 import { z } from "zod";
 import { describeError } from "../../env/log.ts";
 import type { Cli } from "../cli.ts";
-import { succeeded, textOf } from "../server_shell.ts";
-import { localEngine, type NodeEngine } from "./engines.ts";
+import { succeeded, textOf } from "../ssh.ts";
+import { localEngine, type NodeEngine } from "./docker_hosts.ts";
 import { type Archive, commonLayers, readArchive, withoutFiles } from "./layers.ts";
 import { megabytes, shown } from "./progress.ts";
 

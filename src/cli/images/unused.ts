@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { wholeName } from "./names.ts";
+import { wholeName } from "./references.ts";
 
 /** The fields used from the output of `docker image inspect`. */
 export const EngineImage = z.object({

@@ -18,16 +18,16 @@ import { integerValue, milliValue } from "../../kinds/quantity.ts";
 import { StatusError } from "../../kinds/status_error.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { timeMs } from "../../kinds/timestamp.ts";
-import { query, resourcePath } from "../api_connection.ts";
 import type { Cli, Session } from "../cli.ts";
+import { query, resourcePath } from "../client/api_connection.ts";
+import { readHistory } from "../client/event_history.ts";
+import { type AnyObject, findObject, readAnyList, readList } from "../client/object.ts";
+import { lines } from "../client/watch.ts";
 import { readClosedRoutes } from "../doctor/closed_routes.ts";
-import { readHistory } from "../history.ts";
-import { type AnyObject, findObject, readAnyList, readList } from "../object.ts";
-import { selectorOf } from "../pod_owner.ts";
-import { readMetrics } from "../usage.ts";
-import { lines } from "../watch.ts";
-import { isDeaf } from "./port_test.ts";
-import type { Found } from "./subject.ts";
+import { selectorOf } from "../objects/pod_owner.ts";
+import { readMetrics } from "../top/metrics.ts";
+import { isDeaf } from "./port_probe.ts";
+import type { Found } from "./target.ts";
 import { ownersOf, workloadView } from "./workload.ts";
 
 /**

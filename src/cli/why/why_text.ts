@@ -1,7 +1,7 @@
 import type { Diagnosis, Step } from "../../diagnosis/diagnosis.ts";
 import { humanDuration } from "../../lib/duration.ts";
-import { printable } from "../table.ts";
-import { wrapped } from "../wrapped.ts";
+import { printable } from "../output/table.ts";
+import { wrapped } from "../output/word_wrap.ts";
 
 /** The number of timeline steps to print. `-o json` has all of them. */
 const stepsShown = 12;

@@ -7,9 +7,9 @@ import type { AnyKind, Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { timeMs } from "../../kinds/timestamp.ts";
 import type { Cli } from "../cli.ts";
-import { type AnyObject, isRecord } from "../object.ts";
-import type { Workload } from "../rollout.ts";
-import { pastRevisions } from "../rollout_revisions.ts";
+import { type AnyObject, isRecord } from "../client/object.ts";
+import { pastRevisions } from "../rollout/history.ts";
+import type { Workload } from "../rollout/workload.ts";
 
 interface Owner {
   readonly apiVersion: string;

@@ -1,8 +1,8 @@
 /** Reads the settings of `wherry up` and `wherry witness` from flags, environment variables and a file. */
 import { z } from "zod";
-import { renderHelp, withDefault } from "../../cli/help_page.ts";
-import { didYouMean } from "../../cli/nearest.ts";
-import { textWidth } from "../../cli/wrapped.ts";
+import { renderHelp, withDefault } from "../../cli/help/render.ts";
+import { textWidth } from "../../cli/output/word_wrap.ts";
+import { didYouMean } from "../../cli/suggestions.ts";
 
 /** A setting is a flag, an environment variable (WHERRY_NAME) and a key of the configuration file. */
 export interface Setting {

@@ -1,0 +1,91 @@
+import { Command } from "@commander-js/extra-typings";
+import { rfc3339 } from "../../env/clock.ts";
+import {
+  type CertificateSigningRequest,
+  certificateSigningRequestKind,
+} from "../../kinds/certificates/certificate_signing_request.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { isConflict } from "../../kinds/status_error.ts";
+import type { Cli } from "../cli.ts";
+import { resourcePath } from "../client/api_connection.ts";
+import { anyObject, readObject } from "../client/object.ts";
+import { UsageError } from "../errors.ts";
+import { collect, outputOption } from "../flags.ts";
+import { chosenObjects } from "../objects/selection.ts";
+import { printChange } from "../output/formats.ts";
+
+/** The maximum number of attempts if another client updates the CSR between the read and the write. */
+const attempts = 5;
+
+/** "certificate approve" and "certificate deny", which differ in their words alone. */
+export function decisionCommand(cli: Cli, verb: "approve" | "deny") {
+  const [type, other, done] =
+    verb === "approve" ? ["Approved", "Denied", "approved"] : ["Denied", "Approved", "denied"];
+  return new Command()
+    .description(
+      verb === "approve"
+        ? "Approve certificate signing requests. The holder of an approved key can authenticate as the requested user"
+        : "Deny certificate signing requests",
+    )
+    .argument("[name...]", 'Names of the requests, as listed by "wherry get csr"')
+    .option("-f, --filename <file>", "File that names the requests", collect)
+    .option("-R, --recursive", "Read the directories given with -f recursively")
+    .option("--force", `Update a request even if it is already ${done}`)
+    .addOption(outputOption)
+    .addHelpText("after", `\nExample:\n  wherry certificate ${verb} joe`)
+    .action(async (names, { force, output, ...flags }) => {
+      if (names.length === 0 && flags.filename === undefined)
+        throw new UsageError("one or more CSRs must be specified as <name> or -f <filename>");
+      const targets = names.map((name) => (name.includes("/") ? name : `csr/${name}`));
+      for (const { kind, name } of await chosenObjects(cli, targets, `certificate ${verb}`, flags)) {
+        if (kind !== certificateSigningRequestKind)
+          throw new UsageError(`${kind.plural} "${name}" is not a CertificateSigningRequest`);
+        await printChange(cli, anyObject(await decide(cli, name, { type, other, verb, force: force === true })), done, {
+          output,
+        });
+      }
+    });
+}
+
+interface Decision {
+  readonly verb: "approve" | "deny";
+  readonly type: string;
+  readonly other: string;
+  readonly force: boolean;
+}
+
+async function decide(cli: Cli, name: string, { verb, type, other, force }: Decision): Promise<unknown> {
+  const { api } = await cli.session();
+  for (let attempt = 1; ; attempt++) {
+    const request = await readObject(api, certificateSigningRequestKind, undefined, name);
+    const conditions = request.status.conditions ?? [];
+    if (conditions.some((condition) => condition.type === other))
+      throw new Error(`certificate signing request "${name}" is already ${other}`);
+    const before = conditions.find((condition) => condition.type === type);
+    if (before !== undefined && !force) return request;
+    const now = rfc3339(cli.env.clock.now());
+    const decided: Observed<CertificateSigningRequest> = {
+      ...request,
+      status: {
+        ...request.status,
+        conditions: [
+          ...conditions.filter((condition) => condition !== before),
+          {
+            type,
+            status: "True",
+            reason: verb === "approve" ? "KubectlApprove" : "KubectlDeny",
+            message: `This CSR was ${type.toLowerCase()} by wherry certificate ${verb}.`,
+            lastUpdateTime: now,
+            lastTransitionTime: before?.lastTransitionTime ?? now,
+          },
+        ],
+      },
+    };
+    try {
+      const path = resourcePath(certificateSigningRequestKind, undefined, name, "approval");
+      return await api.json({ method: "PUT", path, body: decided });
+    } catch (error) {
+      if (!isConflict(error) || attempt >= attempts) throw error;
+    }
+  }
+}

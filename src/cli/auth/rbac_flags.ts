@@ -1,0 +1,66 @@
+import type { PolicyRule } from "../../kinds/rbac/policy_rule.ts";
+import type { Subject } from "../../kinds/rbac/subject.ts";
+import type { Cli } from "../cli.ts";
+import { UsageError } from "../errors.ts";
+import { kindOf } from "../objects/resource_args.ts";
+
+const rbac = "rbac.authorization.k8s.io";
+const resourceVerbs = new Set(
+  "* get list watch create update patch delete deletecollection use bind escalate impersonate approve sign attest".split(
+    " ",
+  ),
+);
+
+export interface RuleFlags {
+  readonly verb?: readonly string[] | undefined;
+  readonly resource?: readonly string[] | undefined;
+  readonly resourceName?: readonly string[] | undefined;
+}
+
+const separate = (texts: readonly string[] = []) => [...new Set(texts.flatMap((text) => text.split(",")))];
+
+/** A rule for each API group among the resources: "pods", "deploy", "deployments.apps/scale". */
+export async function resourceRules(cli: Cli, flags: RuleFlags): Promise<PolicyRule[]> {
+  const [verbs, resources, resourceNames] = [flags.verb, flags.resource, flags.resourceName].map(separate);
+  if (!verbs?.length) throw new UsageError("at least one verb must be specified");
+  if (!resources?.length) throw new UsageError("at least one resource must be specified");
+  for (const verb of verbs)
+    if (!resourceVerbs.has(verb)) await cli.warn(`Warning: '${verb}' is not a standard resource verb`);
+  const groups = new Map<string, string[]>();
+  for (const text of resources) {
+    const [word = "", ...part] = text.split("/");
+    const kind = word === "*" ? { group: "*", plural: "*" } : kindOf(cli.kinds, word);
+    groups.set(kind.group, [...(groups.get(kind.group) ?? []), [kind.plural, ...part].join("/")]);
+  }
+  return [...groups].map(([group, names]) => ({
+    apiGroups: [group],
+    ...(resourceNames?.length ? { resourceNames } : {}),
+    resources: names,
+    verbs,
+  }));
+}
+
+export interface SubjectFlags {
+  readonly user?: readonly string[] | undefined;
+  readonly group?: readonly string[] | undefined;
+  readonly serviceaccount?: readonly string[] | undefined;
+}
+
+/** A binding's part that says who is given the role; without anybody it has none. */
+export function subjectsOf({ user = [], group = [], serviceaccount = [] }: SubjectFlags): { subjects?: Subject[] } {
+  const subjects: Subject[] = [
+    ...user.map((name) => ({ apiGroup: rbac, kind: "User", name })),
+    ...group.map((name) => ({ apiGroup: rbac, kind: "Group", name })),
+    ...serviceaccount.map((text) => {
+      const [namespace = "", name = "", ...more] = text.split(":");
+      if (namespace === "" || name === "" || more.length > 0)
+        throw new UsageError(`serviceaccount must be <namespace>:<name>, not "${text}"`);
+      return { kind: "ServiceAccount", name, namespace };
+    }),
+  ];
+  return subjects.length === 0 ? {} : { subjects };
+}
+
+export function roleRef(kind: "Role" | "ClusterRole", name: string) {
+  return { apiGroup: rbac, kind, name };
+}

@@ -1,0 +1,16 @@
+import type { Kind, KubeObject } from "../../kinds/kind.ts";
+import type { Cli } from "../cli.ts";
+import { resourcePath } from "../client/api_connection.ts";
+
+/** Submits a review object, such as a SelfSubjectAccessReview. The result is in the response's status. */
+export async function review<T extends KubeObject>(
+  cli: Cli,
+  kind: Kind<T>,
+  question: Omit<T, "apiVersion" | "kind" | "status" | "metadata">,
+): Promise<T> {
+  const { api } = await cli.session();
+  const { apiVersion, kind: name } = kind;
+  const body = { apiVersion, kind: name, ...question };
+  // Sound: the server answers with the object that it was sent, and its status.
+  return (await api.json({ method: "POST", path: resourcePath(kind, undefined), body })) as T;
+}

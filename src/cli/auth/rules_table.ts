@@ -1,0 +1,52 @@
+import type { SubjectRulesReviewStatus } from "../../kinds/authorization/self_subject_rules_review.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+import { alignTabs, tableStops } from "../output/tab_writer.ts";
+
+interface Access {
+  readonly verbs: string[];
+  /** "pods", "deployments.apps"; "" for a path. */
+  readonly resource: string;
+  readonly group: string;
+  readonly names: readonly string[];
+  readonly urls: readonly string[];
+}
+
+/** All that one may do, as `auth can-i --list` shows it. */
+export function accessTable(rules: SubjectRulesReviewStatus, headers: boolean): string {
+  const rows = accessRows(rules);
+  return alignTabs([...(headers ? [accessTitles] : []), ...rows].join("\n"), tableStops);
+}
+
+export const accessTitles = ["Resources", "Non-Resource URLs", "Resource Names", "Verbs"].join("\t");
+
+/** A line for each resource and name, its cells separated by tabs. */
+export function accessRows({
+  resourceRules,
+  nonResourceRules,
+}: Pick<DeepReadonly<SubjectRulesReviewStatus>, "resourceRules" | "nonResourceRules">): string[] {
+  const byResource = new Map<string, Access>();
+  for (const { apiGroups = [], resources = [], resourceNames = [], verbs } of resourceRules)
+    for (const group of apiGroups)
+      for (const resource of resources)
+        for (const names of resourceNames.length === 0 ? [[]] : resourceNames.map((name) => [name])) {
+          const key = JSON.stringify([group, resource, names]);
+          const access = byResource.get(key) ?? { verbs: [], resource, group, names, urls: [] };
+          byResource.set(key, access);
+          access.verbs.push(...verbs.filter((verb) => !access.verbs.includes(verb)));
+        }
+  const paths = nonResourceRules.flatMap(({ nonResourceURLs = [], verbs }) =>
+    nonResourceURLs.map((url): Access => ({ verbs: [...verbs], resource: "", group: "", names: [], urls: [url] })),
+  );
+  const order = ({ verbs, group, resource, names, urls }: Access) =>
+    [verbs.join(" "), group, resource, names.join(" "), urls.join(" ")].map((part) => `[${part}]`).join(",");
+  return [...byResource.values(), ...paths]
+    .map((access) => ({ access, key: order(access) }))
+    .sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0))
+    .map(({ access: { resource, group, names, urls, verbs } }) =>
+      [
+        // "deployments.apps/scale"
+        group === "" ? resource : resource.replace(/^[^/]*/, `$&.${group}`),
+        ...[urls, names, verbs].map((list) => `[${list.join(" ")}]`),
+      ].join("\t"),
+    );
+}

@@ -1,0 +1,62 @@
+/** Where a command finds backups. */
+import { type Backup, readArchive } from "../../backup/archive.ts";
+import type { Place } from "../../backup/place.ts";
+import type { S3Access } from "../../backup/s3.ts";
+import { placeAt } from "../../backup/schedule.ts";
+import { opened } from "../../backup/seal.ts";
+import type { Cli } from "../cli.ts";
+import { UsageError } from "../errors.ts";
+import { absolutePath, baseName, directoryOf } from "../path.ts";
+import { type OpeningFlags, openingOf, readText } from "./keys.ts";
+
+export const bucketHelp = `
+To a bucket, as in --to s3://BUCKET/PREFIX, by AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.`;
+
+/** Reads the environment variables that other S3 clients use. Returns undefined if a required one is missing. */
+export async function s3AccessOf(cli: Cli): Promise<S3Access | undefined> {
+  const { environment } = cli.env;
+  const endpoint = environment.AWS_ENDPOINT_URL_S3 || environment.AWS_ENDPOINT_URL;
+  const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey } = environment;
+  if (!endpoint || !accessKeyId || !secretAccessKey) return undefined;
+  const { AWS_SESSION_TOKEN: sessionToken, AWS_CA_BUNDLE: caFile } = environment;
+  const addressingStyle = environment.AWS_S3_ADDRESSING_STYLE || "auto";
+  if (addressingStyle !== "auto" && addressingStyle !== "path" && addressingStyle !== "virtual")
+    throw new UsageError(`AWS_S3_ADDRESSING_STYLE is "${addressingStyle}": use path, virtual or auto`);
+  return {
+    endpoint,
+    accessKeyId,
+    secretAccessKey,
+    region: environment.AWS_REGION || environment.AWS_DEFAULT_REGION || "us-east-1",
+    addressingStyle,
+    ...(sessionToken ? { sessionToken } : {}),
+    ...(caFile ? { caPem: await readText(cli, caFile, "AWS_CA_BUNDLE") } : {}),
+  };
+}
+
+export const isBucket = (text: string) => text.startsWith("s3://");
+
+/** A folder's path in full. */
+export function locationOf({ env }: Cli, text: string): string {
+  return isBucket(text) ? text : absolutePath(env.workingDirectory, text);
+}
+
+export async function placeOf(cli: Cli, text: string, access?: S3Access): Promise<Place> {
+  return placeAt(locationOf(cli, text), isBucket(text) ? (access ?? (await s3AccessOf(cli))) : undefined, cli.env);
+}
+
+/** Opens and checks all of it. */
+export async function readBackup(
+  cli: Cli,
+  file: string,
+  flags: OpeningFlags,
+  options?: { readonly versions: "keep" | "check" },
+): Promise<Backup> {
+  const path = locationOf(cli, file);
+  const content = (await placeOf(cli, directoryOf(path))).read(baseName(path))[Symbol.asyncIterator]();
+  // Before anybody is asked for a passphrase.
+  const first = await content.next();
+  const whole = async function* () {
+    for (let piece = first; piece.done !== true; piece = await content.next()) yield piece.value;
+  };
+  return readArchive(path, await opened(path, whole(), await openingOf(cli, flags)), options);
+}

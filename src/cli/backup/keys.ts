@@ -1,0 +1,101 @@
+/** By what backups are sealed and opened: flags, environment, or a question on the terminal. */
+import { BackupError } from "../../backup/backup_error.ts";
+import type { Opening, Seal } from "../../backup/seal.ts";
+import { DiskError } from "../../env/disk.ts";
+import type { Cli } from "../cli.ts";
+import { UsageError } from "../errors.ts";
+import { absolutePath } from "../path.ts";
+
+export const passphraseVariable = "WHERRY_BACKUP_PASSPHRASE";
+/** Below that a stolen file is opened by trying. */
+const shortestPassphrase = 8;
+
+export interface SealFlags {
+  readonly passphraseFile?: string | undefined;
+  readonly recipient?: readonly string[] | undefined;
+}
+
+export interface OpeningFlags {
+  readonly passphraseFile?: string | undefined;
+  readonly identity?: string | undefined;
+}
+
+export async function sealOf(cli: Cli, { passphraseFile, recipient }: SealFlags): Promise<Seal> {
+  if (recipient !== undefined && passphraseFile !== undefined)
+    throw new UsageError("--recipient and --passphrase-file do not go together: a backup is sealed in one way");
+  if (recipient !== undefined) return { recipients: recipient };
+  const passphrase = await passphraseOf(cli, passphraseFile, { asksTwice: true });
+  if (passphrase.length < shortestPassphrase)
+    throw new UsageError(`the passphrase has ${passphrase.length} characters: want ${shortestPassphrase} at least`);
+  return { passphrase };
+}
+
+export async function openingOf(cli: Cli, { passphraseFile, identity }: OpeningFlags): Promise<Opening> {
+  if (identity === undefined) return { passphrase: await passphraseOf(cli, passphraseFile, { asksTwice: false }) };
+  if (passphraseFile !== undefined)
+    throw new UsageError("--identity and --passphrase-file do not go together: a backup was sealed in one way");
+  const text = await readText(cli, identity, "--identity");
+  const identities = text
+    .split("\n")
+    .map((line) => line.trim())
+    .filter((line) => line !== "" && !line.startsWith("#"));
+  if (identities.length === 0) throw new UsageError(`--identity ${identity} has no age key in it`);
+  return { identities };
+}
+
+async function passphraseOf(
+  cli: Cli,
+  file: string | undefined,
+  { asksTwice }: { readonly asksTwice: boolean },
+): Promise<string> {
+  // A line end belongs to the file, not to the passphrase.
+  if (file !== undefined) return (await readText(cli, file, "--passphrase-file")).replace(/\r?\n$/, "");
+  const { terminal, environment } = cli.env;
+  const given = environment[passphraseVariable];
+  if (given) return given;
+  if (!terminal.inputIsTerminal)
+    throw new UsageError(
+      `a backup is sealed: name --passphrase-file FILE, ${asksTwice ? "--recipient age1..." : "--identity FILE"} or ${passphraseVariable}`,
+    );
+  const typed = typedLines(cli);
+  const ask = async (question: string) => {
+    await terminal.writeError(question);
+    const { value } = await typed.next();
+    await terminal.writeError("\n");
+    return value ?? "";
+  };
+  terminal.setRaw(true);
+  try {
+    const passphrase = await ask("Passphrase of the backup: ");
+    if (asksTwice && (await ask("Once more: ")) !== passphrase)
+      throw new UsageError("the two passphrases are not the same: try again");
+    return passphrase;
+  } finally {
+    terminal.setRaw(false);
+  }
+}
+
+/** Lines that are typed and not shown. */
+async function* typedLines({ env }: Cli): AsyncGenerator<string> {
+  const decoder = new TextDecoder();
+  let line = "";
+  for await (const piece of env.terminal.input())
+    for (const key of decoder.decode(piece, { stream: true })) {
+      if (key === "\u0003") throw new BackupError("interrupted: nothing was done");
+      if (key === "\r" || key === "\n") {
+        yield line;
+        line = "";
+      } else if (key === "\u007f" || key === "\b") line = line.slice(0, -1);
+      else line += key;
+    }
+}
+
+export async function readText(cli: Cli, file: string, flag: string): Promise<string> {
+  const path = absolutePath(cli.env.workingDirectory, file);
+  try {
+    return new TextDecoder().decode(await cli.env.disk.readFile(path));
+  } catch (cause) {
+    if (cause instanceof DiskError) throw new UsageError(`${flag} ${path} cannot be read: ${cause.code}`);
+    throw cause;
+  }
+}

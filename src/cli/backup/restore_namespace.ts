@@ -1,0 +1,92 @@
+/** One namespace of a backup, into the cluster that runs. */
+import type { Backup } from "../../backup/archive.ts";
+import { objectsOf } from "../../backup/objects.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
+import { isAlreadyExists, StatusError } from "../../kinds/status_error.ts";
+import type { Cli } from "../cli.ts";
+import { type ApiConnection, resourcePath } from "../client/api_connection.ts";
+import { findObject, isRecord } from "../client/object.ts";
+import { ExitWith, failureText } from "../errors.ts";
+import { VolumeRestore } from "./restore_volumes.ts";
+import type { Claim, Volume } from "./restored_claims.ts";
+import { type AnyRecord, type RestorableObject, restorable } from "./restored_objects.ts";
+
+/** Creates the objects that are missing, and leaves the others as they are. Exits with 1 if that is incomplete. */
+export async function restoreNamespace(
+  cli: Cli,
+  backup: Backup,
+  namespace: string,
+  revision: number | undefined,
+): Promise<void> {
+  const { api } = await cli.session();
+  const backedUp = objectsOf(backup, namespace, revision, cli.env.random);
+  const found = restorable(backedUp.objects);
+  const claimNames = new Set(found.filter(isClaim).map(nameOf));
+  // Sound: stored objects were validated against their kinds' schemas.
+  const claims = backedUp.objects
+    .filter((each) => isClaim(each) && claimNames.has(nameOf(each)))
+    .map(({ object }) => object as unknown as Claim);
+  const volumes = backedUp.volumes.map(({ object }) => object as unknown as Volume);
+  await checkNotTerminating(api, namespace);
+  const storage = new VolumeRestore(cli, api, namespace);
+  await storage.reserve({ manifest: backup.manifest, claims, volumes });
+  let failed = false;
+  for (const each of found) {
+    const name = `${each.plural}/${nameOf(each)}`;
+    const claim = isClaim(each) ? claims.find(({ metadata }) => metadata.name === nameOf(each)) : undefined;
+    const object = claim === undefined ? each.object : storage.claimToCreate(each.object, claim);
+    if (object === undefined) continue;
+    try {
+      await create(api, namespace, { ...each, object });
+      await cli.print(`${name} restored`);
+    } catch (error) {
+      if (isAlreadyExists(error)) {
+        await cli.print(`${name} is there: left as it is`);
+        continue;
+      }
+      failed = true;
+      await cli.warn(failureText(error, `${name} could not be restored`));
+    }
+  }
+  if (!(await storage.finish()) || failed) throw new ExitWith(1);
+}
+
+const isClaim = ({ plural }: RestorableObject) => plural === "persistentvolumeclaims";
+const nameOf = ({ object: { metadata } }: RestorableObject) => (isRecord(metadata) ? String(metadata.name) : "");
+
+async function checkNotTerminating(api: ApiConnection, namespace: string): Promise<void> {
+  const present = await findObject(api, resourcePath(namespaceKind, undefined, namespace));
+  if (present?.metadata?.deletionTimestamp !== undefined)
+    throw new Error(
+      `the namespace ${namespace} is still being deleted, so nothing was restored. Wait until it is gone: wherry wait --for=delete namespace/${namespace}`,
+    );
+}
+
+async function create(api: ApiConnection, namespace: string, { plural, object }: RestorableObject): Promise<void> {
+  const version = String(object.apiVersion);
+  const root = version.includes("/") ? `/apis/${version}` : `/api/${version}`;
+  const path =
+    plural === "namespaces" ? `${root}/${plural}` : `${root}/namespaces/${encodeURIComponent(namespace)}/${plural}`;
+  const send = (body: AnyRecord) => api.json({ method: "POST", path, body });
+  try {
+    await send(object);
+  } catch (error) {
+    // Another Service may have its address or its port by now.
+    const isTaken = error instanceof StatusError && error.reason === "Invalid" && /allocated/.test(error.message);
+    if (plural !== "services" || !isTaken) throw error;
+    await send({ ...object, spec: withoutPlaces(object.spec) });
+  }
+}
+
+function withoutPlaces(spec: unknown): AnyRecord {
+  if (!isRecord(spec)) return {};
+  const { clusterIP: _ip, clusterIPs: _ips, healthCheckNodePort: _port, ports, ...rest } = spec;
+  const free = Array.isArray(ports)
+    ? ports.map((port: unknown) => {
+        if (!isRecord(port)) return port;
+        const { nodePort: _, ...others } = port;
+        return others;
+      })
+    : ports;
+  return { ...rest, ports: free };
+}

@@ -1,0 +1,214 @@
+/** The volumes of a namespace that is being restored: reserves the surviving ones, and reports on the others. */
+import type { Backup } from "../../backup/archive.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import { StatusError } from "../../kinds/status_error.ts";
+import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
+import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
+import type { Cli } from "../cli.ts";
+import { type ApiConnection, resourcePath } from "../client/api_connection.ts";
+import { isRecord, readList, readObject } from "../client/object.ts";
+import { untilObject } from "../client/wait_for_object.ts";
+import { failureText } from "../errors.ts";
+import { type Claim, type ClaimPlan, locationOf, planRestoredClaim, type Volume } from "./restored_claims.ts";
+import type { AnyRecord } from "./restored_objects.ts";
+
+const bindTimeoutMs = 30_000;
+
+export interface BackedUpStorage {
+  readonly manifest: Backup["manifest"];
+  readonly claims: readonly Claim[];
+  readonly volumes: readonly Volume[];
+}
+
+export class VolumeRestore {
+  readonly #cli: Cli;
+  readonly #api: ApiConnection;
+  readonly #namespace: string;
+  /** By claim name. Claims that are left as they are have no plan. */
+  readonly #plans = new Map<string, ClaimPlan>();
+  #present: readonly Volume[] = [];
+
+  constructor(cli: Cli, api: ApiConnection, namespace: string) {
+    this.#cli = cli;
+    this.#api = api;
+    this.#namespace = namespace;
+  }
+
+  /**
+   * Reserves every surviving volume before any claim is created, so that no other claim can take one. A reservation
+   * names the claim but no UID, so an interrupted restore can be repeated.
+   */
+  async reserve({ manifest, claims, volumes }: BackedUpStorage): Promise<void> {
+    if (claims.length === 0) return;
+    const api = this.#api;
+    const [present, existing, nodes, system] = await Promise.all([
+      readList(api, persistentVolumeKind, undefined).catch(ifForbidden),
+      readList(api, persistentVolumeClaimKind, this.#namespace),
+      readList(api, nodeKind, undefined).catch(ifForbidden),
+      readObject(api, namespaceKind, undefined, "kube-system").catch(ifForbidden),
+    ]);
+    this.#present = present ?? [];
+    const state = {
+      backedUp: volumes,
+      present,
+      nodes: nodes?.map(({ metadata }) => metadata.name) ?? [],
+      isSameCluster: system?.metadata.uid === manifest.clusterUid,
+    };
+    for (const claim of claims) {
+      const { name } = claim.metadata;
+      const plan = planRestoredClaim(claim, state);
+      const current = existing.find(({ metadata }) => metadata.name === name);
+      if (current !== undefined && !isWaitingFor(current, plan)) continue;
+      this.#plans.set(name, plan);
+      if (plan.action !== "rebind" && plan.action !== "recreate") continue;
+      const volumeName = plan.volume.metadata.name;
+      try {
+        await (plan.action === "rebind" ? this.#reserve(plan.volume, name) : this.#recreate(plan.volume, name));
+      } catch (error) {
+        const why = `its volume ${volumeName} could not be reserved (${failureText(error)})`;
+        this.#plans.set(name, { action: "hold", volumeName, why });
+      }
+    }
+  }
+
+  #claimRef(name: string) {
+    return { apiVersion: "v1", kind: "PersistentVolumeClaim", namespace: this.#namespace, name };
+  }
+
+  /** The volume is retained until it is bound: while it still counts as Released, its provisioner would delete it. */
+  async #reserve({ metadata: { name, uid }, spec }: Volume, claim: string): Promise<void> {
+    const { claimRef } = spec;
+    await this.#api.json({
+      method: "PATCH",
+      path: resourcePath(persistentVolumeKind, undefined, name),
+      contentType: "application/json-patch+json",
+      body: [
+        { op: "test", path: "/metadata/uid", value: uid },
+        { op: "test", path: "/spec/claimRef", value: claimRef ?? null },
+        { op: "add", path: "/spec/claimRef", value: this.#claimRef(claim) },
+        { op: "add", path: "/spec/persistentVolumeReclaimPolicy", value: "Retain" },
+      ],
+    });
+  }
+
+  async #recreate({ metadata: { name, labels, annotations, finalizers }, spec }: Volume, claim: string): Promise<void> {
+    const { apiVersion, kind } = persistentVolumeKind;
+    const metadata = { name, labels, annotations, finalizers };
+    const body = { apiVersion, kind, metadata, spec: { ...spec, claimRef: this.#claimRef(claim) } };
+    await this.#api.json({ method: "POST", path: resourcePath(persistentVolumeKind, undefined), body });
+  }
+
+  /** The claim to create, given its restorable form and the original. Undefined: its owner creates it. */
+  claimToCreate(restorable: AnyRecord, original: Claim): AnyRecord | undefined {
+    const plan = this.#plans.get(original.metadata.name) ?? { action: "keep" };
+    const isOwned =
+      original.metadata.ownerReferences?.some(({ controller }) => controller === true) ||
+      imageVolumeOf(original) !== undefined;
+    if (isOwned && (plan.action === "provision" || plan.action === "keep")) return undefined;
+    if (plan.action === "provision") return restorable;
+    const volumeName =
+      plan.action === "keep"
+        ? original.spec.volumeName
+        : plan.action === "hold"
+          ? plan.volumeName
+          : plan.volume.metadata.name;
+    const { boundByController, bindCompleted } = volumeAnnotations;
+    const metadata = isRecord(restorable.metadata) ? restorable.metadata : {};
+    const annotations = {
+      ...(isRecord(metadata.annotations) ? metadata.annotations : {}),
+      // A later restore needs to know whether the claim's author chose the volume.
+      ...(volumeName && (!original.spec.volumeName || original.metadata.annotations?.[boundByController])
+        ? { [boundByController]: "yes" }
+        : {}),
+      // A Lost claim binds to nothing until its volumeName is set.
+      ...(plan.action === "hold" && volumeName === undefined ? { [bindCompleted]: "yes" } : {}),
+    };
+    const spec = { ...(isRecord(restorable.spec) ? restorable.spec : {}), volumeName };
+    return { ...restorable, metadata: { ...metadata, annotations }, spec };
+  }
+
+  /** Reports what became of each claim. Returns false if a claim was left without a volume. */
+  async finish(): Promise<boolean> {
+    const cli = this.#cli;
+    const reserved = new Set<string>();
+    let isComplete = true;
+    for (const [name, plan] of this.#plans) {
+      const claim = `persistentvolumeclaims/${name}`;
+      if (plan.action === "provision")
+        await cli.warn(`${claim} gets a new volume, which is empty: ${plan.why}. Backups do not contain volume data`);
+      if (plan.action === "hold") {
+        isComplete = false;
+        const target = `pvc ${name} -n ${this.#namespace}`;
+        const next =
+          plan.volumeName === undefined
+            ? `Choose one with: wherry patch ${target} -p '{"spec":{"volumeName":"NAME"}}'`
+            : `It waits for ${plan.volumeName}: provide or free that volume and restore again`;
+        await cli.warn(
+          `error: ${claim} has no volume: ${plan.why}. ${next}. To start empty instead, delete the claim and apply its manifest`,
+        );
+      }
+      if (plan.action !== "rebind" && plan.action !== "recreate") continue;
+      const { volume } = plan;
+      reserved.add(volume.metadata.name);
+      if (!(await this.#awaitBinding(volume, claim))) isComplete = false;
+      else if (plan.action === "rebind")
+        await cli.warn(`${claim} is bound to its volume ${volume.metadata.name} again`);
+      else
+        await cli.warn(
+          `${claim} is bound to its volume ${volume.metadata.name}, which was re-created from the backup: check that the data is still in ${locationOf(volume)}`,
+        );
+    }
+    for (const volume of this.#present) {
+      const { metadata, spec, status } = volume;
+      const isLeft = status.phase === "Released" || status.phase === "Failed";
+      if (
+        isLeft &&
+        spec.claimRef?.namespace === this.#namespace &&
+        !reserved.has(metadata.name) &&
+        !metadata.deletionTimestamp
+      )
+        await cli.warn(
+          `warning: the released volume ${metadata.name} (${locationOf(volume)}) holds data of an earlier claim ${spec.claimRef.name}, and was not rebound. If the backup has this claim, delete the current one and restore again`,
+        );
+    }
+    return isComplete;
+  }
+
+  /** Puts the reclaim policy back once the volume is bound. */
+  async #awaitBinding({ metadata: { name }, spec }: Volume, claim: string): Promise<boolean> {
+    const target = { kind: persistentVolumeKind, namespace: undefined, name };
+    let isBound = false;
+    await untilObject(this.#cli, target, bindTimeoutMs, (volume) => {
+      isBound = isRecord(volume?.status) && volume.status.phase === "Bound" && !volume.metadata?.deletionTimestamp;
+      return isBound || volume === undefined;
+    });
+    const { persistentVolumeReclaimPolicy } = spec;
+    if (!isBound)
+      await this.#cli.warn(
+        `error: ${claim} is not bound to ${name} yet. The volume is reserved for it, with the reclaim policy Retain: wherry describe pv ${name}`,
+      );
+    else if (persistentVolumeReclaimPolicy !== "Retain")
+      await this.#api.json({
+        method: "PATCH",
+        path: resourcePath(persistentVolumeKind, undefined, name),
+        contentType: "application/merge-patch+json",
+        body: { spec: { persistentVolumeReclaimPolicy } },
+      });
+    return isBound;
+  }
+}
+
+/** Whether an existing claim names the plan's volume but could not bind to it, as after an incomplete restore. */
+function isWaitingFor({ metadata, spec, status }: Claim, plan: ClaimPlan): boolean {
+  if (status.phase === "Bound" || metadata.deletionTimestamp !== undefined) return false;
+  if (plan.action === "hold") return spec.volumeName === plan.volumeName;
+  return "volume" in plan && spec.volumeName === plan.volume.metadata.name;
+}
+
+function ifForbidden(error: unknown): undefined {
+  if (error instanceof StatusError && error.code === 403) return undefined;
+  throw error;
+}

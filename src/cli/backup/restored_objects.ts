@@ -1,0 +1,109 @@
+/** What of a namespace in a backup is made again, and how: pure. */
+import type { BackedUpObject } from "../../backup/objects.ts";
+import { isRecord } from "../client/object.ts";
+
+export interface RestorableObject {
+  readonly plural: string;
+  readonly object: AnyRecord;
+}
+
+/** Made by the cluster for whatever is in a namespace, or true only for the time when it was written. */
+const passing = new Set(["events", "endpointslices", "leases", "controllerrevisions", "podmetrics"]);
+const fromTheStart: Readonly<Record<string, string>> = { serviceaccounts: "default", configmaps: "kube-root-ca.crt" };
+/** What others need comes first, what limits them last. */
+const first = ["namespaces", "serviceaccounts", "secrets", "configmaps", "persistentvolumeclaims", "services"];
+const last = ["pods", "limitranges", "resourcequotas"];
+
+const jobLabels = ["controller-uid", "job-name", "batch.kubernetes.io/controller-uid", "batch.kubernetes.io/job-name"];
+const claimAnnotations = /^(pv\.kubernetes\.io|volume\.(beta\.)?kubernetes\.io)\//;
+
+/** In the order in which they are to be made. */
+export function restorable(objects: readonly BackedUpObject[]): RestorableObject[] {
+  const uids = new Set(objects.map(({ object }) => record(object.metadata).uid));
+  const services = new Set(
+    objects.filter(({ plural }) => plural === "services").map(({ object }) => record(object.metadata).name),
+  );
+  const rank = (plural: string) => {
+    const early = first.indexOf(plural);
+    return early >= 0 ? early - first.length : last.indexOf(plural) + 1;
+  };
+  return objects
+    .filter(({ plural, object }) => {
+      const metadata = record(object.metadata);
+      const owners = Array.isArray(metadata.ownerReferences) ? metadata.ownerReferences.map(record) : [];
+      // Its owner re-creates it. A claim would then get an empty volume, which is right only for a pod's ephemeral one.
+      const isMade = owners.some(
+        ({ controller, uid, kind }) =>
+          controller === true && uids.has(uid) && (plural !== "persistentvolumeclaims" || kind === "Pod"),
+      );
+      const isOfService = plural === "endpoints" && services.has(metadata.name);
+      const isGoing = metadata.deletionTimestamp !== undefined && plural !== "namespaces";
+      return !(
+        isMade ||
+        isOfService ||
+        isGoing ||
+        passing.has(plural) ||
+        fromTheStart[plural] === metadata.name ||
+        hasEnded(plural, record(object.status))
+      );
+    })
+    .map(({ plural, object }) => ({ plural, object: renewed(plural, object) }))
+    .sort((a, b) => rank(a.plural) - rank(b.plural));
+}
+
+/** Made again it would run again. */
+function hasEnded(plural: string, { phase, conditions }: AnyRecord): boolean {
+  if (plural === "pods") return phase === "Succeeded" || phase === "Failed";
+  if (plural !== "jobs" || !Array.isArray(conditions)) return false;
+  return conditions
+    .map(record)
+    .some(({ type, status }) => status === "True" && (type === "Complete" || type === "Failed"));
+}
+
+export type AnyRecord = Readonly<Record<string, unknown>>;
+const record = (value: unknown): AnyRecord => (isRecord(value) ? value : {});
+
+function without(value: unknown, ...names: readonly string[]): Record<string, unknown> {
+  return Object.fromEntries(Object.entries(record(value)).filter(([name]) => !names.includes(name)));
+}
+
+/** Removes the object's identity, node and binding. restore_volumes.ts decides which volume a claim gets. */
+function renewed(plural: string, object: AnyRecord): AnyRecord {
+  const { name, namespace, labels, annotations, finalizers } = record(object.metadata);
+  const metadata = { name, namespace, labels, annotations, finalizers };
+  const whole = { ...without(object, "status"), metadata };
+  const { spec } = object;
+  switch (plural) {
+    case "namespaces":
+      return { ...without(whole, "spec"), metadata: { name, labels, annotations } };
+    case "pods":
+      return { ...whole, spec: without(spec, "nodeName") };
+    case "persistentvolumeclaims": {
+      const kept = Object.entries(record(annotations)).filter(([key]) => !claimAnnotations.test(key));
+      const about = { name, namespace, labels, annotations: Object.fromEntries(kept) };
+      return { ...whole, metadata: about, spec: without(spec, "volumeName") };
+    }
+    case "secrets": {
+      if (object.type !== "kubernetes.io/service-account-token") return whole;
+      // Of an account that has another uid now: the cluster fills it again.
+      const about = { ...metadata, annotations: without(annotations, "kubernetes.io/service-account.uid") };
+      return { ...without(whole, "data"), metadata: about };
+    }
+    case "jobs": {
+      const { manualSelector, template } = record(spec);
+      if (manualSelector === true) return whole;
+      const { metadata: about, ...rest } = record(template);
+      const podLabels = without(record(about).labels, ...jobLabels);
+      return {
+        ...whole,
+        metadata: { ...metadata, labels: without(labels, ...jobLabels) },
+        spec: {
+          ...without(spec, "selector"),
+          template: { ...rest, metadata: { ...record(about), labels: podLabels } },
+        },
+      };
+    }
+    default:
+      return whole;
+  }
+}

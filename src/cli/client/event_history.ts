@@ -1,0 +1,17 @@
+import type { Event } from "../../kinds/core/event_versions.ts";
+import { historyPath } from "../../kinds/core/past_events.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { type ApiConnection, query } from "./api_connection.ts";
+import { isRecord } from "./object.ts";
+
+/** Reads the event history, oldest first, including expired Events. An undefined `namespace` means all namespaces. */
+export async function readHistory(
+  api: ApiConnection,
+  namespace: string | undefined,
+  sinceMs: number,
+): Promise<readonly Observed<Event>[]> {
+  const since = new Date(sinceMs).toISOString();
+  const answer = await api.json({ method: "GET", path: historyPath, query: query({ namespace, since }) });
+  // Sound: the server made them of Events that it had checked.
+  return isRecord(answer) && Array.isArray(answer.items) ? (answer.items as readonly Observed<Event>[]) : [];
+}

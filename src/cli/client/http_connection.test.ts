@@ -1,0 +1,114 @@
+import { describe, expect, test } from "bun:test";
+import type { Clock } from "../../env/clock.ts";
+import type { HttpClient } from "../../env/http.ts";
+import { valuesOf } from "../../env/http.ts";
+import type { SpokenFor } from "../cli.ts";
+import { httpConnection } from "./http_connection.ts";
+import { watchEvents } from "./watch.ts";
+
+/** Time passes when `pass` is called. */
+function handClock() {
+  const due = new Set<() => void>();
+  const clock: Clock = {
+    now: () => 0,
+    monotonicMs: () => 0,
+    schedule(_delayMs, callback) {
+      due.add(callback);
+      return { cancel: () => void due.delete(callback) };
+    },
+  };
+  return {
+    clock,
+    due,
+    pass: () => {
+      for (const callback of due) callback();
+    },
+  };
+}
+
+const access = { server: "https://boat:6443", tls: {}, token: undefined, namespace: undefined, contextName: "boat" };
+
+function connection(fetch: HttpClient["fetch"], clock: Clock, as?: SpokenFor) {
+  return httpConnection({
+    access,
+    httpClient: { fetch },
+    webSocketClient: { connect: () => Promise.reject(new Error("no WebSocket here")) },
+    httpRelay: { send: () => Promise.reject(new Error("no network here")) },
+    userAgent: "wherry/0.1.0",
+    as,
+    clock,
+    requestTimeoutMs: 2000,
+    warn: () => undefined,
+  });
+}
+
+/** Rejects as fetch does when its signal is aborted. */
+function aborted(signal: AbortSignal | null | undefined): Promise<never> {
+  return new Promise((_, reject) => signal?.addEventListener("abort", () => reject(signal.reason), { once: true }));
+}
+
+const request = { method: "GET", path: "/api/v1/pods" } as const;
+const late = "error: the server https://boat:6443 did not finish responding within 2s (--request-timeout)";
+
+describe("--request-timeout", () => {
+  test("ends a request that gets no answer, and forgets one that got it", async () => {
+    const { clock, due, pass } = handClock();
+    const silent = connection((_url, init) => aborted(init?.signal), clock).json(request);
+    pass();
+    await expect(silent).rejects.toThrow(late);
+    expect(await connection(async () => Response.json({ items: [] }), clock).json(request)).toEqual({ items: [] });
+    expect(due.size).toBe(0);
+  });
+
+  test("ends a stream with an error, a watch without one", async () => {
+    const event = `{"type":"ADDED","object":{}}\n`;
+    const open = () => {
+      const { clock, pass } = handClock();
+      const api = connection(async (_url, init) => {
+        const chunks = (async function* () {
+          yield new TextEncoder().encode(event);
+          await aborted(init?.signal);
+        })();
+        return new Response(
+          new ReadableStream<Uint8Array>({
+            async pull(controller) {
+              const { value } = await chunks.next();
+              if (value !== undefined) controller.enqueue(value);
+            },
+          }),
+        );
+      }, clock);
+      return { api, pass };
+    };
+    const log = open();
+    const reading = (async () => {
+      for await (const _ of await log.api.stream(request)) log.pass();
+    })();
+    await expect(reading).rejects.toThrow(late);
+    const watch = open();
+    let events = 0;
+    for await (const _ of watchEvents(watch.api, request)) {
+      events++;
+      watch.pass();
+    }
+    expect(events).toBe(1);
+  });
+});
+
+test("who is spoken for goes with each request, extra keys in a header's letters", async () => {
+  let sent = new Headers();
+  const extra = { "example.com/ship (old)": ["Wherry", "a,b"] };
+  const as = { user: "joe", groups: ["crew", "cn=night,o=shop"], uid: "7", extra };
+  await connection(
+    async (_url, init) => {
+      sent = new Headers(init?.headers);
+      return Response.json({});
+    },
+    handClock().clock,
+    as,
+  ).json(request);
+  expect(sent.get("impersonate-user")).toBe("joe");
+  expect(sent.get("impersonate-uid")).toBe("7");
+  expect(valuesOf(sent.get("impersonate-group"))).toEqual(["crew", "cn=night,o=shop"]);
+  expect(valuesOf(sent.get("impersonate-extra-example.com%2Fship%20%28old%29"))).toEqual(["Wherry", "a,b"]);
+});

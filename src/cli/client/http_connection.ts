@@ -1,0 +1,176 @@
+import { abortAfter, type Clock } from "../../env/clock.ts";
+import {
+  bodyChunks,
+  type HttpClient,
+  type HttpRelay,
+  headerOf,
+  valuesOf,
+  type WebSocketClient,
+  WebSocketRefused,
+} from "../../env/http.ts";
+import { describeError } from "../../env/log.ts";
+import { readStatus } from "../../kinds/read_status.ts";
+import { parseJson, stringifyJson } from "../../lib/json/text.ts";
+import type { SpokenFor } from "../cli.ts";
+import { ConnectionFailed, RequestTimedOut } from "../errors.ts";
+import type { ClusterAccess } from "../kubeconfig/parse.ts";
+import type { ApiConnection, ApiRequest, Query } from "./api_connection.ts";
+import { isRecord } from "./object.ts";
+
+export interface HttpConnectionOptions {
+  readonly access: ClusterAccess;
+  readonly httpClient: HttpClient;
+  readonly webSocketClient: WebSocketClient;
+  readonly httpRelay: HttpRelay;
+  /** For example "wherry/0.1.0". The server uses the part before the slash as the default field manager. */
+  readonly userAgent: string;
+  /** Nobody else when undefined. */
+  readonly as?: SpokenFor | undefined;
+  readonly clock: Clock;
+  /** How long a request may take, its answer's body included; 0: for ever. */
+  readonly requestTimeoutMs: number;
+  /** Called with each text of a Warning header. */
+  warn(text: string): void;
+}
+
+/** The API over HTTPS. */
+export function httpConnection({
+  access,
+  httpClient,
+  webSocketClient,
+  httpRelay,
+  userAgent,
+  as,
+  clock,
+  requestTimeoutMs,
+  warn,
+}: HttpConnectionOptions): ApiConnection {
+  const headers: Record<string, string> = { "user-agent": userAgent, ...(as === undefined ? {} : speakingFor(as)) };
+  if (access.token !== undefined) headers.authorization = `Bearer ${access.token}`;
+
+  const send = async (request: ApiRequest, signal: AbortSignal | undefined): Promise<Response> => {
+    const url = access.server + request.path + search(request.query);
+    let response: Response;
+    try {
+      response = await httpClient.fetch(url, {
+        method: request.method,
+        headers: {
+          ...headers,
+          accept: request.accept ?? "application/json",
+          ...(request.body === undefined ? {} : { "content-type": request.contentType ?? "application/json" }),
+        },
+        tls: access.tls,
+        ...(request.body === undefined ? {} : { body: stringifyJson(request.body) }),
+        ...(signal === undefined ? {} : { signal }),
+      });
+    } catch (cause) {
+      if (signal?.aborted) throw cause;
+      throw noAnswer(access.server, cause);
+    }
+    for (const text of warnings(response.headers.get("warning") ?? "")) warn(text);
+    if (!response.ok) throw readStatus(response.status, await response.text());
+    return response;
+  };
+
+  /** A request's own signal, and that of the time it may take; `late` says what happened when that was over first. */
+  const limited = (signal: AbortSignal | undefined) => {
+    if (requestTimeoutMs === 0) return { signal, late: (error: unknown) => error, done: () => undefined };
+    const limit = abortAfter(clock, requestTimeoutMs);
+    return {
+      signal: signal === undefined ? limit.signal : AbortSignal.any([signal, limit.signal]),
+      late: (error: unknown) =>
+        limit.signal.aborted && signal?.aborted !== true ? new RequestTimedOut(access.server, requestTimeoutMs) : error,
+      done: limit.cancel,
+    };
+  };
+
+  return {
+    server: access.server,
+    json: async (request, given) => {
+      const { signal, late, done } = limited(given);
+      let text: string;
+      try {
+        text = await (await send(request, signal)).text();
+      } catch (error) {
+        throw late(error);
+      } finally {
+        done();
+      }
+      try {
+        return parseJson(text);
+      } catch (cause) {
+        throw new Error(`the server's response to ${request.method} ${request.path} is not JSON`, { cause });
+      }
+    },
+    stream: async (request, given) => {
+      const { signal, late, done } = limited(given);
+      const failed = (error: unknown): never => {
+        done();
+        throw late(error);
+      };
+      const { body } = await send(request, signal).catch(failed);
+      return (async function* () {
+        try {
+          yield* bodyChunks(body);
+        } catch (error) {
+          failed(error);
+        } finally {
+          done();
+        }
+      })();
+    },
+    relay: ({ path, headers: given, ...request }) => {
+      const merged = new Headers(given);
+      const repeated: Record<string, readonly string[]> = {};
+      for (const name of [...merged.keys()]) if (/^(authorization|impersonate-.*)$/.test(name)) merged.delete(name);
+      for (const [name, value] of Object.entries(headers)) if (name !== "user-agent") repeated[name] = valuesOf(value);
+      return httpRelay.send({ ...request, url: access.server + path, headers: merged, repeated, tls: access.tls });
+    },
+    webSocket: async (path, query, protocols) => {
+      const url = access.server.replace(/^http/, "ws") + path + search(query);
+      try {
+        return await webSocketClient.connect(url, { protocols, headers, tls: access.tls });
+      } catch (cause) {
+        if (cause instanceof WebSocketRefused) throw readStatus(cause.status, cause.body);
+        throw noAnswer(access.server, cause);
+      }
+    },
+  };
+}
+
+function speakingFor({ user, groups, uid, extra }: SpokenFor): Record<string, string> {
+  return {
+    "impersonate-user": user,
+    ...(groups.length === 0 ? {} : { "impersonate-group": headerOf(groups) }),
+    ...(uid === undefined ? {} : { "impersonate-uid": uid }),
+    ...Object.fromEntries(
+      Object.entries(extra).map(([key, values]) => [
+        // What a header's name may not hold; the server decodes it.
+        `impersonate-extra-${encodeURIComponent(key).replace(/[()]/g, (c) => `%${c.charCodeAt(0).toString(16)}`)}`,
+        headerOf(values),
+      ]),
+    ),
+  };
+}
+
+function search(query: Query | undefined): string {
+  if (query === undefined || query.length === 0) return "";
+  return `?${query.map(([name, value]) => `${encodeURIComponent(name)}=${encodeURIComponent(value)}`).join("&")}`;
+}
+
+/** Texts of `299 - "text"`, several separated by commas (RFC 7234). */
+export function warnings(header: string): string[] {
+  return [...header.matchAll(/299 \S+ "((?:[^"\\]|\\.)*)"/g)].map((match) => (match[1] ?? "").replace(/\\(.)/g, "$1"));
+}
+
+function noAnswer(server: string, cause: unknown): ConnectionFailed {
+  const why = describeError(cause);
+  const host = server.replace(/^https?:\/\//, "");
+  const code = isRecord(cause) ? String(cause.code ?? "") : "";
+  if (/ConnectionRefused|ECONNREFUSED/.test(code) || /ECONNREFUSED|refused|Unable to connect/i.test(why))
+    return new ConnectionFailed(
+      `The connection to the server ${host} was refused - did you specify the right host or port? Is "wherry up" running there?`,
+      { cause },
+    );
+  return new ConnectionFailed(`Unable to connect to the server ${host}: ${why}`, { cause });
+}

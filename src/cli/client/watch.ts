@@ -1,0 +1,47 @@
+import { readStatus } from "../../kinds/read_status.ts";
+import { parseJson } from "../../lib/json/text.ts";
+import { RequestTimedOut } from "../errors.ts";
+import type { ApiConnection, ApiRequest } from "./api_connection.ts";
+import { isRecord } from "./object.ts";
+
+export interface WatchedEvent {
+  readonly type: "ADDED" | "MODIFIED" | "DELETED" | "BOOKMARK";
+  readonly object: unknown;
+}
+
+/** Yields the lines of a stream without their line endings, including an unterminated last line. */
+export async function* lines(stream: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
+  const decoder = new TextDecoder();
+  let rest = "";
+  for await (const chunk of stream) {
+    const parts = (rest + decoder.decode(chunk, { stream: true })).split("\n");
+    rest = parts.pop() ?? "";
+    yield* parts;
+  }
+  if (rest !== "") yield rest;
+}
+
+/** Ends when the server, `signal` or --request-timeout ends the watch. Throws the StatusError of an ERROR event. */
+export async function* watchEvents(
+  api: ApiConnection,
+  request: ApiRequest,
+  signal?: AbortSignal,
+): AsyncGenerator<WatchedEvent> {
+  const query = [...(request.query ?? []), ["watch", "true"] as const];
+  for await (const line of lines(untilLate(await api.stream({ ...request, query }, signal)))) {
+    if (line.trim() === "") continue;
+    const event = parseJson(line);
+    if (!isRecord(event)) continue;
+    const { type, object } = event;
+    if (type === "ERROR") throw readStatus(500, JSON.stringify(object));
+    if (type === "ADDED" || type === "MODIFIED" || type === "DELETED" || type === "BOOKMARK") yield { type, object };
+  }
+}
+
+async function* untilLate(stream: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  try {
+    yield* stream;
+  } catch (error) {
+    if (!(error instanceof RequestTimedOut)) throw error;
+  }
+}

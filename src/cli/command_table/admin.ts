@@ -1,0 +1,147 @@
+import type { CommandEntry } from "./entry.ts";
+
+export const nodeCommands: readonly CommandEntry[] = [
+  {
+    name: "status",
+    group: "node",
+    summary: "Show cluster health and what is running",
+    load: () => import("../commands/admin/status.ts"),
+  },
+  {
+    name: "doctor",
+    group: "node",
+    summary: "Check the cluster and this host for problems, and suggest fixes",
+    load: () => import("../commands/admin/doctor.ts"),
+  },
+  {
+    name: "kubeconfig",
+    group: "node",
+    summary: "Print the kubeconfig of the node on this host",
+    load: () => import("../commands/admin/kubeconfig.ts"),
+  },
+  {
+    name: "connect",
+    group: "node",
+    summary: "Fetch a server's kubeconfig over SSH",
+    load: () => import("../commands/cluster/connect.ts"),
+  },
+  {
+    name: "token",
+    example: "wherry token create --ttl 1h",
+    group: "node",
+    summary: "Manage join tokens for new servers",
+    subcommands: [
+      {
+        name: "create",
+        summary: "Create and print a join token",
+        load: () => import("../commands/admin/token_create.ts"),
+      },
+    ],
+  },
+  {
+    name: "member",
+    example: "wherry member list",
+    group: "node",
+    summary: "List or remove the servers of the cluster",
+    subcommands: [
+      {
+        name: "list",
+        aliases: ["ls"],
+        summary: "List the members and how many failures are tolerated",
+        load: () => import("../commands/admin/member_list.ts"),
+      },
+      {
+        name: "remove",
+        aliases: ["rm"],
+        summary: "Remove a member permanently",
+        load: () => import("../commands/admin/member_remove.ts"),
+      },
+    ],
+  },
+  {
+    name: "encryption",
+    example: "wherry encryption rotate",
+    group: "node",
+    summary: "Manage the key for encryption at rest",
+    subcommands: [
+      {
+        name: "rotate",
+        summary: "Rotate the encryption key on all servers",
+        load: () => import("../commands/admin/encryption_rotate.ts"),
+      },
+    ],
+  },
+  {
+    name: "backup",
+    example: "wherry backup now --to /mnt/backups",
+    group: "node",
+    summary: "Create, schedule and verify encrypted backups",
+    subcommands: [
+      { name: "now", summary: "Create a backup now", load: () => import("../commands/backup/now.ts") },
+      {
+        name: "schedule",
+        summary: "Set or show the backup schedule",
+        load: () => import("../commands/backup/schedule.ts"),
+      },
+      {
+        name: "adopt",
+        summary: "Let the schedule prune backups that it did not write",
+        load: () => import("../commands/backup/adopt.ts"),
+      },
+      {
+        name: "list",
+        aliases: ["ls"],
+        summary: "List backups",
+        load: () => import("../commands/backup/list.ts"),
+      },
+      {
+        name: "verify",
+        summary: "Verify a backup and summarise its contents",
+        load: () => import("../commands/backup/verify.ts"),
+      },
+    ],
+  },
+  {
+    name: "alerts",
+    example: "wherry alerts test",
+    group: "node",
+    summary: "Test alert notifications",
+    subcommands: [
+      {
+        name: "test",
+        summary: "Send a test alert to every receiver",
+        load: () => import("../commands/admin/test_alerts.ts"),
+      },
+    ],
+  },
+  {
+    name: "restore",
+    group: "node",
+    summary: "Restore a cluster or a namespace from a backup",
+    load: () => import("../commands/backup/restore.ts"),
+  },
+  {
+    name: "version",
+    group: "node",
+    summary: "Print the client and server versions",
+    load: () => import("../commands/cluster/version.ts"),
+  },
+  {
+    name: "licenses",
+    group: "node",
+    summary: "Print the licences of the bundled software",
+    load: () => import("../commands/admin/licenses.ts"),
+  },
+  {
+    name: "completion",
+    group: "node",
+    summary: "Print a shell completion script",
+    load: () => import("../commands/cluster/completion.ts"),
+  },
+  {
+    name: "uninstall",
+    group: "node",
+    summary: "Remove the node and Wherry from this host",
+    load: () => import("../commands/admin/uninstall.ts"),
+  },
+];

@@ -1,0 +1,81 @@
+import type { CommandEntry } from "./entry.ts";
+
+export const nodesCommands: readonly CommandEntry[] = [
+  {
+    name: "top",
+    example: "wherry top pods --sort-by=memory",
+    group: "nodes",
+    summary: "Show current or recent CPU and memory usage",
+    load: () => import("../commands/nodes/top.ts"),
+    subcommands: [
+      {
+        name: "node",
+        aliases: ["nodes", "no"],
+        summary: "Show the CPU and memory usage of nodes",
+        takes: "nodes",
+        load: () => import("../commands/nodes/top_node.ts"),
+      },
+      {
+        name: "pod",
+        aliases: ["pods", "po"],
+        summary: "Show the CPU and memory usage of pods",
+        takes: "pods",
+        load: () => import("../commands/nodes/top_pod.ts"),
+      },
+    ],
+  },
+  {
+    name: "push",
+    group: "nodes",
+    summary: "Copy an image to the nodes without a registry",
+    load: () => import("../commands/images/push.ts"),
+  },
+  {
+    name: "images",
+    example: "wherry images list",
+    group: "nodes",
+    summary: "List, import and prune the images on the nodes",
+    subcommands: [
+      {
+        name: "list",
+        aliases: ["ls"],
+        summary: "List images with their size and what uses them",
+        load: () => import("../commands/images/list.ts"),
+      },
+      {
+        name: "import",
+        summary: "Import images from an archive to the nodes",
+        load: () => import("../commands/images/import.ts"),
+      },
+      { name: "prune", summary: "Remove unused images", load: () => import("../commands/images/prune.ts") },
+    ],
+  },
+  {
+    name: "cordon",
+    group: "nodes",
+    summary: "Mark nodes as unschedulable",
+    takes: "nodes",
+    load: () => import("../commands/nodes/cordon.ts"),
+  },
+  {
+    name: "uncordon",
+    group: "nodes",
+    summary: "Mark nodes as schedulable",
+    takes: "nodes",
+    load: () => import("../commands/nodes/uncordon.ts"),
+  },
+  {
+    name: "drain",
+    group: "nodes",
+    summary: "Cordon nodes and evict their pods",
+    takes: "nodes",
+    load: () => import("../commands/nodes/drain.ts"),
+  },
+  {
+    name: "taint",
+    group: "nodes",
+    summary: "Add or remove taints on nodes",
+    takes: "objects",
+    load: () => import("../commands/nodes/taint.ts"),
+  },
+];

@@ -1,0 +1,119 @@
+import { createCommand } from "./create.ts";
+import type { CommandEntry } from "./entry.ts";
+
+export const objectsCommands: readonly CommandEntry[] = [
+  {
+    name: "get",
+    group: "objects",
+    summary: "List or show objects",
+    takes: "objects",
+    load: () => import("../commands/objects/get.ts"),
+  },
+  {
+    name: "describe",
+    group: "objects",
+    summary: "Show the details and events of objects",
+    takes: "objects",
+    load: () => import("../commands/objects/describe.ts"),
+  },
+  {
+    name: "why",
+    group: "objects",
+    summary: "Explain why an application, pod or node is failing",
+    takes: "objects",
+    load: () => import("../commands/workloads/why.ts"),
+  },
+  createCommand,
+  {
+    name: "apply",
+    group: "objects",
+    summary: "Create or update objects from manifests or Compose files",
+    load: () => import("../commands/objects/apply.ts"),
+  },
+  {
+    name: "diff",
+    group: "objects",
+    summary: "Show what apply would change",
+    load: () => import("../commands/objects/diff.ts"),
+  },
+  {
+    name: "replace",
+    group: "objects",
+    summary: "Replace objects with those in files",
+    load: () => import("../commands/objects/replace.ts"),
+  },
+  {
+    name: "delete",
+    group: "objects",
+    summary: "Delete objects",
+    takes: "objects",
+    load: () => import("../commands/objects/delete.ts"),
+  },
+  {
+    name: "edit",
+    group: "objects",
+    summary: "Edit objects in a text editor",
+    takes: "objects",
+    load: () => import("../commands/objects/edit.ts"),
+  },
+  {
+    name: "patch",
+    group: "objects",
+    summary: "Update fields of objects",
+    takes: "objects",
+    load: () => import("../commands/objects/patch.ts"),
+  },
+  {
+    name: "label",
+    group: "objects",
+    summary: "Add, change or remove labels",
+    takes: "objects",
+    load: () => import("../commands/objects/label.ts"),
+  },
+  {
+    name: "annotate",
+    group: "objects",
+    summary: "Add, change or remove annotations",
+    takes: "objects",
+    load: () => import("../commands/objects/annotate.ts"),
+  },
+  {
+    name: "wait",
+    group: "objects",
+    summary: "Wait for a condition, or for creation or deletion",
+    takes: "objects",
+    load: () => import("../commands/objects/wait.ts"),
+  },
+  {
+    name: "explain",
+    group: "objects",
+    summary: "Show the documentation of a resource's fields",
+    takes: "types",
+    load: () => import("../commands/objects/explain.ts"),
+  },
+  {
+    name: "events",
+    group: "objects",
+    summary: "List recent events",
+    load: () => import("../commands/objects/events.ts"),
+  },
+  {
+    name: "auth",
+    example: "wherry auth can-i delete pods --as=joe",
+    group: "objects",
+    summary: "Show the current user and check RBAC permissions",
+    subcommands: [
+      { name: "can-i", summary: "Check whether an action is allowed", load: () => import("../commands/auth/can_i.ts") },
+      {
+        name: "whoami",
+        summary: "Show the user that you are authenticated as",
+        load: () => import("../commands/auth/whoami.ts"),
+      },
+      {
+        name: "reconcile",
+        summary: "Reconcile RBAC roles and bindings with files",
+        load: () => import("../commands/auth/reconcile.ts"),
+      },
+    ],
+  },
+];

@@ -1,0 +1,114 @@
+import type { CommandEntry } from "./entry.ts";
+
+export const workloadsCommands: readonly CommandEntry[] = [
+  {
+    name: "run",
+    group: "workloads",
+    summary: "Run an image in a new pod",
+    load: () => import("../commands/workloads/run.ts"),
+  },
+  {
+    name: "expose",
+    group: "workloads",
+    summary: "Expose a workload with a Service or an Ingress",
+    takes: "objects",
+    load: () => import("../commands/workloads/expose.ts"),
+  },
+  {
+    name: "scale",
+    group: "workloads",
+    summary: "Set the number of replicas",
+    takes: "objects",
+    load: () => import("../commands/workloads/scale.ts"),
+  },
+  {
+    name: "autoscale",
+    group: "workloads",
+    summary: "Scale a workload automatically with its load",
+    takes: "objects",
+    load: () => import("../commands/workloads/autoscale.ts"),
+  },
+  {
+    name: "set",
+    example: "wherry set image deployment/web nginx=nginx:1.27",
+    group: "workloads",
+    summary: "Update images, environment and other settings",
+    subcommands: [
+      {
+        name: "image",
+        summary: "Update container images",
+        takes: "objects",
+        load: () => import("../commands/set/image.ts"),
+      },
+      {
+        name: "env",
+        summary: "Update environment variables",
+        takes: "objects",
+        load: () => import("../commands/set/env.ts"),
+      },
+      {
+        name: "resources",
+        summary: "Update resource requests and limits",
+        takes: "objects",
+        load: () => import("../commands/set/resources.ts"),
+      },
+      {
+        name: "serviceaccount",
+        aliases: ["sa"],
+        summary: "Update the ServiceAccount of a workload",
+        takes: "objects",
+        load: () => import("../commands/set/serviceaccount.ts"),
+      },
+      {
+        name: "subject",
+        summary: "Add users, groups or ServiceAccounts to a binding",
+        takes: "objects",
+        load: () => import("../commands/set/subject.ts"),
+      },
+    ],
+  },
+  {
+    name: "rollout",
+    example: "wherry rollout status deployment/web",
+    group: "workloads",
+    summary: "Watch, undo, pause or restart a rollout",
+    subcommands: [
+      {
+        name: "status",
+        summary: "Wait for a rollout to finish",
+        takes: "objects",
+        load: () => import("../commands/rollout/status.ts"),
+      },
+      {
+        name: "history",
+        summary: "List revisions",
+        takes: "objects",
+        load: () => import("../commands/rollout/history.ts"),
+      },
+      {
+        name: "undo",
+        summary: "Roll back to an earlier revision",
+        takes: "objects",
+        load: () => import("../commands/rollout/undo.ts"),
+      },
+      {
+        name: "pause",
+        summary: "Pause a rollout",
+        takes: "objects",
+        load: () => import("../commands/rollout/pause.ts"),
+      },
+      {
+        name: "resume",
+        summary: "Resume a paused rollout",
+        takes: "objects",
+        load: () => import("../commands/rollout/resume.ts"),
+      },
+      {
+        name: "restart",
+        summary: "Replace every pod of a workload",
+        takes: "objects",
+        load: () => import("../commands/rollout/restart.ts"),
+      },
+    ],
+  },
+];

@@ -1,0 +1,269 @@
+import { describe, expect, test } from "bun:test";
+import type { MachineFacts } from "../../../env/host_inspector.ts";
+import { SimulatedPki } from "../../../sim/pki.ts";
+import { type Answer, nowMs, type Situation, wherry } from "../../cluster.test_support.ts";
+
+const at = (minutesAgo: number) => `${new Date(nowMs - minutesAgo * 60_000).toISOString().slice(0, 19)}Z`;
+const ready = (status = "True") => ({ type: "Ready", status });
+const node = (name: string, conditions: readonly object[] = [ready()]) => ({
+  metadata: { name, creationTimestamp: at(999) },
+  spec: {},
+  status: { conditions },
+});
+const member = (name: string, connected = true) => ({
+  id: name,
+  name,
+  role: "voter",
+  peerAddresses: [],
+  isLeader: name === "a",
+  connected,
+});
+
+/** A cluster of three servers that is well, and the machine of one of them. */
+const lists: Readonly<Record<string, readonly object[]>> = {
+  nodes: [node("a"), node("b"), node("c")],
+  leases: ["a", "b", "c"].map((name) => ({ metadata: { name }, spec: { renewTime: at(0) } })),
+};
+const well: MachineFacts = {
+  hostName: "a",
+  disks: [{ path: "/var/lib/wherry", sizeBytes: 100e9, availableBytes: 60e9, inodes: 1e6, freeInodes: 9e5 }],
+  memory: { totalBytes: 4e9, availableBytes: 2e9, swapBytes: 0, freeSwapBytes: 0 },
+  clockSynchronised: true,
+  docker: { version: "28.5.1", liveRestore: true, rootDir: "/var/lib/docker", storageDriver: "overlay2" },
+  dockerSettings: '{"log-driver":"journald"}',
+  inotify: { used: 20, limit: 128 },
+  units: { wherry: "enabled", docker: "enabled" },
+  listening: [{ protocol: "TCP", port: 6443, program: "wherry" }],
+  routes: [],
+  missingPrograms: [],
+  firewall: undefined,
+};
+
+interface Fault {
+  readonly machine?: Partial<MachineFacts>;
+  readonly lists?: Readonly<Record<string, readonly object[]>>;
+  readonly members?: readonly object[];
+  readonly backup?: object | "none";
+}
+
+function situation(fault: Fault, more: Situation = {}): Situation {
+  const answer: Answer = ({ path }) => {
+    if (path === "/version") return { gitVersion: "v1.35.0" };
+    if (path === "/wherry/v1/members")
+      return { members: fault.members ?? [member("a"), member("b"), member("c")], tolerates: 1, hasQuorum: true };
+    if (path.endsWith("/configmaps/wherry-backup")) {
+      const data = { set: at(90), to: "/mnt/backups", due: at(-600), last: at(60), ...(fault.backup as object) };
+      return fault.backup === "none" ? undefined : { metadata: {}, data };
+    }
+    const kind = /\/([a-z]+)\?/.exec(path)?.[1] ?? "";
+    return { items: fault.lists?.[kind] ?? lists[kind] ?? [] };
+  };
+  return {
+    answer,
+    runningNode: "/var/lib/wherry",
+    files: { "/var/lib/wherry": "", "/var/lib/wherry/pki/ca.crt": "" },
+    machine: {
+      inspect: async () => ({ ...well, ...fault.machine }),
+      run: () => Promise.reject(new Error("nothing is to be run")),
+    },
+    ...more,
+  };
+}
+
+const pod = (more: object) => ({
+  metadata: { name: "web-1", namespace: "shop", creationTimestamp: at(60) },
+  spec: { containers: [{ name: "app", image: "shop:1", ports: [{ containerPort: 80, hostPort: 80 }] }] },
+  status: { phase: "Running", conditions: [ready()], containerStatuses: [] },
+  ...more,
+});
+
+const faults: readonly (readonly [name: string, fault: Fault, id: string, command: string])[] = [
+  [
+    "a full disk",
+    { machine: { disks: [{ path: "/", sizeBytes: 100e9, availableBytes: 4e9, inodes: 0, freeInodes: 0 }] } },
+    "DiskFull",
+    "wherry images prune",
+  ],
+  ["a clock that nobody sets", { machine: { clockSynchronised: false } }, "ClockFree", "timedatectl set-ntp true"],
+  [
+    "a server whose clock is off",
+    { lists: { leases: [{ metadata: { name: "b" }, spec: { renewTime: at(-2) } }] } },
+    "ClockOff",
+    "timedatectl set-ntp true",
+  ],
+  [
+    "a firewall that cuts pods off",
+    {
+      lists: {
+        nodes: [
+          node("a", [
+            ready(),
+            { type: "NetworkProblem", status: "True", message: "firewalld drops: firewall-cmd --zone=trusted" },
+          ]),
+        ],
+      },
+    },
+    "PodsCutOff",
+    "firewall-cmd --zone=trusted",
+  ],
+  [
+    "Docker without live-restore",
+    { machine: { docker: { version: "28", liveRestore: false, rootDir: "/var/lib/docker", storageDriver: "" } } },
+    "NoLiveRestore",
+    `printf '%s\\n' '{"log-driver":"journald","live-restore":true}' > /etc/docker/daemon.json`,
+  ],
+  ["no Docker", { machine: { docker: { problem: "ENOENT" } } }, "DockerAway", "systemctl restart docker"],
+  ["no backup", { backup: "none" }, "NoBackup", "wherry backup schedule"],
+  ["a backup that failed", { backup: { problem: "no room" } }, "BackupFailed", "wherry backup schedule"],
+  [
+    "a server that is lost",
+    { members: [member("a"), member("b"), member("c", false)] },
+    "MemberLost",
+    "member remove c",
+  ],
+  ["an even number of servers", { members: [member("a"), member("b")] }, "EvenMembers", "wherry witness"],
+  [
+    "a port that another program has",
+    {
+      machine: { listening: [{ protocol: "TCP", port: 80, program: "apache2" }] },
+      lists: { pods: [pod({})] },
+    },
+    "PortTaken",
+    "ss -ltnp 'sport = :80'",
+  ],
+  [
+    "no memory",
+    { machine: { memory: { totalBytes: 1e9, availableBytes: 3e7, swapBytes: 0, freeSwapBytes: 0 } } },
+    "MemoryShort",
+    "wherry top pods",
+  ],
+  [
+    "a pod that crashes",
+    { lists: { pods: [pod({ status: { phase: "Running", conditions: [ready("False")] } })] } },
+    "PodFails",
+    "wherry why pod/web-1 -n shop",
+  ],
+  [
+    "a claim without a volume",
+    {
+      lists: {
+        persistentvolumeclaims: [
+          {
+            metadata: { name: "data", namespace: "shop", creationTimestamp: at(60) },
+            spec: {},
+            status: { phase: "Lost" },
+          },
+        ],
+      },
+    },
+    "ClaimUnbound",
+    "wherry describe pvc data -n shop",
+  ],
+  ["too few inotify instances", { machine: { inotify: { used: 126, limit: 128 } } }, "InotifyShort", "sysctl -p"],
+  [
+    "a node that does not start with the machine",
+    { machine: { units: { wherry: "disabled", docker: "enabled" } } },
+    "NotAtBoot",
+    "systemctl enable wherry",
+  ],
+];
+
+describe("doctor finds", () => {
+  for (const [name, fault, id, command] of faults)
+    test(name, async () => {
+      const { out, code } = await wherry(["doctor", "-o", "json"], situation(fault));
+      expect(JSON.parse(out)).toEqual([expect.objectContaining({ id, command: expect.stringContaining(command) })]);
+      expect(code).toBe(1);
+    });
+});
+
+test("doctor finds nothing where all is well", async () => {
+  const { code, out } = await wherry(["doctor"], situation({}));
+  expect([code, out]).toEqual([0, "Checked the cluster and this host: no problems found.\n"]);
+});
+
+test("doctor looks at the machine also while the API is away", async () => {
+  const answer: Answer = () => {
+    throw new Error("connection refused");
+  };
+  const { code, out } = await wherry(["doctor"], situation({ machine: { clockSynchronised: false } }, { answer }));
+  expect(code).toBe(1);
+  expect(out).toMatch(/^HIGH {4}the API server is not responding/);
+  expect(out).toContain("MEDIUM  this host's clock is not synchronized (NTP)\n");
+});
+
+test("doctor --fix asks for each, runs what was agreed to, and counts what is left", async () => {
+  const ran: string[] = [];
+  const fault = { machine: { clockSynchronised: false, inotify: { used: 126, limit: 128 } } };
+  const machine = {
+    inspect: async () => ({ ...well, ...fault.machine }),
+    run: async (line: string) => {
+      ran.push(line);
+      return 0;
+    },
+  };
+  const asked = await wherry(["doctor", "--fix"], situation(fault, { machine, terminal: true, input: "no\nyes\n" }));
+  expect([ran, asked.code]).toEqual([["timedatectl set-ntp true"], 1]);
+  expect((await wherry(["doctor", "--fix"], situation(fault, { machine }))).err).toContain("add --yes");
+  expect(ran.length).toBe(1);
+  expect((await wherry(["doctor", "--fix", "--yes"], situation(fault, { machine }))).code).toBe(0);
+  expect(ran.length).toBe(3);
+});
+
+test("doctor --bundle writes how all is, and nothing that is secret", async () => {
+  const secret = "swordfish";
+  const container = {
+    name: "app",
+    image: "shop:1",
+    args: [`--key=${secret}`],
+    env: [{ name: "PASSWORD", value: secret }],
+  };
+  const metadata = { name: "web-1", namespace: "shop", creationTimestamp: at(60), annotations: { note: secret } };
+  const event = {
+    metadata: { creationTimestamp: at(1) },
+    involvedObject: { kind: "Pod", name: "web-1", namespace: "shop" },
+    message: `cannot reach postgres://shop:${secret}@db/shop with password=${secret}`,
+  };
+  const status = {
+    phase: "Running",
+    conditions: [ready()],
+    containerStatuses: [{ name: "app", ready: true, restartCount: 0, image: "shop:1" }],
+  };
+  const fault = {
+    lists: {
+      pods: [{ metadata, spec: { containers: [container] }, status }],
+      secrets: [{ metadata, type: "kubernetes.io/tls", data: { "tls.key": Buffer.from(secret).toString("base64") } }],
+      events: [event],
+    },
+  };
+  const { saved } = await wherry(["doctor", "--bundle", "report.txt"], situation(fault));
+  const text = saved["/home/me/report.txt"] ?? "";
+  for (const told of ["shop/web-1", "shop:1", "cannot reach postgres://***@db/shop", "hostName: a"])
+    expect(text).toContain(told);
+  for (const hidden of [secret, Buffer.from(secret).toString("base64")]) expect(text).not.toContain(hidden);
+});
+
+test("doctor finds certificates that end soon, or have ended, the node's and those of applications", async () => {
+  const clock = { now: () => nowMs, monotonicMs: () => 0, schedule: () => ({ cancel: () => undefined }) };
+  const pki = new SimulatedPki(clock);
+  const authority = await pki.createAuthority("boat", 3650);
+  const valid = async (validDays: number) =>
+    (await pki.issue(authority, { commonName: "shop", usages: ["server"], validDays })).certificatePem;
+  const tls = {
+    metadata: { name: "tls", namespace: "shop" },
+    data: { "tls.crt": Buffer.from(await valid(5)).toString("base64") },
+  };
+  const files = { "/var/lib/wherry": "", "/var/lib/wherry/pki/apiserver.crt": await valid(-3) };
+  const { out } = await wherry(["doctor"], situation({ lists: { secrets: [tls] } }, { files }));
+  expect(out).toContain("HIGH    the certificate of the API expired on 2026-11-20\n");
+  expect(out).toContain("MEDIUM  the certificate in the Secret shop/tls expires on 2026-11-28, in 5 days\n");
+});
+
+test("doctor -o json has severity and autoFixable under their current and earlier names", async () => {
+  const fault: Fault = { machine: { clockSynchronised: false }, backup: { problem: "disk full" } };
+  const { out } = await wherry(["doctor", "-o", "json"], situation(fault));
+  expect(JSON.parse(out)).toMatchObject([
+    { id: "BackupFailed", severity: "high", gravity: "high", autoFixable: false, mends: false },
+    { id: "ClockFree", severity: "medium", gravity: "medium", autoFixable: true, mends: true },
+  ]);
+});

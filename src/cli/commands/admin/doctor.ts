@@ -1,0 +1,128 @@
+import { Command, Option } from "@commander-js/extra-typings";
+import { closedRouteFindings } from "../../../diagnosis/closed_routes.ts";
+import { type ClusterFacts, clusterFindings, sharedPorts } from "../../../diagnosis/cluster_findings.ts";
+import { type Finding, severities } from "../../../diagnosis/finding.ts";
+import { beforeInstallFindings, machineFindings } from "../../../diagnosis/machine_findings.ts";
+import type { MachineFacts } from "../../../env/host_inspector.ts";
+import type { Cli } from "../../cli.ts";
+import { mendAll } from "../../doctor/auto_fix.ts";
+import { readClosedRoutes } from "../../doctor/closed_routes.ts";
+import { nodeCertificates, readClusterFacts } from "../../doctor/cluster_info.ts";
+import { findingText } from "../../doctor/findings_text.ts";
+import { writeBundle } from "../../doctor/write_bundle.ts";
+import { ExitWith, failureText, UsageError } from "../../errors.ts";
+import { textWidth, wrapped } from "../../output/word_wrap.ts";
+import { absolutePath } from "../../path.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Check the cluster and this host for problems, and suggest fixes")
+    .option("--fix", "Apply the automatic fixes, asking for confirmation of each")
+    .option("-y, --yes", "With --fix: do not ask for confirmation")
+    .option("--bundle <file>", "Write a support bundle (findings and cluster state, without secrets) to a file")
+    .option("--before-install", "Check only whether this host is ready for installing Wherry")
+    .option("--data-dir <dir>", "The node's data directory (default: that of the running node, or /var/lib/wherry)")
+    .option(
+      "--docker-host <url>",
+      "The node's Docker Engine (default: WHERRY_DOCKER_HOST, DOCKER_HOST or the local socket)",
+    )
+    .addOption(new Option("-o, --output <format>", "Output format").choices(["json"]))
+    .addHelpText(
+      "after",
+      "\nLists the most severe problems first. Exits with status 1 if a problem of high or medium severity remains.\n\nExamples:\n  wherry doctor\n  wherry doctor --fix\n  wherry doctor --bundle report.txt",
+    )
+    .action(async ({ fix, yes, bundle, output, beforeInstall, ...flags }) => {
+      if (yes === true && fix !== true) throw new UsageError("--yes requires --fix");
+      const dataDir = await dataDirectory(cli, flags.dataDir);
+      if (beforeInstall === true) return checkBeforeInstall(cli, dataDir, flags.dockerHost);
+      const machine = await machineFacts(cli, dataDir, flags.dockerHost);
+      const cluster = await readClusterFacts(cli).catch((error: unknown) => failureText(error));
+      const canList = typeof cluster !== "string" && cluster.servers?.hasQuorum !== false;
+      const findings = bySeverity([
+        ...allFindings(machine, cluster, await nodeCertificates(cli, dataDir)),
+        ...closedRouteFindings(canList ? await readClosedRoutes(cli) : []),
+      ]);
+      if (output === "json") await cli.print(JSON.stringify(findings.map(withEarlierNames), null, 4));
+      else {
+        const width = textWidth(cli.env.terminal);
+        for (const finding of findings) await cli.print(`${findingText(finding, width)}\n`);
+        await cli.print(wrapped(summary(findings, machine), width).join("\n"));
+      }
+      if (bundle !== undefined)
+        await writeBundle(cli, absolutePath(cli.env.workingDirectory, bundle), { findings, machine, cluster });
+      const left = fix === true ? await mendAll(cli, findings, yes === true) : findings;
+      if (left.some(({ severity }) => severity !== "low")) throw new ExitWith(1);
+    });
+}
+
+/** Exits with status 1 only for problems that prevent Wherry from running. */
+async function checkBeforeInstall(cli: Cli, dataDir: string, dockerHost: string | undefined): Promise<void> {
+  const facts = await inspect(cli, dataDir, dockerHost);
+  const isThere = await cli.env.disk.exists(dataDir);
+  const found = bySeverity([...machineFindings(facts), ...(isThere ? [] : beforeInstallFindings(facts))]);
+  for (const finding of found) await cli.print(`\n${findingText(finding, textWidth(cli.env.terminal))}`);
+  if (found.some(({ severity }) => severity === "high")) throw new ExitWith(1);
+  await cli.print(`${found.length === 0 ? "" : "\n"}Wherry can run on this host.`);
+}
+
+/** Undefined: there is no node on this machine, whose state then matters to nobody. */
+async function machineFacts(cli: Cli, dataDir: string, dockerHost?: string): Promise<MachineFacts | undefined> {
+  return (await cli.env.disk.exists(dataDir)) ? inspect(cli, dataDir, dockerHost) : undefined;
+}
+
+function inspect(cli: Cli, dataDir: string, dockerHost: string | undefined): Promise<MachineFacts> {
+  const { environment, machine } = cli.env;
+  const host = dockerHost ?? (environment.WHERRY_DOCKER_HOST || environment.DOCKER_HOST);
+  return machine.inspect({ dataDir, dockerHost: host || "unix:///var/run/docker.sock" });
+}
+
+async function dataDirectory({ env }: Cli, named: string | undefined): Promise<string> {
+  const said = named ?? (env.environment.WHERRY_DATA_DIR || undefined);
+  return said === undefined
+    ? ((await env.runningNode()) ?? "/var/lib/wherry")
+    : absolutePath(env.workingDirectory, said);
+}
+
+function allFindings(
+  machine: MachineFacts | undefined,
+  cluster: ClusterFacts | string,
+  own: ClusterFacts["certificates"],
+): Finding[] {
+  return [
+    ...(typeof cluster === "string"
+      ? [unreachable(cluster, machine)]
+      : clusterFindings({ ...cluster, certificates: [...own, ...cluster.certificates] })),
+    ...(machine === undefined ? [] : machineFindings(machine, typeof cluster === "string" ? [] : sharedPorts(cluster))),
+  ];
+}
+
+/** Existing scripts read two fields under their earlier names. */
+function withEarlierNames(finding: Finding) {
+  return { ...finding, gravity: finding.severity, mends: finding.autoFixable };
+}
+
+function bySeverity(found: readonly Finding[]): Finding[] {
+  return severities.flatMap((severity) => found.filter((finding) => finding.severity === severity));
+}
+
+function unreachable(why: string, machine: MachineFacts | undefined): Finding {
+  return {
+    id: "ApiAway",
+    severity: "high",
+    finding: `the API server is not responding: ${why.replace(/^error: /, "")}`,
+    risk: "the cluster cannot be changed and cannot replace failed pods; running pods are not affected",
+    command: machine?.units === undefined ? "wherry up" : "journalctl -u wherry -n 30; systemctl restart wherry",
+    autoFixable: false,
+  };
+}
+
+function summary(findings: readonly Finding[], machine: MachineFacts | undefined): string {
+  const where = machine === undefined ? "the cluster (there is no node on this host)" : "the cluster and this host";
+  if (findings.length === 0) return `Checked ${where}: no problems found.`;
+  const count = (wanted: Finding["severity"]) => findings.filter(({ severity }) => severity === wanted).length;
+  const parts = severities.flatMap((severity) => (count(severity) === 0 ? [] : [`${count(severity)} ${severity}`]));
+  const fixable = findings.filter((finding) => finding.autoFixable).length;
+  const hint =
+    fixable === 0 ? "" : `; wherry doctor --fix can fix ${fixable === findings.length ? "them" : `${fixable} of them`}`;
+  return `Checked ${where}. Problems: ${parts.join(", ")}${hint}.`;
+}

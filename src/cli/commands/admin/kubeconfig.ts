@@ -1,0 +1,35 @@
+import { Command } from "@commander-js/extra-typings";
+import type { Cli } from "../../cli.ts";
+import { UsageError } from "../../errors.ts";
+import { nodeKubeconfigs } from "../../session.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Print the kubeconfig of the node on this host, for kubectl and other clients")
+    .option(
+      "--data-dir <dir>",
+      "Data directory of the node (default: $WHERRY_DATA_DIR, the running node's directory, or /var/lib/wherry)",
+    )
+    .option("--path", "Print only the path of the file")
+    .addHelpText("after", "\nExample:\n  wherry kubeconfig > ~/.kube/config")
+    .action(async ({ dataDir, path }) => {
+      const given = cli.flags.kubeconfig;
+      const candidates =
+        given !== undefined
+          ? [given]
+          : dataDir !== undefined
+            ? [`${dataDir}/kubeconfig.yaml`]
+            : [
+                ...(await nodeKubeconfigs(cli.env)),
+                ...(cli.env.environment.KUBECONFIG ?? "").split(":").filter((file) => file !== ""),
+              ];
+      for (const file of candidates) {
+        if (!(await cli.env.disk.exists(file))) continue;
+        if (path === true) return cli.print(file);
+        return cli.env.terminal.write(await cli.env.disk.readFile(file));
+      }
+      throw new UsageError(
+        `no kubeconfig at ${candidates.join(" or ")}: start a node with "wherry up", or specify --data-dir`,
+      );
+    });
+}

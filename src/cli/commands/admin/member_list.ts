@@ -1,0 +1,33 @@
+import { Command } from "@commander-js/extra-typings";
+import type { Cli } from "../../cli.ts";
+import { UsageError } from "../../errors.ts";
+import { alignTabs, describeStops } from "../../output/tab_writer.ts";
+import { readMembers, toleranceOf } from "../../status/members.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("List the cluster's members (servers and witnesses), and how many failures it tolerates")
+    .option("-o, --output <format>", "Output format: json (default: a table)")
+    .addHelpText("after", "\nExample:\n  wherry member list")
+    .action(async ({ output }) => {
+      if (output !== undefined && output !== "json")
+        throw new UsageError(`--output "${output}" must be json; omit the flag to print a table`);
+      const { api } = await cli.session();
+      const found = await readMembers(api);
+      if (output === "json") return cli.print(JSON.stringify(found, null, 2));
+      const lines = found.members.map(({ name, id, role, isLeader, connected, peerAddresses, roundTripMs }) =>
+        [
+          name || "<not started>",
+          id,
+          isLeader ? `${role}, leader` : role,
+          connected ? "connected" : "lost",
+          roundTripMs === undefined ? "-" : `${roundTripMs.toFixed(1)} ms`,
+          peerAddresses.join(","),
+        ].join("\t"),
+      );
+      await cli.print(
+        alignTabs(["NAME\tID\tROLE\tSTATE\tROUND TRIP\tPEER ADDRESS", ...lines].join("\n"), describeStops),
+      );
+      await cli.print(`\n${toleranceOf(found)}`);
+    });
+}

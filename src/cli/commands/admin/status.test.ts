@@ -1,0 +1,123 @@
+import { describe, expect, test } from "bun:test";
+import { type Answer, wherry } from "../../cluster.test_support.ts";
+
+const server = (name: string, connected: boolean) => ({
+  id: name,
+  name,
+  role: "voter",
+  peerAddresses: ["192.0.2.7:2380"],
+  isLeader: false,
+  connected,
+});
+const members = { members: [server("a", true), server("b", false), server("c", false)], tolerates: 0 };
+
+describe("status", () => {
+  test("without a quorum it says who is lost, and asks for no objects", async () => {
+    const answer: Answer = ({ path }) => {
+      if (path === "/version") return { gitVersion: "v1.35.0" };
+      if (path.startsWith("/readyz")) return new Response("ok");
+      if (path === "/wherry/v1/members") return { ...members, hasQuorum: false };
+      return undefined;
+    };
+    const { code, out, requests } = await wherry(["status"], { answer });
+    expect(code).toBe(1);
+    expect(out).toContain("1 of 3 voting members connected: no quorum");
+    expect(out).toMatch(/^Unreachable: +b, c$/m);
+    expect(out).toMatch(/^Next step: +start the unreachable members/m);
+    expect(out).toMatch(/^Last resort: +.*"wherry up --recover majority"\n +to continue .*writes may be lost$/m);
+    expect(requests.filter(({ path }) => path.startsWith("/api"))).toEqual([]);
+  });
+});
+
+test("status says what it knows when the objects cannot be read", async () => {
+  const answer: Answer = ({ path }) => {
+    if (path === "/version") return { gitVersion: "v1.35.0" };
+    if (path.startsWith("/readyz")) return new Response("ok");
+    if (path === "/wherry/v1/members") return { ...members, hasQuorum: true };
+    const refused = { kind: "Status", status: "Failure", code: 503, message: "There is no leader" };
+    return Response.json(refused, { status: 503 });
+  };
+  const { code, out } = await wherry(["status"], { answer });
+  expect(code).toBe(1);
+  expect(out).toMatch(/^Version: +v1.35.0$/m);
+  expect(out).toMatch(/^Objects: +cannot be read: There is no leader$/m);
+});
+
+test("status counts a pod as ready by its condition, not by its phase", async () => {
+  const pod = (name: string, phase: string, ready: "True" | "False") => ({
+    metadata: { name, namespace: "default", creationTimestamp: "2026-01-01T00:00:00Z" },
+    spec: {},
+    status: { phase, conditions: [{ type: "Ready", status: ready }] },
+  });
+  const answer: Answer = ({ path }) => {
+    if (path === "/version") return { gitVersion: "v1.35.0" };
+    if (path.startsWith("/readyz")) return new Response("ok");
+    if (path.startsWith("/api/v1/pods?"))
+      return {
+        items: [pod("well", "Running", "True"), pod("crashing", "Running", "False"), pod("done", "Succeeded", "False")],
+      };
+    if (path.startsWith("/api/v1/services?"))
+      return { items: [{ metadata: { name: "kubernetes", namespace: "default" }, spec: {} }] };
+    return path.startsWith("/api") ? { items: [] } : undefined;
+  };
+  const { out } = await wherry(["status"], { answer });
+  expect(out).toMatch(/^Pods: +1 ready, 1 completed, 1 not ready$/m);
+  expect(out).toMatch(/^Workloads: +0 deployments, 1 service$/m);
+});
+
+test("status says what is wrong with a node's network", async () => {
+  const conditions = [
+    { type: "Ready", status: "True" },
+    { type: "NetworkProblem", status: "True", message: "a firewall drops" },
+  ];
+  const node = {
+    metadata: { name: "boat", creationTimestamp: "2026-01-01T00:00:00Z" },
+    spec: {},
+    status: { conditions },
+  };
+  const answer: Answer = ({ path }) => {
+    if (path === "/version") return { gitVersion: "v1.35.0" };
+    if (path.startsWith("/readyz")) return new Response("ok");
+    return path.startsWith("/api") ? { items: path.startsWith("/api/v1/nodes") ? [node] : [] } : undefined;
+  };
+  const { code, out } = await wherry(["status"], { answer });
+  expect(code).toBe(1);
+  expect(out).toMatch(/^Network of boat: +a firewall drops$/m);
+});
+
+test("status says what is wrong with the API, not only where", async () => {
+  const answer: Answer = ({ path }) => {
+    if (path === "/version") return { gitVersion: "v1.35.0" };
+    if (path === "/readyz")
+      return new Response("[+]ping ok\n[-]etcd failed: reason withheld\nreadyz check failed\n", { status: 500 });
+    if (path === "/readyz/etcd") return new Response("internal server error: no space left\n", { status: 500 });
+    return path === "/wherry/v1/members" ? { ...members, hasQuorum: false } : undefined;
+  };
+  expect((await wherry(["status"], { answer })).out).toMatch(/^API: +not ready: no space left$/m);
+});
+
+test("member list refuses a format that it does not have", async () => {
+  const { code, err } = await wherry(["member", "list", "-o", "yaml"]);
+  expect(code).toBe(2);
+  expect(err).toContain('--output "yaml" must be json');
+});
+
+test("member remove says what the server says of the removal, whether or not the members can be listed", async () => {
+  const refusal = { kind: "Status", status: "Failure", code: 409, message: "removed by etcdctl" };
+  const answer: Answer = ({ method }) => (method === "DELETE" ? Response.json(refusal, { status: 409 }) : undefined);
+  const { code, err } = await wherry(["member", "remove", "b"], { answer });
+  expect([code, err]).toEqual([1, expect.stringContaining("removed by etcdctl")]);
+});
+
+test("status is not well while a scheduled backup failed", async () => {
+  const data = { set: "2026-11-23T03:00:00Z", to: "/backups", due: "2026-11-23T03:00:00Z", problem: "on n1: no room" };
+  const answer: Answer = ({ path }) => {
+    if (path === "/version") return { gitVersion: "v1.35.0" };
+    if (path.startsWith("/readyz")) return new Response("ok");
+    if (path === "/api/v1/namespaces/kube-system/configmaps/wherry-backup") return { metadata: {}, data };
+    return path.startsWith("/api") ? { items: [] } : undefined;
+  };
+  const { code, out } = await wherry(["status"], { answer });
+  expect(code).toBe(1);
+  expect(out).toMatch(/^Backups: +FAILED, no backup has succeeded yet: on n1: no room$/m);
+});

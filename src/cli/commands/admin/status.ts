@@ -1,0 +1,154 @@
+import { Command } from "@commander-js/extra-typings";
+import { backupProblem } from "../../../backup/backup_problem.ts";
+import { deploymentKind } from "../../../kinds/apps/deployment.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
+import { type Pod, podKind } from "../../../kinds/core/pod.ts";
+import { serviceKind } from "../../../kinds/core/service.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { StatusError } from "../../../kinds/status_error.ts";
+import { ageOf } from "../../../lib/duration.ts";
+import { findBackupState } from "../../backup/schedule.ts";
+import type { Cli } from "../../cli.ts";
+import { isRecord, readList } from "../../client/object.ts";
+import { ExitWith } from "../../errors.ts";
+import { alignTabs, describeStops } from "../../output/tab_writer.ts";
+import { alertsLine } from "../../status/alerts.ts";
+import { fullDisksOf, lostOf, readMembers, toleranceOf } from "../../status/members.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Show the health of the cluster: API, quorum, nodes, pods, backups and alerts")
+    .option("-w, --watch", "Show a live view that also lists failing pods and recent warnings; press q to quit")
+    .addHelpText(
+      "after",
+      "\nThe Cluster line shows how many more server failures the cluster tolerates. Writes require a quorum: a majority of the voting members (servers and witnesses).\n\nExits with 1 if the API, a member, a node, the backups or the alert configuration has a problem. Pods that are not ready do not affect the exit code.\n\nExamples:\n  wherry status\n  wherry status --watch",
+    )
+    .action(async ({ watch }) => {
+      if (watch === true) {
+        const { watchStatus } = await import("../../status/live_view.ts");
+        const once = (into: Cli): Promise<unknown> => define(into).parseAsync([], { from: "user" });
+        await watchStatus(cli, once);
+        return;
+      }
+      const { api } = await cli.session();
+      const answer = await api.json({ method: "GET", path: "/version" });
+      const version = isRecord(answer) ? String(answer.gitVersion) : "unknown";
+      const problems = await unready(cli);
+      const lines = [
+        `Server:\t${api.server}`,
+        `Version:\t${version}`,
+        `API:\t${problems.length === 0 ? "ready" : `not ready: ${problems.join(", ")}`}`,
+      ];
+      let healthy = problems.length === 0;
+      const servers = await readMembers(api).catch(() => undefined);
+      if (servers !== undefined) {
+        healthy = healthy && servers.hasQuorum && servers.members.every(({ connected }) => connected);
+        lines.push(`Cluster:\t${toleranceOf(servers)}`);
+        const lost = lostOf(servers, cli.env.clock.now());
+        if (lost !== "") lines.push(`Unreachable:\t${lost}`);
+        const full = fullDisksOf(servers);
+        if (full !== "") lines.push(`Disk full:\t${full}`);
+        healthy = healthy && full === "";
+      }
+      if (servers?.hasQuorum === false) {
+        // Without quorum, no server knows whether its data is current, so list requests would only time out.
+        lines.push("Impact:\trunning pods are not affected, but failed pods cannot be replaced");
+        lines.push(
+          "Next step:\tstart the unreachable members or restore the network; the cluster then recovers automatically",
+        );
+        lines.push(
+          'Last resort:\tif they are permanently lost, restart this server with "wherry up --recover majority"',
+          "\tto continue as a one-server cluster; recent writes may be lost",
+        );
+        await cli.print(alignTabs(lines.join("\n"), describeStops));
+        throw new ExitWith(1);
+      }
+      const objects = await Promise.all([
+        readList(api, nodeKind, undefined),
+        readList(api, podKind, undefined),
+        readList(api, serviceKind, undefined),
+        readList(api, deploymentKind, undefined),
+      ]).catch((error: unknown) => {
+        if (error instanceof StatusError && error.code >= 500) return error;
+        throw error;
+      });
+      if (objects instanceof StatusError) {
+        // For example, the servers are connected but have no leader yet. The lines so far help to find the cause.
+        lines.push(`Objects:\tcannot be read: ${objects.message}`);
+        await cli.print(alignTabs(lines.join("\n"), describeStops));
+        throw new ExitWith(1);
+      }
+      const [nodes, pods, services, deployments] = objects;
+      const now = cli.env.clock.now();
+      for (const node of nodes) {
+        const ready = node.status.conditions?.find(({ type }) => type === "Ready");
+        const isReady = ready?.status === "True";
+        healthy = healthy && isReady;
+        const address = node.status.addresses?.find(({ type }) => type === "InternalIP")?.address ?? "no address";
+        const runtime = node.status.nodeInfo?.containerRuntimeVersion ?? "no container runtime";
+        const state = isReady ? "Ready" : `NotReady (${ready?.message || "no status reported"})`;
+        lines.push(
+          `Node ${node.metadata.name}:\t${state}, ${address}, ${runtime}, age ${ageOf(node.metadata.creationTimestamp, now)}`,
+        );
+        const condition = (type: string) => node.status.conditions?.find((one) => one.type === type);
+        const ports = condition("IngressReady");
+        const network = condition("NetworkProblem");
+        const problems = [
+          ...(network?.status === "True" ? [`Network of ${node.metadata.name}:\t${network.message}`] : []),
+          ...(ports?.reason === "PortTaken" ? [`Ingress on ${node.metadata.name}:\t${ports.message}`] : []),
+        ];
+        healthy = healthy && problems.length === 0;
+        lines.push(...problems);
+      }
+      if (nodes.length === 0) {
+        healthy = false;
+        lines.push("Nodes:\tnone registered");
+      }
+      // A pod in a crash loop also has the phase Running, so use the Ready condition.
+      const isReady = (pod: Observed<Pod>) =>
+        pod.status.conditions?.some(({ type, status }) => type === "Ready" && status === "True") === true;
+      const ready = pods.filter(isReady).length;
+      const ended = pods.filter(({ status }) => status.phase === "Succeeded").length;
+      lines.push(
+        `Pods:\t${ready} ready, ${ended} completed, ${pods.length - ready - ended} not ready`,
+        `Workloads:\t${counted(deployments.length, "deployment")}, ${counted(services.length, "service")}`,
+      );
+      const backups = await findBackupState(api).catch(() => undefined);
+      if (backups !== undefined) {
+        const problem = backupProblem(backups, now);
+        healthy = healthy && problem === undefined;
+        lines.push(
+          `Backups:\t${problem ?? `${backups.last === undefined ? "none taken yet" : `last taken ${backups.last}`}, destination ${backups.to}`}`,
+        );
+      }
+      const alerts = await alertsLine(api).catch(() => undefined);
+      if (alerts !== undefined) {
+        healthy = healthy && alerts.isWell;
+        lines.push(`Alerts:\t${alerts.text}`);
+      }
+      await cli.print(alignTabs(lines.join("\n"), describeStops));
+      if (!healthy) throw new ExitWith(1);
+    });
+}
+
+const counted = (count: number, noun: string) => `${count} ${noun}${count === 1 ? "" : "s"}`;
+
+/** The reasons for the failed checks of /readyz. Empty if the API is ready. */
+async function unready(cli: Cli): Promise<string[]> {
+  const { api } = await cli.session();
+  const ask = async (path: string): Promise<string | undefined> => {
+    try {
+      for await (const _ of await api.stream({ method: "GET", path, accept: "*/*" }));
+      return undefined;
+    } catch (error) {
+      if (!(error instanceof StatusError)) throw error;
+      return error.message;
+    }
+  };
+  const answer = await ask("/readyz");
+  if (answer === undefined) return [];
+  const failed = [...answer.matchAll(/^\[-\]([\w./-]+)/gm)].map((match) => match[1] ?? "");
+  if (failed.length === 0) return [answer];
+  const texts = await Promise.all(failed.map(async (name) => [name, await ask(`/readyz/${name}`)] as const));
+  return texts.map(([name, why]) => why?.replace(/^.*internal server error: /, "").trim() || name);
+}

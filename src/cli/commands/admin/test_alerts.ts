@@ -1,0 +1,50 @@
+import { Command } from "@commander-js/extra-typings";
+import { trialAnnotation } from "../../../alerts/report.ts";
+import { alertsObject, readSettings } from "../../../alerts/settings.ts";
+import { sleep } from "../../../env/clock.ts";
+import { secretKind } from "../../../kinds/core/secret.ts";
+import type { Cli } from "../../cli.ts";
+import { resourcePath } from "../../client/api_connection.ts";
+import { findObject, isRecord } from "../../client/object.ts";
+import { ExitWith } from "../../errors.ts";
+import { findAlertReport } from "../../status/alerts.ts";
+
+const { namespace, name } = alertsObject;
+const [askEveryMs, limitMs] = [500, 60_000];
+
+const texts = (data: unknown) =>
+  isRecord(data) ? Object.fromEntries(Object.entries(data).map(([key, value]) => [key, String(value)])) : {};
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Send a test message to every alert target")
+    .addHelpText("after", "\nExample:\n  wherry alerts test")
+    .action(async () => {
+      const { api } = await cli.session();
+      const { clock } = cli.env;
+      const path = resourcePath(secretKind, namespace, name);
+      const secret = await findObject(api, path);
+      if (secret === undefined)
+        throw new Error(
+          `alerts are not configured: there is no Secret ${name} in ${namespace}. Create alerts.yaml, for example:\n\n` +
+            `  to:\n    - ntfy: https://ntfy.sh/YOUR-TOPIC\n\nThen run: wherry create secret generic ${name} -n ${namespace} --from-file=alerts.yaml`,
+        );
+      const { to } = readSettings(texts(secret.data));
+      if (to.length === 0)
+        throw new Error(`the Secret ${name} has no alert targets: add one under "to" in alerts.yaml`);
+      const asked = new Date(clock.now()).toISOString();
+      const body = { metadata: { annotations: { [trialAnnotation]: asked } } };
+      await api.json({ method: "PATCH", path, contentType: "application/merge-patch+json", body });
+      // The leader sends the test message, as it does real alerts.
+      for (const sinceMs = clock.monotonicMs(); clock.monotonicMs() - sinceMs < limitMs; ) {
+        await sleep(clock, askEveryMs);
+        const trial = (await findAlertReport(api))?.trial;
+        if (trial?.asked !== asked) continue;
+        for (const { to: target, problem } of trial.results)
+          await cli.print(problem === undefined ? `Sent: ${target}` : `NOT sent: ${target}: ${problem}`);
+        if (trial.results.some(({ problem }) => problem !== undefined)) throw new ExitWith(1);
+        return;
+      }
+      throw new Error('the leader did not send the test message within a minute: check "wherry status"');
+    });
+}

@@ -1,0 +1,27 @@
+import { Command, Option } from "@commander-js/extra-typings";
+import { z } from "zod";
+import type { Cli } from "../../cli.ts";
+import { UsageError } from "../../errors.ts";
+
+const Granted = z.object({ token: z.string(), expiresAt: z.string() });
+const units: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3600, d: 86_400 };
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Create a join token for adding a server to this cluster")
+    .option("--ttl <duration>", "How long the token is valid, such as 30m, 24h or 7d", "24h")
+    .addOption(new Option("--description <text>", "Note on what the token is for").default("", "none"))
+    .addHelpText("after", "\nExample:\n  wherry token create --ttl 1h")
+    .action(async ({ ttl, description }) => {
+      const [, count, unit] = /^(\d+)([smhd])$/.exec(ttl) ?? [];
+      const ttlSeconds = Number(count) * (units[unit ?? ""] ?? Number.NaN);
+      if (!(ttlSeconds >= 60 && ttlSeconds <= 31_536_000))
+        throw new UsageError(
+          `--ttl ${JSON.stringify(ttl)} must be between one minute and 365 days, such as 30m, 24h or 7d`,
+        );
+      const { api } = await cli.session();
+      const body = { ttlSeconds, description };
+      const { token } = Granted.parse(await api.json({ method: "POST", path: "/wherry/v1/tokens", body }));
+      await cli.print(token);
+    });
+}

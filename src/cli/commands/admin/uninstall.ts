@@ -1,0 +1,46 @@
+import { Command } from "@commander-js/extra-typings";
+import type { Cli } from "../../cli.ts";
+import { lines } from "../../client/watch.ts";
+import { UsageError } from "../../errors.ts";
+import { absolutePath } from "../../path.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description(
+      "Remove Wherry from this host: the node's containers, networks, firewall rules and data, and the binary if install.sh installed it",
+    )
+    .option("--keep-program", "Remove the node but keep the binary, for example to join another cluster")
+    .option(
+      "--data-dir <dir>",
+      "Remove only the node with this data directory, and keep the binary (default: $WHERRY_DATA_DIR, or /var/lib/wherry)",
+    )
+    .option(
+      "--docker-host <url>",
+      "Docker daemon of the node (default: $WHERRY_DOCKER_HOST, $DOCKER_HOST, or the local socket)",
+    )
+    .option("-y, --yes", "Do not ask for confirmation")
+    .addHelpText("after", "\nExample:\n  wherry uninstall --yes")
+    .action(async ({ dataDir, dockerHost, yes, keepProgram }) => {
+      const { uninstall, environment, terminal, workingDirectory } = cli.env;
+      const directory = absolutePath(workingDirectory, dataDir ?? (environment.WHERRY_DATA_DIR || "/var/lib/wherry"));
+      const node = {
+        dataDir: directory,
+        dockerHost: dockerHost ?? (environment.WHERRY_DOCKER_HOST || environment.DOCKER_HOST || undefined),
+        // Who names a node means that one; there may be others.
+        program: keepProgram !== true && dataDir === undefined && !environment.WHERRY_DATA_DIR,
+      };
+      const found = await uninstall.survey(node);
+      if (found.length === 0) return cli.print(`There is no node in ${directory}: nothing to remove.`);
+      if (yes !== true) {
+        if (!terminal.inputIsTerminal)
+          throw new UsageError("cannot ask for confirmation because standard input is not a terminal: use --yes");
+        await cli.print(`This permanently removes:\n${found.map((line) => `  ${line}`).join("\n")}`);
+        await terminal.write("Continue? (yes/no) ");
+        for await (const answer of lines(terminal.input())) {
+          if (answer.trim() === "yes") break;
+          return cli.print("Nothing was removed.");
+        }
+      }
+      await uninstall.remove(node, cli.print);
+    });
+}

@@ -1,0 +1,81 @@
+import { Command } from "@commander-js/extra-typings";
+import {
+  type SelfSubjectAccessReviewSpec,
+  selfSubjectAccessReviewKind,
+} from "../../../kinds/authorization/self_subject_access_review.ts";
+import { selfSubjectRulesReviewKind } from "../../../kinds/authorization/self_subject_rules_review.ts";
+import { review } from "../../auth/review.ts";
+import { accessTable } from "../../auth/rules_table.ts";
+import type { Cli } from "../../cli.ts";
+import { ExitWith, UsageError } from "../../errors.ts";
+import { allNamespacesOption } from "../../flags.ts";
+
+const knownVerbs = new Set(
+  "* get list watch create update patch delete deletecollection use bind escalate impersonate approve sign attest proxy".split(
+    " ",
+  ),
+);
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Check whether RBAC allows you to perform an action")
+    .argument("[verb]", "get, list, create, update, patch, delete ..., or *")
+    .argument("[what]", "TYPE, TYPE/NAME, a path such as /healthz, or *")
+    .option("--list", "List all allowed actions")
+    .option("--no-headers", "Do not print column headers")
+    .option("--subresource <name>", "Subresource, such as log or scale")
+    .option("-q, --quiet", "Print nothing; report the result in the exit code")
+    .addOption(allNamespacesOption)
+    .addHelpText("after", "\nExample:\n  wherry auth can-i delete pods --as=joe")
+    .action(async (verb, what, flags) => {
+      const { namespace } = await cli.session();
+      if (flags.list === true) {
+        if (verb !== undefined) throw new UsageError("list option must be specified with no arguments");
+        const { status } = await review(cli, selfSubjectRulesReviewKind, { spec: { namespace } });
+        if (status === undefined) return;
+        if (status.evaluationError) await cli.warn(`warning: the list may be incomplete: ${status.evaluationError}`);
+        return cli.print(accessTable(status, flags.headers));
+      }
+      if (verb === undefined || what === undefined)
+        throw new UsageError("you must specify two arguments: verb resource or verb resource/resourceName.");
+      if (!knownVerbs.has(verb)) await cli.warn(`Warning: verb '${verb}' is not a known verb\n`);
+      const spec: SelfSubjectAccessReviewSpec = what.startsWith("/")
+        ? { nonResourceAttributes: { verb, path: what } }
+        : await resourceAttributes(cli, verb, what, flags.subresource, flags.allNamespaces === true ? "" : namespace);
+      const { status } = await review(cli, selfSubjectAccessReviewKind, { spec });
+      const allowed = status?.allowed === true;
+      const why = [status?.reason, status?.evaluationError].filter((text) => text).join(" - ");
+      if (flags.quiet !== true) await cli.print(allowed ? "yes" : why === "" ? "no" : `no - ${why}`);
+      if (!allowed) throw new ExitWith(1);
+    });
+}
+
+async function resourceAttributes(
+  cli: Cli,
+  verb: string,
+  what: string,
+  subresource: string | undefined,
+  namespace: string,
+): Promise<SelfSubjectAccessReviewSpec> {
+  const [word = "", name] = what.split("/");
+  if (word !== "*" && cli.kinds.byWord(word) === undefined)
+    await (await import("../../client/custom_kinds.ts")).learnKinds(cli);
+  const kind = cli.kinds.byWord(word);
+  if (kind === undefined && word !== "*")
+    await cli.warn(`Warning: the server doesn't have a resource type '${word}'\n`);
+  if (kind?.namespaced === false && namespace !== "")
+    await cli.warn(
+      `Warning: resource '${kind.plural}' is not namespace scoped${kind.group ? ` in group '${kind.group}'` : ""}\n`,
+    );
+  const [plural = "", ...group] = word.split(".");
+  return {
+    resourceAttributes: {
+      verb,
+      group: kind?.group ?? (word === "*" ? "*" : group.join(".")),
+      resource: kind?.plural ?? plural,
+      ...(namespace === "" ? {} : { namespace }),
+      ...(name === undefined ? {} : { name }),
+      ...(subresource === undefined ? {} : { subresource }),
+    },
+  };
+}

@@ -1,0 +1,45 @@
+import { expect, test } from "bun:test";
+import { type Answer, wherry } from "../../cluster.test_support.ts";
+
+const request = (conditions?: object[]) => ({
+  apiVersion: "certificates.k8s.io/v1",
+  kind: "CertificateSigningRequest",
+  metadata: { name: "joe", resourceVersion: "3" },
+  status: conditions === undefined ? {} : { conditions },
+});
+const condition = (type: string) => ({ type, status: "True", lastTransitionTime: "2026-01-01T00:00:00Z" });
+const run = (word: string, present: object, ...flags: string[]) => {
+  const answer: Answer = ({ method, path, body }) =>
+    path.startsWith("/apis/certificates.k8s.io/v1/certificatesigningrequests/joe")
+      ? method === "GET"
+        ? present
+        : body
+      : undefined;
+  return wherry(["certificate", word, "joe", ...flags], { answer });
+};
+
+test("a request for a certificate is approved or denied by its subresource", async () => {
+  for (const [word, type, reason] of [
+    ["approve", "Approved", "KubectlApprove"],
+    ["deny", "Denied", "KubectlDeny"],
+  ] as const) {
+    const { out, requests } = await run(word, request());
+    expect(out).toBe(`certificatesigningrequest.certificates.k8s.io/joe ${type.toLowerCase()}\n`);
+    expect(requests[1]).toMatchObject({ method: "PUT", path: expect.stringMatching(/\/joe\/approval$/) });
+    const now = "2026-11-23T12:00:00Z";
+    expect(requests[1]?.body).toMatchObject({
+      metadata: { resourceVersion: "3" },
+      status: { conditions: [{ type, status: "True", reason, lastUpdateTime: now, lastTransitionTime: now }] },
+    });
+  }
+});
+
+test("what is decided stays so, and is written again only by --force", async () => {
+  const approved = request([condition("Approved")]);
+  expect((await run("approve", approved)).requests).toHaveLength(1);
+  const again = await run("approve", approved, "--force");
+  expect(again.requests[1]?.body).toMatchObject({ status: { conditions: [condition("Approved")] } });
+  const denied = await run("deny", approved);
+  expect(denied).toMatchObject({ code: 1, err: 'error: certificate signing request "joe" is already Approved\n' });
+  expect((await wherry(["certificate", "approve"])).code).toBe(2);
+});

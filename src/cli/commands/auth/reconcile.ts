@@ -1,0 +1,99 @@
+import { Command } from "@commander-js/extra-typings";
+import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import type { AnyKind } from "../../../kinds/kind.ts";
+import { isAlreadyExists, isConflict, isForbidden } from "../../../kinds/status_error.ts";
+import { type Reconciliation, type Removals, reconcile } from "../../auth/reconcile.ts";
+import type { Cli } from "../../cli.ts";
+import { resourcePath } from "../../client/api_connection.ts";
+import { type AnyObject, anyObject, findObject } from "../../client/object.ts";
+import { ExitWith, failureText, UsageError } from "../../errors.ts";
+import { collect, dryRunOption, kustomizeOption, outputOption } from "../../flags.ts";
+import { type Manifest, readWhole } from "../../objects/manifests.ts";
+import { printChange } from "../../output/formats.ts";
+
+/** How many times to try the write if another client changes the object between the read and the write. */
+const attempts = 3;
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Add missing rules and subjects from manifests to RBAC roles and bindings, keeping existing ones")
+    .option("-f, --filename <file>", "Manifest file, directory or URL, or - for standard input", collect)
+    .option("-R, --recursive", "Read the directories given with -f recursively")
+    .option("--remove-extra-permissions", "Remove permissions that are not in the manifests from roles")
+    .option("--remove-extra-subjects", "Remove subjects that are not in the manifests from bindings")
+    .addOption(kustomizeOption)
+    .addOption(outputOption)
+    .addOption(dryRunOption)
+    .addHelpText("after", "\nExample:\n  wherry auth reconcile -f roles.yaml")
+    .action(async ({ filename, recursive, dryRun = "none", output, ...removals }) => {
+      if (filename === undefined) throw new UsageError("must specify -f FILE (or - for standard input)");
+      if (dryRun === "server") throw new UsageError("--dry-run=server for command reconcile is not supported yet");
+      const { manifests, broken } = await readWhole(cli, { filename, recursive });
+      const failed = [...broken];
+      let isFirst = true;
+      for (const manifest of manifests) {
+        if (manifest.kind.group !== "rbac.authorization.k8s.io") continue;
+        try {
+          const { object, operation, isProtected, notes } = await reconcileObject(
+            cli,
+            manifest,
+            removals,
+            dryRun === "client",
+          );
+          if (output === "yaml" && !isFirst) await cli.print("---");
+          isFirst = false;
+          await printChange(cli, object, "reconciled", { output, dryRun });
+          if (operation === "none") continue;
+          const caveat = isProtected
+            ? ", but object opted out (rbac.authorization.kubernetes.io/autoupdate: false)"
+            : "";
+          for (const line of [`\treconciliation required ${operation}${caveat}`, ...notes]) await cli.warn(line);
+        } catch (error) {
+          failed.push(error);
+        }
+      }
+      for (const error of failed) await cli.warn(failureText(error));
+      if (failed.length > 0) throw new ExitWith(1);
+    });
+}
+
+async function reconcileObject(
+  cli: Cli,
+  { kind, namespace, name, object: wanted }: Manifest,
+  removals: Removals,
+  isDry: boolean,
+): Promise<Reconciliation> {
+  const { api } = await cli.session();
+  const path = resourcePath(kind, namespace, name);
+  for (let attempt = 1; ; attempt++) {
+    const present = await findObject(api, path);
+    const found = reconcile(wanted, present, removals);
+    if (isDry || found.isProtected || found.operation === "none") return found;
+    try {
+      return { ...found, object: await write(cli, kind, namespace, name, found) };
+    } catch (error) {
+      if (attempt >= attempts || !(isConflict(error) || isAlreadyExists(error))) throw error;
+    }
+  }
+}
+
+async function write(
+  cli: Cli,
+  kind: AnyKind,
+  namespace: string | undefined,
+  name: string,
+  { object, operation }: Reconciliation,
+): Promise<AnyObject> {
+  const { api } = await cli.session();
+  const path = resourcePath(kind, namespace, name);
+  if (operation === "update") return anyObject(await api.json({ method: "PUT", path, body: object }));
+  if (operation === "recreate") await api.json({ method: "DELETE", path });
+  else if (namespace !== undefined) {
+    const body = { apiVersion: "v1", kind: "Namespace", metadata: { name: namespace } };
+    // Whoever may not make one may still write into it.
+    await api.json({ method: "POST", path: resourcePath(namespaceKind, undefined), body }).catch((error: unknown) => {
+      if (!isAlreadyExists(error) && !isForbidden(error)) throw error;
+    });
+  }
+  return anyObject(await api.json({ method: "POST", path: resourcePath(kind, namespace), body: object }));
+}

@@ -1,0 +1,31 @@
+import { Command } from "@commander-js/extra-typings";
+import { type SelfSubjectReview, selfSubjectReviewKind } from "../../../kinds/authentication/self_subject_review.ts";
+import { review } from "../../auth/review.ts";
+import type { Cli } from "../../cli.ts";
+import { anyObject } from "../../client/object.ts";
+import { outputOption } from "../../flags.ts";
+import { outputFormat } from "../../output/formats.ts";
+import { alignTabs, tableStops } from "../../output/tab_writer.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Show the user and groups that you are authenticated as")
+    .addOption(outputOption)
+    .addHelpText("after", "\nExample:\n  wherry auth whoami")
+    .action(async (flags) => {
+      const format = await outputFormat(cli, flags);
+      const answer = await review<SelfSubjectReview>(cli, selfSubjectReviewKind, {});
+      if (format.type === "text") return cli.env.terminal.write(await format.text(anyObject(answer)));
+      const { username, uid, groups = [], extra = {} } = answer.status?.userInfo ?? {};
+      const rows = [
+        ["ATTRIBUTE", "VALUE"],
+        ...(username ? [["Username", username]] : []),
+        ...(uid ? [["UID", uid]] : []),
+        ...(groups.length > 0 ? [["Groups", `[${groups.join(" ")}]`]] : []),
+        ...Object.entries(extra)
+          .sort(([a], [b]) => (a < b ? -1 : 1))
+          .map(([key, values]) => [`Extra: ${key}`, `[${values.join(" ")}]`]),
+      ];
+      return cli.print(alignTabs(rows.map((cells) => cells.join("\t")).join("\n"), tableStops));
+    });
+}

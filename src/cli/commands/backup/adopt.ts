@@ -1,0 +1,51 @@
+import { Command } from "@commander-js/extra-typings";
+import { z } from "zod";
+import { parseBackupName } from "../../../backup/names.ts";
+import { rfc3339 } from "../../../env/clock.ts";
+import { locationOf } from "../../backup/destination.ts";
+import { findSchedule, writeSchedule } from "../../backup/schedule.ts";
+import type { Cli } from "../../cli.ts";
+import { UsageError } from "../../errors.ts";
+import { baseName } from "../../path.ts";
+
+const Incarnation = z.object({ clusterId: z.string() });
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Adopt existing backups in the schedule's destination, so that the schedule counts and prunes them")
+    .argument("[files...]", "Backups to adopt (default: all of this cluster's scheduled backups so far)")
+    .addHelpText(
+      "after",
+      "\nDo not run this in a restore drill: the backups of the original cluster would be pruned.\n\nExamples:\n  wherry backup adopt\n  wherry backup adopt wherry-20261123T120000Z.tar.gz.age",
+    )
+    .action(async (given) => {
+      const { api } = await cli.session();
+      const schedule = await findSchedule(api);
+      if (schedule === undefined)
+        throw new UsageError("the cluster has no backup schedule: see wherry backup schedule --help");
+      const files = given.map((file) => nameIn(cli, schedule.to, file));
+      const { clusterId: incarnation } = Incarnation.parse(
+        await api.json({ method: "GET", path: "/wherry/v1/members" }),
+      );
+      const before = schedule.adopted?.incarnation === incarnation ? schedule.adopted : undefined;
+      const adopted = {
+        incarnation,
+        until: files.length === 0 ? rfc3339(cli.env.clock.now()) : before?.until,
+        files: [...new Set([...(before?.files ?? []), ...files])],
+      };
+      await writeSchedule(api, { ...schedule, adopted });
+      const which = files.length === 0 ? "this cluster's earlier scheduled backups" : files.join(", ");
+      await cli.print(`Adopted in ${schedule.to}: ${which}`);
+      await cli.print(`After the next backup, all but the ${schedule.keep} newest are deleted.`);
+    });
+}
+
+/** The name of a backup in `destination`, given as a bare name or a path. */
+function nameIn(cli: Cli, destination: string, file: string): string {
+  const name = baseName(file);
+  if (parseBackupName(name) === undefined)
+    throw new UsageError(`"${file}" is not the name of a backup: wherry backup list shows the names`);
+  if (name !== file && locationOf(cli, file) !== `${destination.replace(/\/+$/, "")}/${name}`)
+    throw new UsageError(`"${file}" is not in the schedule's destination, ${destination}`);
+  return name;
+}

@@ -1,0 +1,30 @@
+import { Command } from "@commander-js/extra-typings";
+import { megabytes } from "../../../backup/restore.ts";
+import { listBackups } from "../../../backup/save.ts";
+import { ageOf } from "../../../lib/duration.ts";
+import { placeOf } from "../../backup/destination.ts";
+import { findSchedule } from "../../backup/schedule.ts";
+import type { Cli } from "../../cli.ts";
+import { UsageError } from "../../errors.ts";
+import { alignTabs, describeStops } from "../../output/tab_writer.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("List the backups in a directory or S3 bucket, newest first")
+    .argument("[destination]", "Local directory or s3://BUCKET/PREFIX (default: the schedule's destination)")
+    .addHelpText("after", "\nExample:\n  wherry backup list /mnt/backups")
+    .action(async (given) => {
+      const schedule = given === undefined ? await findSchedule((await cli.session()).api) : undefined;
+      const to = given ?? schedule?.to;
+      if (to === undefined)
+        throw new UsageError(
+          "no destination given, and the cluster has no backup schedule: use wherry backup list DIRECTORY",
+        );
+      const place = await placeOf(cli, to, schedule?.s3);
+      const found = await listBackups(place);
+      if (found.length === 0) return cli.print(`There are no backups in ${place.name}.`);
+      const now = cli.env.clock.now();
+      const lines = found.map(({ name, created, bytes }) => `${name}\t${megabytes(bytes)}\t${ageOf(created, now)}`);
+      await cli.print(alignTabs(["NAME\tSIZE\tAGE", ...lines].join("\n"), describeStops));
+    });
+}

@@ -1,0 +1,75 @@
+import { expect, test } from "bun:test";
+import { BackupSchedule, scheduleKey } from "../../../backup/schedule.ts";
+import { type Answer, wherry } from "../../cluster.test_support.ts";
+
+const manual = "wherry-20261101T030000Z.tar.gz.age";
+
+/** A cluster that stores the schedule's Secret, and an empty bucket. */
+function cluster(initial?: BackupSchedule) {
+  let stored = initial && JSON.stringify(initial);
+  const answer: Answer = ({ server, method, path, body }) => {
+    if (server !== "boat:6443") return new Response("<ListBucketResult></ListBucketResult>");
+    if (path === "/wherry/v1/members") return { clusterId: "c1" };
+    if (!path.includes("/secrets")) return {};
+    if (method === "GET") return stored && { data: { [scheduleKey]: btoa(stored) } };
+    stored = method === "DELETE" ? undefined : (body as { stringData: Record<string, string> }).stringData[scheduleKey];
+    return {};
+  };
+  const run = (words: string[], more: Record<string, string> = {}) =>
+    wherry(["backup", ...words], {
+      answer,
+      environment: { KUBECONFIG: "/home/me/config", WHERRY_BACKUP_PASSPHRASE: "a long phrase for a test", ...more },
+    });
+  return { run, schedule: () => BackupSchedule.parse(JSON.parse(stored ?? "")) };
+}
+
+const withoutId: BackupSchedule = {
+  version: 1,
+  set: "2026-01-01T00:00:00Z",
+  schedule: "@daily",
+  to: "/backups",
+  keep: 7,
+  seal: { passphrase: "correct horse" },
+};
+
+test("a changed schedule keeps its identity; one that was turned off does not", async () => {
+  const { run, schedule } = cluster(withoutId);
+  for (const keep of ["3", "2"]) await run(["schedule", "@hourly", "--to", "/backups", "--keep", keep]);
+  expect(schedule()).toMatchObject({ id: withoutId.set, keep: 2 });
+  await run(["schedule", "--off"]);
+  await run(["schedule", "@hourly", "--to", "/backups"]);
+  expect(schedule().id).toMatch(/^[\da-f-]{36}$/);
+});
+
+test("an adoption applies to this incarnation and this destination only", async () => {
+  const { run, schedule } = cluster({ ...withoutId, adopted: { incarnation: "c0", files: ["inherited"] } });
+  expect((await run(["adopt", `/elsewhere/${manual}`])).err).toContain("is not in the schedule's destination");
+  expect((await run(["adopt", "notes.txt"])).err).toContain("is not the name of a backup");
+  await run(["adopt", `/backups/${manual}`]);
+  expect(schedule().adopted).toEqual({ incarnation: "c1", files: [manual] });
+  await run(["adopt"]);
+  await run(["schedule", "@hourly", "--to", "/backups"]);
+  expect(schedule().adopted).toEqual({ incarnation: "c1", until: "2026-11-23T12:00:00Z", files: [manual] });
+  await run(["schedule", "@hourly", "--to", "/other"]);
+  expect(schedule().adopted).toBeUndefined();
+});
+
+test("a bucket's settings come from the standard variables", async () => {
+  const { run, schedule } = cluster();
+  const variables = {
+    AWS_ENDPOINT_URL: "https://store.test",
+    AWS_ACCESS_KEY_ID: "key",
+    AWS_SECRET_ACCESS_KEY: "secret",
+    AWS_SESSION_TOKEN: "token",
+    AWS_DEFAULT_REGION: "eu-west-1",
+    AWS_S3_ADDRESSING_STYLE: "virtual",
+  };
+  const words = ["schedule", "@daily", "--to", "s3://harbour"];
+  const { err, requests } = await run(words, variables);
+  expect(requests.map(({ server }) => server)).toContain("harbour.store.test");
+  expect(err).toContain("temporary credentials expire");
+  expect(schedule().s3).toMatchObject({ region: "eu-west-1", sessionToken: "token", addressingStyle: "virtual" });
+  await run(words, { ...variables, AWS_REGION: "us-west-2" });
+  expect(schedule().s3?.region).toBe("us-west-2");
+  expect((await run(words, { ...variables, AWS_S3_ADDRESSING_STYLE: "dns" })).code).toBe(2);
+});

@@ -1,0 +1,26 @@
+import { Command } from "@commander-js/extra-typings";
+import { readBackup } from "../../backup/destination.ts";
+import type { Cli } from "../../cli.ts";
+import { alignTabs, describeStops } from "../../output/tab_writer.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Decrypt a backup, verify all of its contents, and print a summary")
+    .argument("<file>", "Backup file: a local path or s3://BUCKET/FILE")
+    .option(
+      "--passphrase-file <file>",
+      "Decrypt with the passphrase in this file (default: $WHERRY_BACKUP_PASSPHRASE, or a prompt)",
+    )
+    .option("-i, --identity <file>", "Decrypt with the age private key in this file")
+    .addHelpText("after", "\nExample:\n  wherry backup verify /mnt/backups/wherry-20261123T120000Z.tar.gz.age")
+    .action(async (file, flags) => {
+      const { manifest } = await readBackup(cli, file, flags, { versions: "check" });
+      const lines = [
+        `Backup:\tintact`,
+        `Created:\t${manifest.created}, by Wherry ${manifest.wherry}`,
+        `Cluster:\t${manifest.clusterUid}`,
+        `Revisions:\t${manifest.oldestRevision} to ${manifest.revision}`,
+      ];
+      await cli.print(alignTabs(lines.join("\n"), describeStops));
+    });
+}

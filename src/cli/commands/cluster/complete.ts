@@ -1,0 +1,145 @@
+import { Command } from "@commander-js/extra-typings";
+import { nodeKind } from "../../../kinds/core/node.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import type { AnyKind } from "../../../kinds/kind.ts";
+import type { Cli } from "../../cli.ts";
+import { resourcePath } from "../../client/api_connection.ts";
+import { listItems } from "../../client/object.ts";
+import type { CommandEntry } from "../../command_table/entry.ts";
+import { commandTable } from "../../command_table.ts";
+import { globalSwitches, globalValueFlags } from "../../global_flags.ts";
+import { otherCommands } from "../../help/pages.ts";
+import { parseKubeconfig } from "../../kubeconfig/parse.ts";
+import { openSession, readKubeconfig } from "../../session.ts";
+
+const globalWords = [...globalValueFlags, ...globalSwitches, "--help"].filter((flag) => flag.startsWith("--"));
+
+type Entry = Omit<CommandEntry, "group">;
+
+/** Short, because the user is waiting at the prompt, even if the server is unreachable. */
+const timeoutMs = 2000;
+const namesOnly = "application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io,application/json";
+
+/** Called by the completion scripts. Prints one candidate per line for the last argument after "--". */
+export function define(cli: Cli) {
+  return new Command().argument("[word...]").action(async () => {
+    const words = (cli.afterDash ?? []).filter((word, at, all) => word !== "=" || at === all.length - 1);
+    const typed = words.at(-1) === "=" ? "" : (words.at(-1) ?? "");
+    // Whatever is wrong is told when the command is run, not in the middle of its being typed.
+    const found = await candidates(cli, words.slice(0, -1), typed).catch(() => []);
+    for (const word of [...new Set(found)].sort()) if (word.startsWith(typed)) await cli.print(word);
+  });
+}
+
+interface Typed {
+  readonly entry: Entry | undefined;
+  /** What is between the command and the word at hand, without flags. */
+  readonly args: readonly string[];
+  readonly flags: ReadonlyMap<string, string>;
+  /** The flag whose value the word at hand is. */
+  readonly open: string | undefined;
+}
+
+async function candidates(cli: Cli, before: readonly string[], typed: string): Promise<readonly string[]> {
+  const { entry, args, flags, open } = await read(cli, before);
+  if (open === "--namespace") return names(cli, cli.kinds.byWord("namespaces"), flags);
+  if (open === "--context") return contexts(cli, flags);
+  if (open === "--output") return ["json", "yaml", "name", "wide", "jsonpath=", "custom-columns=", "go-template="];
+  if (open !== undefined) return [];
+  if (typed.startsWith("-"))
+    return [...globalWords, ...(await optionsOf(cli, entry)).flatMap(({ long }) => long ?? [])];
+  const deeper = entry === undefined ? commandTable : entry.subcommands;
+  const inner = args.length > 0 ? [] : (deeper ?? []).map(({ name }) => name);
+  if (entry === undefined) return args.length > 0 ? [] : [...inner, ...otherCommands.map(({ name }) => name)];
+  const slash = typed.indexOf("/");
+  const target = slash > 0 ? cli.kinds.byWord(typed.slice(0, slash)) : undefined;
+  switch (entry.takes) {
+    case "types":
+      return args.length === 0 ? types(cli) : [];
+    case "contexts":
+      return args.length === 0 ? contexts(cli, flags) : [];
+    case "nodes":
+      return names(cli, nodeKind, flags);
+    case "pods":
+      if (target !== undefined)
+        return (await names(cli, target, flags)).map((name) => typed.slice(0, slash + 1) + name);
+      return args.length === 0 ? names(cli, podKind, flags) : [];
+    case "objects": {
+      if (target !== undefined)
+        return (await names(cli, target, flags)).map((name) => typed.slice(0, slash + 1) + name);
+      const [first] = args;
+      if (first === undefined) return [...inner, ...types(cli)];
+      return first.includes("/") ? [] : names(cli, cli.kinds.byWord(first), flags);
+    }
+    default:
+      return inner;
+  }
+}
+
+async function contexts(cli: Cli, flags: ReadonlyMap<string, string>): Promise<string[]> {
+  const { path, content } = await readKubeconfig(cli.env, { kubeconfig: flags.get("--kubeconfig") });
+  return parseKubeconfig(path, content).contexts.map(({ name }) => name);
+}
+
+function types(cli: Cli): string[] {
+  return cli.kinds.kinds
+    .filter(({ verbs }) => verbs === undefined || verbs.includes("list"))
+    .map(({ plural }) => plural);
+}
+
+async function optionsOf(cli: Cli, entry: Entry | undefined) {
+  return entry?.load === undefined ? [] : (await entry.load()).define(cli).options.filter(({ hidden }) => !hidden);
+}
+
+async function read(cli: Cli, words: readonly string[]): Promise<Typed> {
+  let entry: Entry | undefined;
+  let table: readonly Entry[] = commandTable;
+  const args: string[] = [];
+  const flags = new Map<string, string>();
+  let open: string | undefined;
+  for (const word of words) {
+    if (open !== undefined) {
+      flags.set(open, word);
+      open = undefined;
+    } else if (word.startsWith("-")) {
+      const [name = "", value] = word.split("=");
+      const known = (await optionsOf(cli, entry)).find(({ long, short }) => long === name || short === name);
+      const long = known?.long ?? (name === "-n" ? "--namespace" : name);
+      const takesValue = known?.required === true || globalValueFlags.includes(long);
+      if (value !== undefined) flags.set(long, value);
+      else if (takesValue) open = long;
+    } else {
+      const found =
+        args.length > 0 ? undefined : table.find(({ name, aliases }) => name === word || aliases?.includes(word));
+      if (found === undefined) args.push(word);
+      else {
+        entry = found;
+        table = found.subcommands ?? [];
+      }
+    }
+  }
+  return { entry, args, flags, open };
+}
+
+async function names(cli: Cli, kind: AnyKind | undefined, flags: ReadonlyMap<string, string>): Promise<string[]> {
+  if (kind === undefined) return [];
+  const where = {
+    namespace: flags.get("--namespace"),
+    kubeconfig: flags.get("--kubeconfig"),
+    context: flags.get("--context"),
+  };
+  const { api, namespace } = await openSession(cli.env, where, () => undefined);
+  const ending = new AbortController();
+  const timer = cli.env.clock.schedule(timeoutMs, () => ending.abort());
+  try {
+    const request = {
+      method: "GET",
+      path: resourcePath(kind, namespace),
+      accept: namesOnly,
+      query: [["limit", "500"]],
+    } as const;
+    return listItems(await api.json(request, ending.signal)).flatMap(({ metadata }) => metadata?.name ?? []);
+  } finally {
+    timer.cancel();
+  }
+}

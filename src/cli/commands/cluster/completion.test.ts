@@ -1,0 +1,68 @@
+import { describe, expect, test } from "bun:test";
+import { type Answer, wherry } from "../../cluster.test_support.ts";
+
+const listed = (...names: string[]) => ({ items: names.map((name) => ({ metadata: { name } })) });
+const answer: Answer = ({ path }) => {
+  if (path.startsWith("/api/v1/namespaces?")) return listed("default", "harbour");
+  if (path.startsWith("/api/v1/namespaces/harbour/pods?")) return listed("tug");
+  if (path.startsWith("/api/v1/namespaces/default/pods?")) return listed("web-1", "web-2", "db");
+  if (path.startsWith("/apis/apps/v1/namespaces/default/deployments?")) return listed("web");
+  return path.startsWith("/api/v1/nodes?") ? listed("boat") : undefined;
+};
+/** What the last word may become. */
+const complete = async (...words: string[]) =>
+  (await wherry(["__complete", "--", ...words], { answer })).out.split("\n").slice(0, -1);
+
+describe("completion", () => {
+  test("of commands, their subcommands and their flags", async () => {
+    expect(await complete("unc")).toEqual(["uncordon"]);
+    expect(await complete("u")).toEqual(["uncordon", "uninstall", "up"]);
+    expect(await complete("set", "")).toEqual(["env", "image", "resources", "serviceaccount", "subject"]);
+    expect(await complete("get", "--sel")).toEqual(["--selector"]);
+    expect(await complete("get", "--name")).toEqual(["--namespace"]);
+  });
+
+  test("of types, and of names of that type", async () => {
+    expect(await complete("get", "deplo")).toEqual(["deployments"]);
+    expect(await complete("get", "pods", "web")).toEqual(["web-1", "web-2"]);
+    expect(await complete("describe", "deploy/")).toEqual(["deploy/web"]);
+    expect(await complete("rollout", "status", "deployment", "")).toEqual(["web"]);
+    expect(await complete("explain", "nod")).toEqual(["nodes"]);
+  });
+
+  test("of what a command is about, in the namespace that was typed", async () => {
+    expect(await complete("logs", "-f", "")).toEqual(["db", "web-1", "web-2"]);
+    expect(await complete("exec", "-n", "harbour", "-it", "")).toEqual(["tug"]);
+    // As bash parts the words.
+    expect(await complete("exec", "--namespace", "=", "harbour", "")).toEqual(["tug"]);
+    expect(await complete("drain", "")).toEqual(["boat"]);
+    expect(await complete("get", "pods", "-n", "h")).toEqual(["harbour"]);
+  });
+
+  test("of the kubeconfig's contexts", async () => {
+    expect(await complete("config", "use-context", "")).toEqual(["boat"]);
+    expect(await complete("get", "pods", "--context", "b")).toEqual(["boat"]);
+  });
+
+  test("offers nothing, without a word, where it knows nothing", async () => {
+    for (const words of [
+      ["nothing", ""],
+      ["get", "-f", ""],
+      ["get", "secrets", ""],
+      ["exec", "web-1", ""],
+    ])
+      expect(await wherry(["__complete", "--", ...words], { answer })).toMatchObject({ code: 0, out: "", err: "" });
+  });
+
+  test("has a script for three shells, and bash takes its own", async () => {
+    for (const shell of ["bash", "zsh", "fish"])
+      expect((await wherry(["completion", shell])).out).toContain("__complete --");
+    expect((await wherry(["completion", "tcsh"])).err).toContain('unsupported shell "tcsh"');
+    const { out } = await wherry(["completion", "bash"]);
+    const typed =
+      "wherry() { printf '%s\\n' \"$#:$*\"; }; COMP_WORDS=(wherry get ''); COMP_CWORD=2; _wherry; echo \"$COMPREPLY\"";
+    const { stdout, stderr } = Bun.spawnSync(["bash", "-c", `${out}\n${typed}`]);
+    expect(stderr.toString()).toBe("");
+    expect(stdout.toString()).toBe("4:__complete -- get \n");
+  });
+});

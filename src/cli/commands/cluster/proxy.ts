@@ -1,0 +1,63 @@
+import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
+import type { Cli } from "../../cli.ts";
+import { apiGateway } from "../../client/api_proxy.ts";
+import { wholeNumber } from "../../flags.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description(
+      "Serve the API on a local port until you press Ctrl-C. Clients are not authenticated: every request uses your kubeconfig's credentials",
+    )
+    .option("-p, --port <port>", "Port to listen on; 0 picks a free port", wholeNumber, 8001)
+    .option("--address <address>", "Address to listen on", "127.0.0.1")
+    .addOption(patternsOption("--accept-hosts", "hostnames to accept", [/^localhost$/, /^127\.0\.0\.1$/, /^\[::1\]$/]))
+    .addOption(patternsOption("--accept-paths", "paths to accept", [/^.*/]))
+    .addOption(
+      patternsOption("--reject-paths", "paths to reject", [
+        /^\/api\/.*\/pods\/.*\/exec/,
+        /^\/api\/.*\/pods\/.*\/attach/,
+      ]),
+    )
+    .addOption(patternsOption("--reject-methods", "HTTP methods to reject", [/^$/]))
+    .option(
+      "--disable-filter",
+      "Accept all requests. Insecure: any web page open in a browser on this host can then use the API",
+    )
+    .option("--api-prefix <path>", "Path prefix to serve the API under", "/")
+    .addHelpText("after", "\nExample:\n  wherry proxy --port=8080")
+    .action(async ({ port, address, disableFilter, apiPrefix, ...rules }) => {
+      const { api } = await cli.session();
+      if (disableFilter === true)
+        await cli.warn("Request filter disabled, your proxy is vulnerable to XSRF attacks, please be cautious");
+      const isOpen = disableFilter === true;
+      const matches = (list: readonly RegExp[], text: string) => list.some((pattern) => pattern.test(text));
+      const handler = apiGateway(api, {
+        acceptsHost: (host) => isOpen || matches(rules.acceptHosts, host),
+        acceptsPath: (path) => isOpen || (matches(rules.acceptPaths, path) && !matches(rules.rejectPaths, path)),
+        acceptsMethod: (method) => isOpen || !matches(rules.rejectMethods, method),
+        apiPrefix: `/${apiPrefix.replace(/^\/+|\/+$/g, "")}/`.replace("//", "/"),
+      });
+      const listening = await cli.env.httpServer.listen({ address, port }, handler);
+      await cli.print(`Starting to serve on ${address.includes(":") ? `[${address}]` : address}:${listening.port}`);
+      await new Promise<never>(() => undefined);
+    });
+}
+
+/** A flag that takes regular expressions. Help shows its default in the form that the flag accepts. */
+function patternsOption<Flag extends string>(flag: Flag, subject: string, defaults: RegExp[]) {
+  const shown = defaults.map(({ source }) => source.replaceAll("\\/", "/")).join(",");
+  return new Option(`${flag} <patterns>` as const, `Comma-separated regular expressions for the ${subject}`)
+    .argParser(patterns)
+    .default(defaults, shown);
+}
+
+/** Regular expressions, separated by commas. */
+function patterns(text: string): RegExp[] {
+  return text.split(",").map((pattern) => {
+    try {
+      return new RegExp(pattern);
+    } catch {
+      throw new InvalidArgumentError(`"${pattern}" is not a valid regular expression.`);
+    }
+  });
+}

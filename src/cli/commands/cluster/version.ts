@@ -1,0 +1,37 @@
+import { Command, Option } from "@commander-js/extra-typings";
+import { goJson } from "../../../lib/json/go_json.ts";
+import { goYaml } from "../../../lib/yaml/go_yaml.ts";
+import type { Cli } from "../../cli.ts";
+import { isRecord } from "../../client/object.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Print the client and server versions")
+    .option("--client", "Print only the client version, without contacting the server")
+    .addOption(new Option("-o, --output <format>", "Output format").choices(["json", "yaml"] as const))
+    .addHelpText("after", "\nExample:\n  wherry version")
+    .action(async ({ client, output }) => {
+      const { version } = cli.env;
+      let server: unknown;
+      let failure: unknown;
+      if (client !== true) {
+        try {
+          server = await (await cli.session()).api.json({ method: "GET", path: "/version" });
+        } catch (error) {
+          failure = error;
+        }
+      }
+      const gitVersion = isRecord(server) ? String(server.gitVersion) : undefined;
+      const whole = {
+        clientVersion: { version },
+        ...(server === undefined ? {} : { serverVersion: server }),
+      };
+      if (output === "json") await cli.print(goJson(whole, "  "));
+      else if (output === "yaml") await cli.env.terminal.write(goYaml(whole));
+      else {
+        await cli.print(`Client Version: wherry ${version}`);
+        if (gitVersion !== undefined) await cli.print(`Server Version: ${gitVersion}`);
+      }
+      if (failure !== undefined) throw failure;
+    });
+}

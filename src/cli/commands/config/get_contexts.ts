@@ -1,0 +1,34 @@
+import { Command, Option } from "@commander-js/extra-typings";
+import type { Cli } from "../../cli.ts";
+import { inOrder, openKubeconfig } from "../../kubeconfig/edit.ts";
+import { alignTabs, tableStops } from "../../output/tab_writer.ts";
+import { didYouMean } from "../../suggestions.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("List the contexts in the kubeconfig, with their cluster, user and namespace")
+    .argument("[name]", "Show only this context")
+    .option("--no-headers", "Do not print column headers")
+    .addOption(new Option("-o, --output <format>", "Output format").choices(["name"] as const))
+    .addHelpText("after", "\nExample:\n  wherry config get-contexts")
+    .action(async (wanted, { headers, output }) => {
+      const file = inOrder((await openKubeconfig(cli)).file);
+      const shown = file.contexts.filter(({ name }) => wanted === undefined || name === wanted);
+      if (output === "name") for (const { name } of shown) await cli.print(name);
+      else {
+        const rows = shown.map(({ name, context: { cluster, user, namespace = "" } }) => [
+          name === file["current-context"] ? "*" : "",
+          name,
+          cluster,
+          user,
+          namespace,
+        ]);
+        if (headers) rows.unshift(["CURRENT", "NAME", "CLUSTER", "AUTHINFO", "NAMESPACE"]);
+        if (rows.length > 0) await cli.print(alignTabs(rows.map((row) => row.join("\t")).join("\n"), tableStops));
+      }
+      if (wanted !== undefined && shown.length === 0) {
+        const names = file.contexts.map(({ name }) => name);
+        throw new Error(`context ${wanted} not found${didYouMean(wanted, names)}`);
+      }
+    });
+}

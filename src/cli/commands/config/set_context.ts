@@ -1,0 +1,38 @@
+import { Command } from "@commander-js/extra-typings";
+import type { Cli } from "../../cli.ts";
+import { UsageError } from "../../errors.ts";
+import { type NamedContext, openKubeconfig, saveKubeconfig } from "../../kubeconfig/edit.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Create or modify a context in the kubeconfig; --namespace sets its default namespace")
+    .argument("[name]", "Context name")
+    .option("--current", "Modify the current context")
+    .option("--cluster <name>", "Cluster entry in the kubeconfig")
+    .option("--user <name>", "User entry in the kubeconfig")
+    .addHelpText("after", "\nExample:\n  wherry config set-context --current --namespace=harbour")
+    .action(async (given, { current, cluster, user }) => {
+      if (given && current === true) throw new UsageError("you cannot specify both a context name and --current");
+      if (!given && current !== true) throw new UsageError("you must specify a non-empty context name or --current");
+      const opened = await openKubeconfig(cli);
+      const name = given || opened.file["current-context"];
+      if (name === "") throw new Error("no current context is set");
+      const before = opened.file.contexts.find((context) => context.name === name);
+      const { namespace = before?.context.namespace } = cli.flags;
+      const { namespace: _, ...kept } = before?.context ?? { cluster: "", user: "" };
+      const after: NamedContext = {
+        ...before,
+        name,
+        context: {
+          ...kept,
+          ...(cluster === undefined ? {} : { cluster }),
+          ...(user === undefined ? {} : { user }),
+          ...(namespace ? { namespace } : {}),
+        },
+      };
+      await saveKubeconfig(cli, opened, {
+        contexts: [...opened.file.contexts.filter((context) => context !== before), after],
+      });
+      await cli.print(`Context "${name}" ${before === undefined ? "created" : "modified"}.`);
+    });
+}

@@ -1,0 +1,83 @@
+import { Command } from "@commander-js/extra-typings";
+import type { Cli } from "../../cli.ts";
+import { UsageError } from "../../errors.ts";
+import { inOrder, type OpenKubeconfig, openKubeconfig } from "../../kubeconfig/edit.ts";
+import type { Kubeconfig } from "../../kubeconfig/parse.ts";
+import { outputFormat } from "../../output/formats.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Print the kubeconfig, with tokens, keys and certificates redacted")
+    .option("--minify", "Print only the entries that the current context uses")
+    .option("--raw", "Include tokens, keys and certificates")
+    .option("--flatten", "Embed the contents of referenced files")
+    .option("-o, --output <format>", "Output format: yaml, json, jsonpath=TEMPLATE or go-template=TEMPLATE", "yaml")
+    .addHelpText("after", "\nExample:\n  wherry config view --minify -o jsonpath='{..namespace}'")
+    .action(async ({ minify, raw, flatten, output }) => {
+      const format = await outputFormat(cli, { output });
+      if (format.type !== "text") throw new UsageError(`config view does not support -o ${output}: use yaml or json`);
+      const opened = await openKubeconfig(cli);
+      let { file } = opened;
+      if (cli.flags.context !== undefined) file = { ...file, "current-context": cli.flags.context };
+      if (minify === true) file = minified(file);
+      if (flatten === true) file = await flattened({ ...opened, file });
+      await cli.env.terminal.write(await format.text(inOrder(raw === true ? file : withoutSecrets(file))));
+    });
+}
+
+function minified(file: Kubeconfig): Kubeconfig {
+  const name = file["current-context"];
+  const chosen = file.contexts.find((context) => context.name === name);
+  if (chosen === undefined)
+    throw new UsageError(
+      name === "" ? "current-context must exist in order to minify" : `cannot locate context ${name}`,
+    );
+  return {
+    ...file,
+    contexts: [chosen],
+    clusters: file.clusters.filter((cluster) => cluster.name === chosen.context.cluster),
+    users: file.users.filter((user) => user.name === chosen.context.user),
+  };
+}
+
+async function flattened({ file, readText }: OpenKubeconfig): Promise<Kubeconfig> {
+  const within = async <T extends object>(part: T, ...names: string[]): Promise<T> => {
+    const whole = new Map(Object.entries(part));
+    for (const name of names) {
+      const path: unknown = whole.get(name);
+      if (typeof path !== "string" || path === "") continue;
+      whole.delete(name);
+      whole.set(`${name}-data`, btoa(await readText(path)));
+    }
+    // Sound: these fields may be absent, and their like with data take their place.
+    return Object.fromEntries(whole) as T;
+  };
+  return {
+    ...file,
+    clusters: await Promise.all(
+      file.clusters.map(async (each) => ({ ...each, cluster: await within(each.cluster, "certificate-authority") })),
+    ),
+    users: await Promise.all(
+      file.users.map(async (each) => ({
+        ...each,
+        user: await within(each.user ?? {}, "client-certificate", "client-key"),
+      })),
+    ),
+  };
+}
+
+function withoutSecrets(file: Kubeconfig): Kubeconfig {
+  const hidden = (part: object) =>
+    Object.entries(part).map(([name, value]): [string, unknown] => [
+      name,
+      name.endsWith("-data") ? "DATA+OMITTED" : name === "token" || name === "password" ? "REDACTED" : value,
+    ]);
+  return {
+    ...file,
+    clusters: file.clusters.map((each) => ({
+      ...each,
+      cluster: { ...Object.fromEntries(hidden(each.cluster)), server: each.cluster.server },
+    })),
+    users: file.users.map((each) => ({ ...each, user: Object.fromEntries(hidden(each.user ?? {})) })),
+  };
+}

@@ -1,0 +1,25 @@
+import { Command } from "@commander-js/extra-typings";
+import type { Cli } from "../../cli.ts";
+import { UsageError } from "../../errors.ts";
+import { collect, dryRunOption, kustomizeOption, outputOption, validateOption } from "../../flags.ts";
+import { createObject } from "../../objects/create.ts";
+import { eachManifest, errorWhen } from "../../objects/manifests.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Create objects from manifests, or use a subcommand to create one from flags")
+    .option("-f, --filename <file>", "Manifest file, directory or URL, or - for standard input", collect)
+    .option("-R, --recursive", "Read the directories given with -f recursively")
+    .addOption(outputOption)
+    .addOption(dryRunOption)
+    .addOption(validateOption)
+    .addOption(kustomizeOption)
+    .addHelpText("after", "\nExample:\n  wherry create -f pod.yaml\n  wherry create deployment web --image=nginx")
+    .action(async ({ filename, recursive, output, dryRun, validate = "Strict" }) => {
+      if (filename === undefined)
+        throw new UsageError("wherry create requires -f FILE or a subcommand: see wherry create --help");
+      await eachManifest(cli, { filename, recursive }, errorWhen("creating"), async ({ kind, object }) => {
+        await createObject(cli, kind, object, { output, dryRun }, { fieldValidation: validate, fromFile: true });
+      });
+    });
+}

@@ -1,0 +1,32 @@
+import { Command } from "@commander-js/extra-typings";
+import { secretKind } from "../../../kinds/core/secret.ts";
+import type { Cli } from "../../cli.ts";
+import { UsageError } from "../../errors.ts";
+import { dryRunOption, outputOption } from "../../flags.ts";
+import { base64 } from "../../key_value_args.ts";
+import { createObject } from "../../objects/create.ts";
+import { absolutePath } from "../../path.ts";
+import { readNamedFile } from "../../read_file.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Create a TLS Secret from a certificate and its private key")
+    .argument("<name>", "Name of the new object")
+    .requiredOption("--cert <file>", "Certificate file in PEM format")
+    .requiredOption("--key <file>", "Private key file in PEM format")
+    .addOption(outputOption)
+    .addOption(dryRunOption)
+    .addHelpText("after", "\nExample:\n  wherry create secret tls harbour --cert=harbour.crt --key=harbour.key")
+    .action(async (name, { cert, key, ...flags }) => {
+      const pem = async (file: string, word: RegExp): Promise<string> => {
+        const bytes = await readNamedFile(cli.env.disk, absolutePath(cli.env.workingDirectory, file));
+        if (word.test(new TextDecoder().decode(bytes))) return base64(bytes);
+        throw new UsageError(`${file} is not in PEM format: no line matches ${word.source}`);
+      };
+      const data = {
+        "tls.crt": await pem(cert, /-----BEGIN CERTIFICATE-----/),
+        "tls.key": await pem(key, /-----BEGIN (?:[A-Z]+ )*PRIVATE KEY-----/),
+      };
+      await createObject(cli, secretKind, { metadata: { name }, type: "kubernetes.io/tls", data }, flags);
+    });
+}

@@ -1,0 +1,33 @@
+import { Command } from "@commander-js/extra-typings";
+import { serviceKind } from "../../../kinds/core/service.ts";
+import type { Cli } from "../../cli.ts";
+import { UsageError } from "../../errors.ts";
+import { collect, dryRunOption, outputOption } from "../../flags.ts";
+import { createObject } from "../../objects/create.ts";
+import { tcpPort } from "../../objects/service_ports.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Create a ClusterIP Service for pods labelled app=NAME")
+    .argument("<name>", "Name of the new object")
+    .option(
+      "--tcp <port[:target]>",
+      "Service port, and optionally the target port on the pods; may be repeated",
+      collect,
+    )
+    .option("--clusterip <ip>", 'Cluster IP, or "None" for a headless Service')
+    .addOption(outputOption)
+    .addOption(dryRunOption)
+    .addHelpText("after", "\nExample:\n  wherry create service clusterip web --tcp=8080:80")
+    .action(async (name, { tcp = [], clusterip, output, dryRun }) => {
+      if (tcp.length === 0 && clusterip !== "None")
+        throw new UsageError("at least one tcp port specifier must be provided");
+      const spec = {
+        type: "ClusterIP",
+        selector: { app: name },
+        ...(tcp.length > 0 ? { ports: tcp.map(tcpPort) } : {}),
+        ...(clusterip === undefined ? {} : { clusterIP: clusterip }),
+      };
+      await createObject(cli, serviceKind, { metadata: { name, labels: { app: name } }, spec }, { output, dryRun });
+    });
+}

@@ -1,0 +1,28 @@
+import { Command } from "@commander-js/extra-typings";
+import type { Cli } from "../../cli.ts";
+import { UsageError } from "../../errors.ts";
+import { collect } from "../../flags.ts";
+import { nodeEngines } from "../../images/docker_hosts.ts";
+import { shown } from "../../images/progress.ts";
+import { absolutePath } from "../../path.ts";
+import { textOf } from "../../ssh.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Load images from a docker save archive onto the nodes, for example in an air-gapped cluster")
+    .argument("<file>", "Archive written by docker save; may be compressed")
+    .option("--to <server>", "Target server as USER@HOST; may be repeated (default: all nodes)", collect)
+    .addHelpText("after", "\nExample:\n  docker save shop:2 postgres:17 > images.tar; wherry images import images.tar")
+    .action(async (file, { to }) => {
+      const { files, workingDirectory } = cli.env;
+      const path = absolutePath(workingDirectory, file);
+      if ((await files.kindOf(path)) !== "file") throw new UsageError(`${file} does not exist or is not a file`);
+      for (const engine of await nodeEngines(cli, to)) {
+        for await (const entry of files.walk(path)) {
+          const load = engine.docker(["image", "load"], shown(cli, engine.name, entry.size, entry.read()));
+          const said = await textOf(load, `import ${file} on ${engine.name}`);
+          for (const line of said.trim().split("\n")) await cli.print(`${engine.name}: ${line}`);
+        }
+      }
+    });
+}

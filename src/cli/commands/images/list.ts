@@ -1,0 +1,69 @@
+import { Command, Option } from "@commander-js/extra-typings";
+import { z } from "zod";
+import { abortAfter } from "../../../env/clock.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import type { Cli } from "../../cli.ts";
+import { readList } from "../../client/object.ts";
+import { megabytes } from "../../images/progress.ts";
+import { sameImage } from "../../images/references.ts";
+import { alignTabs, tableStops } from "../../output/tab_writer.ts";
+
+interface Row {
+  readonly image: string;
+  readonly sizeBytes: number;
+  readonly nodes: readonly string[];
+  readonly pods: number;
+}
+
+const Images = z.array(z.object({ names: z.array(z.string()), sizeBytes: z.number() }));
+
+/**
+ * Queries a node for its current images. Returns undefined if the node is unreachable or access is denied. The caller
+ * then uses the Node's status, which lists only the 50 largest images and can be minutes old.
+ */
+async function imagesNow(cli: Cli, node: string): Promise<z.infer<typeof Images> | undefined> {
+  const { api } = await cli.session();
+  const limit = abortAfter(cli.env.clock, timeoutMs);
+  try {
+    const path = `/api/v1/nodes/${node}/proxy/wherry/v1/images`;
+    return Images.parse(await api.json({ method: "GET", path }, limit.signal));
+  } catch {
+    return undefined;
+  } finally {
+    limit.cancel();
+  }
+}
+
+const timeoutMs = 5000;
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("List the images on the nodes")
+    .addOption(new Option("-o, --output <format>", "Output format").choices(["json"]))
+    .addHelpText("after", "\nExample:\n  wherry images list")
+    .action(async ({ output }) => {
+      const { api } = await cli.session();
+      const [nodes, pods] = await Promise.all([readList(api, nodeKind, undefined), readList(api, podKind, undefined)]);
+      const used = pods.flatMap(({ spec }) =>
+        [...(spec.initContainers ?? []), ...spec.containers].map(({ image }) => image),
+      );
+      const rows = new Map<string, Row>();
+      const present = await Promise.all(nodes.map(({ metadata }) => imagesNow(cli, metadata.name)));
+      for (const [at, { metadata, status }] of nodes.entries())
+        for (const { names = [], sizeBytes = 0 } of present[at] ?? status.images ?? []) {
+          // A name with a tag, where there is one: its digest says little to people.
+          const image = names.find((name) => !name.includes("@")) ?? names[0];
+          if (image === undefined) continue;
+          const before = rows.get(image)?.nodes ?? [];
+          const count = used.filter((one) => one !== undefined && sameImage(one, image)).length;
+          rows.set(image, { image, sizeBytes: Number(sizeBytes), nodes: [...before, metadata.name], pods: count });
+        }
+      const sorted = [...rows.values()].sort((a, b) => (a.image < b.image ? -1 : 1));
+      if (output === "json") return cli.print(JSON.stringify(sorted, null, 4));
+      const lines = sorted.map(({ image, sizeBytes, nodes: on, pods: count }) =>
+        [image, `${megabytes(sizeBytes)} MB`, on.join(","), String(count)].join("\t"),
+      );
+      await cli.print(alignTabs(["IMAGE\tSIZE\tNODES\tCONTAINERS", ...lines].join("\n"), tableStops));
+    });
+}

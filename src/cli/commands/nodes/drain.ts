@@ -1,0 +1,173 @@
+import { Command, Option } from "@commander-js/extra-typings";
+import { sleep } from "../../../env/clock.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
+import { type Pod, podKind } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { isNamespaceTerminating, isNotFound, StatusError } from "../../../kinds/status_error.ts";
+import { durationText } from "../../../kinds/timestamp.ts";
+import type { Cli } from "../../cli.ts";
+import { resourcePath } from "../../client/api_connection.ts";
+import { readList } from "../../client/object.ts";
+import { gone } from "../../client/wait_for_object.ts";
+import { ExitWith, failureText } from "../../errors.ts";
+import { dryRunOption, durationMs, selectorOption, wholeNumber } from "../../flags.ts";
+import { nodeTargets, setCordoned } from "../../nodes/cordon.ts";
+import { type DrainPlan, drainPlan } from "../../nodes/drain_plan.ts";
+import { chosenObjects } from "../../objects/selection.ts";
+
+/** The delay before retrying an eviction that a PodDisruptionBudget has blocked. */
+const retryMs = 5000;
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Mark nodes as unschedulable and evict their pods")
+    .argument("[node...]", "Node names")
+    .option("--force", "Also delete pods that have no controller to re-create them")
+    .option("--ignore-daemonsets", "Leave DaemonSet pods running")
+    .option("--delete-emptydir-data", "Also evict pods with emptyDir volumes; the data in those volumes is lost")
+    .option("--disable-eviction", "Delete pods instead of evicting them, bypassing PodDisruptionBudgets")
+    .addOption(
+      new Option("--grace-period <seconds>", "Time that containers get to shut down")
+        .argParser(wholeNumber)
+        .default(-1, "the pod's own grace period"),
+    )
+    .addOption(
+      new Option("--timeout <duration>", "How long to keep trying").argParser(durationMs).default(0, "no limit"),
+    )
+    .option("--pod-selector <query>", "Evict only pods with these labels")
+    .addOption(selectorOption)
+    .addOption(dryRunOption)
+    .addHelpText("after", "\nExample:\n  wherry drain boat --ignore-daemonsets --delete-emptydir-data")
+    .action(async (names, flags) => {
+      const targets = nodeTargets(names, flags, "drain");
+      await setCordoned(cli, targets, "drain", flags, true);
+      const { api } = await cli.session();
+      const { clock } = cli.env;
+      const deadlineMs = flags.timeout > 0 ? clock.monotonicMs() + flags.timeout : Number.POSITIVE_INFINITY;
+      const leaving: Leaving = {
+        evict: flags.disableEviction !== true,
+        deleteOptions: flags.gracePeriod >= 0 ? { gracePeriodSeconds: flags.gracePeriod } : {},
+        leftMs: () => Math.max(0, deadlineMs - clock.monotonicMs()),
+        timeout: durationText(flags.timeout),
+      };
+      const suffix = { none: "", client: " (dry run)", server: " (server dry run)" }[flags.dryRun ?? "none"];
+      const pending: string[] = [];
+      const failures: string[] = [];
+      for (const { name } of await chosenObjects(cli, targets, "drain", flags)) {
+        const pods = await readList(api, podKind, undefined, {
+          fieldSelector: `spec.nodeName=${name}`,
+          labelSelector: flags.podSelector,
+        });
+        const plan = drainPlan(pods, {
+          force: flags.force === true,
+          ignoreDaemonSets: flags.ignoreDaemonsets === true,
+          deleteEmptyDirData: flags.deleteEmptydirData === true,
+        });
+        const reasons = await drainNode(cli, name, plan, leaving, suffix);
+        if (reasons.length === 0) await cli.print(`node/${name} drained${suffix}`);
+        else pending.push(name);
+        failures.push(...reasons);
+      }
+      if (pending.length === 0) return;
+      const nodes = pending.map((name) => ` ${name}`);
+      await cli.warn(["There are pending nodes to be drained:", ...nodes, ...failures].join("\n"));
+      throw new ExitWith(1);
+    });
+}
+
+interface Leaving {
+  readonly evict: boolean;
+  readonly deleteOptions: { readonly gracePeriodSeconds?: number };
+  readonly leftMs: () => number;
+  /** "1m30s" */
+  readonly timeout: string;
+}
+
+/** Resolves to why not all pods have left that should, which is told too. */
+async function drainNode(
+  cli: Cli,
+  node: string,
+  { leaving, refusals, warnings }: DrainPlan,
+  how: Leaving,
+  dryRun: string,
+): Promise<readonly string[]> {
+  const together = (reasons: readonly string[]) => (reasons.length === 1 ? reasons[0] : `[${reasons.join(", ")}]`);
+  const fail = async (reasons: readonly string[]) => {
+    const why = `due to error: ${together(reasons)}, continuing command...`;
+    await cli.warn(`error: unable to drain ${nodeKind.singular} "${node}" ${why}`);
+    return reasons;
+  };
+  if (refusals.length > 0) return fail(refusals);
+  if (warnings.length > 0) await cli.warn(`Warning: ${warnings.join("; ")}`);
+  const failures: string[] = [];
+  const left: string[] = [];
+  await Promise.all(
+    leaving.map(async (pod) => {
+      const { name, namespace } = pod.metadata;
+      const say = async () => {
+        if (how.evict || dryRun !== "")
+          await cli.print(`${how.evict ? "evicting" : "deleting"} pod ${namespace}/${name}${dryRun}`);
+      };
+      if (dryRun !== "") return say();
+      try {
+        await remove(cli, pod, how, say);
+        await cli.print(`pod/${name} ${how.evict ? "evicted" : "deleted"}`);
+      } catch (error) {
+        left.push(`pod/${name}`);
+        failures.push(error instanceof StillThere ? error.message : failureOf(pod, how, failureText(error)));
+      }
+    }),
+  );
+  if (failures.length === 0) return failures;
+  const pods = [`There are pending pods in node "${node}" when an error occurred: ${together(failures)}`, ...left];
+  await cli.warn(pods.join("\n"));
+  return fail(failures);
+}
+
+function failureOf({ metadata }: Observed<Pod>, { evict }: Leaving, why: string): string {
+  const what = `error when ${evict ? "evicting" : "deleting"} pods/"${metadata.name}" -n "${metadata.namespace}"`;
+  return `${what}: ${why.replace(/^error: /, "")}`;
+}
+
+/** The pod was told to go, and has not gone in time. */
+class StillThere extends Error {}
+
+/** Asks until the pod may go, then waits until it is gone. */
+async function remove(cli: Cli, pod: Observed<Pod>, how: Leaving, say: () => Promise<void>): Promise<void> {
+  const { evict, deleteOptions, leftMs, timeout } = how;
+  const { api } = await cli.session();
+  const { name, namespace, uid } = pod.metadata;
+  const path = resourcePath(podKind, namespace, name);
+  // Another pod of the same name is none of ours.
+  const body = { ...deleteOptions, preconditions: { uid } };
+  for (;;) {
+    await say();
+    try {
+      if (evict)
+        await api.json({
+          method: "POST",
+          path: `${path}/eviction`,
+          body: { apiVersion: "policy/v1", kind: "Eviction", metadata: { name, namespace }, deleteOptions: body },
+        });
+      else await api.json({ method: "DELETE", path, body });
+      break;
+    } catch (error) {
+      if (isNotFound(error)) return;
+      const blocked = error instanceof StatusError && error.code === 429;
+      if (!blocked && !isNamespaceTerminating(error)) throw error;
+      if (blocked)
+        await cli.warn(
+          `error when evicting pods/"${name}" -n "${namespace}" (will retry after ${retryMs / 1000}s): ${error.message}`,
+        );
+      await sleep(cli.env.clock, Math.min(retryMs, leftMs()));
+      if (leftMs() === 0) throw new Error(`global timeout reached: ${timeout}`);
+    }
+  }
+  try {
+    await gone(cli, { kind: podKind, namespace, name }, uid, leftMs());
+  } catch (error) {
+    if (leftMs() > 0) throw error;
+    const what = `error when waiting for pod "${name}" in namespace "${namespace}" to terminate`;
+    throw new StillThere(`${what}: global timeout reached: ${timeout}`, { cause: error });
+  }
+}

@@ -1,0 +1,142 @@
+import { describe, expect, test } from "bun:test";
+import { type Answer, wherry } from "../../cluster.test_support.ts";
+
+const node = (spec: object = {}) => ({ apiVersion: "v1", kind: "Node", metadata: { name: "boat", uid: "n" }, spec });
+
+describe("cordon and uncordon", () => {
+  test("change what is not so already", async () => {
+    const free = await wherry(["cordon", "boat"], { answer: () => node() });
+    expect(free.out).toBe("node/boat cordoned\n");
+    expect(free.requests[1]?.body).toEqual({ spec: { unschedulable: true } });
+    const held = { answer: () => node({ unschedulable: true }) };
+    expect(await wherry(["cordon", "node/boat"], held)).toMatchObject({ out: "node/boat already cordoned\n" });
+    const freed = await wherry(["uncordon", "boat"], held);
+    expect(freed.out).toBe("node/boat uncordoned\n");
+    expect(freed.requests[1]?.body).toEqual({ spec: { unschedulable: null } });
+  });
+
+  test("want a node", async () => {
+    expect(await wherry(["cordon"])).toMatchObject({ code: 2, requests: [] });
+    expect((await wherry(["cordon", "pod/web"], { answer: () => ({ metadata: { name: "web" } }) })).code).toBe(2);
+  });
+});
+
+describe("taint", () => {
+  const taints = [{ key: "disk", value: "slow", effect: "NoSchedule" }];
+  const answer: Answer = () => node({ taints });
+  const taint = async (...words: string[]) => {
+    const { out, err, requests } = await wherry(["taint", "node", "boat", ...words], { answer });
+    return { said: out + err, body: requests[1]?.body };
+  };
+
+  test("sets, replaces and takes away, each in kubectl's word", async () => {
+    expect(await taint("gpu:NoExecute")).toEqual({
+      said: "node/boat tainted\n",
+      body: { spec: { taints: [{ key: "gpu", effect: "NoExecute" }, ...taints] } },
+    });
+    expect(await taint("disk=fast:NoSchedule", "--overwrite")).toEqual({
+      said: "node/boat modified\n",
+      body: { spec: { taints: [{ key: "disk", value: "fast", effect: "NoSchedule" }] } },
+    });
+    const none = { said: "node/boat untainted\n", body: { spec: { taints: [] } } };
+    expect(await taint("disk-")).toEqual(none);
+    expect(await taint("disk:NoSchedule-")).toEqual(none);
+  });
+
+  test("refuses what would replace, what is not there, and what is no taint", async () => {
+    expect((await taint("disk=fast:NoSchedule")).said).toBe(
+      "error: node boat already has disk taint(s) with same effect(s) and --overwrite is false\n",
+    );
+    expect((await taint("disk:NoExecute-")).said).toBe('error: taint "disk:NoExecute" not found\n');
+    expect((await taint("disk=fast")).said).toContain("invalid taint spec: disk=fast");
+    expect((await taint("disk:Never")).said).toContain("invalid taint effect: Never");
+    expect((await taint("a:NoSchedule", "a-")).said).toContain("can not both modify and remove");
+  });
+});
+
+describe("drain", () => {
+  const owner = (kind: string) => ({ ownerReferences: [{ kind, name: "o", uid: "o", controller: true }] });
+  const pod = (name: string, metadata: object = {}, spec: object = {}) => ({
+    metadata: { name, namespace: "default", uid: name, ...metadata },
+    spec: { containers: [], ...spec },
+    status: { phase: "Running" },
+  });
+  const scratch = { volumes: [{ name: "v", emptyDir: {} }] };
+  const pods = [
+    pod("web", owner("ReplicaSet")),
+    pod("agent", owner("DaemonSet")),
+    pod("cache", owner("ReplicaSet"), scratch),
+    pod("alone"),
+    pod("static", { annotations: { "kubernetes.io/config.mirror": "x" } }),
+  ];
+  /** A cluster whose evicted pods are gone at once, after `refusals` times that a budget did not let them. */
+  const cluster = (refusals = 0): Answer => {
+    let left = refusals;
+    return ({ method, path }) => {
+      if (path.includes("/nodes/")) return node({ unschedulable: true });
+      if (path.includes("/pods?")) return { items: pods };
+      if (method !== "POST") return undefined;
+      if (left-- <= 0) return { kind: "Status", status: "Success" };
+      const status = { kind: "Status", status: "Failure", reason: "TooManyRequests", code: 429, message: "not now" };
+      return Response.json(status, { status: 429 });
+    };
+  };
+
+  test("moves nothing while a pod would be lost, and says by which flag it may be", async () => {
+    const { code, err, requests } = await wherry(["drain", "boat"], { answer: cluster() });
+    expect(code).toBe(1);
+    expect(err).toBe(
+      'error: unable to drain node "boat" due to error: [cannot delete DaemonSet-managed Pods (use --ignore-daemonsets to ignore): default/agent, ' +
+        "cannot delete Pods that declare no controller (use --force to override): default/alone, " +
+        "cannot delete Pods with local storage (use --delete-emptydir-data to override): default/cache], continuing command...\n" +
+        "There are pending nodes to be drained:\n boat\n" +
+        "cannot delete DaemonSet-managed Pods (use --ignore-daemonsets to ignore): default/agent\n" +
+        "cannot delete Pods that declare no controller (use --force to override): default/alone\n" +
+        "cannot delete Pods with local storage (use --delete-emptydir-data to override): default/cache\n",
+    );
+    expect(requests.some(({ method }) => method === "POST")).toBe(false);
+  });
+
+  const all = ["drain", "boat", "--force", "--ignore-daemonsets", "--delete-emptydir-data"];
+
+  test("evicts each pod by its uid and waits until it is gone", async () => {
+    const { code, out, requests } = await wherry([...all, "--grace-period=3"], { answer: cluster() });
+    expect(code).toBe(0);
+    expect(out.split("\n").sort()).toEqual(
+      [
+        "",
+        "node/boat already cordoned",
+        ...["web", "cache", "alone"].flatMap((name) => [`evicting pod default/${name}`, `pod/${name} evicted`]),
+        "node/boat drained",
+      ].sort(),
+    );
+    expect(requests.find(({ path }) => path.endsWith("/web/eviction"))?.body).toEqual({
+      apiVersion: "policy/v1",
+      kind: "Eviction",
+      metadata: { name: "web", namespace: "default" },
+      deleteOptions: { gracePeriodSeconds: 3, preconditions: { uid: "web" } },
+    });
+  });
+
+  test("asks again where a disruption budget says not now", async () => {
+    const { code, err } = await wherry(all, { answer: cluster(2) });
+    expect(code).toBe(0);
+    expect(err.match(/will retry after 5s\): not now/g)).toHaveLength(2);
+  });
+
+  test("gives up after --timeout, and says which pods are left", async () => {
+    const { code, err } = await wherry([...all, "--timeout=1s"], { answer: cluster(Number.POSITIVE_INFINITY) });
+    expect(code).toBe(1);
+    const why = 'error when evicting pods/"web" -n "default": global timeout reached: 1s';
+    expect(err).toContain('There are pending pods in node "boat" when an error occurred: [');
+    expect(err).toContain("\npod/web\n");
+    expect(err.split(why).length - 1).toBe(3);
+  });
+
+  test("--dry-run only tells", async () => {
+    const { out, requests } = await wherry([...all, "--dry-run=client"], { answer: cluster() });
+    expect(out).toContain("evicting pod default/web (dry run)\n");
+    expect(out).toEndWith("node/boat drained (dry run)\n");
+    expect(requests.some(({ method }) => method === "POST")).toBe(false);
+  });
+});

@@ -1,0 +1,88 @@
+import { describe, expect, test } from "bun:test";
+import { type Answer, wherry } from "../../cluster.test_support.ts";
+
+const pod = (name: string, namespace: string, ...containers: readonly (readonly [string, string, string])[]) => ({
+  metadata: { name, namespace },
+  containers: containers.map(([container, cpu, memory]) => ({ name: container, usage: { cpu, memory } })),
+});
+const pods = [
+  pod("web", "default", ["nginx", "1234567n", "12345Ki"], ["log", "2", "2Ki"]),
+  pod("db", "default", ["db", "5m", "1Gi"]),
+];
+const answer: Answer = ({ path }) => {
+  if (path === "/apis/metrics.k8s.io/v1beta1") return { kind: "APIResourceList" };
+  if (path.endsWith("/namespaces/default/pods")) return { items: pods };
+  if (path.endsWith("v1beta1/pods")) return { items: [pod("dns", "kube-system", ["a", "1m", "1Mi"]), ...pods] };
+  if (path.endsWith("v1beta1/nodes"))
+    return { items: [{ metadata: { name: "boat" }, usage: { cpu: "250m", memory: "512Mi" } }] };
+  if (path.startsWith("/api/v1/nodes"))
+    return {
+      items: [
+        { metadata: { name: "boat" }, status: { allocatable: { cpu: "1", memory: "1Gi" }, capacity: { cpu: "2" } } },
+      ],
+    };
+  return undefined;
+};
+/** Without the spaces at the ends of lines. */
+const top = async (...words: string[]) =>
+  (await wherry(["top", ...words], { answer })).out.split("\n").map((line) => line.trimEnd());
+
+describe("top", () => {
+  test("pods with all their containers together, by name or the hungriest first", async () => {
+    const [titles, db, web] = [
+      "NAME   CPU(cores)   MEMORY(bytes)",
+      "db     5m           1024Mi",
+      "web    2002m        12Mi",
+    ];
+    expect(await top("pods")).toEqual([titles, db, web, ""]);
+    expect(await top("pod", "--sort-by=cpu")).toEqual([titles, web, db, ""]);
+  });
+
+  test("each container, every namespace, and the sum", async () => {
+    expect(await top("pods", "--containers", "-A", "--sum")).toEqual([
+      "NAMESPACE     POD   NAME    CPU(cores)   MEMORY(bytes)",
+      "default       db    db      5m           1024Mi",
+      "default       web   log     2000m        0Mi",
+      "default       web   nginx   2m           12Mi",
+      "kube-system   dns   a       1m           1Mi",
+      "                            ________     ________",
+      "                            2008m        1037Mi",
+      "",
+    ]);
+  });
+
+  test("nodes with their shares of what pods may use, or of all there is", async () => {
+    expect((await top("nodes"))[1]).toBe("boat   250m         25%      512Mi           50%");
+    expect((await top("node", "--show-capacity"))[1]).toBe("boat   250m         12%      512Mi           <unknown>");
+  });
+
+  test("of the past, averages and peaks, as each node remembers them", async () => {
+    const past = (cpu: number, memory: number, minutes: number) => ({
+      minutes,
+      cpuMillis: { average: cpu, highest: 2 * cpu },
+      memoryBytes: { average: memory * 2 ** 20, highest: memory * 2 ** 21 },
+    });
+    const web = { namespace: "default", name: "web", ...past(10.4, 64, 90), containers: [] };
+    const dns = { namespace: "kube-system", name: "dns", ...past(20, 32, 45), containers: [] };
+    const remembering: Answer = (request) =>
+      request.path === "/api/v1/nodes/boat/proxy/wherry/v1/usage-history?minutes=120"
+        ? { node: past(500, 1024, 120), pods: [dns, web] }
+        : answer(request);
+    const seen = await wherry(["top", "--since", "2h"], { answer: remembering });
+    expect(seen.out.split("\n").map((line) => line.trimEnd())).toEqual([
+      "NAME   CPU(average)   CPU(highest)   MEMORY(average)   MEMORY(highest)   SEEN",
+      "boat   500m           1000m          1024Mi            2048Mi            2h",
+      "",
+      "NAMESPACE     NAME   CPU(average)   CPU(highest)   MEMORY(average)   MEMORY(highest)   SEEN",
+      "default       web    10m            21m            64Mi              128Mi             1h30m",
+      "kube-system   dns    20m            40m            32Mi              64Mi              45m",
+      "",
+    ]);
+    expect(await wherry(["top", "pods", "--since", "2d"])).toMatchObject({ code: 2 });
+    expect((await wherry(["top", "pods", "--since", "25h"])).err).toContain("between 1m and 24h");
+  });
+
+  test("without a metrics server it says so", async () => {
+    expect(await wherry(["top", "pods"])).toMatchObject({ code: 1, err: "error: Metrics API not available\n" });
+  });
+});

@@ -1,0 +1,155 @@
+import { Command, Option } from "@commander-js/extra-typings";
+import { isConflict } from "../../../kinds/status_error.ts";
+import { applyOnServer } from "../../apply/apply_on_server.ts";
+import { lastApplied, lastAppliedAnnotation, withLastApplied } from "../../apply/last_applied.ts";
+import { patchType, threeWayPatch } from "../../apply/three_way_patch.ts";
+import type { Cli } from "../../cli.ts";
+import { query, resourcePath } from "../../client/api_connection.ts";
+import { type AnyObject, anyObject, findObject } from "../../client/object.ts";
+import { ComposedApply } from "../../compose/apply.ts";
+import { failureText, UsageError } from "../../errors.ts";
+import { collect, type DryRun, dryRunOption, kustomizeOption, outputOption, validateOption } from "../../flags.ts";
+import { eachManifest, type Manifest } from "../../objects/manifests.ts";
+import { asList, outputFormat, printChange } from "../../output/formats.ts";
+
+/** How many times to try the patch if another client changes the object between the read and the patch. */
+const attempts = 5;
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Create or update objects to match manifests or a Compose file")
+    .argument("[nothing...]")
+    .option("-f, --filename <file>", "Manifest file, directory or URL, or - for standard input", collect)
+    .option("-R, --recursive", "Read the directories given with -f recursively")
+    .option("--profile <name>", "For a Compose file, also apply the services in this profile", collect)
+    .option("--build", "For a Compose file, build its images with the local Docker and push them to the nodes")
+    .option("--server-side", "Use server-side apply: the server merges the changes and tracks field ownership")
+    .option("--force-conflicts", "With --server-side, take ownership of fields that other managers own")
+    .addOption(new Option("--field-manager <name>", "Field manager that owns the applied fields"))
+    .addOption(validateOption)
+    .addOption(kustomizeOption)
+    .addOption(outputOption)
+    .addOption(dryRunOption)
+    .addHelpText(
+      "after",
+      "\nExamples:\n  wherry apply -f web.yaml\n  wherry apply -f compose.yaml --dry-run=client -o yaml",
+    )
+    .action(async (words, { filename, recursive, dryRun = "none", output, profile = [], ...flags }) => {
+      if (words.length > 0) throw new UsageError(`Unexpected args: [${words.join(" ")}]`);
+      if (filename === undefined) throw new UsageError("wherry apply requires -f FILE (or - for standard input)");
+      const how: How = { dryRun, manager: flags.fieldManager, fieldValidation: flags.validate ?? "Strict" };
+      const textOf = (error: unknown) =>
+        error instanceof ApplyFailed ? failureText(error.cause, error.doing) : failureText(error);
+      const isText = (await outputFormat(cli, { output })).type === "text";
+      const shown: AnyObject[] = [];
+      const composed = new ComposedApply(cli, { profiles: profile, dryRun, builds: flags.build === true });
+      const files = { filename, recursive, compose: composed.options, isOffline: dryRun === "client" };
+      const manifests = await eachManifest(
+        cli,
+        files,
+        textOf,
+        async (manifest) => {
+          if (isText && dryRun === "client" && composed.has(manifest)) {
+            // To be read, kept or handed on: no server is needed for that.
+            shown.push(manifest.object);
+            return;
+          }
+          const { object, word } = await composed.apply(manifest, (wanted) =>
+            flags.serverSide === true
+              ? applyThere(cli, wanted, how, flags.forceConflicts === true)
+              : applyHere(cli, wanted, how),
+          );
+          if (isText) shown.push(object);
+          else await printChange(cli, object, word, { output, dryRun });
+        },
+        (all) => composed.begin(all),
+      );
+      const [only] = shown;
+      // As kubectl has it: one object as it is, several in a list.
+      if (only !== undefined)
+        await printChange(cli, shown.length === 1 ? only : { ...asList(shown), metadata: {} }, "", { output, dryRun });
+      await composed.end(manifests);
+    });
+}
+
+interface How {
+  readonly dryRun: DryRun;
+  readonly manager: string | undefined;
+  readonly fieldValidation: string;
+}
+
+/** What was being done when it failed; kubectl puts it before the server's message. */
+class ApplyFailed extends Error {
+  readonly doing: string;
+
+  constructor(doing: string, cause: unknown) {
+    super(doing, { cause });
+    this.doing = doing;
+  }
+}
+
+interface Applied {
+  readonly object: AnyObject;
+  readonly word: string;
+}
+
+async function applyHere(
+  cli: Cli,
+  { kind, name, namespace, object, source }: Manifest,
+  { dryRun, manager = "kubectl-client-side-apply", fieldValidation }: How,
+): Promise<Applied> {
+  if (name === "") throw new Error(`error when applying "${source}": cannot use generate name with apply`);
+  const { api } = await cli.session();
+  const modified = withLastApplied(object);
+  const written = query({
+    fieldManager: manager,
+    fieldValidation,
+    dryRun: dryRun === "server" ? "All" : undefined,
+  });
+  const path = resourcePath(kind, namespace, name);
+  for (let attempt = 1; ; attempt++) {
+    const current = await findObject(api, path);
+    if (current === undefined) {
+      if (dryRun === "client") return { object: modified, word: "created" };
+      const created = await api
+        .json({ method: "POST", path: resourcePath(kind, namespace), query: written, body: modified })
+        .catch((cause: unknown) => {
+          throw new ApplyFailed(`error when creating "${source}"`, cause);
+        });
+      return { object: anyObject(created), word: "created" };
+    }
+    const original = lastApplied(current);
+    if (original === undefined)
+      await cli.warn(
+        `Warning: resource ${kind.plural}/${name} is missing the ${lastAppliedAnnotation} annotation which is required by wherry apply. wherry apply should only be used on resources created declaratively by wherry apply or kubectl apply. The missing annotation will be patched automatically.`,
+      );
+    const patch = threeWayPatch(original, modified, current, kind.schema);
+    if (patch === undefined) return { object: current, word: "unchanged" };
+    if (dryRun === "client") return { object: current, word: "configured" };
+    try {
+      const patched = await api.json({
+        method: "PATCH",
+        path,
+        query: written,
+        contentType: patchType(kind),
+        body: patch,
+      });
+      return { object: anyObject(patched), word: "configured" };
+    } catch (error) {
+      if (!isConflict(error) || attempt >= attempts || object.metadata?.resourceVersion !== undefined) throw error;
+    }
+  }
+}
+
+async function applyThere(
+  cli: Cli,
+  manifest: Manifest,
+  { dryRun, manager, fieldValidation }: How,
+  force: boolean,
+): Promise<Applied> {
+  if (dryRun === "client")
+    throw new UsageError("--dry-run=client does not work with --server-side (did you mean --dry-run=server?)");
+  const { api } = await cli.session();
+  const object = await applyOnServer(api, manifest, { manager, fieldValidation, force, isDry: dryRun === "server" });
+  return { object, word: "serverside-applied" };
+}

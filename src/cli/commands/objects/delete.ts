@@ -1,0 +1,101 @@
+import { Command, Option } from "@commander-js/extra-typings";
+import type { Composed } from "../../../compose/objects.ts";
+import { isNotFound } from "../../../kinds/status_error.ts";
+import type { Cli } from "../../cli.ts";
+import { gone } from "../../client/wait_for_object.ts";
+import { withoutVolumes } from "../../compose/apply.ts";
+import type { ComposeOptions } from "../../compose/files.ts";
+import { ExitWith, failureText, UsageError } from "../../errors.ts";
+import {
+  allNamespacesOption,
+  collect,
+  dryRunOption,
+  durationMs,
+  fieldSelectorOption,
+  kustomizeOption,
+  selectorOption,
+  wholeNumber,
+} from "../../flags.ts";
+import { cascadeOption, deleteObject, tellDeleted } from "../../objects/delete.ts";
+import { type ChosenObject, chosenObjects } from "../../objects/selection.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Delete objects by name, manifest, label or type")
+    .argument("[target...]", "TYPE NAME... or TYPE/NAME...")
+    .option(
+      "-f, --filename <file>",
+      "Select the objects listed in a file, directory or URL, or - for standard input",
+      collect,
+    )
+    .option("-R, --recursive", "Read the directories given with -f recursively")
+    .addOption(selectorOption)
+    .addOption(fieldSelectorOption)
+    .addOption(allNamespacesOption)
+    .option("--all", "Select all objects of this type in the namespace")
+    .option("--volumes", "For a Compose file, also delete its volumes, without asking for confirmation")
+    .addOption(new Option("--no-volumes").hideHelp())
+    .option("--force", "Delete immediately, without waiting for containers to stop; implies --grace-period=0")
+    .addOption(
+      new Option("--grace-period <seconds>", "Time that containers get to shut down")
+        .argParser(wholeNumber)
+        .default(-1, "the pod's own grace period"),
+    )
+    .option("--now", "Same as --grace-period=1")
+    .option("--ignore-not-found", "Do not fail if an object does not exist")
+    .addOption(cascadeOption)
+    .option("--no-wait", "Do not wait until the objects are deleted")
+    .addOption(new Option("--wait").hideHelp())
+    .addOption(new Option("--timeout <duration>", "How long to wait").argParser(durationMs).default(0, "no limit"))
+    .addOption(new Option("-o, --output <format>", "Output format").choices(["name"]))
+    .addOption(dryRunOption)
+    .addOption(kustomizeOption)
+    .addHelpText("after", "\nExample:\n  wherry delete deployment,service web")
+    .action(async (args, flags) => {
+      const { dryRun = "none", now, force } = flags;
+      if (now === true && flags.gracePeriod !== -1)
+        throw new UsageError("--now and --grace-period cannot be specified together");
+      if (flags.gracePeriod === 0 && force !== true)
+        throw new UsageError(
+          "--grace-period=0 requires --force, because containers may keep running after the object is deleted",
+        );
+      if (force === true && flags.gracePeriod > 0)
+        throw new UsageError("--force and --grace-period greater than 0 cannot be specified together");
+      const grace = now === true ? 1 : force === true ? 0 : flags.gracePeriod;
+      if (force === true)
+        await cli.warn(
+          "Warning: Immediate deletion does not wait for confirmation that the running resource has been terminated. The resource may continue to run on the cluster indefinitely.",
+        );
+      let composed: Composed | undefined;
+      const compose: ComposeOptions = {
+        profiles: ["*"],
+        onRead: (read) => {
+          composed = read;
+        },
+      };
+      const read = await chosenObjects(cli, args, "delete", { ...flags, compose });
+      const chosen = composed === undefined ? read : await withoutVolumes(cli, composed, read, flags.volumes);
+      if (chosen.length === 0) return cli.print("No resources found");
+      let failed = false;
+      const waited: { readonly target: ChosenObject; readonly uid: string }[] = [];
+      for (const target of chosen) {
+        try {
+          const uid = await deleteObject(cli, target, { grace, cascade: flags.cascade, dryRun });
+          await tellDeleted(cli, target, { output: flags.output, force: force === true, dryRun });
+          waited.push({ target, uid });
+        } catch (error) {
+          if (
+            isNotFound(error) &&
+            (flags.ignoreNotFound === true || flags.all === true || flags.selector !== undefined)
+          )
+            continue;
+          failed = true;
+          await cli.warn(failureText(error, flags.filename === undefined ? "" : "error when deleting"));
+        }
+      }
+      const waits = flags.wait !== false && dryRun === "none" && force !== true;
+      const timeoutMs = flags.timeout > 0 ? flags.timeout : Number.POSITIVE_INFINITY;
+      if (waits) for (const { target, uid } of waited) await gone(cli, target, uid, timeoutMs);
+      if (failed) throw new ExitWith(1);
+    });
+}

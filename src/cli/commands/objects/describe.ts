@@ -1,0 +1,72 @@
+import { Command } from "@commander-js/extra-typings";
+import { isNotFound } from "../../../kinds/status_error.ts";
+import type { Cli } from "../../cli.ts";
+import { readAnyList } from "../../client/object.ts";
+import { describerOf } from "../../describe/describer.ts";
+import { ExitWith, failureText } from "../../errors.ts";
+import { allNamespacesOption, collect, selectorOption } from "../../flags.ts";
+import { parseTargets } from "../../objects/resource_args.ts";
+import { type ChosenObject, chosenObjects } from "../../objects/selection.ts";
+import { alignTabs, describeStops } from "../../output/tab_writer.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Show the details and events of an object, or of all objects of a type")
+    .argument("[target...]", "TYPE [NAME...] or TYPE/NAME...")
+    .option("-f, --filename <file>", "Select the objects listed in this file", collect)
+    .option("-R, --recursive", "Read the directories given with -f recursively")
+    .addOption(allNamespacesOption)
+    .addOption(selectorOption)
+    .addHelpText("after", "\nExample:\n  wherry describe pod web")
+    .action(async (args, flags) => {
+      const { api, namespace } = await cli.session();
+      const named =
+        flags.filename !== undefined ||
+        args.some((arg) => arg.includes("/")) ||
+        args.length > 1 ||
+        flags.selector !== undefined;
+      const chosen = named
+        ? await chosenObjects(cli, args, "describe", flags)
+        : await chosenObjects(cli, args, "describe", { ...flags, all: true });
+      const nowMs = cli.env.clock.now();
+      const failures: string[] = [];
+      let first = true;
+      for (const target of chosen) {
+        for (const subject of await matching(cli, target)) {
+          const byPrefix = subject.name !== target.name;
+          const describe = await describerOf(subject.kind);
+          try {
+            const lines = await describe({ api, ...subject, nowMs });
+            const text = alignTabs(lines.join("\n"), describeStops);
+            // As kubectl has it: two empty lines between objects, one after each that was found by the start of its name.
+            await cli.print(byPrefix ? `${text}\n` : first ? text : `\n\n${text}`);
+            first = false;
+          } catch (error) {
+            failures.push(failureText(error));
+          }
+        }
+      }
+      for (const failure of failures) await cli.warn(failure);
+      if (failures.length > 0) throw new ExitWith(1);
+      if (chosen.length === 0) {
+        const everywhere =
+          flags.allNamespaces === true || !parseTargets(cli.kinds, args, "describe")[0]?.kind.namespaced;
+        await cli.warn(everywhere ? "No resources found" : `No resources found in ${namespace} namespace.`);
+      }
+    });
+}
+
+/** If no object has exactly this name, returns the objects whose names start with it, as kubectl does. */
+async function matching(cli: Cli, target: ChosenObject): Promise<readonly ChosenObject[]> {
+  const { api } = await cli.session();
+  const { items } = await readAnyList(api, target.kind, target.namespace, {
+    fieldSelector: `metadata.name=${target.name}`,
+  }).catch((error: unknown) => {
+    if (isNotFound(error)) return { items: [] };
+    throw error;
+  });
+  if (items.length > 0) return [target];
+  const all = await readAnyList(api, target.kind, target.namespace, {});
+  const names = all.items.map(({ metadata }) => metadata?.name ?? "").filter((name) => name.startsWith(target.name));
+  return names.length > 0 ? names.map((name) => ({ ...target, name })) : [target];
+}

@@ -1,0 +1,100 @@
+import { Command, Option } from "@commander-js/extra-typings";
+import { secretKind } from "../../../kinds/core/secret.ts";
+import { goYaml } from "../../../lib/yaml/go_yaml.ts";
+import { applyOnServer } from "../../apply/apply_on_server.ts";
+import { asGiven, lastApplied, lastAppliedAnnotation } from "../../apply/last_applied.ts";
+import { patchType, threeWayPatch } from "../../apply/three_way_patch.ts";
+import type { Cli } from "../../cli.ts";
+import { type ApiConnection, query, resourcePath } from "../../client/api_connection.ts";
+import { type AnyObject, anyObject, findObject, isRecord, withoutManagedFields } from "../../client/object.ts";
+import { ExitWith, failureText, UsageError } from "../../errors.ts";
+import { collect, kustomizeOption } from "../../flags.ts";
+import { type Manifest, readManifests } from "../../objects/manifests.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description(
+      "Show what apply would change, using diff -u or KUBECTL_EXTERNAL_DIFF. Exits with 1 if there are differences, 0 if there are none",
+    )
+    .option("-f, --filename <file>", "Manifest file, directory or URL, or - for standard input", collect)
+    .option("-R, --recursive", "Read the directories given with -f recursively")
+    .option("--server-side", "Show what apply --server-side would change")
+    .option("--force-conflicts", "With --server-side, take ownership of fields that other managers own")
+    .option("--show-managed-fields", "Include metadata.managedFields")
+    .addOption(new Option("--field-manager <name>", "Field manager that would own the applied fields"))
+    .addOption(kustomizeOption)
+    .addHelpText("after", "\nExample:\n  wherry diff -f web.yaml")
+    .action(async ({ filename, recursive, ...flags }) => {
+      if (filename === undefined) throw new UsageError("wherry diff requires -f FILE (or - for standard input)");
+      const code = await compare(cli, filename, recursive === true, flags).catch(async (error: unknown) => {
+        await cli.warn(failureText(error));
+        // 1 says that there are differences.
+        return 2;
+      });
+      if (code !== 0) throw new ExitWith(code);
+    });
+}
+
+interface Flags {
+  readonly serverSide?: true | undefined;
+  readonly forceConflicts?: true | undefined;
+  readonly showManagedFields?: true | undefined;
+  readonly fieldManager?: string | undefined;
+}
+
+async function compare(cli: Cli, filename: readonly string[], recursive: boolean, flags: Flags): Promise<number> {
+  const { api, namespace } = await cli.session();
+  const live = new Map<string, string>();
+  const merged = new Map<string, string>();
+  for (const manifest of await readManifests(cli, filename, { recursive, namespace })) {
+    const { kind } = manifest;
+    const present = await findObject(api, resourcePath(kind, manifest.namespace, manifest.name));
+    const wanted = await applied(api, manifest, present, flags);
+    const file = [kind.apiVersion.replace("/", "."), kind.kind, manifest.namespace ?? "", manifest.name].join(".");
+    const shown = flags.showManagedFields === true ? (object: AnyObject) => object : withoutManagedFields;
+    const text = (object: AnyObject, other: AnyObject | undefined, side: "before" | "after") =>
+      goYaml(shown(kind === secretKind ? hidden(object, other, side) : object));
+    if (present !== undefined) live.set(file, await text(present, wanted, "before"));
+    merged.set(file, await text(wanted, present, "after"));
+  }
+  return cli.env.comparer.compare(cli.env.environment.KUBECTL_EXTERNAL_DIFF || "diff -u -N", live, merged);
+}
+
+/** The object as the server would store it, computed with a dry run. */
+async function applied(
+  api: ApiConnection,
+  manifest: Manifest,
+  present: AnyObject | undefined,
+  { serverSide, forceConflicts, fieldManager }: Flags,
+): Promise<AnyObject> {
+  if (serverSide === true)
+    return applyOnServer(api, manifest, { manager: fieldManager, force: forceConflicts === true, isDry: true });
+  const { kind, namespace, name, object } = manifest;
+  const search = query({ dryRun: "All", fieldManager: fieldManager ?? "kubectl-client-side-apply" });
+  if (present === undefined)
+    return anyObject(
+      await api.json({ method: "POST", path: resourcePath(kind, namespace), query: search, body: object }),
+    );
+  const patch = threeWayPatch(lastApplied(present), asGiven(object), present, kind.schema);
+  if (patch === undefined) return present;
+  const path = resourcePath(kind, namespace, name);
+  return anyObject(await api.json({ method: "PATCH", path, query: search, contentType: patchType(kind), body: patch }));
+}
+
+/** A Secret with marks for its values: the same where both sides have the same, or where only one has any. */
+function hidden(object: AnyObject, other: AnyObject | undefined, side: "before" | "after"): AnyObject {
+  const { data, metadata } = object;
+  const others = isRecord(other?.data) ? other.data : {};
+  const mark = ([name, value]: [string, unknown]) => {
+    const differs = name in others && others[name] !== value;
+    return [name, differs ? `*** (${side})` : "***"];
+  };
+  const { [lastAppliedAnnotation]: given, ...annotations } = metadata?.annotations ?? {};
+  return {
+    ...object,
+    ...(isRecord(data) ? { data: Object.fromEntries(Object.entries(data).map(mark)) } : {}),
+    ...(given === undefined
+      ? {}
+      : { metadata: { ...metadata, annotations: { ...annotations, [lastAppliedAnnotation]: "***" } } }),
+  };
+}

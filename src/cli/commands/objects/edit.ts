@@ -1,0 +1,111 @@
+import { Command, Option } from "@commander-js/extra-typings";
+import { sameValue } from "../../../kinds/equality.ts";
+import { qualifiedResource, StatusError } from "../../../kinds/status_error.ts";
+import { yamlDocuments } from "../../../lib/yaml/documents.ts";
+import { goYaml } from "../../../lib/yaml/go_yaml.ts";
+import { patchType, threeWayPatch } from "../../apply/three_way_patch.ts";
+import type { Cli } from "../../cli.ts";
+import { query, resourcePath } from "../../client/api_connection.ts";
+import { type AnyObject, anyObject, isRecord, withoutManagedFields } from "../../client/object.ts";
+import { ExitWith } from "../../errors.ts";
+import { collect, validateOption } from "../../flags.ts";
+import { type ChosenObject, chosenObjects } from "../../objects/selection.ts";
+import { printChange } from "../../output/formats.ts";
+
+const introduction = `# Please edit the object below. Lines beginning with a '#' will be ignored,
+# and an empty file will abort the edit. If an error occurs while saving this file will be
+# reopened with the relevant failures.
+#
+`;
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Edit objects in KUBE_EDITOR, EDITOR or vi, in that order of preference")
+    .argument("[target...]", "TYPE NAME... or TYPE/NAME...")
+    .option("-f, --filename <file>", "Select the objects listed in this file", collect)
+    .option("-R, --recursive", "Read the directories given with -f recursively")
+    .option("--subresource <name>", "Edit this subresource: status or scale")
+    .addOption(
+      new Option("--field-manager <name>", "Field manager that owns the changed fields").default("kubectl-edit"),
+    )
+    .addOption(validateOption)
+    .addHelpText("after", "\nExample:\n  wherry edit deployment/web")
+    .action(async (args, flags) => {
+      for (const target of await chosenObjects(cli, args, "edit", flags))
+        await editObject(cli, target, {
+          part: flags.subresource === undefined ? [] : [flags.subresource],
+          written: { fieldManager: flags.fieldManager, fieldValidation: flags.validate ?? "Strict" },
+        });
+    });
+}
+
+interface How {
+  readonly part: readonly string[];
+  readonly written: Readonly<Record<string, string>>;
+}
+
+/** Reopens the editor until the server accepts the result or the user leaves the text unchanged. */
+async function editObject(cli: Cli, { kind, namespace, name }: ChosenObject, { part, written }: How): Promise<void> {
+  const { api } = await cli.session();
+  const { KUBE_EDITOR, EDITOR } = cli.env.environment;
+  const path = resourcePath(kind, namespace, name, ...part);
+  const original = withoutManagedFields(anyObject(await api.json({ method: "GET", path })));
+  let text = goYaml(original);
+  let failure: string | undefined;
+  for (;;) {
+    const reason = failure === undefined ? "" : `${failure.replace(/^/gm, "# ")}\n#\n`;
+    const edited = await cli.env.editor.edit(KUBE_EDITOR || EDITOR || "vi", introduction + reason + text);
+    const left = edited.text.replace(/^#.*\n?/gm, "");
+    const stop = async (why: string): Promise<never> => {
+      await cli.warn(`A copy of your changes has been stored to "${edited.path}"\nerror: ${why}`);
+      throw new ExitWith(1);
+    };
+    if (left === text && failure !== undefined) return stop("Edit cancelled, no valid changes were saved.");
+    if (left === text || left.trim() === "") {
+      await edited.remove();
+      return cli.warn(`Edit cancelled, ${left === text ? "no changes made" : "saved file was empty"}.`);
+    }
+    text = left;
+    const [document] = await yamlDocuments(left);
+    if (document === undefined || "problem" in document || !isRecord(document.value)) {
+      const problem = document !== undefined && "problem" in document ? document.problem : "it is not an object";
+      failure = `The edited file had a syntax error: ${problem}`;
+      await cli.warn(`error: ${failure}`);
+      await edited.remove();
+      continue;
+    }
+    const wanted = anyObject(document.value);
+    if (!sameValue(identity(wanted), identity(original)))
+      return stop("At least one of apiVersion, kind and name was changed");
+    const patch = threeWayPatch(original, wanted, original, kind.schema);
+    if (patch === undefined) {
+      await edited.remove();
+      return printChange(cli, original, "skipped", {});
+    }
+    try {
+      const changed = await api.json({
+        method: "PATCH",
+        path,
+        query: query(written),
+        contentType: patchType(kind),
+        body: patch,
+      });
+      await edited.remove();
+      return printChange(cli, anyObject(changed), "edited", {});
+    } catch (error) {
+      if (!(error instanceof StatusError)) return stop(String(error));
+      const called = `${qualifiedResource(kind)} "${name}"`;
+      const causes = error.reason === "Invalid" ? (error.details?.causes ?? []) : [];
+      failure =
+        causes.length === 0
+          ? `${called} could not be patched: ${error.message}`
+          : [`${called} was not valid:`, ...causes.map((c) => `* ${c.field}: ${c.message}`)].join("\n");
+      await cli.warn(`error: ${causes.length === 0 ? failure : `${called} is invalid`}`);
+      await edited.remove();
+    }
+  }
+}
+
+function identity({ apiVersion, kind, metadata }: AnyObject): readonly unknown[] {
+  return [apiVersion, kind, metadata?.name, metadata?.namespace];
+}

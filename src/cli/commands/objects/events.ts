@@ -1,0 +1,103 @@
+import { Command } from "@commander-js/extra-typings";
+import { eventKind } from "../../../kinds/core/event.ts";
+import type { Event } from "../../../kinds/core/event_versions.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import type { Cli } from "../../cli.ts";
+import { query, resourcePath } from "../../client/api_connection.ts";
+import { readHistory } from "../../client/event_history.ts";
+import { readAnyList, shortName } from "../../client/object.ts";
+import { watchEvents } from "../../client/watch.ts";
+import { eventAge, lastSeen } from "../../describe/events.ts";
+import { UsageError } from "../../errors.ts";
+import { allNamespacesOption, collect, durationMs, outputOption } from "../../flags.ts";
+import { parseOne } from "../../objects/resource_args.ts";
+import { asList, outputFormat } from "../../output/formats.ts";
+import { alignTabs, tableStops } from "../../output/tab_writer.ts";
+
+const types = ["Normal", "Warning"];
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("List recent events, oldest first")
+    .option("--for <object>", "Show only events for this object, given as TYPE/NAME")
+    .option("--types <types>", "Show only events of these types: Normal or Warning", collect)
+    .option(
+      "--since <duration>",
+      "Show the events of this period, such as 3d, 12h or 30m, including those that have expired from the API",
+      pastMs,
+    )
+    .option("-w, --watch", "Keep watching for new events")
+    .option("--no-headers", "Do not print column headers")
+    .addOption(allNamespacesOption)
+    .addOption(outputOption)
+    .addHelpText("after", "\nExamples:\n  wherry events --for pod/web\n  wherry events -A --since 3d --types Warning")
+    .action(async (flags) => {
+      const wanted = (flags.types ?? []).flatMap((text) => text.split(","));
+      if (wanted.some((type) => !types.some((known) => same(known, type))))
+        throw new UsageError("valid --types are Normal or Warning");
+      if (flags.for !== undefined && !flags.for.includes("/"))
+        throw new UsageError("--for must be in resource/name form");
+      const about = flags.for === undefined ? undefined : parseOne(cli.kinds, [flags.for], "events --for");
+      if (flags.since !== undefined && flags.watch === true)
+        throw new UsageError("--since and --watch cannot be used together");
+      const format = await outputFormat(cli, flags);
+      const { api, namespace } = await cli.session();
+      const where = flags.allNamespaces === true ? undefined : namespace;
+      const fieldSelector = about && `involvedObject.kind=${about.kind.kind},involvedObject.name=${about.name}`;
+      const isWanted = ({ type }: Observed<Event>) =>
+        wanted.length === 0 || wanted.some((one) => same(one, type ?? ""));
+      const { items, resourceVersion } =
+        flags.since === undefined
+          ? await readAnyList(api, eventKind, where, { labelSelector: undefined, fieldSelector })
+          : { items: await readHistory(api, where, cli.env.clock.now() - flags.since), resourceVersion: undefined };
+      const isAbout = ({ involvedObject: { kind, name } }: Observed<Event>) =>
+        about === undefined || (kind === about.kind.kind && name === about.name);
+      // Sound: a list holds objects of its kind.
+      const events = (items as unknown as readonly Observed<Event>[]).filter((one) => isWanted(one) && isAbout(one));
+      const found = [...events].sort((a, b) => (lastSeen(a) < lastSeen(b) ? -1 : lastSeen(a) > lastSeen(b) ? 1 : 0));
+      const show = async (rows: readonly Observed<Event>[], headers: boolean) => {
+        if (format.type === "name")
+          for (const { metadata } of rows) await cli.print(shortName(eventKind, metadata.name));
+        else if (format.type === "text")
+          await cli.env.terminal.write(await format.text(headers ? asList(rows) : (rows[0] ?? {})));
+        else
+          await cli.print(
+            eventTable(rows, { headers, withNamespace: where === undefined, nowMs: cli.env.clock.now() }),
+          );
+      };
+      if (found.length > 0) await show(found, flags.headers);
+      else if (flags.watch !== true)
+        await cli.warn(where === undefined ? "No events found." : `No events found in ${where} namespace.`);
+      if (flags.watch !== true) return;
+      const selection = query({ fieldSelector, resourceVersion });
+      const coming = watchEvents(api, { method: "GET", path: resourcePath(eventKind, where), query: selection });
+      for await (const { type, object } of coming) {
+        // Sound: events of this watch carry Events.
+        const event = object as Observed<Event>;
+        if ((type === "ADDED" || type === "MODIFIED") && isWanted(event)) await show([event], false);
+      }
+    });
+}
+
+/** Parses a duration. Also accepts days, which Kubernetes durations do not support. */
+function pastMs(text: string): number {
+  const [, days] = /^(\d+)d$/.exec(text) ?? [];
+  return days === undefined ? durationMs(text) : Number(days) * 86_400_000;
+}
+
+function same(a: string, b: string): boolean {
+  return a.toLowerCase() === b.toLowerCase();
+}
+
+function eventTable(
+  events: readonly Observed<Event>[],
+  look: { readonly headers: boolean; readonly withNamespace: boolean; readonly nowMs: number },
+): string {
+  const rows = events.map((event) => {
+    const { involvedObject, metadata, reason = "", message = "" } = event;
+    const cells = [eventAge(event, look.nowMs), event.type, reason, `${involvedObject.kind}/${involvedObject.name}`];
+    return [...(look.withNamespace ? [metadata.namespace] : []), ...cells, message.trim()].join("\t");
+  });
+  const titles = [...(look.withNamespace ? ["NAMESPACE"] : []), "LAST SEEN", "TYPE", "REASON", "OBJECT", "MESSAGE"];
+  return alignTabs([...(look.headers ? [titles.join("\t")] : []), ...rows].join("\n"), tableStops);
+}

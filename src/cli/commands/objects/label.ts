@@ -1,0 +1,36 @@
+import { Command } from "@commander-js/extra-typings";
+import type { Cli } from "../../cli.ts";
+import {
+  allNamespacesOption,
+  collect,
+  dryRunOption,
+  fieldSelectorOption,
+  outputOption,
+  selectorOption,
+} from "../../flags.ts";
+import { metadataChange, parseMetadataChanges } from "../../objects/metadata_patch.ts";
+import { changeEach, splitChanges } from "../../objects/patch_each.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Set labels (KEY=VALUE) or remove them (KEY-)")
+    .argument("<word...>", "TYPE NAME... or TYPE/NAME..., then KEY=VALUE or KEY-")
+    .option("--overwrite", "Overwrite existing values")
+    .option("-f, --filename <file>", "Select the objects listed in this file", collect)
+    .option("-R, --recursive", "Read the directories given with -f recursively")
+    .option("--all", "Select all objects of this type in the namespace")
+    .addOption(allNamespacesOption)
+    .addOption(selectorOption)
+    .addOption(fieldSelectorOption)
+    .addOption(outputOption)
+    .addOption(dryRunOption)
+    .addHelpText("after", "\nExample:\n  wherry label pod web colour=blue")
+    .action(async (args, flags) => {
+      const { targets, changes } =
+        flags.filename === undefined ? splitChanges(args) : { targets: [], changes: [...args] };
+      const wanted = parseMetadataChanges(changes);
+      await changeEach(cli, targets, "label", flags, "kubectl-label", (object) =>
+        metadataChange(object, "labels", wanted, flags.overwrite === true),
+      );
+    });
+}

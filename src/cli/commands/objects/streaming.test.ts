@@ -1,0 +1,398 @@
+import { describe, expect, test } from "bun:test";
+import { type Answer, wherry } from "../../cluster.test_support.ts";
+
+const deployment = (updatedReplicas: number, availableReplicas: number, replicas = 2, more: object = {}) => ({
+  apiVersion: "apps/v1",
+  kind: "Deployment",
+  metadata: {
+    name: "web",
+    namespace: "default",
+    uid: "d",
+    generation: 2,
+    resourceVersion: "9",
+    annotations: { "deployment.kubernetes.io/revision": "3", mine: "kept" },
+  },
+  spec: { replicas: 2, selector: { matchLabels: { app: "web" } }, template: template("c") },
+  status: { observedGeneration: 2, replicas, updatedReplicas, availableReplicas, ...more },
+});
+const template = (image: string, labels: object = {}) => ({
+  metadata: { labels: { app: "web", ...labels } },
+  spec: { containers: [{ name: "nginx", image }] },
+});
+const replicaSet = (revision: number, image: string, owner = "d") => ({
+  metadata: {
+    name: `web-${revision}`,
+    annotations: {
+      "deployment.kubernetes.io/revision": String(revision),
+      "kubernetes.io/change-cause": revision === 2 ? "faster" : "",
+    },
+    ownerReferences: [{ uid: owner, kind: "Deployment", name: "web", controller: true }],
+  },
+  spec: { template: template(image, { "pod-template-hash": String(revision) }) },
+});
+
+describe("rollout status", () => {
+  const answer =
+    (...states: object[]): Answer =>
+    ({ path }) =>
+      path.includes("watch=true")
+        ? new Response(
+            states
+              .slice(1)
+              .map((object) => `${JSON.stringify({ type: "MODIFIED", object })}\n`)
+              .join(""),
+          )
+        : states[0];
+
+  test("follows the deployment in kubectl's words until it is done", async () => {
+    const states = [deployment(0, 0), deployment(1, 1), deployment(2, 1, 3), deployment(2, 1), deployment(2, 2)];
+    expect(await wherry(["rollout", "status", "deployment/web"], { answer: answer(...states) })).toMatchObject({
+      code: 0,
+      out: [
+        'Waiting for deployment "web" rollout to finish: 0 out of 2 new replicas have been updated...',
+        'Waiting for deployment "web" rollout to finish: 1 out of 2 new replicas have been updated...',
+        'Waiting for deployment "web" rollout to finish: 1 old replicas are pending termination...',
+        'Waiting for deployment "web" rollout to finish: 1 of 2 updated replicas are available...',
+        'deployment "web" successfully rolled out',
+        "",
+      ].join("\n"),
+    });
+  });
+
+  test("fails when the deadline is exceeded", async () => {
+    const late = deployment(0, 0, 2, {
+      conditions: [{ type: "Progressing", status: "False", reason: "ProgressDeadlineExceeded" }],
+    });
+    const { code, err } = await wherry(["rollout", "status", "deployment", "web"], { answer: answer(late) });
+    expect({ code, err }).toEqual({ code: 1, err: 'error: deployment "web" exceeded its progress deadline\n' });
+  });
+
+  test("tells of a StatefulSet how many pods are not ready, and how many are new", async () => {
+    const set = (readyReplicas: number, updatedReplicas: number, updateStrategy: object) => ({
+      apiVersion: "apps/v1",
+      kind: "StatefulSet",
+      metadata: { name: "db", namespace: "default", generation: 2 },
+      spec: { replicas: 3, updateStrategy },
+      status: { observedGeneration: 2, readyReplicas, updatedReplicas, currentReplicas: 3, currentRevision: "db-1" },
+    });
+    const partition = { type: "RollingUpdate", rollingUpdate: { partition: 1 } };
+    const states = [set(3, 0, partition), set(2, 1, partition), set(3, 2, partition)];
+    expect((await wherry(["rollout", "status", "sts/db"], { answer: answer(...states) })).out).toBe(
+      [
+        "Waiting for partitioned roll out to finish: 0 out of 2 new pods have been updated...",
+        "Waiting for 1 pods to be ready...",
+        "partitioned roll out complete: 2 new pods have been updated...",
+        "",
+      ].join("\n"),
+    );
+    const whole = { ...set(3, 3, { type: "RollingUpdate" }) };
+    const done = { ...whole, status: { ...whole.status, updateRevision: "db-1" } };
+    expect((await wherry(["rollout", "status", "sts/db"], { answer: answer(done) })).out).toBe(
+      "statefulset rolling update complete 3 pods at revision db-1...\n",
+    );
+    expect(
+      await wherry(["rollout", "status", "sts/db"], { answer: answer(set(3, 0, { type: "OnDelete" })) }),
+    ).toMatchObject({ code: 1, err: "error: rollout status is only available for RollingUpdate strategy type\n" });
+  });
+
+  test("tells of a DaemonSet on how many nodes the new pods are", async () => {
+    const set = (updatedNumberScheduled: number, numberAvailable: number) => ({
+      apiVersion: "apps/v1",
+      kind: "DaemonSet",
+      metadata: { name: "agent", namespace: "default", generation: 2 },
+      spec: { updateStrategy: { type: "RollingUpdate" } },
+      status: { observedGeneration: 2, desiredNumberScheduled: 2, updatedNumberScheduled, numberAvailable },
+    });
+    const states = [set(1, 1), set(2, 1), set(2, 2)];
+    expect((await wherry(["rollout", "status", "ds/agent"], { answer: answer(...states) })).out).toBe(
+      [
+        'Waiting for daemon set "agent" rollout to finish: 1 out of 2 new pods have been updated...',
+        'Waiting for daemon set "agent" rollout to finish: 1 of 2 updated pods are available...',
+        'daemon set "agent" successfully rolled out',
+        "",
+      ].join("\n"),
+    );
+  });
+
+  test("what has no rollout is wrong usage", async () => {
+    const { code, err } = await wherry(["rollout", "status", "pod/web"]);
+    expect(code).toBe(2);
+    expect(err).toContain("a Pod has no rollout");
+  });
+});
+
+describe("rollout history and undo", () => {
+  const answer: Answer = ({ method, path }) => {
+    if (path.includes("/replicasets"))
+      return {
+        items: [replicaSet(3, "c"), replicaSet(1, "a"), replicaSet(2, "b"), replicaSet(9, "x", "somebody else")],
+      };
+    return method === "PATCH" || method === "GET" ? deployment(2, 2) : undefined;
+  };
+
+  test("history lists the revisions of this deployment, oldest first", async () => {
+    expect((await wherry(["rollout", "history", "deployment/web"], { answer })).out).toBe(
+      "deployment.apps/web \nREVISION  CHANGE-CAUSE\n1         <none>\n2         faster\n3         <none>\n\n",
+    );
+  });
+
+  test("history of one revision shows its pods, with tabs as kubectl does", async () => {
+    const { out } = await wherry(["rollout", "history", "deployment/web", "--revision=2"], { answer });
+    expect(out).toStartWith("deployment.apps/web with revision #2\nPod Template:\n  Labels:\t");
+    expect(out).toContain("\n    Image:\t");
+  });
+
+  test("undo goes to the revision before: its template without the hash, its annotations, the deployment's own kept", async () => {
+    const { out, requests } = await wherry(["rollout", "undo", "deployment/web"], { answer });
+    expect(out).toBe("deployment.apps/web rolled back\n");
+    const patch = requests.at(-1);
+    expect(patch?.headers.get("content-type")).toBe("application/json-patch+json");
+    expect(patch?.body).toEqual([
+      { op: "replace", path: "/spec/template", value: template("b") },
+      {
+        op: "replace",
+        path: "/metadata/annotations",
+        value: { "deployment.kubernetes.io/revision": "3", "kubernetes.io/change-cause": "faster" },
+      },
+    ]);
+  });
+
+  test("undo to the revision that runs, or to one that is not there", async () => {
+    const undo = (revision: number) =>
+      wherry(["rollout", "undo", "deployment/web", `--to-revision=${revision}`], { answer });
+    expect((await undo(3)).out).toBe(
+      "deployment.apps/web skipped rollback (current template already matches revision 3)\n",
+    );
+    expect(await undo(7)).toMatchObject({ code: 1, err: "error: unable to find specified revision 7 in history\n" });
+  });
+
+  test("a StatefulSet's history is its ControllerRevisions, and their data takes it back", async () => {
+    const set = {
+      apiVersion: "apps/v1",
+      kind: "StatefulSet",
+      metadata: { name: "db", namespace: "default", uid: "db" },
+      spec: { template: template("new"), selector: { matchLabels: { app: "db" } } },
+    };
+    const revision = (number: number, image: string, uid = "db") => ({
+      metadata: { name: `db-${number}`, ownerReferences: [{ uid }] },
+      data: { spec: { template: { ...template(image), $patch: "replace" } } },
+      revision: number,
+    });
+    const items = [revision(3, "new"), revision(2, "old"), revision(4, "other", "somebody else")];
+    const sets: Answer = ({ path }) => (path.includes("/controllerrevisions") ? { items } : set);
+    expect((await wherry(["rollout", "history", "sts/db"], { answer: sets })).out).toBe(
+      "statefulset.apps/db \nREVISION  CHANGE-CAUSE\n2         <none>\n3         <none>\n\n",
+    );
+    const { out, requests } = await wherry(["rollout", "undo", "sts/db"], { answer: sets });
+    expect(out).toBe("statefulset.apps/db rolled back\n");
+    expect(requests.at(-1)?.headers.get("content-type")).toBe("application/strategic-merge-patch+json");
+    expect(requests.at(-1)?.body).toEqual(revision(2, "old").data);
+    const dry = await wherry(["rollout", "undo", "sts/db", "--dry-run=client"], { answer: sets });
+    expect(dry.out).toStartWith("statefulset.apps/db will roll back to Pod Template:\n");
+    items.splice(1, 1);
+    expect((await wherry(["rollout", "undo", "sts/db"], { answer: sets })).err).toBe(
+      "error: no last revision to roll back to\n",
+    );
+  });
+});
+
+describe("logs", () => {
+  const pod = (name: string, created: string, containers = ["nginx"]) => ({
+    metadata: { name, namespace: "default", creationTimestamp: created },
+    spec: { containers: containers.map((container) => ({ name: container })) },
+    status: { phase: "Running" },
+  });
+  const log: Answer = ({ path }) => {
+    if (path.includes("/log?"))
+      return new Response(`${/pods\/(\w+)\/log/.exec(path)?.[1]}: ${/container=(\w+)/.exec(path)?.[1]}\n`);
+    if (path.includes("/pods?")) return { items: [pod("b", "2026-01-02T00:00:00Z"), pod("a", "2026-01-01T00:00:00Z")] };
+    if (path.endsWith("/deployments/web")) return deployment(2, 2);
+    return pod("a", "2026-01-01T00:00:00Z", ["nginx", "side"]);
+  };
+
+  test("of a pod are its first container's, said when there are more", async () => {
+    const { out, err, requests } = await wherry(["logs", "a", "--tail=3", "--since=2m", "--timestamps"], {
+      answer: log,
+    });
+    expect({ out, err }).toEqual({ out: "a: nginx\n", err: 'Defaulted container "nginx" out of: nginx, side\n' });
+    expect(requests.at(-1)?.path).toEndWith("?container=nginx&timestamps=true&tailLines=3&sinceSeconds=120");
+  });
+
+  test("--all-containers, one after the other, and --prefix", async () => {
+    expect((await wherry(["logs", "a", "--all-containers"], { answer: log })).out).toBe("a: nginx\na: side\n");
+    expect((await wherry(["logs", "a", "-c", "side", "--prefix"], { answer: log })).out).toBe("[pod/a/side] a: side\n");
+  });
+
+  test("of a deployment are its oldest pod's; of labels every pod's last lines", async () => {
+    const { out, err } = await wherry(["logs", "deployment/web"], { answer: log });
+    expect({ out, err }).toEqual({ out: "a: nginx\n", err: "Found 2 pods, using pod/a\n" });
+    const labelled = await wherry(["logs", "-l", "app=web"], { answer: log });
+    expect(labelled.out).toBe("b: nginx\na: nginx\n");
+    expect(labelled.requests.at(-1)?.path).toContain("tailLines=10");
+    const all = await wherry(["logs", "-l", "app=web", "--tail=-1"], { answer: log });
+    expect(all.requests.at(-1)?.path).not.toContain("tailLines");
+  });
+
+  test("--all-pods tells the pods apart", async () => {
+    const { out, err } = await wherry(["logs", "deployment/web", "--all-pods"], { answer: log });
+    expect({ out, err }).toEqual({ out: "[pod/a/nginx] a: nginx\n[pod/b/nginx] b: nginx\n", err: "" });
+  });
+});
+
+describe("wait", () => {
+  const pod = (phase: string, ready: string, more: object = {}) => ({
+    apiVersion: "v1",
+    kind: "Pod",
+    metadata: { name: "web", namespace: "default", uid: "p", generation: 2, resourceVersion: "5" },
+    status: { phase, conditions: [{ type: "Ready", status: ready, observedGeneration: 2, ...more }] },
+  });
+  const changes =
+    (first: object | undefined, ...events: readonly (readonly [type: string, object: object])[]): Answer =>
+    ({ path }) =>
+      path.includes("watch=true")
+        ? new Response(events.map(([type, object]) => `${JSON.stringify({ type, object })}\n`).join(""))
+        : first;
+
+  test("follows an object until it has the condition, whatever the case of its letters", async () => {
+    const answer = changes(pod("Pending", "False"), ["MODIFIED", pod("Running", "True")]);
+    const { code, out, requests } = await wherry(["wait", "pod/web", "--for=condition=ready", "--timeout=-1s"], {
+      answer,
+    });
+    expect({ code, out }).toEqual({ code: 0, out: "pod/web condition met\n" });
+    expect(requests[1]?.path).toBe(
+      "/api/v1/namespaces/default/pods?fieldSelector=metadata.name=web&resourceVersion=5&watch=true",
+    );
+  });
+
+  test("a condition that was seen of an older generation does not count", async () => {
+    const answer = changes(pod("Running", "True", { observedGeneration: 1 }));
+    expect(await wherry(["wait", "pod/web", "--for=condition=Ready", "--timeout=0"], { answer })).toMatchObject({
+      code: 1,
+      err: "error: condition not met for pods/web\n",
+    });
+  });
+
+  test("for a value at a JSONPath, or for any there", async () => {
+    const answer = changes(pod("Running", "True"));
+    const met = async (condition: string) =>
+      (await wherry(["wait", "pod/web", `--for=jsonpath=${condition}`, "--timeout=0"], { answer })).code;
+    expect(await met("{.status.phase}=Running")).toBe(0);
+    expect(await met(".status.phase='Running'")).toBe(0);
+    expect(await met("{.status.phase}=Failed")).toBe(1);
+    expect(await met('{.status.conditions[?(@.type=="Ready")].status}=True')).toBe(0);
+    expect(await met('{.status.conditions[?(@.type=="Ready")].status}')).toBe(0);
+    expect(await met("{.status.podIP}")).toBe(1);
+    expect(await met("{.status.phase}=")).toBe(2);
+  });
+
+  test("for an object to come and to go; what was never there is gone", async () => {
+    const come = changes(undefined, ["ADDED", pod("Pending", "False")]);
+    expect((await wherry(["wait", "pod/web", "--for=create", "--timeout=-1"], { answer: come })).out).toBe(
+      "pod/web condition met\n",
+    );
+    const go = changes(pod("Running", "True"), ["DELETED", pod("Running", "True")]);
+    expect((await wherry(["wait", "pod/web", "--for=delete", "--timeout=-1"], { answer: go })).out).toBe(
+      "pod/web condition met\n",
+    );
+    expect(await wherry(["wait", "pod/web", "--for=delete"])).toMatchObject({ code: 0, out: "", err: "" });
+  });
+
+  test("goes on when the server is away for a while, but not when it was never there", async () => {
+    let turn = 0;
+    const answer: Answer = ({ path }) => {
+      if (path.includes("watch=true"))
+        return new Response(new ReadableStream({ start: (stream) => stream.error(new Error("socket closed")) }));
+      turn++;
+      if (turn === 2) throw new Error("ECONNREFUSED");
+      return turn === 1 ? pod("Pending", "False") : pod("Running", "True");
+    };
+    const words = ["wait", "pod/web", "--for=condition=Ready", "--timeout=-1"];
+    expect(await wherry(words, { answer })).toMatchObject({ code: 0, out: "pod/web condition met\n", err: "" });
+    const away: Answer = () => {
+      throw new Error("ECONNREFUSED");
+    };
+    expect((await wherry(words, { answer: away })).err).toContain("was refused");
+  });
+
+  test("gives up after --timeout; what is absent or unknown is told at once", async () => {
+    const answer = changes(pod("Pending", "False"));
+    expect(await wherry(["wait", "pod/web", "--for=condition=Ready", "--timeout=2s"], { answer })).toMatchObject({
+      code: 1,
+      err: "error: timed out waiting for the condition on pods/web\n",
+    });
+    expect(await wherry(["wait", "pod/no", "--for=condition=Ready"])).toMatchObject({
+      code: 1,
+      err: 'Error from server (NotFound): pods "no" not found\n',
+    });
+    expect((await wherry(["wait", "pod/web", "--for=ready"])).err).toContain('unrecognized condition: "ready"');
+  });
+});
+
+describe("events", () => {
+  const event = (name: string, type: string, lastTimestamp: string, more: object = {}) => ({
+    metadata: { name, namespace: "default", creationTimestamp: lastTimestamp },
+    involvedObject: { kind: "Pod", name: "web" },
+    type,
+    reason: "Pulled",
+    message: `${name} \n`,
+    firstTimestamp: "2026-11-23T11:50:00Z",
+    lastTimestamp,
+    ...more,
+  });
+  const items = [
+    event("late", "Warning", "2026-11-23T11:59:00Z", { count: 3 }),
+    event("early", "Normal", "2026-11-23T11:55:00Z"),
+  ];
+  const answer: Answer = ({ path }) =>
+    path.includes("watch=true")
+      ? new Response(`${JSON.stringify({ type: "ADDED", object: event("new", "Normal", "2026-11-23T12:00:00Z") })}\n`)
+      : { items, metadata: { resourceVersion: "8" } };
+
+  test("are listed oldest first, with how often they came", async () => {
+    const { out, requests } = await wherry(["events", "--for", "po/web"], { answer });
+    expect(out).toBe(
+      [
+        "LAST SEEN           TYPE      REASON   OBJECT    MESSAGE",
+        "5m                  Normal    Pulled   Pod/web   early",
+        "60s (x3 over 10m)   Warning   Pulled   Pod/web   late",
+        "",
+      ].join("\n"),
+    );
+    expect(requests[0]?.path).toContain("fieldSelector=involvedObject.kind=Pod,involvedObject.name=web");
+  });
+
+  test("of one type, of every namespace, and as they come", async () => {
+    const { out, requests } = await wherry(["events", "-A", "--types=normal", "-w", "--no-headers"], { answer });
+    expect(out).toBe(
+      "default   5m    Normal   Pulled   Pod/web   early\ndefault   0s    Normal   Pulled   Pod/web   new\n",
+    );
+    expect(requests[1]?.path).toContain("resourceVersion=8&watch=true");
+  });
+
+  test("events --since tells what Kubernetes has forgotten, in the same words", async () => {
+    const event = (name: string, type: string) => ({
+      metadata: { name, namespace: "default", uid: name },
+      involvedObject: { kind: "Pod", name },
+      type,
+      reason: "Unhealthy",
+      message: `of ${name}`,
+      count: 3,
+      firstTimestamp: "2026-11-20T12:00:00Z",
+      lastTimestamp: "2026-11-21T12:00:00Z",
+    });
+    const answer: Answer = ({ path }) =>
+      path === "/wherry/v1/history?namespace=default&since=2026-11-20T12:00:00.000Z"
+        ? { items: [event("web", "Warning"), event("db", "Warning"), event("web", "Normal")] }
+        : undefined;
+    const { out } = await wherry(["events", "--since=3d", "--for=pod/web", "--types=Warning"], { answer });
+    expect(out.split("\n").slice(1).join()).toMatch(/^2d .*Warning +Unhealthy +Pod\/web +of web,$/);
+    expect(await wherry(["events", "--since=3d", "-w"])).toMatchObject({ code: 2 });
+  });
+
+  test("none are told as none; what is no type or no object is wrong usage", async () => {
+    const none = await wherry(["events"], { answer: () => ({ items: [] }) });
+    expect(none).toMatchObject({ code: 0, out: "", err: "No events found in default namespace.\n" });
+    expect((await wherry(["events", "--types=Odd"])).err).toContain("valid --types are Normal or Warning");
+    expect((await wherry(["events", "--for=web"])).err).toContain("--for must be in resource/name form");
+  });
+});

@@ -1,0 +1,107 @@
+import { Command, Option } from "@commander-js/extra-typings";
+import { sleep } from "../../../env/clock.ts";
+import { notFound } from "../../../kinds/status_error.ts";
+import type { Cli } from "../../cli.ts";
+import type { AnyObject } from "../../client/object.ts";
+import { untilObject } from "../../client/wait_for_object.ts";
+import { ExitWith, failureText } from "../../errors.ts";
+import {
+  allNamespacesOption,
+  collect,
+  durationMs,
+  fieldSelectorOption,
+  outputOption,
+  selectorOption,
+} from "../../flags.ts";
+import { type ChosenObject, chosenObjects, type SelectionFlags } from "../../objects/selection.ts";
+import { parseWaitCondition, type WaitCondition } from "../../objects/wait_condition.ts";
+import { printChange } from "../../output/formats.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Wait until objects are created, are deleted, or meet a condition")
+    .argument("[target...]", "TYPE NAME... or TYPE/NAME...")
+    .requiredOption(
+      "--for <condition>",
+      "What to wait for: create, delete, condition=NAME[=VALUE] or jsonpath={PATH}[=VALUE]",
+    )
+    .addOption(
+      new Option(
+        "--timeout <duration>",
+        "How long to wait for all objects; 0 checks once, and a negative value waits forever",
+      )
+        .argParser((text) => (text.startsWith("-") ? Number.POSITIVE_INFINITY : durationMs(text)))
+        .default(30_000, "30s"),
+    )
+    .option("-f, --filename <file>", "Select the objects listed in this file", collect)
+    .option("-R, --recursive", "Read the directories given with -f recursively")
+    .option("--all", "Select all objects of this type in the namespace")
+    .addOption(allNamespacesOption)
+    .addOption(selectorOption)
+    .addOption(fieldSelectorOption)
+    .addOption(outputOption)
+    .addHelpText("after", "\nExample:\n  wherry wait --for=condition=Ready pod/web --timeout=60s")
+    .action(async (args, flags) => {
+      const { clock } = cli.env;
+      const condition = parseWaitCondition(flags.for);
+      const deadlineMs = clock.monotonicMs() + flags.timeout;
+      const leftMs = () => Math.max(0, deadlineMs - clock.monotonicMs());
+      const chosen = await chosenInTime(cli, args, flags, condition, leftMs);
+      let failed = false;
+      for (const target of chosen) {
+        try {
+          const object = await waitFor(cli, target, condition, flags.timeout === 0 ? 0 : leftMs(), flags.timeout === 0);
+          if (object !== undefined) await printChange(cli, object, "condition met", { output: flags.output });
+        } catch (error) {
+          failed = true;
+          await cli.warn(failureText(error));
+        }
+      }
+      if (failed) throw new ExitWith(1);
+    });
+}
+
+/** Selects the objects. With --for=create, retries until an object matches the selector or the timeout expires. */
+async function chosenInTime(
+  cli: Cli,
+  args: readonly string[],
+  flags: SelectionFlags,
+  { type }: WaitCondition,
+  leftMs: () => number,
+): Promise<readonly ChosenObject[]> {
+  for (;;) {
+    const chosen = await chosenObjects(cli, args, "wait", flags);
+    if (chosen.length > 0 || type === "delete") return chosen;
+    if (type !== "create") throw new Error("no matching resources found");
+    if (leftMs() === 0) throw new Error("timed out waiting for the condition");
+    await sleep(cli.env.clock, Math.min(500, leftMs()));
+  }
+}
+
+/** Resolves to the object as it was last seen; undefined when there was none to go away. */
+async function waitFor(
+  cli: Cli,
+  target: ChosenObject,
+  condition: WaitCondition,
+  timeoutMs: number,
+  once: boolean,
+): Promise<AnyObject | undefined> {
+  const { kind, name } = target;
+  let last: AnyObject | undefined;
+  const isMet = (object: AnyObject | undefined): boolean => {
+    const first = last;
+    last = object ?? last;
+    if (condition.type === "create") return object !== undefined;
+    if (condition.type === "delete")
+      return object === undefined || (first !== undefined && object.metadata?.uid !== first.metadata?.uid);
+    if (last === undefined) throw notFound(kind, name);
+    return object !== undefined && condition.met(object);
+  };
+  const met = await untilObject(cli, target, once ? Number.POSITIVE_INFINITY : timeoutMs, (object) => {
+    const done = isMet(object);
+    if (!done && once) throw new Error(`condition not met for ${kind.plural}/${name}`);
+    return done;
+  });
+  if (!met) throw new Error(`timed out waiting for the condition on ${kind.plural}/${name}`);
+  return last;
+}

@@ -1,0 +1,157 @@
+import { describe, expect, test } from "bun:test";
+import type { WebSocketClientConnection } from "../../../env/http.ts";
+import type { LocalFiles } from "../../../env/local_files.ts";
+import { readTar, tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
+import { type Answer, wherry } from "../../cluster.test_support.ts";
+
+const pod = {
+  metadata: { name: "web", namespace: "default" },
+  spec: { containers: [{ name: "nginx" }] },
+  status: { phase: "Running" },
+};
+const answer: Answer = ({ path }) => (path.endsWith("/pods/web") ? pod : undefined);
+const bytes = (text: string) => new TextEncoder().encode(text);
+
+/** A machine with a folder of two files, that keeps what is written to it. */
+function machine() {
+  const written: Record<string, string> = {};
+  const files: LocalFiles = {
+    kindOf: async (path) => (path === "/home/me/ship" ? "directory" : path === "/home/me/log" ? "file" : undefined),
+    async *walk() {
+      const entry = (path: string, text: string) =>
+        ({
+          path,
+          type: "file",
+          mode: 0o644,
+          size: text.length,
+          async *read() {
+            yield bytes(text);
+          },
+        }) as const;
+      yield { ...entry("", ""), type: "directory" };
+      yield entry("log", "ahoy");
+      yield entry("deck/rope", "hemp");
+    },
+    write: async (path, content) => {
+      let text = "";
+      for await (const chunk of content) text += new TextDecoder().decode(chunk);
+      written[path] = text;
+    },
+    makeDirectory: async (path) => {
+      written[path] ??= "folder";
+    },
+  };
+  return { written, files };
+}
+
+/** Containers in which `test -d` finds the folders given, and any other command writes `output` and keeps what it hears. */
+function container(folders: readonly string[], output: readonly Uint8Array[] = [], exitCode = 0) {
+  const commands: string[] = [];
+  const heard: Uint8Array[] = [];
+  const webSocket = (url: string): WebSocketClientConnection => {
+    const words = new URL(url).searchParams;
+    const command = words.getAll("command");
+    commands.push(command.join(" "));
+    let ended: () => void = () => undefined;
+    const input = words.has("stdin") ? new Promise<void>((resolve) => (ended = resolve)) : Promise.resolve();
+    const code = command[0] !== "test" ? exitCode : folders.includes(command[2] ?? "") ? 0 : 1;
+    return {
+      protocol: "v5.channel.k8s.io",
+      closed: Promise.resolve({ code: 1000, reason: "" }),
+      send: async (frame) => {
+        if (frame[0] === 255) ended();
+        else heard.push(frame.slice(1));
+      },
+      messages: (async function* () {
+        await input;
+        for (const chunk of command[0] === "test" ? [] : output) yield Uint8Array.of(1, ...chunk);
+        yield Uint8Array.of(3, ...bytes(JSON.stringify(code === 0 ? { status: "Success" } : failure(code))));
+      })(),
+      close: () => undefined,
+    };
+  };
+  return { commands, heard, webSocket };
+}
+const failure = (code: number) => ({
+  status: "Failure",
+  reason: "NonZeroExitCode",
+  details: { causes: [{ reason: "ExitCode", message: String(code) }] },
+});
+
+async function listed(chunks: readonly Uint8Array[]): Promise<string[]> {
+  const paths: string[] = [];
+  async function* all() {
+    yield* chunks;
+  }
+  for await (const { path } of readTar(all())) paths.push(path);
+  return paths;
+}
+
+const entry = (path: string, text: string) => [
+  tarHeader({ path, type: "file", mode: 0o644, size: text.length }),
+  bytes(text),
+  tarPadding(text.length),
+];
+
+describe("cp", () => {
+  test("into a folder that is there the copy keeps its name, else it gets the one that was said", async () => {
+    const { files: localFiles } = machine();
+    const there = container(["/srv"]);
+    const kept = await wherry(["cp", "ship", "web:/srv"], { answer, localFiles, webSocket: there.webSocket });
+    expect(kept).toMatchObject({ code: 0, out: "", err: "" });
+    expect(there.commands).toEqual(["test -d /srv", "tar -xmf - -C /srv"]);
+    expect(await listed(there.heard)).toEqual(["ship/", "ship/log", "ship/deck/rope"]);
+    const fresh = container([]);
+    await wherry(["cp", "ship", "web:/srv/boat", "--no-preserve"], { answer, localFiles, webSocket: fresh.webSocket });
+    expect(fresh.commands[1]).toBe("tar --no-same-permissions --no-same-owner -xmf - -C /srv");
+    expect(await listed(fresh.heard)).toEqual(["boat/", "boat/log", "boat/deck/rope"]);
+  });
+
+  test("out of a container files come where they were wanted, and nowhere else", async () => {
+    const link = tarHeader({ path: "srv/ship/link", type: "symlink", mode: 0, size: 0, target: "/etc" });
+    const good = [...entry("srv/ship/log", "ahoy"), link, ...entry("srv/ship/deck/rope", "hemp"), tarEnd];
+    const { files: localFiles, written } = machine();
+    const { webSocket, commands } = container([], good);
+    const { code, err } = await wherry(["cp", "web:/srv/ship", "boat"], { answer, localFiles, webSocket });
+    expect({ code, err }).toEqual({ code: 0, err: 'warning: skipping symlink: "boat/link" -> "/etc"\n' });
+    expect(commands).toEqual(["tar cf - /srv/ship"]);
+    expect(written).toMatchObject({ "/home/me/boat/log": "ahoy", "/home/me/boat/deck/rope": "hemp" });
+
+    for (const path of ["srv/ship/../../etc/passwd", "etc/passwd"]) {
+      const evil = machine();
+      const bad = container([], [...entry(path, "root"), tarEnd]);
+      const refused = await wherry(["cp", "web:/srv/ship", "boat"], {
+        answer,
+        localFiles: evil.files,
+        webSocket: bad.webSocket,
+      });
+      expect(refused.err).toContain("tar contents corrupted");
+      expect(evil.written).toEqual({});
+    }
+  });
+
+  test("of a container without tar it says so, and nothing of an archive", async () => {
+    const { files: localFiles, written } = machine();
+    const said =
+      "command terminated with exit code 126\nerror: wherry cp requires tar in the container, but this container does not have it\n";
+    for (const words of [
+      ["web:/srv", "boat"],
+      ["log", "web:/srv"],
+    ]) {
+      const { webSocket } = container([], [bytes("exec failed: no such file")], 126);
+      const { code, err } = await wherry(["cp", ...words], { answer, localFiles, webSocket });
+      expect({ code, err }).toEqual({ code: 126, err: said });
+    }
+    expect(written).toEqual({});
+  });
+
+  test("wants one side here and one in a pod", async () => {
+    const told = async (...words: string[]) => (await wherry(["cp", ...words], { answer })).err;
+    expect(await told("a")).toContain("source and destination are required");
+    expect(await told("a", "b")).toContain("must be a remote file");
+    expect(await told("web:a", "web:b")).toContain("must be a local file");
+    expect(await told("a", "web:")).toContain("filepath can not be empty");
+    expect(await told("a", "x/y/web:b")).toContain("[[namespace/]pod:]file/path");
+    expect(await told("nothing", "web:/srv")).toBe("error: nothing doesn't exist in local filesystem\n");
+  });
+});

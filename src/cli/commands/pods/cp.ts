@@ -1,0 +1,169 @@
+import { Command } from "@commander-js/extra-typings";
+import { bodyChunks } from "../../../env/http.ts";
+import type { Terminal } from "../../../env/terminal.ts";
+import { ArchiveCut, readTar, tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
+import type { Cli } from "../../cli.ts";
+import { ExitWith, UsageError } from "../../errors.ts";
+import { absolutePath, baseName, directoryOf } from "../../path.ts";
+import { type StreamFlags, streamPod } from "../../streams/pod_stream.ts";
+
+interface Location {
+  readonly namespace: string | undefined;
+  /** Undefined for a local path. */
+  readonly pod: string | undefined;
+  readonly path: string;
+}
+
+interface Flags {
+  readonly container?: string | undefined;
+  /** False: new files get the modes and owners that the container's user gives. */
+  readonly preserve: boolean;
+}
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Copy files and directories to and from a container. The container must have tar")
+    .argument("[from]", "Source: PATH, POD:PATH or NAMESPACE/POD:PATH")
+    .argument("[to]", "Destination, in the same format. Exactly one of the two must be in a pod")
+    .option("-c, --container <name>", "Container name (default: the first container)")
+    .option("--no-preserve", "Do not preserve permissions and ownership when copying into a container")
+    .addHelpText("after", "\nExample:\n  wherry cp web:/etc/nginx/nginx.conf nginx.conf")
+    .action(async (source, destination, flags) => {
+      if (source === undefined || destination === undefined)
+        throw new UsageError("source and destination are required");
+      const [from, to] = [parseLocation(source), parseLocation(destination)];
+      if (from.path === "" || to.path === "") throw new UsageError("filepath can not be empty");
+      if (from.pod === undefined && to.pod === undefined)
+        throw new UsageError("one of src or dest must be a remote file specification");
+      if (from.pod !== undefined && to.pod !== undefined)
+        throw new UsageError("one of src or dest must be a local file specification");
+      if (to.pod !== undefined) await copyIn(cli, from.path, { ...to, pod: to.pod }, flags);
+      else if (from.pod !== undefined) await copyOut(cli, { ...from, pod: from.pod }, to.path, flags);
+    });
+}
+
+function parseLocation(text: string): Location {
+  const colon = text.indexOf(":");
+  if (colon < 0) return { namespace: undefined, pod: undefined, path: text };
+  const [first = "", second, ...more] = text.slice(0, colon).split("/");
+  // "./a:b" is a file.
+  if (first === "." || first === "..") return { namespace: undefined, pod: undefined, path: text };
+  const pod = second ?? first;
+  if (pod === "" || first === "" || more.length > 0)
+    throw new UsageError("filespec must match the canonical format: [[namespace/]pod:]file/path");
+  return { namespace: second === undefined ? undefined : first, pod, path: text.slice(colon + 1) };
+}
+
+type PodLocation = Location & { readonly pod: string };
+
+async function copyIn(cli: Cli, source: string, { namespace, pod, path }: PodLocation, flags: Flags): Promise<void> {
+  const { files, terminal, workingDirectory } = cli.env;
+  const from = absolutePath(workingDirectory, source);
+  if ((await files.kindOf(from)) === undefined) throw new Error(`${source} doesn't exist in local filesystem`);
+  const where = { container: flags.container, namespace };
+  const isDirectory = await streamPod(cli, "exec", pod, { ...where, quiet: true }, ["test", "-d", path]).then(
+    () => true,
+    (error: unknown) => {
+      if (error instanceof ExitWith) return false;
+      throw error;
+    },
+  );
+  const to = isDirectory ? `${path.replace(/\/+$/, "")}/${baseName(from)}` : path.replace(/(?<=.)\/+$/, "");
+  let failure: unknown;
+  async function* archive(): AsyncGenerator<Uint8Array> {
+    try {
+      for await (const { read, ...entry } of files.walk(from)) {
+        yield tarHeader({ ...entry, path: [baseName(to), entry.path].filter((part) => part !== "").join("/") });
+        if (entry.type !== "file") continue;
+        let left = entry.size;
+        for await (const chunk of read()) {
+          // What a file has grown by since its size was written stays out.
+          yield chunk.subarray(0, left);
+          left -= Math.min(left, chunk.length);
+        }
+        if (left > 0) throw new Error(`${source} shrank while it was being read`);
+        yield tarPadding(entry.size);
+      }
+      yield tarEnd;
+    } catch (error) {
+      // The end of its input ends the container's tar.
+      failure = error;
+    }
+  }
+  const folder = to.includes("/") ? ["-C", to.slice(0, Math.max(1, to.lastIndexOf("/")))] : [];
+  const plain = flags.preserve ? [] : ["--no-same-permissions", "--no-same-owner"];
+  const unpack = ["tar", ...plain, "-xmf", "-", ...folder];
+  await runTar(cli, pod, { ...where, stdin: true }, unpack, { ...terminal, input: archive }).catch((error: unknown) => {
+    throw failure ?? error;
+  });
+  if (failure !== undefined) throw failure;
+}
+
+async function copyOut(
+  cli: Cli,
+  { namespace, pod, path }: PodLocation,
+  destination: string,
+  flags: Flags,
+): Promise<void> {
+  const { terminal } = cli.env;
+  const archive = new TransformStream<Uint8Array, Uint8Array>();
+  const writer = archive.writable.getWriter();
+  const packing = runTar(cli, pod, { container: flags.container, namespace }, ["tar", "cf", "-", path], {
+    ...terminal,
+    write: (bytes) => writer.write(typeof bytes === "string" ? new TextEncoder().encode(bytes) : bytes),
+  }).finally(() => writer.close().catch(() => undefined));
+  // Told below, after what came has been written.
+  packing.catch(() => undefined);
+  try {
+    await unpackEntries(cli, bodyChunks(archive.readable), path, destination);
+  } catch (error) {
+    // Why the container's tar ended says more than that it did.
+    if (error instanceof ArchiveCut) await packing;
+    throw error;
+  }
+  await packing;
+}
+
+/** Ends as `streamPod` does. The container's engine says by 126 or 127 that there is no such program. */
+async function runTar(
+  cli: Cli,
+  pod: string,
+  flags: StreamFlags,
+  words: readonly string[],
+  terminal: Terminal,
+): Promise<void> {
+  try {
+    await streamPod(cli, "exec", pod, flags, words, terminal);
+  } catch (error) {
+    if (error instanceof ExitWith && (error.code === 126 || error.code === 127))
+      await cli.warn("error: wherry cp requires tar in the container, but this container does not have it");
+    throw error;
+  }
+}
+
+async function unpackEntries(
+  cli: Cli,
+  archive: AsyncIterable<Uint8Array>,
+  path: string,
+  destination: string,
+): Promise<void> {
+  const { files, workingDirectory } = cli.env;
+  const to = absolutePath(workingDirectory, destination);
+  const root = path.split("/").filter((part) => part !== "" && part !== ".");
+  for await (const entry of readTar(archive)) {
+    const parts = entry.path.split("/").filter((part) => part !== "" && part !== ".");
+    const inside = parts.slice(root.length);
+    // The container is not trusted with any place but the one that was named.
+    if (root.some((part, at) => parts[at] !== part) || inside.includes(".."))
+      throw new Error(`tar contents corrupted: "${entry.path}" is not within ${path}`);
+    const target = [to, ...inside].join("/");
+    if (entry.type === "symlink")
+      await cli.warn(`warning: skipping symlink: "${[destination, ...inside].join("/")}" -> "${entry.target}"`);
+    else if (entry.type === "directory") await files.makeDirectory(target);
+    else {
+      if ((await files.kindOf(target)) === "directory") throw new Error(`open ${destination}: is a directory`);
+      await files.makeDirectory(directoryOf(target));
+      await files.write(target, entry.content, entry.mode & 0o777);
+    }
+  }
+}

@@ -1,0 +1,75 @@
+import { describe, expect, test } from "bun:test";
+import type { WebSocketClientConnection } from "../../../env/http.ts";
+import { type Answer, wherry } from "../../cluster.test_support.ts";
+
+const path = "/api/v1/namespaces/default/pods";
+const pod = {
+  metadata: { name: "web", namespace: "default" },
+  spec: { containers: [{ name: "nginx" }], ephemeralContainers: [{ name: "debugger" }] },
+  status: { phase: "Running", ephemeralContainerStatuses: [{ name: "debugger-2", state: { running: {} } }] },
+};
+const answer: Answer = ({ method, path: asked, body }) => {
+  if (asked === "/api/v1/nodes/boat") return { metadata: { name: "boat" } };
+  if (method === "POST" && asked === path) return { ...(body as object), metadata: { name: "node-debugger-boat-x" } };
+  return asked.startsWith(`${path}/web`) ? pod : undefined;
+};
+
+describe("debug", () => {
+  test("adds a container to a running pod, under a name that is free", async () => {
+    const words = ["debug", "web", "--image=busybox", "--target=nginx", "--env=A=b", "--", "sh", "-c", "ps"];
+    const { err, requests } = await wherry(words, { answer });
+    expect(err).toBe("Defaulting debug container name to debugger-2.\n");
+    const { method, path: asked, body } = requests.at(-1) ?? {};
+    expect([method, asked]).toEqual(["PATCH", `${path}/web/ephemeralcontainers`]);
+    const added = {
+      name: "debugger-2",
+      image: "busybox",
+      command: ["sh", "-c", "ps"],
+      env: [{ name: "A", value: "b" }],
+      securityContext: { capabilities: { add: ["SYS_PTRACE"] } },
+      targetContainerName: "nginx",
+    };
+    expect(body).toEqual({ spec: { ephemeralContainers: [added] } });
+  });
+
+  test("with -i it joins the container once that runs", async () => {
+    const urls: string[] = [];
+    const webSocket = (url: string): WebSocketClientConnection => {
+      urls.push(url);
+      return {
+        protocol: "v5.channel.k8s.io",
+        closed: Promise.resolve({ code: 1000, reason: "" }),
+        send: async () => undefined,
+        messages: (async function* () {
+          yield new TextEncoder().encode("\u0001ahoy\n");
+          yield new TextEncoder().encode('\u0003{"status":"Success"}');
+        })(),
+        close: () => undefined,
+      };
+    };
+    const { code, out } = await wherry(["debug", "web", "--image=busybox", "-i", "-q"], { answer, webSocket });
+    expect([code, out]).toEqual([0, "ahoy\n"]);
+    expect(urls[0]).toContain("/pods/web/attach?container=debugger-2&stdin=true");
+  });
+
+  test("a node is seen by a pod that has its files and its processes", async () => {
+    const { err, requests } = await wherry(["debug", "node/boat", "--image=busybox", "--profile=sysadmin"], { answer });
+    expect(err).toContain("Creating debugging pod node-debugger-boat-x with container debugger on node boat.");
+    expect(requests.at(-1)?.body).toMatchObject({
+      metadata: { generateName: "node-debugger-boat-" },
+      spec: {
+        nodeName: "boat",
+        hostPID: true,
+        containers: [{ securityContext: { privileged: true }, volumeMounts: [{ mountPath: "/host" }] }],
+      },
+    });
+  });
+
+  test("says what is missing, taken or not there", async () => {
+    const told = async (...words: string[]) => (await wherry(["debug", ...words], { answer })).err;
+    expect(await told()).toContain("NAME or TYPE/NAME is required");
+    expect(await told("web")).toContain("you must specify --image");
+    expect(await told("web", "--image=x", "-c", "nginx")).toContain('already has a container "nginx"');
+    expect(await told("web", "--image=x", "--target=db")).toContain('no container "db" for --target; it has nginx');
+  });
+});

@@ -1,0 +1,142 @@
+import { Command, Option } from "@commander-js/extra-typings";
+import { nodeKind } from "../../../kinds/core/node.ts";
+import { type Pod, podKind } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import type { Cli } from "../../cli.ts";
+import { resourcePath } from "../../client/api_connection.ts";
+import { anyObject, readObject } from "../../client/object.ts";
+import { UsageError } from "../../errors.ts";
+import { collect } from "../../flags.ts";
+import { variable } from "../../key_value_args.ts";
+import { findPod } from "../../objects/pod_owner.ts";
+import { parsePodOwner } from "../../objects/resource_args.ts";
+import { attachOnceRunning, stateOf } from "../../streams/attach.ts";
+import { usableTty } from "../../streams/tty.ts";
+
+const profileNames = ["legacy", "general", "baseline", "restricted", "netadmin", "sysadmin"] as const;
+type Profile = (typeof profileNames)[number];
+/** The security context of each debug profile. The profile names are kubectl's. */
+const profiles: Readonly<Record<Profile, object | undefined>> = {
+  legacy: undefined,
+  general: { capabilities: { add: ["SYS_PTRACE"] } },
+  baseline: undefined,
+  restricted: {
+    allowPrivilegeEscalation: false,
+    capabilities: { drop: ["ALL"] },
+    runAsNonRoot: true,
+    seccompProfile: { type: "RuntimeDefault" },
+  },
+  netadmin: { capabilities: { add: ["NET_ADMIN", "NET_RAW"] } },
+  sysadmin: { privileged: true },
+};
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Debug a running pod with an ephemeral container, or a node with a pod that has access to the host")
+    .argument("[target]", "Pod name, TYPE/NAME such as deployment/web, or node/NAME")
+    .argument("[command...]", 'Command to run in the container, after "--"')
+    .option("--image <image>", "Image of the debug container, with the tools you need")
+    .option("-c, --container <name>", "Name of the debug container (default: debugger)")
+    .option("--target <name>", "Share the process namespace of this container in the pod")
+    .option("--env <name=value>", "Set an environment variable; may be repeated", collect)
+    .addOption(
+      new Option("--profile <name>", "Security profile of the debug container")
+        .choices(profileNames)
+        .default("general" as Profile),
+    )
+    .option("-i, --stdin", "Keep standard input open and attach to the container")
+    .option("-t, --tty", "Allocate a terminal (TTY)")
+    .option("--attach", "Attach to the container once it is running")
+    .option("-q, --quiet", "Do not print progress messages")
+    .addHelpText(
+      "after",
+      "\nExample:\n  wherry debug -it web --image=busybox --target=nginx\n  wherry debug -it node/boat --image=busybox",
+    )
+    .action(async (target, command, { image, env, profile, ...flags }) => {
+      if (target === undefined) throw new UsageError("NAME or TYPE/NAME is required for debug");
+      if (image === undefined) throw new UsageError("you must specify --image");
+      const say = async (line: string) => (flags.quiet === true ? undefined : cli.warn(line));
+      const { kind, name } = parsePodOwner(cli.kinds, target, "debug");
+      const securityContext = profiles[profile];
+      const container = {
+        image,
+        ...(command.length === 0 ? {} : { command }),
+        ...(env === undefined ? {} : { env: env.map(variable) }),
+        ...(securityContext === undefined ? {} : { securityContext }),
+        // A shell on a terminal waits for another attach when this one breaks; a program that reads a file ends with it.
+        ...(flags.stdin === true ? { stdin: true, stdinOnce: flags.tty !== true } : {}),
+        ...(flags.tty === true ? { tty: true } : {}),
+      };
+      const made =
+        kind === nodeKind
+          ? await debugNode(cli, name, { name: flags.container ?? "debugger", ...container }, say)
+          : await debugPod(cli, target, flags, container, say);
+      if (flags.attach !== true && flags.stdin !== true) return;
+      const ended = (pod: Observed<Pod>) => stateOf(pod, made.container)?.terminated !== undefined;
+      const tty = flags.tty === true && (await usableTty(cli));
+      await attachOnceRunning(cli, { ...made, ended }, { stdin: flags.stdin === true, tty });
+    });
+}
+
+type Made = { readonly namespace: string; readonly pod: string; readonly container: string };
+type Say = (line: string) => Promise<void>;
+
+/** An ephemeral container: it stays in the pod's spec, and ends with the pod at the latest. */
+async function debugPod(
+  cli: Cli,
+  target: string,
+  { container: named, target: of }: { readonly container?: string | undefined; readonly target?: string | undefined },
+  container: object,
+  say: Say,
+): Promise<Made> {
+  const session = await cli.session();
+  const pod = await findPod(cli.kinds, session, target, "debug");
+  const { initContainers = [], containers, ephemeralContainers = [] } = pod.spec;
+  const taken = new Set([...initContainers, ...containers, ...ephemeralContainers].map(({ name }) => name));
+  if (of !== undefined && !containers.some(({ name }) => name === of))
+    throw new UsageError(
+      `the pod ${pod.metadata.name} has no container "${of}" for --target; it has ${containers.map(({ name }) => name).join(", ")}`,
+    );
+  if (named !== undefined && taken.has(named))
+    throw new UsageError(
+      `the pod ${pod.metadata.name} already has a container "${named}": choose another name with -c`,
+    );
+  let name = named ?? "debugger";
+  for (let number = 2; named === undefined && taken.has(name); number++) name = `debugger-${number}`;
+  if (named === undefined) await say(`Defaulting debug container name to ${name}.`);
+  const added = { name, ...container, ...(of === undefined ? {} : { targetContainerName: of }) };
+  const { namespace } = session;
+  const podName = pod.metadata.name;
+  await session.api.json({
+    method: "PATCH",
+    path: resourcePath(podKind, namespace, podName, "ephemeralcontainers"),
+    contentType: "application/strategic-merge-patch+json",
+    body: { spec: { ephemeralContainers: [added] } },
+  });
+  return { namespace, pod: podName, container: name };
+}
+
+/** A pod of its own, in the node's namespaces and with its files under /host. Whoever made it deletes it. */
+async function debugNode(cli: Cli, node: string, container: { readonly name: string }, say: Say): Promise<Made> {
+  const { api, namespace } = await cli.session();
+  await readObject(api, nodeKind, undefined, node);
+  const body = {
+    apiVersion: "v1",
+    kind: "Pod",
+    metadata: { generateName: `node-debugger-${node}-`, namespace },
+    spec: {
+      nodeName: node,
+      hostIPC: true,
+      hostNetwork: true,
+      hostPID: true,
+      restartPolicy: "Never",
+      tolerations: [{ operator: "Exists" }],
+      volumes: [{ name: "host-root", hostPath: { path: "/" } }],
+      containers: [{ ...container, volumeMounts: [{ name: "host-root", mountPath: "/host" }] }],
+    },
+  };
+  const made = anyObject(await api.json({ method: "POST", path: resourcePath(podKind, namespace), body }));
+  const pod = made.metadata?.name ?? "";
+  await say(`Creating debugging pod ${pod} with container ${container.name} on node ${node}.`);
+  return { namespace, pod, container: container.name };
+}

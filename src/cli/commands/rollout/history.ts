@@ -1,0 +1,36 @@
+import { Command, Option } from "@commander-js/extra-typings";
+import type { Cli } from "../../cli.ts";
+import { shortName } from "../../client/object.ts";
+import { podTemplateLines } from "../../describe/pod_template.ts";
+import { wholeNumber } from "../../flags.ts";
+import { alignTabs, describeStops } from "../../output/tab_writer.ts";
+import { pastRevisions } from "../../rollout/history.ts";
+import { kindOf, workloadOf } from "../../rollout/workload.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("List the revisions of a Deployment, DaemonSet or StatefulSet, or show one")
+    .argument("<target...>", "TYPE NAME or TYPE/NAME")
+    .addOption(
+      new Option("--revision <number>", "Show the pod template of this revision")
+        .argParser(wholeNumber)
+        .default(0, "list all revisions"),
+    )
+    .addHelpText("after", "\nExample:\n  wherry rollout history deployment/web --revision=2")
+    .action(async (args, { revision }) => {
+      const workload = await workloadOf(cli, args, "history");
+      const revisions = await pastRevisions(await cli.session(), workload);
+      const title = shortName(kindOf(workload), workload.object.metadata.name);
+      if (revision > 0) {
+        const found = revisions.find(({ number }) => number === revision);
+        if (found === undefined) throw new Error("unable to find the specified revision");
+        // With its tabs, as kubectl prints it.
+        const lines = ["Pod Template:", ...podTemplateLines(found.template, "  ")];
+        await cli.print(`${title} with revision #${revision}\n${lines.join("\n")}\n`);
+        return;
+      }
+      if (revisions.length === 0) return cli.print(`${title} \nNo rollout history found.`);
+      const rows = revisions.map(({ number, changeCause }) => `${number}\t${changeCause || "<none>"}`);
+      await cli.print(`${title} \n${alignTabs(["REVISION\tCHANGE-CAUSE", ...rows].join("\n"), describeStops)}\n`);
+    });
+}

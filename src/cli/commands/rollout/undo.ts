@@ -1,0 +1,65 @@
+import { Command, Option } from "@commander-js/extra-typings";
+import { goJson } from "../../../lib/json/go_json.ts";
+import type { Cli } from "../../cli.ts";
+import { query, resourcePath } from "../../client/api_connection.ts";
+import { anyObject } from "../../client/object.ts";
+import { podTemplateLines } from "../../describe/pod_template.ts";
+import { dryRunOption, outputOption, wholeNumber } from "../../flags.ts";
+import { printChange } from "../../output/formats.ts";
+import { type PastRevision, pastRevisions } from "../../rollout/history.ts";
+import { kindOf, type Workload, workloadOf } from "../../rollout/workload.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Roll back to the previous revision, or to a given revision")
+    .argument("<target...>", "TYPE NAME or TYPE/NAME")
+    .addOption(
+      new Option("--to-revision <number>", "Revision to roll back to")
+        .argParser(wholeNumber)
+        .default(0, "the previous revision"),
+    )
+    .addOption(outputOption)
+    .addOption(dryRunOption)
+    .addHelpText("after", "\nExample:\n  wherry rollout undo deployment/web --to-revision=1")
+    .action(async (args, { toRevision, output, dryRun = "none" }) => {
+      const workload = await workloadOf(cli, args, "undo");
+      const { type, object } = workload;
+      if (type === "Deployment" && object.spec.paused === true)
+        throw new Error(
+          "cannot rollback a paused deployment; resume it first with 'wherry rollout resume' and try again",
+        );
+      const session = await cli.session();
+      const target = chosenRevision(workload, await pastRevisions(session, workload), toRevision);
+      if (goJson(target.ownTemplate) === goJson(object.spec.template)) {
+        const word = `skipped rollback (current template already matches revision ${target.number})`;
+        return printChange(cli, anyObject(object), word, { output, dryRun });
+      }
+      if (dryRun === "client") {
+        const pods = ["Pod Template:", ...podTemplateLines(target.template, "  "), ""].join("\n");
+        const word = type === "Deployment" ? pods : `will roll back to ${pods}`;
+        return printChange(cli, anyObject(object), word, { output, dryRun });
+      }
+      const { contentType, body } = target.undo;
+      const changed = await session.api.json({
+        method: "PATCH",
+        path: resourcePath(kindOf(workload), object.metadata.namespace, object.metadata.name),
+        query: query({ fieldManager: "kubectl-rollout", dryRun: dryRun === "server" ? "All" : undefined }),
+        contentType,
+        body,
+      });
+      await printChange(cli, anyObject(changed), "rolled back", { output, dryRun });
+    });
+}
+
+function chosenRevision(
+  { type, object }: Workload,
+  revisions: readonly PastRevision[],
+  toRevision: number,
+): PastRevision {
+  const target = toRevision === 0 ? revisions.at(-2) : revisions.find(({ number }) => number === toRevision);
+  if (target !== undefined) return target;
+  if (toRevision !== 0 && revisions.length > 0)
+    throw new Error(`unable to find specified revision ${toRevision} in history`);
+  if (type === "Deployment") throw new Error(`no rollout history found for deployment "${object.metadata.name}"`);
+  throw new Error("no last revision to roll back to");
+}

@@ -1,0 +1,144 @@
+import { Command, Option } from "@commander-js/extra-typings";
+import type { EnvVar } from "../../../kinds/core/container.ts";
+import type { DeepReadonly } from "../../../kinds/schema.ts";
+import type { Cli } from "../../cli.ts";
+import { resourcePath } from "../../client/api_connection.ts";
+import { anyObject, isRecord } from "../../client/object.ts";
+import { UsageError } from "../../errors.ts";
+import { collect, dryRunOption, outputOption, selectorOption } from "../../flags.ts";
+import { chosenContainers, containersChange } from "../../objects/container_patch.ts";
+import { Unresolved, VariableResolver } from "../../objects/env_resolver.ts";
+import { changeEach, splitChanges } from "../../objects/patch_each.ts";
+import { parseOne } from "../../objects/resource_args.ts";
+
+type Variable = DeepReadonly<EnvVar>;
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Set, remove or list the environment variables of containers")
+    .argument("[word...]", "TYPE NAME or TYPE/NAME..., then NAME=VALUE, or NAME- to remove a variable")
+    .option("-e, --env <variable>", "Set a variable, as NAME=VALUE; may be repeated", collect)
+    .option("--from <object>", "Add a variable that refers to each key of configmap/NAME or secret/NAME")
+    .option("--keys <keys>", "With --from, use only these keys", collect)
+    .addOption(new Option("--prefix <text>", "With --from, a prefix for each variable name").default("", "none"))
+    .option("--list", "List the current variables")
+    .option("--resolve", "With --list, show the values of references to ConfigMaps, Secrets and fields")
+    .option("-c, --containers <names>", 'Containers to change; "*" is a wildcard', "*")
+    .option("-f, --filename <file>", "Select the objects listed in this file", collect)
+    .option("-R, --recursive", "Read the directories given with -f recursively")
+    .option("--all", "Select all objects of this type in the namespace")
+    .addOption(new Option("--overwrite").hideHelp())
+    .option("--no-overwrite", "Fail if a variable is already set")
+    .addOption(selectorOption)
+    .addOption(outputOption)
+    .addOption(dryRunOption)
+    .addHelpText("after", "\nExample:\n  wherry set env deployment/web COLOUR=blue")
+    .action(async (args, flags) => {
+      const { targets, changes } =
+        flags.filename === undefined ? splitChanges(args) : { targets: [], changes: [...args] };
+      const { set, remove } = parseVariables([...changes, ...(flags.env ?? [])]);
+      const { from, list, resolve, overwrite } = flags;
+      const resolver = resolve === true ? new VariableResolver(cli) : undefined;
+      if (list !== true && from === undefined && set.length + remove.size === 0)
+        throw new UsageError("at least one environment variable must be provided: NAME=VALUE, NAME- or --from");
+      const wanted = [...(from === undefined ? [] : await referredTo(cli, { ...flags, from })), ...set];
+      await changeEach(cli, targets, "set env", flags, "kubectl-set", async (object, kind) => {
+        const { name = "" } = object.metadata ?? {};
+        const containers = chosenContainers(object, kind, flags.containers);
+        const notes =
+          containers.length === 0
+            ? [`Warning: ${kind.kind}/${name} does not have any containers matching "${flags.containers}"`]
+            : [];
+        if (list === true) {
+          const complaints: string[] = [];
+          for (const container of containers) {
+            notes.push(`# ${kind.kind} ${name}, container ${container.name}`);
+            const unknown: string[] = [];
+            for (const variable of container.env ?? [])
+              try {
+                const value = await resolver?.valueOf(variable, container, object);
+                notes.push(value === undefined ? variableText(variable) : `${variable.name}=${value}`);
+              } catch (error) {
+                if (!(error instanceof Unresolved)) throw error;
+                notes.push(variableText(variable));
+                unknown.push(`error retrieving reference for ${variable.name}: ${error.message}`);
+              }
+            complaints.push(...unknown.sort());
+          }
+          return { ...containersChange(object, kind, [], ""), notes, complaints };
+        }
+        const changed = containers.map((container) => {
+          const { env = [] } = container;
+          const there = env.find((one) => wanted.some((other) => other.name === one.name));
+          if (overwrite === false && there !== undefined)
+            throw new Error(
+              `${kind.plural}/${name} '${there.name}' already has a value (${there.value ?? ""}), and --overwrite is false`,
+            );
+          const kept = env.map((one) => wanted.find((other) => other.name === one.name) ?? one);
+          const added = wanted.filter((one) => !env.some((other) => other.name === one.name));
+          return { ...container, env: [...kept, ...added].filter((one) => !remove.has(one.name)) };
+        });
+        return { ...containersChange(object, kind, changed, "env updated"), notes };
+      });
+    });
+}
+
+function parseVariables(words: readonly string[]): { set: Variable[]; remove: ReadonlySet<string> } {
+  const set = new Map<string, Variable>();
+  const remove = new Set<string>();
+  for (const word of words) {
+    const equals = word.indexOf("=");
+    const [name, value] = [word.slice(0, equals), word.slice(equals + 1)];
+    if (equals > 0 && !/^[-._a-zA-Z][-._a-zA-Z0-9]*$/.test(name))
+      throw new UsageError(
+        `"${name}" is not a valid key name: it may contain only letters, digits, '_', '-' and '.', and must not start with a digit`,
+      );
+    if (equals > 0) set.set(name, { name, ...(value === "" ? {} : { value }) });
+    else if (equals < 0 && word.length > 1 && word.endsWith("-")) remove.add(word.slice(0, -1));
+    else
+      throw new UsageError(
+        `"${word}" is not a valid environment variable: use NAME=VALUE, or NAME- to remove a variable`,
+      );
+  }
+  if ([...remove].some((name) => set.has(name)))
+    throw new UsageError("can not both modify and remove the same environment variable in the same command");
+  return { set: [...set.values()], remove };
+}
+
+/** Returns one variable per key of a ConfigMap or Secret. The variables refer to the values and do not copy them. */
+async function referredTo(
+  cli: Cli,
+  {
+    from,
+    keys,
+    prefix,
+  }: { readonly from: string; readonly keys?: readonly string[] | undefined; readonly prefix: string },
+): Promise<Variable[]> {
+  const { kind, name } = parseOne(cli.kinds, [from], "set env --from");
+  const source = { ConfigMap: "configMapKeyRef", Secret: "secretKeyRef" }[kind.kind];
+  if (source === undefined) throw new UsageError(`unsupported resource specified in --from: a ${kind.kind}`);
+  const { api, namespace } = await cli.session();
+  const { data } = anyObject(await api.json({ method: "GET", path: resourcePath(kind, namespace, name) }));
+  const only = keys?.flatMap((text) => text.split(","));
+  const variables: Variable[] = [];
+  for (const key of Object.keys(isRecord(data) ? data : {}).sort()) {
+    if (only !== undefined && !only.includes(key)) continue;
+    const variable = key.toUpperCase().replace(/[^A-Z0-9_]/g, "_");
+    if (variable !== key) await cli.warn(`Warning: key ${key} transferred to ${variable}`);
+    variables.push({ name: prefix + variable, valueFrom: { [source]: { name, key } } });
+  }
+  return variables;
+}
+
+function variableText({ name, value = "", valueFrom }: Variable): string {
+  if (valueFrom?.configMapKeyRef)
+    return `# ${name} from configmap ${valueFrom.configMapKeyRef.name}, key ${valueFrom.configMapKeyRef.key}`;
+  if (valueFrom?.secretKeyRef)
+    return `# ${name} from secret ${valueFrom.secretKeyRef.name}, key ${valueFrom.secretKeyRef.key}`;
+  if (valueFrom?.fieldRef) return `# ${name} from field path ${valueFrom.fieldRef.fieldPath}`;
+  if (valueFrom?.resourceFieldRef) {
+    const { containerName, resource } = valueFrom.resourceFieldRef;
+    return `# ${name} from resource field ${containerName ? `${containerName}/` : ""}${resource}`;
+  }
+  return `${name}=${value}`;
+}

@@ -1,0 +1,33 @@
+import { Command } from "@commander-js/extra-typings";
+import type { Cli } from "../../cli.ts";
+import { UsageError } from "../../errors.ts";
+import { collect, dryRunOption, outputOption } from "../../flags.ts";
+import { changeEach } from "../../objects/patch_each.ts";
+import { podSpecOf } from "../../objects/pod_owner.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Set the ServiceAccount that a workload's pods run as")
+    .argument("[word...]", "TYPE NAME or TYPE/NAME..., then the ServiceAccount")
+    .option("-f, --filename <file>", "Select the objects listed in this file", collect)
+    .option("-R, --recursive", "Read the directories given with -f recursively")
+    .option("--all", "Select all objects of this type in the namespace")
+    .addOption(outputOption)
+    .addOption(dryRunOption)
+    .addHelpText("after", "\nExample:\n  wherry set serviceaccount deployment/web deployer")
+    .action(async (words, flags) => {
+      const account = words.at(-1);
+      if (account === undefined || account.includes("/") || (words.length < 2 && flags.filename === undefined))
+        throw new UsageError("serviceaccount is required: specify TYPE/NAME, then the ServiceAccount name");
+      await changeEach(cli, words.slice(0, -1), "set serviceaccount", flags, "kubectl-set", (object, kind) => {
+        if (podSpecOf(object) === undefined || object.kind === "Pod")
+          throw new Error(`${kind.plural}/${object.metadata?.name} the object does not have a pod template`);
+        const spec = { serviceAccountName: account, serviceAccount: account };
+        return {
+          contentType: "application/strategic-merge-patch+json",
+          patch: { spec: { template: { spec } } },
+          word: "serviceaccount updated",
+        };
+      });
+    });
+}

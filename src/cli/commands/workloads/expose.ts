@@ -1,0 +1,115 @@
+import { Command, Option } from "@commander-js/extra-typings";
+import { serviceKind } from "../../../kinds/core/service.ts";
+import { tlsModes } from "../../../kinds/networking/tls_annotation.ts";
+import type { Cli } from "../../cli.ts";
+import { resourcePath } from "../../client/api_connection.ts";
+import { type AnyObject, anyObject } from "../../client/object.ts";
+import { UsageError } from "../../errors.ts";
+import { dryRunOption, outputOption, wholeNumber } from "../../flags.ts";
+import { labelPairs } from "../../key_value_args.ts";
+import { createObject } from "../../objects/create.ts";
+import { exposeHost, webPort, withType } from "../../objects/expose_host.ts";
+import { podSpecOf, selectorOf } from "../../objects/pod_owner.ts";
+import { parseOne } from "../../objects/resource_args.ts";
+import { portOrName } from "../../objects/service_ports.ts";
+
+interface ExposedPort {
+  readonly port: number;
+  readonly protocol: string;
+}
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Create a Service for a pod, Deployment, ReplicaSet or Service. With --host, also create an Ingress")
+    .argument("<target...>", "TYPE NAME or TYPE/NAME; with --host, the NAME of a Service or Deployment is enough")
+    .option("--port <port>", "Port of the Service (default: the containers' ports)", wholeNumber)
+    .option("--target-port <port>", "Port number or name on the pods (default: same as --port)")
+    .option("--protocol <protocol>", "Protocol: TCP, UDP or SCTP (default: the declared port's protocol, or TCP)")
+    .option("--name <name>", "Name of the Service (default: the object's name)")
+    .addOption(
+      new Option("--type <type>", "Service type (default: ClusterIP)").choices([
+        "ClusterIP",
+        "NodePort",
+        "LoadBalancer",
+      ]),
+    )
+    .option("--selector <labels>", "Label selector for the pods (default: the object's selector)")
+    .option("-l, --labels <labels>", "Labels of the Service (default: the object's labels)")
+    .option("--cluster-ip <ip>", 'Cluster IP, or "None" for a headless Service')
+    .option("--session-affinity <kind>", "Session affinity: None or ClientIP")
+    .option("--host <name>", "Create an Ingress that routes this hostname to the Service")
+    .addOption(
+      new Option(
+        "--tls <issuer>",
+        "With --host, the certificate issuer: auto (a public CA) or internal (the cluster's CA)",
+      ).choices(tlsModes),
+    )
+    .addOption(outputOption)
+    .addOption(dryRunOption)
+    .addHelpText(
+      "after",
+      `
+Examples:
+  wherry expose deployment web --port=8080 --target-port=80
+  wherry expose web --host shop.example.com --tls auto`,
+    )
+    .action(async (args, flags) => {
+      const { api, namespace } = await cli.session();
+      if (flags.host === undefined && flags.tls !== undefined) throw new UsageError("--tls needs --host");
+      const words = flags.host === undefined ? args : await withType(api, namespace, args);
+      const { kind, name } = parseOne(cli.kinds, words, "expose");
+      const object = anyObject(await api.json({ method: "GET", path: resourcePath(kind, namespace, name) }));
+      if (flags.host !== undefined && object.kind === "Service") {
+        await exposeHost(cli, object, flags.host, flags);
+        return;
+      }
+      const selector = flags.selector === undefined ? selectorOf(object) : labelPairs(flags.selector);
+      if (selector === undefined)
+        throw new UsageError(`cannot expose a ${kind.kind}: expose a Pod, Deployment, ReplicaSet or Service`);
+      if (Object.keys(selector).length === 0)
+        throw new UsageError(
+          `couldn't retrieve selectors via --selector flag or introspection: the ${kind.singular} has no labels and cannot be exposed`,
+        );
+      const ports = exposedPorts(object, flags.port, flags.protocol);
+      if (ports.length === 0) throw new UsageError("couldn't find port via --port flag or introspection: give --port");
+      // Before anything is made.
+      if (flags.host !== undefined) webPort(`${kind.kind} ${name}`, ports, flags.port);
+      const target = flags.targetPort === undefined ? undefined : portOrName(flags.targetPort);
+      const labels = flags.labels === undefined ? object.metadata?.labels : labelPairs(flags.labels);
+      const service = await createObject(
+        cli,
+        serviceKind,
+        {
+          metadata: { name: flags.name ?? name, ...(labels ? { labels } : {}) },
+          spec: {
+            ports: ports.map(({ port, protocol }, index) => ({
+              ...(ports.length > 1 ? { name: `port-${index + 1}` } : {}),
+              port,
+              protocol,
+              targetPort: target ?? port,
+            })),
+            selector,
+            ...(flags.type === undefined ? {} : { type: flags.type }),
+            ...(flags.clusterIp === undefined ? {} : { clusterIP: flags.clusterIp }),
+            ...(flags.sessionAffinity === undefined ? {} : { sessionAffinity: flags.sessionAffinity }),
+          },
+        },
+        flags,
+        { word: "exposed", fieldManager: "kubectl-expose" },
+      );
+      if (flags.host !== undefined) await exposeHost(cli, service, flags.host, flags);
+    });
+}
+
+function exposedPorts(object: AnyObject, port: number | undefined, protocol: string | undefined): ExposedPort[] {
+  const declared: ExposedPort[] =
+    object.kind === "Service"
+      ? // Sound: a Service's ports are as published.
+        ((object.spec as { ports?: ExposedPort[] } | undefined)?.ports ?? [])
+      : (podSpecOf(object)?.containers ?? []).flatMap((container) =>
+          (container.ports ?? []).map((p) => ({ port: p.containerPort, protocol: p.protocol ?? "TCP" })),
+        );
+  if (port === undefined) return declared.map((p) => ({ port: p.port, protocol: protocol ?? p.protocol }));
+  const known = declared.find((p) => p.port === port)?.protocol;
+  return [{ port, protocol: protocol ?? known ?? "TCP" }];
+}

@@ -1,0 +1,117 @@
+import { Command, Option } from "@commander-js/extra-typings";
+import type { Pod } from "../../../kinds/core/pod.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import { serviceKind } from "../../../kinds/core/service.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import type { Cli } from "../../cli.ts";
+import { query, resourcePath } from "../../client/api_connection.ts";
+import { ExitWith, UsageError } from "../../errors.ts";
+import { collect, dryRunOption, outputOption, wholeNumber } from "../../flags.ts";
+import { labelPairs, variable } from "../../key_value_args.ts";
+import { createObject } from "../../objects/create.ts";
+import { attachOnceRunning, podWhen, stateOf } from "../../streams/attach.ts";
+import type { StreamOptions } from "../../streams/container_stream.ts";
+import { usableTty } from "../../streams/tty.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Run an image in a new pod")
+    .argument("<name>", "Name of the new object")
+    .argument("[args...]", 'After "--": arguments for the image\'s entrypoint, or the command itself with --command')
+    .requiredOption("--image <image>", "Container image to run")
+    .option("--port <port>", "Port that the container listens on", wholeNumber)
+    .option("--env <name=value>", "Set an environment variable; may be repeated", collect)
+    .option("-l, --labels <labels>", "Labels of the pod (default: run=NAME)")
+    .option("--annotations <key=value>", "Add an annotation; may be repeated", collect)
+    .option("--command", "Use the arguments after -- as the command, replacing the image's entrypoint")
+    .addOption(
+      new Option("--restart <policy>", "Restart policy").choices(["Always", "OnFailure", "Never"]).default("Always"),
+    )
+    .addOption(
+      new Option("--image-pull-policy <policy>", "Image pull policy").choices(["Always", "IfNotPresent", "Never"]),
+    )
+    .option("--privileged", "Run the container in privileged mode")
+    .option("--expose", "Also create a ClusterIP Service for the pod; requires --port")
+    .option("-i, --stdin", "Keep standard input open and attach to the container")
+    .option("-t, --tty", "Allocate a terminal (TTY)")
+    .option("--attach", "Attach to the container once it is running")
+    .option("--rm", "Delete the pod after its container exits; requires -i or --attach")
+    .option("-q, --quiet", "Do not print progress messages")
+    .addOption(outputOption)
+    .addOption(dryRunOption)
+    .addHelpText(
+      "after",
+      "\nExample:\n  wherry run web --image=nginx --port=80\n  wherry run -it --rm shell --image=busybox -- sh",
+    )
+    .action(async (name, args, flags) => {
+      const attached = flags.attach === true || flags.stdin === true;
+      if (flags.rm === true && !attached) throw new UsageError("--rm should only be used for attached containers");
+      if (flags.expose === true && flags.port === undefined)
+        throw new UsageError("--port must be set when exposing a service");
+      if (!/^\S+$/.test(flags.image))
+        throw new UsageError(
+          `--image "${flags.image}" is not a valid image name: use NAME, NAME:TAG or REGISTRY/NAME:TAG`,
+        );
+      const labels = flags.labels === undefined ? { run: name } : labelPairs(flags.labels);
+      const tty = flags.tty === true;
+      const container = {
+        name,
+        image: flags.image,
+        resources: {},
+        ...(flags.env === undefined ? {} : { env: flags.env.map(variable) }),
+        ...(args.length === 0 ? {} : flags.command === true ? { command: args } : { args }),
+        ...(flags.port === undefined ? {} : { ports: [{ containerPort: flags.port }] }),
+        ...(flags.imagePullPolicy === undefined ? {} : { imagePullPolicy: flags.imagePullPolicy }),
+        ...(flags.stdin === true ? { stdin: true, stdinOnce: flags.restart === "Never" || flags.rm === true } : {}),
+        ...(tty ? { tty: true } : {}),
+        ...(flags.privileged === true ? { securityContext: { privileged: true } } : {}),
+      };
+      const annotations = Object.assign({}, ...(flags.annotations ?? []).map(labelPairs));
+      const metadata = { name, labels, ...(flags.annotations === undefined ? {} : { annotations }) };
+      const spec = { containers: [container], restartPolicy: flags.restart, dnsPolicy: "ClusterFirst" };
+      const quiet = attached && flags.dryRun === undefined && flags.output === undefined;
+      if (flags.expose === true) {
+        const ports = [{ port: flags.port, protocol: "TCP", targetPort: flags.port }];
+        const service = { metadata: { name }, spec: { ports, selector: labels } };
+        await createObject(cli, serviceKind, service, flags, { fieldManager: "kubectl-run" });
+        if (flags.output === "yaml") await cli.print("---");
+      }
+      const { api, namespace } = await cli.session();
+      if (!quiet) {
+        await createObject(cli, podKind, { metadata, spec }, flags, { fieldManager: "kubectl-run" });
+        return;
+      }
+      await api.json({
+        method: "POST",
+        path: resourcePath(podKind, namespace),
+        query: query({ fieldManager: "kubectl-run" }),
+        body: { apiVersion: "v1", kind: "Pod", metadata: { ...metadata, namespace }, spec },
+      });
+      let code = 1;
+      try {
+        code = await attach(cli, namespace, name, {
+          stdin: flags.stdin === true,
+          tty: tty && (await usableTty(cli)),
+        });
+      } finally {
+        if (flags.rm === true) {
+          await api.json({
+            method: "DELETE",
+            path: resourcePath(podKind, namespace, name),
+            body: { propagationPolicy: "Background" },
+          });
+          if (flags.quiet !== true) await cli.print(`pod "${name}" deleted from ${namespace} namespace`);
+        }
+      }
+      if (code !== 0) throw new ExitWith(code);
+    });
+}
+
+/** Resolves to the container's exit code, or 0 if the container will be restarted. */
+async function attach(cli: Cli, namespace: string, name: string, options: StreamOptions): Promise<number> {
+  const ended = ({ status }: Observed<Pod>) => status.phase === "Succeeded" || status.phase === "Failed";
+  const target = { namespace, pod: name, container: name, ended };
+  await attachOnceRunning(cli, target, options);
+  const last = await podWhen(cli, target, (pod) => ended(pod) || pod.spec.restartPolicy === "Always");
+  return ended(last) ? (stateOf(last, name)?.terminated?.exitCode ?? 0) : 0;
+}

@@ -1,0 +1,58 @@
+import { Command } from "@commander-js/extra-typings";
+import type { Cli } from "../../cli.ts";
+import { query, resourcePath } from "../../client/api_connection.ts";
+import { anyObject } from "../../client/object.ts";
+import { ExitWith, failureText, UsageError } from "../../errors.ts";
+import { collect, dryRunOption, outputOption, selectorOption, wholeNumber } from "../../flags.ts";
+import { chosenObjects } from "../../objects/selection.ts";
+import { printChange } from "../../output/formats.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Set the number of replicas of a Deployment, StatefulSet or other scalable object")
+    .argument("[target...]", "TYPE NAME... or TYPE/NAME...")
+    .requiredOption("--replicas <number>", "Number of pods", wholeNumber)
+    .option("--current-replicas <number>", "Scale only if the current number of replicas is this value", wholeNumber)
+    .option("-f, --filename <file>", "Select the objects listed in this file", collect)
+    .option("-R, --recursive", "Read the directories given with -f recursively")
+    .option("--all", "Select all objects of this type in the namespace")
+    .addOption(selectorOption)
+    .addOption(outputOption)
+    .addOption(dryRunOption)
+    .addHelpText("after", "\nExample:\n  wherry scale deployment/web --replicas=3")
+    .action(async (args, flags) => {
+      const { replicas, currentReplicas, dryRun = "none", output } = flags;
+      if (replicas < 0)
+        throw new UsageError("the --replicas=COUNT flag is required, and COUNT must be greater than or equal to 0");
+      const { api } = await cli.session();
+      let failed = false;
+      for (const { kind, namespace, name } of await chosenObjects(cli, args, "scale", flags)) {
+        const scalable = kind.scale !== undefined || kind.subresources?.some((part) => part.name === "scale") === true;
+        if (!scalable) throw new UsageError(`a ${kind.kind} cannot be scaled: it has no replicas`);
+        const path = resourcePath(kind, namespace, name);
+        try {
+          const object = anyObject(await api.json({ method: "GET", path }));
+          if (currentReplicas !== undefined) {
+            const scale = anyObject(await api.json({ method: "GET", path: `${path}/scale` }));
+            // Sound: the subresource answers with a Scale.
+            const now = (scale.spec as { replicas?: number } | undefined)?.replicas ?? 0;
+            if (now !== currentReplicas)
+              throw new Error(`Expected replicas to be ${currentReplicas}, was ${now}: "${name}" is not scaled`);
+          }
+          if (dryRun !== "client")
+            await api.json({
+              method: "PATCH",
+              path: `${path}/scale`,
+              query: query({ fieldManager: "kubectl-scale", dryRun: dryRun === "server" ? "All" : undefined }),
+              contentType: "application/merge-patch+json",
+              body: { spec: { replicas } },
+            });
+          await printChange(cli, object, "scaled", { output, dryRun });
+        } catch (error) {
+          failed = true;
+          await cli.warn(failureText(error));
+        }
+      }
+      if (failed) throw new ExitWith(1);
+    });
+}

@@ -1,0 +1,135 @@
+import { expect, test } from "bun:test";
+import { type Answer, wherry } from "../../cluster.test_support.ts";
+
+const controlledBy = (kind: string, uid: string) => [{ apiVersion: "apps/v1", kind, name: uid, uid, controller: true }];
+const template = {
+  metadata: { labels: { app: "shop" } },
+  spec: {
+    containers: [
+      { name: "app", image: "shop:1", env: [{ name: "P", valueFrom: { secretKeyRef: { name: "login", key: "p" } } }] },
+    ],
+  },
+};
+const metadata = (name: string, more: object = {}) => ({
+  name,
+  namespace: "default",
+  uid: name,
+  creationTimestamp: "2026-11-23T11:00:00Z",
+  ...more,
+});
+const deployment = {
+  metadata: metadata("shop"),
+  spec: { replicas: 1, selector: { matchLabels: { app: "shop" } }, template },
+  status: {},
+};
+const pod = {
+  metadata: metadata("shop-7-x", { labels: { app: "shop" }, ownerReferences: controlledBy("ReplicaSet", "shop-7") }),
+  spec: { ...template.spec, nodeName: "n1" },
+  status: {
+    phase: "Running",
+    conditions: [{ type: "Ready", status: "False" }],
+    containerStatuses: [
+      {
+        name: "app",
+        ready: false,
+        restartCount: 3,
+        state: { waiting: { reason: "CrashLoopBackOff" } },
+        lastState: { terminated: { exitCode: 127, finishedAt: "2026-11-23T11:59:00Z" } },
+      },
+    ],
+  },
+};
+/** Of a Deployment that was deleted two days ago. */
+const past = {
+  items: [
+    {
+      metadata: { ...metadata("crash"), annotations: { "wherry.io/last-lines": "panic: no database" } },
+      involvedObject: { kind: "Pod", name: "till-7d8c7dc949-lcp6p", fieldPath: "spec.containers{app}" },
+      type: "Warning",
+      reason: "ContainerCrashed",
+      message: "the container app ended: exit code 2",
+      count: 9,
+      lastTimestamp: "2026-11-21T12:00:00Z",
+    },
+    {
+      metadata: metadata("other"),
+      involvedObject: { kind: "Pod", name: "till-front-7d8c7dc949-x4v2z" },
+      type: "Warning",
+      reason: "Unhealthy",
+      message: "another application's",
+      lastTimestamp: "2026-11-21T12:00:00Z",
+    },
+  ],
+};
+const lists: Readonly<Record<string, readonly object[]>> = {
+  "/api/v1/namespaces/default/pods": [pod],
+  "/apis/apps/v1/namespaces/default/replicasets": [
+    { metadata: metadata("shop-7", { ownerReferences: controlledBy("Deployment", "shop") }), spec: { template } },
+  ],
+};
+const answer: Answer = ({ path }) => {
+  if (path.endsWith("/deployments/shop")) return deployment;
+  if (path.includes("/pods/shop-7-x/log?")) return new Response("starting\n\u001b[2Jsh: shopd: not found\n");
+  if (path.endsWith("/secrets/login")) return { metadata: metadata("login") };
+  // Who may see the application need not be one who may see the nodes.
+  if (path.startsWith("/api/v1/nodes")) {
+    const refused = {
+      kind: "Status",
+      status: "Failure",
+      reason: "Forbidden",
+      message: "nodes is forbidden",
+      code: 403,
+    };
+    return Response.json(refused, { status: 403 });
+  }
+  if (path.startsWith("/wherry/v1/history?namespace=default&")) return past;
+  const [list = ""] = path.split("?");
+  return path.includes("limit=") ? { items: lists[list] ?? [] } : undefined;
+};
+
+test("why finds an application by its name, and tells its end, its last lines and what to do", async () => {
+  const { code, out, err, requests } = await wherry(["why", "shop"], { answer });
+  expect([code, err]).toEqual([0, ""]);
+  expect(out).toStartWith(
+    "deployment/shop in default: 0 of 1 pods ready\n\nWhy: The process in the container app exited:",
+  );
+  expect(out).toContain("exit code 127, its command was not found");
+  expect(out).toContain("  starting\n  [2Jsh: shopd: not found\n");
+  expect(out).toEndWith("\n  wherry logs pod/shop-7-x -c app --previous -n default\n");
+  for (const line of out.split("\n")) expect(line.length).toBeLessThanOrEqual(80);
+  const secrets = requests.filter(({ path }) => path.includes("/secrets"));
+  expect(secrets.map(({ headers }) => headers.get("accept"))).toEqual([
+    expect.stringContaining("as=PartialObjectMetadata"),
+  ]);
+});
+
+test("why finds a pod by the start of its name, and answers programs in JSON", async () => {
+  const { out } = await wherry(["why", "shop-7", "-o", "json"], { answer });
+  expect(JSON.parse(out)).toMatchObject({ subject: "pod/shop-7-x", healthy: false, causes: [{ id: "Crash" }] });
+});
+
+test("why -o json has the timeline and the log lines under their current and earlier names", async () => {
+  const found = JSON.parse((await wherry(["why", "shop", "-o", "json"], { answer })).out);
+  expect(found.timeline).not.toBeEmpty();
+  expect(found.lastLogLines).not.toBeEmpty();
+  expect([found.story, found.lastWords]).toEqual([found.timeline, found.lastLogLines]);
+});
+
+test("why says where it looked for what is not there, and what it can be asked about", async () => {
+  expect(await wherry(["why"])).toMatchObject({ code: 2, err: expect.stringContaining("wherry why APP, POD or NODE") });
+  const { code, err } = await wherry(["why", "ship"], { answer });
+  expect([code, err]).toEqual([
+    1,
+    expect.stringContaining('no application, pod or node "ship" in the namespace default'),
+  ]);
+  expect(await wherry(["why", "secret/login"], { answer })).toMatchObject({ code: 2 });
+});
+
+test("why tells of an application that is gone what is remembered of it", async () => {
+  const { code, out } = await wherry(["why", "till"], { answer });
+  expect(code).toBe(0);
+  expect(out).toStartWith("till in default: no longer exists");
+  expect(out).toContain("2d ago  the container app ended: exit code 2 (9 times)");
+  expect(out).toContain("which exited 2d ago\n  panic: no database\n");
+  expect(out).not.toContain("another application's");
+});

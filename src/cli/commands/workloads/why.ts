@@ -1,0 +1,37 @@
+import { Command, Option } from "@commander-js/extra-typings";
+import { diagnose } from "../../../diagnosis/diagnose.ts";
+import { diagnoseGone } from "../../../diagnosis/gone.ts";
+import { StatusError } from "../../../kinds/status_error.ts";
+import type { Cli } from "../../cli.ts";
+import { UsageError } from "../../errors.ts";
+import { textWidth } from "../../output/word_wrap.ts";
+import { observe, pastOf } from "../../why/observe.ts";
+import { findSubject } from "../../why/target.ts";
+import { whyText } from "../../why/why_text.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Explain why an application, pod or node is failing: the cause, recent events and a fix")
+    .argument("[target...]", "A name, or TYPE/NAME such as deployment/web or node/n1")
+    .addOption(new Option("-o, --output <format>", "Output format; json includes the full timeline").choices(["json"]))
+    .addHelpText("after", "\nExamples:\n  wherry why web\n  wherry why pod/web-0 -n shop\n  wherry why node/n1")
+    .action(async (args, { output }) => {
+      if (args.length === 0) throw new UsageError("specify what to diagnose: wherry why APP, POD or NODE");
+      const found = await findSubject(cli, args).then(
+        async (subject) => diagnose(await observe(cli, subject)),
+        async (absent: unknown) => {
+          if (absent instanceof UsageError || absent instanceof StatusError) throw absent;
+          const { api, namespace } = await cli.session();
+          const name = args.at(-1)?.split("/").at(-1) ?? "";
+          const nowMs = cli.env.clock.now();
+          const gone = diagnoseGone(name, namespace, await pastOf(api, namespace, nowMs), nowMs);
+          if (gone === undefined) throw absent;
+          return gone;
+        },
+      );
+      // Existing scripts read two fields under their earlier names.
+      const earlierNames = { story: found.timeline, lastWords: found.lastLogLines };
+      if (output === "json") return cli.print(JSON.stringify({ ...found, ...earlierNames }, null, 4));
+      await cli.print(whyText(found, cli.env.clock.now(), textWidth(cli.env.terminal)));
+    });
+}

@@ -1,0 +1,246 @@
+import { describe, expect, test } from "bun:test";
+import { type Answer, wherry } from "../../cluster.test_support.ts";
+
+const env = [
+  { name: "COLOUR", value: "blue" },
+  { name: "KEY", valueFrom: { secretKeyRef: { name: "login", key: "key" } } },
+];
+const resources = { limits: { cpu: "1", memory: "1Gi" }, requests: { cpu: "500m" } };
+const deployment = {
+  apiVersion: "apps/v1",
+  kind: "Deployment",
+  metadata: { name: "web", namespace: "default" },
+  spec: {
+    template: {
+      spec: {
+        containers: [
+          { name: "nginx", image: "nginx", env, resources },
+          { name: "log", image: "busybox" },
+        ],
+      },
+    },
+  },
+};
+const answer: Answer = ({ path }) => {
+  if (path.includes("/deployments/web")) return deployment;
+  if (path.endsWith("/configmaps/settings")) return { data: { "ship.name": "Ann", size: "2" } };
+  return path.includes("/configmaps/") ? { kind: "ConfigMap", metadata: { name: "other" } } : undefined;
+};
+/** What was said, and the containers of the patch. */
+async function set(...words: string[]) {
+  const { out, err, code, requests } = await wherry(["set", ...words], { answer });
+  const patch = requests.find(({ method }) => method === "PATCH")?.body;
+  const { spec } = (patch ?? {}) as { spec?: { template: { spec: { containers: unknown } } } };
+  return { code, said: out + err, containers: spec?.template.spec.containers };
+}
+
+describe("set env", () => {
+  test("sets and takes away in the containers that are chosen, and keeps the rest", async () => {
+    expect(await set("env", "deploy/web", "COLOUR=red", "KEY-", "-c", "ngi*")).toEqual({
+      code: 0,
+      said: "deployment.apps/web env updated\n",
+      containers: [
+        {
+          name: "nginx",
+          env: [
+            { name: "COLOUR", value: "red" },
+            { $patch: "delete", name: "KEY" },
+          ],
+          "$setElementOrder/env": [{ name: "COLOUR" }],
+        },
+      ],
+    });
+    expect((await set("env", "deploy/web", "KEY=plain", "-c", "nginx")).containers).toMatchObject([
+      { env: [{ name: "KEY", value: "plain", valueFrom: null }] },
+    ]);
+  });
+
+  test("what is so already changes nothing, and says nothing", async () => {
+    const same = await set("env", "deploy/web", "COLOUR=blue", "-c", "nginx");
+    expect(same).toEqual({ code: 0, said: "", containers: undefined });
+  });
+
+  test("--from refers to the keys of a ConfigMap, by names that a variable may have", async () => {
+    const { said, containers } = await set("env", "deploy/web", "--from=cm/settings", "--prefix=MY_", "-c", "log");
+    expect(said).toContain("Warning: key ship.name transferred to SHIP_NAME\n");
+    expect(containers).toMatchObject([
+      {
+        name: "log",
+        env: [
+          { name: "MY_SHIP_NAME", valueFrom: { configMapKeyRef: { name: "settings", key: "ship.name" } } },
+          { name: "MY_SIZE", valueFrom: { configMapKeyRef: { name: "settings", key: "size" } } },
+        ],
+      },
+    ]);
+  });
+
+  test("--list shows what there is, without what is secret", async () => {
+    expect((await set("env", "deploy/web", "--list")).said).toBe(
+      "# Deployment web, container nginx\nCOLOUR=blue\n# KEY from secret login, key key\n# Deployment web, container log\n",
+    );
+  });
+
+  test("--resolve shows values, and why one cannot be told", async () => {
+    const from = (name: string, valueFrom: object) => ({ name, valueFrom });
+    const web = {
+      apiVersion: "v1",
+      kind: "Pod",
+      metadata: { name: "web", namespace: "default", labels: { b: "2", a: "1" } },
+      spec: {
+        containers: [
+          {
+            name: "nginx",
+            resources: { limits: { cpu: "1500m", memory: "64Mi" } },
+            env: [
+              { name: "PLAIN", value: "x" },
+              from("SIZE", { configMapKeyRef: { name: "settings", key: "size" } }),
+              from("SECRET", { secretKeyRef: { name: "login", key: "key" } }),
+              from("NAME", { fieldRef: { fieldPath: "metadata.name" } }),
+              from("LABEL", { fieldRef: { fieldPath: "metadata.labels['b']" } }),
+              from("LABELS", { fieldRef: { fieldPath: "metadata.labels" } }),
+              from("CPU", { resourceFieldRef: { resource: "limits.cpu", divisor: "0" } }),
+              from("MEMORY", { resourceFieldRef: { resource: "limits.memory", divisor: "1Mi" } }),
+              from("NONE", { resourceFieldRef: { resource: "requests.cpu" } }),
+              from("IP", { fieldRef: { fieldPath: "status.podIP" } }),
+              from("GONE", { configMapKeyRef: { name: "settings", key: "none" } }),
+              from("AWAY", { secretKeyRef: { name: "other", key: "key" } }),
+            ],
+          },
+        ],
+      },
+    };
+    const { code, out, err, requests } = await wherry(["set", "env", "pod/web", "--list", "--resolve"], {
+      answer: ({ path }) => {
+        if (path.endsWith("/pods/web")) return web;
+        if (path.endsWith("/secrets/login")) return { data: { key: btoa("swordfish") } };
+        return path.endsWith("/configmaps/settings") ? { data: { size: "2" } } : undefined;
+      },
+    });
+    expect(out.split("\n")).toEqual([
+      "# Pod web, container nginx",
+      "PLAIN=x",
+      "SIZE=2",
+      "SECRET=swordfish",
+      "NAME=web",
+      "LABEL=2",
+      'LABELS=a="1"',
+      'b="2"',
+      "CPU=2",
+      "MEMORY=64",
+      "NONE=0",
+      "# IP from field path status.podIP",
+      "# GONE from configmap settings, key none",
+      "# AWAY from secret other, key key",
+      "",
+    ]);
+    expect(err).toBe(
+      'error retrieving reference for AWAY: secrets "other" not found\n' +
+        "error retrieving reference for GONE: key none not found in config map settings\n" +
+        "error retrieving reference for IP: unsupported fieldPath: status.podIP\n",
+    );
+    expect([code, requests.length]).toEqual([0, 4]);
+  });
+
+  test("refuses what contradicts itself, what would replace, and what has no containers", async () => {
+    const told = async (...words: string[]) => (await set("env", ...words)).said;
+    expect(await told("deploy/web", "A=1", "A-")).toContain("can not both modify and remove");
+    expect(await told("deploy/web", "1A=1")).toContain('"1A" is not a valid key name');
+    expect(await told("deploy/web")).toContain("at least one environment variable");
+    expect(await told("deploy/web", "COLOUR=red", "--overwrite=false")).toBe(
+      "error: deployments/web 'COLOUR' already has a value (blue), and --overwrite is false\n",
+    );
+    expect(await told("cm/other", "A=1")).toContain("does not have a pod template");
+  });
+});
+
+describe("set resources", () => {
+  test("changes the amounts that are said, and keeps the others", async () => {
+    expect(await set("resources", "deploy/web", "--limits=cpu=2", "-c=nginx")).toEqual({
+      code: 0,
+      said: "deployment.apps/web resource requirements updated\n",
+      containers: [{ name: "nginx", resources: { limits: { cpu: "2" } } }],
+    });
+  });
+
+  test("refuses what is no amount, and containers that are not there", async () => {
+    expect((await set("resources", "deploy/web")).said).toContain("you must specify an update to requests or limits");
+    expect((await set("resources", "deploy/web", "--limits=cpu")).said).toContain("expected <resource>=<value>");
+    expect((await set("resources", "deploy/web", "--limits=cpu=fast")).said).toContain(
+      '"fast" is not a valid quantity for cpu',
+    );
+    expect((await set("resources", "deploy/web", "--limits=cpu=1", "-c=db")).said).toContain(
+      "unable to find container",
+    );
+  });
+});
+
+describe("autoscale", () => {
+  test("makes an autoscaler of the object's name, by shares or by amounts", async () => {
+    const words = ["autoscale", "deploy", "web", "--min=2", "--max=5", "--cpu=70%", "--memory=200Mi"];
+    const { out, requests } = await wherry(words, {
+      answer: (request) => (request.method === "POST" ? request.body : answer(request)),
+    });
+    expect(out).toBe("horizontalpodautoscaler.autoscaling/web autoscaled\n");
+    expect(requests.at(-1)?.body).toMatchObject({
+      apiVersion: "autoscaling/v2",
+      metadata: { name: "web" },
+      spec: {
+        minReplicas: 2,
+        maxReplicas: 5,
+        scaleTargetRef: { apiVersion: "apps/v1", kind: "Deployment", name: "web" },
+        metrics: [
+          { resource: { name: "cpu", target: { type: "Utilization", averageUtilization: 70 } } },
+          { resource: { name: "memory", target: { type: "AverageValue", averageValue: "200Mi" } } },
+        ],
+      },
+    });
+  });
+
+  test("refuses bounds that contradict each other, absent objects and what has no replicas", async () => {
+    const told = async (...words: string[]) => (await wherry(["autoscale", ...words], { answer })).err;
+    expect(await told("deploy", "web", "--min=5", "--max=3")).toContain("must be larger or equal to --min=MINPODS");
+    expect(await told("deploy", "web", "--max=3", "--cpu=much")).toContain("invalid --cpu much");
+    expect(await told("deploy", "no", "--max=3")).toContain('deployments "no" not found');
+    expect(await told("cm", "settings", "--max=3")).toContain("cannot autoscale a ConfigMap");
+  });
+});
+
+test("rollout restart replaces the pods of StatefulSets and DaemonSets too, and of nothing else", async () => {
+  const set = { apiVersion: "apps/v1", kind: "StatefulSet", metadata: { name: "db" }, spec: {} };
+  const { out, requests } = await wherry(["rollout", "restart", "sts/db"], { answer: () => set });
+  expect(out).toBe("statefulset.apps/db restarted\n");
+  expect(JSON.stringify(requests[1]?.body)).toContain("kubectl.kubernetes.io/restartedAt");
+  expect(await wherry(["rollout", "restart", "cm/other"], { answer })).toMatchObject({
+    code: 1,
+    err: 'error: configmaps "other" restarting is not supported\n',
+  });
+  expect((await wherry(["rollout", "pause", "sts/db"], { answer: () => set })).err).toBe(
+    'error: statefulsets.apps "db" pausing is not supported\n',
+  );
+});
+
+test("set serviceaccount changes whose rights a workload's pods have", async () => {
+  const { out, requests } = await wherry(["set", "sa", "deployment/web", "robot"], { answer });
+  expect(out).toBe("deployment.apps/web serviceaccount updated\n");
+  const spec = { serviceAccountName: "robot", serviceAccount: "robot" };
+  expect(requests.at(-1)).toMatchObject({ method: "PATCH", body: { spec: { template: { spec } } } });
+  expect((await wherry(["set", "sa", "deployment/web"], { answer })).code).toBe(2);
+});
+
+test("set subject gives a role to more, and to nobody twice", async () => {
+  const joe = { apiGroup: "rbac.authorization.k8s.io", kind: "User", name: "joe" };
+  const binding = {
+    apiVersion: "rbac.authorization.k8s.io/v1",
+    kind: "RoleBinding",
+    metadata: { name: "crew", namespace: "default" },
+    subjects: [joe],
+  };
+  const bound: Answer = ({ path }) => (path.includes("/rolebindings/crew") ? binding : undefined);
+  const add = (...who: string[]) => wherry(["set", "subject", "rolebinding", "crew", ...who], { answer: bound });
+  const { out, requests } = await add("--user=joe", "--serviceaccount=default:robot");
+  expect(out).toBe("rolebinding.rbac.authorization.k8s.io/crew subjects updated\n");
+  const robot = { kind: "ServiceAccount", name: "robot", namespace: "default" };
+  expect(requests.at(-1)?.body).toEqual({ subjects: [joe, robot] });
+  expect(await add("--user=joe")).toMatchObject({ code: 0, out: "" });
+  expect((await add()).code).toBe(2);
+});

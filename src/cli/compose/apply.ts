@@ -1,0 +1,294 @@
+import { dependsOnAnnotation, projectLabel } from "../../compose/context.ts";
+import type { Composed } from "../../compose/objects.ts";
+import { rfc3339 } from "../../env/clock.ts";
+import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
+import { deploymentKind } from "../../kinds/apps/deployment.ts";
+import { jobKind } from "../../kinds/batch/job.ts";
+import { configMapKind } from "../../kinds/core/config_map.ts";
+import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import { podKind } from "../../kinds/core/pod.ts";
+import { secretKind } from "../../kinds/core/secret.ts";
+import { serviceKind } from "../../kinds/core/service.ts";
+import type { AnyKind } from "../../kinds/kind.ts";
+import type { Cli } from "../cli.ts";
+import { resourcePath } from "../client/api_connection.ts";
+import { type AnyObject, findObject, isRecord, readAnyList, readList, shortName } from "../client/object.ts";
+import { gone, untilObject } from "../client/wait_for_object.ts";
+import { lines } from "../client/watch.ts";
+import { ExitWith, UsageError } from "../errors.ts";
+import type { DryRun } from "../flags.ts";
+import type { Pushed } from "../images/push_image.ts";
+import { deleteObject } from "../objects/delete.ts";
+import type { Manifest } from "../objects/manifests.ts";
+import { podSpecOf } from "../objects/pod_owner.ts";
+import type { ChosenObject } from "../objects/selection.ts";
+import { builtImages } from "./build.ts";
+import type { ComposeOptions } from "./files.ts";
+import { isUsedImageVolume, withStrategyKept } from "./image_volumes.ts";
+
+/** What `apply` does besides where a compose file is among its files; with others alone it does nothing. */
+export class ComposedApply {
+  readonly options: ComposeOptions;
+  readonly #cli: Cli;
+  readonly #dryRun: DryRun;
+  readonly #builds: boolean;
+  #built: ReadonlyMap<string, Pushed> = new Map();
+  /** Services that were not applied, and the job that is to blame. */
+  readonly #failed = new Map<string, string>();
+  #composed: Composed | undefined;
+  #isLate = false;
+
+  constructor(
+    cli: Cli,
+    how: { readonly profiles: readonly string[]; readonly dryRun: DryRun; readonly builds: boolean },
+  ) {
+    this.#cli = cli;
+    this.#dryRun = how.dryRun;
+    this.#builds = how.builds;
+    this.options = {
+      profiles: how.profiles,
+      onRead: (composed) => {
+        this.#composed = composed;
+      },
+    };
+  }
+
+  /** Once all is read, and before anything is changed. */
+  async begin(manifests: readonly Manifest[]): Promise<void> {
+    const composed = this.#composed;
+    // Other files want a cluster, whatever is done with them.
+    if (composed === undefined) return void (await this.#cli.session());
+    for (const note of composed.notes) await this.#cli.warn(`note: ${note}`);
+    if (this.#dryRun !== "client") await checkOwners(this.#cli, manifests, composed.project);
+    if (this.#dryRun !== "none") return;
+    if (this.#builds) this.#built = await builtImages(this.#cli, composed.builds);
+    else
+      for (const { image } of composed.builds)
+        await this.#cli.warn(
+          `note: ${image} is used as the nodes have it: --build builds it here, and brings it to them`,
+        );
+  }
+
+  has(manifest: Manifest): boolean {
+    return this.#composed?.objects.some((one) => one === manifest.given) === true;
+  }
+
+  async apply<T extends { readonly word: string }>(
+    manifest: Manifest,
+    applyOne: (manifest: Manifest) => Promise<T>,
+  ): Promise<T> {
+    if (!this.has(manifest) || this.#dryRun !== "none") return applyOne(manifest);
+    const wanted = await withStrategyKept(this.#cli, manifest);
+    const apply = () => applyOne(wanted);
+    const needs = await awaitNeeds(this.#cli, manifest, this.#failed);
+    if (needs === "late") this.#isLate = true;
+    else if (needs !== "met") {
+      this.#failed.set(manifest.name, needs.failed);
+      throw new Error(
+        `${manifest.name} is left as it was, for ${needs.failed} has failed: wherry why ${needs.failed} -n ${manifest.namespace}`,
+      );
+    }
+    const built = this.#built.get(podSpecOf(manifest.object)?.containers[0]?.image ?? "");
+    const isStale = built !== undefined && (built.isNew || (await hasOtherImage(this.#cli, manifest, built.id)));
+    await removeSpentJob(this.#cli, manifest, isStale);
+    const applied = await apply().catch(async (error: unknown) => {
+      if (await makeRoomForJob(this.#cli, manifest, error)) return apply();
+      throw error;
+    });
+    if (applied.word !== "created" && isStale) await restart(this.#cli, manifest);
+    return applied;
+  }
+
+  async end(manifests: readonly Manifest[]): Promise<void> {
+    if (this.#composed !== undefined && this.#dryRun === "none")
+      await tellOrphans(this.#cli, manifests, this.#composed);
+    if (this.#isLate) throw new ExitWith(1);
+  }
+}
+
+/** Where the build ran in a node's own Engine, only the pods still know what the name stood for. */
+async function hasOtherImage(cli: Cli, { namespace, object }: Manifest, id: string): Promise<boolean> {
+  const { api } = await cli.session();
+  const labelSelector = Object.entries(object.metadata?.labels ?? {})
+    .map((pair) => pair.join("="))
+    .join(",");
+  const pods = await readList(api, podKind, namespace, { labelSelector });
+  return pods
+    .filter(({ metadata }) => metadata.deletionTimestamp === undefined)
+    .some(({ status }) => status.containerStatuses?.some(({ imageID }) => imageID && !imageID.endsWith(id)));
+}
+
+/** The same name stands for another image: nothing in the object tells its pods so. */
+async function restart(cli: Cli, { kind, namespace, name }: Manifest): Promise<void> {
+  if (kind === jobKind) return;
+  const { api } = await cli.session();
+  const annotations = { "kubectl.kubernetes.io/restartedAt": rfc3339(cli.env.clock.now()) };
+  await api.json({
+    method: "PATCH",
+    path: resourcePath(kind, namespace, name),
+    contentType: "application/strategic-merge-patch+json",
+    body: { spec: { template: { metadata: { annotations } } } },
+  });
+}
+
+const labelOf = (object: AnyObject | undefined) => object?.metadata?.labels?.[projectLabel];
+
+/**
+ * Projects of compose have networks of their own; here they share a namespace. What belongs to somebody else is not taken from them: rejects before
+ * anything is changed.
+ */
+async function checkOwners(cli: Cli, manifests: readonly Manifest[], project: string): Promise<void> {
+  const { api, namespace } = await cli.session();
+  const taken = await Promise.all(
+    manifests
+      .filter(({ object }) => labelOf(object) === project)
+      .map(async ({ kind, name, namespace: where }) => {
+        const present = await findObject(api, resourcePath(kind, where, name));
+        return present === undefined || labelOf(present) === project ? [] : [{ kind, name, owner: labelOf(present) }];
+      }),
+  );
+  const [first] = taken.flat();
+  if (first === undefined) return;
+  const owner = first.owner === undefined ? "was not made by a compose file" : `belongs to the project ${first.owner}`;
+  const ifRenamed =
+    first.owner === undefined ? "" : `\nIf both are the same project, set COMPOSE_PROJECT_NAME=${first.owner}`;
+  throw new UsageError(
+    `${shortName(first.kind, first.name)} in the namespace ${namespace} ${owner}: nothing was changed. Give the project ${project} a namespace of its own:\n  wherry create namespace ${project}; wherry apply -n ${project} -f ...${ifRenamed}`,
+  );
+}
+
+/** How long a service may take to become what others wait for; and after how long a person wants to know why it takes so long. */
+const [patienceMs, curiousMs] = [5 * 60_000, 20_000];
+
+/** As `docker compose up` does: what depends on another service is made when that one is as it says. What is late may still come; what has failed does not. */
+async function awaitNeeds(
+  cli: Cli,
+  { object, namespace }: Manifest,
+  leftOut: ReadonlyMap<string, string>,
+): Promise<"met" | "late" | { readonly failed: string }> {
+  const text = object.metadata?.annotations?.[dependsOnAnnotation];
+  const needs: unknown = text === undefined ? {} : JSON.parse(text);
+  if (!isRecord(needs)) return "met";
+  let isLate = false;
+  for (const [name, condition] of Object.entries(needs)) {
+    let failed = leftOut.get(name);
+    if (failed !== undefined) return { failed };
+    const isEnd = condition === "service_completed_successfully";
+    if (!isEnd && condition !== "service_healthy") continue;
+    const kind = isEnd ? jobKind : deploymentKind;
+    let told = false;
+    const hint = cli.env.clock.schedule(curiousMs, () => {
+      if (told) void cli.warn(`still waiting; what keeps it: wherry why ${name} -n ${namespace}`);
+    });
+    const isMet = await untilObject(cli, { kind, namespace, name }, patienceMs, async (present) => {
+      const status = isRecord(present?.status) ? present.status : {};
+      // A Job or a DaemonSet in its place is not waited for.
+      if (present === undefined) return true;
+      if (isEnd && hasFailed(present)) failed = name;
+      if (failed !== undefined) return true;
+      // Pods of the version before do not count.
+      const isSeen = status.observedGeneration === present.metadata?.generation;
+      const ready = Math.min(Number(status.availableReplicas ?? 0), Number(status.updatedReplicas ?? 0));
+      if (isEnd ? Number(status.succeeded ?? 0) > 0 : isSeen && ready > 0) return true;
+      if (!told) await cli.warn(`waiting for ${name}, on which ${object.metadata?.name} depends`);
+      told = true;
+      return false;
+    });
+    hint.cancel();
+    if (failed !== undefined) return { failed };
+    if (isMet) continue;
+    await cli.warn(`error: ${name} is still not ${isEnd ? "done" : "healthy"}: wherry why ${name} -n ${namespace}`);
+    isLate = true;
+  }
+  return isLate ? "late" : "met";
+}
+
+function hasFailed(job: AnyObject | undefined): boolean {
+  const conditions = isRecord(job?.status) && Array.isArray(job.status.conditions) ? job.status.conditions : [];
+  return conditions.some((one: unknown) => isRecord(one) && one.type === "Failed" && one.status === "True");
+}
+
+/** One that ran an older image; and one that has failed: who applies again wants another try, for the cause may have been elsewhere. */
+async function removeSpentJob(cli: Cli, manifest: Manifest, isStale: boolean): Promise<void> {
+  const { kind, namespace, name } = manifest;
+  if (kind !== jobKind) return;
+  const { api } = await cli.session();
+  const present = await findObject(api, resourcePath(kind, namespace, name));
+  if (present !== undefined && (isStale || hasFailed(present))) await removeJob(cli, manifest);
+}
+
+async function removeJob(cli: Cli, manifest: Manifest): Promise<void> {
+  const uid = await deleteObject(cli, manifest, { grace: -1, cascade: "foreground", dryRun: "none" });
+  await gone(cli, manifest, uid, patienceMs);
+}
+
+/** A Job cannot be changed: one that is to be another is made anew, as compose does. Resolves to whether it was taken away. */
+async function makeRoomForJob(cli: Cli, manifest: Manifest, error: unknown): Promise<boolean> {
+  if (manifest.kind !== jobKind || labelOf(manifest.object) === undefined) return false;
+  if (!(error instanceof Error && error.message.includes("field is immutable"))) return false;
+  await removeJob(cli, manifest);
+  return true;
+}
+
+/** In the order in which they are taken away. */
+const made: readonly AnyKind[] = [
+  deploymentKind,
+  daemonSetKind,
+  jobKind,
+  serviceKind,
+  configMapKind,
+  secretKind,
+  persistentVolumeClaimKind,
+];
+
+/** All that any version of a project's files has made in the namespace. */
+async function madeBy(cli: Cli, project: string, isWanted = (_: AnyObject) => true): Promise<ChosenObject[]> {
+  const { api, namespace } = await cli.session();
+  const found = await Promise.all(
+    made.map(async (kind) => {
+      const { items } = await readAnyList(api, kind, namespace, { labelSelector: `${projectLabel}=${project}` });
+      return items.filter(isWanted).map(({ metadata }) => ({ kind, namespace, name: metadata?.name ?? "" }));
+    }),
+  );
+  return found.flat();
+}
+
+/**
+ * What `delete -f compose.yaml` is about: all that the project has made, and what other files name. Volumes only after a yes: what is in them is gone
+ * then.
+ */
+export async function withoutVolumes(
+  cli: Cli,
+  { project, objects }: Composed,
+  read: readonly ChosenObject[],
+  volumes: boolean | undefined,
+): Promise<ChosenObject[]> {
+  const ofOthers = read.filter(
+    ({ kind, name }) => !objects.some((object) => object.kind === kind.kind && object.metadata.name === name),
+  );
+  const all = [...(await madeBy(cli, project)), ...ofOthers];
+  const claims = all.filter((one) => one.kind === persistentVolumeClaimKind && !ofOthers.includes(one));
+  if (claims.length === 0 || volumes === true) return all;
+  const names = claims.map(({ name }) => name).join(", ");
+  const { terminal } = cli.env;
+  if (volumes === undefined && terminal.inputIsTerminal) {
+    await terminal.write(`Delete the volumes too, with all that is in them (${names})? (yes/no) `);
+    for await (const answer of lines(terminal.input())) {
+      if (answer.trim() === "yes") return all;
+      break;
+    }
+  }
+  await cli.warn(`the volumes stay: ${names} (--volumes deletes them too)`);
+  return all.filter((one) => !claims.includes(one));
+}
+
+/** Tells what an earlier version of the file had, and this one has not. It goes on, for it may hold data. */
+async function tellOrphans(cli: Cli, manifests: readonly Manifest[], { project }: Composed): Promise<void> {
+  const { namespace } = await cli.session();
+  const isLeft = ({ kind, name }: ChosenObject) => !manifests.some((one) => one.kind === kind && one.name === name);
+  const names = (await madeBy(cli, project, (object) => !isUsedImageVolume(object, manifests)))
+    .filter(isLeft)
+    .map(({ kind, name }) => shortName(kind, name));
+  if (names.length > 0)
+    await cli.warn(`no longer in the file, and still there: wherry delete ${names.join(" ")} -n ${namespace}`);
+}

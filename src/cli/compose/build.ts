@@ -1,0 +1,27 @@
+import type { Composed } from "../../compose/objects.ts";
+import type { Cli } from "../cli.ts";
+import { nodeEngines } from "../images/docker_hosts.ts";
+import { type Pushed, pushImage } from "../images/push_image.ts";
+import { quoted } from "../ssh.ts";
+
+/** Builds with this machine's Docker, and brings to the nodes what they lack. */
+export async function builtImages(cli: Cli, builds: Composed["builds"]): Promise<ReadonlyMap<string, Pushed>> {
+  const built = new Map<string, Pushed>();
+  const engines = builds.length === 0 ? [] : await nodeEngines(cli);
+  for (const { image, build } of builds) {
+    const { context, dockerfile, target, args = {} } = build;
+    // Docker wants the file's own path; compose has it in the context.
+    const file = dockerfile === undefined || dockerfile.startsWith("/") ? dockerfile : `${context}/${dockerfile}`;
+    const words = [
+      ...["docker", "build", "--tag", image],
+      ...(file === undefined ? [] : ["--file", file]),
+      ...(target === undefined ? [] : ["--target", target]),
+      ...Object.entries(args).flatMap(([name, value]) => ["--build-arg", value === null ? name : `${name}=${value}`]),
+      context,
+    ];
+    const code = await cli.env.machine.run(words.map(quoted).join(" "));
+    if (code !== 0) throw new Error(`cannot build ${image}: docker build ended with ${code}`);
+    built.set(image, await pushImage(cli, image, engines));
+  }
+  return built;
+}

@@ -1,0 +1,41 @@
+/** What `apply` needs to know about the volumes that nodes keep for images' VOLUME paths (node/image_volumes). */
+import { deploymentKind } from "../../kinds/apps/deployment.ts";
+import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import { composeProjectLabel, imageVolumeKey, imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
+import type { Cli } from "../cli.ts";
+import { resourcePath } from "../client/api_connection.ts";
+import { type AnyObject, findObject, isRecord, readAnyList } from "../client/object.ts";
+import type { Manifest } from "../objects/manifests.ts";
+import { podSpecOf } from "../objects/pod_owner.ts";
+
+const lastApplied = "kubectl.kubernetes.io/last-applied-configuration";
+
+/** Whether `claim` is an image volume of one of the services, at a path where the service mounts nothing else. */
+export function isUsedImageVolume(claim: AnyObject, manifests: readonly Manifest[]): boolean {
+  const record = imageVolumeOf(claim);
+  if (record === undefined) return false;
+  return manifests.some(({ name, object }) => {
+    const container = name === record.service ? podSpecOf(object)?.containers[0] : undefined;
+    return (
+      container !== undefined &&
+      !container.volumeMounts?.some(({ mountPath }) => mountPath.replace(/\/+$/, "") === record.path)
+    );
+  });
+}
+
+/**
+ * A service with image volumes must not get a rolling update: the new pod would start with empty ones. Applying leaves
+ * the strategy that the node has set, unless the file set it before, for a volume that it no longer has.
+ */
+export async function withStrategyKept(cli: Cli, manifest: Manifest): Promise<Manifest> {
+  const { kind, namespace, name, object } = manifest;
+  if (kind !== deploymentKind || !isRecord(object.spec) || object.spec.strategy !== undefined) return manifest;
+  const { api } = await cli.session();
+  const present = await findObject(api, resourcePath(kind, namespace, name));
+  if (present === undefined || present.metadata?.annotations?.[lastApplied]?.includes('"strategy":') === false)
+    return manifest;
+  const labelSelector = `${imageVolumeKey},${composeProjectLabel}=${object.metadata?.labels?.[composeProjectLabel]}`;
+  const { items } = await readAnyList(api, persistentVolumeClaimKind, namespace, { labelSelector });
+  if (!items.some((claim) => isUsedImageVolume(claim, [manifest]))) return manifest;
+  return { ...manifest, object: { ...object, spec: { ...object.spec, strategy: { type: "Recreate" } } } };
+}

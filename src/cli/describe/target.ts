@@ -1,0 +1,13 @@
+import type { AnyKind } from "../../kinds/kind.ts";
+import type { ApiConnection } from "../client/api_connection.ts";
+
+/** Describes one object as lines of tab-separated cells. Rejects with StatusError. */
+export type Describer = (subject: Subject) => Promise<string[]>;
+
+export interface Subject {
+  readonly api: ApiConnection;
+  readonly kind: AnyKind;
+  readonly namespace: string | undefined;
+  readonly name: string;
+  readonly nowMs: number;
+}

@@ -1,0 +1,32 @@
+import type { Finding } from "../../diagnosis/finding.ts";
+import type { Cli } from "../cli.ts";
+import { lines } from "../client/watch.ts";
+import { UsageError } from "../errors.ts";
+
+/** Runs the automatic fixes, asking for confirmation of each. Resolves to the findings that remain. */
+export async function mendAll(cli: Cli, findings: readonly Finding[], yes: boolean): Promise<readonly Finding[]> {
+  const { terminal, machine } = cli.env;
+  const able = findings.filter(({ autoFixable }) => autoFixable);
+  if (able.length === 0) {
+    if (findings.length > 0) await cli.print("None of these problems can be fixed automatically.");
+    return findings;
+  }
+  if (!yes && !terminal.inputIsTerminal)
+    throw new UsageError(
+      "--fix asks for confirmation, but stdin is not a terminal: add --yes to apply the fixes without asking",
+    );
+  const answers = yes ? undefined : lines(terminal.input());
+  const fixed = new Set<Finding>();
+  for (const finding of able) {
+    await cli.print(`\n${finding.finding}\n  ${finding.command}`);
+    if (answers !== undefined) {
+      await terminal.write("Run it? (yes/no) ");
+      const { value } = await answers.next();
+      if (!/^y(es)?$/i.test(String(value ?? "").trim())) continue;
+    }
+    const code = await machine.run(finding.command);
+    if (code === 0) fixed.add(finding);
+    await cli.print(code === 0 ? "Done." : `The command failed with exit code ${code}; nothing else was changed.`);
+  }
+  return findings.filter((finding) => !fixed.has(finding));
+}

@@ -1,0 +1,82 @@
+import { backupProblem } from "../../backup/backup_problem.ts";
+import { clusterCaName, isRenewedAutomatically } from "../../diagnosis/certificate_findings.ts";
+import type { CertificateView, ClusterFacts } from "../../diagnosis/cluster_findings.ts";
+import { leaseKind } from "../../kinds/coordination/lease.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import { podKind } from "../../kinds/core/pod.ts";
+import { secretKind } from "../../kinds/core/secret.ts";
+import { serviceKind } from "../../kinds/core/service.ts";
+import { findBackupState } from "../backup/schedule.ts";
+import type { Cli } from "../cli.ts";
+import { readList } from "../client/object.ts";
+import { readMembers } from "../status/members.ts";
+
+const nothing = { nodes: [], leases: [], pods: [], claims: [], services: [], backups: undefined, certificates: [] };
+
+/** Rejects if the API is unreachable. Omits objects that the user may not read. */
+export async function readClusterFacts(cli: Cli): Promise<ClusterFacts> {
+  const { api } = await cli.session();
+  await api.json({ method: "GET", path: "/version" });
+  const servers = await readMembers(api).catch(() => undefined);
+  const nowMs = cli.env.clock.now();
+  // No server knows then whether what it has is the newest: lists would only fail, after a while.
+  if (servers?.hasQuorum === false) return { ...nothing, nowMs, servers };
+  const none = () => [];
+  const [nodes, leases, pods, claims, services, backups, certificates] = await Promise.all([
+    readList(api, nodeKind, undefined).catch(none),
+    readList(api, leaseKind, "kube-node-lease").catch(none),
+    readList(api, podKind, undefined).catch(none),
+    readList(api, persistentVolumeClaimKind, undefined).catch(none),
+    readList(api, serviceKind, undefined).catch(none),
+    findBackupState(api).then(
+      (state) => (state === undefined ? "none" : { problem: backupProblem(state, nowMs) }),
+      () => undefined,
+    ),
+    servedCertificates(cli).catch(none),
+  ]);
+  return { nowMs, servers, nodes, leases, pods, claims, services, backups, certificates };
+}
+
+/** Those that applications show to the world. Their keys come along, and are not looked at. */
+async function servedCertificates(cli: Cli): Promise<CertificateView[]> {
+  const { api } = await cli.session();
+  const secrets = await readList(api, secretKind, undefined, { fieldSelector: "type=kubernetes.io/tls" });
+  const read = async ({ metadata, data }: (typeof secrets)[number]): Promise<CertificateView[]> => {
+    const { namespace, name } = metadata;
+    const pem = Buffer.from(data?.["tls.crt"] ?? "", "base64").toString();
+    const facts = await cli.env.pki.inspect(pem).catch(() => undefined);
+    if (facts === undefined) return [];
+    return [
+      {
+        name: `the certificate in the Secret ${namespace}/${name}`,
+        notBeforeMs: facts.notBefore,
+        notAfterMs: facts.notAfter,
+        isRenewedAutomatically: isRenewedAutomatically(metadata),
+        command: isRenewedAutomatically(metadata)
+          ? `wherry describe ingress -n ${namespace}`
+          : `wherry create secret tls ${name} --cert=FILE --key=FILE -n ${namespace} --dry-run=client -o yaml | wherry apply -f -`,
+      },
+    ];
+  };
+  return (await Promise.all(secrets.map(read))).flat();
+}
+
+/** The node's own, which it renews by itself while it runs. */
+export async function nodeCertificates({ env }: Cli, dataDir: string): Promise<CertificateView[]> {
+  const read = async ([file, name]: readonly [string, string]): Promise<CertificateView[]> => {
+    try {
+      const pem = new TextDecoder().decode(await env.disk.readFile(`${dataDir}/pki/${file}.crt`));
+      const { notBefore, notAfter } = await env.pki.inspect(pem);
+      return [{ name, notBeforeMs: notBefore, notAfterMs: notAfter, command: "systemctl restart wherry" }];
+    } catch {
+      // There is no node, or it is another user's.
+      return [];
+    }
+  };
+  const files = [
+    ["apiserver", "the certificate of the API"],
+    ["ca", clusterCaName],
+  ] as const;
+  return (await Promise.all(files.map(read))).flat();
+}

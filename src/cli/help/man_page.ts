@@ -1,0 +1,62 @@
+import type { CommandEntry } from "../command_table/entry.ts";
+import { commandTable } from "../command_table.ts";
+import { globalFlagSection, groups, otherCommands } from "./pages.ts";
+
+type Entry = Pick<CommandEntry, "name" | "summary" | "subcommands" | "example">;
+
+/** The wherry(1) manual page, in man(7) macros. It leaves the flags of each command to that command's --help. */
+export function manualPage(version: string): string {
+  const commands = groups.flatMap(([group, title]) => [
+    `.SS ${text(title)}`,
+    ...[...(group === "node" ? otherCommands : []), ...commandTable.filter((entry) => entry.group === group)].flatMap(
+      (entry) => commandLines(entry, entry.name),
+    ),
+  ]);
+  return `${[
+    `.TH WHERRY 1 "" "wherry ${version}" "Wherry"`,
+    ".SH NAME",
+    "wherry \\- Kubernetes in one executable, for one to three small servers",
+    ".SH SYNOPSIS",
+    ".B wherry",
+    ".I COMMAND",
+    "[\\fIFLAGS\\fR]",
+    ".SH DESCRIPTION",
+    "Wherry runs a Kubernetes cluster on one to three small servers with Docker. The same executable is the client.",
+    "Commands that kubectl also has use its flags and output.",
+    ".SH COMMANDS",
+    "For the flags and examples of a command, run it with",
+    ".BR \\-\\-help .",
+    ...commands,
+    ".SH GLOBAL FLAGS",
+    ...globalFlagSection.items.flatMap((flag) => entry(flag.term, flag.text)),
+    ".SH FILES",
+    ...entry("/var/lib/wherry", "The node's data directory: cluster objects, keys, certificates and the kubeconfig"),
+    ...entry("/etc/systemd/system/wherry.service", "The systemd unit that starts Wherry at boot"),
+    ".SH ENVIRONMENT",
+    ...entry("KUBECONFIG", "The kubeconfig to use (default: that of the node on this host, then ~/.kube/config)"),
+    ...entry("WHERRY_DATA_DIR, WHERRY_...", "One variable for each flag of wherry up and wherry witness"),
+    ".SH EXIT STATUS",
+    ...entry("0", "Success"),
+    ...entry("1", "The command failed, or found a problem"),
+    ...entry("2", "Incorrect usage"),
+    ".SH EXAMPLES",
+    ".nf",
+    ...["wherry up", "wherry status", "wherry apply -f shop.yaml", "wherry why shop", "wherry doctor"].map(text),
+    ".fi",
+  ].join("\n")}\n`;
+}
+
+const entry = (name: string, meaning: string) => [".TP", `.B ${text(name)}`, text(meaning)];
+
+function commandLines({ summary, subcommands, example }: Entry, path: string): string[] {
+  const own = [...entry(path, summary), ...(example === undefined ? [] : [".br", `Example: ${text(example)}`])];
+  return [...own, ...(subcommands ?? []).flatMap((inner) => commandLines(inner, `${path} ${inner.name}`))];
+}
+
+/** A backslash, a hyphen that is typed, and a line's first dot mean something to man. */
+function text(words: string): string {
+  return words
+    .replaceAll("\\", "\\e")
+    .replaceAll("-", "\\-")
+    .replace(/^([.'])/, "\\&$1");
+}

@@ -1,0 +1,112 @@
+/** Builds the help pages of `wherry` and of the commands in the command table. */
+import type { Argument, CommandUnknownOpts, Option } from "@commander-js/extra-typings";
+import type { CommandEntry } from "../command_table/entry.ts";
+import { commandTable } from "../command_table.ts";
+import { globalOptions } from "../global_flags.ts";
+import { type HelpItem, type HelpPage, type HelpSection, withDefault } from "./render.ts";
+
+type Entry = Omit<CommandEntry, "group">;
+
+export const groups: readonly [CommandEntry["group"], string][] = [
+  ["node", "Setup and administration"],
+  ["cluster", "Cluster access"],
+  ["objects", "Objects"],
+  ["workloads", "Workloads"],
+  ["pods", "Pods"],
+  ["nodes", "Nodes and images"],
+];
+
+/** These are not in the command table, because they run the server or depend on the table. */
+export const otherCommands = [
+  { name: "up", summary: "Run a node in the foreground" },
+  { name: "witness", summary: "Run a witness, the third vote of a two-server cluster" },
+  { name: "manual", summary: "Print the manual page" },
+];
+
+export const globalFlagSection: HelpSection = { title: "Global flags", items: globalOptions.map(flagItem) };
+
+export const globalFlagsNote = 'Run "wherry --help" for global flags such as --namespace and --kubeconfig.';
+
+export function rootPage(): HelpPage {
+  const commandSections = groups.map(([group, title]) => ({
+    title,
+    items: commandItems([
+      ...(group === "node" ? otherCommands : []),
+      ...commandTable.filter((entry) => entry.group === group),
+    ]),
+  }));
+  return {
+    usage: "wherry COMMAND [FLAGS]",
+    description: "Wherry is Kubernetes in one executable, for one to three small servers.",
+    sections: [...commandSections, globalFlagSection],
+    notes: [
+      'Commands that kubectl also has use its flags and output.\nRun "wherry COMMAND --help" for the flags of a command.',
+    ],
+    examples: [],
+  };
+}
+
+/** The page of a command that only has subcommands, such as `wherry rollout`. */
+export function groupPage(path: string, entry: Entry): HelpPage {
+  return {
+    usage: `${path} COMMAND [FLAGS]`,
+    description: fullStop(entry.summary),
+    sections: [{ title: "Commands", items: commandItems(entry.subcommands ?? []) }],
+    notes: [],
+    examples: entry.example === undefined ? [] : [entry.example],
+  };
+}
+
+/** Reconfigures the output of `command`, which must not be run afterwards. */
+export function commandPage(path: string, entry: Entry, command: CommandUnknownOpts): HelpPage {
+  const flags = command.options.filter((option) => !option.hidden && !globalOptions.includes(option));
+  const described = command.registeredArguments.filter(({ description }) => description !== "");
+  const usage = [path, "[FLAGS]", ...command.registeredArguments.map(argumentTerm)].join(" ");
+  const [notes = "", examples = ""] = addedText(command).split(/^Examples?:$/m);
+  const parts = (text: string, separator: string) => text.split(separator).flatMap((part) => part.trim() || []);
+  return {
+    usage,
+    description: fullStop(command.description()),
+    sections: [
+      { title: "Commands", items: commandItems(entry.subcommands ?? []) },
+      { title: "Arguments", items: described.map((one) => ({ term: argumentTerm(one), text: one.description })) },
+      { title: "Flags", items: flags.map(flagItem) },
+    ],
+    notes: [...parts(notes, "\n\n"), globalFlagsNote],
+    examples: parts(examples, "\n"),
+  };
+}
+
+/** The text that the command passed to addHelpText. Commander reveals it only by printing the help. */
+function addedText(command: CommandUnknownOpts): string {
+  const printed: string[] = [];
+  command.configureHelp({ formatHelp: () => "" });
+  command.configureOutput({ writeOut: (text) => printed.push(text) });
+  command.outputHelp();
+  return printed.join("");
+}
+
+function fullStop(text: string): string {
+  return text === "" || text.endsWith(".") ? text : `${text}.`;
+}
+
+function commandItems(commands: readonly Pick<CommandEntry, "name" | "summary">[]): HelpItem[] {
+  return commands.map(({ name, summary }) => ({ term: name, text: summary }));
+}
+
+function argumentTerm(argument: Argument): string {
+  const name = `${argument.name().toUpperCase()}${argument.variadic ? "..." : ""}`;
+  return argument.required ? name : `[${name}]`;
+}
+
+/** An optional value is shown as `--dry-run[=MODE]`, because it is accepted only after "=". */
+function flagItem({ flags, description, argChoices, defaultValue, defaultValueDescription }: Option): HelpItem {
+  const term = flags
+    .replace(/ \[(.+)\]$/, (_, name: string) => `[=${name.toUpperCase()}]`)
+    .replace(/<(.+)>$/, (_, name: string) => name.toUpperCase());
+  const words = new Set(description.split(/[^\w-]+/));
+  const unlisted = argChoices?.some((choice) => !words.has(choice)) ? ` (one of: ${argChoices.join(", ")})` : "";
+  const value = typeof defaultValue === "string" || typeof defaultValue === "number" ? String(defaultValue) : undefined;
+  const label = description.includes("(default: ") ? undefined : (defaultValueDescription ?? value);
+  return { term, text: withDefault(description + unlisted, label) };
+}

@@ -1,0 +1,43 @@
+import { goYaml } from "../../lib/yaml/go_yaml.ts";
+import type { Cli } from "../cli.ts";
+import { readKubeconfig } from "../session.ts";
+import { type Kubeconfig, parseKubeconfig } from "./parse.ts";
+
+export interface OpenKubeconfig {
+  readonly path: string;
+  readonly file: Kubeconfig;
+  /** Reads a file that the kubeconfig refers to. */
+  readText(path: string): Promise<string>;
+}
+
+export type NamedContext = Kubeconfig["contexts"][number];
+
+/** The kubeconfig in force. */
+export async function openKubeconfig(cli: Cli): Promise<OpenKubeconfig> {
+  const { path, content, readText } = await readKubeconfig(cli.env, cli.flags);
+  return { path, file: parseKubeconfig(path, content), readText };
+}
+
+/** Writes it with what is changed, in kubectl's order. */
+export async function saveKubeconfig(
+  cli: Cli,
+  { path, file }: OpenKubeconfig,
+  changed: Partial<Kubeconfig>,
+): Promise<void> {
+  const whole = inOrder({ ...file, ...changed });
+  await cli.env.disk.writeFileAtomic(path, new TextEncoder().encode(goYaml(whole)), { mode: 0o600 });
+}
+
+/** With what a kubeconfig always has, and its lists by name. */
+export function inOrder({ preferences: _, ...file }: Kubeconfig): Kubeconfig {
+  const byName = (a: { readonly name: string }, b: { readonly name: string }) =>
+    a.name === b.name ? 0 : a.name < b.name ? -1 : 1;
+  return {
+    ...file,
+    apiVersion: "v1",
+    kind: "Config",
+    contexts: file.contexts.toSorted(byName),
+    clusters: file.clusters.toSorted(byName),
+    users: file.users.toSorted(byName),
+  };
+}

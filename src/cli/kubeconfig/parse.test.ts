@@ -1,0 +1,70 @@
+import { expect, test } from "bun:test";
+import { clusterAccess, type Instead } from "./parse.ts";
+
+const pem = (label: string, of: string) => `-----BEGIN ${label}-----\n${of}\n-----END ${label}-----\n`;
+const ca = pem("CERTIFICATE", "CA");
+const key = pem("PRIVATE KEY", "KEY");
+const content = {
+  "current-context": "one",
+  contexts: [
+    { name: "one", context: { cluster: "c", user: "u", namespace: "harbour" } },
+    { name: "two", context: { cluster: "gone", user: "u" } },
+    { name: "files", context: { cluster: "f", user: "f" } },
+  ],
+  clusters: [
+    { name: "c", cluster: { server: "https://boat:6443/", "certificate-authority-data": btoa(ca) } },
+    { name: "f", cluster: { server: "https://boat", "certificate-authority": "ca.pem" } },
+  ],
+  users: [
+    { name: "u", user: { token: "t" } },
+    { name: "f", user: { "client-certificate": "me.crt", "client-key-data": btoa(key), tokenFile: "token" } },
+  ],
+};
+const readText = async (path: string) => (path === "token" ? "token's text\n" : pem("CERTIFICATE", path));
+const access = (context?: string, instead: Instead = {}) =>
+  clusterAccess({ path: "/k", content, instead: { context, ...instead }, readText });
+
+test("the current context says server, authority, token and namespace", async () => {
+  expect(await access()).toEqual({
+    server: "https://boat:6443",
+    tls: { caPem: ca },
+    token: "t",
+    namespace: "harbour",
+    contextName: "one",
+  });
+});
+
+test("certificates and tokens may stand in files", async () => {
+  expect(await access("files")).toMatchObject({
+    tls: { caPem: pem("CERTIFICATE", "ca.pem"), certificatePem: pem("CERTIFICATE", "me.crt"), privateKeyPem: key },
+    token: "token's text",
+  });
+});
+
+test("a context that is absent, or that names a cluster that is absent, is told with what there is", async () => {
+  expect(access("three")).rejects.toThrow(
+    'has no context "three"; choose one with --context (available: "one", "two", "files")',
+  );
+  expect(access("two")).rejects.toThrow('refers to the cluster "gone", which that file does not define');
+});
+
+test("a file of another form is refused with the place", async () => {
+  const broken = clusterAccess({ path: "/k", content: { clusters: [{ name: 1 }] }, instead: {}, readText });
+  expect(broken).rejects.toThrow(/kubeconfig \/k cannot be read: .*expected string/s);
+});
+
+test("the command line may name another cluster or user, a server and a token", async () => {
+  expect(await access("one", { cluster: "f", user: "f" })).toMatchObject({
+    server: "https://boat",
+    token: "token's text",
+  });
+  const { server, tls, token } = await access("files", { server: "https://other:1/", token: "mine" });
+  expect([server, tls.certificatePem, token]).toEqual(["https://other:1", undefined, "mine"]);
+  expect(access("one", { cluster: "x" })).rejects.toThrow('has no cluster "x" (available: "c", "f")');
+  expect(access("one", { user: "x" })).rejects.toThrow('has no user "x" (available: "u", "f")');
+});
+
+test("a token is never sent in the clear", async () => {
+  for (const instead of [{}, { token: "mine" }])
+    expect(await access("one", { server: "HTTP://localhost:8001", ...instead })).toMatchObject({ token: undefined });
+});

@@ -1,0 +1,160 @@
+import { z } from "zod";
+import type { ClientTls } from "../../env/http.ts";
+import { UsageError } from "../errors.ts";
+
+/** The address, CA and credentials for a cluster. */
+export interface ClusterAccess {
+  /** Without a slash at the end. */
+  readonly server: string;
+  readonly tls: ClientTls;
+  readonly token: string | undefined;
+  readonly namespace: string | undefined;
+  readonly contextName: string;
+}
+
+const named = <Shape extends z.core.$ZodLooseShape>(shape: Shape) =>
+  z
+    .array(z.looseObject({ name: z.string(), ...shape }))
+    .nullish()
+    .transform((list) => list ?? []);
+
+/** What it says beyond this is kept, for whoever writes it again. */
+const KubeconfigFile = z.looseObject({
+  "current-context": z.string().default(""),
+  contexts: named({
+    context: z.looseObject({
+      cluster: z.string().default(""),
+      user: z.string().default(""),
+      namespace: z.string().optional(),
+    }),
+  }),
+  clusters: named({
+    cluster: z.looseObject({
+      server: z.string(),
+      "certificate-authority-data": z.string().optional(),
+      "certificate-authority": z.string().optional(),
+      "insecure-skip-tls-verify": z.boolean().optional(),
+    }),
+  }),
+  users: named({
+    user: z
+      .looseObject({
+        token: z.string().optional(),
+        tokenFile: z.string().optional(),
+        "client-certificate-data": z.string().optional(),
+        "client-certificate": z.string().optional(),
+        "client-key-data": z.string().optional(),
+        "client-key": z.string().optional(),
+      })
+      .nullish(),
+  }),
+});
+export type Kubeconfig = z.infer<typeof KubeconfigFile>;
+
+/** Throws UsageError with the file and what is wrong in it. `content`: parsed YAML. */
+export function parseKubeconfig(path: string, content: unknown): Kubeconfig {
+  const parsed = KubeconfigFile.safeParse(content ?? {});
+  if (parsed.success) return parsed.data;
+  throw new UsageError(`the kubeconfig ${path} cannot be read: ${z.prettifyError(parsed.error)}`);
+}
+
+/** Names in the kubeconfig, or the server and the token themselves. */
+export interface Instead {
+  readonly context?: string | undefined;
+  readonly cluster?: string | undefined;
+  readonly user?: string | undefined;
+  readonly server?: string | undefined;
+  readonly token?: string | undefined;
+}
+
+export interface KubeconfigSource {
+  readonly path: string;
+  /** Parsed YAML. */
+  readonly content: unknown;
+  /** What the command line says in place of the file. */
+  readonly instead: Instead;
+  /** Text of a file that the kubeconfig names, by a path relative to it. */
+  readText(path: string): Promise<string>;
+}
+
+/** What the kubeconfig says for one context. Throws UsageError with the file and what is wrong in it. */
+export async function clusterAccess({ path, content, instead, readText }: KubeconfigSource): Promise<ClusterAccess> {
+  const file = parseKubeconfig(path, content);
+  const contextName = instead.context ?? file["current-context"];
+  const chosen = file.contexts.find(({ name }) => name === contextName)?.context;
+  if (chosen === undefined && contextName === "")
+    throw new UsageError(
+      `the kubeconfig ${path} has no current-context; choose one with --context (available: ${list(file.contexts)})`,
+    );
+  if (chosen === undefined)
+    throw new UsageError(
+      `the kubeconfig ${path} has no context "${contextName}"; choose one with --context (available: ${list(file.contexts)})`,
+    );
+  const wanted = { cluster: instead.cluster ?? chosen.cluster, user: instead.user ?? chosen.user };
+  const cluster = file.clusters.find(({ name }) => name === wanted.cluster)?.cluster;
+  if (cluster === undefined && instead.cluster !== undefined)
+    throw new UsageError(
+      `the kubeconfig ${path} has no cluster "${instead.cluster}" (available: ${list(file.clusters)})`,
+    );
+  if (cluster === undefined)
+    throw new UsageError(
+      `the context "${contextName}" of ${path} refers to the cluster "${chosen.cluster}", which that file does not define`,
+    );
+  const named = file.users.find(({ name }) => name === wanted.user);
+  if (named === undefined && instead.user !== undefined)
+    throw new UsageError(`the kubeconfig ${path} has no user "${instead.user}" (available: ${list(file.users)})`);
+  // Who says a token wants to be its bearer, whatever certificate the file has.
+  const user = instead.token === undefined ? (named?.user ?? undefined) : { token: instead.token };
+  const pem = async (what: string, data: string | undefined, file: string | undefined, form: RegExp) => {
+    const text = data ? decodeBase64(data) : file ? await readText(file) : undefined;
+    if (text === undefined || form.test(text)) return text;
+    const where = !data ? `the file ${file} of its ${what}` : `its ${what}-data`;
+    throw new UsageError(
+      `the kubeconfig ${path} cannot be used for context "${contextName}": ${where} contains no PEM data`,
+    );
+  };
+  const certificate = /-----BEGIN CERTIFICATE-----/;
+  const key = /-----BEGIN (?:[A-Z]+ )*PRIVATE KEY-----/;
+  const caPem = await pem(
+    "certificate-authority",
+    cluster["certificate-authority-data"],
+    cluster["certificate-authority"],
+    certificate,
+  );
+  const certificatePem = await pem(
+    "client-certificate",
+    user?.["client-certificate-data"],
+    user?.["client-certificate"],
+    certificate,
+  );
+  const privateKeyPem = await pem("client-key", user?.["client-key-data"], user?.["client-key"], key);
+  const token = user?.token ?? (user?.tokenFile === undefined ? undefined : (await readText(user.tokenFile)).trim());
+  const server = (instead.server ?? cluster.server).replace(/\/+$/, "");
+  // As kubectl: whoever listens on the way would have the cluster. What answers there, such as `wherry proxy`, has credentials of its own.
+  const isInTheClear = /^http:/i.test(server);
+  return {
+    server,
+    tls: {
+      ...(caPem === undefined ? {} : { caPem }),
+      ...(cluster["insecure-skip-tls-verify"] === true ? { insecureSkipVerify: true } : {}),
+      ...(certificatePem === undefined ? {} : { certificatePem }),
+      ...(privateKeyPem === undefined ? {} : { privateKeyPem }),
+    },
+    token: isInTheClear ? undefined : token,
+    namespace: chosen.namespace,
+    contextName,
+  };
+}
+
+/** What is not base64 gives text that is no PEM either. */
+function decodeBase64(text: string): string {
+  try {
+    return new TextDecoder().decode(Uint8Array.from(atob(text), (char) => char.charCodeAt(0)));
+  } catch {
+    return "";
+  }
+}
+
+function list(named: readonly { readonly name: string }[]): string {
+  return named.length === 0 ? "none" : named.map(({ name }) => `"${name}"`).join(", ");
+}

@@ -1,0 +1,36 @@
+import type { Cli } from "../cli.ts";
+import { isRecord } from "../client/object.ts";
+import { UsageError } from "../errors.ts";
+import type { DryRun } from "../flags.ts";
+import { changeEach } from "../objects/patch_each.ts";
+
+export interface CordonFlags {
+  readonly selector?: string | undefined;
+  readonly dryRun?: DryRun | undefined;
+}
+
+/** Parses "node1 node2" or "node/node1" into targets. With -l there are none. */
+export function nodeTargets(names: readonly string[], { selector }: CordonFlags, verb: string): string[] {
+  if (names.length === 0 && selector === undefined) throw new UsageError(`USAGE: ${verb} NODE [flags]`);
+  return names.some((name) => name.includes("/")) ? [...names] : ["nodes", ...names];
+}
+
+/** Lets the scheduler put pods on nodes, or not. */
+export function setCordoned(
+  cli: Cli,
+  targets: readonly string[],
+  verb: string,
+  flags: CordonFlags,
+  cordoned: boolean,
+): Promise<void> {
+  const word = cordoned ? "cordoned" : "uncordoned";
+  return changeEach(cli, targets, verb, flags, "kubectl-cordon", ({ spec }, kind) => {
+    if (kind.kind !== "Node") throw new UsageError(`cannot ${verb} a ${kind.kind}: only nodes can be ${word}`);
+    const already = (isRecord(spec) && spec.unschedulable === true) === cordoned;
+    return {
+      contentType: "application/strategic-merge-patch+json",
+      patch: already ? undefined : { spec: { unschedulable: cordoned || null } },
+      word: already ? `already ${word}` : word,
+    };
+  });
+}

@@ -1,0 +1,63 @@
+import type { Taint } from "../../kinds/core/node.ts";
+import { taintEffects } from "../../kinds/core/scheduling_validation.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+import { UsageError } from "../errors.ts";
+
+export interface TaintChanges {
+  readonly set: readonly DeepReadonly<Taint>[];
+  /** An empty effect matches any effect. */
+  readonly remove: readonly { readonly key: string; readonly effect: string }[];
+}
+
+/** "key=value:Effect" and "key:Effect" set, "key:Effect-" and "key-" take away. */
+export function parseTaintChanges(words: readonly string[]): TaintChanges {
+  if (words.length === 0) throw new UsageError("at least one taint update is required");
+  const set: Taint[] = [];
+  const remove: { key: string; effect: string }[] = [];
+  for (const word of words) {
+    const removes = word.endsWith("-");
+    const [, key = "", value, effect = ""] =
+      /^([^=:]+)(?:=([^:]*))?(?::([A-Za-z]+))?$/.exec(removes ? word.slice(0, -1) : word) ?? [];
+    if (key === "" || (effect === "" && !removes))
+      throw new UsageError(
+        `invalid taint spec: ${word}: write KEY=VALUE:EFFECT or KEY:EFFECT, and KEY:EFFECT- or KEY- to remove it`,
+      );
+    if (effect !== "" && !taintEffects.includes(effect))
+      throw new UsageError(
+        `invalid taint effect: ${effect}, unsupported taint effect: it must be ${taintEffects.join(", ")}`,
+      );
+    if (removes) remove.push({ key, effect });
+    else if (set.some((other) => other.key === key && other.effect === effect))
+      throw new UsageError(`duplicated taints with the same key and effect: ${key}:${effect}`);
+    else set.push({ key, effect, ...(value ? { value } : {}) });
+  }
+  const both = set.find(({ key, effect }) => remove.some((other) => matches({ key, effect }, other)));
+  if (both !== undefined)
+    throw new UsageError(`can not both modify and remove the following taint(s) in the same command: ${both.key}`);
+  return { set, remove };
+}
+
+function matches(taint: DeepReadonly<Taint>, { key, effect }: { readonly key: string; readonly effect: string }) {
+  return taint.key === key && (effect === "" || taint.effect === effect);
+}
+
+/** The taints that a node has after the changes, and kubectl's word for what was done. */
+export function taintChange(
+  node: string,
+  now: readonly DeepReadonly<Taint>[],
+  { set, remove }: TaintChanges,
+  overwrite: boolean,
+): { readonly taints: readonly DeepReadonly<Taint>[]; readonly word: string } {
+  const replaced = now.filter((taint) => set.some(({ key, effect }) => matches(taint, { key, effect })));
+  if (replaced.length > 0 && !overwrite)
+    throw new Error(
+      `node ${node} already has ${replaced.map(({ key }) => key).join(",")} taint(s) with same effect(s) and --overwrite is false`,
+    );
+  for (const { key, effect } of remove)
+    if (!now.some((taint) => matches(taint, { key, effect })))
+      throw new Error(`taint "${effect === "" ? key : `${key}:${effect}`}" not found`);
+  const kept = now.filter((taint) => !replaced.includes(taint) && !remove.some((one) => matches(taint, one)));
+  const added = set.length > replaced.length;
+  const word = added === remove.length > 0 ? "modified" : added ? "tainted" : "untainted";
+  return { taints: [...set, ...kept], word };
+}

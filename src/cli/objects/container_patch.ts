@@ -1,0 +1,38 @@
+import type { Container } from "../../kinds/core/container.ts";
+import type { AnyKind } from "../../kinds/kind.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+import { threeWayPatch } from "../apply/three_way_patch.ts";
+import type { AnyObject } from "../client/object.ts";
+import type { Change } from "./patch_each.ts";
+import { podSpecOf } from "./pod_owner.ts";
+
+/** The containers of a pod or pod template whose names match; "*" is a wildcard. */
+export function chosenContainers(object: AnyObject, kind: AnyKind, names: string): readonly DeepReadonly<Container>[] {
+  const spec = podSpecOf(object);
+  if (spec === undefined)
+    throw new Error(
+      `${kind.plural}/${object.metadata?.name} the object is not a pod or does not have a pod template: a ${kind.kind} has no containers`,
+    );
+  const pattern = names.split("*").map((part) => part.replace(/[.\\+?^${}()|[\]]/g, "\\$&"));
+  const wanted = new RegExp(`^${pattern.join(".*")}$`);
+  return spec.containers.filter(({ name }) => wanted.test(name));
+}
+
+/** Puts others in the place of the containers of the same names. Nothing is sent, or told, when they are the same. */
+export function containersChange(
+  object: AnyObject,
+  kind: AnyKind,
+  changed: readonly DeepReadonly<Container>[],
+  word: string,
+): Change {
+  const spec = podSpecOf(object);
+  const containers = spec?.containers.map((old) => changed.find(({ name }) => name === old.name) ?? old);
+  const wrap = (podSpec: object) => ({ spec: object.kind === "Pod" ? podSpec : { template: { spec: podSpec } } });
+  const before = wrap({ containers: spec?.containers });
+  const patch = threeWayPatch(before, wrap({ containers }), before, kind.schema);
+  return {
+    contentType: "application/strategic-merge-patch+json",
+    patch,
+    word: patch === undefined ? undefined : word,
+  };
+}

@@ -1,0 +1,59 @@
+import type { AnyKind } from "../../kinds/kind.ts";
+import type { Cli } from "../cli.ts";
+import { query, resourcePath } from "../client/api_connection.ts";
+import { type AnyObject, anyObject } from "../client/object.ts";
+import type { DryRun } from "../flags.ts";
+import { printChange } from "../output/formats.ts";
+
+export interface CreateFlags {
+  readonly output?: string | undefined;
+  readonly dryRun?: DryRun | undefined;
+}
+
+/** Empty fields that kubectl's typed objects always have, added so that --dry-run=client -o yaml matches kubectl. */
+const emptyParts: Readonly<Record<string, AnyObject>> = {
+  Pod: { status: {} },
+  Deployment: { status: {} },
+  Job: { status: {} },
+  CronJob: { status: {} },
+  Namespace: { spec: {}, status: {} },
+  Service: { status: { loadBalancer: {} } },
+  Ingress: { status: { loadBalancer: {} } },
+  ResourceQuota: { status: {} },
+  HorizontalPodAutoscaler: { status: { currentMetrics: null, desiredReplicas: 0 } },
+};
+
+/** Sends a new object, or with --dry-run=client only shows it. `word`: "created", "exposed". */
+export async function createObject(
+  cli: Cli,
+  kind: AnyKind,
+  object: AnyObject,
+  { output, dryRun = "none" }: CreateFlags,
+  { word = "created", fieldManager = "kubectl-create", fieldValidation = "Strict", fromFile = false } = {},
+): Promise<AnyObject> {
+  const complete = (namespace: string | undefined): AnyObject => ({
+    ...object,
+    apiVersion: kind.apiVersion,
+    kind: kind.kind,
+    metadata: { ...object.metadata, ...(kind.namespaced && namespace !== undefined ? { namespace } : {}) },
+  });
+  if (dryRun === "client") {
+    // No server is asked, and the namespace is written only where it was said.
+    const whole = complete(object.metadata?.namespace ?? cli.flags.namespace);
+    const shown = fromFile ? whole : { ...emptyParts[kind.kind], ...whole };
+    await printChange(cli, shown, word, { output, dryRun });
+    return shown;
+  }
+  const { api, namespace } = await cli.session();
+  const where = object.metadata?.namespace ?? namespace;
+  const created = anyObject(
+    await api.json({
+      method: "POST",
+      path: resourcePath(kind, where),
+      query: query({ fieldManager, fieldValidation, dryRun: dryRun === "server" ? "All" : undefined }),
+      body: complete(where),
+    }),
+  );
+  await printChange(cli, created, word, { output, dryRun });
+  return created;
+}

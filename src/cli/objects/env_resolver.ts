@@ -1,0 +1,81 @@
+import { configMapKind } from "../../kinds/core/config_map.ts";
+import type { Container, EnvVar } from "../../kinds/core/container.ts";
+import { secretKind } from "../../kinds/core/secret.ts";
+import { integerValue, milliValue, parseQuantity } from "../../kinds/quantity.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+import { StatusError } from "../../kinds/status_error.ts";
+import type { Cli } from "../cli.ts";
+import { resourcePath } from "../client/api_connection.ts";
+import { type AnyObject, anyObject, isRecord } from "../client/object.ts";
+
+/** A variable's value cannot be resolved. The message is kubectl's. */
+export class Unresolved extends Error {}
+
+/**
+ * What variables refer to, as `set env --list --resolve` shows it: keys of ConfigMaps and Secrets, fields of the object itself, and what its
+ * container may use. Each ConfigMap and Secret is read once.
+ */
+export class VariableResolver {
+  readonly #cli: Cli;
+  readonly #read = new Map<string, Promise<AnyObject>>();
+
+  constructor(cli: Cli) {
+    this.#cli = cli;
+  }
+
+  /** Rejects with Unresolved. */
+  async valueOf(
+    { value = "", valueFrom }: DeepReadonly<EnvVar>,
+    container: DeepReadonly<Container>,
+    object: AnyObject,
+  ): Promise<string> {
+    const namespace = object.metadata?.namespace;
+    const { configMapKeyRef, secretKeyRef, fieldRef, resourceFieldRef } = valueFrom ?? {};
+    if (configMapKeyRef) {
+      const { name = "", key } = configMapKeyRef;
+      return (await this.#key("config map", namespace, name, key)) ?? "";
+    }
+    if (secretKeyRef) {
+      const { name = "", key } = secretKeyRef;
+      const encoded = await this.#key("secret", namespace, name, key);
+      return new TextDecoder().decode(Uint8Array.fromBase64(encoded));
+    }
+    if (fieldRef) return fieldOf(object, fieldRef.fieldPath);
+    return resourceFieldRef ? resourceOf(container, resourceFieldRef.resource, resourceFieldRef.divisor) : value;
+  }
+
+  async #key(what: "config map" | "secret", namespace: string | undefined, name: string, key: string): Promise<string> {
+    const { api } = await this.#cli.session();
+    const path = resourcePath(what === "secret" ? secretKind : configMapKind, namespace, name);
+    const reading = this.#read.get(path) ?? api.json({ method: "GET", path }).then(anyObject);
+    this.#read.set(path, reading);
+    const { data } = await reading.catch((error: unknown) => {
+      throw error instanceof StatusError ? new Unresolved(error.message, { cause: error }) : error;
+    });
+    const value = isRecord(data) && Object.hasOwn(data, key) ? data[key] : undefined;
+    if (typeof value !== "string") throw new Unresolved(`key ${key} not found in ${what} ${name}`);
+    return value;
+  }
+}
+
+/** Only what is known before a pod runs. */
+function fieldOf({ metadata = {} }: AnyObject, path: string): string {
+  const [, field = "", key] = /^metadata\.(\w+)(?:\['(.+)'\])?$/.exec(path) ?? [];
+  if (field === "labels" || field === "annotations") {
+    const pairs = metadata[field] ?? {};
+    if (key !== undefined) return pairs[key] ?? "";
+    const names = Object.keys(pairs).sort();
+    return names.map((name) => `${name}=${JSON.stringify(pairs[name])}`).join("\n");
+  }
+  if (key === undefined && (field === "name" || field === "namespace" || field === "uid")) return metadata[field] ?? "";
+  throw new Unresolved(`unsupported fieldPath: ${path}`);
+}
+
+function resourceOf({ resources }: DeepReadonly<Container>, resource: string, divisor = "1"): string {
+  const [part, name = ""] = resource.split(".");
+  if ((part !== "limits" && part !== "requests") || !/^(cpu|memory|ephemeral-storage|hugepages-.+)$/.test(name))
+    throw new Unresolved(`unsupported container resource : ${resource}`);
+  const amountOf = (text: string) => (name === "cpu" ? milliValue : integerValue)(parseQuantity(text));
+  const amount = amountOf(resources?.[part]?.[name] ?? "0");
+  return String(Math.ceil(amount / amountOf(divisor === "0" ? "1" : divisor)));
+}

@@ -1,0 +1,30 @@
+import type { AnyKind } from "../../kinds/kind.ts";
+import { jsonPatch } from "../../kinds/patch/json_patch.ts";
+import { mergePatch } from "../../kinds/patch/merge_patch.ts";
+import { PatchError } from "../../kinds/patch/patch_error.ts";
+import { strategicMerge } from "../../kinds/patch/strategic_merge.ts";
+import { copyJson } from "../../lib/json/fields.ts";
+import { type AnyObject, anyObject, isRecord } from "../client/object.ts";
+import { UsageError } from "../errors.ts";
+
+/** Applies a patch as the server would, but without defaulting or validation. */
+export function patchLocally(
+  kind: AnyKind,
+  object: AnyObject,
+  type: "json" | "merge" | "strategic",
+  patch: unknown,
+): AnyObject {
+  const present = copyJson<Record<string, unknown>>({ ...object });
+  try {
+    if (type === "json") return anyObject(jsonPatch(present, patch));
+    if (!isRecord(patch)) throw new UsageError("the patch must be an object");
+    if (type === "merge") return anyObject(mergePatch(present, patch));
+    if (kind.custom)
+      throw new UsageError(
+        `a ${kind.kind} is a custom resource: strategic merge is not supported, so use --type=merge or --type=json`,
+      );
+    return anyObject(strategicMerge(kind.schema, present, patch));
+  } catch (error) {
+    throw error instanceof PatchError ? new Error(error.message, { cause: error }) : error;
+  }
+}

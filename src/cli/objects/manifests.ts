@@ -1,0 +1,250 @@
+import { DiskError } from "../../env/disk.ts";
+import type { AnyKind } from "../../kinds/kind.ts";
+import { badRequest } from "../../kinds/status_error.ts";
+import { yamlDocuments } from "../../lib/yaml/documents.ts";
+import type { Cli } from "../cli.ts";
+import { type AnyObject, anyObject, isRecord } from "../client/object.ts";
+import type { ComposeOptions } from "../compose/files.ts";
+import { ExitWith, failureText, UsageError } from "../errors.ts";
+import { absolutePath } from "../path.ts";
+
+export interface Manifest {
+  /** The file's path, or "STDIN". */
+  readonly source: string;
+  readonly kind: AnyKind;
+  readonly object: AnyObject;
+  /** As it was before it was told its namespace. */
+  readonly given: AnyObject;
+  readonly name: string;
+  /** Undefined for a cluster-scoped kind. */
+  readonly namespace: string | undefined;
+}
+
+const decoder = new TextDecoder("utf-8", { fatal: true });
+
+export interface ReadOptions {
+  readonly recursive: boolean;
+  /** Of objects that name none; undefined: they stay without. */
+  readonly namespace: string | undefined;
+  /** How compose files among them are read. */
+  readonly compose?: ComposeOptions | undefined;
+  /** Told what is wrong with a file or a document; the others are read. Without it the first such error rejects. */
+  readonly onBroken?: (error: unknown) => void;
+}
+
+/** All objects of the files, folders, URLs and "-" (standard input) given, in their order; lists are opened. */
+export async function readManifests(
+  cli: Cli,
+  sources: readonly string[],
+  { recursive, namespace, compose, onBroken }: ReadOptions,
+): Promise<Manifest[]> {
+  const manifests: Manifest[] = [];
+  /** They are read as one: each says what the others leave open. */
+  const composeFiles: { readonly path: string; readonly text: string }[] = [];
+  let broken = false;
+  const tell = (error: unknown) => {
+    if (onBroken === undefined || error instanceof UsageError) throw error;
+    broken = true;
+    onBroken(error);
+  };
+  for (const source of sources)
+    for await (const [path, text] of texts(cli, source, recursive))
+      try {
+        // Only where it was meant: a folder of manifests may have one for other purposes.
+        const isMeant = path === source || path === "STDIN";
+        if (isMeant && looksComposed(text)) {
+          composeFiles.push({ path, text });
+          continue;
+        }
+        for (const object of await documents(path, text, tell)) {
+          if (isMeant && isCompose(object)) {
+            composeFiles.push({ path, text });
+            break;
+          }
+          try {
+            if (isUnknown(cli, object)) await (await import("../client/custom_kinds.ts")).learnKinds(cli);
+            manifests.push(identify(cli, path, object, namespace));
+          } catch (error) {
+            tell(error);
+          }
+        }
+      } catch (error) {
+        tell(error);
+      }
+  if (composeFiles.length > 0) {
+    const { composeObjects } = await import("../compose/files.ts");
+    const source = composeFiles.map(({ path }) => path).join(", ");
+    for (const object of await composeObjects(cli, composeFiles, compose ?? { profiles: [] }))
+      manifests.push(identify(cli, source, object, namespace));
+  }
+  if (manifests.length === 0 && !broken) throw new UsageError("no objects passed to apply");
+  return manifests;
+}
+
+interface Files {
+  readonly filename: readonly string[];
+  readonly recursive?: true | undefined;
+  readonly compose?: ComposeOptions | undefined;
+  /** Without a cluster objects that name no namespace stay without one. */
+  readonly isOffline?: boolean | undefined;
+}
+
+/** What can be read of the files, and beside it what is wrong with the rest. */
+export async function readWhole(
+  cli: Cli,
+  { filename, recursive, compose, isOffline }: Files,
+): Promise<{ readonly manifests: readonly Manifest[]; readonly broken: readonly unknown[] }> {
+  const { namespace } = await cli.session().catch((error: unknown) => {
+    if (isOffline === true) return { namespace: cli.flags.namespace };
+    throw error;
+  });
+  const broken: unknown[] = [];
+  const onBroken = (error: unknown) => void broken.push(error);
+  const manifests = await readManifests(cli, filename, { recursive: recursive === true, namespace, compose, onBroken });
+  return { manifests, broken };
+}
+
+/** Says what failed, for `eachManifest`: "error when creating "web.yaml": ..." */
+export const errorWhen = (doing: string) => (error: unknown, source: string) =>
+  failureText(error, `error when ${doing} "${source}"`);
+
+/** Does `work` for each object of the files. What fails is told, as `textOf` has it, and the others are done. Rejects with ExitWith when something failed. `before`: once all is read. */
+export async function eachManifest(
+  cli: Cli,
+  files: Files,
+  textOf: (error: unknown, source: string) => string,
+  work: (manifest: Manifest) => Promise<void>,
+  before?: (manifests: readonly Manifest[]) => Promise<void>,
+): Promise<readonly Manifest[]> {
+  const { manifests, broken } = await readWhole(cli, files);
+  await before?.(manifests);
+  let failed = broken.length > 0;
+  for (const manifest of manifests) {
+    try {
+      await work(manifest);
+    } catch (error) {
+      failed = true;
+      await cli.warn(textOf(error, manifest.source));
+    }
+  }
+  for (const error of broken) await cli.warn(failureText(error));
+  if (failed) throw new ExitWith(1);
+  return manifests;
+}
+
+/** By its text: it may have more aliases than a manifest may, and one that is laid over another may have no services. */
+function looksComposed(text: string): boolean {
+  return (
+    /^(services|include|volumes|networks|configs|secrets):/m.test(text) && !/^["']?(apiVersion|kind)\b/m.test(text)
+  );
+}
+
+/** A compose file says neither apiVersion nor kind, and has services. */
+function isCompose({ apiVersion, kind, services, include }: AnyObject): boolean {
+  return apiVersion === undefined && kind === undefined && (isRecord(services) || include !== undefined);
+}
+
+/** Whether to ask the server: once, and only for what is no built-in kind. */
+function isUnknown({ kinds }: Cli, { apiVersion = "", kind = "" }: AnyObject): boolean {
+  return kinds.generation === 1 && apiVersion !== "" && kind !== "" && kinds.byKind(apiVersion, kind) === undefined;
+}
+
+async function* texts(cli: Cli, source: string, recursive: boolean): AsyncGenerator<[string, string]> {
+  if (source === "-") {
+    const pieces: Uint8Array[] = [];
+    for await (const piece of cli.env.terminal.input()) pieces.push(piece);
+    yield [
+      "STDIN",
+      utf8("standard input", new Uint8Array(await new Blob(pieces.map((p) => Uint8Array.from(p))).arrayBuffer())),
+    ];
+    return;
+  }
+  if (/^https?:\/\//.test(source)) {
+    const response = await cli.env.httpClient.fetch(source, {
+      isOutside: true,
+      limits: { maxBytes: 256 << 20, totalMs: 600_000, attempts: 2 },
+    });
+    if (!response.ok) throw new Error(`unable to read URL "${source}", server reported ${response.status}`);
+    yield [source, await response.text()];
+    return;
+  }
+  yield* files(cli, absolutePath(cli.env.workingDirectory, source), source, recursive, true);
+}
+
+async function* files(
+  cli: Cli,
+  path: string,
+  shown: string,
+  recursive: boolean,
+  named: boolean,
+): AsyncGenerator<[string, string]> {
+  const { disk } = cli.env;
+  let entries: string[] | undefined;
+  try {
+    entries = await disk.list(path);
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    if (error.code === "ENOENT") throw new UsageError(`the path "${shown}" does not exist`);
+    if (error.code !== "ENOTDIR") throw error;
+  }
+  if (entries === undefined) {
+    if (named || /\.(json|ya?ml)$/.test(path)) yield [shown, utf8(shown, await disk.readFile(path))];
+    return;
+  }
+  if (!named && !recursive) return;
+  for (const entry of entries)
+    yield* files(cli, `${path}/${entry}`, `${shown.replace(/\/+$/, "")}/${entry}`, recursive, false);
+}
+
+function utf8(path: string, bytes: Uint8Array): string {
+  try {
+    return decoder.decode(bytes);
+  } catch {
+    throw new Error(`error parsing ${path}: it is not UTF-8 text`);
+  }
+}
+
+/** YAML documents (JSON is YAML), with lists opened. What stands before a broken document is kept. */
+async function documents(path: string, text: string, tell: (error: unknown) => void): Promise<AnyObject[]> {
+  const objects: AnyObject[] = [];
+  for (const document of await yamlDocuments(text)) {
+    if ("problem" in document) {
+      tell(new Error(`error parsing ${path}: ${document.problem}`));
+      break;
+    }
+    const { value } = document;
+    if (value === null) continue;
+    if (!isRecord(value))
+      throw new Error(`error validating ${path}: a document is not an object with kind and apiVersion`);
+    const object = anyObject(value);
+    const items = object.items;
+    if (object.kind?.endsWith("List") === true && Array.isArray(items)) objects.push(...items.map(anyObject));
+    else objects.push(object);
+  }
+  return objects;
+}
+
+function identify(cli: Cli, source: string, object: AnyObject, namespace: string | undefined): Manifest {
+  const { apiVersion, kind: kindName, metadata } = object;
+  if (typeof apiVersion !== "string" || apiVersion === "")
+    throw new Error(`error validating "${source}": apiVersion not set`);
+  if (typeof kindName !== "string" || kindName === "") throw new Error(`error validating "${source}": kind not set`);
+  const kind = cli.kinds.byKind(apiVersion, kindName);
+  const name = metadata?.name ?? "";
+  if (kind === undefined)
+    throw new Error(
+      `resource mapping not found for name: "${name}" namespace: "${metadata?.namespace ?? ""}" from "${source}": no matches for kind "${kindName}" in version "${apiVersion}"`,
+    );
+  if (name === "" && !metadata?.generateName)
+    throw badRequest(`error when reading "${source}": resource name may not be empty`);
+  if (!kind.namespaced) return { source, kind, object, given: object, name, namespace: undefined };
+  const given = metadata?.namespace;
+  if (given && cli.flags.namespace !== undefined && given !== cli.flags.namespace)
+    throw new Error(
+      `the namespace from the provided object "${given}" does not match the namespace "${cli.flags.namespace}". You must pass '--namespace=${given}' to perform this operation.`,
+    );
+  const chosen = given || namespace;
+  if (chosen === undefined) return { source, kind, object, given: object, name, namespace: undefined };
+  const placed = { ...object, metadata: { ...metadata, namespace: chosen } };
+  return { source, kind, object: placed, given: object, name, namespace: chosen };
+}

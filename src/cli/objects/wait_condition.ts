@@ -1,0 +1,56 @@
+import { jsonPathList } from "../../lib/jsonpath.ts";
+import { type AnyObject, isRecord } from "../client/object.ts";
+import { UsageError } from "../errors.ts";
+
+/** The condition of `wait --for`: creation, deletion, a status condition or a JSONPath value. */
+export type WaitCondition =
+  | { readonly type: "create" }
+  | { readonly type: "delete" }
+  | { readonly type: "state"; readonly met: (object: AnyObject) => boolean };
+
+export function parseWaitCondition(text: string): WaitCondition {
+  const word = text.toLowerCase();
+  if (word === "create" || word === "delete") return { type: word };
+  if (text.startsWith("condition=")) {
+    const [name = "", value = "true"] = text.slice("condition=".length).split("=");
+    return { type: "state", met: (object) => hasCondition(object, name, value) };
+  }
+  if (text.startsWith("jsonpath=")) return { type: "state", met: jsonPathMet(text.slice("jsonpath=".length)) };
+  throw new UsageError(
+    `unrecognized condition: "${text}": --for must be create, delete, condition=NAME[=VALUE] or jsonpath={PATH}[=VALUE]`,
+  );
+}
+
+/** A condition that speaks of an older generation of the object says nothing about this one. */
+function hasCondition({ metadata, status }: AnyObject, name: string, value: string): boolean {
+  if (!isRecord(status) || !Array.isArray(status.conditions)) return false;
+  const condition = status.conditions
+    .filter(isRecord)
+    .find(({ type }) => String(type).toLowerCase() === name.toLowerCase());
+  if (condition === undefined) return false;
+  const observed = condition.observedGeneration ?? status.observedGeneration;
+  if (Number(observed ?? metadata?.generation ?? 0) < Number(metadata?.generation ?? 0)) return false;
+  return String(condition.status).toLowerCase() === value.toLowerCase();
+}
+
+/** "{.status.phase}=Running", or a path alone: anything there will do. "==" stands within filters. */
+function jsonPathMet(text: string): (object: AnyObject) => boolean {
+  const equals = /(?<!=)=(?!=)(?=[^}]*$)/.exec(text);
+  const path = equals === null ? text : text.slice(0, equals.index);
+  const wanted = equals === null ? undefined : text.slice(equals.index + 1).replace(/^(['"])(.*)\1$/, "$2");
+  if (path === "") throw new UsageError("jsonpath expression cannot be empty");
+  if (wanted === "")
+    throw new UsageError(
+      "jsonpath wait has to have a value after equal sign, like --for=jsonpath='{.status.readyReplicas}'=3",
+    );
+  const values = jsonPathList(path);
+  return (object) => {
+    const [found, ...others] = values(object);
+    if (found === undefined) return false;
+    if (wanted === undefined) return true;
+    if (others.length > 0) throw new Error("given jsonpath expression matches more than one value");
+    if (typeof found === "object" && found !== null)
+      throw new Error("jsonpath leads to a nested object or list which is not supported");
+    return String(found) === wanted;
+  };
+}

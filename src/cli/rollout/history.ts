@@ -1,0 +1,88 @@
+import { controllerRevisionKind } from "../../kinds/apps/controller_revision.ts";
+import type { Deployment } from "../../kinds/apps/deployment.ts";
+import type { ReplicaSet } from "../../kinds/apps/replica_set.ts";
+import type { PodTemplateSpec } from "../../kinds/core/pod_spec.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { selectorString } from "../../kinds/label_selector.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+import { lastAppliedAnnotation } from "../apply/last_applied.ts";
+import type { Session } from "../cli.ts";
+import { readList } from "../client/object.ts";
+import { changeCauseAnnotation, revisionAnnotation, revisionsOf, type Workload } from "./workload.ts";
+
+/** A revision of a workload's pod template that it can be rolled back to. */
+export interface PastRevision {
+  readonly number: number;
+  readonly madeAt: string;
+  readonly changeCause: string | undefined;
+  /** As its pods were made of it. */
+  readonly template: DeepReadonly<PodTemplateSpec>;
+  /** The same as the workload itself has it. */
+  readonly ownTemplate: DeepReadonly<PodTemplateSpec>;
+  /** What brings the workload back to it. */
+  readonly undo: { readonly contentType: string; readonly body: unknown };
+}
+
+/** Oldest first. */
+export async function pastRevisions(session: Session, workload: Workload): Promise<PastRevision[]> {
+  if (workload.type === "Deployment") {
+    const { object } = workload;
+    return (await revisionsOf(session, object)).map(({ number, replicaSet }) =>
+      ofReplicaSet(object, number, replicaSet),
+    );
+  }
+  const { metadata, spec } = workload.object;
+  const labelSelector = selectorString(spec.selector);
+  const all = await readList(session.api, controllerRevisionKind, metadata.namespace, { labelSelector });
+  return all
+    .filter((revision) => revision.metadata.ownerReferences?.some(({ uid }) => uid === metadata.uid) === true)
+    .map(({ metadata: { annotations, creationTimestamp }, revision, data }) => {
+      // Sound: the controllers write a patch of the template, and the API has checked that it is an object.
+      const patch = data as DeepReadonly<{ spec?: { template?: PodTemplateSpec & { $patch?: string } } }>;
+      const { $patch: _replace, ...template } = patch.spec?.template ?? {};
+      return {
+        number: Number(revision),
+        madeAt: creationTimestamp,
+        changeCause: annotations?.[changeCauseAnnotation],
+        template,
+        ownTemplate: template,
+        undo: { contentType: "application/strategic-merge-patch+json", body: data },
+      };
+    })
+    .sort((a, b) => a.number - b.number);
+}
+
+/** Annotations that belong to the Deployment itself, not to one of its revisions. */
+const deploymentsOwn = [
+  lastAppliedAnnotation,
+  revisionAnnotation,
+  "deployment.kubernetes.io/revision-history",
+  "deployment.kubernetes.io/desired-replicas",
+  "deployment.kubernetes.io/max-replicas",
+  "deprecated.deployment.rollback.to",
+];
+
+function ofReplicaSet(
+  deployment: Observed<Deployment>,
+  number: number,
+  { metadata, spec: { template = {} } }: Observed<ReplicaSet>,
+): PastRevision {
+  const { "pod-template-hash": _, ...labels } = template.metadata?.labels ?? {};
+  const ownTemplate = { ...template, metadata: { ...template.metadata, labels } };
+  const own = Object.entries(deployment.metadata.annotations ?? {}).filter(([key]) => deploymentsOwn.includes(key));
+  const its = Object.entries(metadata.annotations ?? {}).filter(([key]) => !deploymentsOwn.includes(key));
+  return {
+    number,
+    madeAt: metadata.creationTimestamp,
+    changeCause: metadata.annotations?.[changeCauseAnnotation],
+    template,
+    ownTemplate,
+    undo: {
+      contentType: "application/json-patch+json",
+      body: [
+        { op: "replace", path: "/spec/template", value: ownTemplate },
+        { op: "replace", path: "/metadata/annotations", value: Object.fromEntries([...own, ...its]) },
+      ],
+    },
+  };
+}

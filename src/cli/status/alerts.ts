@@ -1,0 +1,25 @@
+import { readReport } from "../../alerts/report.ts";
+import { alertsObject } from "../../alerts/settings.ts";
+import { configMapKind } from "../../kinds/core/config_map.ts";
+import { type ApiConnection, resourcePath } from "../client/api_connection.ts";
+import { findObject, isRecord } from "../client/object.ts";
+
+const path = resourcePath(configMapKind, alertsObject.namespace, alertsObject.name);
+
+/** The state of alerting; undefined if alerts are not configured. */
+export async function findAlertReport(api: ApiConnection) {
+  const found = await findObject(api, path);
+  if (!isRecord(found?.data)) return undefined;
+  return readReport(Object.fromEntries(Object.entries(found.data).map(([name, value]) => [name, String(value)])));
+}
+
+/** For `wherry status`. */
+export async function alertsLine(
+  api: ApiConnection,
+): Promise<{ readonly text: string; readonly isWell: boolean } | undefined> {
+  const report = await findAlertReport(api);
+  if (report === undefined) return undefined;
+  if (report.problem !== undefined) return { text: `FAILED, ${report.problem}`, isWell: false };
+  const open = report.state?.alerts.filter(({ goneMs }) => goneMs === undefined).length ?? 0;
+  return { text: open === 0 ? "none firing" : `${open} firing; run wherry doctor for details`, isWell: true };
+}

@@ -1,0 +1,29 @@
+import { expect, test } from "bun:test";
+import { type Answer, wherry } from "../cluster.test_support.ts";
+import { screenOf } from "./live_view.ts";
+
+const answer: Answer = ({ path }) => {
+  if (path === "/version") return { gitVersion: "v1.35.0" };
+  if (path.startsWith("/readyz")) return new Response("ok");
+  if (path.startsWith("/api/v1/pods?")) {
+    const metadata = { name: "web-1", namespace: "shop", creationTimestamp: "2026-11-23T11:00:00Z" };
+    return { items: [{ metadata, spec: { containers: [] }, status: { phase: "Pending" } }] };
+  }
+  return path.startsWith("/api") ? { items: [] } : undefined;
+};
+
+test("status --watch draws the status and what is not well, until q", async () => {
+  const { code, out } = await wherry(["status", "--watch"], { answer, terminal: true, input: "q" });
+  expect(code).toBe(0);
+  expect(out).toStartWith("\u001b[2J\u001b[HServer:");
+  expect(out).toMatch(/Pending +0 +60m +shop\/web-1/);
+  expect((await wherry(["status", "--watch"], { answer })).code).toBe(2);
+});
+
+test("a screen has no more lines and columns than the terminal", () => {
+  const text = Array.from({ length: 50 }, (_, at) => `${at} ${"x".repeat(100)}`).join("\n");
+  const lines = screenOf(text, 80, 24).split("\r\n");
+  expect(lines.length).toBe(23);
+  expect(lines[0]?.length).toBe("\u001b[H".length + 80 + "\u001b[K".length);
+  expect(lines.at(-1)).toContain("... and 28 more lines");
+});

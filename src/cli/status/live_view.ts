@@ -1,0 +1,113 @@
+import { inTrouble, isDone, lastSeenMs } from "../../diagnosis/pod_view.ts";
+import { sleep } from "../../env/clock.ts";
+import { eventKind } from "../../kinds/core/event.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
+import { podKind } from "../../kinds/core/pod.ts";
+import { podSummary } from "../../kinds/core/pod_columns.ts";
+import { ageOf } from "../../lib/duration.ts";
+import type { Cli } from "../cli.ts";
+import { resourcePath } from "../client/api_connection.ts";
+import { anyObject, readList } from "../client/object.ts";
+import { ExitWith, failureText, UsageError } from "../errors.ts";
+import { alignTabs, tableStops } from "../output/tab_writer.ts";
+import { printable } from "../output/table.ts";
+
+/** The interval of the small request that checks whether anything has changed. */
+const pollMs = 500;
+/** Ages, and servers that fall silent, change no object. */
+const redrawMs = 5000;
+
+/** Prints `status` and below it what is not well on one screen, again whenever something changes, until q or Ctrl-C. */
+export async function watchStatus(cli: Cli, status: (into: Cli) => Promise<unknown>): Promise<void> {
+  const { terminal, clock } = cli.env;
+  if (!terminal.outputIsTerminal)
+    throw new UsageError("--watch requires a terminal; in a script, run wherry status repeatedly instead");
+  const ending = new AbortController();
+  if (terminal.inputIsTerminal) void untilEnded(cli, ending);
+  await terminal.write("\u001b[2J");
+  try {
+    while (!ending.signal.aborted) {
+      const revision = await revisionOf(cli);
+      const { columns, rows } = terminal.size() ?? { columns: 80, rows: 24 };
+      await terminal.write(screenOf(await textOf(cli, status), columns, rows));
+      const drawnMs = clock.monotonicMs();
+      do await sleep(clock, pollMs, ending.signal);
+      while (
+        !ending.signal.aborted &&
+        clock.monotonicMs() - drawnMs < redrawMs &&
+        (await revisionOf(cli)) === revision
+      );
+    }
+  } finally {
+    terminal.setRaw(false);
+    await terminal.write("\n");
+  }
+}
+
+async function untilEnded({ env: { terminal } }: Cli, ending: AbortController): Promise<void> {
+  terminal.setRaw(true);
+  for await (const keys of terminal.input()) if (keys.includes(3) || keys.includes(113)) break;
+  ending.abort();
+}
+
+/** It grows with every change of any object; undefined while nobody answers. */
+async function revisionOf(cli: Cli): Promise<string | undefined> {
+  const { api } = await cli.session();
+  const request = { method: "GET", path: resourcePath(namespaceKind, undefined), query: [["limit", "1"]] } as const;
+  return api.json(request).then(
+    (list) => anyObject(list).metadata?.resourceVersion,
+    () => undefined,
+  );
+}
+
+async function textOf(cli: Cli, status: (into: Cli) => Promise<unknown>): Promise<string> {
+  const text: string[] = [];
+  const print = async (line: string) => {
+    text.push(line);
+  };
+  try {
+    await status({ ...cli, print });
+    await print(await troubles(cli));
+  } catch (error) {
+    if (!(error instanceof ExitWith)) text.push(failureText(error));
+    // It is not well, and has said why; where the API still answers there is more to tell.
+    else await print(await troubles(cli).catch(() => ""));
+  }
+  return text.join("\n");
+}
+
+/** Pods that do not do what they should, and the latest warnings. */
+async function troubles(cli: Cli): Promise<string> {
+  const { api } = await cli.session();
+  const [pods, events] = await Promise.all([
+    readList(api, podKind, undefined),
+    readList(api, eventKind, undefined, { fieldSelector: "type=Warning" }),
+  ]);
+  const nowMs = cli.env.clock.now();
+  const failing = pods.filter((pod) => !isDone(pod) && inTrouble(pod, nowMs));
+  const podRows = failing.map((pod) => {
+    const { status, restarts } = podSummary(pod);
+    const { namespace, name, creationTimestamp } = pod.metadata;
+    // Its name last: on a narrow terminal that is what is cut off.
+    return [status, String(restarts), ageOf(creationTimestamp, nowMs), `${namespace}/${name}`].join("\t");
+  });
+  const told = [...events].sort((a, b) => lastSeenMs(b) - lastSeenMs(a)).slice(0, 8);
+  const eventRows = told.map((event) => {
+    const { kind, name } = event.involvedObject;
+    const age = ageOf(new Date(lastSeenMs(event)).toISOString(), nowMs);
+    return `${age}\t${kind} ${name}: ${printable((event.message ?? "").replaceAll("\n", " "))}`;
+  });
+  const titled = (title: string, lines: readonly string[]) =>
+    lines.length === 0 ? [] : ["", alignTabs([title, ...lines].join("\n"), tableStops)];
+  return [...titled("STATUS\tRESTARTS\tAGE\tPOD", podRows), ...titled("AGO\tWARNING", eventRows)].join("\n");
+}
+
+/** Over what is there, line by line, so that nothing flickers; what does not fit is cut off. */
+export function screenOf(text: string, columns: number, rows: number): string {
+  const all = text.split("\n");
+  const more = all.length - (rows - 1);
+  const shown =
+    more > 0 ? [...all.slice(0, rows - 2), `... and ${more + 1} more lines: wherry status, wherry get pods -A`] : all;
+  const lines = shown.map((line) => `${[...line].slice(0, columns).join("")}\u001b[K`);
+  return `\u001b[H${lines.join("\r\n")}\u001b[J`;
+}

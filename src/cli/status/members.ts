@@ -1,0 +1,62 @@
+import { z } from "zod";
+import { ageOf } from "../../lib/duration.ts";
+import type { ApiConnection } from "../client/api_connection.ts";
+
+const Members = z.object({
+  members: z.array(
+    z.object({
+      id: z.string(),
+      name: z.string(),
+      role: z.string(),
+      peerAddresses: z.array(z.string()),
+      isLeader: z.boolean(),
+      connected: z.boolean(),
+      roundTripMs: z.number().optional(),
+      missingSince: z.string().optional(),
+      missingSinceStart: z.boolean().optional(),
+      fullDisk: z.string().optional(),
+    }),
+  ),
+  tolerates: z.number(),
+  hasQuorum: z.boolean(),
+});
+export type Members = z.infer<typeof Members>;
+
+/** The members of the cluster, as seen by the server that handles the request. */
+export async function readMembers(api: ApiConnection): Promise<Members> {
+  return Members.parse(await api.json({ method: "GET", path: "/wherry/v1/members" }));
+}
+
+/** How many more servers may fail, in words. Only servers that can write count. */
+export function toleranceOf({ members, tolerates, hasQuorum }: Members): string {
+  const voting = members.filter(({ role }) => role !== "learner");
+  const connected = voting.filter((member) => member.connected).length;
+  const servers = `${connected} of ${voting.length} voting ${voting.length === 1 ? "member" : "members"} connected`;
+  if (!hasQuorum) return `${servers}: no quorum; the API rejects writes until a majority is back`;
+  const writable = voting.filter((member) => member.connected && member.fullDisk === undefined).length;
+  const counted = writable === connected ? servers : `${servers}, ${writable} can write`;
+  if (writable <= voting.length / 2) return `${counted}: too few to accept writes; running pods are not affected`;
+  if (voting.length === 1) return "single server: no failover";
+  return tolerates === 0
+    ? `${counted}: the next failure blocks writes; running pods would not be affected`
+    : `${counted}: tolerates the loss of ${tolerates} more`;
+}
+
+/** The unreachable members and their downtime; "" if there are none. Includes a witness, which has no Node. */
+export function lostOf({ members }: Members, nowMs: number): string {
+  const lost = members.filter(({ connected }) => !connected);
+  return lost
+    .map(({ name, role, missingSince, missingSinceStart }) => {
+      const called = role === "witness" ? `${name} (the witness)` : name;
+      if (missingSince === undefined) return called;
+      const age = ageOf(missingSince, nowMs);
+      return missingSinceStart ? `${called} since this server started ${age} ago` : `${called} for ${age}`;
+    })
+    .join(", ");
+}
+
+/** The members whose disk is full, each with its directory; "" if there are none. */
+export function fullDisksOf({ members }: Members): string {
+  const full = members.flatMap(({ name, fullDisk }) => (fullDisk === undefined ? [] : [`${name} (${fullDisk})`]));
+  return full.length === 0 ? "" : `${full.join(", ")}: free up disk space; writes then resume automatically`;
+}

@@ -1,0 +1,59 @@
+import { sleep } from "../../env/clock.ts";
+import { type Pod, podKind } from "../../kinds/core/pod.ts";
+import type { ContainerState } from "../../kinds/core/pod_status.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+import { StatusError } from "../../kinds/status_error.ts";
+import type { Cli } from "../cli.ts";
+import { query, resourcePath } from "../client/api_connection.ts";
+import { readObject } from "../client/object.ts";
+import { channelProtocols, pump, type StreamOptions, streamQuery } from "./container_stream.ts";
+
+export interface AttachTarget {
+  readonly namespace: string;
+  readonly pod: string;
+  readonly container: string;
+  /** Whether the container has terminated and will not restart. */
+  ended(pod: Observed<Pod>): boolean;
+}
+
+export function stateOf(pod: Observed<Pod>, container: string): DeepReadonly<ContainerState> | undefined {
+  const { containerStatuses = [], ephemeralContainerStatuses = [] } = pod.status;
+  return [...containerStatuses, ...ephemeralContainerStatuses].find(({ name }) => name === container)?.state;
+}
+
+/** Waits for a container that was just made, and ties it to the terminal until its end; of one that has ended already, prints the log. */
+export async function attachOnceRunning(cli: Cli, target: AttachTarget, options: StreamOptions): Promise<void> {
+  const { api } = await cli.session();
+  const { terminal } = cli.env;
+  const { namespace, container, ended } = target;
+  const pod = await podWhen(cli, target, (now) => stateOf(now, container)?.running !== undefined || ended(now));
+  if (!ended(pod)) {
+    if (options.tty) await cli.warn("If you don't see a command prompt, try pressing enter.");
+    const path = resourcePath(podKind, namespace, target.pod, "attach");
+    try {
+      await pump(await api.webSocket(path, streamQuery(container, options), channelProtocols), terminal, options);
+      return;
+    } catch (error) {
+      // It has ended meanwhile.
+      if (!(error instanceof StatusError) || error.reason !== "BadRequest") throw error;
+    }
+  }
+  const path = resourcePath(podKind, namespace, target.pod, "log");
+  for await (const chunk of await api.stream({ method: "GET", path, query: query({ container }), accept: "*/*" }))
+    await terminal.write(chunk);
+}
+
+/** The pod as it is when `condition` holds. */
+export async function podWhen(
+  cli: Cli,
+  { namespace, pod: name }: Pick<AttachTarget, "namespace" | "pod">,
+  condition: (pod: Observed<Pod>) => boolean,
+): Promise<Observed<Pod>> {
+  const { api } = await cli.session();
+  for (;;) {
+    const pod = await readObject(api, podKind, namespace, name);
+    if (condition(pod)) return pod;
+    await sleep(cli.env.clock, 100);
+  }
+}

@@ -1,0 +1,54 @@
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Service } from "../../kinds/core/service.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { UsageError } from "../errors.ts";
+
+export interface ForwardedPort {
+  /** 0 selects a free port. */
+  readonly local: number;
+  readonly remote: number;
+}
+
+/**
+ * "8080:80", "80" (on both sides), ":80" (any free one here), with a name in the place of the remote number. Of a Service the remote port is the
+ * Service's own, and leads to what it targets at the pod.
+ */
+export function forwardedPort(text: string, pod: Observed<Pod>, service: Observed<Service> | undefined): ForwardedPort {
+  const [first = "", second = first, ...more] = text.split(":");
+  if (second === "" || more.length > 0) throw new UsageError(`invalid port format '${text}': write LOCAL:REMOTE`);
+  const remote = portNumber(second);
+  if (service === undefined) {
+    const target = remote ?? containerPort(pod, second);
+    return { local: first === second ? target : localPort(first), remote: target };
+  }
+  const port = service.spec.ports?.find((one) => (remote === undefined ? one.name === second : one.port === remote));
+  if (port === undefined)
+    throw new Error(`Service ${service.metadata.name} does not have a service port ${remote ?? `named "${second}"`}`);
+  const { targetPort = port.port } = port;
+  // Behind a Service without an address of its own nothing translates ports.
+  const target = service.spec.clusterIP === "None" ? port.port : targetPort;
+  return {
+    local: first === second ? port.port : localPort(first),
+    remote: typeof target === "string" ? containerPort(pod, target) : target,
+  };
+}
+
+function localPort(text: string): number {
+  const port = text === "" ? 0 : portNumber(text);
+  if (port === undefined) throw new UsageError(`error parsing local port '${text}': it must be a number`);
+  return port;
+}
+
+function portNumber(text: string): number | undefined {
+  if (!/^\d+$/.test(text)) return undefined;
+  const port = Number(text);
+  if (port > 65535) throw new UsageError(`error parsing port '${text}': value out of range, a port is at most 65535`);
+  return port;
+}
+
+function containerPort({ metadata, spec }: Observed<Pod>, name: string): number {
+  const all = [...spec.containers, ...(spec.initContainers ?? [])].flatMap(({ ports = [] }) => ports);
+  const port = all.find((one) => one.name === name);
+  if (port === undefined) throw new Error(`Pod '${metadata.name}' does not have a named port '${name}'`);
+  return port.containerPort;
+}

@@ -1,0 +1,51 @@
+import { podKind } from "../../kinds/core/pod.ts";
+import type { Cli } from "../cli.ts";
+import { resourcePath } from "../client/api_connection.ts";
+import { ExitWith } from "../errors.ts";
+import { chooseContainer, findPod } from "../objects/pod_owner.ts";
+import { channelProtocols, pump, streamQuery } from "./container_stream.ts";
+import { usableTty } from "./tty.ts";
+
+export interface StreamFlags {
+  /** Overrides the session's namespace. */
+  readonly namespace?: string | undefined;
+  readonly container?: string | undefined;
+  readonly stdin?: true | undefined;
+  readonly tty?: true | undefined;
+  readonly quiet?: true | undefined;
+}
+
+/** Ties a container to `terminal` (ours) until its end: to a new command in it, or to what runs. Its exit code becomes ours. */
+export async function streamPod(
+  cli: Cli,
+  verb: "exec" | "attach",
+  target: string,
+  flags: StreamFlags,
+  command: readonly string[],
+  terminal: Parameters<typeof pump>[1] = cli.env.terminal,
+): Promise<void> {
+  const session = await cli.session();
+  const where = { ...session, namespace: flags.namespace ?? session.namespace };
+  const pod = await findPod(cli.kinds, where, target, verb);
+  const { name, namespace } = pod.metadata;
+  if (pod.status.phase === "Succeeded" || pod.status.phase === "Failed")
+    throw new Error(
+      `cannot ${verb === "exec" ? "exec into" : "attach to"} a container in a completed pod; current phase is ${pod.status.phase}`,
+    );
+  const container = chooseContainer(pod, flags.container);
+  if (flags.container === undefined && pod.spec.containers.length > 1 && flags.quiet !== true)
+    await cli.warn(`Defaulted container "${container}" out of: ${pod.spec.containers.map((c) => c.name).join(", ")}`);
+  const options = {
+    stdin: flags.stdin === true,
+    tty: flags.tty === true && (await usableTty(cli, flags.quiet === true)),
+  };
+  const path = resourcePath(podKind, namespace, name, verb);
+  const connection = await session.api.webSocket(path, streamQuery(container, options, command), channelProtocols);
+  // Who joins a shell that waits sees nothing of it.
+  if (verb === "attach" && options.stdin && flags.quiet !== true)
+    await cli.warn("If you don't see a command prompt, try pressing enter.");
+  const code = await pump(connection, terminal, options);
+  if (code === 0) return;
+  if (flags.quiet !== true) await cli.warn(`command terminated with exit code ${code}`);
+  throw new ExitWith(code);
+}

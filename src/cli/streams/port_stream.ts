@@ -1,0 +1,41 @@
+import type { RawConnection, WebSocketClientConnection } from "../../env/http.ts";
+
+/** Only v5 can half-close. With v4, the server sees the end of input only when the connection closes. */
+const [channels, halfClosing] = ["v4.channel.k8s.io", "v5.channel.k8s.io"];
+export const portProtocols = [halfClosing, channels];
+
+const [data, errors] = [0, 1];
+
+/** Ties a connection to a port of a pod until both are done. Rejects with what the server says went wrong. */
+export async function pumpPort(local: RawConnection, pod: WebSocketClientConnection): Promise<void> {
+  const sending = (async () => {
+    for await (const bytes of local.input) {
+      const frame = new Uint8Array(bytes.length + 1);
+      frame[0] = data;
+      frame.set(bytes, 1);
+      await pod.send(frame);
+    }
+    if (pod.protocol === halfClosing) await pod.send(Uint8Array.of(255, data));
+    else pod.close(1000);
+  })();
+  // Whatever goes wrong here, the other direction ends too.
+  sending.catch(() => pod.close(1000));
+  const named = new Set<number>();
+  let failure = "";
+  try {
+    for await (const message of pod.messages) {
+      const channel = message[0] ?? data;
+      // A channel begins with its port's number.
+      if (!named.has(channel)) named.add(channel);
+      else if (channel === data) await local.write(message.subarray(1));
+      else if (channel === errors) failure += new TextDecoder().decode(message.subarray(1));
+    }
+    if (failure !== "") throw new Error(failure);
+    local.end();
+  } catch (error) {
+    // Whoever has gone, the other side shall not wait for them.
+    local.close();
+    pod.close(1000);
+    throw error;
+  }
+}

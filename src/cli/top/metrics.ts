@@ -1,0 +1,69 @@
+import { z } from "zod";
+import { type Quantities, quantitiesOf, zero } from "../../kinds/quantities.ts";
+import { compareQuantities, integerValue, milliValue } from "../../kinds/quantity.ts";
+import { isNotFound } from "../../kinds/status_error.ts";
+import type { Cli } from "../cli.ts";
+import { type Query, query } from "../client/api_connection.ts";
+import { alignTabs, tableStops } from "../output/tab_writer.ts";
+
+const Usage = z.record(z.string(), z.string()).transform((texts): Quantities => quantitiesOf(texts));
+
+/** The response of metrics.k8s.io/v1beta1. */
+const Metrics = z.object({
+  metadata: z.object({ name: z.string(), namespace: z.string().default("") }),
+  /** A node's. */
+  usage: Usage.optional(),
+  /** A pod's. */
+  containers: z.array(z.object({ name: z.string(), usage: Usage })).optional(),
+});
+export type Metrics = z.infer<typeof Metrics>;
+
+export interface MetricsOf {
+  readonly plural: "nodes" | "pods";
+  /** Undefined: everywhere. */
+  readonly namespace?: string | undefined;
+  readonly name?: string | undefined;
+  readonly labelSelector?: string | undefined;
+  readonly fieldSelector?: string | undefined;
+}
+
+export async function readMetrics(cli: Cli, { plural, namespace, name, ...select }: MetricsOf): Promise<Metrics[]> {
+  const { api } = await cli.session();
+  const root = "/apis/metrics.k8s.io/v1beta1";
+  await api.json({ method: "GET", path: root }).catch((error: unknown) => {
+    throw isNotFound(error) ? new Error("Metrics API not available") : error;
+  });
+  const folder = `${root}${namespace === undefined ? "" : `/namespaces/${encodeURIComponent(namespace)}`}/${plural}`;
+  const read = (path: string, search: Query) => api.json({ method: "GET", path, query: search });
+  if (name !== undefined) return [Metrics.parse(await read(`${folder}/${encodeURIComponent(name)}`, []))];
+  return z.object({ items: z.array(Metrics) }).parse(await read(folder, query(select))).items;
+}
+
+export type SortBy = "cpu" | "memory";
+
+/** The hungriest first; else in the order of their names. */
+export function sorted<T extends { readonly name: string; readonly usage: Quantities }>(
+  rows: readonly T[],
+  by: SortBy | undefined,
+): T[] {
+  return [...rows].sort((a, b) => {
+    const order = by === undefined ? 0 : compareQuantities(b.usage.get(by) ?? zero, a.usage.get(by) ?? zero);
+    return order || (a.name < b.name ? -1 : 1);
+  });
+}
+
+export function cpuText(usage: Quantities): string {
+  return `${milliValue(usage.get("cpu") ?? zero)}m`;
+}
+
+export function memoryText(usage: Quantities): string {
+  return `${Math.floor(integerValue(usage.get("memory") ?? zero) / 1024 ** 2)}Mi`;
+}
+
+/** As kubectl has it, the last column is filled up too. */
+export function usageTable(titles: readonly string[], rows: readonly (readonly string[])[], headers: boolean): string {
+  return alignTabs(
+    [...(headers ? [titles] : []), ...rows].map((cells) => `${cells.join("\t")}\t`).join("\n"),
+    tableStops,
+  );
+}

@@ -1,0 +1,140 @@
+/** The tables of `wherry top`: current or past usage. */
+import { Option } from "@commander-js/extra-typings";
+import { nodeKind } from "../../kinds/core/node.ts";
+import { podKind } from "../../kinds/core/pod.ts";
+import { addAll, type Quantities, quantitiesOf, zero } from "../../kinds/quantities.ts";
+import { milliValue } from "../../kinds/quantity.ts";
+import type { Cli } from "../cli.ts";
+import { readList } from "../client/object.ts";
+import { UsageError } from "../errors.ts";
+import { cpuText, memoryText, readMetrics, type SortBy, sorted, usageTable } from "./metrics.ts";
+import { pastCells, pastSorted, pastTitles, readPast } from "./usage_history.ts";
+
+export const sortByOption = new Option("--sort-by <resource>", "Sort by cpu or memory, highest first").choices([
+  "cpu",
+  "memory",
+] as const);
+export const sinceOption = new Option("--since <duration>", "Show averages and peaks over this period, up to 24h");
+
+interface Common {
+  readonly headers: boolean;
+  readonly sortBy?: SortBy | undefined;
+  readonly since?: string | undefined;
+  readonly selector?: string | undefined;
+}
+
+export interface NodesWanted extends Common {
+  readonly name?: string | undefined;
+  readonly showCapacity?: true | undefined;
+}
+
+export interface PodsWanted extends Common {
+  readonly name?: string | undefined;
+  readonly allNamespaces?: true | undefined;
+  readonly fieldSelector?: string | undefined;
+  readonly containers?: true | undefined;
+  readonly sum?: true | undefined;
+}
+
+export async function showNodes(cli: Cli, wanted: NodesWanted): Promise<void> {
+  const { name, headers, sortBy, since, selector: labelSelector } = wanted;
+  const { api } = await cli.session();
+  if (since !== undefined) {
+    const chosen = new Set(
+      (await readList(api, nodeKind, undefined, { labelSelector })).map(({ metadata }) => metadata.name),
+    );
+    const found = (await readPast(cli, since)).flatMap(({ name: of, node }) =>
+      node !== undefined && chosen.has(of) && (name ?? of) === of ? [{ name: of, ...node }] : [],
+    );
+    const rows = pastSorted(found, sortBy).map((node) => [node.name, ...pastCells(node)]);
+    return cli.print(usageTable(["NAME", ...pastTitles], rows, headers));
+  }
+  const metrics = await readMetrics(cli, { plural: "nodes", name, labelSelector });
+  const nodes = await readList(api, nodeKind, undefined);
+  const rows = metrics.flatMap(({ metadata, usage }) => (usage ? [{ name: metadata.name, usage }] : []));
+  if (rows.length === 0) return cli.warn("error: metrics not available yet");
+  const lines = sorted(rows, sortBy).map(({ name: node, usage }) => {
+    const status = nodes.find(({ metadata }) => metadata.name === node)?.status;
+    const all = quantitiesOf(wanted.showCapacity === true ? status?.capacity : status?.allocatable);
+    const share = (what: string) => {
+      const whole = milliValue(all.get(what) ?? zero);
+      return whole === 0 ? "<unknown>" : `${Math.floor((100 * milliValue(usage.get(what) ?? zero)) / whole)}%`;
+    };
+    return [node, cpuText(usage), share("cpu"), memoryText(usage), share("memory")];
+  });
+  return cli.print(usageTable(["NAME", "CPU(cores)", "CPU(%)", "MEMORY(bytes)", "MEMORY(%)"], lines, headers));
+}
+
+const sumOf = (all: readonly { readonly usage: Quantities }[]): Quantities =>
+  all.reduce<Quantities>((sum, { usage }) => addAll(sum, usage), new Map());
+
+export async function showPods(cli: Cli, wanted: PodsWanted): Promise<void> {
+  const { name, selector, fieldSelector, sortBy, headers } = wanted;
+  if (name !== undefined && selector !== undefined)
+    throw new UsageError("only one of NAME or selector can be provided");
+  const every = wanted.allNamespaces === true;
+  const { namespace } = await cli.session();
+  const none = every ? "No resources found" : `No resources found in ${namespace} namespace.`;
+  const titles = [...(every ? ["NAMESPACE"] : []), ...(wanted.containers === true ? ["POD"] : []), "NAME"];
+  if (wanted.since !== undefined) {
+    const rows = await pastPodRows(cli, wanted, wanted.since, every ? undefined : namespace);
+    return rows.length === 0 ? cli.warn(none) : cli.print(usageTable([...titles, ...pastTitles], rows, headers));
+  }
+  const metrics = await readMetrics(cli, {
+    plural: "pods",
+    namespace: every ? undefined : namespace,
+    name,
+    labelSelector: selector,
+    fieldSelector,
+  });
+  if (metrics.length === 0) return cli.warn(none);
+  const pods = metrics.map(({ metadata, containers = [] }) => ({ ...metadata, containers, usage: sumOf(containers) }));
+  // In the order of their namespaces first, when there are several.
+  const ordered = sorted(pods, sortBy);
+  if (every && sortBy === undefined)
+    ordered.sort((a, b) => (a.namespace < b.namespace ? -1 : a.namespace > b.namespace ? 1 : 0));
+  const rows = ordered.flatMap((pod) => {
+    const place = every ? [pod.namespace] : [];
+    if (wanted.containers !== true) return [[...place, pod.name, cpuText(pod.usage), memoryText(pod.usage)]];
+    return sorted(pod.containers, sortBy).map(({ name: container, usage }) => [
+      ...place,
+      pod.name,
+      container,
+      cpuText(usage),
+      memoryText(usage),
+    ]);
+  });
+  if (wanted.sum === true) {
+    const total = sumOf(pods);
+    const empty = titles.map(() => "");
+    rows.push([...empty, "________", "________"], [...empty, cpuText(total), memoryText(total)]);
+  }
+  return cli.print(usageTable([...titles, "CPU(cores)", "MEMORY(bytes)"], rows, headers));
+}
+
+/** Also of pods that are gone, but where a selector asks: nobody knows their labels any more. */
+async function pastPodRows(
+  cli: Cli,
+  { name, selector: labelSelector, fieldSelector, sortBy, containers }: PodsWanted,
+  since: string,
+  namespace: string | undefined,
+): Promise<string[][]> {
+  let chosen: ReadonlySet<string> | undefined;
+  if (labelSelector !== undefined || fieldSelector !== undefined) {
+    const { api } = await cli.session();
+    const found = await readList(api, podKind, namespace, { labelSelector, fieldSelector });
+    chosen = new Set(found.map(({ metadata }) => `${metadata.namespace}/${metadata.name}`));
+  }
+  const pods = (await readPast(cli, since))
+    .flatMap((node) => node.pods)
+    .filter((pod) => (namespace ?? pod.namespace) === pod.namespace && (name ?? pod.name) === pod.name)
+    .filter((pod) => chosen?.has(`${pod.namespace}/${pod.name}`) ?? true);
+  const ordered = pastSorted(pods, sortBy);
+  if (namespace === undefined && sortBy === undefined)
+    ordered.sort((a, b) => (a.namespace < b.namespace ? -1 : a.namespace > b.namespace ? 1 : 0));
+  return ordered.flatMap((pod) => {
+    const place = namespace === undefined ? [pod.namespace] : [];
+    if (containers !== true) return [[...place, pod.name, ...pastCells(pod)]];
+    return pastSorted(pod.containers, sortBy).map((one) => [...place, pod.name, one.name, ...pastCells(one)]);
+  });
+}

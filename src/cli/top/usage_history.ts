@@ -1,0 +1,62 @@
+/** Past resource usage. Each node retains 24 hours of it and is queried separately. */
+import { nodeKind } from "../../kinds/core/node.ts";
+import { type PastUsage, UsageHistoryReport, usageHistoryPath } from "../../kinds/metrics/usage_report.ts";
+import type { Cli } from "../cli.ts";
+import { query, resourcePath } from "../client/api_connection.ts";
+import { readList } from "../client/object.ts";
+import { UsageError } from "../errors.ts";
+import { durationMs } from "../flags.ts";
+import type { SortBy } from "./metrics.ts";
+
+const minuteMs = 60_000;
+const longestMs = 24 * 60 * minuteMs;
+
+export interface PastNode extends UsageHistoryReport {
+  readonly name: string;
+}
+
+/** Nodes that do not answer are named in a warning. */
+export async function readPast(cli: Cli, since: string): Promise<PastNode[]> {
+  const sinceMs = durationMs(since);
+  if (sinceMs < minuteMs || sinceMs > longestMs)
+    throw new UsageError(`--since ${since} must be between 1m and 24h: usage is retained for 24 hours`);
+  const { api } = await cli.session();
+  const search = query({ minutes: Math.ceil(sinceMs / minuteMs) });
+  const nodes = await readList(api, nodeKind, undefined);
+  const found = await Promise.all(
+    nodes.map(async ({ metadata: { name } }) => {
+      const path = `${resourcePath(nodeKind, undefined, name)}/proxy${usageHistoryPath}`;
+      try {
+        return [{ name, ...UsageHistoryReport.parse(await api.json({ method: "GET", path, query: search })) }];
+      } catch (error) {
+        await cli.warn(
+          `warning: cannot read the usage history of node ${name}: ${error instanceof Error ? error.message : error}`,
+        );
+        return [];
+      }
+    }),
+  );
+  return found.flat();
+}
+
+export const pastTitles = ["CPU(average)", "CPU(highest)", "MEMORY(average)", "MEMORY(highest)", "SEEN"];
+
+export function pastCells({ cpuMillis, memoryBytes, minutes }: PastUsage): string[] {
+  const cpu = (millis: number) => `${Math.round(millis)}m`;
+  const memory = (bytes: number) => `${Math.round(bytes / 1024 ** 2)}Mi`;
+  const seen =
+    minutes < 60 ? `${minutes}m` : `${Math.floor(minutes / 60)}h${minutes % 60 === 0 ? "" : `${minutes % 60}m`}`;
+  return [
+    cpu(cpuMillis.average),
+    cpu(cpuMillis.highest),
+    memory(memoryBytes.average),
+    memory(memoryBytes.highest),
+    seen,
+  ];
+}
+
+/** The hungriest on average first; else in the order of their names. */
+export function pastSorted<T extends PastUsage & { readonly name: string }>(rows: readonly T[], by?: SortBy): T[] {
+  const figure = ({ cpuMillis, memoryBytes }: T) => (by === "cpu" ? cpuMillis.average : memoryBytes.average);
+  return [...rows].sort((a, b) => (by && figure(b) - figure(a)) || (a.name < b.name ? -1 : 1));
+}

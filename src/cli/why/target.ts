@@ -1,0 +1,66 @@
+import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
+import { deploymentKind } from "../../kinds/apps/deployment.ts";
+import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
+import { statefulSetKind } from "../../kinds/apps/stateful_set.ts";
+import { cronJobKind } from "../../kinds/batch/cron_job.ts";
+import { jobKind } from "../../kinds/batch/job.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import { podKind } from "../../kinds/core/pod.ts";
+import { replicationControllerKind } from "../../kinds/core/replication_controller.ts";
+import { serviceKind } from "../../kinds/core/service.ts";
+import type { AnyKind } from "../../kinds/kind.ts";
+import { StatusError } from "../../kinds/status_error.ts";
+import type { Cli } from "../cli.ts";
+import { resourcePath } from "../client/api_connection.ts";
+import { type AnyObject, findObject, readAnyList } from "../client/object.ts";
+import { UsageError } from "../errors.ts";
+import { parseOne } from "../objects/resource_args.ts";
+
+/** The kinds that own pods, in the order in which a bare name is resolved. */
+const makers: readonly AnyKind[] = [
+  deploymentKind,
+  statefulSetKind,
+  daemonSetKind,
+  cronJobKind,
+  jobKind,
+  replicaSetKind,
+  replicationControllerKind,
+];
+const askedFor: readonly AnyKind[] = [...makers, podKind, serviceKind, nodeKind];
+
+export interface Found {
+  readonly kind: AnyKind;
+  readonly object: AnyObject;
+}
+
+function whereAllowed(error: unknown): undefined {
+  if (!(error instanceof StatusError && error.code === 403)) throw error;
+}
+
+/** "web", "deployment/web", "pod web", "node n1"; a name alone is looked for among all that a diagnosis can be about. */
+export async function findSubject(cli: Cli, args: readonly string[]): Promise<Found> {
+  const { api, namespace } = await cli.session();
+  const read = async (kind: AnyKind, name: string): Promise<Found | undefined> => {
+    const object = await findObject(api, resourcePath(kind, namespace, name));
+    return object && { kind, object };
+  };
+  const [word = ""] = args;
+  if (args.length > 1 || word.includes("/")) {
+    const { kind, name } = parseOne(cli.kinds, args, "why");
+    if (!askedFor.includes(kind))
+      throw new UsageError(`cannot diagnose a ${kind.kind}: wherry why supports workloads, pods, Services and nodes`);
+    const found = await read(kind, name);
+    if (found !== undefined) return found;
+    throw new Error(`there is no ${kind.singular} "${name}"${kind.namespaced ? ` in the namespace ${namespace}` : ""}`);
+  }
+  // Who may not see nodes may well ask about an application.
+  const found = await Promise.all(askedFor.map((kind) => read(kind, word).catch(whereAllowed)));
+  const first = found.find((one) => one !== undefined);
+  if (first !== undefined) return first;
+  // A pod's whole name is long: the start of it will do.
+  const { items } = await readAnyList(api, podKind, namespace, {});
+  const pod = items.find(({ metadata }) => metadata?.name?.startsWith(word));
+  if (pod !== undefined) return { kind: podKind, object: pod };
+  const where = `there is no application, pod or node "${word}" in the namespace ${namespace}`;
+  throw new Error(`${where}. List all pods with "wherry get pods -A", and select a namespace with -n`);
+}
