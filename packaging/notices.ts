@@ -29,8 +29,8 @@ function noticeOf(folder: string): string {
 
 /** Files that were made of what others have published; each says of what. */
 const published = [
-  "src/api/http/openapi_descriptions.json",
-  "src/api/http/openapi_values.json",
+  "src/api/http/openapi/descriptions.json",
+  "src/api/http/openapi/values.json",
   "src/kinds/gateway/definitions.json",
 ];
 

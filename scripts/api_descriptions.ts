@@ -1,5 +1,5 @@
 /**
- * Writes src/api/http/openapi_descriptions.json from the published definitions: `bun scripts/api_descriptions.ts [--data DIR]`.
+ * Writes src/api/http/openapi/descriptions.json from the published definitions: `bun scripts/api_descriptions.ts [--data DIR]`.
  * The texts are compressed, for they are read once in a long while (`kubectl explain`) and would weigh a megabyte.
  */
 import { readFileSync, writeFileSync } from "node:fs";
@@ -34,7 +34,7 @@ const packed = brotliCompressSync(plain, {
     [constants.BROTLI_PARAM_SIZE_HINT]: plain.length,
   },
 });
-const file = join(import.meta.dirname, "../src/api/http/openapi_descriptions.json");
+const file = join(import.meta.dirname, "../src/api/http/openapi/descriptions.json");
 const notice =
   "Descriptions of the Kubernetes 1.35 API, unchanged, out of its published OpenAPI definitions. Copyright The Kubernetes Authors. Licensed under the Apache License, Version 2.0 (see LICENSE).";
 writeFileSync(file, `${JSON.stringify({ notice, brotli: packed.toString("base64") }, undefined, 2)}\n`);

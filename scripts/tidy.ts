@@ -79,7 +79,7 @@ const mayDoIo = [
   ...composition.map((path) => new RegExp(`^${path.replace(".", "\\.")}$`)),
   /^src\/protocols\/grpc\//,
   /^src\/store\/etcd\//,
-  /^src\/server\/process\/(machine|bundled_console)\.ts$/,
+  /^src\/server\/process\/(host|bundled_console)\.ts$/,
   // It runs in a browser.
   /^src\/console\/app\//,
   /^src\/sim\/simulation\.ts$/,

@@ -120,7 +120,7 @@ async function commandLine(): Promise<number> {
     environment: process.env,
     workingDirectory: process.cwd(),
     version,
-    runningNode: async () => (await import("./server/process/machine.ts")).runningNode(),
+    runningNode: async () => (await import("./server/process/host.ts")).runningNode(),
     uninstall: {
       survey: async (node) => (await import("./server/process/uninstall.ts")).surveyMachine(node),
       remove: async (node, say) => (await import("./server/process/uninstall.ts")).clearMachine(node, say),

@@ -10,7 +10,7 @@ import { allKinds } from "../kinds/all.ts";
 import type { AnyKind } from "../kinds/kind.ts";
 import type { CoreRequest } from "./core.ts";
 import { verbsOf } from "./http/api_resources.ts";
-import { toTable } from "./http/table.ts";
+import { toTable } from "./http/codec/table.ts";
 import { admin, refusal, TestCluster, valueAt, WatchedEvents } from "./registry/cluster.test_support.ts";
 import { type Fields, isFields } from "./registry/object.ts";
 

@@ -8,7 +8,7 @@ import {
 import { describeError } from "../env/log.ts";
 import { readStatus } from "../kinds/read_status.ts";
 import { StatusError } from "../kinds/status_error.ts";
-import { isRecord } from "./http/json_value.ts";
+import { isRecord } from "./http/codec/json_value.ts";
 import type { AttachRequest, ByteStream, ContainerStream, ExecRequest, KubeletLink, PodRef } from "./kubelet_link.ts";
 
 export interface RemoteKubeletOptions {

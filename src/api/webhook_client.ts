@@ -1,9 +1,9 @@
 import { type Clock, sleep } from "../env/clock.ts";
 import { AnswerTooLong, type ClientTls, type HttpClient, textOf } from "../env/http.ts";
 import type { WebhookClientConfig } from "../kinds/admissionregistration/webhook.ts";
-import { parseJson, stringifyJson } from "../lib/json/text.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
-import type { ServiceAddresses } from "./service_addresses.ts";
+import { parseJson, stringifyJson } from "../lib/json/text.ts";
+import type { ServiceAddresses } from "./service_resolver.ts";
 
 /** Answers beyond this are not read: no webhook may fill our memory. As much as a request body may have. */
 const answerLimit = 3 << 20;

@@ -1,7 +1,8 @@
 /** The Kubernetes objects in a backup, decrypted. */
-import { keyOfName } from "../api/registry/keys.ts";
-import { sealedVersion, ValueSeal } from "../api/registry/sealed_values.ts";
-import { decodeStored } from "../api/registry/stored_value.ts";
+
+import { sealedVersion, ValueSeal } from "../api/registry/storage/encryption.ts";
+import { keyOfName } from "../api/registry/storage/keys.ts";
+import { decodeStored } from "../api/registry/storage/stored_value.ts";
 import type { Random } from "../env/random.ts";
 import { headsAt } from "../store/refounding.ts";
 import type { Backup } from "./archive.ts";

@@ -87,7 +87,7 @@ const goNames = (name: string) => name.replace("io.k8s.", "k8s.io.");
 
 /**
  * Numbers from the message down to the field; Go's inlined structs make the path longer than one. undefined: the file does not know them
- * (api/http/typed_objects.test.ts does, for it reads what Go writes).
+ * (api/http/codec/typed_objects.test.ts does, for it reads what Go writes).
  */
 function publishedNumbers(definition: string, field: string): readonly number[] | undefined {
   const same = (name: string) => name.toLowerCase() === field.toLowerCase();

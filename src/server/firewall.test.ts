@@ -4,7 +4,7 @@ import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 
 const hasNamespaces = spawnSync("unshare", ["-n", "true"]).status === 0;
-const walk = join(import.meta.dirname, "testdata", "firewall_walk.ts");
+const walk = join(import.meta.dirname, "testdata", "firewall_scenario.ts");
 
 // "nft-dnat" accepts every DNATed connection, as firewalld does.
 for (const backend of ["nft", "nft-dnat", "iptables", "iptables-legacy"]) {

@@ -3,7 +3,7 @@
  * next start joins the cluster as a new member. That start happens here, in the same process.
  */
 import { PlaceLostError } from "../store/members_file.ts";
-import { Parts } from "./parts.ts";
+import { Parts } from "./lifecycle.ts";
 import type { Server } from "./running_server.ts";
 import type { ServerEnv } from "./server_env.ts";
 

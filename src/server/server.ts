@@ -3,7 +3,7 @@
  * starts the same function with simulated effects.
  */
 
-import type { ImageDesk } from "../api/image_desk.ts";
+import type { ImageDesk } from "../api/image_service.ts";
 import type { KubeletDirectory, KubeletLink } from "../api/kubelet_link.ts";
 import { ControllerMeters } from "../client/controller_meters.ts";
 import type { HttpState } from "../ingress/http_state.ts";
@@ -12,21 +12,21 @@ import type { ProxyController } from "../proxy/controller.ts";
 import { portsOfOthers } from "../proxy/http_ports.ts";
 import type { ProxyLink } from "../proxy/state.ts";
 import { seeingHttp } from "../proxy/traffic/http_requests.ts";
-import { openApiFront } from "./api/api_front.ts";
 import { serveApi } from "./api/api_port.ts";
 import { openApiServer } from "./api/api_server.ts";
 import { serveKubelet } from "./api/kubelet_port.ts";
 import { kubeletDirectory } from "./api/kubelets.ts";
+import { openApiFront } from "./api/request_filters.ts";
 import { keepClusterUid } from "./datastore/cluster_uid.ts";
 import { openEmbeddedDatastore } from "./datastore/embedded_datastore.ts";
 import { serveEtcd } from "./datastore/etcd_port.ts";
-import { openSharedEtcd } from "./datastore/shared_etcd.ts";
-import { keepHistory } from "./history/keep_history.ts";
-import { keepLastWords } from "./history/last_words.ts";
-import { alert, backUp, keepEncrypted, lead } from "./leading.ts";
-import { followPods, keepDiary, startKubelet, startLocalStorage } from "./node/kubelet_part.ts";
-import { announceAddresses, startProxy } from "./node/proxy_part.ts";
-import type { Parts } from "./parts.ts";
+import { openSharedEtcd } from "./datastore/external_etcd.ts";
+import { keepLastWords } from "./history/crash_logs.ts";
+import { keepHistory } from "./history/run_history.ts";
+import { alert, backUp, keepEncrypted, lead } from "./leader_tasks.ts";
+import type { Parts } from "./lifecycle.ts";
+import { followPods, keepDiary, startKubelet, startLocalStorage } from "./node/start_kubelet.ts";
+import { announceAddresses, startProxy } from "./node/start_proxy.ts";
 import type { Config } from "./process/config.ts";
 import { startRejoining } from "./rejoining.ts";
 import type { Server } from "./running_server.ts";

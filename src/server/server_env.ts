@@ -14,7 +14,7 @@ import type { ApiPortEnv } from "./api/api_port.ts";
 import type { KubeletsEnv } from "./api/kubelets.ts";
 import type { EmbeddedDatastoreEnv } from "./datastore/embedded_datastore.ts";
 import type { EtcdEnv } from "./datastore/etcd_port.ts";
-import type { SharedEtcdEnv } from "./datastore/shared_etcd.ts";
+import type { SharedEtcdEnv } from "./datastore/external_etcd.ts";
 
 /** Every effect of a node: what its parts need, and what the node itself does. */
 export interface ServerEnv extends ApiPortEnv, KubeletsEnv, EmbeddedDatastoreEnv, EtcdEnv, SharedEtcdEnv {

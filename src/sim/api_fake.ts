@@ -1,4 +1,4 @@
-import { scaleOf } from "../api/registry/scale.ts";
+import { scaleOf } from "../api/registry/subresources/scale.ts";
 import type { ApiCall, ResourceRef, Transport, TransportEvent, WatchCall } from "../client/transport.ts";
 import { type Clock, rfc3339 } from "../env/clock.ts";
 import { nameSuffix, type Random, uuid } from "../env/random.ts";

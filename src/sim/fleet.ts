@@ -1,5 +1,5 @@
 /** Several servers of one cluster, each a whole node on a machine of its own, in one network. */
-import { ClusterMembers } from "../api/cluster_desk.ts";
+import { ClusterMembers } from "../api/cluster_service.ts";
 import { authorityHash, bootstrapTokenSecret, formatJoinToken } from "../kinds/core/bootstrap_token.ts";
 import { secretKind } from "../kinds/core/secret.ts";
 import { Harbour, SimulatedNode, type SimulatedNodeOptions } from "./node.ts";

@@ -1,7 +1,7 @@
 import { customResourceDefinitionKind } from "../../kinds/apiextensions/custom_resource_definition.ts";
 import { StatusError } from "../../kinds/status_error.ts";
-import { keyBytes, objectKey } from "../registry/keys.ts";
-import type { ObjectStorage } from "../registry/object_storage.ts";
+import { keyBytes, objectKey } from "../registry/storage/keys.ts";
+import type { ObjectStorage } from "../registry/storage/object_storage.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 
 /**

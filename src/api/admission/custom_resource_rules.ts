@@ -4,7 +4,7 @@ import { validateDefinition } from "../../kinds/apiextensions/definition_validat
 import { needsEngine } from "../../kinds/custom/engine.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { invalid } from "../../kinds/status_error.ts";
-import { loadSchemaEngine } from "../schema_engine.ts";
+import { loadSchemaEngine } from "../schema_compiler.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 
 /** Patterns and rules of a definition's schemas. They are looked at here, because what reads them is loaded only when somebody uses them. */

@@ -1,5 +1,5 @@
 import { isFields, type StoredObject } from "../registry/object.ts";
-import type { WatchedObjects } from "../registry/watched_objects.ts";
+import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 
 /** Where an object names its class, and how a class says that it is the default. */

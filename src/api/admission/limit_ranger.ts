@@ -7,7 +7,7 @@ import type { PodSpec } from "../../kinds/core/pod_spec.ts";
 import { type Quantities, quantitiesOf } from "../../kinds/quantities.ts";
 import { compareQuantities, formatQuantity, type Quantity } from "../../kinds/quantity.ts";
 import { isFields } from "../registry/object.ts";
-import type { WatchedObjects } from "../registry/watched_objects.ts";
+import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
 import { type AdmissionPlugin, type AdmissionRequest, refused } from "./admission.ts";
 
 const annotation = "kubernetes.io/limit-ranger";

@@ -6,8 +6,8 @@ import type { LabelSelector } from "../../kinds/meta.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { notFound } from "../../kinds/status_error.ts";
-import { objectKey } from "../registry/keys.ts";
-import type { ObjectStorage } from "../registry/object_storage.ts";
+import { objectKey } from "../registry/storage/keys.ts";
+import type { ObjectStorage } from "../registry/storage/object_storage.ts";
 import type { AdmissionRequest } from "./admission.ts";
 
 /** How webhooks and policies choose the requests that they are for. Nothing here refuses anything. */

@@ -1,11 +1,11 @@
 import { mutatingAdmissionPolicyKind } from "../../kinds/admissionregistration/mutating_admission_policy.ts";
 import { mutatingAdmissionPolicyBindingKind } from "../../kinds/admissionregistration/mutating_admission_policy_binding.ts";
-import type { WatchHub } from "../registry/watch_hub.ts";
+import type { WatchHub } from "../registry/watch/hub.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 import { isExempt } from "./matching.ts";
 import type { PolicyOptions } from "./policies/invocations.ts";
 import { PolicySource } from "./policies/policy_source.ts";
-import { Rounds } from "./rounds.ts";
+import { Rounds } from "./reinvocation.ts";
 
 /** MutatingAdmissionPolicies. The expression language is loaded when the first one is bound. */
 export class MutatingPolicies implements AdmissionPlugin {

@@ -1,12 +1,12 @@
 import type { MutatingWebhook } from "../../kinds/admissionregistration/webhook.ts";
-import { parseJson, stringifyJson } from "../../lib/json/text.ts";
 import { jsonPatch } from "../../kinds/patch/json_patch.ts";
 import { StatusError } from "../../kinds/status_error.ts";
+import { parseJson, stringifyJson } from "../../lib/json/text.ts";
 import { copyJson } from "../registry/object.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 import { isExempt } from "./matching.ts";
+import { Rounds } from "./reinvocation.ts";
 import { replaceSeen } from "./request_versions.ts";
-import { Rounds } from "./rounds.ts";
 import type { Hook, WebhookSource } from "./webhook_source.ts";
 import type { Webhooks } from "./webhooks.ts";
 

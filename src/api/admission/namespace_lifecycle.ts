@@ -1,6 +1,6 @@
 import { notFound } from "../../kinds/status_error.ts";
-import { keyBytes, objectKey } from "../registry/keys.ts";
-import type { ObjectStorage } from "../registry/object_storage.ts";
+import { keyBytes, objectKey } from "../registry/storage/keys.ts";
+import type { ObjectStorage } from "../registry/storage/object_storage.ts";
 import { type AdmissionPlugin, type AdmissionRequest, refused } from "./admission.ts";
 
 const namespaces = { group: "", plural: "namespaces" };

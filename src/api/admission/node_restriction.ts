@@ -6,7 +6,7 @@ import type { KubeObject } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { type Authorizer, forbiddenObject } from "../authorization.ts";
 import { nodeNameOf } from "../rbac/node_authorizer.ts";
-import type { NodeBook } from "../rbac/node_book.ts";
+import type { NodeBook } from "../rbac/node_index.ts";
 import { equalJson, type Fields, isFields } from "../registry/object.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 import { nodeRequestProblem } from "./certificate_requests.ts";

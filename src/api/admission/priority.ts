@@ -1,6 +1,6 @@
 import { checkObject } from "../../kinds/check.ts";
 import { type PriorityClass, priorityClassKind } from "../../kinds/scheduling/priority_class.ts";
-import type { WatchedObjects } from "../registry/watched_objects.ts";
+import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
 import { type AdmissionPlugin, type AdmissionRequest, refused } from "./admission.ts";
 import { newPodSpec } from "./new_pod.ts";
 

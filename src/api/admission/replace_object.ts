@@ -1,5 +1,5 @@
-import { checkedBody, fillParts } from "../registry/incoming.ts";
 import { type ApiObject, copyJson, equalJson, isFields } from "../registry/object.ts";
+import { checkedBody, fillParts } from "../registry/verbs/incoming.ts";
 import type { AdmissionRequest } from "./admission.ts";
 
 /**

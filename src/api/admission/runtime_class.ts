@@ -1,7 +1,7 @@
 import { checkObject } from "../../kinds/check.ts";
 import { type RuntimeClass, runtimeClassKind } from "../../kinds/node/runtime_class.ts";
 import { equalJson } from "../registry/object.ts";
-import type { WatchedObjects } from "../registry/watched_objects.ts";
+import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
 import { type AdmissionPlugin, type AdmissionRequest, refused } from "./admission.ts";
 import { newPodSpec } from "./new_pod.ts";
 

@@ -2,9 +2,9 @@ import { nameSuffix, type Random } from "../../env/random.ts";
 import { isMirrorPod } from "../../kinds/core/pod_admission.ts";
 import { qualifiedResource, StatusError } from "../../kinds/status_error.ts";
 import { podTokenSeconds } from "../authentication/service_account_tokens.ts";
-import { objectKey } from "../registry/keys.ts";
 import { type Fields, isFields } from "../registry/object.ts";
-import type { ObjectStorage } from "../registry/object_storage.ts";
+import { objectKey } from "../registry/storage/keys.ts";
+import type { ObjectStorage } from "../registry/storage/object_storage.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 
 const serviceAccounts = { group: "", plural: "serviceaccounts" };

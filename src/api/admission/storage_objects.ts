@@ -1,6 +1,6 @@
 import { compareQuantities, parseQuantity } from "../../kinds/quantity.ts";
 import { type Fields, isFields } from "../registry/object.ts";
-import type { WatchedObjects } from "../registry/watched_objects.ts";
+import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
 import { type AdmissionPlugin, type AdmissionRequest, refused } from "./admission.ts";
 
 /** What keeps a volume or a claim until nobody uses it; the storage protection controller takes it away then. */

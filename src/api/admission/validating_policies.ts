@@ -1,6 +1,6 @@
 import { validatingAdmissionPolicyKind } from "../../kinds/admissionregistration/validating_admission_policy.ts";
 import { validatingAdmissionPolicyBindingKind } from "../../kinds/admissionregistration/validating_admission_policy_binding.ts";
-import type { WatchHub } from "../registry/watch_hub.ts";
+import type { WatchHub } from "../registry/watch/hub.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 import { isExempt } from "./matching.ts";
 import type { PolicyOptions } from "./policies/invocations.ts";

@@ -1,9 +1,9 @@
 import type { MutatingWebhook, ValidatingWebhook } from "../../kinds/admissionregistration/webhook.ts";
 import { checkObject } from "../../kinds/check.ts";
 import type { Kind, KubeObject } from "../../kinds/kind.ts";
-import type { ObjectStorage } from "../registry/object_storage.ts";
-import type { WatchHub } from "../registry/watch_hub.ts";
-import { WatchedObjects } from "../registry/watched_objects.ts";
+import type { ObjectStorage } from "../registry/storage/object_storage.ts";
+import type { WatchHub } from "../registry/watch/hub.ts";
+import { WatchedObjects } from "../registry/watch/watched_objects.ts";
 
 /** A webhook and the configuration that names it. */
 export interface Hook<Webhook = MutatingWebhook | ValidatingWebhook> {

@@ -3,7 +3,7 @@ import { type Random, uuid } from "../../env/random.ts";
 import type { MutatingWebhook, ValidatingWebhook } from "../../kinds/admissionregistration/webhook.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import { badRequest, StatusError } from "../../kinds/status_error.ts";
-import type { ObjectStorage } from "../registry/object_storage.ts";
+import type { ObjectStorage } from "../registry/storage/object_storage.ts";
 import type { WebhookClient } from "../webhook_client.ts";
 import { type AdmissionRequest, refused } from "./admission.ts";
 import type { MatchConditions } from "./match_conditions.ts";

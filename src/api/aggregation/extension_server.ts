@@ -15,9 +15,9 @@ import type { Observed } from "../../kinds/kind.ts";
 import { readStatus } from "../../kinds/read_status.ts";
 import { isNotFound, StatusError } from "../../kinds/status_error.ts";
 import type { ApiCore, Identity } from "../core.ts";
-import { recordAt, stringAt } from "../http/json_value.ts";
-import { relay } from "../http/relay.ts";
-import { noEndpoints, ObjectReader, serviceEndpoints } from "../http/service_endpoints.ts";
+import { recordAt, stringAt } from "../http/codec/json_value.ts";
+import { relay } from "../http/proxy/reverse_proxy.ts";
+import { noEndpoints, ObjectReader, serviceEndpoints } from "../http/proxy/service_endpoints.ts";
 
 export interface ExtensionOptions {
   readonly core: ApiCore;

@@ -1,12 +1,12 @@
 /** What a request leaves in the audit log: events of audit.k8s.io/v1, a line of JSON each. */
 
 import { type Clock, rfc3339Micro } from "../../env/clock.ts";
-import { parseJson, stringifyJson } from "../../lib/json/text.ts";
 import { StatusError } from "../../kinds/status_error.ts";
+import { parseJson, stringifyJson } from "../../lib/json/text.ts";
 import type { Attributes } from "../authorization.ts";
 import type { ApiCore, Identity } from "../core.ts";
-import { isRecord } from "../http/json_value.ts";
-import type { Passage } from "../http/passage.ts";
+import { isRecord } from "../http/codec/json_value.ts";
+import type { Passage } from "../http/request_context.ts";
 import { type AuditPolicy, type AuditWish, auditWish, type Stage } from "./policy.ts";
 
 export interface AuditOptions {

@@ -1,5 +1,5 @@
-import type { ObjectStorage } from "../registry/object_storage.ts";
 import type { Procedures } from "../registry/registry.ts";
+import type { ObjectStorage } from "../registry/storage/object_storage.ts";
 import { reviews } from "../reviews.ts";
 import { BearerTokens, type KnownToken, type TokenVerifier } from "./bearer_tokens.ts";
 import { BootstrapTokens } from "./bootstrap_tokens.ts";

@@ -1,7 +1,7 @@
 import { StoreError } from "../../store/store.ts";
-import { objectKey } from "../registry/keys.ts";
 import type { StoredObject } from "../registry/object.ts";
-import { type ObjectStorage, storeUnavailable } from "../registry/object_storage.ts";
+import { objectKey } from "../registry/storage/keys.ts";
+import { type ObjectStorage, storeUnavailable } from "../registry/storage/object_storage.ts";
 
 /** Reads single objects for questions that every request may ask. */
 export class ObjectReader {

@@ -11,7 +11,7 @@ import type { Clock } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
 import { type KeyValue, type Store, StoreError, type Watch } from "../../store/store.ts";
-import { sealedVersion, type ValueSeal } from "../registry/sealed_values.ts";
+import { sealedVersion, type ValueSeal } from "../registry/storage/encryption.ts";
 
 const dayMs = 86_400_000;
 /** A key signs for this long; it verifies for as long as it is in the store. */

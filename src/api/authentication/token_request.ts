@@ -2,9 +2,9 @@ import { rfc3339 } from "../../env/clock.ts";
 import { TokenRequest } from "../../kinds/authentication/token_request.ts";
 import { checkMessage, TypeMismatch } from "../../kinds/check.ts";
 import { badRequest, type FieldError, invalid, invalidValue, notFound, StatusError } from "../../kinds/status_error.ts";
-import { admitSubresource } from "../registry/admit.ts";
 import type { StoredObject } from "../registry/object.ts";
 import type { Procedure } from "../registry/registry.ts";
+import { admitSubresource } from "../registry/verbs/admit.ts";
 import type { ObjectReader } from "./object_reader.ts";
 import { podTokenSeconds, type ServiceAccountTokens, type TokenWish } from "./service_account_tokens.ts";
 

@@ -4,7 +4,7 @@ import type { Log } from "../../env/log.ts";
 import { badRequest, notFound, StatusError } from "../../kinds/status_error.ts";
 import { VirtualClock } from "../../sim/clock.ts";
 import { silentLog } from "../registry/cluster.test_support.ts";
-import { createJsonBytes } from "../registry/json_bytes.ts";
+import { createJsonBytes } from "../registry/storage/json_bytes.ts";
 import { pod, testServer, token, until } from "./http.test_support.ts";
 
 const pods = "/api/v1/namespaces/default/pods";

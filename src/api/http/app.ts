@@ -5,9 +5,25 @@ import { forecastPath, legacyForecastPath, legacyTimeSeriesPath, timeSeriesPath 
 import { badRequest, StatusError } from "../../kinds/status_error.ts";
 import { authorize } from "../authorization.ts";
 import type { Identity } from "../core.ts";
-import { imagePath } from "../image_desk.ts";
-import { Turns } from "../turns.ts";
+import { imagePath } from "../image_service.ts";
+import { Turns } from "../work_throttle.ts";
 import { unauthorized } from "./authentication.ts";
+import { readable } from "./codec/pretty_json.ts";
+import { Discovery } from "./discovery.ts";
+import { tagged } from "./etag.ts";
+import { type HealthPath, healthAnswer, oneHealthAnswer } from "./health.ts";
+import { spokenFor } from "./impersonation.ts";
+import { OpenApiRoutes } from "./openapi/routes.ts";
+import { issuerAnswer, keysAnswer } from "./openid_routes.ts";
+import type { HttpContext, HttpOptions } from "./options.ts";
+import { isProxyPath, serveProxy } from "./proxy/proxy.ts";
+import type { Passage } from "./request_context.ts";
+import { attributesOfPassage, RequestControl, refuseWrongLimit } from "./request_control.ts";
+import { attributesOf, isWatch, kindOfPath, queryOf, type ResourceRequest, serveResource } from "./resource_routes.ts";
+import { errorAnswer, internalError, jsonAnswer, methodNotAllowed, pathNotFound, textAnswer } from "./respond.ts";
+import { serveLog } from "./streams/pod_log.ts";
+import { upgradePod, upgradeWatch } from "./streams/pod_upgrade.ts";
+import { gitVersion, versionAnswer } from "./version.ts";
 import {
   authorityAnswer,
   serveBackup,
@@ -16,26 +32,10 @@ import {
   serveMembers,
   serveTokens,
   serveTraffic,
-} from "./cluster_routes.ts";
-import { serveCourse, serveOutlook } from "./diary_routes.ts";
-import { Discovery } from "./discovery.ts";
-import { tagged } from "./entity_tag.ts";
-import { type HealthPath, healthAnswer, oneHealthAnswer } from "./health.ts";
-import { serveHistory } from "./history_route.ts";
-import { serveImage } from "./image_route.ts";
-import { spokenFor } from "./impersonation.ts";
-import { OpenApiRoutes } from "./openapi_routes.ts";
-import { issuerAnswer, keysAnswer } from "./openid_routes.ts";
-import type { HttpContext, HttpOptions } from "./options.ts";
-import type { Passage } from "./passage.ts";
-import { serveLog } from "./pod_log.ts";
-import { upgradePod, upgradeWatch } from "./pod_upgrade.ts";
-import { isProxyPath, serveProxy } from "./proxy.ts";
-import { readable } from "./readable_json.ts";
-import { attributesOfPassage, RequestControl, refuseWrongLimit } from "./request_control.ts";
-import { attributesOf, isWatch, kindOfPath, queryOf, type ResourceRequest, serveResource } from "./resource_routes.ts";
-import { errorAnswer, internalError, jsonAnswer, methodNotAllowed, pathNotFound, textAnswer } from "./respond.ts";
-import { gitVersion, versionAnswer } from "./version.ts";
+} from "./wherry/cluster_routes.ts";
+import { serveHistory } from "./wherry/history_route.ts";
+import { serveImage } from "./wherry/image_route.ts";
+import { serveCourse, serveOutlook } from "./wherry/stats_routes.ts";
 
 interface Bindings {
   Bindings: Passage;

@@ -2,7 +2,7 @@ import { sha256 } from "@noble/hashes/sha2.js";
 import { type AnyKind, apiVersionOf } from "../../kinds/kind.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import { type ApiGroup, groupsOf, subresourcesOf, verbsOf } from "./api_resources.ts";
-import { notAcceptable, parseAccept } from "./negotiate.ts";
+import { notAcceptable, parseAccept } from "./codec/negotiate.ts";
 import { jsonAnswer, pathNotFound } from "./respond.ts";
 
 type Aggregated = "v2" | "v2beta1";

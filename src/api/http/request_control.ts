@@ -12,7 +12,7 @@ import type { Admitted, FlowControl, LevelFigures } from "../flowcontrol/flow_co
 import { anonymous, unauthorized } from "./authentication.ts";
 import { Deadlines } from "./deadlines.ts";
 import type { HttpOptions } from "./options.ts";
-import type { Passage } from "./passage.ts";
+import type { Passage } from "./request_context.ts";
 import { parseResourcePath, type ResourcePath } from "./request_info.ts";
 import { RequestMetrics } from "./request_metrics.ts";
 import { attributesOf, isTrue, queryOf } from "./resource_routes.ts";

@@ -1,7 +1,7 @@
-import { goYaml } from "../../lib/yaml/go_yaml.ts";
-import { stringifyJson } from "../../lib/json/text.ts";
 import { StatusError } from "../../kinds/status_error.ts";
-import type { Representation } from "./negotiate.ts";
+import { stringifyJson } from "../../lib/json/text.ts";
+import { goYaml } from "../../lib/yaml/go_yaml.ts";
+import type { Representation } from "./codec/negotiate.ts";
 
 const encoder = new TextEncoder();
 

@@ -3,7 +3,7 @@
  * look for them, and a controller that is run as a pod has its rights.
  */
 import { rbacGroup } from "../../kinds/rbac/subject.ts";
-import { eventsRule, on, onNamed, type RuleSpec, read } from "./rule_words.ts";
+import { eventsRule, on, onNamed, type RuleSpec, read } from "./rule_builders.ts";
 
 const storage = "storage.k8s.io";
 const signers = "certificates.k8s.io";

@@ -6,7 +6,7 @@ import type { RoleBinding } from "../../kinds/rbac/role_binding.ts";
 import { type RoleRef, rbacGroup, type Subject } from "../../kinds/rbac/subject.ts";
 import { controllerRules } from "./default_controller_roles.ts";
 import { nodeRules } from "./node_rules.ts";
-import { allVerbs, eventsRule, on, onNamed, paths, type RuleSpec, read, readWrite, write } from "./rule_words.ts";
+import { allVerbs, eventsRule, on, onNamed, paths, type RuleSpec, read, readWrite, write } from "./rule_builders.ts";
 
 const signers = "certificates.k8s.io";
 const kubeletSigner = "kubernetes.io/kube-apiserver-client-kubelet";

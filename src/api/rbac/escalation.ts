@@ -7,7 +7,7 @@ import { notFound } from "../../kinds/status_error.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "../admission/admission.ts";
 import { type Authorizer, forbiddenObject } from "../authorization.ts";
 import { equalJson } from "../registry/object.ts";
-import type { RoleBook } from "./role_book.ts";
+import type { RoleBook } from "./role_index.ts";
 import { goList, ruleText } from "./rules.ts";
 
 const everything: readonly Rule[] = [

@@ -3,7 +3,7 @@ import { parseFieldSelector } from "../../kinds/field_selector.ts";
 import { SelectorError } from "../../kinds/label_selector.ts";
 import type { Attributes, Authorizer, Decision, HeldRules, ResourceAttributes } from "../authorization.ts";
 import type { Identity } from "../core.ts";
-import type { NodeBook } from "./node_book.ts";
+import type { NodeBook } from "./node_index.ts";
 import { nodeRules } from "./node_rules.ts";
 import { ruleAllows } from "./rules.ts";
 

@@ -1,4 +1,4 @@
-import { on, type RuleSpec, read } from "./rule_words.ts";
+import { on, type RuleSpec, read } from "./rule_builders.ts";
 
 /** What a kubelet does. Which pods, Secrets and so on are its own, node_authorizer.ts and NodeRestriction know. */
 export const nodeRules: readonly RuleSpec[] = [

@@ -3,8 +3,8 @@ import { missingGrants, rulesOfGrants } from "../../kinds/rbac/grants.ts";
 import { StatusError } from "../../kinds/status_error.ts";
 import type { Identity } from "../core.ts";
 import { TestCluster } from "../registry/cluster.test_support.ts";
-import { keyBytes } from "../registry/keys.ts";
 import type { Fields } from "../registry/object.ts";
+import { keyBytes } from "../registry/storage/keys.ts";
 import { ensureDefaultRoles } from "./ensure_default_roles.ts";
 import { ruleAllows, ruleText } from "./rules.ts";
 

@@ -6,8 +6,8 @@ import { KindRegistry } from "../../kinds/registry.ts";
 import { StatusError } from "../../kinds/status_error.ts";
 import type { CoreEvent, CoreRequest, CoreWatchRequest, Identity } from "../core.ts";
 import { type ApiCoreOptions, createApiCore, type RunningApiCore } from "./api_core.ts";
-import { MemoryStore } from "./memory_store.test_support.ts";
 import { type Fields, isFields } from "./object.ts";
+import { MemoryStore } from "./storage/memory_store.test_support.ts";
 
 export const admin: Identity = { name: "admin", groups: ["system:masters", "system:authenticated"] };
 

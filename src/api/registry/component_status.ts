@@ -1,9 +1,9 @@
 import { describeError } from "../../env/log.ts";
 import type { ComponentStatus } from "../../kinds/core/component_status.ts";
 import { notFound } from "../../kinds/status_error.ts";
-import { keyBytes } from "./keys.ts";
 import { deepFreeze } from "./object.ts";
 import type { Registry, Subject } from "./registry.ts";
+import { keyBytes } from "./storage/keys.ts";
 
 /**
  * The control plane's parts under the names that clients know. They have no ports of their own to ask: the store is well when a majority

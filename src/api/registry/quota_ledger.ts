@@ -8,11 +8,11 @@ import { type Quantities, quantitiesOf, subtractAll, zero } from "../../kinds/qu
 import { addQuantities, compareQuantities, formatQuantity, type Quantity } from "../../kinds/quantity.ts";
 import type { Compare, Operation } from "../../store/store.ts";
 import { refused } from "../admission/admission.ts";
-import { collectionPrefix, keyBytes, objectKey, prefixEnd } from "./keys.ts";
 import { type ApiObject, draftOf, type StoredObject } from "./object.ts";
-import type { ObjectChange, ObjectStorage, Outcome } from "./object_storage.ts";
-import { encodeStored } from "./stored_value.ts";
-import type { WatchedObjects } from "./watched_objects.ts";
+import { collectionPrefix, keyBytes, objectKey, prefixEnd } from "./storage/keys.ts";
+import type { ObjectChange, ObjectStorage, Outcome } from "./storage/object_storage.ts";
+import { encodeStored } from "./storage/stored_value.ts";
+import type { WatchedObjects } from "./watch/watched_objects.ts";
 
 /** A write, with the object as it was. */
 export interface Charge extends ObjectChange {

@@ -8,14 +8,14 @@ import type { AdmissionPlugin } from "../admission/admission.ts";
 import type { Authorizer } from "../authorization.ts";
 import type { CoreRequest, Identity } from "../core.ts";
 import type { KubeletDirectory } from "../kubelet_link.ts";
-import type { Definitions } from "./definitions.ts";
-import type { Expiry } from "./expiry.ts";
-import type { FieldIndexes } from "./field_index.ts";
-import type { LeaseRenewals } from "./lease_renewals.ts";
+import type { Definitions } from "./custom_resources/definitions.ts";
 import type { ApiObject, StoredObject } from "./object.ts";
-import type { ObjectStorage } from "./object_storage.ts";
 import type { QuotaLedger } from "./quota_ledger.ts";
-import type { WatchHub } from "./watch_hub.ts";
+import type { FieldIndexes } from "./storage/field_index.ts";
+import type { LeaseRenewals } from "./storage/lease_renewals.ts";
+import type { ObjectStorage } from "./storage/object_storage.ts";
+import type { Expiry } from "./storage/ttl_leases.ts";
+import type { WatchHub } from "./watch/hub.ts";
 
 /** What every verb works with. */
 export interface Registry {

@@ -12,8 +12,8 @@ import { formatQuantity, quantityOf } from "../../kinds/quantity.ts";
 import { notFound } from "../../kinds/status_error.ts";
 import type { CoreRequest } from "../core.ts";
 import { deepFreeze } from "./object.ts";
-import { getObject, listObjects } from "./read.ts";
 import type { Registry, Subject } from "./registry.ts";
+import { getObject, listObjects } from "./verbs/read.ts";
 
 const answerLimitMs = 5000;
 

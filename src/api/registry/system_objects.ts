@@ -6,9 +6,9 @@ import { type ServiceCIDR, serviceCidrKind } from "../../kinds/networking/servic
 import { systemPriorityClasses } from "../../kinds/scheduling/priority_class.ts";
 import { isAlreadyExists, isNotFound } from "../../kinds/status_error.ts";
 import type { ApiCore, CoreRequest, Identity } from "../core.ts";
-import { addressText, serviceAddresses } from "./address_range.ts";
 import { isFields } from "./object.ts";
-import { addressOf } from "./service_claims.ts";
+import { addressText, serviceAddresses } from "./services/address_range.ts";
+import { addressOf } from "./services/allocator.ts";
 
 export interface SystemObjectOptions {
   readonly serviceCidr: string;

@@ -1,7 +1,7 @@
 import type { AnyKind, Converted } from "../../kinds/kind.ts";
 import { type ApiObject, deepFreeze, type Fields, type StoredObject } from "./object.ts";
-import type { Entry } from "./object_storage.ts";
-import type { HubEvent } from "./watch_hub.ts";
+import type { Entry } from "./storage/object_storage.ts";
+import type { HubEvent } from "./watch/hub.ts";
 
 /** What is there at once where nobody else has to be asked. */
 export type Settling<T> = T | Promise<T>;

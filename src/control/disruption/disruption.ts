@@ -21,7 +21,7 @@ const retryMs = 300_000;
 
 /**
  * Keeps in each PodDisruptionBudget's status how many of its pods may be evicted now; the API takes from it with each eviction
- * (api/registry/eviction.ts). What cannot be counted allows nothing. The numbers are in budget_plan.ts.
+ * (api/registry/subresources/eviction.ts). What cannot be counted allows nothing. The numbers are in budget_plan.ts.
  */
 export function runDisruptionController(
   context: ControlContext & { readonly kinds: KindRegistry },

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { loadSchemaEngine } from "../../api/schema_engine.ts";
+import { loadSchemaEngine } from "../../api/schema_compiler.ts";
 import { checkObject } from "../check.ts";
 import { customResourceDefinitionKind } from "./custom_resource_definition.ts";
 import { validateDefinition } from "./definition_validation.ts";

@@ -3,7 +3,7 @@ import type { FieldError } from "../status_error.ts";
 
 /**
  * The schema features that are too large to load in every process: linear-time patterns and CEL rules. The API server
- * injects this (api/schema_engine.ts loads it with the first schema that uses either). Clients work without it.
+ * injects this (api/schema_compiler.ts loads it with the first schema that uses either). Clients work without it.
  */
 export interface SchemaEngine {
   /** Throws an Error that says what is wrong with the pattern. */

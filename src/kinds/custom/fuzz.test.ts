@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { loadSchemaEngine } from "../../api/schema_engine.ts";
+import { loadSchemaEngine } from "../../api/schema_compiler.ts";
 import { customResourceDefinitionKind } from "../apiextensions/custom_resource_definition.ts";
 import type { JsonSchema } from "../apiextensions/json_schema.ts";
 import { checkObject, TypeMismatch } from "../check.ts";

@@ -8,30 +8,30 @@ import {
   loadServerCertificate,
   type ServerNames,
 } from "../../api/credentials.ts";
-import type { HistoryDesk } from "../../api/history_desk.ts";
+import type { HistoryDesk } from "../../api/history_service.ts";
 import { createHttpHandler } from "../../api/http/app.ts";
 import { createAuthenticator } from "../../api/http/authentication.ts";
-import type { ImageDesk } from "../../api/image_desk.ts";
+import type { ImageDesk } from "../../api/image_service.ts";
 import type { KubeletDirectory } from "../../api/kubelet_link.ts";
-import { createJsonBytes } from "../../api/registry/json_bytes.ts";
+import { createJsonBytes } from "../../api/registry/storage/json_bytes.ts";
 import type { ControllerMeters } from "../../client/controller_meters.ts";
 import type { AppFiles } from "../../console/app_files.ts";
 import { withConsole } from "../../console/console.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Disk } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
-import { exposition } from "../../lib/prometheus_text.ts";
 import type { Listening } from "../../env/http.ts";
-import { clusterDiary } from "../console/cluster_diary.ts";
-import { sharedEtcdDesk } from "../datastore/shared_etcd.ts";
+import { exposition } from "../../lib/prometheus_text.ts";
+import { clusterDiary } from "../console/cluster_stats.ts";
+import { sharedEtcdDesk } from "../datastore/external_etcd.ts";
+import type { Parts } from "../lifecycle.ts";
 import { createClusterDesk, type Datastore } from "../members/membership.ts";
-import type { Parts } from "../parts.ts";
 import type { Config } from "../process/config.ts";
-import type { ApiFront } from "./api_front.ts";
 import type { ApiServer } from "./api_server.ts";
+import { oidcSettings } from "./authentication.ts";
 import { clusterTraffic } from "./cluster_traffic.ts";
 import { healthChecks } from "./health_checks.ts";
-import { oidcSettings } from "./sign_in.ts";
+import type { ApiFront } from "./request_filters.ts";
 
 export interface ApiPortEnv extends Env {
   /** Wherry's own: "0.1.0". */

@@ -5,8 +5,8 @@ import { type CredentialOptions, loadAdminToken, loadAuthority } from "../../api
 import type { KubeletDirectory } from "../../api/kubelet_link.ts";
 import { ensureDefaultRoles } from "../../api/rbac/ensure_default_roles.ts";
 import { createApiCore, type RunningApiCore } from "../../api/registry/api_core.ts";
-import { collectionPrefix } from "../../api/registry/keys.ts";
-import { ValueSeal } from "../../api/registry/sealed_values.ts";
+import { ValueSeal } from "../../api/registry/storage/encryption.ts";
+import { collectionPrefix } from "../../api/registry/storage/keys.ts";
 import { ensureSystemObjects } from "../../api/registry/system_objects.ts";
 import { Client } from "../../client/client.ts";
 import { ClientMeters } from "../../client/metered_transport.ts";
@@ -19,13 +19,13 @@ import { KindRegistry } from "../../kinds/registry.ts";
 import { KeyRing, keyBytes, loadEncryptionKeys } from "../datastore/encryption.ts";
 import { noteChanges } from "../history/changes.ts";
 import { whileLeading } from "../leadership.ts";
+import type { Parts } from "../lifecycle.ts";
 import { type Datastore, keepApiAddresses } from "../members/membership.ts";
-import type { Parts } from "../parts.ts";
 import type { Config } from "../process/config.ts";
 import { ApiFailover } from "./api_failover.ts";
+import { signInOptions } from "./authentication.ts";
 import { frontProxyAuthority } from "./front_proxy.ts";
 import { agentOf, componentIdentity, inProcessTransport } from "./in_process_transport.ts";
-import { signInOptions } from "./sign_in.ts";
 
 export interface ApiServer {
   readonly core: RunningApiCore;

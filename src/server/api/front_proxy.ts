@@ -1,13 +1,13 @@
 /** How extension servers know this one: by a certificate of an authority that signs nothing else, as the ConfigMap for them says. */
 import { type CredentialOptions, loadCertificate } from "../../api/credentials.ts";
-import type { ValueSeal } from "../../api/registry/sealed_values.ts";
+import type { ValueSeal } from "../../api/registry/storage/encryption.ts";
 import type { Client } from "../../client/client.ts";
 import type { Env } from "../../env/env.ts";
 import type { KeyPair } from "../../env/pki.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { isAlreadyExists, isNotFound } from "../../kinds/status_error.ts";
 import type { Store } from "../../store/store.ts";
-import { storedAuthority } from "../datastore/stored_authority.ts";
+import { storedAuthority } from "../datastore/stored_ca.ts";
 
 /** Where its authority lies in the store. */
 export const frontProxyAuthority = "/wherry/front-proxy-authority";

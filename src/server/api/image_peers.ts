@@ -1,6 +1,6 @@
 /** The other servers' images, through their APIs. */
 import { z } from "zod";
-import { imagePath } from "../../api/image_desk.ts";
+import { imagePath } from "../../api/image_service.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { bodyChunks } from "../../env/http.ts";

@@ -5,7 +5,7 @@ import type { KubeletLink } from "../../api/kubelet_link.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
-import type { Parts } from "../parts.ts";
+import type { Parts } from "../lifecycle.ts";
 import type { Config } from "../process/config.ts";
 import { type ApiPortOptions, loadCertificate, renewCertificate } from "./api_port.ts";
 

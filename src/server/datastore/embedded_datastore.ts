@@ -7,12 +7,12 @@ import { holdsStore, recovering } from "../../store/recovery.ts";
 import { placeOf, requestPlace, selfOf } from "../members/join.ts";
 import { type Datastore, memberServers, takePlace, tellLead } from "../members/membership.ts";
 import { serverRemoved, untilRemoved } from "../members/removal.ts";
-import { answerWhileWaiting } from "../members/waiting_port.ts";
+import { answerWhileWaiting } from "../members/startup_listener.ts";
 import type { Config } from "../process/config.ts";
 import { ConfigError } from "../process/settings.ts";
 import { clusterUidPath } from "./cluster_uid.ts";
 import { saveEncryptionKeys } from "./encryption.ts";
-import { startWithMajority } from "./lost_majority.ts";
+import { startWithMajority } from "./quorum_recovery.ts";
 
 export interface EmbeddedDatastoreEnv extends Env {
   /** Wherry's own: "0.1.0". */

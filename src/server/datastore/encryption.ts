@@ -2,9 +2,9 @@
  * The cluster's keys for what is encrypted in the store: DATA-DIR/pki/encryption.keys, mode 0600, one a line in base64. The first seals, all
  * open. A server that joins is given them with the cluster's other secrets.
  */
-import { EncryptionKeys } from "../../api/cluster_desk.ts";
+import { EncryptionKeys } from "../../api/cluster_service.ts";
 import type { CredentialOptions } from "../../api/credentials.ts";
-import { derivedKey, type ValueSeal } from "../../api/registry/sealed_values.ts";
+import { derivedKey, type ValueSeal } from "../../api/registry/storage/encryption.ts";
 import { abortAfter, type Clock } from "../../env/clock.ts";
 import type { HttpClient } from "../../env/http.ts";
 import { describeError, type Log } from "../../env/log.ts";

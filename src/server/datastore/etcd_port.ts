@@ -5,13 +5,13 @@
 import { certificateCheckMs, loadCertificate } from "../../api/credentials.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
-import type { GrpcServer, GrpcServerTls } from "../../protocols/grpc/grpc.ts";
 import { describeError } from "../../env/log.ts";
+import type { GrpcServer, GrpcServerTls } from "../../protocols/grpc/grpc.ts";
 import type { ClusterStore } from "../../store/cluster.ts";
 import type { EtcdFaceOptions } from "../../store/etcd/face.ts";
 import type { Store } from "../../store/store.ts";
 import type { Config } from "../process/config.ts";
-import { storedAuthority } from "./stored_authority.ts";
+import { storedAuthority } from "./stored_ca.ts";
 
 type EtcdConfig = Pick<Config, "dataDir" | "nodeName" | "nodeIp" | "bindAddress"> & { readonly etcdPort: number };
 type CredentialEnv = Pick<Env, "disk" | "random" | "pki" | "clock">;

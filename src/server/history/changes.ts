@@ -2,9 +2,10 @@
  * Records which user changed which fields of a workload. Only the API server knows this, and only during the request.
  * Values are omitted because they may be secret.
  */
-import { Expiry } from "../../api/registry/expiry.ts";
+
 import { equalJson, isFields } from "../../api/registry/object.ts";
 import type { ChangeListener } from "../../api/registry/registry.ts";
+import { Expiry } from "../../api/registry/storage/ttl_leases.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import type { PastEvent } from "../../history/past_event.ts";

@@ -1,5 +1,5 @@
 /** What the store retains for an hour: Events, containers' last log lines, and the authors of workload changes. */
-import type { Expiry } from "../../api/registry/expiry.ts";
+import type { Expiry } from "../../api/registry/storage/ttl_leases.ts";
 import type { Client } from "../../client/client.ts";
 import type { Recent } from "../../history/history.ts";
 import { PastEvent, pastEvent } from "../../history/past_event.ts";

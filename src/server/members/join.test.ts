@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { PlaceGrant } from "../../api/cluster_desk.ts";
+import { PlaceGrant } from "../../api/cluster_service.ts";
 import { describeError } from "../../env/log.ts";
 import { authorityHash, formatJoinToken } from "../../kinds/core/bootstrap_token.ts";
 import { VirtualClock } from "../../sim/clock.ts";

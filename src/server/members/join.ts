@@ -1,12 +1,12 @@
 /** How a server, or a witness, joins a cluster: it proves itself by a token, the cluster by the hash of its authority in that token. */
 import type { z } from "zod";
-import { type Applicant, type ClusterSettings, JoinGrant, type PlaceGrant } from "../../api/cluster_desk.ts";
-import { abortedWith } from "../../lib/abort.ts";
+import { type Applicant, type ClusterSettings, JoinGrant, type PlaceGrant } from "../../api/cluster_service.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { textOf } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
 import { authorityHash, parseJoinToken } from "../../kinds/core/bootstrap_token.ts";
+import { abortedWith } from "../../lib/abort.ts";
 import { etcdScheme, type MemberDetails, type Place } from "../../store/cluster.ts";
 import { readIdText, readMemberText } from "../../store/members_file.ts";
 import type { Config } from "../process/config.ts";

@@ -3,7 +3,7 @@
  * each other by their peer keys.
  */
 
-import type { ClusterDesk, PlaceGrant } from "../../api/cluster_desk.ts";
+import type { ClusterDesk, PlaceGrant } from "../../api/cluster_service.ts";
 import type { Client } from "../../client/client.ts";
 import { nextBeat, rfc3339, sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
@@ -27,7 +27,7 @@ import { type BackupSource, backupArchive } from "../datastore/backup_archive.ts
 import type { KeyRing } from "../datastore/encryption.ts";
 import type { Config } from "../process/config.ts";
 import { disagreement, selfOf, settingsOf } from "./join.ts";
-import { membersSeenBy } from "./seen_members.ts";
+import { membersSeenBy } from "./member_list.ts";
 
 export interface DeskOptions extends BackupSource {
   /** Reads the tokens. */

@@ -4,12 +4,12 @@ import { rm, rmdir } from "node:fs/promises";
 import { join } from "node:path";
 import type { NodeOnMachine } from "../../cli/cli.ts";
 import { realEnv } from "../../env/real/env.ts";
-import { HeldAddresses } from "../../env/real/net/load_balancer_addresses.ts";
-import { installedFiles, removeInstallation, stopService } from "../../env/real/host/installation.ts";
-import { logindSettings, oldLogindSettings } from "../../env/real/host/shutdown_inhibitor.ts";
 import { removeUnlessMounted } from "../../env/real/fs/mount_safe_remove.ts";
 import { unmountAll } from "../../env/real/fs/mounts.ts";
 import { realPodFiles } from "../../env/real/fs/pod_files.ts";
+import { installedFiles, removeInstallation, stopService } from "../../env/real/host/installation.ts";
+import { logindSettings, oldLogindSettings } from "../../env/real/host/shutdown_inhibitor.ts";
+import { HeldAddresses } from "../../env/real/net/load_balancer_addresses.ts";
 import type { ContainerRuntime } from "../../node/container_runtime.ts";
 import { createDockerRuntime } from "../../node/docker.ts";
 import { removeBrokenLogLinks } from "../../node/log_links.ts";
@@ -19,7 +19,7 @@ import { removePolicies } from "../../policy/kernel_policies.ts";
 import { defaultPrivateAddress } from "../../proxy/dataplane/host_network.ts";
 import { stopProxy } from "../../proxy/dataplane/spawn.ts";
 import { clusterUidPath } from "../datastore/cluster_uid.ts";
-import { lockDataDirectory } from "./machine.ts";
+import { lockDataDirectory } from "./host.ts";
 
 /** What a node makes in its data directory. Anything else there is somebody else's, and stays. */
 const ownEntries = [

@@ -5,23 +5,23 @@ import { fileURLToPath } from "node:url";
 import { parse as parseYaml } from "yaml";
 import { describeError } from "../../env/log.ts";
 import { realClock } from "../../env/real/clock.ts";
-import { realDialer } from "../../env/real/net/pod_dialer.ts";
-import { realDiskFigures } from "../../env/real/fs/disk_stats.ts";
 import { realEnv } from "../../env/real/env.ts";
-import { callGrpc } from "../../env/real/net/grpc_call.ts";
-import { HeldAddresses, machineNetworks } from "../../env/real/net/load_balancer_addresses.ts";
-import { readHostFacts } from "../../env/real/host/host_info.ts";
-import { InnerDoors } from "../../env/real/net/netns_dialer.ts";
-import { recentInterfaces } from "../../env/real/net/interfaces.ts";
-import { realKernelFiles } from "../../env/real/host/kernel_files.ts";
-import { compileLaterAtStart } from "../../env/real/host/jit_delay.ts";
-import { readMachinePorts } from "../../env/real/net/listening_ports.ts";
-import { createMachinePower } from "../../env/real/host/shutdown_inhibitor.ts";
-import { giveBackAtRest } from "../../env/real/host/idle_memory.ts";
-import { createPluginSockets } from "../../env/real/net/plugin_sockets.ts";
+import { realDiskFigures } from "../../env/real/fs/disk_stats.ts";
 import { realPodFiles } from "../../env/real/fs/pod_files.ts";
-import { publicAddressesOf } from "../../env/real/net/public_addresses.ts";
 import { realStorageFolders } from "../../env/real/fs/volume_directories.ts";
+import { readHostFacts } from "../../env/real/host/host_info.ts";
+import { giveBackAtRest } from "../../env/real/host/idle_memory.ts";
+import { compileLaterAtStart } from "../../env/real/host/jit_delay.ts";
+import { realKernelFiles } from "../../env/real/host/kernel_files.ts";
+import { createMachinePower } from "../../env/real/host/shutdown_inhibitor.ts";
+import { callGrpc } from "../../env/real/net/grpc_call.ts";
+import { recentInterfaces } from "../../env/real/net/interfaces.ts";
+import { readMachinePorts } from "../../env/real/net/listening_ports.ts";
+import { HeldAddresses, machineNetworks } from "../../env/real/net/load_balancer_addresses.ts";
+import { InnerDoors } from "../../env/real/net/netns_dialer.ts";
+import { createPluginSockets } from "../../env/real/net/plugin_sockets.ts";
+import { realDialer } from "../../env/real/net/pod_dialer.ts";
+import { publicAddressesOf } from "../../env/real/net/public_addresses.ts";
 import { createDockerRuntime } from "../../node/docker.ts";
 import { DockerConnection } from "../../node/docker_connection.ts";
 import { dockerVolumes } from "../../node/image_volumes/docker_volumes.ts";
@@ -31,7 +31,7 @@ import { defaultPrivateAddress } from "../../proxy/dataplane/host_network.ts";
 import { countFlows, readKernelFlows } from "../../proxy/dataplane/kernel_flows.ts";
 import { bootedPath } from "../../proxy/dataplane/scope.ts";
 import { connectProxy } from "../../proxy/dataplane/spawn.ts";
-import { alsoElsewhere } from "../members/other_places.ts";
+import { alsoElsewhere } from "../members/fallback_addresses.ts";
 import { type Server, startServer } from "../server.ts";
 import { type Config, readConfig, upCommand } from "./config.ts";
 import {
@@ -43,7 +43,7 @@ import {
   NetworkInUse,
   onceThereIsAnAddress,
   untilAddressIsOther,
-} from "./machine.ts";
+} from "./host.ts";
 import { ConfigError, serverHelp } from "./settings.ts";
 
 /**

@@ -1,7 +1,7 @@
 /** `wherry witness`: runs a member that votes but stores no cluster data (store/witness.ts). */
 import { readFileSync } from "node:fs";
 import { parse as parseYaml } from "yaml";
-import { type Applicant, PlaceGrant } from "../../api/cluster_desk.ts";
+import { type Applicant, PlaceGrant } from "../../api/cluster_service.ts";
 import { loadPeerIdentity } from "../../api/credentials.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
@@ -10,10 +10,10 @@ import { realEnv } from "../../env/real/env.ts";
 import { giveBackAtRest } from "../../env/real/host/idle_memory.ts";
 import type { Place } from "../../store/cluster.ts";
 import { holdsWitness, startWitness, type Witness, WitnessRemoved } from "../../store/witness.ts";
+import { alsoElsewhere } from "../members/fallback_addresses.ts";
 import { askToJoin, JoinError, placeOf } from "../members/join.ts";
-import { alsoElsewhere } from "../members/other_places.ts";
 import { untilRemoved, witnessRemoved } from "../members/removal.ts";
-import { DataDirectoryInUse, hostAddress, hostName, lockDataDirectory, onceThereIsAnAddress } from "./machine.ts";
+import { DataDirectoryInUse, hostAddress, hostName, lockDataDirectory, onceThereIsAnAddress } from "./host.ts";
 import { ConfigError, serverHelp } from "./settings.ts";
 import { readWitnessConfig, type WitnessConfig, witnessCommand } from "./witness_config.ts";
 

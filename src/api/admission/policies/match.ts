@@ -3,9 +3,9 @@ import type { MatchCondition } from "../../../kinds/admissionregistration/match_
 import type { AnyKind } from "../../../kinds/kind.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
 import type { Authorizer } from "../../authorization.ts";
-import { objectKey } from "../../registry/keys.ts";
 import type { StoredObject } from "../../registry/object.ts";
-import type { ObjectStorage } from "../../registry/object_storage.ts";
+import { objectKey } from "../../registry/storage/keys.ts";
+import type { ObjectStorage } from "../../registry/storage/object_storage.ts";
 import type { AdmissionRequest } from "../admission.ts";
 import type { MatchConditions } from "../match_conditions.ts";
 import { seenAs } from "../request_versions.ts";

@@ -2,9 +2,9 @@ import type { BindingSpec, PolicySpec } from "../../../kinds/admissionregistrati
 import { checkObject } from "../../../kinds/check.ts";
 import type { Kind, KubeObject } from "../../../kinds/kind.ts";
 import type { StoredObject } from "../../registry/object.ts";
-import type { ObjectStorage } from "../../registry/object_storage.ts";
-import type { WatchHub } from "../../registry/watch_hub.ts";
-import { WatchedObjects } from "../../registry/watched_objects.ts";
+import type { ObjectStorage } from "../../registry/storage/object_storage.ts";
+import type { WatchHub } from "../../registry/watch/hub.ts";
+import { WatchedObjects } from "../../registry/watch/watched_objects.ts";
 
 export interface Named<Spec> {
   readonly name: string;

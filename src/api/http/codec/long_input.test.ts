@@ -1,0 +1,141 @@
+/**
+ * Three megabytes from anybody who may send a request must not hold up everybody else. Each input here is short enough for a body or a URL,
+ * and long in the one place where a careless reader needs the square of its length, or worse. What is new and reads bytes from
+ * outside gets its line.
+ */
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { parseDouble } from "../../../cel/numbers.ts";
+import { configMapKind } from "../../../kinds/core/config_map.ts";
+import { parseFieldSelector } from "../../../kinds/field_selector.ts";
+import { labelMatcher, parseLabelSelector } from "../../../kinds/label_selector.ts";
+import { jsonPatch } from "../../../kinds/patch/json_patch.ts";
+import { strategicMerge } from "../../../kinds/patch/strategic_merge.ts";
+import { parseQuantity } from "../../../kinds/quantity.ts";
+import { durationMs } from "../../../kinds/timestamp.ts";
+import { decodeFrame } from "../../../store/peer_message.ts";
+import { RoleBook } from "../../rbac/role_index.ts";
+import { ruleAllows } from "../../rbac/rules.ts";
+import { admin, refusal, TestCluster } from "../../registry/cluster.test_support.ts";
+import { decodeObject } from "./body.ts";
+import { scanJson } from "./json_scan.ts";
+import { parseYaml } from "./yaml_body.ts";
+
+// What counts is the processor's time: the machine may be busy.
+setDefaultTimeout(60_000);
+
+const many = <T>(count: number, make: (at: number) => T): T[] => Array.from({ length: count }, (_, at) => make(at));
+const merge = (metadata: object, patch: object) =>
+  strategicMerge(configMapKind.schema, { metadata }, { metadata: patch });
+const labelled = many(5000, () => ({ a: "x" }));
+
+const inputs: Readonly<Record<string, () => unknown>> = {
+  "a quantity of many digits": () => parseQuantity(`0.${"0".repeat(50_000)}x`),
+  "a duration that can be read in many ways": () => durationMs(`${"11h".repeat(5000)}!`),
+  "a number of many digits": () => parseDouble(`${"9".repeat(200_000)}!`),
+  "a path of a role with many stars": () =>
+    ruleAllows(
+      { verbs: ["get"], nonResourceURLs: [`/${"*".repeat(200_000)}x*`] },
+      { identity: admin, verb: "get", path: "/a" },
+    ),
+  "a server's frame that promises a hundred million members": () =>
+    expect(() => decodeFrame(Uint8Array.of(1, 8, 1, 0x80, 0xc2, 0xd7, 0x2f))).toThrow("unexpected end of data"),
+  "a binding that names one user many times": () => {
+    const book = new RoleBook();
+    const subjects = many(30_000, () => ({ kind: "User", name: "ann", apiGroup: "rbac.authorization.k8s.io" }));
+    const roleRef = { kind: "ClusterRole", name: "view", apiGroup: "rbac.authorization.k8s.io" };
+    for (const name of ["a", "a"]) book.setBinding({ metadata: { name }, roleRef, subjects });
+  },
+  "JSON with repeated keys below a long one": () =>
+    scanJson(`{"${"k".repeat(1_000_000)}":{${many(50_000, () => '"a":1').join()}}}`),
+  "YAML with repeated keys below a long one": () => parseYaml(`${"k".repeat(100_000)}:\n${" a: 1\n".repeat(10_000)}`),
+  "YAML with an anchor and an alias in each line": () =>
+    parseYaml(many(20_000, (at) => `a${at}: &a${at} x\nb${at}: *a${at}`).join("\n")),
+  "YAML whose keys are keys of keys": () => parseYaml(`${"? ".repeat(900)}${"[a, b]"}`),
+  "YAML of many short items": () => parseYaml("- 1\n".repeat(750_000)),
+  "a strategic merge patch of a long list of texts": () => merge({}, { finalizers: many(50_000, (at) => `a/${at}`) }),
+  "a strategic merge patch of a long list of objects": () =>
+    merge(
+      { ownerReferences: many(20_000, (at) => ({ uid: `${at}` })) },
+      {
+        ownerReferences: many(20_000, (at) => ({ uid: `${20_000 - at}`, ...(at % 2 ? { $patch: "delete" } : {}) })),
+      },
+    ),
+  "a strategic merge patch that takes many texts out of a list": () =>
+    merge(
+      { finalizers: many(50_000, String) },
+      { "$deleteFromPrimitiveList/finalizers": many(50_000, String).reverse() },
+    ),
+  "a JSON patch that moves items within a long list": () =>
+    jsonPatch(
+      { a: many(1_000_000, () => 1) },
+      many(10_000, () => ({ op: "move", from: "/a/999999", path: "/a/500000" })),
+    ),
+  "a label selector of many terms, for many objects": () => {
+    const matches = labelMatcher(parseLabelSelector(many(20_000, (at) => `!a${at}`).join()));
+    return labelled.filter(matches);
+  },
+  "a label selector of many values, for many objects": () => {
+    const matches = labelMatcher(parseLabelSelector(`a in (${many(50_000, String).join()})`));
+    return labelled.filter(matches);
+  },
+  "a field selector of many terms": () => parseFieldSelector(many(100_000, (at) => `metadata.name!=a${at}`).join()),
+};
+
+test.each(Object.keys(inputs))("%s is read, or refused, in about a second at most", (what) => {
+  const began = process.cpuUsage();
+  try {
+    inputs[what]?.();
+  } catch (error) {
+    expect(error).toBeInstanceOf(Error);
+    expect(error).not.toBeInstanceOf(RangeError);
+  }
+  expect(process.cpuUsage(began).user / 1000).toBeLessThan(3000);
+});
+
+test("three megabytes of YAML are read, as of JSON", () => {
+  const context = { kinds: new TestCluster().kinds, expectedKind: "ConfigMap", findDuplicates: true };
+  const lines = many(140_000, (at) => `  key-${at}: value-${at}`).join("\n");
+  const body = new TextEncoder().encode(`apiVersion: v1\nkind: ConfigMap\ndata:\n${lines}\n`);
+  expect(body.length).toBeGreaterThan(3_000_000);
+  const began = process.cpuUsage();
+  const { value } = decodeObject(body, { ...context, contentType: "application/yaml" });
+  expect(value).toMatchObject({ kind: "ConfigMap", data: { "key-139999": "value-139999" } });
+  expect(process.cpuUsage(began).user / 1000).toBeLessThan(2000);
+});
+
+test("a body of a million wrong items is told of a thousand, and no error repeats a long value", async () => {
+  const cluster = await TestCluster.started();
+  const owner = { apiVersion: "v1", kind: "Pod", name: "a", uid: "u", controller: true };
+  for (const metadata of [
+    { name: "a", finalizers: many(500_000, () => "") },
+    { name: "a", ownerReferences: many(20_000, () => owner) },
+  ]) {
+    const { details, message } = await refusal(cluster.create("configmaps", { metadata }));
+    expect(details?.causes).toHaveLength(1000);
+    expect(message.length).toBeLessThan(10_000_000);
+  }
+});
+
+test("a body of many empty objects is refused before their defaults are filled in", () => {
+  const context = { kinds: new TestCluster().kinds, contentType: null, expectedKind: "Pod", findDuplicates: true };
+  const decode = (text: string, contentType: string) => () =>
+    decodeObject(new TextEncoder().encode(text), { ...context, contentType });
+  const items = `${"{},".repeat(200_000)}{}`;
+  expect(decode(`{"spec":{"containers":[${items}]}}`, "application/json")).toThrow(
+    "more than 100000 objects and lists",
+  );
+  // Field 2 of the envelope: the pod; its field 2: the spec; there field 2 again: a container without anything.
+  const field = (bytes: Uint8Array): Uint8Array => {
+    const size: number[] = [];
+    for (let left = bytes.length; left > 0 || size.length === 0; left = Math.floor(left / 128))
+      size.push((left % 128) + (left >= 128 ? 128 : 0));
+    return Uint8Array.from([0x12, ...size, ...bytes]);
+  };
+  const type = new TextEncoder().encode("\n\r\n\x02v1\x12\x03Pod");
+  const spec = new Uint8Array(400_000).map((_, at) => (at % 2 === 0 ? 0x12 : 0));
+  type[1] = type.length - 2;
+  const body = Uint8Array.from([0x6b, 0x38, 0x73, 0, ...type, ...field(field(spec))]);
+  expect(() => decodeObject(body, { ...context, contentType: "application/vnd.kubernetes.protobuf" })).toThrow(
+    "more than 100000 objects and lists",
+  );
+});

@@ -1,0 +1,43 @@
+import { expect, test } from "bun:test";
+import fc from "fast-check";
+import { jsonAnswer, streamAnswer } from "../respond.ts";
+import { JsonIndenter, readable } from "./pretty_json.ts";
+
+test("JSON in pieces is indented as Go does it", () => {
+  const pieces = fc.array(fc.nat(40), { minLength: 1 });
+  fc.assert(
+    fc.property(fc.jsonValue(), pieces, (value, lengths) => {
+      const bytes = new TextEncoder().encode(`${JSON.stringify(value)}\n`);
+      const indenter = new JsonIndenter();
+      const decoder = new TextDecoder();
+      let text = "";
+      for (let at = 0, turn = 0; at < bytes.length; turn += 1) {
+        const end = at + 1 + (lengths[turn % lengths.length] ?? 0);
+        text += decoder.decode(indenter.indent(bytes.subarray(at, end)), { stream: true });
+        at = end;
+      }
+      expect(text).toBe(JSON.stringify(value, null, 2));
+    }),
+  );
+});
+
+const asking = async (query: string) => {
+  const answer = await readable(new URL(`http://x/api${query}`), jsonAnswer(200, { a: [1] }));
+  const text = await answer.text();
+  expect(answer.headers.get("content-length")).toBe(String(text.length));
+  return text;
+};
+
+test("it is one line, and several for who asks for that", async () => {
+  for (const query of ["", "?pretty=false", "?pretty", "?watch=1"]) expect(await asking(query)).toBe('{"a":[1]}\n');
+  for (const query of ["?pretty=true", "?limit=1&pretty=1"])
+    expect(await asking(query)).toBe('{\n  "a": [\n    1\n  ]\n}');
+});
+
+test("what is no JSON, or not whole yet, keeps its way", async () => {
+  const url = new URL("http://x/?pretty=true");
+  const key = jsonAnswer(200, { a: 1 }, "application/jwk-set+json");
+  expect(await readable(url, key)).toBe(key);
+  const stream = streamAnswer(new Response('{"a":1}\n').body ?? new ReadableStream());
+  expect(await (await readable(url, stream)).text()).toBe('{\n  "a": 1\n}');
+});

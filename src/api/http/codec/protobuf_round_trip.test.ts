@@ -1,0 +1,117 @@
+import { describe, expect, test } from "bun:test";
+import fc from "fast-check";
+import { allKinds } from "../../../kinds/all.ts";
+import { valuesOf } from "../../../kinds/arbitrary.test_support.ts";
+import { checkMessage } from "../../../kinds/check.ts";
+import { omitsZero } from "../../../kinds/omitted_zeroes.ts";
+import { fieldType, type Message, type Type } from "../../../kinds/schema.ts";
+import { durationMs } from "../../../kinds/timestamp.ts";
+import { joined } from "../../../lib/bytes.ts";
+import { isRecord } from "./json_value.ts";
+import { decodeMessage } from "./protobuf.ts";
+import { field } from "./protobuf_writer.ts";
+
+function varint(value: bigint): Uint8Array {
+  const bytes: number[] = [];
+  let rest = BigInt.asUintN(64, value);
+  for (; rest >= 0x80n; rest >>= 7n) bytes.push(Number(rest & 0x7fn) | 0x80);
+  return Uint8Array.from([...bytes, Number(rest)]);
+}
+const number = (at: number, value: number | bigint) => joined([varint(BigInt(at << 3)), varint(BigInt(value))]);
+
+function double(at: number, value: number): Uint8Array {
+  const bytes = new Uint8Array(8);
+  new DataView(bytes.buffer).setFloat64(0, value, true);
+  return joined([varint(BigInt((at << 3) | 1)), bytes]);
+}
+
+/** A value as field `at`, the way Go writes it. */
+function written(at: number, type: Type, value: unknown): Uint8Array {
+  switch (type.type) {
+    case "message":
+      return field(at, encoded(type, value));
+    case "list":
+      return joined((Array.isArray(value) ? value : []).map((item) => written(at, type.item, item)));
+    case "map":
+      return joined(
+        Object.entries(isRecord(value) ? value : {}).map(([key, member]) => {
+          // A list in a map has a message around it.
+          const inner = written(type.value.type === "list" ? 1 : 2, type.value, member);
+          return field(at, joined([field(1, key), type.value.type === "list" ? field(2, inner) : inner]));
+        }),
+      );
+    case "int32":
+    case "int64":
+      return number(at, Number(value));
+    case "boolean":
+      return number(at, value === true ? 1 : 0);
+    case "double":
+      return double(at, Number(value));
+    case "bytes":
+      return field(at, Uint8Array.fromBase64(String(value)));
+    case "quantity":
+      return field(at, field(1, String(value)));
+    case "intOrString":
+      return field(at, typeof value === "number" ? number(2, value) : joined([number(1, 1), field(3, String(value))]));
+    case "time":
+    case "microTime": {
+      const ms = Date.parse(String(value));
+      return field(at, joined([number(1, Math.floor(ms / 1000)), number(2, (ms % 1000) * 1_000_000)]));
+    }
+    case "duration":
+      return field(at, number(1, (durationMs(String(value)) ?? 0) * 1_000_000));
+    case "fieldsV1":
+    case "any":
+    case "json":
+      return field(at, field(1, JSON.stringify(value)));
+    default:
+      return field(at, String(value));
+  }
+}
+
+function encoded(message: Message, value: unknown): Uint8Array {
+  const parts = Object.entries(isRecord(value) ? value : {}).flatMap(([name, member]) => {
+    const of = message.fields[name];
+    const [first, ...inner] = of?.number ?? [];
+    if (of === undefined || first === undefined) return [];
+    const last = inner.pop();
+    // Where Go inlines a struct, a message stands around the field; it may come in pieces.
+    const bytes = written(last ?? first, fieldType(of), member);
+    return [[...(last === undefined ? [] : [first, ...inner])].reduceRight((body, at) => field(at, body), bytes)];
+  });
+  return joined(parts);
+}
+
+/** As JSON would have it: without what is empty and without the zeroes that say nothing. */
+function said(type: Type, value: unknown): unknown {
+  if (type.type === "list") return Array.isArray(value) ? value.map((item) => said(type.item, item)) : value;
+  if (!isRecord(value) || (type.type !== "message" && type.type !== "map")) return value;
+  const entries = Object.entries(value).flatMap(([name, member]) => {
+    const of = type.type === "message" ? type.fields[name] : undefined;
+    const inner = type.type === "map" ? type.value : of && fieldType(of);
+    // An object inside of another says apiVersion and kind in JSON only: those have no number.
+    if (!inner || member === null || of?.number.length === 0) return [];
+    const zero = member === "" || member === 0 || member === false;
+    if (type.type === "message" && zero && !of?.required && omitsZero(type.name, name, inner.type)) return [];
+    const after = said(inner, member);
+    const container = inner.type === "message" || inner.type === "list" || inner.type === "map";
+    return container && isRecord(after) && Object.keys(after).length === 0 ? [] : [[name, after] as const];
+  });
+  return Object.fromEntries(entries.filter(([, member]) => !Array.isArray(member) || member.length > 0));
+}
+
+describe("what is written in protobuf is read as it was:", () => {
+  // In a definition's schema a field may be one of two things: typed_objects.test.ts has those.
+  for (const { schema, apiVersion, kind } of allKinds.filter(({ kind }) => kind !== "CustomResourceDefinition"))
+    test(`${apiVersion} ${kind}`, () => {
+      fc.assert(
+        fc.property(valuesOf(schema, 7), (value) => {
+          const { object } = checkMessage(schema, value);
+          const { apiVersion, kind, ...before } = Object(object);
+          const after = checkMessage(schema, decodeMessage(schema, encoded(schema, before))).object;
+          expect(said(schema, after)).toEqual(said(schema, before));
+        }),
+        { numRuns: 100 },
+      );
+    });
+});

@@ -1,0 +1,41 @@
+import { describe, expect, test } from "bun:test";
+import { brotliDecompressSync } from "node:zlib";
+import { allKinds } from "../../../kinds/all.ts";
+import { checkMessage } from "../../../kinds/check.ts";
+import { KindRegistry } from "../../../kinds/registry.ts";
+import { isRecord, stringAt } from "./json_value.ts";
+import { decodeMessage, readEnvelope } from "./protobuf.ts";
+import packed from "./testdata/typed_objects.json" with { type: "json" };
+import { schemaOf } from "./wire_kinds.ts";
+
+/** Each kind twice: with something in every field, and with every struct there and nothing in it. */
+const objects: unknown = JSON.parse(
+  new TextDecoder().decode(brotliDecompressSync(Uint8Array.fromBase64(packed.brotli))),
+);
+const kinds = new KindRegistry(allKinds);
+
+/** Without null, {} and []: absent, for whoever reads them. */
+function withoutNothing(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(withoutNothing);
+  if (!isRecord(value)) return value;
+  const entries = Object.entries(value).map(([key, member]) => [key, withoutNothing(member)] as const);
+  return Object.fromEntries(
+    entries.filter(([, member]) => member !== null && (typeof member !== "object" || Object.keys(member).length > 0)),
+  );
+}
+
+describe("a body of Go's typed clients is the same in protobuf and in JSON:", () => {
+  for (const [index, object] of (Array.isArray(objects) ? objects : []).entries()) {
+    if (!isRecord(object)) continue;
+    const { apiVersion, kind, raw } = readEnvelope(Uint8Array.fromBase64(stringAt(object, "protobuf")));
+    const schema = schemaOf(kinds, apiVersion, kind);
+    const name = `${apiVersion} ${kind}, ${index % 2 === 0 ? "full" : "empty"}`;
+    test(name, () => {
+      if (schema === undefined) throw new Error(`${apiVersion} ${kind} is not served`);
+      const decoded = { apiVersion, kind, ...decodeMessage(schema, raw) };
+      const [ours, theirs] = [decoded, object.json].map((body) => checkMessage(schema, body));
+      expect(withoutNothing(ours?.object)).toEqual(withoutNothing(theirs?.object));
+      expect([ours?.problems, theirs?.problems]).toEqual([[], []]);
+    });
+  }
+});

@@ -1,0 +1,202 @@
+import {
+  Composer,
+  Document,
+  type DocumentOptions,
+  isAlias,
+  isCollection,
+  isMap,
+  isNode,
+  isScalar,
+  isSeq,
+  Lexer,
+  LineCounter,
+  type Pair,
+  type ParseOptions,
+  Parser,
+  type SchemaOptions,
+} from "yaml";
+import { shortened } from "../../../kinds/check.ts";
+import { parseJson } from "../../../lib/json/text.ts";
+import { kubernetesTags } from "../../../lib/yaml/numbers.ts";
+import { withLineFeeds } from "../../../lib/yaml/text.ts";
+import { readBlockYaml } from "./block_yaml.ts";
+import { mostObjects, scanJson, tooManyObjects } from "./json_scan.ts";
+
+/** Why a YAML text cannot be read, in the words of Kubernetes' converter. */
+export class YamlFault extends Error {
+  override readonly name = "YamlFault";
+}
+
+const maxDepth = 1000;
+const maxProblems = 100;
+
+interface ParsedYaml {
+  readonly value: unknown;
+  /** Repeated keys, as Go's YAML says it: `line 9: key "foo" already set in map`. */
+  readonly problems: readonly string[];
+}
+
+/** From so many characters on the library's reader of all YAML takes so long that everybody else would notice: some 15 ms. */
+const longText = 16 * 1024;
+
+/** YAML as Kubernetes reads it: 1.1 words such as `yes`, merge keys, no timestamps; repeated keys are reported. */
+export function parseYaml(text: string): ParsedYaml {
+  return readYaml(withLineFeeds(text), text.length > longText);
+}
+
+/** `isLong`: by our own reader of plain blocks, if it can. What people write by hand is left to the library. */
+export function readYaml(text: string, isLong: boolean): ParsedYaml {
+  try {
+    return asJson(text) ?? (isLong ? asBlocks(text) : undefined) ?? parseAny(text);
+  } catch (cause) {
+    // The parser is recursive, and so is a text that means harm.
+    if (cause instanceof RangeError) throw new YamlFault("error converting YAML to JSON: yaml: exceeded max depth");
+    throw cause;
+  }
+}
+
+/** What clients call YAML is JSON, mostly, which is read a hundred times faster; undefined: it is not, or is wrong. */
+function asJson(text: string): ParsedYaml | undefined {
+  if (!/^\s*[{[]/.test(text)) return undefined;
+  const { error, duplicates } = scanJson(text);
+  if (error !== undefined) return undefined;
+  return { value: parseJson(text), problems: repetitions(text, duplicates) };
+}
+
+/** What long texts nearly always are: without what makes YAML slow to read. */
+function asBlocks(text: string): ParsedYaml | undefined {
+  const read = readBlockYaml(text, wordReader(), { depth: maxDepth, objects: mostObjects, duplicates: maxProblems });
+  return read && { value: read.value, problems: repetitions(text, read.duplicates) };
+}
+
+/** The same rules for words, whichever reader finds them. */
+function wordReader(): (word: string) => unknown {
+  const { schema, options: resolved } = new Document(null, options);
+  const tags = schema.tags.flatMap((tag) => (tag.collection || tag.default !== true || !tag.test ? [] : [tag]));
+  return (word) => {
+    // The longest word that is no text, and begins as one, is `false`.
+    if (word.length > 5 && /^[A-Za-z/]/.test(word)) return word;
+    const tag = tags.find(({ test }) => test?.test(word));
+    if (!tag) return word;
+    const value = tag.resolve(word, () => {}, resolved);
+    return isScalar(value) ? value.value : value;
+  };
+}
+
+/** `duplicates` stand in the order of the text. */
+function repetitions(text: string, duplicates: readonly { readonly key: string; readonly offset: number }[]): string[] {
+  let line = 1;
+  let counted = 0;
+  return duplicates.map(({ key, offset }) => {
+    for (; counted < offset; counted++) if (text[counted] === "\n") line++;
+    return repeated(line, key);
+  });
+}
+
+const longestKey = 1024;
+const repeated = (line: number, key: unknown) =>
+  `line ${line}: key ${JSON.stringify(typeof key === "string" ? shortened(key, longestKey) : key)} already set in map`;
+
+const options: ParseOptions & DocumentOptions & SchemaOptions = {
+  version: "1.1",
+  uniqueKeys: false,
+  customTags: kubernetesTags,
+};
+
+/** Reads all of YAML, and says what is wrong. Slow: only for what the readers above leave to it, and for tests of them. */
+export function parseAny(text: string): ParsedYaml {
+  const lines = new LineCounter();
+  const composer = new Composer(options);
+  const [document, another] = composer.compose(tokensOf(text, lines), true, text.length);
+  if (document === undefined) return { value: null, problems: [] };
+  const [fault] = document.errors;
+  if (fault !== undefined || another !== undefined) {
+    const { line } = lines.linePos(fault?.pos[0] ?? another?.range[0] ?? 0);
+    const what = fault ? first(fault.message) : "Source contains multiple documents";
+    throw failed(`${line === 0 ? "" : `line ${line}: `}${what}`);
+  }
+  const problems: string[] = [];
+  const lineOf = ({ key, value }: Pair) => {
+    const node = isNode(value) ? value : isNode(key) ? key : undefined;
+    return lines.linePos(node?.range?.[0] ?? 0).line;
+  };
+  const look = new Look((pair, key) => {
+    if (problems.length < maxProblems) problems.push(repeated(lineOf(pair), key));
+  });
+  look.at(document.contents, 0);
+  try {
+    const value: unknown = document.toJS({ maxAliasCount: 100 });
+    return { value, problems };
+  } catch (cause) {
+    throw failed(cause instanceof Error ? cause.message : String(cause));
+  }
+}
+
+/** Words, marks and line ends, some 400 kB of them: each takes some microseconds, in which the server does nothing else. */
+const mostLexemes = 200_000;
+/** Each alias is looked for in the whole text, and may repeat all of it: so many of them times so many lexemes. */
+const mostRepeated = 10_000_000;
+
+function* tokensOf(text: string, lines: LineCounter) {
+  const parser = new Parser(lines.addNewLine);
+  lines.addNewLine(0);
+  let [lexemes, aliases] = [0, 0];
+  for (const lexeme of new Lexer().lex(text)) {
+    if (++lexemes > mostLexemes)
+      throw failed(
+        "the document is invalid, or too long for the YAML features it uses (anchors, tags, multi-line brackets): send it as JSON",
+      );
+    if (lexeme[0] === "*") aliases++;
+    if (aliases * lexemes > mostRepeated) throw failed("too many aliases for a document of this size: send it as JSON");
+    yield* parser.next(lexeme);
+  }
+  yield* parser.end();
+}
+
+function failed(why: string): YamlFault {
+  return new YamlFault(`error converting YAML to JSON: yaml: ${why}`);
+}
+
+function first(message: string): string {
+  return (message.split("\n")[0] ?? message).replace(/ at line \d+, column \d+:?$/, "");
+}
+
+/** Looks through a document for what has no place in JSON, and for repeated keys. */
+class Look {
+  readonly #repeated: (pair: Pair, key: unknown) => void;
+  /** By name: whether it can be a key. */
+  readonly #anchors = new Map<string, boolean>();
+  #objects = 0;
+
+  constructor(repeated: (pair: Pair, key: unknown) => void) {
+    this.#repeated = repeated;
+  }
+
+  at(node: unknown, depth: number): void {
+    if (depth > maxDepth) throw failed("exceeded max depth");
+    this.#note(node);
+    if (!isCollection(node)) return;
+    if (++this.#objects > mostObjects) throw failed(tooManyObjects);
+    if (isSeq(node)) for (const item of node.items) this.at(item, depth + 1);
+    if (!isMap(node)) return;
+    const seen = new Set<unknown>();
+    for (const pair of node.items) {
+      const key = this.#keyOf(pair.key);
+      if (seen.has(key) && key !== "<<") this.#repeated(pair, key);
+      seen.add(key);
+      this.at(pair.value, depth + 1);
+    }
+  }
+
+  #note(node: unknown): void {
+    if (isNode(node) && !isAlias(node) && node.anchor !== undefined) this.#anchors.set(node.anchor, isScalar(node));
+  }
+
+  /** A list or an object would be written out as a text, with all that stands in it, and again for each that holds it. */
+  #keyOf(key: unknown): unknown {
+    this.#note(key);
+    if (isScalar(key)) return key.value;
+    if (key === null || (isAlias(key) && this.#anchors.get(key.source) !== false)) return String(key);
+    throw failed("unsupported map key: must be a string, a number or a boolean");
+  }
+}

@@ -1,0 +1,118 @@
+import type { Clock } from "../../../env/clock.ts";
+import type { AnyKind } from "../../../kinds/kind.ts";
+import type { KindRegistry } from "../../../kinds/registry.ts";
+import { stringifyJson } from "../../../lib/json/text.ts";
+import { notAcceptable, parseAccept } from "../codec/negotiate.ts";
+import type { Discovery } from "../discovery.ts";
+import { hasAlready, hashOf, notModified } from "../etag.ts";
+import { answer, jsonAnswer, pathNotFound } from "../respond.ts";
+import { loadDescriptions } from "./descriptions.ts";
+import { type DocumentForm, jsonForm, protobufForm } from "./v2.ts";
+import type { ForeignDefinitions } from "./v2_aggregated.ts";
+import { OpenApiV2Documents } from "./v2_documents.ts";
+import { openApiDocument } from "./v3.ts";
+
+const encoder = new TextEncoder();
+const json = "application/json";
+/** What clients ask for protobuf by: it is no valid media type, so the answer carries another. */
+const protobufAsked = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf";
+
+interface GroupVersion {
+  readonly path: string;
+  readonly group: string;
+  readonly version: string;
+  readonly kinds: readonly AnyKind[];
+}
+
+/**
+ * /openapi/v2, /openapi/v3 and its documents. A document is made when it is asked for and not kept: clients cache it by its hash, and
+ * some hundred kilobytes a group are too much for what is read once.
+ */
+export class OpenApiRoutes {
+  readonly #kinds: KindRegistry;
+  readonly #discovery: Discovery;
+  readonly #version: string;
+  /** By the document's path; good as long as the document is of the same kinds. */
+  readonly #hashes = new Map<string, { readonly kinds: readonly AnyKind[]; readonly hash: string }>();
+  readonly #v2: OpenApiV2Documents;
+
+  constructor(kinds: KindRegistry, discovery: Discovery, version: string, clock: Clock) {
+    this.#v2 = new OpenApiV2Documents(kinds, clock, version);
+    this.#kinds = kinds;
+    this.#discovery = discovery;
+    this.#version = version;
+  }
+
+  index(): Response {
+    const paths: Record<string, { serverRelativeURL: string }> = {};
+    for (const one of this.#groupVersions()) {
+      const hash = this.#knownHash(one) ?? this.#make(one).hash;
+      paths[one.path] = { serverRelativeURL: `/openapi/v3/${one.path}?hash=${hash}` };
+    }
+    return jsonAnswer(200, { paths });
+  }
+
+  /** `path`: "api/v1" or "apis/apps/v1". */
+  async document(path: string, request: Request): Promise<Response> {
+    const found = this.#groupVersions().find((one) => one.path === path);
+    if (!found) return pathNotFound();
+    const asked = new URL(request.url).searchParams.get("hash");
+    const etagHash = this.#knownHash(found);
+    if (etagHash !== undefined && hasAlready(request, etagHash)) return notModified(etagHash);
+    const hash = etagHash ?? this.#make(found).hash;
+    const { group, version, kinds } = found;
+    const described = openApiDocument(this.#kinds, group, version, kinds, this.#version, await loadDescriptions());
+    return answer({
+      code: 200,
+      contentType: json,
+      bytes: encoder.encode(stringifyJson(described)),
+      headers: {
+        etag: `"${hash}"`,
+        vary: "Accept",
+        // Immutable only under the address that carries the hash. A year is the longest that RFC 9111 knows.
+        "cache-control": asked === hash ? "public, immutable, max-age=31536000" : "no-cache, private",
+      },
+    });
+  }
+
+  /** The only document of version 2, in the form that the client takes; `others` have their definitions in it. */
+  async v2(request: Request, others: readonly ForeignDefinitions[] = []): Promise<Response> {
+    const form = v2Form(request.headers.get("accept"));
+    const known = others.length === 0 ? this.#v2.knownHash(form) : undefined;
+    if (known !== undefined && hasAlready(request, known)) return notModified(known);
+    const { bytes, hash } = await this.#v2.document(form, others);
+    if (hasAlready(request, hash)) return notModified(hash);
+    const headers = { etag: `"${hash}"`, vary: "Accept" };
+    return answer({ code: 200, contentType: form.contentType, bytes, headers });
+  }
+
+  #groupVersions(): GroupVersion[] {
+    return this.#discovery.groupVersions().map((one) => ({
+      ...one,
+      path: one.group === "" ? `api/${one.version}` : `apis/${one.group}/${one.version}`,
+    }));
+  }
+
+  /** Without descriptions, which change with the product's version only: the index asks for all hashes at once. */
+  #make({ group, version, kinds, path }: GroupVersion) {
+    const document = openApiDocument(this.#kinds, group, version, kinds, this.#version);
+    const bytes = encoder.encode(stringifyJson(document));
+    const hash = hashOf(bytes);
+    this.#hashes.set(path, { kinds, hash });
+    return { hash };
+  }
+
+  #knownHash({ path, kinds }: GroupVersion): string | undefined {
+    const known = this.#hashes.get(path);
+    const same = known?.kinds.length === kinds.length && kinds.every((kind, index) => kind === known.kinds[index]);
+    return same ? known?.hash : undefined;
+  }
+}
+
+function v2Form(accept: string | null): DocumentForm {
+  for (const { type } of parseAccept(accept)) {
+    if (type === json || type === "*/*" || type === "application/*") return jsonForm;
+    if (type === protobufAsked || type === protobufForm.contentType) return protobufForm;
+  }
+  throw notAcceptable([json, protobufForm.contentType]);
+}

@@ -1,0 +1,216 @@
+import { type AnyKind, type CustomResource, listKindOf } from "../../../kinds/kind.ts";
+import { ListMeta, ObjectMeta } from "../../../kinds/meta.ts";
+import { type Field, fieldType, type Message, type Type } from "../../../kinds/schema.ts";
+import type { Descriptions } from "./descriptions.ts";
+import published from "./values.json" with { type: "json" };
+
+export type JsonSchema = Readonly<Record<string, unknown>>;
+export interface GroupVersionKind {
+  readonly group: string;
+  readonly version: string;
+  readonly kind: string;
+}
+
+const apimachinery = "io.k8s.apimachinery.pkg";
+/** Speaks for all kinds of what every object has. */
+export const anyKind = "io.k8s.api.core.v1.ConfigMap";
+
+/** How a version of OpenAPI refers to a definition, and what it says of scalars that have several forms. */
+export interface OpenApiDialect {
+  readonly references: string;
+  /** Version 3 reads nothing beside a $ref: what else is to be said of a field stands beside an allOf. */
+  readonly wrapsReferences: boolean;
+  readonly quantity: JsonSchema;
+  readonly intOrString: JsonSchema;
+  readonly any: JsonSchema;
+  /** What is said of a custom resource. */
+  custom(resource: CustomResource, objectFields: JsonSchema): JsonSchema;
+}
+
+/** Version 3. */
+export const openApiDialect: OpenApiDialect = {
+  references: "#/components/schemas/",
+  wrapsReferences: true,
+  quantity: { oneOf: [{ type: "string" }, { type: "number" }] },
+  intOrString: { format: "int-or-string", oneOf: [{ type: "integer" }, { type: "string" }] },
+  any: { type: "object" },
+  custom: (resource, objectFields) => resource.openApi(objectFields, 3),
+};
+
+/** Version 2, which has no oneOf: its readers take a number where a string is named; what has no type may be anything. */
+export const swaggerDialect: OpenApiDialect = {
+  references: "#/definitions/",
+  wrapsReferences: false,
+  quantity: { type: "string" },
+  intOrString: { type: "string", format: "int-or-string" },
+  any: {},
+  custom: (resource, objectFields) => resource.openApi(objectFields, 2),
+};
+
+/** Scalars that the published definitions name. */
+function namedScalars({ quantity, intOrString, any }: OpenApiDialect) {
+  const named: Readonly<Record<string, readonly [name: string, schema: JsonSchema]>> = {
+    quantity: [`${apimachinery}.api.resource.Quantity`, quantity],
+    intOrString: [`${apimachinery}.util.intstr.IntOrString`, intOrString],
+    time: [`${apimachinery}.apis.meta.v1.Time`, { type: "string", format: "date-time" }],
+    microTime: [`${apimachinery}.apis.meta.v1.MicroTime`, { type: "string", format: "date-time" }],
+    duration: [`${apimachinery}.apis.meta.v1.Duration`, { type: "string" }],
+    fieldsV1: [`${apimachinery}.apis.meta.v1.FieldsV1`, { type: "object" }],
+    any: [`${apimachinery}.runtime.RawExtension`, any],
+    json: ["io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSON", {}],
+  };
+  return named;
+}
+const plain: Readonly<Record<string, JsonSchema>> = {
+  string: { type: "string" },
+  int32: { type: "integer", format: "int32" },
+  int64: { type: "integer", format: "int64" },
+  double: { type: "number", format: "double" },
+  boolean: { type: "boolean" },
+  bytes: { type: "string", format: "byte" },
+};
+
+/** By definition and field: the only values that there are. */
+const valuesOf: Readonly<Record<string, Readonly<Record<string, readonly string[]>> | undefined>> = published.values;
+
+/** A list or a map names the values of its items. */
+function withValues(schema: JsonSchema, values: readonly string[]): JsonSchema {
+  for (const inner of ["items", "additionalProperties"]) {
+    // Sound: both are schemas, made below.
+    if (inner in schema) return { ...schema, [inner]: withValues(schema[inner] as JsonSchema, values) };
+  }
+  return { ...schema, enum: values };
+}
+
+/** A custom resource is called by its group backwards: "com.example.v1.Widget". */
+function definitionName({ custom, schema, group, version, kind }: AnyKind): string {
+  if (custom === undefined) return schema.name;
+  return [...group.split(".").reverse(), version, kind].join(".");
+}
+
+/** The definitions of one document: grows by every message that is asked for, and by what it refers to. */
+export class SchemaCollection {
+  readonly #schemas: Record<string, JsonSchema> = {};
+  readonly #dialect: OpenApiDialect;
+  readonly #named: ReturnType<typeof namedScalars>;
+  readonly #descriptions: Descriptions;
+
+  constructor(dialect: OpenApiDialect, descriptions: Descriptions = {}) {
+    this.#dialect = dialect;
+    this.#descriptions = descriptions;
+    this.#named = namedScalars(dialect);
+  }
+
+  /** By name. */
+  sorted(): Record<string, JsonSchema> {
+    return Object.fromEntries(Object.entries(this.#schemas).sort(([a], [b]) => (a < b ? -1 : 1)));
+  }
+
+  /** A reference to the message's schema; `identity` says which objects it describes. */
+  add(message: Message, identity: readonly GroupVersionKind[] = []): JsonSchema {
+    if (!(message.name in this.#schemas)) {
+      // Entered before its fields are walked: a type may refer to itself.
+      this.#schemas[message.name] = {};
+      const properties: Record<string, JsonSchema> = {};
+      const required: string[] = [];
+      for (const [name, field] of Object.entries(message.fields)) {
+        const property = this.#property(field, this.#descriptions[message.name]?.[name]);
+        const values = valuesOf[message.name]?.[name];
+        properties[name] = values === undefined ? property : withValues(property, values);
+        if (field.required) required.push(name);
+      }
+      this.#schemas[message.name] = {
+        ...this.#described(message.name),
+        type: "object",
+        ...(Object.keys(properties).length > 0 ? { properties } : {}),
+        ...(required.length > 0 ? { required } : {}),
+        ...(message.mapType ? { "x-kubernetes-map-type": message.mapType } : {}),
+      };
+    }
+    if (identity.length > 0)
+      this.#schemas[message.name] = { ...this.#schemas[message.name], "x-kubernetes-group-version-kind": identity };
+    return this.#reference(message.name);
+  }
+
+  /** A reference to the schema of the kind's objects. */
+  addKind(kind: AnyKind): JsonSchema {
+    const { group, version, custom, schema } = kind;
+    const identity = [{ group, version, kind: kind.kind }];
+    if (custom === undefined) return this.add(schema, identity);
+    const name = definitionName(kind);
+    this.#schemas[name] ??= {
+      ...this.#dialect.custom(custom, this.#objectFields()),
+      "x-kubernetes-group-version-kind": identity,
+    };
+    return this.#reference(name);
+  }
+
+  /** The list kind of a kind: apiVersion, kind, metadata and items. */
+  addList(kind: AnyKind): JsonSchema {
+    const { group, version } = kind;
+    const identity: GroupVersionKind = { group, version, kind: listKindOf(kind) };
+    const list = `${definitionName(kind)}List`;
+    const field = (name: string, schema: JsonSchema) => this.#beside(schema, this.#described(list, name));
+    this.#schemas[list] = {
+      ...this.#described(list),
+      type: "object",
+      properties: {
+        apiVersion: field("apiVersion", { type: "string" }),
+        items: field("items", { type: "array", items: this.addKind(kind) }),
+        kind: field("kind", { type: "string" }),
+        metadata: field("metadata", this.add(ListMeta)),
+      },
+      required: ["items"],
+      "x-kubernetes-group-version-kind": [identity],
+    };
+    return this.#reference(list);
+  }
+
+  /** What every object has, in the words of the published definitions, which say the same of each kind. */
+  #objectFields(): JsonSchema {
+    const field = (name: string, schema: JsonSchema) => this.#beside(schema, this.#described(anyKind, name));
+    return {
+      apiVersion: field("apiVersion", { type: "string" }),
+      kind: field("kind", { type: "string" }),
+      metadata: field("metadata", this.add(ObjectMeta)),
+    };
+  }
+
+  #reference(name: string): JsonSchema {
+    return { $ref: `${this.#dialect.references}${name}` };
+  }
+
+  #described(definition: string, field = ""): JsonSchema {
+    const description = this.#descriptions[definition]?.[field];
+    return description === undefined ? {} : { description };
+  }
+
+  #beside(schema: JsonSchema, said: JsonSchema): JsonSchema {
+    const wrapped = this.#dialect.wrapsReferences && "$ref" in schema && Object.keys(said).length > 0;
+    return wrapped ? { ...said, allOf: [schema] } : { ...said, ...schema };
+  }
+
+  #property(field: Field, description: string | undefined): JsonSchema {
+    const { patchMergeKey, patchStrategy, listType, listMapKeys, mapType, default: preset } = field.options;
+    return this.#beside(this.#type(fieldType(field)), {
+      ...(description === undefined ? {} : { description }),
+      ...(preset === undefined ? {} : { default: preset }),
+      ...(listType ? { "x-kubernetes-list-type": listType } : {}),
+      ...(listMapKeys ? { "x-kubernetes-list-map-keys": listMapKeys } : {}),
+      ...(mapType ? { "x-kubernetes-map-type": mapType } : {}),
+      ...(patchMergeKey ? { "x-kubernetes-patch-merge-key": patchMergeKey } : {}),
+      ...(patchStrategy ? { "x-kubernetes-patch-strategy": patchStrategy } : {}),
+    });
+  }
+
+  #type(type: Type): JsonSchema {
+    if (type.type === "message") return this.add(type);
+    if (type.type === "list") return { type: "array", items: this.#type(type.item) };
+    if (type.type === "map") return { type: "object", additionalProperties: this.#type(type.value) };
+    const known = this.#named[type.type];
+    if (!known) return plain[type.type] ?? {};
+    const [name, schema] = known;
+    this.#schemas[name] = { ...this.#described(name), ...schema };
+    return this.#reference(name);
+  }
+}

@@ -1,0 +1,124 @@
+import type { AnyKind } from "../../../kinds/kind.ts";
+import { joined } from "../../../lib/bytes.ts";
+import { stringifyJson } from "../../../lib/json/text.ts";
+import { verbsOf } from "../api_resources.ts";
+import { isRecord } from "../codec/json_value.ts";
+import { field } from "../codec/protobuf_writer.ts";
+import type { Descriptions } from "./descriptions.ts";
+import { type JsonSchema, SchemaCollection, swaggerDialect } from "./schemas.ts";
+
+/**
+ * OpenAPI v2, for what clients of today still read it for: kubectl checks the items of a `kind: List` against its definitions, because
+ * no path of v3 is that of a List, and `explain --output plaintext-openapiv2` shows them. It has every kind's definition and no paths.
+ */
+export type Definitions = Readonly<Record<string, JsonSchema>>;
+
+export function definitionsOf(kinds: readonly AnyKind[], descriptions: Descriptions): Definitions {
+  const schemas = new SchemaCollection(swaggerDialect, descriptions);
+  for (const kind of kinds) {
+    schemas.addKind(kind);
+    if (verbsOf(kind).includes("list")) schemas.addList(kind);
+  }
+  return schemas.sorted();
+}
+
+/** One of the two forms of the document. It is put together from definitions that were written apart. */
+export interface DocumentForm {
+  readonly contentType: string;
+  write(definitions: Definitions): Uint8Array;
+  document(productVersion: string, written: readonly Uint8Array[]): Uint8Array<ArrayBuffer>;
+}
+
+const encoder = new TextEncoder();
+const swagger = "2.0";
+const title = "Kubernetes";
+
+export const jsonForm: DocumentForm = {
+  contentType: "application/json",
+  write: (definitions) => encoder.encode(stringifyJson(definitions).slice(1, -1)),
+  document(version, written) {
+    const head = JSON.stringify({ swagger, info: { title, version }, paths: {} }).slice(0, -1);
+    const comma = encoder.encode(",");
+    const parts = written.filter(({ length }) => length > 0).flatMap((part, at) => (at === 0 ? [part] : [comma, part]));
+    return joined([encoder.encode(`${head},"definitions":{`), ...parts, encoder.encode("}}")]);
+  },
+};
+
+/** The message openapi.v2.Document (github.com/google/gnostic-models): what kubectl asks for. */
+export const protobufForm: DocumentForm = {
+  contentType: "application/com.github.proto-openapi.spec.v2.v1.0+protobuf",
+  write: namedSchemas,
+  document: (version, written) =>
+    joined([
+      field(1, swagger),
+      field(2, joined([field(1, title), field(2, version)])),
+      field(8, ""),
+      field(9, joined(written)),
+    ]),
+};
+
+/** Definitions and Properties alike: repeated NamedSchema. */
+function namedSchemas(schemas: Readonly<Record<string, unknown>>): Uint8Array {
+  return joined(
+    Object.entries(schemas).map(([name, schema]) => field(1, joined([field(1, name), field(2, encodeSchema(schema))]))),
+  );
+}
+
+/** openapi.v2.Schema, of the keywords that schemas.ts writes. */
+function encodeSchema(schema: unknown): Uint8Array {
+  if (!isRecord(schema)) return new Uint8Array(0);
+  return joined(Object.entries(schema).flatMap(([keyword, value]) => encodeKeyword(keyword, value)));
+}
+
+function encodeKeyword(keyword: string, value: unknown): Uint8Array[] {
+  switch (keyword) {
+    case "$ref":
+      return [field(1, String(value))];
+    case "format":
+      return [field(2, String(value))];
+    case "title":
+      return [field(3, String(value))];
+    case "description":
+      return [field(4, String(value))];
+    case "default":
+      return [field(5, anyValue(value))];
+    case "enum":
+      return Array.isArray(value) ? value.map((one) => field(20, anyValue(one))) : [];
+    case "required":
+      return Array.isArray(value) ? value.map((name) => field(19, String(name))) : [];
+    case "additionalProperties":
+      return [field(21, field(1, encodeSchema(value)))];
+    case "type":
+      return [field(22, field(1, String(value)))];
+    case "items":
+      return [field(23, field(1, encodeSchema(value)))];
+    case "properties":
+      // Present but empty would mean that no field is known; absent it means that any is taken.
+      return isRecord(value) && Object.keys(value).length > 0 ? [field(25, namedSchemas(value))] : [];
+    default:
+      if (judging.has(keyword)) return [];
+      if (keyword.startsWith("x-")) return [field(31, joined([field(1, keyword), field(2, anyValue(value))]))];
+      throw new Error(`Cannot write the keyword "${keyword}" of an OpenAPI v2 schema: add its field number here`);
+  }
+}
+
+/** Of a custom resource's schema: what judges values, which the server does. Readers of this form look at names and types. */
+const judging: ReadonlySet<string> = new Set(
+  "maximum exclusiveMaximum minimum exclusiveMinimum maxLength minLength pattern maxItems minItems uniqueItems multipleOf maxProperties minProperties externalDocs example".split(
+    " ",
+  ),
+);
+
+const written: ReadonlySet<string> = new Set(
+  "$ref format title description default enum required additionalProperties type items properties".split(" "),
+);
+
+/** Whether both forms can have a keyword, of a schema that somebody else wrote. */
+export function isWritable(keyword: string): boolean {
+  return written.has(keyword) || judging.has(keyword) || keyword.startsWith("x-");
+}
+
+/** openapi.v2.Any holds YAML; JSON is YAML. */
+function anyValue(value: unknown): Uint8Array {
+  return field(2, stringifyJson(value));
+}

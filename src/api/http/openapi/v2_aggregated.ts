@@ -1,0 +1,80 @@
+/** What extension servers define in their own OpenAPI v2, made fit to stand in ours. */
+import { arrayAt, isRecord, recordAt } from "../codec/json_value.ts";
+import type { JsonSchema } from "./schemas.ts";
+import { type Definitions, isWritable } from "./v2.ts";
+
+const prefix = "#/definitions/";
+const kindsKey = "x-kubernetes-group-version-kind";
+/** Deeper schemas are of no use to anybody. */
+const maxDepth = 100;
+
+/** By name, as its server wrote them. */
+export type ForeignDefinitions = Readonly<Record<string, unknown>>;
+
+/** The definitions that the paths of one group and version lead to, and no more: a server speaks for what it answers for. */
+export function definitionsOfVersion(document: unknown, group: string, version: string): ForeignDefinitions {
+  const all = recordAt(document, "definitions");
+  const found = new Map<string, unknown>();
+  const root = `/apis/${group}/${version}/`;
+  const paths = Object.entries(recordAt(document, "paths")).filter(([path]) => path.startsWith(root));
+  const left = paths.flatMap(([, operations]) => referencesOf(operations));
+  for (let name = left.pop(); name !== undefined; name = left.pop()) {
+    const definition = all[name];
+    if (found.has(name) || !isRecord(definition)) continue;
+    // Who looks a kind up by this must not find another server's idea of one of ours.
+    const kinds = arrayAt(definition, kindsKey).filter(
+      (kind) => isRecord(kind) && kind.group === group && kind.version === version,
+    );
+    const { [kindsKey]: _, ...schema } = definition;
+    found.set(name, kinds.length === 0 ? schema : { ...schema, [kindsKey]: kinds });
+    left.push(...referencesOf(definition));
+  }
+  return Object.fromEntries([...found].sort(([a], [b]) => (a < b ? -1 : 1)));
+}
+
+function referencesOf(value: unknown, depth = 0): string[] {
+  if (typeof value !== "object" || value === null || depth > maxDepth) return [];
+  return Object.entries(value).flatMap(([key, member]) =>
+    key === "$ref" && typeof member === "string" && member.startsWith(prefix)
+      ? [member.slice(prefix.length)]
+      : referencesOf(member, depth + 1),
+  );
+}
+
+/** All of them under names that nobody has yet: `NAME_v2` where it is taken, as Kubernetes calls them. */
+export function withOwnNames(taken: ReadonlySet<string>, servers: readonly ForeignDefinitions[]): Definitions {
+  const merged: Record<string, JsonSchema> = {};
+  for (const definitions of servers) {
+    const names = new Map<string, string>();
+    for (const name of Object.keys(definitions)) {
+      let own = name;
+      for (let number = 2; taken.has(own) || Object.hasOwn(merged, own); number++) own = `${name}_v${number}`;
+      names.set(name, own);
+    }
+    for (const [name, schema] of Object.entries(definitions)) merged[names.get(name) ?? name] = renamed(schema, names);
+  }
+  return merged;
+}
+
+/** A schema with the keywords that both forms of the document have. */
+function renamed(schema: unknown, names: ReadonlyMap<string, string>, depth = 0): JsonSchema {
+  if (!isRecord(schema) || depth > maxDepth) return {};
+  const below = (value: unknown) => renamed(value, names, depth + 1);
+  return Object.fromEntries(
+    Object.entries(schema)
+      .filter(([keyword, value]) => isWritable(keyword) && (keyword !== "additionalProperties" || isRecord(value)))
+      .map(([keyword, value]) => {
+        if (keyword === "$ref") {
+          const name = String(value).slice(prefix.length);
+          return [keyword, prefix + (names.get(name) ?? name)];
+        }
+        if (keyword === "items" || keyword === "additionalProperties") return [keyword, below(value)];
+        if (keyword === "properties" && isRecord(value))
+          return [
+            keyword,
+            Object.fromEntries(Object.entries(value).map(([name, property]) => [name, below(property)])),
+          ];
+        return [keyword, value];
+      }),
+  );
+}

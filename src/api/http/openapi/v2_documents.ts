@@ -1,0 +1,82 @@
+import type { Clock, Timer } from "../../../env/clock.ts";
+import type { KindRegistry } from "../../../kinds/registry.ts";
+import { hashOf } from "../etag.ts";
+import { type Descriptions, loadDescriptions } from "./descriptions.ts";
+import { anyKind } from "./schemas.ts";
+import { type DocumentForm, definitionsOf } from "./v2.ts";
+import { type ForeignDefinitions, withOwnNames } from "./v2_aggregated.ts";
+
+/** The definitions of the built-in kinds, and what is needed of them to write others. */
+interface BuiltIn {
+  readonly written: Uint8Array;
+  readonly hash: string;
+  readonly names: ReadonlySet<string>;
+  readonly descriptions: Descriptions;
+}
+
+const keptMs = 60_000;
+
+/**
+ * The document of OpenAPI v2 in its two forms. Nearly all of it are the built-in kinds, which never change and take a tenth of a second to write:
+ * who defines resources asks again after each definition, and would hold all others up. They are kept for a minute after somebody asked.
+ */
+export class OpenApiV2Documents {
+  readonly #kinds: KindRegistry;
+  readonly #clock: Clock;
+  readonly #version: string;
+  readonly #builtIn = new Map<DocumentForm, Promise<BuiltIn>>();
+  #release: Timer | undefined;
+  readonly #hashes = new Map<DocumentForm, string>();
+  #generation = 0;
+
+  constructor(kinds: KindRegistry, clock: Clock, version: string) {
+    this.#kinds = kinds;
+    this.#clock = clock;
+    this.#version = version;
+  }
+
+  /** Of the document as it is now; undefined: nobody has asked for it yet. */
+  knownHash(form: DocumentForm): string | undefined {
+    if (this.#generation !== this.#kinds.generation) this.#hashes.clear();
+    this.#generation = this.#kinds.generation;
+    return this.#hashes.get(form);
+  }
+
+  /** `others`: what each extension server defines. */
+  async document(
+    form: DocumentForm,
+    others: readonly ForeignDefinitions[] = [],
+  ): Promise<{ readonly bytes: Uint8Array<ArrayBuffer>; readonly hash: string }> {
+    const { written, hash: builtInHash, names, descriptions } = await this.#builtInAs(form);
+    const { generation } = this.#kinds;
+    const defined = this.#kinds.kinds.filter((kind) => kind.custom !== undefined);
+    const all = Object.entries(definitionsOf(defined, descriptions));
+    // They refer to ObjectMeta and its like, which are there already.
+    const custom = Object.fromEntries(all.filter(([name]) => !names.has(name)));
+    const foreign = others.length === 0 ? {} : withOwnNames(new Set([...names, ...Object.keys(custom)]), others);
+    const added = form.write({ ...custom, ...foreign });
+    const hash = hashOf(form.document(`${this.#version} ${builtInHash}`, [added]));
+    if (generation === this.#generation && others.length === 0) this.#hashes.set(form, hash);
+    return { bytes: form.document(this.#version, [written, added]), hash };
+  }
+
+  #builtInAs(form: DocumentForm): Promise<BuiltIn> {
+    this.#release?.cancel();
+    this.#release = this.#clock.schedule(keptMs, () => this.#builtIn.clear());
+    const present = this.#builtIn.get(form);
+    if (present) return present;
+    const made = this.#make(form);
+    this.#builtIn.set(form, made);
+    made.catch(() => this.#builtIn.delete(form));
+    return made;
+  }
+
+  async #make(form: DocumentForm): Promise<BuiltIn> {
+    const all = await loadDescriptions();
+    const builtIn = this.#kinds.kinds.filter((kind) => kind.custom === undefined);
+    const definitions = definitionsOf(builtIn, all);
+    const written = form.write(definitions);
+    const descriptions = { [anyKind]: all[anyKind] };
+    return { written, hash: hashOf(written), names: new Set(Object.keys(definitions)), descriptions };
+  }
+}

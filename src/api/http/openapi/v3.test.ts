@@ -1,0 +1,73 @@
+import { expect, test } from "bun:test";
+import { testServer } from "../http.test_support.ts";
+
+async function document(server: ReturnType<typeof testServer>, path: string) {
+  const { paths } = await (await server.fetch("/openapi/v3")).json();
+  return server.fetch(paths[path].serverRelativeURL);
+}
+
+test("every group and version has a document, and no reference in it leads nowhere", async () => {
+  const server = testServer();
+  const { paths } = await (await server.fetch("/openapi/v3")).json();
+  expect(Object.keys(paths)).toContain("apis/apps/v1");
+  for (const path of Object.keys(paths)) {
+    const text = await (await document(server, path)).text();
+    const { components } = JSON.parse(text);
+    for (const [, name] of text.matchAll(/#\/components\/schemas\/([^"]+)"/g))
+      expect(components.schemas).toHaveProperty([name ?? ""]);
+  }
+});
+
+test("a patch operation says what kubectl asks for: its kind, fieldValidation, dryRun, strategic merge", async () => {
+  const server = testServer();
+  const { paths, components } = await (await document(server, "apis/apps/v1")).json();
+  const { patch } = paths["/apis/apps/v1/namespaces/{namespace}/deployments/{name}"];
+  expect(patch["x-kubernetes-group-version-kind"]).toEqual({ group: "apps", kind: "Deployment", version: "v1" });
+  expect(patch.parameters.map((one: { name: string }) => one.name)).toEqual(
+    expect.arrayContaining(["fieldValidation", "dryRun"]),
+  );
+  expect(patch.requestBody.content).toHaveProperty(["application/strategic-merge-patch+json"]);
+  const deployment = components.schemas["io.k8s.api.apps.v1.Deployment"];
+  expect(deployment["x-kubernetes-group-version-kind"]).toEqual([{ group: "apps", version: "v1", kind: "Deployment" }]);
+  expect(components.schemas["io.k8s.api.core.v1.PodSpec"].properties.containers).toMatchObject({
+    type: "array",
+    "x-kubernetes-patch-merge-key": "name",
+    "x-kubernetes-patch-strategy": "merge",
+  });
+});
+
+test("a delete is said to answer as it does: with the object, or with a Status", async () => {
+  const server = testServer();
+  const { paths } = await (await document(server, "api/v1")).json();
+  const answered = (path: string) =>
+    paths[`/api/v1/namespaces/{namespace}/${path}`].delete.responses[200].content["application/json"].schema.$ref;
+  expect(answered("services/{name}")).toEndWith("io.k8s.api.core.v1.Service");
+  expect(answered("configmaps/{name}")).toEndWith("meta.v1.Status");
+  expect(answered("services")).toEndWith("meta.v1.Status");
+});
+
+test("a document is cached by its hash: immutable under it, 304 when the client has it", async () => {
+  const server = testServer();
+  const response = await document(server, "api/v1");
+  const etag = response.headers.get("etag") ?? "";
+  expect(response.headers.get("cache-control")).toContain("immutable");
+  const again = await server.fetch("/openapi/v3/api/v1", { headers: { "if-none-match": etag } });
+  expect(again.status).toBe(304);
+  expect((await server.fetch("/openapi/v3/api/v1?hash=OLD")).headers.get("cache-control")).not.toContain("immutable");
+  expect((await server.fetch("/openapi/v3/apis/none/v1")).status).toBe(404);
+});
+
+test("nothing is said with an empty list: a typed reader that writes the document again must get the same", async () => {
+  const server = testServer();
+  const { paths } = await (await document(server, "apis/admissionregistration.k8s.io/v1")).json();
+  for (const [path, { parameters }] of Object.entries<{ parameters?: unknown[] }>(paths))
+    expect([path, parameters?.length]).not.toEqual([path, 0]);
+});
+
+test("a field with a fixed set of values names them, and a list names those of its items", async () => {
+  const { components } = await (await document(testServer(), "api/v1")).json();
+  const fieldsOf = (name: string) => components.schemas[`io.k8s.api.core.v1.${name}`].properties;
+  expect(fieldsOf("Container").imagePullPolicy.enum).toEqual(["Always", "IfNotPresent", "Never"]);
+  expect(fieldsOf("PersistentVolumeClaimSpec").accessModes.items.enum).toContain("ReadWriteOnce");
+  expect(fieldsOf("Container").image.enum).toBeUndefined();
+});

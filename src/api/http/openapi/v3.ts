@@ -1,0 +1,216 @@
+import { type AnyKind, apiVersionOf } from "../../../kinds/kind.ts";
+import { DeleteOptions, Status, WatchEvent } from "../../../kinds/meta.ts";
+import type { KindRegistry } from "../../../kinds/registry.ts";
+import { type ApiSubresource, subresourcesOf, verbsOf } from "../api_resources.ts";
+import { schemaOf } from "../codec/wire_kinds.ts";
+import type { Descriptions } from "./descriptions.ts";
+import { type JsonSchema, openApiDialect, SchemaCollection } from "./schemas.ts";
+
+const bodyTypes = ["application/json", "application/yaml", "application/vnd.kubernetes.protobuf"];
+const patchTypes = [
+  "application/json-patch+json",
+  "application/merge-patch+json",
+  "application/strategic-merge-patch+json",
+  "application/apply-patch+yaml",
+];
+const customPatchTypes = patchTypes.filter((type) => type !== "application/strategic-merge-patch+json");
+
+function parameter(name: string, type = "string"): JsonSchema {
+  return { name, in: "query", schema: { type, uniqueItems: true } };
+}
+function pathParameter(name: string): JsonSchema {
+  return { name, in: "path", required: true, schema: { type: "string", uniqueItems: true } };
+}
+const listParameters = [
+  parameter("allowWatchBookmarks", "boolean"),
+  parameter("continue"),
+  parameter("fieldSelector"),
+  parameter("labelSelector"),
+  parameter("limit", "integer"),
+  parameter("resourceVersion"),
+  parameter("resourceVersionMatch"),
+  parameter("sendInitialEvents", "boolean"),
+  parameter("timeoutSeconds", "integer"),
+  parameter("watch", "boolean"),
+];
+/** kubectl asks the patch operation whether the server knows dryRun and fieldValidation. */
+const writeParameters = [parameter("dryRun"), parameter("fieldManager"), parameter("fieldValidation")];
+const deleteParameters = [
+  parameter("dryRun"),
+  parameter("gracePeriodSeconds", "integer"),
+  parameter("orphanDependents", "boolean"),
+  parameter("propagationPolicy"),
+];
+
+const actions: Readonly<Record<string, string>> = {
+  get: "get",
+  list: "list",
+  create: "post",
+  update: "put",
+  patch: "patch",
+  delete: "delete",
+  deletecollection: "deletecollection",
+};
+
+function content(types: readonly string[], schema: JsonSchema): JsonSchema {
+  return Object.fromEntries(types.map((type) => [type, { schema }]));
+}
+
+interface OperationOptions {
+  readonly verb: string;
+  readonly kind: Pick<AnyKind, "group" | "version" | "kind" | "custom" | "deleteShowsObject">;
+  readonly schemas: SchemaCollection;
+  readonly schema: JsonSchema;
+}
+
+function operation({ verb, kind, schemas, schema }: OperationOptions): JsonSchema {
+  const identity = { group: kind.group, kind: kind.kind, version: kind.version };
+  const done = { 200: { description: "OK", content: content(bodyTypes, schema) } };
+  const base = {
+    "x-kubernetes-action": actions[verb] ?? verb,
+    "x-kubernetes-group-version-kind": identity,
+    responses: done,
+  };
+  switch (verb) {
+    case "list":
+      return { ...base, parameters: listParameters };
+    case "create":
+      return {
+        ...base,
+        parameters: writeParameters,
+        requestBody: { required: true, content: content(["*/*"], schema) },
+        responses: { ...done, 201: { description: "Created", content: content(bodyTypes, schema) } },
+      };
+    case "update":
+      return {
+        ...base,
+        parameters: writeParameters,
+        requestBody: { required: true, content: content(["*/*"], schema) },
+      };
+    case "patch":
+      return {
+        ...base,
+        parameters: [...writeParameters, parameter("force", "boolean")],
+        // kubectl apply sends a strategic merge patch wherever this says that it is taken.
+        requestBody: {
+          required: true,
+          content: content(kind.custom ? customPatchTypes : patchTypes, { type: "object" }),
+        },
+      };
+    case "delete":
+    case "deletecollection": {
+      const showsObject = verb === "delete" && kind.deleteShowsObject;
+      return {
+        ...base,
+        parameters: verb === "delete" ? deleteParameters : [...deleteParameters, ...listParameters],
+        requestBody: { content: content(["*/*"], schemas.add(DeleteOptions)) },
+        responses: {
+          200: { description: "OK", content: content(bodyTypes, showsObject ? schema : schemas.add(Status)) },
+        },
+      };
+    }
+    default:
+      return base;
+  }
+}
+
+/** OpenAPI v3 of one group and version, made of the kinds' descriptors. */
+export function openApiDocument(
+  kinds: KindRegistry,
+  group: string,
+  version: string,
+  members: readonly AnyKind[],
+  productVersion: string,
+  descriptions?: Descriptions,
+): JsonSchema {
+  const schemas = new SchemaCollection(openApiDialect, descriptions);
+  const paths: Record<string, JsonSchema> = {};
+  const root = group === "" ? `/api/${version}` : `/apis/${group}/${version}`;
+  for (const kind of members) {
+    const schema = schemas.addKind(kind);
+    const verbs = verbsOf(kind);
+    const listSchema = verbs.includes("list") ? schemas.addList(kind) : schema;
+    const make = (verb: string) =>
+      verbs.includes(verb)
+        ? { [methodOf(verb)]: operation({ verb, kind, schemas, schema: verb === "list" ? listSchema : schema }) }
+        : {};
+    const scope = kind.namespaced ? "/namespaces/{namespace}" : "";
+    const scopeParameters = kind.namespaced ? [pathParameter("namespace")] : [];
+    const collection = `${root}${scope}/${kind.plural}`;
+    paths[collection] = {
+      ...make("list"),
+      ...make("create"),
+      ...make("deletecollection"),
+      parameters: [...scopeParameters, parameter("pretty")],
+    };
+    if (kind.namespaced && verbs.includes("list")) paths[`${root}/${kind.plural}`] = make("list");
+    Object.assign(paths, watchPaths(kind, root, schemas));
+    const objectParameters = [pathParameter("name"), ...scopeParameters, parameter("pretty")];
+    const one = { ...make("get"), ...make("update"), ...make("patch"), ...make("delete") };
+    if (Object.keys(one).length > 0) paths[`${collection}/{name}`] = { ...one, parameters: objectParameters };
+    for (const sub of subresourcesOf(kind)) {
+      const path = `${collection}/{name}/${sub.name}`;
+      const operations = subresourceOperations(kinds, sub, schemas);
+      paths[path] = { ...operations, parameters: objectParameters };
+      if (sub.name === "proxy")
+        paths[`${path}/{path}`] = { ...operations, parameters: [...objectParameters, pathParameter("path")] };
+    }
+  }
+  return {
+    openapi: "3.0.0",
+    info: { title: "Kubernetes", version: productVersion },
+    paths: Object.fromEntries(Object.entries(paths).sort(([a], [b]) => (a < b ? -1 : 1))),
+    components: { schemas: schemas.sorted() },
+  };
+}
+
+/** The old form of a watch, /api/v1/watch/..., which is still answered. */
+function watchPaths(kind: AnyKind, root: string, schemas: SchemaCollection): Record<string, JsonSchema> {
+  if (!verbsOf(kind).includes("watch")) return {};
+  const watch = (action: string) => ({
+    get: {
+      ...operation({ verb: "list", kind, schemas, schema: schemas.add(WatchEvent) }),
+      "x-kubernetes-action": action,
+    },
+  });
+  const scope = kind.namespaced ? "/namespaces/{namespace}" : "";
+  const collection = `${root}/watch${scope}/${kind.plural}`;
+  if (!kind.namespaced)
+    return {
+      [collection]: watch("watchlist"),
+      [`${collection}/{name}`]: { ...watch("watch"), parameters: [pathParameter("name")] },
+    };
+  const namespace = pathParameter("namespace");
+  return {
+    [`${root}/watch/${kind.plural}`]: watch("watchlist"),
+    [collection]: { ...watch("watchlist"), parameters: [namespace] },
+    [`${collection}/{name}`]: { ...watch("watch"), parameters: [pathParameter("name"), namespace] },
+  };
+}
+
+function subresourceOperations(kinds: KindRegistry, sub: ApiSubresource, schemas: SchemaCollection): JsonSchema {
+  const apiVersion = apiVersionOf(sub.group, sub.version);
+  const served = kinds.byKind(apiVersion, sub.kind);
+  const message = schemaOf(kinds, apiVersion, sub.kind);
+  // Kinds of parameters (PodExecOptions) and kinds that are not served yet have no schema to refer to.
+  const schema = served
+    ? schemas.addKind(served)
+    : message
+      ? schemas.add(message, [{ group: sub.group, version: sub.version, kind: sub.kind }])
+      : { type: "object" };
+  // PodExecOptions and their like are no objects: what is behind them is connected to, by any method.
+  const connects = sub.kind.endsWith("Options") ? { "x-kubernetes-action": "connect" } : {};
+  return Object.fromEntries(
+    sub.verbs.map((verb) => [
+      methodOf(verb),
+      { ...operation({ verb, kind: served ?? sub, schemas, schema }), ...connects },
+    ]),
+  );
+}
+
+function methodOf(verb: string): string {
+  if (verb === "list") return "get";
+  if (verb === "create") return "post";
+  if (verb === "update") return "put";
+  return verb === "deletecollection" ? "delete" : verb;
+}

@@ -1,0 +1,97 @@
+/** pods/proxy, services/proxy and nodes/proxy: any request goes on to what runs there, and its answer comes back. */
+
+import { wantsUpgrade } from "../../../env/hop_by_hop.ts";
+import type { Peer, ProtocolSwitch } from "../../../env/http.ts";
+import { StatusError } from "../../../kinds/status_error.ts";
+import { authorize } from "../../authorization.ts";
+import type { HttpOptions } from "../options.ts";
+import type { ResourceRequest } from "../resource_routes.ts";
+import { methodNotAllowed } from "../respond.ts";
+import { relay } from "./reverse_proxy.ts";
+import { rewriteAnswer } from "./rewrite.ts";
+import { proxyTarget } from "./target.ts";
+
+const verbs: Readonly<Record<string, string>> = {
+  GET: "get",
+  HEAD: "get",
+  OPTIONS: "get",
+  POST: "create",
+  PUT: "update",
+  PATCH: "patch",
+  DELETE: "delete",
+};
+
+export function isProxyPath({ group, plural, subresource }: ResourceRequest["path"]): boolean {
+  return group === "" && subresource === "proxy" && (plural === "pods" || plural === "services" || plural === "nodes");
+}
+
+export async function serveProxy(
+  options: HttpOptions,
+  resource: ResourceRequest,
+  peer: Peer,
+): Promise<Response | ProtocolSwitch> {
+  const { request, url, path, identity } = resource;
+  const { plural, namespace, name, subresource } = path;
+  const verb = verbs[request.method];
+  if (verb === undefined) throw methodNotAllowed();
+  await authorize(options.authorizer, { identity, verb, group: "", resource: plural, subresource, namespace, name });
+  const target = await proxyTarget(options, resource, options.random.fraction());
+
+  const { prefix, rest } = splitPath(url.pathname, namespace === undefined ? 5 : 7);
+  // "/" must end the address of a page, or its relative links would lead out of the proxy.
+  if (rest === "" && (request.method === "GET" || request.method === "HEAD") && !wantsUpgrade(request))
+    return new Response(null, { status: 301, headers: { location: `${prefix}/${url.search}` } });
+  const { group, version } = path;
+  const kind = `${resource.kind.kind}ProxyOptions`;
+  await options.core.connect({
+    identity,
+    resource: { group, version, plural },
+    namespace,
+    name,
+    subresource,
+    options: { kind, path: rest },
+  });
+  const pathAndQuery = `${rest === "" ? "/" : rest}${url.search}`;
+  if ("kubeletOf" in target) return askKubelet(options, target.kubeletOf, request, pathAndQuery);
+
+  const { origin } = target;
+  const place = { prefix, host: new URL(origin).host, askedHost: url.host };
+  return relay(options.relay, request, {
+    url: origin + pathAndQuery,
+    // Certificates of pods name nobody whom we could check, as in Kubernetes.
+    ...(origin.startsWith("https:") ? { tls: { insecureSkipVerify: true } } : {}),
+    clientAddress: peer.address,
+    headers: [
+      ["x-forwarded-uri", `${prefix}${rest}`],
+      // Links in a page can be changed only while it is plain text.
+      ...(request.headers.get("accept")?.includes("text/html") ? [["accept-encoding", "identity"] as const] : []),
+    ],
+    rewrite: (answer) => rewriteAnswer(answer, place),
+  });
+}
+
+async function askKubelet(
+  options: HttpOptions,
+  nodeName: string,
+  request: Request,
+  pathAndQuery: string,
+): Promise<Response> {
+  const kubelet = options.kubelets(nodeName);
+  if (!kubelet)
+    throw new StatusError(
+      503,
+      "ServiceUnavailable",
+      `error trying to reach service: the kubelet of node ${JSON.stringify(nodeName)} cannot be reached`,
+    );
+  return kubelet.serve(request.method, pathAndQuery, request.signal);
+}
+
+/** The path up to its `count`th segment, and what follows as the client has escaped it. */
+function splitPath(pathname: string, count: number): { readonly prefix: string; readonly rest: string } {
+  let end = 0;
+  for (let segment = 0; segment < count; segment++) {
+    while (pathname[end] === "/") end++;
+    while (end < pathname.length && pathname[end] !== "/") end++;
+  }
+  return { prefix: pathname.slice(0, end), rest: pathname.slice(end) };
+}

@@ -1,0 +1,79 @@
+/** A request handed on to another server, as a reverse proxy does: for the proxy subresources and for aggregated APIs. */
+
+import { splice, wantsUpgrade, withoutHopByHop } from "../../../env/hop_by_hop.ts";
+import type { HttpRelay, ProtocolSwitch, RelayedAnswer, RelayedRequest } from "../../../env/http.ts";
+import { badRequest, StatusError } from "../../../kinds/status_error.ts";
+
+export interface Onward {
+  /** Where to, whole: "http://10.42.0.7:8080/a?b=c". */
+  readonly url: string;
+  readonly tls?: RelayedRequest["tls"];
+  /** The client's address. */
+  readonly clientAddress: string;
+  /** They replace what the client sent under these names. */
+  readonly headers?: readonly (readonly [string, string])[];
+  /** Who asks, to a server that believes it: X-Remote-User and its kin, which no client may send on. */
+  readonly identity?: Readonly<Record<string, readonly string[]>>;
+  /** Changes an answer that is no switch. */
+  readonly rewrite?: (answer: RelayedAnswer) => RelayedAnswer | Promise<RelayedAnswer>;
+}
+
+/** The server's answer. Throws StatusError 503, in Kubernetes' words, when it cannot be reached. */
+export async function relay(relays: HttpRelay, request: Request, onward: Onward): Promise<Response | ProtocolSwitch> {
+  const reads = request.method === "GET" || request.method === "HEAD";
+  // Such a body does not come with the Request; the server behind would wait for what its length promises.
+  if (reads && (Number(request.headers.get("content-length") ?? 0) > 0 || request.headers.has("transfer-encoding")))
+    throw badRequest(`a ${request.method} request with a body cannot be proxied: send it as a POST`);
+  const upgrade = wantsUpgrade(request) ? request.headers.get("upgrade") : null;
+  const headers = forwardedHeaders(request.headers, onward);
+  if (upgrade !== null) {
+    headers.set("connection", "Upgrade");
+    headers.set("upgrade", upgrade);
+  }
+  let answer: RelayedAnswer;
+  try {
+    const { method, signal } = request;
+    const body = reads ? null : request.body;
+    const { url, tls, identity: repeated } = onward;
+    const how = { ...(tls === undefined ? {} : { tls }), ...(repeated === undefined ? {} : { repeated }) };
+    answer = await relays.send({ url, method, headers, body, signal, ...how });
+  } catch (error) {
+    throw new StatusError(
+      503,
+      "ServiceUnavailable",
+      `error trying to reach service: ${error instanceof Error ? error.message : String(error)}`,
+      undefined,
+      error,
+    );
+  }
+  const { switched } = answer;
+  if (switched) return { switchTo: answer.headers, serveRaw: (connection) => splice(connection, switched) };
+  const { status, headers: answered, body } = onward.rewrite ? await onward.rewrite(answer) : answer;
+  withoutHopByHop(answered);
+  // 1xx cannot end an exchange; who sends one where it has no place is broken.
+  if (status < 200 || status > 599) {
+    await body?.cancel();
+    throw new StatusError(502, "InternalError", `error trying to reach service: it responded with status ${status}`);
+  }
+  const empty = status === 204 || status === 205 || status === 304;
+  return new Response(empty ? null : body, { status, headers: answered });
+}
+
+function forwardedHeaders(original: Headers, { headers = [], clientAddress }: Onward): Headers {
+  const passed = new Headers(original);
+  withoutHopByHop(passed);
+  // The credential was for this server; whoever it let in is not told to those behind.
+  for (const name of [...passed.keys()])
+    if (/^(authorization|host|expect|impersonate-.*|x-remote-.*)$/.test(name)) passed.delete(name);
+  const protocols = passed.get("sec-websocket-protocol")?.split(",") ?? [];
+  const kept = protocols.filter((word) => !word.trim().startsWith("base64url.bearer.authorization.k8s.io."));
+  if (kept.length < protocols.length) {
+    if (kept.length === 0) passed.delete("sec-websocket-protocol");
+    else passed.set("sec-websocket-protocol", kept.join(","));
+  }
+  const before = passed.get("x-forwarded-for");
+  passed.set("x-forwarded-for", before === null ? clientAddress : `${before}, ${clientAddress}`);
+  for (const [name] of headers) passed.delete(name);
+  for (const [name, value] of headers) passed.append(name, value);
+  return passed;
+}

@@ -1,0 +1,92 @@
+/** What the server itself looks up to reach a Service: whoever asks it to need not be allowed to read that. */
+import { StatusError } from "../../../kinds/status_error.ts";
+import type { ApiCore } from "../../core.ts";
+import { arrayAt, recordAt, stringAt } from "../codec/json_value.ts";
+
+/** Reads objects of one namespace, and of the cluster. */
+export class ObjectReader {
+  readonly #core: ApiCore;
+  readonly #namespace: string;
+
+  constructor(core: ApiCore, namespace: string) {
+    this.#core = core;
+    this.#namespace = namespace;
+  }
+
+  async get(group: string, plural: string, name: string): Promise<unknown> {
+    return this.#call("get", group, plural, { name, query: {} });
+  }
+
+  async list(group: string, plural: string, labelSelector: string): Promise<readonly unknown[]> {
+    return arrayAt(await this.#call("list", group, plural, { query: { labelSelector } }), "items");
+  }
+
+  async #call(
+    verb: "get" | "list",
+    group: string,
+    plural: string,
+    where: { readonly name?: string; readonly query: Readonly<Record<string, string>> },
+  ): Promise<unknown> {
+    const { object } = await this.#core.call({
+      identity: { name: "system:apiserver", groups: ["system:masters"] },
+      verb,
+      resource: { group, version: "v1", plural },
+      ...(plural === "nodes" ? {} : { namespace: this.#namespace }),
+      ...where,
+    });
+    return object;
+  }
+}
+
+export interface ServiceEndpoint {
+  readonly address: string;
+  readonly port: string;
+  /** The pod that it claims to be, by name. */
+  readonly pod: string | undefined;
+}
+
+/**
+ * Where the Service's port leads to and is ready, from a random one on, so that load spreads; `port` is a number, a name or "".
+ * Throws StatusError 503 when the Service has no such port.
+ */
+export async function serviceEndpoints(
+  reader: ObjectReader,
+  name: string,
+  port: string,
+  fraction: number,
+): Promise<ServiceEndpoint[]> {
+  const service = await reader.get("", "services", name);
+  let portName = port;
+  if (/^\d+$/.test(port)) {
+    const found = arrayAt(recordAt(service, "spec"), "ports").find((each) => portOf(each) === port);
+    if (!found) throw unavailable(`no service port ${port} found for service ${JSON.stringify(name)}`);
+    portName = stringAt(found, "name");
+  }
+  const slices = await reader.list("discovery.k8s.io", "endpointslices", `kubernetes.io/service-name=${name}`);
+  const ready = slices.flatMap((slice) => {
+    const target = arrayAt(slice, "ports").find((each) => stringAt(each, "name") === portName);
+    if (!target) return [];
+    return arrayAt(slice, "endpoints").flatMap((endpoint) => {
+      const [address] = arrayAt(endpoint, "addresses");
+      if (recordAt(endpoint, "conditions").ready === false || typeof address !== "string") return [];
+      const of = recordAt(endpoint, "targetRef");
+      const pod = stringAt(of, "kind") === "Pod" ? stringAt(of, "name") : undefined;
+      return [{ address, port: portOf(target), pod }];
+    });
+  });
+  const from = Math.floor(fraction * ready.length);
+  return [...ready.slice(from), ...ready.slice(0, from)];
+}
+
+function portOf(port: unknown): string {
+  const number = recordAt({ port }, "port").port;
+  return typeof number === "number" ? String(number) : "";
+}
+
+export function noEndpoints(service: string): StatusError {
+  return unavailable(`no endpoints available for service ${JSON.stringify(service)}`);
+}
+
+function unavailable(message: string): StatusError {
+  return new StatusError(503, "ServiceUnavailable", message);
+}

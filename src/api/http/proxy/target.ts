@@ -1,0 +1,90 @@
+/** Where pods/proxy, services/proxy and nodes/proxy lead to. */
+
+import { badRequest } from "../../../kinds/status_error.ts";
+import { formatIp, parseIp } from "../../../lib/ip.ts";
+import { arrayAt, recordAt, stringAt } from "../codec/json_value.ts";
+import type { HttpOptions } from "../options.ts";
+import type { ResourceRequest } from "../resource_routes.ts";
+import { noEndpoints, ObjectReader, serviceEndpoints } from "./service_endpoints.ts";
+
+/** What stands in a URL for a name: "web", "web:8080", "https:web:8443"; a Service's port may be a name. */
+export interface ProxyName {
+  readonly scheme: "http" | "https";
+  readonly name: string;
+  readonly port: string;
+}
+
+export function parseProxyName(text: string): ProxyName | undefined {
+  const parts = text.split(":");
+  const [scheme, name = "", port = ""] = parts.length === 3 ? parts : ["", ...parts];
+  const known = scheme === "" || scheme === "http" || scheme === "https";
+  if (!known || name === "" || parts.length > 3) return undefined;
+  return { scheme: scheme === "https" ? "https" : "http", name, port };
+}
+
+/** "http://10.42.0.7:8080", or the kubelet's own API of a node. */
+export type ProxyTarget = { readonly origin: string } | { readonly kubeletOf: string };
+
+/** Throws StatusError, in Kubernetes' words. */
+export async function proxyTarget(
+  options: HttpOptions,
+  { path }: Pick<ResourceRequest, "path">,
+  fraction: number,
+): Promise<ProxyTarget> {
+  const { plural, namespace = "", name: text = "" } = path;
+  const asked = parseProxyName(text);
+  if (!asked) throw badRequest(`invalid ${plural.slice(0, -1)} request ${JSON.stringify(text)}`);
+  const reader = new ObjectReader(options.core, namespace);
+  if (plural === "pods") return podOrigin(await reader.get("", "pods", asked.name), asked);
+  if (plural === "services") return serviceOrigin(reader, asked, fraction);
+  const node = await reader.get("", "nodes", asked.name);
+  if (asked.port === "" || asked.port === "10250") return { kubeletOf: asked.name };
+  const addresses = arrayAt(recordAt(node, "status"), "addresses");
+  const internal = addresses.find((each) => stringAt(each, "type") === "InternalIP") ?? addresses[0];
+  return { origin: originOf(asked.scheme, stringAt(internal, "address"), asked.port) };
+}
+
+/** Without a port the first that a container names; without any, the scheme's own. */
+function podOrigin(pod: unknown, { scheme, port }: ProxyName): ProxyTarget {
+  const ports = arrayAt(recordAt(pod, "spec"), "containers").flatMap((container) => arrayAt(container, "ports"));
+  const first = recordAt({ port: ports[0] }, "port").containerPort;
+  const chosen = port !== "" ? port : typeof first === "number" ? String(first) : "";
+  return { origin: originOf(scheme, stringAt(recordAt(pod, "status"), "podIP"), chosen) };
+}
+
+/**
+ * One of the Service's ready pods. Endpoints that somebody wrote by hand are passed over, as Kubernetes does: through them
+ * whoever may write endpoints could reach all that this server can.
+ */
+async function serviceOrigin(
+  reader: ObjectReader,
+  { name, scheme, port }: ProxyName,
+  fraction: number,
+): Promise<ProxyTarget> {
+  for (const { address, port: target, pod: podName } of await serviceEndpoints(reader, name, port, fraction)) {
+    if (podName === undefined) continue;
+    const pod = await reader.get("", "pods", podName).catch(() => undefined);
+    const ips = arrayAt(recordAt(pod, "status"), "podIPs").map((each) => stringAt(each, "ip"));
+    if (ips.includes(address)) return { origin: originOf(scheme, address, target) };
+  }
+  throw noEndpoints(name);
+}
+
+/** Loopback, link-local and multicast addresses are this machine's business: Kubernetes' words for them. */
+const notProxied = /^(127\.|169\.254\.|0\.|22[4-9]\.|23\d\.|255\.|::1?$|fe[89ab]|ff)/;
+
+/** Judged by what it means: "0:0:0:0:0:0:0:1" is loopback too, and "::ffff:127.0.0.1". A name could mean anything. */
+function isProxied(address: string): boolean {
+  const ip = parseIp(address);
+  if (ip === undefined) return false;
+  const isMapped = ip.family === "IPv6" && ip.value >> 32n === 0xffffn;
+  const plain = isMapped ? ({ family: "IPv4", value: ip.value & 0xffff_ffffn } as const) : ip;
+  return !notProxied.test(formatIp(plain));
+}
+
+function originOf(scheme: string, address: string, port: string): string {
+  if (!isProxied(address)) throw badRequest("address not allowed");
+  if (port !== "" && !(/^\d{1,5}$/.test(port) && Number(port) >= 1 && Number(port) <= 65535))
+    throw badRequest(`invalid port ${JSON.stringify(port)}: must be a number from 1 to 65535`);
+  return `${scheme}://${address.includes(":") ? `[${address}]` : address}${port === "" ? "" : `:${port}`}`;
+}

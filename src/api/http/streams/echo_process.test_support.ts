@@ -1,0 +1,37 @@
+import type { ContainerStream } from "../../kubelet_link.ts";
+
+const bytes = (text: string) => new TextEncoder().encode(text);
+const text = (frame: Uint8Array) => new TextDecoder().decode(frame);
+
+/** A process that repeats its input until it ends, in upper case on stderr, and then exits with `code`. */
+export class EchoProcess implements ContainerStream {
+  readonly output: AsyncIterable<{ stream: "stdout" | "stderr"; bytes: Uint8Array }>;
+  readonly exitCode: Promise<number | undefined>;
+  readonly sizes: [number, number][] = [];
+  closed = false;
+  #input: string[] = [];
+  #ended = Promise.withResolvers<void>();
+
+  constructor(code: number) {
+    const [input, ended] = [this.#input, this.#ended.promise];
+    this.output = (async function* () {
+      await ended;
+      yield { stream: "stdout" as const, bytes: bytes(input.join("")) };
+      yield { stream: "stderr" as const, bytes: bytes(input.join("").toUpperCase()) };
+    })();
+    this.exitCode = ended.then(() => code);
+  }
+  async writeStdin(chunk: Uint8Array): Promise<void> {
+    this.#input.push(text(chunk));
+  }
+  endStdin(): void {
+    this.#ended.resolve();
+  }
+  async resize(columns: number, rows: number): Promise<void> {
+    this.sizes.push([columns, rows]);
+  }
+  close(): void {
+    this.closed = true;
+    this.#ended.resolve();
+  }
+}

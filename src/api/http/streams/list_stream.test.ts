@@ -1,0 +1,77 @@
+import { expect, test } from "bun:test";
+import { createJsonBytes } from "../../registry/storage/json_bytes.ts";
+import { isLongList, listStream, wholeList } from "./list_stream.ts";
+
+const listOf = (length: number) => ({
+  kind: "ConfigMapList",
+  apiVersion: "v1",
+  metadata: { resourceVersion: "7" },
+  items: Array.from({ length }, (_, at) => ({ metadata: { name: `c-${at}` }, data: { text: "ü".repeat(100) } })),
+});
+
+test("a long list is the same JSON as a short one, in chunks", async () => {
+  const list = listOf(1000);
+  const chunks: Uint8Array[] = [];
+  for await (const chunk of listStream(list, createJsonBytes(), { namesKinds: true })) chunks.push(chunk);
+  expect(chunks.length).toBeGreaterThan(2);
+  for (const { length } of chunks.slice(0, -1)) expect([length > 60_000, length <= 65_536]).toEqual([true, true]);
+  expect(JSON.parse(Buffer.concat(chunks).toString())).toEqual(list);
+});
+
+test("items of a built-in kind leave out what their list says", async () => {
+  const list = {
+    ...listOf(0),
+    items: [{ metadata: { name: "a" }, kind: "ConfigMap", apiVersion: "v1", data: {} }, {}],
+  };
+  const form = { namesKinds: false };
+  const short = wholeList(list, createJsonBytes(), form);
+  expect(JSON.parse(Buffer.from(short).toString()).items).toEqual([{ metadata: { name: "a" }, data: {} }, {}]);
+  const chunks: Uint8Array[] = [];
+  for await (const chunk of listStream(list, createJsonBytes(), form)) chunks.push(chunk);
+  expect(Buffer.concat(chunks)).toEqual(Buffer.from(short));
+});
+
+test("pages that follow continue the list, also an empty one", async () => {
+  const { items, ...rest } = listOf(700);
+  const more = async function* () {
+    yield [];
+    yield items.slice(200, 450);
+    yield items.slice(450);
+  };
+  const begun = { ...rest, items: items.slice(0, 200) };
+  const chunks: Uint8Array[] = [];
+  for await (const chunk of listStream(begun, createJsonBytes(), { namesKinds: true }, more())) chunks.push(chunk);
+  expect(JSON.parse(Buffer.concat(chunks).toString())).toEqual({ ...rest, items });
+});
+
+test("an object that only looks like a list keeps its long integers, whole or in chunks", async () => {
+  const objectOf = (length: number) => ({
+    kind: "AllowList",
+    spec: { id: 9007199254740993n },
+    items: Array(length).fill(1),
+  });
+  const bytesOf = createJsonBytes();
+  const chunks: Uint8Array[] = [];
+  for await (const chunk of listStream(objectOf(500), bytesOf, { namesKinds: true })) chunks.push(chunk);
+  for (const bytes of [bytesOf(objectOf(1)), Buffer.concat(chunks)])
+    expect(new TextDecoder().decode(bytes)).toStartWith(
+      '{"kind":"AllowList","spec":{"id":9007199254740993},"items":[1',
+    );
+});
+
+test("an item that is longer than a chunk is one by itself", async () => {
+  const long = { metadata: { name: "long" }, data: { text: "a".repeat(100_000) } };
+  const list = { ...listOf(0), items: [long, long, long] };
+  const chunks: Uint8Array[] = [];
+  for await (const chunk of listStream(list, createJsonBytes(), { namesKinds: true })) chunks.push(chunk);
+  expect(chunks).toHaveLength(3);
+  expect(JSON.parse(Buffer.concat(chunks).toString())).toEqual(list);
+});
+
+test("what is short, or no list, is sent whole", () => {
+  expect([isLongList(listOf(499)), isLongList(listOf(500)), isLongList({ items: Array(500) })]).toEqual([
+    false,
+    true,
+    false,
+  ]);
+});

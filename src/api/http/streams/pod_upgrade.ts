@@ -1,0 +1,141 @@
+import type { ProtocolSwitch, WebSocketAccept } from "../../../env/http.ts";
+import { badRequest, StatusError } from "../../../kinds/status_error.ts";
+import { webSocketToken } from "../authentication.ts";
+import type { HttpContext, HttpOptions } from "../options.ts";
+import { isTrue, type ResourceRequest, serveResource } from "../resource_routes.ts";
+import { channelProtocols, refuseChannels, serveChannels, webSocketChannelProtocols } from "./channel_stream.ts";
+import { serveLog } from "./pod_log.ts";
+import { chooseContainer, kubeletOf, type PodTarget, podTarget } from "./pod_target.ts";
+import {
+  type Dial,
+  halfClosingPortProtocol,
+  portChannelProtocol,
+  portStreamProtocol,
+  servePortChannels,
+  serveTunnel,
+  tunnelProtocol,
+} from "./port_forward.ts";
+import { isSpdy, serveSpdyStreams, switchToSpdy } from "./spdy_streams.ts";
+import { acceptChannels, bodyFrames, bodyProtocols, withBase64Forms } from "./websocket_text.ts";
+
+/**
+ * exec, attach and port-forward, and logs for who reads them by WebSocket. All that the API itself can refuse is checked before the protocol is: a client whose
+ * WebSocket was refused tries SPDY, and prints what that is told.
+ */
+export async function upgradePod(
+  options: HttpOptions,
+  resource: ResourceRequest,
+): Promise<WebSocketAccept | ProtocolSwitch | Response> {
+  const { request, url, path } = resource;
+  const { subresource } = path;
+  if (path.plural === "pods" && path.group === "" && subresource === "log") return upgradeLog(options, resource);
+  const known = subresource === "exec" || subresource === "attach" || subresource === "portforward";
+  if (path.plural !== "pods" || path.group !== "" || !known)
+    throw badRequest(
+      `Cannot upgrade ${url.pathname}: only watches, pods/exec, pods/attach, pods/portforward and pods/log are streams`,
+    );
+  const target = await podTarget(options, resource, "create");
+  const { namespace, name, group, version, plural } = path;
+  const about = { identity: resource.identity, resource: { group, version, plural }, namespace, name, subresource };
+  if (subresource === "portforward") {
+    const ports = url.searchParams.getAll("ports").flatMap((text) => text.split(",").map(Number));
+    await options.core.connect({ ...about, options: { kind: "PodPortForwardOptions", ports } });
+    return upgradePortForward(options, resource, target);
+  }
+  const container = chooseContainer(target, url.searchParams.get("container"));
+  const flag = (name: string) => {
+    const value = url.searchParams.get(name);
+    return value !== null && isTrue(value);
+  };
+  const tty = flag("tty");
+  // With a terminal there is one output only.
+  const wanted = { stdin: flag("stdin"), stdout: flag("stdout"), stderr: flag("stderr") && !tty, tty };
+  if (!wanted.stdin && !wanted.stdout && !wanted.stderr)
+    throw badRequest("you must specify at least 1 of stdin, stdout, stderr");
+  const kubelet = kubeletOf(options, target);
+  const streamRequest = { pod: target.ref, container, ...wanted };
+  const command = url.searchParams.getAll("command");
+  if (subresource === "exec" && command.length === 0) throw badRequest("you must specify a command to execute");
+  const protocol = isSpdy(request) ? undefined : agreedProtocol(request, withBase64Forms(webSocketChannelProtocols));
+  const kind = subresource === "exec" ? "PodExecOptions" : "PodAttachOptions";
+  await options.core.connect({
+    ...about,
+    options: { kind, container, ...wanted, ...(subresource === "exec" ? { command } : {}) },
+  });
+  const open = () =>
+    subresource === "exec" ? kubelet.exec({ ...streamRequest, command }) : kubelet.attach(streamRequest);
+  if (protocol === undefined)
+    return switchToSpdy(request, channelProtocols, (connection) => serveSpdyStreams(connection, open(), wanted));
+  try {
+    const stream = await open();
+    return acceptChannels(protocol, (connection) => serveChannels(connection, stream, wanted));
+  } catch (error) {
+    // Said inside of the stream: kubectl tries again by SPDY when a handshake fails, and would print that failure instead.
+    if (!(error instanceof StatusError)) throw error;
+    return acceptChannels(protocol, (connection) => refuseChannels(connection, error));
+  }
+}
+
+/** An event a frame, of whatever protocol the client names: it is the same text in all of them, as in Kubernetes. */
+export async function upgradeWatch(
+  options: HttpContext,
+  resource: ResourceRequest,
+): Promise<WebSocketAccept | Response> {
+  const [protocol = ""] = offeredProtocols(resource.request);
+  const answer = await serveResource(options, resource);
+  return answer.ok ? bodyFrames(answer, protocol, "text") : answer;
+}
+
+/** The text of a GET, a frame for each piece. */
+async function upgradeLog(options: HttpOptions, resource: ResourceRequest): Promise<WebSocketAccept | Response> {
+  const protocol = agreedProtocol(resource.request, bodyProtocols);
+  return bodyFrames(await serveLog(options, resource), protocol, "bytes");
+}
+
+function upgradePortForward(
+  options: HttpOptions,
+  { request, url }: ResourceRequest,
+  target: PodTarget,
+): WebSocketAccept | ProtocolSwitch {
+  const kubelet = kubeletOf(options, target);
+  const dial: Dial = (port) => {
+    if (!Number.isInteger(port) || port < 1 || port > 65535)
+      return Promise.reject(badRequest(`Cannot forward port ${port}: must be 1 to 65535`));
+    return kubelet.portForward(target.ref, port);
+  };
+  if (isSpdy(request))
+    return switchToSpdy(request, [portStreamProtocol], ({ input: messages, write: send, end: close }) =>
+      serveTunnel({ messages, send, close }, dial),
+    );
+  const channels = withBase64Forms([portChannelProtocol, halfClosingPortProtocol]);
+  const protocol = agreedProtocol(request, [tunnelProtocol, ...channels]);
+  if (protocol === tunnelProtocol) return { protocol, serve: (connection) => serveTunnel(connection, dial) };
+  const ports = url.searchParams.getAll("ports").flatMap((text) => text.split(",").map(Number));
+  if (ports.length === 0 || ports.length > 32) throw badRequest("you must specify at least 1 and at most 32 ports");
+  return acceptChannels(protocol, (connection) => servePortChannels(connection, ports, dial));
+}
+
+/** The client's subprotocols but its credential; "" stands for none. Throws 400 for a request that is for no WebSocket. */
+function offeredProtocols(request: Request): readonly string[] {
+  if (!/^websocket$/i.test(request.headers.get("upgrade") ?? ""))
+    throw badRequest(
+      `Cannot upgrade to ${JSON.stringify(request.headers.get("upgrade"))}: this stream requires WebSocket or SPDY/3.1`,
+    );
+  const words = (request.headers.get("sec-websocket-protocol") ?? "").split(",").map((word) => word.trim());
+  const offered = words.filter((word) => word !== "" && !word.startsWith(webSocketToken));
+  return offered.length === 0 ? [""] : offered;
+}
+
+/** The first of them that is served here. */
+function agreedProtocol(request: Request, served: readonly string[]): string {
+  const offered = offeredProtocols(request);
+  const agreed = offered.find((word) => served.includes(word));
+  if (agreed === undefined)
+    throw new StatusError(
+      403,
+      "Forbidden",
+      `unable to upgrade: the subprotocols ${JSON.stringify(offered)} are not served, use one of ${served.filter(Boolean).join(", ")}`,
+      {},
+    );
+  return agreed;
+}

@@ -1,0 +1,109 @@
+/**
+ * exec, attach and port-forward by SPDY/3.1, for kubectl 1.30 and older, and for client-go programs of their time: the client opens one
+ * stream for each standard stream, and names it in a header.
+ */
+import type { ProtocolSwitch, RawConnection } from "../../../env/http.ts";
+import { describeError } from "../../../env/log.ts";
+import { badRequest, StatusError } from "../../../kinds/status_error.ts";
+import { SpdySession, type SpdyStream } from "../../../protocols/spdy/session.ts";
+import type { ContainerStream } from "../../kubelet_link.ts";
+import { type ChannelOptions, exitStatus, failedStatus, terminalSize } from "./channel_stream.ts";
+
+const encoder = new TextEncoder();
+
+export function isSpdy(request: Request): boolean {
+  return /^spdy\/3\.1$/i.test(request.headers.get("upgrade") ?? "");
+}
+
+/** Answers the upgrade; `served`: the protocols above SPDY, of which the client has offered some. */
+export function switchToSpdy(
+  request: Request,
+  served: readonly string[],
+  serveRaw: ProtocolSwitch["serveRaw"],
+): ProtocolSwitch {
+  const offered = (request.headers.get("x-stream-protocol-version") ?? "").split(",").map((word) => word.trim());
+  const agreed = offered.find((word) => served.includes(word));
+  if (agreed === undefined)
+    throw new StatusError(
+      403,
+      "Forbidden",
+      `unable to upgrade: unable to negotiate protocol: client supports ${JSON.stringify(offered)}, server accepts ${JSON.stringify(served)}`,
+      {},
+    );
+  const switchTo = new Headers({ connection: "Upgrade", upgrade: "SPDY/3.1", "x-stream-protocol-version": agreed });
+  return { switchTo, serveRaw };
+}
+
+export interface ContainerStreamOptions extends ChannelOptions {
+  readonly tty: boolean;
+}
+
+const known: readonly string[] = ["error", "stdin", "stdout", "stderr", "resize"];
+
+/** Copies both ways until the process has ended or the client is gone. `open` may reject with what the client is to be told. */
+export async function serveSpdyStreams(
+  connection: RawConnection,
+  open: Promise<ContainerStream>,
+  options: ContainerStreamOptions,
+): Promise<void> {
+  // Looked at when all streams are there.
+  open.catch(() => undefined);
+  const wanted = ["error", ...(["stdin", "stdout", "stderr"] as const).filter((name) => options[name])];
+  if (options.tty) wanted.push("resize");
+  const streams = new Map<string, SpdyStream>();
+  const complete = Promise.withResolvers<void>();
+  const session = new SpdySession({
+    send: (bytes) => connection.write(bytes),
+    onStream(stream) {
+      const name = stream.headers.get("streamtype") ?? "";
+      if (!known.includes(name) || streams.has(name)) throw badRequest(`invalid stream type ${JSON.stringify(name)}`);
+      streams.set(name, stream);
+      if (name === "stdin") takeInput(stream, open);
+      if (name === "resize") takeSizes(stream, open);
+      // Counted, as Kubernetes does: a client may ask for a terminal, and open a stream for errors instead of one for its size.
+      if (streams.size === wanted.length) complete.resolve();
+    },
+  });
+  const reading = (async () => {
+    try {
+      for await (const bytes of connection.input) await session.receive(bytes);
+    } finally {
+      session.close();
+      complete.reject(new Error("the client disconnected"));
+      open.then((stream) => stream.close()).catch(() => undefined);
+    }
+  })();
+  reading.catch(() => connection.close());
+  complete.promise.catch(() => undefined);
+
+  let status: unknown;
+  try {
+    await complete.promise;
+    const stream = await open;
+    for await (const { stream: name, bytes } of stream.output) if (options[name]) await streams.get(name)?.write(bytes);
+    status = exitStatus(await stream.exitCode);
+    stream.close();
+  } catch (error) {
+    status =
+      error instanceof StatusError
+        ? error.toStatus()
+        : failedStatus(`error executing command in container: ${describeError(error)}`);
+  }
+  await streams.get("error")?.write(encoder.encode(JSON.stringify(status)));
+  for (const stream of streams.values()) await stream.end();
+  connection.end();
+  await reading.catch(() => undefined);
+}
+
+function takeInput(stream: SpdyStream, open: Promise<ContainerStream>): void {
+  // A process that has ended wants no more; its exit is told elsewhere.
+  stream.onData = (bytes) => open.then((process) => process.writeStdin(bytes.slice())).catch(() => undefined);
+  stream.onEnd = () => void open.then((process) => process.endStdin()).catch(() => undefined);
+}
+
+function takeSizes(stream: SpdyStream, open: Promise<ContainerStream>): void {
+  stream.onData = (bytes) => {
+    const size = terminalSize(bytes);
+    return size && open.then((process) => process.resize(size.columns, size.rows)).catch(() => undefined);
+  };
+}

@@ -1,0 +1,86 @@
+/**
+ * What Kubernetes sends in frames of text, for browsers: watches, and the base64 forms of the protocols of pods. There a frame of a
+ * channel begins with its number as a digit, and all else is base64.
+ */
+import { canBeCutOff, type WebSocketAccept, type WebSocketConnection, wasWritten } from "../../../env/http.ts";
+
+const base64Protocol = "base64.binary.k8s.io";
+/** Of logs. */
+export const bodyProtocols: readonly string[] = ["binary.k8s.io", base64Protocol, ""];
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+const digitZero = 0x30;
+
+/** The answer to a GET as it goes on, a frame for each piece. */
+export function bodyFrames(answer: Response, protocol: string, form: "bytes" | "text"): WebSocketAccept {
+  const isBase64 = form === "bytes" && protocol === base64Protocol;
+  return {
+    protocol,
+    sendsText: isBase64 || form === "text",
+    async serve(connection) {
+      canBeCutOff(answer, () => connection.close(1013, "the client is not reading"));
+      void ignore(connection.messages);
+      // Ends with the connection, by the request's signal.
+      for await (const piece of answer.body ?? [])
+        await connection.send(isBase64 ? encoder.encode(piece.toBase64()) : piece);
+      connection.close(1000);
+      wasWritten(answer);
+    },
+  };
+}
+
+/** Unread, they would stop the connection in the end, and nobody would see the client go. */
+async function ignore(messages: WebSocketConnection["messages"]): Promise<void> {
+  for await (const _ of messages);
+}
+
+/** "v4.base64.channel.k8s.io" is "v4.channel.k8s.io" in another form; undefined for what is no such form. */
+function binaryForm(protocol: string): string | undefined {
+  return protocol.includes("base64.channel.") ? protocol.replace("base64.", "") : undefined;
+}
+
+/** With the base64 form of each of `served`, but for those of v5, which has none. */
+export function withBase64Forms(served: readonly string[]): readonly string[] {
+  const forms = served.flatMap((protocol) =>
+    protocol.endsWith("channel.k8s.io") && !protocol.startsWith("v5.")
+      ? [protocol.replace("channel.k8s.io", "base64.channel.k8s.io")]
+      : [],
+  );
+  return [...served, ...forms];
+}
+
+/** `serve` sees the binary form, whichever was agreed on. */
+export function acceptChannels(
+  protocol: string,
+  serve: (connection: WebSocketConnection) => Promise<void>,
+): WebSocketAccept {
+  const binary = binaryForm(protocol);
+  if (binary === undefined) return { protocol, serve };
+  return { protocol, sendsText: true, serve: (connection) => serve(inBase64(connection, binary)) };
+}
+
+function inBase64(connection: WebSocketConnection, protocol: string): WebSocketConnection {
+  return {
+    protocol,
+    send: (frame) => connection.send(encoder.encode(`${frame[0] ?? 0}${frame.subarray(1).toBase64()}`)),
+    messages: binaryMessages(connection),
+    close: (code, reason) => connection.close(code, reason),
+  };
+}
+
+async function* binaryMessages(connection: WebSocketConnection): AsyncGenerator<Uint8Array> {
+  for await (const message of connection.messages) {
+    let payload: Uint8Array;
+    try {
+      payload = Uint8Array.fromBase64(decoder.decode(message.subarray(1)));
+    } catch {
+      connection.close(1007, "a frame is not base64");
+      return;
+    }
+    const frame = new Uint8Array(payload.length + 1);
+    frame[0] = (message[0] ?? digitZero) - digitZero;
+    frame.set(payload, 1);
+    yield frame;
+  }
+}

@@ -1,0 +1,113 @@
+import type { z } from "zod";
+import { StatusError } from "../../../kinds/status_error.ts";
+import { authorize } from "../../authorization.ts";
+import { Applicant, EncryptionKeys, TokenWish } from "../../cluster_service.ts";
+import type { Identity } from "../../core.ts";
+import { unauthorized } from "../authentication.ts";
+import { readBody } from "../codec/body.ts";
+import type { HttpOptions } from "../options.ts";
+import { jsonAnswer, methodNotAllowed, pathNotFound, textAnswer } from "../respond.ts";
+import { pulledStream } from "../streams/pull_stream.ts";
+
+/** Open to anyone, as k3s has it: a certificate is no secret. */
+export function authorityAnswer({ cluster }: HttpOptions): Response {
+  return cluster === undefined ? pathNotFound() : textAnswer(200, cluster.authorityPem);
+}
+
+/** A server joins: its token is not one of the API's, and lets it in here only. */
+export async function serveJoin({ cluster }: HttpOptions, request: Request): Promise<Response> {
+  if (cluster === undefined) return pathNotFound();
+  const [, token] = /^Bearer +(\S+) *$/i.exec(request.headers.get("authorization") ?? "") ?? [];
+  if (token === undefined) throw unauthorized();
+  return jsonAnswer(200, await cluster.admit(token, () => readJson(request, Applicant)));
+}
+
+/** POST of a wish: an administrator's affair. */
+export async function serveTokens(options: HttpOptions, identity: Identity, request: Request): Promise<Response> {
+  const { cluster, authorizer } = options;
+  if (cluster === undefined) return pathNotFound();
+  authorize(authorizer, { identity, verb: "create", group: "wherry", resource: "tokens" });
+  return jsonAnswer(201, await cluster.createToken(await readJson(request, TokenWish)));
+}
+
+/** POST rotates, PUT is how the server that does tells the others: an administrator's affair. */
+export async function serveEncryptionKeys(
+  options: HttpOptions,
+  identity: Identity,
+  request: Request,
+): Promise<Response> {
+  const { cluster, authorizer } = options;
+  if (cluster === undefined) return pathNotFound();
+  authorize(authorizer, { identity, verb: "update", group: "wherry", resource: "encryptionkeys" });
+  if (request.method === "POST") return jsonAnswer(200, { rewritten: await cluster.rotateEncryptionKey() });
+  if (request.method !== "PUT") throw methodNotAllowed();
+  await cluster.adoptEncryptionKeys(await readJson(request, EncryptionKeys));
+  return jsonAnswer(200, { status: "Success" });
+}
+
+/** GET: all of the cluster with its secrets, an administrator's affair. Cut off when it fails on the way: its reader checks it. */
+export async function serveBackup({ cluster, authorizer }: HttpOptions, identity: Identity): Promise<Response> {
+  if (cluster === undefined) return pathNotFound();
+  authorize(authorizer, { identity, verb: "create", group: "wherry", resource: "backups" });
+  const source = cluster.backup()[Symbol.asyncIterator]();
+  // What fails before it is told as any failure is.
+  let first = await source.next().then((result) => (result.done === true ? undefined : result));
+  const all: typeof source = {
+    next: async () => {
+      const next = first ?? (await source.next());
+      first = undefined;
+      return next;
+    },
+    return: async () => (await source.return?.()) ?? { done: true, value: undefined },
+  };
+  const body = pulledStream({ source: all, encode: (piece: Uint8Array) => piece, release: () => undefined });
+  return new Response(body, { headers: { "content-type": "application/x-tar" } });
+}
+
+/** Far more than any of these needs. */
+const maxBytes = 64 * 1024;
+
+async function readJson<T>(request: Request, schema: z.ZodType<T>): Promise<T> {
+  const body = await readBody(request, maxBytes);
+  let value: unknown;
+  try {
+    value = JSON.parse(new TextDecoder().decode(body));
+  } catch (cause) {
+    throw new StatusError(400, "BadRequest", "The request body is not valid JSON", {}, cause);
+  }
+  const parsed = schema.safeParse(value);
+  if (parsed.success) return parsed.data;
+  const faults = parsed.error.issues.map(({ path, message }) => `${path.join(".")}: ${message}`);
+  throw new StatusError(400, "BadRequest", `The request body is invalid: ${faults.join("; ")}`, {});
+}
+
+/** To anybody who is signed in; he learns of the namespaces whose pods he may list. */
+export async function serveTraffic({ traffic, authorizer }: HttpOptions, identity: Identity): Promise<Response> {
+  if (traffic === undefined) return pathNotFound();
+  const known = new Map<string, boolean>();
+  const isSeen = (namespace: string) => {
+    const seen =
+      known.get(namespace) ??
+      authorizer.decide({ identity, verb: "list", group: "", resource: "pods", namespace }).allowed;
+    known.set(namespace, seen);
+    return seen;
+  };
+  return jsonAnswer(200, await traffic(isSeen));
+}
+
+/** GET of all, DELETE of one: an administrator's affair. */
+export async function serveMembers(
+  options: HttpOptions,
+  identity: Identity,
+  method: string,
+  name: string | undefined,
+): Promise<Response> {
+  const { cluster, authorizer } = options;
+  if (cluster === undefined) return pathNotFound();
+  const verb = method === "DELETE" ? "delete" : name === undefined ? "list" : "get";
+  authorize(authorizer, { identity, verb, group: "wherry", resource: "members", name });
+  if (method === "GET" && name === undefined) return jsonAnswer(200, await cluster.members());
+  if (method !== "DELETE" || name === undefined) throw methodNotAllowed();
+  await cluster.remove(name);
+  return jsonAnswer(200, { status: "Success" });
+}

@@ -1,0 +1,24 @@
+import { badRequest } from "../../../kinds/status_error.ts";
+import { timeMs } from "../../../kinds/timestamp.ts";
+import { authorize } from "../../authorization.ts";
+import type { Identity } from "../../core.ts";
+import type { HttpOptions } from "../options.ts";
+import { jsonAnswer, pathNotFound } from "../respond.ts";
+
+/** Past Events for who may list those of now, there; with containers' last lines for who may read their logs. */
+export async function serveHistory(options: HttpOptions, identity: Identity, url: URL): Promise<Response> {
+  const { history, authorizer } = options;
+  if (history === undefined) return pathNotFound();
+  const namespace = url.searchParams.get("namespace") || undefined;
+  const since = url.searchParams.get("since");
+  const sinceMs = since === null ? 0 : timeMs(since);
+  if (sinceMs === undefined)
+    throw badRequest(
+      `since ${JSON.stringify(since)} is not a valid timestamp; expected a value such as 2026-12-19T00:00:00Z`,
+    );
+  authorize(authorizer, { identity, verb: "list", group: "", resource: "events", namespace });
+  const log = { identity, verb: "get", group: "", resource: "pods", subresource: "log", namespace };
+  const withLines = authorizer.decide(log).allowed;
+  const items = await history.read({ namespace, sinceMs, withLines, isOwn: url.searchParams.has("own") });
+  return jsonAnswer(200, { kind: "EventList", apiVersion: "v1", metadata: {}, items });
+}

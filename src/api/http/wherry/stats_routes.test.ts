@@ -1,0 +1,39 @@
+import { expect, test } from "bun:test";
+import type { Authorizer } from "../../authorization.ts";
+import type { HttpOptions } from "../options.ts";
+import { serveCourse, serveOutlook } from "./stats_routes.ts";
+
+const identity = { name: "ada", groups: [] };
+
+/** `rights`: "nodes/", "secrets/shop": what may be listed. */
+function options(...rights: readonly string[]): HttpOptions {
+  const authorizer: Pick<Authorizer, "decide"> = {
+    decide: (asked) => ({
+      allowed:
+        "resource" in asked && asked.verb === "list" && rights.includes(`${asked.resource}/${asked.namespace ?? ""}`),
+    }),
+  };
+  const diary = {
+    outlook: async (maySee: (namespace: string) => boolean) => ["shop", "bank"].filter(maySee),
+    course: async (wish: unknown) => wish,
+  };
+  return { authorizer, diary } as unknown as HttpOptions;
+}
+
+test("the outlook is for who may list nodes, a Secret's certificate for who may list the Secrets there", async () => {
+  await expect(serveOutlook(options("secrets/shop"), identity)).rejects.toMatchObject({ code: 403 });
+  expect(await (await serveOutlook(options("nodes/"), identity)).json()).toEqual([]);
+  expect(await (await serveOutlook(options("nodes/", "secrets/shop"), identity)).json()).toEqual(["shop"]);
+});
+
+test("a namespace's day is for who may list its pods", async () => {
+  const ask = (query: string) => serveCourse(options("pods/shop"), identity, new URL(`https://n1/?${query}`));
+  expect(await (await ask("namespace=shop&steps=288")).json()).toEqual({
+    namespace: "shop",
+    minutes: 1440,
+    steps: 288,
+  });
+  await expect(ask("namespace=bank")).rejects.toMatchObject({ code: 403 });
+  for (const wrong of ["", "namespace=shop&minutes=0", "namespace=shop&steps=x"])
+    await expect(ask(wrong)).rejects.toMatchObject({ code: 400 });
+});

@@ -1,0 +1,152 @@
+import { checkMessage } from "../../kinds/check.ts";
+import { Pod } from "../../kinds/core/pod.ts";
+import { type PodReferences, podReferences } from "../../kinds/core/pod_references.ts";
+import { type Fields, isFields, type StoredObject } from "../registry/object.ts";
+import { FollowedObjects, type Follower, type FollowOptions } from "../registry/watch/object_follower.ts";
+
+interface KnownPod {
+  readonly uid: string;
+  readonly generation: number | bigint | undefined;
+  readonly namespace: string;
+  readonly node: string;
+  readonly references: PodReferences;
+}
+
+const text = (fields: unknown, key: string): string => {
+  const value = isFields(fields) ? fields[key] : undefined;
+  return typeof value === "string" ? value : "";
+};
+
+/** What a node needs of a PersistentVolume that a pod of its uses. */
+interface KnownVolume {
+  /** The claim that it is bound to. */
+  readonly namespace: string;
+  readonly claim: string;
+  /** Of a storage driver. */
+  readonly driver: string;
+  /** "NAMESPACE/NAME": what the driver is told on the node. */
+  readonly secrets: ReadonlySet<string>;
+}
+
+const driverSecrets = ["nodeStageSecretRef", "nodePublishSecretRef", "nodeExpandSecretRef"];
+
+function volumeOf(spec: unknown): KnownVolume {
+  const claim = isFields(spec) ? spec.claimRef : undefined;
+  const csi = isFields(spec) && isFields(spec.csi) ? spec.csi : {};
+  const secrets = driverSecrets.flatMap((field) => {
+    const reference = csi[field];
+    return isFields(reference) ? [`${text(reference, "namespace")}/${text(reference, "name")}`] : [];
+  });
+  return {
+    namespace: text(claim, "namespace"),
+    claim: text(claim, "name"),
+    driver: text(csi, "driver"),
+    secrets: new Set(secrets),
+  };
+}
+
+/** Which pods are whose, and what they need. */
+export class NodeBook implements Follower {
+  /** By "NAMESPACE/NAME". */
+  readonly #pods = new Map<string, KnownPod>();
+  readonly #byNode = new Map<string, Set<KnownPod>>();
+  readonly #volumes = new Map<string, KnownVolume>();
+  /** For whom drivers want tokens of the pods that use them, by driver. */
+  readonly #audiences = new Map<string, ReadonlySet<string>>();
+
+  set(object: StoredObject): void {
+    const { kind, metadata, spec } = object as StoredObject & Readonly<Fields>;
+    const { name, namespace = "", uid, generation } = metadata;
+    if (kind === "PersistentVolume") {
+      this.#volumes.set(name, volumeOf(spec));
+      return;
+    }
+    if (kind === "CSIDriver") {
+      const requests = isFields(spec) && Array.isArray(spec.tokenRequests) ? spec.tokenRequests : [];
+      this.#audiences.set(name, new Set(requests.map((request) => text(request, "audience"))));
+      return;
+    }
+    const key = `${namespace}/${name}`;
+    const node = text(spec, "nodeName");
+    const known = this.#pods.get(key);
+    // Nearly every change is one of the status.
+    if (known?.uid === uid && known.generation === generation && known.node === node) return;
+    this.#forget(key);
+    const pod = node === "" ? undefined : checkMessage(Pod, object).object.spec;
+    if (pod === undefined) return;
+    const entry = { uid, generation, namespace, node, references: podReferences(pod, name) };
+    this.#pods.set(key, entry);
+    const own = this.#byNode.get(node) ?? new Set();
+    this.#byNode.set(node, own.add(entry));
+  }
+
+  remove({ kind, metadata }: StoredObject): void {
+    if (kind === "PersistentVolume") this.#volumes.delete(metadata.name);
+    else if (kind === "CSIDriver") this.#audiences.delete(metadata.name);
+    else this.#forget(`${metadata.namespace ?? ""}/${metadata.name}`);
+  }
+
+  #forget(key: string): void {
+    const known = this.#pods.get(key);
+    if (known === undefined) return;
+    this.#pods.delete(key);
+    const own = this.#byNode.get(known.node);
+    own?.delete(known);
+    if (own?.size === 0) this.#byNode.delete(known.node);
+  }
+
+  nodeOf(namespace: string, pod: string): string | undefined {
+    return this.#pods.get(`${namespace}/${pod}`)?.node;
+  }
+
+  /** Whether a token for `audience` is among the pod's volumes, or a driver of one of them wants it. */
+  hasToken(namespace: string, pod: string, audience: string): boolean {
+    const references = this.#pods.get(`${namespace}/${pod}`)?.references;
+    if (references === undefined) return false;
+    if (references.audiences.has(audience)) return true;
+    const isWantedBy = (driver: string) => this.#audiences.get(driver)?.has(audience) === true;
+    if ([...references.drivers].some(isWantedBy)) return true;
+    for (const volume of this.#volumes.values())
+      if (volume.namespace === namespace && references.claims.has(volume.claim) && isWantedBy(volume.driver))
+        return true;
+    return false;
+  }
+
+  /** Whether a pod of the node needs something. */
+  needs(node: string, namespace: string, uses: (references: PodReferences) => boolean): boolean {
+    for (const pod of this.#byNode.get(node) ?? [])
+      if (pod.namespace === namespace && uses(pod.references)) return true;
+    return false;
+  }
+
+  needsVolume(node: string, name: string): boolean {
+    const volume = this.#volumes.get(name);
+    return volume !== undefined && this.needs(node, volume.namespace, ({ claims }) => claims.has(volume.claim));
+  }
+
+  /** Whether a pod of the node names the Secret, or a volume that one uses does. */
+  needsSecret(node: string, namespace: string, name: string): boolean {
+    if (this.needs(node, namespace, ({ secrets }) => secrets.has(name))) return true;
+    for (const [volume, { secrets }] of this.#volumes)
+      if (secrets.has(`${namespace}/${name}`) && this.needsVolume(node, volume)) return true;
+    return false;
+  }
+}
+
+export interface FollowedNodes {
+  readonly book: NodeBook;
+  readonly loaded: Promise<void>;
+  stop(): void;
+}
+
+/** The pods in the store, as they are now. */
+export function followNodes(options: FollowOptions): FollowedNodes {
+  const book = new NodeBook();
+  const resources = [
+    { group: "", plural: "pods" },
+    { group: "", plural: "persistentvolumes" },
+    { group: "storage.k8s.io", plural: "csidrivers" },
+  ];
+  const followed = new FollowedObjects(options, resources, book);
+  return { book, loaded: followed.loaded, stop: () => followed.stop() };
+}

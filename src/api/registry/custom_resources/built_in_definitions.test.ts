@@ -1,0 +1,46 @@
+import { expect, test } from "bun:test";
+import { loadGatewayDefinitions } from "../../../kinds/gateway/definitions.ts";
+import { refusal, TestCluster, valueAt } from "../cluster.test_support.ts";
+import type { Fields } from "../object.ts";
+
+const classOf = (name: string, controllerName: string) => ({ metadata: { name }, spec: { controllerName } });
+
+async function started(): Promise<TestCluster> {
+  const cluster = await TestCluster.started({ builtInDefinitions: loadGatewayDefinitions });
+  await cluster.core.refreshKinds();
+  return cluster;
+}
+
+test("Kinds of a built-in definition are there without one in the store, with its defaults, patterns and rules", async () => {
+  const cluster = await started();
+  const { items } = await cluster.get("customresourcedefinitions", "").catch(() => ({ items: [] }));
+  expect(items).toEqual([]);
+  const route = { metadata: { name: "web" }, spec: { rules: [{ backendRefs: [{ name: "web", port: 80 }] }] } };
+  const made = await cluster.create("httproutes", route);
+  expect(valueAt(made, "spec.rules")).toMatchObject([
+    { matches: [{ path: { type: "PathPrefix", value: "/" } }], backendRefs: [{ kind: "Service", weight: 1 }] },
+  ]);
+  const bad = { metadata: { name: "bad" }, spec: { rules: [{ matches: [{ path: { type: "Exact", value: "x" } }] }] } };
+  expect((await refusal(cluster.create("httproutes", bad))).message).toContain("value must be an absolute path");
+  expect((await refusal(cluster.create("gatewayclasses", classOf("x", "no path")))).code).toBe(422);
+});
+
+test("Who installs a definition of that name has its own, over the same objects, until it is deleted", async () => {
+  const cluster = await started();
+  await cluster.create("gatewayclasses", classOf("mine", "example.com/x"));
+  const [published] = await loadGatewayDefinitions();
+  if (published === undefined) throw new Error("no definitions");
+  const { spec, metadata } = published;
+  const versions = spec.versions.map((version) => ({ ...version, additionalPrinterColumns: [] }));
+  const annotations = { "api-approved.kubernetes.io": "https://example.com/approved" };
+  const definition = { metadata: { name: metadata.name, annotations }, spec: { ...spec, versions } };
+  const stored: Fields = await cluster.create("customresourcedefinitions", structuredClone(definition) as Fields);
+  const kind = () => cluster.kinds.byKind("gateway.networking.k8s.io/v1", "GatewayClass");
+  expect(kind()?.custom?.builtIn).toBeDefined();
+  const conditions = [{ type: "NamesAccepted", status: "True" }];
+  const status = { acceptedNames: spec.names, conditions, storedVersions: ["v1"] };
+  await cluster.update("customresourcedefinitions", metadata.name, { ...stored, status }, { subresource: "status" });
+  await cluster.core.refreshKinds();
+  expect(kind()?.custom?.builtIn).toBeUndefined();
+  expect(valueAt(await cluster.get("gatewayclasses", "mine"), "spec.controllerName")).toBe("example.com/x");
+});

@@ -1,0 +1,123 @@
+import { type Random, uuid } from "../../../env/random.ts";
+import type { CustomResourceDefinition } from "../../../kinds/apiextensions/definition_messages.ts";
+import type { Converter } from "../../../kinds/custom/conversion.ts";
+import type { KubeObject, Observed } from "../../../kinds/kind.ts";
+import type { DeepReadonly } from "../../../kinds/schema.ts";
+import { StatusError } from "../../../kinds/status_error.ts";
+import { stringifyJson } from "../../../lib/json/text.ts";
+import type { WebhookClient } from "../../webhook_client.ts";
+import { type Fields, isFields } from "../object.ts";
+
+const timeoutSeconds = 30;
+/** Characters of JSON that are sent at once: a webhook's answer may be longer than what it was sent, and is bounded. */
+const batchSize = 1 << 20;
+
+type Shared = DeepReadonly<KubeObject>;
+
+/**
+ * Asks the definition's webhook (ConversionReview, apiextensions.k8s.io/v1 or v1beta1), and believes it nothing but labels, annotations and what is
+ * beside the metadata. undefined: the definition's strategy is None. Rejects with StatusError 500.
+ */
+export function conversionWebhook(
+  { spec }: Observed<CustomResourceDefinition>,
+  client: WebhookClient,
+  random: Random,
+): Converter | undefined {
+  const { webhook, strategy } = spec.conversion ?? {};
+  const config = webhook?.clientConfig;
+  const version = webhook?.conversionReviewVersions.find((each) => each === "v1" || each === "v1beta1");
+  if (strategy !== "Webhook" || config === undefined || version === undefined) return undefined;
+  const convert = async (objects: readonly Shared[], desiredAPIVersion: string): Promise<Shared[]> => {
+    const uid = uuid(random);
+    const apiVersion = `apiextensions.k8s.io/${version}`;
+    const review = { kind: "ConversionReview", apiVersion, request: { uid, desiredAPIVersion, objects } };
+    const answer = await client.post(config, review, timeoutSeconds);
+    const converted = convertedObjects(answer, version === "v1" ? { apiVersion, uid } : undefined);
+    if (converted.length !== objects.length)
+      throw new WrongAnswer(`returned ${converted.length} objects, expected ${objects.length}`);
+    return objects.map((object, index) => checked(object, converted[index], desiredAPIVersion, index));
+  };
+  return async (objects, apiVersion) => {
+    const results: Shared[] = [];
+    for (const batch of batches(objects))
+      try {
+        results.push(...(await convert(batch, apiVersion)));
+      } catch (error) {
+        const { apiVersion: from = "", kind = "" } = batch[0] ?? {};
+        const reason = error instanceof Error ? error.message : String(error);
+        const what = error instanceof WrongAnswer ? reason : `failed: ${reason}`;
+        throw new StatusError(500, "", `conversion webhook for ${from}, Kind=${kind} ${what}`, {}, error);
+      }
+    return results;
+  };
+}
+
+/** The webhook answered, and the objects are not what was asked for. */
+class WrongAnswer extends Error {
+  override readonly name = "WrongAnswer";
+}
+
+function* batches(objects: readonly Shared[]): Generator<readonly Shared[]> {
+  let batch: Shared[] = [];
+  let size = 0;
+  for (const object of objects) {
+    const length = stringifyJson(object).length;
+    if (batch.length > 0 && size + length > batchSize) {
+      yield batch;
+      batch = [];
+      size = 0;
+    }
+    batch.push(object);
+    size += length;
+  }
+  if (batch.length > 0) yield batch;
+}
+
+/** `expected`: what a v1 answer must repeat. */
+function convertedObjects(
+  answer: unknown,
+  expected: { readonly apiVersion: string; readonly uid: string } | undefined,
+) {
+  const review: Fields = isFields(answer) ? answer : {};
+  const { response } = review;
+  if (expected !== undefined && (review.apiVersion !== expected.apiVersion || review.kind !== "ConversionReview"))
+    throw new Error(
+      `expected webhook response of ${expected.apiVersion}, Kind=ConversionReview, got ${String(review.apiVersion ?? "")}, Kind=${String(review.kind ?? "")}`,
+    );
+  if (!isFields(response)) throw new Error("no response provided");
+  if (expected !== undefined && response.uid !== expected.uid)
+    throw new Error(`expected response.uid="${expected.uid}", got ${JSON.stringify(response.uid ?? "")}`);
+  const result: Fields = isFields(response.result) ? response.result : {};
+  if (result.status !== "Success")
+    throw new Error(
+      typeof result.message === "string" && result.message !== ""
+        ? result.message
+        : `response.result.status was '${String(result.status ?? "")}', not 'Success'`,
+    );
+  return Array.isArray(response.convertedObjects) ? (response.convertedObjects satisfies unknown[]) : [];
+}
+
+function checked(before: Shared, after: unknown, apiVersion: string, index: number): Shared {
+  const refuse = (why: string) => new WrongAnswer(`returned invalid converted object at index ${index}: ${why}`);
+  if (!isFields(after) || !isFields(after.metadata)) throw refuse("it has no metadata");
+  if (after.apiVersion !== apiVersion)
+    throw refuse(`invalid groupVersion (expected ${apiVersion}, received ${String(after.apiVersion ?? "")})`);
+  if (after.kind !== before.kind)
+    throw refuse(`invalid kind (expected ${before.kind}, received ${String(after.kind ?? "")})`);
+  const { metadata } = after;
+  for (const field of ["name", "namespace", "uid"] as const) {
+    const [was, is] = [before.metadata?.[field] ?? "", metadata[field] ?? ""];
+    if (was !== is) throw refuse(`must have the same ${field === "uid" ? "UID" : field}: ${was} != ${String(is)}`);
+  }
+  const own: Record<string, Record<string, string>> = {};
+  for (const field of ["labels", "annotations"] as const) {
+    const values = metadata[field];
+    if (values === undefined || values === null) continue;
+    if (!isFields(values) || Object.values(values).some((value) => typeof value !== "string"))
+      throw new WrongAnswer(`returned invalid metadata in object at index ${index}: ${field} must be strings`);
+    // Just looked at.
+    own[field] = values as Record<string, string>;
+  }
+  const { labels: _labels, annotations: _annotations, ...kept } = before.metadata ?? {};
+  return { ...after, apiVersion, kind: before.kind, metadata: { ...kept, ...own } };
+}

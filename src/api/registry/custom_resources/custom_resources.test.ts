@@ -1,0 +1,161 @@
+import { describe, expect, test } from "bun:test";
+import { refusal, TestCluster, valueAt } from "../cluster.test_support.ts";
+import type { Fields } from "../object.ts";
+
+const boats = (version: Fields = {}): Fields => ({
+  metadata: { name: "boats.example.com" },
+  spec: {
+    group: "example.com",
+    scope: "Namespaced",
+    names: { plural: "boats", kind: "Boat" },
+    versions: [
+      {
+        name: "v1",
+        served: true,
+        storage: true,
+        subresources: { status: {} },
+        schema: {
+          openAPIV3Schema: {
+            type: "object",
+            properties: {
+              spec: { type: "object", properties: { oars: { type: "integer", default: 2 }, name: { type: "string" } } },
+              status: { type: "object", properties: { afloat: { type: "boolean" } } },
+            },
+          },
+        },
+        ...version,
+      },
+    ],
+  },
+});
+
+/** What the controller writes into a definition whose names are free. */
+async function establish(cluster: TestCluster, name: string): Promise<void> {
+  const definition = await cluster.get("customresourcedefinitions", name);
+  const names = valueAt(definition, "spec.names");
+  const conditions = [{ type: "NamesAccepted", status: "True" }];
+  const status = { acceptedNames: names, conditions, storedVersions: ["v1"] };
+  await cluster.update("customresourcedefinitions", name, { ...definition, status }, { subresource: "status" });
+}
+
+async function withBoats(version?: Fields): Promise<TestCluster> {
+  const cluster = await TestCluster.started();
+  await cluster.create("customresourcedefinitions", boats(version));
+  await establish(cluster, "boats.example.com");
+  await cluster.core.refreshKinds();
+  return cluster;
+}
+
+describe("a custom resource", () => {
+  test("is served when its definition's names are accepted, and not before", async () => {
+    const cluster = await TestCluster.started();
+    const list = {
+      ...cluster.request("list", "pods"),
+      resource: { group: "example.com", version: "v1", plural: "boats" },
+    };
+    await cluster.create("customresourcedefinitions", boats());
+    expect(await refusal(cluster.core.call(list))).toMatchObject({ code: 404 });
+    await establish(cluster, "boats.example.com");
+    const { object } = await cluster.core.call(list);
+    expect(object).toMatchObject({ kind: "BoatList", apiVersion: "example.com/v1", items: [] });
+  });
+
+  test("is pruned and given defaults; nothing is filled in that nobody wrote", async () => {
+    const cluster = await withBoats();
+    const body = { metadata: { name: "ark" }, spec: { name: "Ark", sail: 1 }, status: { afloat: true } };
+    const { object, warnings } = await cluster.send("create", "boats", {}, body);
+    expect(object.spec).toEqual({ name: "Ark", oars: 2 });
+    expect(object).not.toHaveProperty("status");
+    expect(warnings).toEqual(['unknown field "spec.sail"']);
+    const strict = cluster.send("create", "boats", { query: { fieldValidation: "Strict" } }, body);
+    expect((await refusal(strict)).message).toBe(
+      'Boat in version "v1" cannot be handled as a Boat: strict decoding error: unknown field "spec.sail"',
+    );
+    expect(await cluster.create("boats", { metadata: { name: "raft" } })).not.toHaveProperty("spec");
+  });
+
+  test("has its status written through its subresource only", async () => {
+    const cluster = await withBoats();
+    await cluster.create("boats", { metadata: { name: "ark" }, spec: {} });
+    const where = { subresource: "status" };
+    const merge = "application/merge-patch+json";
+    const patch = { metadata: { labels: { a: "b" } }, spec: { oars: 9 }, status: { afloat: true } };
+    const after = await cluster.patch("boats", "ark", merge, patch, where);
+    expect(after).toMatchObject({ spec: { oars: 2 }, status: { afloat: true }, metadata: { generation: 1 } });
+    expect(after.metadata).not.toHaveProperty("labels");
+    const again = await cluster.patch("boats", "ark", merge, { spec: { oars: 4 }, status: { afloat: false } });
+    expect(again).toMatchObject({ spec: { oars: 4 }, status: { afloat: true }, metadata: { generation: 2 } });
+  });
+
+  test("is applied by server-side apply, and takes no strategic merge patch", async () => {
+    const cluster = await withBoats();
+    const config = { apiVersion: "example.com/v1", kind: "Boat", metadata: { name: "ark" }, spec: { name: "Ark" } };
+    const where = { query: { fieldManager: "me" } };
+    const applied = await cluster.patch("boats", "ark", "application/apply-patch+yaml", config, where);
+    expect(applied.spec).toEqual({ name: "Ark", oars: 2 });
+    const strategic = cluster.patch("boats", "ark", "application/strategic-merge-patch+json", { spec: {} });
+    expect(await refusal(strategic)).toMatchObject({ code: 415 });
+  });
+
+  test("has lists that appliers own by their keys, where the schema says so", async () => {
+    const port = {
+      type: "object",
+      properties: { name: { type: "string" }, port: { type: "integer" } },
+      required: ["name"],
+    };
+    const ports = {
+      type: "array",
+      items: port,
+      "x-kubernetes-list-type": "map",
+      "x-kubernetes-list-map-keys": ["name"],
+    };
+    const spec = { type: "object", properties: { ports } };
+    const cluster = await withBoats({ schema: { openAPIV3Schema: { type: "object", properties: { spec } } } });
+    const apply = (fieldManager: string, ...items: Fields[]) =>
+      cluster.patch(
+        "boats",
+        "ark",
+        "application/apply-patch+yaml",
+        { apiVersion: "example.com/v1", kind: "Boat", metadata: { name: "ark" }, spec: { ports: items } },
+        { query: { fieldManager } },
+      );
+    await apply("first", { name: "a", port: 1 });
+    const both = await apply("second", { name: "b", port: 2 });
+    expect(valueAt(both, "spec.ports")).toEqual([
+      { name: "a", port: 1 },
+      { name: "b", port: 2 },
+    ]);
+    expect((await refusal(apply("second", { name: "a", port: 3 }))).message).toContain('.spec.ports[name="a"].port');
+  });
+
+  test("is seen by a watch", async () => {
+    const cluster = await withBoats();
+    const events = cluster.watch("boats");
+    await cluster.create("boats", { metadata: { name: "ark" } });
+    expect(await events.names(1)).toEqual(["ADDED ark"]);
+    await cluster.delete("boats", "ark");
+    expect(await events.names(1)).toEqual(["DELETED ark"]);
+    events.abort();
+  });
+
+  test("cannot be created of a definition that is on its way out, but read and deleted", async () => {
+    const cluster = await withBoats();
+    await cluster.create("boats", { metadata: { name: "ark" } });
+    const going = await cluster.delete("customresourcedefinitions", "boats.example.com");
+    expect(going.metadata).toMatchObject({ finalizers: ["customresourcecleanup.apiextensions.k8s.io"] });
+    const refused = await refusal(cluster.create("boats", { metadata: { name: "raft" } }));
+    expect(refused).toMatchObject({
+      code: 405,
+      message: "create not allowed while custom resource definition is terminating",
+    });
+    expect(await cluster.list("boats")).toHaveLength(1);
+    await cluster.delete("boats", "ark");
+  });
+});
+
+test("another server on the same store serves a definition that it was not told of", async () => {
+  const cluster = await withBoats();
+  const other = new TestCluster({ store: cluster.store });
+  const list = { ...cluster.request("list", "boats") };
+  expect((await other.core.call(list)).object).toMatchObject({ kind: "BoatList" });
+});

@@ -1,0 +1,165 @@
+import { describe, expect, test } from "bun:test";
+import type { HttpClient } from "../../../env/http.ts";
+import { refusal, TestCluster, valueAt } from "../cluster.test_support.ts";
+import type { Fields } from "../object.ts";
+
+const schema = (properties: Fields) => ({
+  openAPIV3Schema: { type: "object", properties: { spec: { type: "object", properties } } },
+});
+const text = { type: "string" };
+
+function definition(versions: Fields[], conversion?: Fields): Fields {
+  return {
+    metadata: { name: "boats.example.com" },
+    spec: { group: "example.com", scope: "Namespaced", names: { plural: "boats", kind: "Boat" }, versions, conversion },
+  };
+}
+
+async function clusterWith(body: Fields, httpClient?: HttpClient): Promise<TestCluster> {
+  const cluster = await TestCluster.started(httpClient ? { httpClient } : {});
+  const made = await cluster.create("customresourcedefinitions", body);
+  const status = {
+    acceptedNames: valueAt(made, "spec.names"),
+    conditions: [{ type: "NamesAccepted", status: "True" }],
+    storedVersions: valueAt(made, "status.storedVersions"),
+  };
+  await cluster.update(
+    "customresourcedefinitions",
+    "boats.example.com",
+    { ...made, status },
+    { subresource: "status" },
+  );
+  await cluster.core.refreshKinds();
+  return cluster;
+}
+
+/** The boat "ark" through a version. */
+async function through(cluster: TestCluster, version: string, verb: "get" | "create", body?: Fields): Promise<Fields> {
+  const request = cluster.request(verb, "boats", verb === "get" ? { name: "ark" } : {}, body);
+  const { object } = await cluster.core.call({ ...request, resource: { ...request.resource, version } });
+  return object as Fields;
+}
+
+describe("a custom resource in two versions", () => {
+  const versions = [
+    { name: "v1", served: true, storage: true, schema: schema({ name: text, oars: { type: "integer", default: 2 } }) },
+    { name: "v2", served: true, storage: false, schema: schema({ name: text, sail: { ...text, default: "none" } }) },
+  ];
+
+  test("is one object, pruned by the schema of the version that is asked for", async () => {
+    const cluster = await clusterWith(definition(versions));
+    const made = await through(cluster, "v1", "create", { metadata: { name: "ark" }, spec: { name: "Ark", oars: 4 } });
+    const other = await through(cluster, "v2", "get");
+    expect(other).toMatchObject({ apiVersion: "example.com/v2", metadata: made.metadata, spec: { name: "Ark" } });
+    expect(other.spec).not.toHaveProperty("oars");
+  });
+
+  test("is given the defaults that its stored version has gained since", async () => {
+    const [v1, v2] = versions;
+    const cluster = await clusterWith(definition([{ ...v1, schema: schema({ name: text }) }, v2 ?? {}]));
+    await through(cluster, "v1", "create", { metadata: { name: "ark" }, spec: { name: "Ark" } });
+    expect((await through(cluster, "v1", "get")).spec).toEqual({ name: "Ark" });
+    const merge = "application/merge-patch+json";
+    await cluster.patch("customresourcedefinitions", "boats.example.com", merge, { spec: { versions } });
+    await cluster.core.refreshKinds();
+    expect((await through(cluster, "v1", "get")).spec).toEqual({ name: "Ark", oars: 2 });
+  });
+});
+
+test("a watch ends when the definition changes, after what it has still to say, and not before", async () => {
+  const versions = (properties: Fields) => [{ name: "v1", served: true, storage: true, schema: schema(properties) }];
+  const cluster = await clusterWith(definition(versions({ name: text })));
+  const merge = "application/merge-patch+json";
+  const change = (patch: Fields, where = {}) =>
+    cluster.patch("customresourcedefinitions", "boats.example.com", merge, patch, where);
+  const events = cluster.watch("boats");
+  await cluster.create("boats", { metadata: { name: "ark" }, spec: { name: "a", sail: "b" } });
+  expect((await events.next())?.object.spec).toEqual({ name: "a" });
+  await change(
+    {
+      status: {
+        conditions: [
+          { type: "Other", status: "True" },
+          { type: "NamesAccepted", status: "True" },
+        ],
+      },
+    },
+    { subresource: "status" },
+  );
+  await cluster.core.refreshKinds();
+  await cluster.create("boats", { metadata: { name: "raft" } });
+  await change({ spec: { versions: versions({ name: text, sail: text }) } });
+  await cluster.core.refreshKinds();
+  expect(await events.names(2)).toEqual(["ADDED raft", "end"]);
+});
+
+describe("a conversion webhook", () => {
+  const versions = [
+    { name: "v1", served: true, storage: true, schema: schema({ host: text, port: text }) },
+    { name: "v2", served: true, storage: false, schema: schema({ address: text }) },
+  ];
+  const conversion = {
+    strategy: "Webhook",
+    webhook: { clientConfig: { url: "https://hook.example/convert" }, conversionReviewVersions: ["v1"] },
+  };
+
+  /** Joins and splits addresses; `spoil` changes its answer. */
+  function webhook(spoil: (response: Fields) => Fields = (response) => response) {
+    const seen: Fields[] = [];
+    const fetch: HttpClient["fetch"] = async (_, init) => {
+      const review = JSON.parse(String(init?.body));
+      seen.push(review);
+      const { uid, desiredAPIVersion: apiVersion, objects } = review.request;
+      const convertedObjects = objects.map((object: { spec: Record<string, string> }) => {
+        const { host, port, address = "" } = object.spec;
+        const [toHost, toPort] = address.split(":");
+        const spec = apiVersion === "example.com/v2" ? { address: `${host}:${port}` } : { host: toHost, port: toPort };
+        return { ...object, apiVersion, spec };
+      });
+      const response = spoil({ uid, result: { status: "Success" }, convertedObjects });
+      return Response.json({ apiVersion: "apiextensions.k8s.io/v1", kind: "ConversionReview", response });
+    };
+    return { seen, httpClient: { fetch } };
+  }
+
+  test("converts there and back, once for each revision", async () => {
+    const { seen, httpClient } = webhook();
+    const cluster = await clusterWith(definition(versions, conversion), httpClient);
+    const body = { metadata: { name: "ark" }, spec: { address: "example.com:80" } };
+    expect(await through(cluster, "v2", "create", body)).toMatchObject({
+      apiVersion: "example.com/v2",
+      spec: body.spec,
+    });
+    expect((await through(cluster, "v1", "get")).spec).toEqual({ host: "example.com", port: "80" });
+    const calls = seen.length;
+    await through(cluster, "v2", "get");
+    await through(cluster, "v2", "get");
+    expect(seen.length).toBe(calls);
+  });
+
+  const wrong: [string, (response: Fields) => Fields, string][] = [
+    ["another uid", (response) => ({ ...response, uid: "x" }), "failed: expected response.uid="],
+    [
+      "a refusal",
+      (response) => ({ ...response, result: { status: "Failure", message: "no idea" } }),
+      "conversion webhook for example.com/v2, Kind=Boat failed: no idea",
+    ],
+    ["too few objects", (response) => ({ ...response, convertedObjects: [] }), "returned 0 objects, expected 1"],
+    [
+      "another name",
+      (response) => ({
+        ...response,
+        convertedObjects: [{ apiVersion: "example.com/v1", kind: "Boat", metadata: { name: "x" } }],
+      }),
+      "must have the same name: ark != x",
+    ],
+  ];
+  for (const [what, spoil, message] of wrong)
+    test(`is not believed when it answers with ${what}`, async () => {
+      const cluster = await clusterWith(definition(versions, conversion), webhook(spoil).httpClient);
+      const created = through(cluster, "v2", "create", { metadata: { name: "ark" }, spec: { address: "a:1" } });
+      const error = await refusal(created);
+      expect(error.code).toBe(500);
+      expect(error.message).toContain(message);
+    });
+});

@@ -1,0 +1,43 @@
+import type { KubeObject, Observed } from "../../../kinds/kind.ts";
+import { StatusError } from "../../../kinds/status_error.ts";
+import { isFields, type StoredObject } from "../object.ts";
+import type { ClaimPlan, Claims } from "../registry.ts";
+import { collectionPrefix } from "../storage/keys.ts";
+import type { ObjectStorage } from "../storage/object_storage.ts";
+
+const nothing: ClaimPlan = { compare: [], also: [] };
+
+/**
+ * An IPAddress object is the claim of its address (DESIGN.md). So it stays as long as a Service has the address: Kubernetes would
+ * make it anew, and meanwhile another could take it.
+ */
+export class AddressGuard implements Claims {
+  readonly #storage: ObjectStorage;
+
+  constructor(storage: ObjectStorage) {
+    this.#storage = storage;
+  }
+
+  async plan(object: unknown, old: StoredObject | undefined): Promise<ClaimPlan> {
+    if (object !== undefined || old === undefined) return nothing;
+    const address = old.metadata.name;
+    const service = serviceOf(old);
+    if (service === undefined) return nothing;
+    const holder = await this.#storage.get(collectionPrefix({ group: "", plural: "services" }) + service);
+    const spec = holder?.object.spec;
+    if (!isFields(spec) || !Array.isArray(spec.clusterIPs) || !spec.clusterIPs.includes(address)) return nothing;
+    throw new StatusError(
+      403,
+      "Forbidden",
+      `ipaddresses.networking.k8s.io "${address}" is forbidden: it is the address of the Service ${service}`,
+      { name: address, group: "networking.k8s.io", kind: "ipaddresses" },
+    );
+  }
+}
+
+/** "NAMESPACE/NAME" of the Service that the address says it belongs to. */
+function serviceOf(address: Observed<KubeObject> & { readonly [field: string]: unknown }): string | undefined {
+  const parent = isFields(address.spec) ? address.spec.parentRef : undefined;
+  if (!isFields(parent) || parent.resource !== "services" || (parent.group ?? "") !== "") return undefined;
+  return `${parent.namespace}/${parent.name}`;
+}

@@ -1,0 +1,140 @@
+/**
+ * Encryption of stored values. Each process draws a data key of its own and puts it, wrapped by the cluster's key, before each value that
+ * it seals: whoever has the cluster's key can read all, and servers need not agree on anything more.
+ *
+ * A sealed value: version (2), then 4 bytes that name the cluster's key, the wrapped data key (60), the value (AES-256-GCM). The object's
+ * key in the store is authenticated with it, so that no value can be put in another one's place.
+ */
+import { createCipheriv, createDecipheriv, createHash, hkdfSync } from "node:crypto";
+import type { Random } from "../../../env/random.ts";
+
+export const sealedVersion = 2;
+const keyBytes = 32;
+const nonceBytes = 12;
+const tagBytes = 16;
+const nameBytes = 4;
+const wrappedBytes = nonceBytes + keyBytes + tagBytes;
+const header = 1 + nameBytes;
+/** Random nonces of 96 bits are safe for some 2^32 values a key (NIST SP 800-38D, 8.3); long before, another one is drawn. */
+const valuesPerKey = 2 ** 28;
+/** Data keys of others, unwrapped: one for each start of a server that has written something. */
+const keptKeys = 1000;
+
+const wrapping = new TextEncoder().encode("wherry data key");
+
+/** The key of a cluster that was never given one: all of its servers have the authority's. */
+export function derivedKey(authorityKeyPem: string): Uint8Array {
+  return new Uint8Array(hkdfSync("sha256", authorityKeyPem, "", "wherry encryption at rest 1", keyBytes));
+}
+
+export class SealError extends Error {
+  override readonly name = "SealError";
+}
+
+interface ClusterKey {
+  readonly name: string;
+  readonly key: Uint8Array;
+}
+
+export class ValueSeal {
+  readonly #random: Random;
+  /** Where in the store values are sealed. */
+  readonly prefixes: readonly string[];
+  #keys: readonly ClusterKey[] = [];
+  #own: { readonly key: Uint8Array; readonly wrapped: Uint8Array } | undefined;
+  #sealed = 0;
+  readonly #unwrapped = new Map<string, Uint8Array>();
+
+  /** `keys`: the first seals, all open. */
+  constructor(random: Random, keys: readonly Uint8Array[], prefixes: readonly string[]) {
+    this.#random = random;
+    this.prefixes = prefixes;
+    this.setKeys(keys);
+  }
+
+  setKeys(keys: readonly Uint8Array[]): void {
+    if (keys.length === 0 || keys.some(({ length }) => length !== keyBytes))
+      throw new SealError(`Cannot encrypt: at least one key is required, and each key must be ${keyBytes} bytes long`);
+    this.#keys = keys.map((key) => ({ key, name: nameOf(key) }));
+    this.#own = undefined;
+    this.#unwrapped.clear();
+  }
+
+  /** Whether the value of this key in the store is to be sealed. */
+  covers(storeKey: string): boolean {
+    return this.prefixes.some((prefix) => storeKey.startsWith(prefix));
+  }
+
+  /** Sealed by the newest of the cluster's keys. */
+  isCurrent(value: Uint8Array): boolean {
+    return value[0] === sealedVersion && hex(value.subarray(1, header)) === this.#keys[0]?.name;
+  }
+
+  seal(storeKey: string, plain: Uint8Array): Uint8Array {
+    const [current] = this.#keys;
+    if (!current) throw new SealError("Cannot encrypt: there is no key");
+    if (!this.#own || ++this.#sealed > valuesPerKey) {
+      const key = this.#random.bytes(keyBytes);
+      this.#own = { key, wrapped: this.#encrypt(current.key, key, wrapping) };
+      this.#sealed = 0;
+    }
+    const { key, wrapped } = this.#own;
+    const sealed = this.#encrypt(key, plain, new TextEncoder().encode(storeKey));
+    const value = new Uint8Array(header + wrappedBytes + sealed.length);
+    value[0] = sealedVersion;
+    value.set(Buffer.from(current.name, "hex"), 1);
+    value.set(wrapped, header);
+    value.set(sealed, header + wrappedBytes);
+    return value;
+  }
+
+  /** Throws SealError: the key is not here, or the value is not what was sealed under this key of the store. */
+  open(storeKey: string, value: Uint8Array): Uint8Array {
+    const name = hex(value.subarray(1, header));
+    const clusterKey = this.#keys.find((each) => each.name === name);
+    if (!clusterKey)
+      throw new SealError(
+        `it is encrypted with the key ${name}, which is not in DATA-DIR/pki/encryption.keys: restore that file from a backup, or copy it from another server`,
+      );
+    const wrapped = value.subarray(header, header + wrappedBytes);
+    const id = hex(wrapped);
+    let key = this.#unwrapped.get(id);
+    if (!key) {
+      key = decrypt(clusterKey.key, wrapped, wrapping);
+      if (this.#unwrapped.size >= keptKeys) this.#unwrapped.clear();
+      this.#unwrapped.set(id, key);
+    }
+    return decrypt(key, value.subarray(header + wrappedBytes), new TextEncoder().encode(storeKey));
+  }
+
+  #encrypt(key: Uint8Array, plain: Uint8Array, context: Uint8Array): Uint8Array {
+    const nonce = this.#random.bytes(nonceBytes);
+    const cipher = createCipheriv("aes-256-gcm", key, nonce).setAAD(context);
+    return Buffer.concat([nonce, cipher.update(plain), cipher.final(), cipher.getAuthTag()]);
+  }
+}
+
+function decrypt(key: Uint8Array, sealed: Uint8Array, context: Uint8Array): Uint8Array {
+  if (sealed.length < nonceBytes + tagBytes) throw new SealError("the encrypted value is truncated");
+  const end = sealed.length - tagBytes;
+  const decipher = createDecipheriv("aes-256-gcm", key, sealed.subarray(0, nonceBytes));
+  decipher.setAAD(context).setAuthTag(sealed.subarray(end));
+  try {
+    return new Uint8Array(Buffer.concat([decipher.update(sealed.subarray(nonceBytes, end)), decipher.final()]));
+  } catch (cause) {
+    throw new SealError("the encrypted value is corrupt, or was copied from another store key", { cause });
+  }
+}
+
+/** What a key is called where it must not be told. */
+function nameOf(key: Uint8Array): string {
+  return createHash("sha256")
+    .update("wherry key name")
+    .update(key)
+    .digest("hex")
+    .slice(0, 2 * nameBytes);
+}
+
+function hex(bytes: Uint8Array): string {
+  return Buffer.from(bytes).toString("hex");
+}

@@ -1,0 +1,49 @@
+import { expect, test } from "bun:test";
+import { TestCluster, valueAt } from "../cluster.test_support.ts";
+import { draftOf } from "../object.ts";
+import { keyBytes } from "./keys.ts";
+import { decodeStored, encodeStored } from "./stored_value.ts";
+
+const event = (name: string, uid: string) => ({
+  metadata: { name },
+  involvedObject: { kind: "Pod", namespace: "default", name: "web", uid },
+  reason: "Started",
+});
+
+test("a search that looked at many objects makes an index; the next ones look at what matches, and miss no change", async () => {
+  const cluster = await TestCluster.started();
+  await cluster.create("events", event("e0", "u0"));
+  const [first] = (await cluster.store.range({ key: keyBytes("/registry/core/events/default/e0") })).kvs;
+  if (!first) throw new Error("the event is not there");
+  const like = (at: number) => {
+    const made = draftOf(decodeStored("", first.value, 1));
+    made.metadata.name = `e${at}`;
+    made.involvedObject = event("", `u${at}`).involvedObject;
+    const key = keyBytes(`/registry/core/events/default/e${at}`);
+    return { type: "put", key, value: encodeStored(made) } as const;
+  };
+  const others = Array.from({ length: 1000 }, (_, at) => like(at + 1));
+  await cluster.store.txn({ compare: [], success: others, failure: [] });
+  const names = async (uid: string) => {
+    const list = await cluster.list("events", { fieldSelector: `involvedObject.uid=${uid},reason=Started` });
+    return list.map((item) => valueAt(item, "metadata.name"));
+  };
+  expect(await names("u7")).toEqual(["e7"]);
+
+  const { range } = cluster.store;
+  let read = 0;
+  cluster.store.range = async (request) => {
+    const found = await range.call(cluster.store, request);
+    read += found.kvs.length;
+    return found;
+  };
+  await cluster.create("events", event("another", "u7"));
+  await cluster.update("events", "e7", event("e7", "u8"));
+  await cluster.delete("events", "e8");
+  read = 0;
+  expect([await names("u7"), await names("u8"), await names("none")]).toEqual([["another"], ["e7"], []]);
+  expect(read).toBe(0);
+  expect(
+    await cluster.list("events", { fieldSelector: "involvedObject.uid=u7" }, { namespace: "kube-system" }),
+  ).toEqual([]);
+});

@@ -1,0 +1,101 @@
+import { type AnyKind, isStoredVersion } from "../../../kinds/kind.ts";
+import type { StoredObject } from "../object.ts";
+import type { Subscription, WatchHub } from "../watch/hub.ts";
+import { collectionPrefix, keyBytes } from "./keys.ts";
+import type { Entry, ObjectStorage, Page } from "./object_storage.ts";
+
+/** By "PLURAL.GROUP": what a node's agents and `kubectl describe` ask for again and again. The first that a selector demands counts. */
+const indexed: Readonly<Record<string, readonly string[]>> = {
+  "pods.": ["spec.nodeName"],
+  "events.": ["involvedObject.uid", "involvedObject.name"],
+};
+/** To look at fewer objects than this is as quick as to keep an index. */
+const worthwhile = 1000;
+
+/** Finds the field that an index could serve, with the value that the selector demands of it. */
+export type Demand = { readonly field: string; readonly value: string };
+
+export function demandOf(kind: AnyKind, demanded: (field: string) => string | undefined): Demand | undefined {
+  for (const field of indexed[`${kind.plural}.${kind.group}`] ?? []) {
+    const value = demanded(field);
+    if (value !== undefined) return { field, value };
+  }
+  return undefined;
+}
+
+/**
+ * Objects of large collections by the value of a field, so that a node's pods and an object's events are found without looking at
+ * all of them. An index is made when a search had to look at many objects, follows the hub from then on, and is dropped when the hub
+ * ends. It holds what the cache holds, and a search is as fresh as one in the store.
+ */
+export class FieldIndexes {
+  readonly #storage: ObjectStorage;
+  readonly #hub: WatchHub;
+  readonly #indexes = new Map<string, FieldIndex>();
+
+  constructor(storage: ObjectStorage, hub: WatchHub) {
+    this.#storage = storage;
+    this.#hub = hub;
+  }
+
+  /** All objects with the value, in the order of their keys; undefined: there is no index. */
+  async find(kind: AnyKind, { field, value }: Demand): Promise<Pick<Page, "entries" | "revision"> | undefined> {
+    const prefix = collectionPrefix(kind);
+    if (!this.#indexes.has(prefix + field)) return undefined;
+    // What anybody was told to be written before this is asked for must be found.
+    const { revision } = await this.#storage.store.range({ key: keyBytes(prefix), countOnly: true });
+    await this.#hub.reached(revision);
+    return this.#indexes.get(prefix + field)?.find(value);
+  }
+
+  /** Called after a search without an index that looked at so many objects. */
+  async searched(kind: AnyKind, { field }: Demand, looked: number): Promise<void> {
+    const prefix = collectionPrefix(kind);
+    const getter = kind.selectableFields?.[field];
+    if (looked < worthwhile || getter === undefined || !isStoredVersion(kind) || this.#indexes.has(prefix + field))
+      return;
+    this.#hub.open(prefix);
+    const { entries, revision } = await this.#storage.list(prefix);
+    if (this.#indexes.has(prefix + field)) return;
+    const index = new FieldIndex((object) => getter(object), entries);
+    this.#indexes.set(prefix + field, index);
+    index.subscription = this.#hub.subscribe(prefix, revision, {
+      event: ({ type, key, object, previous, revision: modRevision, size }) => {
+        if (previous) index.remove(key, previous);
+        if (type === "put") index.add({ key, object, modRevision, size });
+      },
+      ended: () => this.#indexes.delete(prefix + field),
+    });
+  }
+}
+
+class FieldIndex {
+  subscription: Subscription | undefined;
+  readonly #valueOf: (object: StoredObject) => string;
+  readonly #entries = new Map<string, Map<string, Entry>>();
+
+  constructor(getter: (object: StoredObject) => string, entries: readonly Entry[]) {
+    this.#valueOf = getter;
+    for (const entry of entries) this.add(entry);
+  }
+
+  add(entry: Entry): void {
+    const value = this.#valueOf(entry.object);
+    const entries = this.#entries.get(value) ?? new Map<string, Entry>();
+    this.#entries.set(value, entries.set(entry.key, entry));
+  }
+
+  remove(key: string, previous: StoredObject): void {
+    const value = this.#valueOf(previous);
+    const entries = this.#entries.get(value);
+    entries?.delete(key);
+    if (entries?.size === 0) this.#entries.delete(value);
+  }
+
+  find(value: string): Pick<Page, "entries" | "revision"> | undefined {
+    if (this.subscription === undefined) return undefined;
+    const entries = [...(this.#entries.get(value)?.values() ?? [])];
+    entries.sort((a, b) => (a.key < b.key ? -1 : 1));
+    return { entries, revision: this.subscription.revision() };
+  }
+}

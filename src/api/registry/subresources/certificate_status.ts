@@ -1,0 +1,46 @@
+import { approvalTypes } from "../../../kinds/certificates/certificate_signing_request.ts";
+import { type ApiObject, draftOf, type Fields, isFields, type StoredObject } from "../object.ts";
+
+type Limit = (old: StoredObject, wished: ApiObject) => ApiObject;
+
+const conditionsOf = ({ status }: Readonly<Fields>): Fields[] => {
+  const list = isFields(status) ? status.conditions : undefined;
+  return Array.isArray(list) ? list.filter(isFields) : [];
+};
+const isApproval = ({ type }: Fields) => typeof type === "string" && approvalTypes.includes(type);
+
+/** certificatesigningrequests/approval: the conditions, and nothing else of the status. `now`: RFC 3339. */
+export function withApproval(now: string): Limit {
+  return (old, wished) => withConditions(old, wished, conditionsOf(wished), now, draftOf(old).status);
+}
+
+/** certificatesigningrequests/status: the certificate or why there is none, and never what was decided. */
+export function withCertificate(now: string): Limit {
+  return (old, wished) => {
+    const decided = conditionsOf(draftOf(old)).filter(isApproval);
+    const others = conditionsOf(wished).filter((condition) => !isApproval(condition));
+    return withConditions(old, wished, [...decided, ...others], now, wished.status);
+  };
+}
+
+function withConditions(
+  old: StoredObject,
+  wished: ApiObject,
+  conditions: readonly Fields[],
+  now: string,
+  status: unknown,
+): ApiObject {
+  const before = conditionsOf(old);
+  const timed = conditions.map((condition) => {
+    const same = before.find(({ type, status: said }) => type === condition.type && said === condition.status);
+    return {
+      ...condition,
+      lastUpdateTime: condition.lastUpdateTime ?? now,
+      lastTransitionTime: condition.lastTransitionTime ?? same?.lastTransitionTime ?? now,
+    };
+  });
+  return {
+    ...wished,
+    status: { ...(isFields(status) ? status : {}), conditions: timed.length === 0 ? undefined : timed },
+  };
+}

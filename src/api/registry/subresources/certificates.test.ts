@@ -1,0 +1,102 @@
+import { beforeEach, describe, expect, test } from "bun:test";
+import type { Identity } from "../../core.ts";
+import { refusal, TestCluster, valueAt } from "../cluster.test_support.ts";
+
+const nowhere = { namespace: undefined };
+const merge = "application/merge-patch+json";
+const jane: Identity = { name: "jane", uid: "7", groups: ["clerks", "system:authenticated"], extra: { a: ["b"] } };
+const pem = (words: string) => btoa(`-----BEGIN ${words}-----\nMA==\n-----END ${words}-----\n`);
+
+describe("a certificate signing request", () => {
+  let cluster: TestCluster;
+  const patch = (subresource: string, body: object, identity?: Identity) =>
+    cluster.patch("certificatesigningrequests", "web", merge, body, {
+      ...nowhere,
+      subresource,
+      ...(identity ? { identity } : {}),
+    });
+
+  beforeEach(async () => {
+    cluster = await TestCluster.started();
+    const rule = {
+      verbs: ["*"],
+      apiGroups: ["certificates.k8s.io"],
+      resources: ["certificatesigningrequests", "certificatesigningrequests/*"],
+    };
+    const rules = [rule, { ...rule, resources: ["*/approval", "*/status"] }];
+    await cluster.create("clusterroles", { metadata: { name: "csr" }, rules }, nowhere);
+    const roleRef = { kind: "ClusterRole", name: "csr" };
+    const subjects = [{ kind: "User", name: "jane" }];
+    await cluster.create("clusterrolebindings", { metadata: { name: "csr" }, roleRef, subjects }, nowhere);
+    const spec = { request: pem("CERTIFICATE REQUEST"), signerName: "example.com/web", usages: ["server auth"] };
+    const claimed = { ...spec, username: "root", groups: ["system:masters"] };
+    const body = { metadata: { name: "web" }, spec: claimed, status: { certificate: pem("CERTIFICATE") } };
+    const created = await cluster.create("certificatesigningrequests", body, { ...nowhere, identity: jane });
+    // Who asks is who they are, whatever they say.
+    expect(created.spec).toEqual({
+      ...spec,
+      username: "jane",
+      uid: "7",
+      groups: [...jane.groups],
+      extra: { a: ["b"] },
+    });
+    expect(created.status).toEqual({});
+  });
+
+  test("is approved at one place and signed at another, and neither takes back what was said", async () => {
+    const approved = { type: "Approved", status: "True", reason: "Test" };
+    await patch("approval", { status: { certificate: pem("CERTIFICATE"), conditions: [approved] } });
+    const certificate = pem("CERTIFICATE");
+    const issued = await patch("status", { status: { certificate, conditions: [{ type: "Other", status: "True" }] } });
+    expect(valueAt(issued, "status.certificate")).toBe(certificate);
+    expect(valueAt(issued, "status.conditions")).toMatchObject([approved, { type: "Other" }]);
+    const denied = { status: { conditions: [{ type: "Denied", status: "True" }] } };
+    expect((await refusal(patch("approval", denied))).message).toContain(
+      'may not remove a condition of type "Approved"',
+    );
+    expect((await refusal(patch("status", { status: { certificate: btoa("x") } }))).code).toBe(422);
+  });
+
+  test("is approved and signed only by who may do that for its signer", async () => {
+    const approval = { status: { conditions: [{ type: "Approved", status: "True" }] } };
+    expect((await refusal(patch("approval", approval, jane))).message).toBe(
+      'certificatesigningrequests.certificates.k8s.io "web" is forbidden: user not permitted to approve requests with signerName "example.com/web"',
+    );
+    expect((await refusal(patch("status", { status: { certificate: pem("CERTIFICATE") } }, jane))).message).toContain(
+      "not permitted to sign",
+    );
+    const signers = { verbs: ["approve"], apiGroups: ["certificates.k8s.io"], resources: ["signers"] };
+    const rules = [{ ...signers, resourceNames: ["example.com/*"] }];
+    await cluster.create("clusterroles", { metadata: { name: "sign" }, rules }, nowhere);
+    const roleRef = { kind: "ClusterRole", name: "sign" };
+    const subjects = [{ kind: "User", name: "jane" }];
+    await cluster.create("clusterrolebindings", { metadata: { name: "sign" }, roleRef, subjects }, nowhere);
+    expect(valueAt(await patch("approval", approval, jane), "status.conditions.0.type")).toBe("Approved");
+  });
+
+  test("does not ask for the group that may do everything", async () => {
+    // openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj "/O=system:masters/CN=eve"
+    const lines = [
+      "MIHiMIGJAgEAMCcxFzAVBgNVBAoMDnN5c3RlbTptYXN0ZXJzMQwwCgYDVQQDDANl",
+      "dmUwWTATBgcqhkjOPQIBBggqhkjOPQMBBwNCAAS8RpQ8P1oDJAcxDWwg76cAnzsU",
+      "UGbQyORlt7u2ZTMUndPmYijModhkSHbnr3nHr3qAlYCd5JIV8/9NHvF6ufixoAAw",
+      "CgYIKoZIzj0EAwIDSAAwRQIhAPJnMWKrK2WibOHp9Ynmb7jioLMu1GuLjCpABPJE",
+      "2tobAiAK2ANHH9CxQ80yeqv+sq3YNTPK4QIEgP08rEvi/OJ7yw==",
+    ];
+    const request = btoa(
+      ["-----BEGIN CERTIFICATE REQUEST-----", ...lines, "-----END CERTIFICATE REQUEST-----", ""].join("\n"),
+    );
+    const spec = { request, signerName: "kubernetes.io/kube-apiserver-client", usages: ["client auth"] };
+    const create = (signerName: string) =>
+      cluster.create(
+        "certificatesigningrequests",
+        { metadata: { name: "eve" }, spec: { ...spec, signerName } },
+        nowhere,
+      );
+    expect((await refusal(create(spec.signerName))).message).toBe(
+      'certificatesigningrequests.certificates.k8s.io "eve" is forbidden: use of kubernetes.io/kube-apiserver-client signer with system:masters group is not allowed',
+    );
+    // Another signer's certificates mean nothing to this API.
+    await create("example.com/web");
+  });
+});

@@ -1,0 +1,200 @@
+import { rfc3339 } from "../../../env/clock.ts";
+import { checkMessage } from "../../../kinds/check.ts";
+import { disruptionTarget } from "../../../kinds/core/disruption_target.ts";
+import { Pod } from "../../../kinds/core/pod.ts";
+import { failedSync, protects, withDisruptionAllowed } from "../../../kinds/policy/disruption.ts";
+import {
+  PodDisruptionBudget,
+  type PodDisruptionBudgetStatus,
+  podDisruptionBudgetKind,
+} from "../../../kinds/policy/pod_disruption_budget.ts";
+import { badRequest, conflict, isConflict, StatusError } from "../../../kinds/status_error.ts";
+import type { CoreRequest, CoreResponse } from "../../core.ts";
+import { draftOf, isFields, type StoredObject } from "../object.ts";
+import type { Registry, Subject } from "../registry.ts";
+import { admitSubresource } from "../verbs/admit.ts";
+import { type Removal, removalOf, removeObject } from "../verbs/delete.ts";
+import { getObject, listObjects } from "../verbs/read.ts";
+import { success } from "../verbs/success.ts";
+import { changeObject } from "../verbs/update.ts";
+
+const evictionKind = { group: "policy", version: "v1", kind: "Eviction" };
+/** So often a pod that may go is looked at again when it changes before it is gone. */
+const attempts = 20;
+/** Where so many evicted pods wait for the disruption controller's notice, something is wrong with it. */
+const mostDisrupted = 2000;
+
+/**
+ * POST pods/NAME/eviction: a deletion that its PodDisruptionBudget must allow. What is guaranteed:
+ * - A disruption that is allowed is spent in the budget's status, by comparison with its version, before the pod is deleted: of two evictions
+ *   at once the second sees what the first took. A crash between both costs the disruption, which comes back after two minutes, never a pod.
+ * - The pod says who ends it (its condition DisruptionTarget) before it ends.
+ * Rejects with 429 TooManyRequests where the client shall try again later.
+ */
+export async function evictPod(registry: Registry, subject: Subject, request: CoreRequest): Promise<CoreResponse> {
+  const { body, query } = request;
+  if (!isFields(body)) throw badRequest("the body must be an Eviction");
+  const name = request.name ?? "";
+  const { metadata, deleteOptions } = body;
+  if (!isFields(metadata) || metadata.name !== name)
+    throw badRequest("name in URL does not match name in Eviction object");
+  const options = isFields(deleteOptions) ? { ...deleteOptions, kind: undefined } : deleteOptions;
+  const removal = removalOf(options, query);
+  const warnings: string[] = [];
+  await admitSubresource(registry, subject, { ...request, dryRun: removal.dryRun }, "CREATE", evictionKind, warnings);
+  for (let attempt = 1; ; attempt++) {
+    const pod = await getObject(registry, subject, name, {});
+    const spent = !goesUnasked(pod) && (await spendDisruption(registry, subject, pod, removal));
+    // Who may go because it serves nobody must not have begun to serve meanwhile.
+    const { resourceVersion = spent ? undefined : pod.metadata.resourceVersion } = removal;
+    try {
+      await disrupt(registry, subject, name, { ...removal, resourceVersion });
+      return { code: 201, object: success(undefined, 201), warnings };
+    } catch (error) {
+      const again = isConflict(error) && !spent && removal.resourceVersion === undefined && attempt < attempts;
+      if (!again) throw error;
+      // Another pod of the name is not who was meant.
+      checkPreconditions(await getObject(registry, subject, name, {}), removal);
+    }
+  }
+}
+
+/** It has ended, is ending, or has not begun: nobody misses it. */
+function goesUnasked(pod: StoredObject): boolean {
+  const { phase = "Pending" } = podOf(pod).status ?? {};
+  return pod.metadata.deletionTimestamp !== undefined || ["Pending", "Succeeded", "Failed"].includes(phase);
+}
+
+/** Resolves to whether the budget has one disruption less now; false where the pod may go without. Rejects where it may not. */
+async function spendDisruption(
+  registry: Registry,
+  { namespace, identity }: Subject,
+  pod: StoredObject,
+  removal: Removal,
+): Promise<boolean> {
+  const subject: Subject = { kind: podDisruptionBudgetKind, namespace, identity };
+  const { items } = await listObjects(registry, subject, {});
+  const [object, ...others] = items.filter((each) => protects(budgetOf(each), pod));
+  if (object === undefined) return false;
+  if (others.length > 0)
+    throw new StatusError(
+      500,
+      "",
+      "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support.",
+    );
+  const ready = podOf(pod).status?.conditions?.find(({ type }) => type === "Ready")?.status === "True";
+  const { spec, status } = budgetOf(object);
+  const isWhole = status.desiredHealthy > 0 && status.currentHealthy >= status.desiredHealthy;
+  if (!ready && (isWhole || spec.unhealthyPodEvictionPolicy === "AlwaysAllow")) return false;
+  await changeObject(registry, subject, {
+    name: object.metadata.name,
+    subresource: "status",
+    dryRun: removal.dryRun,
+    part: "status",
+    admitted: true,
+    warnings: [],
+    wish: (old) => {
+      checkAllowed(old);
+      checkPreconditions(pod, removal);
+      const now = rfc3339(registry.clock.now());
+      const before = budgetOf(old).status;
+      const draft = draftOf(old);
+      draft.status = withDisruptionAllowed(
+        {
+          ...before,
+          disruptionsAllowed: before.disruptionsAllowed - 1,
+          disruptedPods: { ...before.disruptedPods, [pod.metadata.name]: now },
+        },
+        now,
+      );
+      delete draft.metadata.resourceVersion;
+      return draft;
+    },
+  });
+  return true;
+}
+
+function checkAllowed(object: StoredObject): void {
+  const { name, generation = 0 } = object.metadata;
+  const { status } = budgetOf(object);
+  const { disruptionsAllowed, disruptedPods = {}, desiredHealthy, currentHealthy } = status;
+  if (Number(status.observedGeneration ?? 0) < Number(generation))
+    throw tooManyRequests(`The disruption budget ${name} is still being processed by the server.`, 10);
+  if (Object.keys(disruptedPods).length > mostDisrupted)
+    throw new StatusError(
+      403,
+      "Forbidden",
+      `poddisruptionbudget.policy "${name}" is forbidden: DisruptedPods map too big - too many evictions not confirmed by PDB controller`,
+      { name, group: "policy", kind: "poddisruptionbudget" },
+    );
+  if (disruptionsAllowed > 0) return;
+  const failure = failedSync(status);
+  throw tooManyRequests(
+    failure === undefined
+      ? `The disruption budget ${name} needs ${desiredHealthy} healthy pods and has ${currentHealthy} currently`
+      : `The disruption budget ${name} does not allow evicting pods currently because it failed sync: ${failure}`,
+  );
+}
+
+function tooManyRequests(message: string, retryAfterSeconds?: number): StatusError {
+  return new StatusError(429, "TooManyRequests", "Cannot evict pod as it would violate the pod's disruption budget.", {
+    causes: [{ reason: "DisruptionBudget", message }],
+    ...(retryAfterSeconds === undefined ? {} : { retryAfterSeconds }),
+  });
+}
+
+function checkPreconditions({ metadata }: StoredObject, { uid, resourceVersion }: Removal): void {
+  const pods = { group: "", plural: "Pod" };
+  if (uid !== undefined && uid !== metadata.uid)
+    throw conflict(
+      pods,
+      metadata.name,
+      `the UID in the precondition (${uid}) does not match the UID in record (${metadata.uid}). The object might have been deleted and then recreated`,
+    );
+  if (resourceVersion !== undefined && resourceVersion !== metadata.resourceVersion)
+    throw conflict(
+      pods,
+      metadata.name,
+      `the ResourceVersion in the precondition (${resourceVersion}) does not match the ResourceVersion in record (${metadata.resourceVersion}). The object might have been modified`,
+    );
+}
+
+/** Says on the pod that it is evicted, then deletes it. */
+async function disrupt(registry: Registry, subject: Subject, name: string, removal: Removal): Promise<void> {
+  const { object } = await changeObject(registry, subject, {
+    name,
+    subresource: "status",
+    dryRun: removal.dryRun,
+    part: "status",
+    admitted: true,
+    warnings: [],
+    wish: (old) => {
+      checkPreconditions(old, removal);
+      const draft = draftOf(old);
+      const { status } = podOf(old);
+      const now = rfc3339(registry.clock.now());
+      const target = disruptionTarget(status?.conditions, "EvictionByEvictionAPI", "Eviction API: evicting", now);
+      const others = (status?.conditions ?? []).filter(({ type }) => type !== target.type);
+      draft.status = { ...status, conditions: [...others, target] };
+      delete draft.metadata.resourceVersion;
+      return draft;
+    },
+  });
+  const resourceVersion = removal.resourceVersion === undefined ? undefined : object.metadata.resourceVersion;
+  await removeObject(registry, subject, name, { ...removal, resourceVersion }, true);
+}
+
+function podOf(object: StoredObject): Pod {
+  return checkMessage(Pod, object).object;
+}
+
+function budgetOf(object: StoredObject) {
+  const { spec = {}, status } = checkMessage(PodDisruptionBudget, object).object;
+  const none: PodDisruptionBudgetStatus = {
+    disruptionsAllowed: 0,
+    currentHealthy: 0,
+    desiredHealthy: 0,
+    expectedPods: 0,
+  };
+  return { metadata: object.metadata, spec, status: status ?? none };
+}

@@ -1,0 +1,114 @@
+import { rfc3339 } from "../../../env/clock.ts";
+import { checkMessage, checkObject, TypeMismatch } from "../../../kinds/check.ts";
+import { bindingKind } from "../../../kinds/core/binding.ts";
+import type { Container } from "../../../kinds/core/container.ts";
+import { Pod } from "../../../kinds/core/pod.ts";
+import { badRequest, conflict, invalid, notSupportedValue, requiredValue } from "../../../kinds/status_error.ts";
+import type { CoreRequest, CoreResponse } from "../../core.ts";
+import { type ApiObject, draftOf, isFields, type StoredObject } from "../object.ts";
+import type { Registry, Subject } from "../registry.ts";
+import { admitSubresource } from "../verbs/admit.ts";
+import { writeOptions } from "../verbs/query.ts";
+import { success } from "../verbs/success.ts";
+import { changeObject } from "../verbs/update.ts";
+
+const bindings = { group: "", plural: "pods/binding" };
+
+/** POST pods/NAME/binding, and the older POST bindings: gives a pod its node, once. */
+export async function bindPod(registry: Registry, subject: Subject, request: CoreRequest): Promise<CoreResponse> {
+  const options = writeOptions(request.query, "CreateOptions", request.userAgent);
+  const { object: binding } = checkObject(bindingKind, request.body);
+  const name = request.name ?? binding.metadata?.name ?? "";
+  const { kind: targetKind = "", name: node = "" } = binding.target;
+  if (targetKind !== "" && targetKind !== "Node")
+    throw invalid(bindingKind, name, [notSupportedValue("target.kind", targetKind, ["Node", "<empty>"])]);
+  if (node === "") throw invalid(bindingKind, name, [requiredValue("target.name")]);
+  const about = { name, subresource: "binding", body: binding, dryRun: options.dryRun };
+  await admitSubresource(registry, subject, about, "CREATE", bindingKind);
+  await changeObject(registry, subject, {
+    name,
+    subresource: "binding",
+    dryRun: options.dryRun,
+    part: "exact",
+    admitted: true,
+    warnings: [],
+    wish: (old) => bound(old, binding.metadata, node, rfc3339(registry.clock.now())),
+  });
+  return { code: 201, object: success(undefined, 201), warnings: [] };
+}
+
+function bound(old: StoredObject, wanted: ApiObject["metadata"] | undefined, node: string, now: string): ApiObject {
+  const draft = draftOf(old);
+  const { name, uid, deletionTimestamp } = old.metadata;
+  if (wanted?.uid && wanted.uid !== uid)
+    throw conflict(
+      bindings,
+      name,
+      `Precondition failed: UID in precondition: ${wanted.uid}, UID in object meta: ${uid}`,
+    );
+  if (deletionTimestamp !== undefined)
+    throw conflict(bindings, name, `pod ${name} is being deleted, cannot be assigned to a host`);
+  const pod = checkMessage(Pod, draft).object;
+  if (pod.spec === undefined) throw conflict(bindings, name, `pod ${name} has no spec`);
+  if (pod.spec.nodeName)
+    throw conflict(bindings, name, `pod ${name} is already assigned to node ${JSON.stringify(pod.spec.nodeName)}`);
+  const others = (pod.status?.conditions ?? []).filter(({ type }) => type !== "PodScheduled");
+  draft.spec = { ...pod.spec, nodeName: node };
+  const { nominatedNodeName, ...status } = pod.status ?? {};
+  draft.status = {
+    ...status,
+    conditions: [...others, { type: "PodScheduled", status: "True", lastTransitionTime: now }],
+  };
+  if (wanted?.annotations) draft.metadata.annotations = { ...draft.metadata.annotations, ...wanted.annotations };
+  // Only what a binding names of the pod's revision is a precondition.
+  draft.metadata.resourceVersion = wanted?.resourceVersion;
+  return draft;
+}
+
+/** Builds the pod for an update of pods/NAME/ephemeralcontainers: only that list is copied. The kind validates it. */
+export function withEphemeralContainers(old: StoredObject, wished: ApiObject): ApiObject {
+  const draft = draftOf(old);
+  const ephemeralContainers = typed(wished).spec?.ephemeralContainers ?? [];
+  const spec = isFields(draft.spec) ? draft.spec : {};
+  // An empty list and an absent list are the same, so an update without containers must not change the pod.
+  if (ephemeralContainers.length > 0 || spec.ephemeralContainers !== undefined)
+    draft.spec = { ...spec, ephemeralContainers };
+  draft.metadata.resourceVersion = wished.metadata.resourceVersion;
+  return draft;
+}
+
+/** What an update of pods/NAME/resize makes of the pod: its containers' resources are taken over, nothing else. */
+export function withResources(old: StoredObject, wished: ApiObject): ApiObject {
+  const draft = draftOf(old);
+  const { spec } = typed(draft);
+  const wish = typed(wished).spec;
+  if (spec === undefined || wish === undefined) return draft;
+  const { containers, initContainers = [] } = spec;
+  draft.spec = {
+    ...spec,
+    containers: resized(containers, wish.containers),
+    initContainers: resized(initContainers, wish.initContainers ?? []),
+  };
+  draft.metadata.resourceVersion = wished.metadata.resourceVersion;
+  return draft;
+}
+
+/** Other containers, or another order, are left for validation to refuse. */
+function resized(containers: readonly Container[], wished: Container[]): Container[] {
+  const same = containers.length === wished.length && containers.every(({ name }, at) => wished[at]?.name === name);
+  if (!same) return wished;
+  return containers.map((container, at) => {
+    const { resources, resizePolicy } = wished[at] ?? container;
+    return { ...container, resources, resizePolicy };
+  });
+}
+
+function typed(object: ApiObject): Pod {
+  try {
+    return checkMessage(Pod, object).object;
+  } catch (error) {
+    if (error instanceof TypeMismatch)
+      throw badRequest(`Pod in version "v1" cannot be handled as a Pod: ${error.message}`, error);
+    throw error;
+  }
+}

@@ -1,0 +1,80 @@
+import { Scale } from "../../../kinds/autoscaling/scale.ts";
+import { checkMessage, TypeMismatch } from "../../../kinds/check.ts";
+import type { AnyKind } from "../../../kinds/kind.ts";
+import { badRequest, invalid, invalidValue } from "../../../kinds/status_error.ts";
+import { type ApiObject, deepFreeze, draftOf, isFields, type StoredObject } from "../object.ts";
+import type { AdmissionView } from "../verbs/update.ts";
+
+type ScaleAccess = NonNullable<AnyKind["scale"]>;
+
+/** The object as autoscaling/v1 Scale shows it. */
+export function scaleOf(access: ScaleAccess, object: StoredObject): StoredObject {
+  const { name, namespace, uid, resourceVersion, creationTimestamp } = object.metadata;
+  return deepFreeze({
+    kind: "Scale",
+    apiVersion: "autoscaling/v1",
+    metadata: { name, namespace, uid, resourceVersion, creationTimestamp },
+    spec: { replicas: access.replicas(object) },
+    status: { replicas: access.statusReplicas(object), selector: access.selector(object) },
+  });
+}
+
+/** What an apply configuration of a Scale says of the object itself: its replicas, and the preconditions. */
+export function scaleConfiguration(kind: AnyKind, access: ScaleAccess, body: unknown): ApiObject {
+  const { apiVersion, kind: said, metadata, spec } = isFields(body) ? body : {};
+  if (apiVersion !== "autoscaling/v1" || said !== "Scale")
+    throw badRequest(
+      `Incorrect version specified in apply patch. Specified patch version: ${String(apiVersion)}, expected: autoscaling/v1`,
+    );
+  const config: ApiObject = {
+    apiVersion: kind.apiVersion,
+    kind: kind.kind,
+    metadata: isFields(metadata) ? metadata : {},
+  };
+  const replicas = isFields(spec) ? spec.replicas : undefined;
+  if (replicas === undefined || replicas === null) return config;
+  if (typeof replicas !== "number" || !Number.isInteger(replicas) || replicas < 0)
+    throw invalid({ group: "autoscaling", kind: "Scale" }, "", [
+      invalidValue("spec.replicas", replicas, "must be greater than or equal to 0"),
+    ]);
+  config.spec = {};
+  access.setReplicas(config, replicas);
+  return config;
+}
+
+/** `old` with the replicas of a Scale that a client sent. Throws StatusError 400 or 422. */
+export function scaled(access: ScaleAccess, old: StoredObject, body: unknown): ApiObject {
+  let scale: Scale;
+  try {
+    scale = checkMessage(Scale, body).object;
+  } catch (error) {
+    if (error instanceof TypeMismatch)
+      throw badRequest(`Scale in version "v1" cannot be handled as a Scale: ${error.message}`, error);
+    throw error;
+  }
+  const { name = "" } = scale.metadata ?? {};
+  if (name !== "" && name !== old.metadata.name)
+    throw badRequest(`the name of the object (${name}) does not match the name on the URL (${old.metadata.name})`);
+  const replicas = scale.spec?.replicas ?? 0;
+  if (replicas < 0)
+    throw invalid({ group: "autoscaling", kind: "Scale" }, old.metadata.name, [
+      invalidValue("spec.replicas", replicas, "must be greater than or equal to 0"),
+    ]);
+  const draft = draftOf(old);
+  access.setReplicas(draft, replicas);
+  for (const field of ["resourceVersion", "uid"] as const) {
+    const value = scale.metadata?.[field];
+    if (value === undefined || value === "") delete draft.metadata[field];
+    else draft.metadata[field] = value;
+  }
+  return draft;
+}
+
+/** Admission is shown the Scale, and what it makes of it counts. */
+export function scaleView(access: ScaleAccess): AdmissionView {
+  return {
+    kind: { group: "autoscaling", version: "v1", kind: "Scale" },
+    show: (object) => scaleOf(access, object),
+    take: (object, shown) => access.setReplicas(object, checkMessage(Scale, shown).object.spec?.replicas ?? 0),
+  };
+}

@@ -1,0 +1,47 @@
+import {
+  type AdmissionRequest,
+  admissionRequest,
+  type GroupVersionKind,
+  mutate,
+  validate,
+} from "../../admission/admission.ts";
+import type { CoreRequest } from "../../core.ts";
+import { type ApiObject, isFields } from "../object.ts";
+import type { Registry, Subject } from "../registry.ts";
+
+/**
+ * Asks admission about what is sent to a subresource and is no part of the object: a Binding, an Eviction, PodExecOptions.
+ * Resolves to what plugins have made of it; warnings go to `warnings`. Rejects with StatusError.
+ */
+export async function admitSubresource(
+  registry: Registry,
+  subject: Subject,
+  request: Pick<CoreRequest, "name" | "subresource" | "body"> & { readonly dryRun?: boolean },
+  operation: "CREATE" | "CONNECT",
+  objectKind: GroupVersionKind,
+  warnings: string[] = [],
+): Promise<ApiObject> {
+  const { kind } = subject;
+  const { group, version } = objectKind;
+  const body = isFields(request.body) ? request.body : {};
+  const object: ApiObject = {
+    ...body,
+    apiVersion: group === "" ? version : `${group}/${version}`,
+    kind: objectKind.kind,
+    metadata: isFields(body.metadata) ? body.metadata : {},
+  };
+  const admission: AdmissionRequest = admissionRequest(subject, {
+    kind,
+    operation,
+    subresource: request.subresource,
+    objectKind,
+    name: request.name ?? "",
+    dryRun: request.dryRun ?? false,
+    object,
+    old: undefined,
+    warnings,
+  });
+  await mutate(registry.admission, admission);
+  await validate(registry.admission, admission);
+  return object;
+}

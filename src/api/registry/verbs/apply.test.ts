@@ -1,0 +1,350 @@
+import { describe, expect, test } from "bun:test";
+import { refusal, TestCluster, valueAt } from "../cluster.test_support.ts";
+
+const type = "application/apply-patch+yaml";
+const deployment = (spec: object = {}, metadata: object = {}) => ({
+  apiVersion: "apps/v1",
+  kind: "Deployment",
+  metadata: { name: "web", ...metadata },
+  spec: {
+    selector: { matchLabels: { app: "web" } },
+    template: {
+      metadata: { labels: { app: "web" } },
+      spec: { containers: [{ name: "nginx", image: "nginx", ports: [{ containerPort: 80 }] }] },
+    },
+    ...spec,
+  },
+});
+const configMap = (data: Record<string, string>) => ({
+  apiVersion: "v1",
+  kind: "ConfigMap",
+  metadata: { name: "web" },
+  data,
+});
+
+function apply(
+  cluster: TestCluster,
+  plural: string,
+  body: unknown,
+  manager = "kubectl",
+  query: Record<string, string> = {},
+) {
+  const where = { name: "web", patchType: type, query: { fieldManager: manager, ...query } };
+  return cluster.send("patch", plural, where, body);
+}
+
+describe("apply", () => {
+  test("of the same again changes nothing and warns of nothing, whatever numbers are in it", async () => {
+    const cluster = await TestCluster.started();
+    const schema = { type: "object", properties: { size: { type: "integer", maximum: 9223372036854775807n } } };
+    const definition = {
+      apiVersion: "apiextensions.k8s.io/v1",
+      kind: "CustomResourceDefinition",
+      metadata: { name: "boats.example.com" },
+      spec: {
+        group: "example.com",
+        scope: "Namespaced",
+        names: { plural: "boats", kind: "Boat" },
+        versions: [{ name: "v1", served: true, storage: true, schema: { openAPIV3Schema: schema } }],
+      },
+    };
+    const odd = deployment();
+    Object.assign(odd.spec.template.spec, { nodeSelector: { "beta.kubernetes.io/os": "linux" } });
+    const where = (name: string) => ({ name, patchType: type, query: { fieldManager: "kubectl" } });
+    for (const [plural, name, body] of [
+      ["customresourcedefinitions", "boats.example.com", definition],
+      ["deployments", "web", odd],
+    ] as const) {
+      const first = await cluster.send("patch", plural, where(name), body);
+      const again = await cluster.send("patch", plural, where(name), body);
+      expect(valueAt(again.object, "metadata.resourceVersion")).toBe(valueAt(first.object, "metadata.resourceVersion"));
+      expect([first.warnings.length, again.warnings]).toEqual([plural === "deployments" ? 1 : 0, []]);
+    }
+  });
+
+  test("creates what is absent, and says 201 and who owns what", async () => {
+    const cluster = await TestCluster.started();
+    const { code, object } = await apply(cluster, "deployments", deployment());
+    expect(code).toBe(201);
+    expect(valueAt(object, "metadata.managedFields")).toEqual([
+      {
+        manager: "kubectl",
+        operation: "Apply",
+        apiVersion: "apps/v1",
+        fieldsType: "FieldsV1",
+        time: "2026-01-02T03:04:05Z",
+        fieldsV1: {
+          "f:spec": {
+            "f:selector": {},
+            "f:template": {
+              "f:metadata": { "f:labels": { "f:app": {} } },
+              "f:spec": {
+                "f:containers": {
+                  'k:{"name":"nginx"}': {
+                    ".": {},
+                    "f:name": {},
+                    "f:image": {},
+                    "f:ports": { 'k:{"containerPort":80,"protocol":"TCP"}': { ".": {}, "f:containerPort": {} } },
+                  },
+                },
+              },
+            },
+          },
+        },
+      },
+    ]);
+  });
+
+  test("of the same again writes nothing", async () => {
+    const cluster = await TestCluster.started();
+    const first = await apply(cluster, "deployments", deployment());
+    const { writes } = cluster.store;
+    cluster.clock.advance(5000);
+    const { code, object } = await apply(cluster, "deployments", deployment());
+    expect([code, cluster.store.writes]).toEqual([200, writes]);
+    expect(object).toBe(first.object);
+  });
+
+  test("takes away what the applier no longer says, and leaves what others wrote", async () => {
+    const cluster = await TestCluster.started();
+    await apply(cluster, "configmaps", configMap({ a: "1", b: "2" }));
+    await cluster.patch("configmaps", "web", "application/merge-patch+json", { data: { other: "x" } });
+    expect((await apply(cluster, "configmaps", configMap({ b: "3" }))).object.data).toEqual({ b: "3", other: "x" });
+  });
+
+  test("merges lists by their keys: items of two appliers stand side by side", async () => {
+    const cluster = await TestCluster.started();
+    await apply(cluster, "deployments", deployment());
+    const sidecar = {
+      apiVersion: "apps/v1",
+      kind: "Deployment",
+      spec: { template: { spec: { containers: [{ name: "sidecar", image: "log" }] } } },
+    };
+    const both = await apply(cluster, "deployments", sidecar, "injector");
+    const names = (object: unknown) =>
+      [0, 1]
+        .map((at) => valueAt(object, `spec.template.spec.containers.${at}.name`))
+        .filter(Boolean)
+        .sort();
+    expect(names(both.object)).toEqual(["nginx", "sidecar"]);
+    const again = await apply(cluster, "deployments", deployment({ replicas: 2 }));
+    expect(names(again.object)).toEqual(["nginx", "sidecar"]);
+    const empty = { apiVersion: "apps/v1", kind: "Deployment" };
+    expect(names((await apply(cluster, "deployments", empty, "injector")).object)).toEqual(["nginx"]);
+  });
+
+  test("of what another applier says differently is a conflict, and force takes it over", async () => {
+    const cluster = await TestCluster.started();
+    await apply(cluster, "deployments", deployment({ replicas: 1 }), "one");
+    const error = await refusal(apply(cluster, "deployments", deployment({ replicas: 2 }), "two"));
+    expect([error.code, error.reason, error.message]).toEqual([
+      409,
+      "Conflict",
+      'Apply failed with 1 conflict: conflict with "one": .spec.replicas',
+    ]);
+    expect(error.details?.causes?.[0]).toEqual({
+      reason: "FieldManagerConflict",
+      message: 'conflict with "one"',
+      field: ".spec.replicas",
+    });
+    const forced = await apply(cluster, "deployments", deployment({ replicas: 2 }), "two", { force: "true" });
+    expect(valueAt(forced.object, "spec.replicas")).toBe(2);
+    // It is the other's no more: leaving it out does not take it away.
+    const without = await apply(cluster, "deployments", deployment(), "one");
+    expect(valueAt(without.object, "spec.replicas")).toBe(2);
+  });
+
+  test("of what another applier says too is shared: it goes with the last who says it", async () => {
+    const cluster = await TestCluster.started();
+    await apply(cluster, "configmaps", configMap({ a: "1" }), "one");
+    await apply(cluster, "configmaps", configMap({ a: "1" }), "two");
+    expect((await apply(cluster, "configmaps", configMap({}), "one")).object.data).toEqual({ a: "1" });
+    expect((await apply(cluster, "configmaps", configMap({}), "two")).object.data).toBeUndefined();
+  });
+
+  test("with dryRun=All, without a manager, with managedFields, or of another name", async () => {
+    const cluster = await TestCluster.started();
+    const { writes } = cluster.store;
+    const shown = await apply(cluster, "configmaps", configMap({ a: "1" }), "kubectl", { dryRun: "All" });
+    expect([valueAt(shown.object, "data.a"), cluster.store.writes]).toEqual(["1", writes]);
+    expect((await refusal(apply(cluster, "configmaps", configMap({}), ""))).message).toContain(
+      "is required for apply patch",
+    );
+    const managed = { ...configMap({}), metadata: { name: "web", managedFields: [{ manager: "x" }] } };
+    expect((await refusal(apply(cluster, "configmaps", managed))).message).toBe("metadata.managedFields must be nil");
+    const other = { ...configMap({}), metadata: { name: "shop" } };
+    expect((await refusal(apply(cluster, "configmaps", other))).code).toBe(400);
+    const strict = { ...configMap({}), dat: {} };
+    expect(
+      (await refusal(apply(cluster, "configmaps", strict, "kubectl", { fieldValidation: "Strict" }))).message,
+    ).toBe(
+      "failed to create typed patch object (default/web; /v1, Kind=ConfigMap): .dat: field not declared in schema",
+    );
+    const twice = {
+      name: "web",
+      patchType: type,
+      query: { fieldManager: "kubectl", fieldValidation: "Strict" },
+      decodeProblems: ['line 9: key "a" already set in map'],
+    };
+    expect((await refusal(cluster.send("patch", "configmaps", twice, configMap({ a: "2" })))).message).toBe(
+      'error strict decoding YAML: error converting YAML to JSON: yaml: unmarshal errors:\n  line 9: key "a" already set in map',
+    );
+    const old = { ...deployment(), apiVersion: "apps/v1beta1" };
+    expect((await refusal(apply(cluster, "deployments", old))).message).toBe(
+      "Incorrect version specified in apply patch. Specified patch version: apps/v1beta1, expected: apps/v1",
+    );
+  });
+
+  test("of what an update wrote is a conflict that says through what and in which version", async () => {
+    const cluster = await TestCluster.started();
+    await cluster.create("deployments", deployment({ replicas: 1 }), { userAgent: "kubectl-create" });
+    const scale = { subresource: "scale", userAgent: "hpa" };
+    await cluster.patch("deployments", "web", "application/merge-patch+json", { spec: { replicas: 3 } }, scale);
+    const paused = { replicas: 2, paused: true, revisionHistoryLimit: 1, progressDeadlineSeconds: 60 };
+    const error = await refusal(apply(cluster, "deployments", deployment(paused)));
+    expect(error.message.split("\n")).toEqual([
+      'Apply failed with 3 conflicts: conflicts with "hpa" with subresource "scale" using apps/v1:',
+      "- .spec.replicas",
+      'conflicts with "kubectl-create" using apps/v1:',
+      "- .spec.progressDeadlineSeconds",
+      "- .spec.revisionHistoryLimit",
+    ]);
+    expect(error.details?.causes?.[1]).toEqual({
+      reason: "FieldManagerConflict",
+      message: 'conflict with "kubectl-create" using apps/v1',
+      field: ".spec.progressDeadlineSeconds",
+    });
+  });
+
+  test("does not take away what an update owns too", async () => {
+    const cluster = await TestCluster.started();
+    await cluster.create("configmaps", configMap({ a: "1", b: "1" }), { userAgent: "one" });
+    await apply(cluster, "configmaps", configMap({ a: "1", c: "1" }));
+    expect((await apply(cluster, "configmaps", configMap({}))).object.data).toEqual({ a: "1", b: "1" });
+  });
+
+  test("after kubectl's own client-side apply is no conflict, and keeps its annotation true", async () => {
+    const cluster = await TestCluster.started();
+    const key = "kubectl.kubernetes.io/last-applied-configuration";
+    const said = deployment({ replicas: 1 });
+    const annotations = { [key]: `${JSON.stringify(said)}\n` };
+    await cluster.create(
+      "deployments",
+      { ...said, metadata: { name: "web", annotations } },
+      { userAgent: "kubectl-client-side-apply" },
+    );
+    expect((await refusal(apply(cluster, "deployments", deployment({ replicas: 2 }), "flux"))).code).toBe(409);
+    const { object } = await apply(cluster, "deployments", deployment({ replicas: 2 }));
+    expect(valueAt(object, "spec.replicas")).toBe(2);
+    const kept: unknown = Object.values((object.metadata && valueAt(object, "metadata.annotations")) || {})[0];
+    expect(JSON.parse(String(kept))).toEqual(deployment({ replicas: 2 }));
+  });
+
+  test("tells items apart by their keys, with defaults, and refuses two of one key or none", async () => {
+    const cluster = await TestCluster.started();
+    const service = (ports: object[]) => ({ apiVersion: "v1", kind: "Service", spec: { selector: { a: "b" }, ports } });
+    await apply(
+      cluster,
+      "services",
+      service([
+        { name: "a", port: 80 },
+        { name: "b", port: 81 },
+      ]),
+    );
+    const { object } = await apply(
+      cluster,
+      "services",
+      service([
+        { name: "b", port: 81 },
+        { name: "u", port: 80, protocol: "UDP" },
+      ]),
+    );
+    expect([0, 1, 2].map((at) => valueAt(object, `spec.ports.${at}.name`))).toEqual(["b", "u", undefined]);
+    const twice = service([
+      { name: "a", port: 80 },
+      { name: "b", port: 80, protocol: "TCP" },
+    ]);
+    expect((await refusal(apply(cluster, "services", twice))).message).toEndWith(
+      '.spec.ports: duplicate entries for key [port=80,protocol="TCP"]',
+    );
+    const spec = { containers: [{ name: "a", image: "a" }] };
+    const pod = { apiVersion: "v1", kind: "Pod", spec };
+    const nameless = await refusal(apply(cluster, "pods", { ...pod, spec: { ...spec, containers: [{ image: "a" }] } }));
+    expect(nameless.code).toBe(422);
+  });
+
+  test("merges sets by value and replaces atomic lists and maps whole", async () => {
+    const cluster = await TestCluster.started();
+    const finalizers = (...names: string[]) => ({ ...configMap({}), metadata: { name: "web", finalizers: names } });
+    await apply(cluster, "configmaps", finalizers("a.b/one"), "one");
+    await apply(cluster, "configmaps", finalizers("a.b/two"), "two");
+    const left = await apply(cluster, "configmaps", finalizers(), "one");
+    expect(valueAt(left.object, "metadata.finalizers")).toEqual(["a.b/two"]);
+
+    const service = (selector: object) => ({
+      apiVersion: "v1",
+      kind: "Service",
+      spec: { selector, ports: [{ port: 80 }] },
+    });
+    await apply(cluster, "services", service({ app: "a", tier: "b" }), "one");
+    const error = await refusal(apply(cluster, "services", service({ app: "a" }), "two"));
+    expect(error.details?.causes?.map(({ field }) => field)).toEqual([".spec.selector"]);
+    const forced = await apply(cluster, "services", service({ app: "a" }), "two", { force: "true" });
+    expect(valueAt(forced.object, "spec.selector")).toEqual({ app: "a" });
+  });
+
+  test("of an empty map says nothing that is stored, and is no change the second time", async () => {
+    const cluster = await TestCluster.started();
+    const { object } = await apply(cluster, "configmaps", configMap({}));
+    expect([object.data, valueAt(object, "metadata.managedFields.0.fieldsV1")]).toEqual([undefined, { "f:data": {} }]);
+    cluster.clock.advance(1000);
+    expect((await apply(cluster, "configmaps", configMap({}))).object).toBe(object);
+  });
+
+  test("of null takes a field away, to its default", async () => {
+    const cluster = await TestCluster.started();
+    await apply(cluster, "deployments", deployment({ replicas: 3 }));
+    const { object } = await apply(cluster, "deployments", deployment({ replicas: null }));
+    expect(valueAt(object, "spec.replicas")).toBe(1);
+    expect(valueAt(object, "metadata.managedFields.0.fieldsV1.f:spec.f:replicas")).toEqual({});
+  });
+
+  test("through status owns status alone, and through scale the replicas", async () => {
+    const cluster = await TestCluster.started();
+    await apply(cluster, "deployments", deployment({ replicas: 1 }));
+    const where = (subresource: string, force = "false") => ({
+      name: "web",
+      subresource,
+      patchType: type,
+      query: { fieldManager: "hpa", force },
+    });
+    const status = { apiVersion: "apps/v1", kind: "Deployment", spec: { replicas: 9 }, status: { replicas: 1 } };
+    const { object } = await cluster.send("patch", "deployments", where("status"), status);
+    expect([valueAt(object, "spec.replicas"), valueAt(object, "status.replicas")]).toEqual([1, 1]);
+    expect(valueAt(object, "metadata.managedFields.0")).toMatchObject({
+      manager: "hpa",
+      subresource: "status",
+      fieldsV1: { "f:status": { "f:replicas": {} } },
+    });
+    const scale = { apiVersion: "autoscaling/v1", kind: "Scale", spec: { replicas: 5 } };
+    expect((await refusal(cluster.send("patch", "deployments", where("scale"), scale))).message).toBe(
+      'Apply failed with 1 conflict: conflict with "kubectl": .spec.replicas',
+    );
+    expect(
+      valueAt((await cluster.send("patch", "deployments", where("scale", "true"), scale)).object, "spec.replicas"),
+    ).toBe(5);
+    // kubectl speaks of them no more, and they stay.
+    expect(valueAt((await apply(cluster, "deployments", deployment())).object, "spec.replicas")).toBe(5);
+  });
+
+  test("holds to the uid and the resourceVersion that a configuration names", async () => {
+    const cluster = await TestCluster.started();
+    const of = (metadata: object) => ({ ...configMap({ a: "2" }), metadata: { name: "web", ...metadata } });
+    expect((await refusal(apply(cluster, "configmaps", of({ uid: "u" })))).message).toContain(
+      "uid mismatch: the provided object specified uid u, and no existing object was found",
+    );
+    await apply(cluster, "configmaps", configMap({ a: "1" }));
+    expect((await refusal(apply(cluster, "configmaps", of({ uid: "u" })))).code).toBe(409);
+    expect((await refusal(apply(cluster, "configmaps", of({ resourceVersion: "1" })))).code).toBe(409);
+  });
+});

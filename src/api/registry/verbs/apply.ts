@@ -1,0 +1,225 @@
+import { rfc3339 } from "../../../env/clock.ts";
+import { checkObject } from "../../../kinds/check.ts";
+import type { AnyKind } from "../../../kinds/kind.ts";
+import {
+  badRequest,
+  conflict,
+  invalid,
+  isAlreadyExists,
+  isNotFound,
+  requiredValue,
+  StatusError,
+} from "../../../kinds/status_error.ts";
+import { authorize } from "../../authorization.ts";
+import type { CoreRequest } from "../../core.ts";
+import { type Application, ApplyConflict, applied } from "../../fields/apply.ts";
+import { ConfigurationError } from "../../fields/configuration.ts";
+import { emptySet, type FieldSet, member, pathsOf } from "../../fields/field_set.ts";
+import { type Manager, type Owned, readEntries, writeEntries } from "../../fields/managers.ts";
+import { type ApiObject, copyJson, type Fields, isFields, type StoredObject, setField } from "../object.ts";
+import type { Registry, Subject } from "../registry.ts";
+import { statusMetadataRule } from "../subresources/status_metadata.ts";
+import { createObject } from "./create.ts";
+import { checkedBody } from "./incoming.ts";
+import { lastAppliedOwns, withLastApplied } from "./last_applied.ts";
+import { entriesOf, ownedByCreator, statusField, versionsOf } from "./managed_fields.ts";
+import { isTrue, writeOptions } from "./query.ts";
+import { yamlFault } from "./strict_decoding.ts";
+import { changeObject } from "./update.ts";
+
+/** A PATCH of type application/apply-patch+yaml. `part`: what of the object this resource can change. */
+export async function applyConfiguration(
+  registry: Registry,
+  subject: Subject,
+  request: CoreRequest,
+  part: "main" | "status",
+  warnings: string[],
+): Promise<{ readonly object: StoredObject; readonly created: boolean }> {
+  const { kind } = subject;
+  const { name = "", query, subresource } = request;
+  const options = writeOptions(query, "PatchOptions", undefined);
+  const manager = query.fieldManager ?? "";
+  if (manager === "")
+    throw invalid({ group: "meta.k8s.io", kind: "PatchOptions" }, "", [
+      requiredValue("fieldManager", "is required for apply patch"),
+    ]);
+  const config = configurationOf(kind, request, options.fieldValidation, warnings);
+  const application: OwnApplication = {
+    versions: versionsOf(registry, kind),
+    by: { manager, operation: "Apply", apiVersion: kind.apiVersion, subresource },
+    config,
+    force: isTrue(query.force),
+    ignored: ignoredFields(kind, part),
+    time: rfc3339(registry.clock.now()),
+  };
+  for (;;) {
+    try {
+      const { object } = await changeObject(registry, subject, {
+        name,
+        subresource,
+        dryRun: options.dryRun,
+        options,
+        part,
+        manager: "wish",
+        warnings,
+        wish: (old) => appliedTo(kind, application, old),
+      });
+      return { object, created: false };
+    } catch (error) {
+      if (!isNotFound(error) || subresource !== undefined) throw error;
+    }
+    // The caller was authorized to patch.
+    const { identity, namespace } = subject;
+    const { group, plural: resource } = kind;
+    authorize(registry.authorizer, { identity, verb: "create", group, resource, namespace, name });
+    const { uid } = config.metadata;
+    if (uid !== undefined && uid !== "")
+      throw conflict(
+        kind,
+        name,
+        `uid mismatch: the provided object specified uid ${uid}, and no existing object was found`,
+      );
+    try {
+      const { object, owned } = await apply(kind, application, { apiVersion: kind.apiVersion }, []);
+      const body = checkedBody(kind, copyJson(object), "Ignore", [], []);
+      body.metadata.name = name;
+      body.metadata.managedFields = writeEntries(owned);
+      return { object: await createObject(registry, subject, body, options, warnings, true), created: true };
+    } catch (error) {
+      // Another made it meanwhile.
+      if (!isAlreadyExists(error)) throw error;
+    }
+  }
+}
+
+interface OwnApplication extends Application {
+  readonly config: ApiObject;
+}
+
+function configurationOf(
+  kind: AnyKind,
+  request: CoreRequest,
+  mode: "Strict" | "Warn" | "Ignore",
+  warnings: string[],
+): ApiObject {
+  const { body, name, namespace = "" } = request;
+  if (!isFields(body)) throw badRequest("error decoding YAML: the configuration must be an object");
+  const { apiVersion = "", kind: said = "" } = body;
+  if (apiVersion !== kind.apiVersion)
+    throw badRequest(
+      `Incorrect version specified in apply patch. Specified patch version: ${String(apiVersion)}, expected: ${kind.apiVersion}`,
+    );
+  if (said !== kind.kind)
+    throw badRequest(`the configuration has kind ${JSON.stringify(said)}, but the request is for a ${kind.kind}`);
+  if (isFields(body.metadata) && (body.metadata.managedFields ?? undefined) !== undefined)
+    throw badRequest("metadata.managedFields must be nil");
+  const { object, problems } = checkObject(kind, body, { fillRequired: false });
+  if (problems.length > 0) {
+    const unknown = problems.map(
+      (problem) => `.${/"(.*)"/.exec(problem)?.[1] ?? problem}: field not declared in schema`,
+    );
+    throw untypable(kind, namespace, name, unknown);
+  }
+  const repeated = request.decodeProblems ?? [];
+  if (repeated.length > 0 && mode === "Strict")
+    throw badRequest(`error strict decoding YAML: error converting YAML to JSON: ${yamlFault(repeated)}`);
+  if (mode === "Warn") warnings.push(...repeated);
+  const metadata = { ...object.metadata };
+  if (metadata.name !== undefined && metadata.name !== "" && metadata.name !== name)
+    throw badRequest(`the name of the object (${metadata.name}) does not match the name on the URL (${name})`);
+  const config: ApiObject = { ...object, apiVersion: kind.apiVersion, kind: kind.kind, metadata };
+  keepNulls(config, body);
+  return config;
+}
+
+function untypable(
+  kind: AnyKind,
+  namespace: string,
+  name: string | undefined,
+  details: readonly string[],
+): StatusError {
+  const version = kind.group === "" ? `/${kind.version}` : kind.apiVersion;
+  const what = `${namespace}/${name}; ${version}, Kind=${kind.kind}`;
+  const list = details.length === 1 ? details[0] : `errors:\n${details.map((detail) => `  ${detail}`).join("\n")}`;
+  return new StatusError(500, "", `failed to create typed patch object (${what}): ${list}`);
+}
+
+/** To say null is to own a field and to want it away; the check of types leaves nulls out. */
+function keepNulls(checked: unknown, body: unknown): void {
+  if (Array.isArray(checked) && Array.isArray(body))
+    for (const [at, item] of checked.entries()) keepNulls(item, body[at]);
+  if (!isFields(checked) || !isFields(body)) return;
+  for (const [field, value] of Object.entries(body))
+    if (value === null) setField(checked, field, null);
+    else if (Object.hasOwn(checked, field)) keepNulls(checked[field], value);
+}
+
+/** What a write to this resource leaves as it is, whatever the configuration says; so nobody owns it by that. */
+function ignoredFields(kind: AnyKind, part: "main" | "status"): FieldSet {
+  if (part === "main") return kind.status ? statusField : emptySet;
+  const ignored: Record<string, FieldSet> = {};
+  for (const field of Object.keys(kind.schema.fields))
+    if (field !== "status" && field !== "metadata") ignored[`f:${field}`] = member;
+  const kept = ["generateName", ...statusMetadataRule(kind).unowned];
+  return { ...ignored, "f:metadata": Object.fromEntries(kept.map((field) => [`f:${field}`, member])) };
+}
+
+async function appliedTo(kind: AnyKind, application: OwnApplication, old: StoredObject): Promise<ApiObject> {
+  const { by, config, ignored, time } = application;
+  let owned: readonly Owned[] = readEntries(entriesOf(old)) ?? [];
+  if (owned.length === 0) {
+    // Nobody has been recorded: what is there belongs to whoever came before.
+    const before: Manager = { ...by, manager: "before-first-apply", operation: "Update" };
+    owned = ownedByCreator(kind, old, before, ignored, time);
+  }
+  const { managedFields: _, ...metadata } = old.metadata;
+  const live = { ...old, metadata };
+  let result: Awaited<ReturnType<typeof applied>>;
+  try {
+    result = await apply(kind, application, live, owned);
+  } catch (error) {
+    if (!(error instanceof ApplyConflict)) throw error;
+    // What kubectl applied from the client's side is no stranger's.
+    const conflicts = by.manager === "kubectl" ? lastAppliedOwns(kind, live, error.conflicts) : error.conflicts;
+    if (conflicts.length > 0) throw conflictStatus(conflicts);
+    result = await apply(kind, { ...application, force: true }, live, owned);
+  }
+  const object = checkedBody(kind, copyJson(result.object), "Ignore", [], []);
+  if (by.manager === "kubectl") withLastApplied(object, config);
+  object.metadata.managedFields = writeEntries(result.owned);
+  // A precondition, where the configuration has one.
+  object.metadata.resourceVersion = config.metadata.resourceVersion;
+  return object;
+}
+
+async function apply(kind: AnyKind, application: OwnApplication, live: Readonly<Fields>, owned: readonly Owned[]) {
+  try {
+    return await applied(application, live, owned);
+  } catch (error) {
+    if (!(error instanceof ConfigurationError)) throw error;
+    const { namespace = "", name } = application.config.metadata;
+    throw untypable(kind, namespace, name, [error.message]);
+  }
+}
+
+/** 409 with a cause for each field, in Kubernetes' words. */
+function conflictStatus(conflicts: readonly Owned[]): StatusError {
+  const found = conflicts.map((entry) => ({ who: describe(entry), paths: pathsOf(entry.set) }));
+  found.sort((a, b) => (a.who < b.who ? -1 : 1));
+  const causes = found.flatMap(({ who, paths }) =>
+    paths.map((field) => ({ reason: "FieldManagerConflict", message: `conflict with ${who}`, field })),
+  );
+  const [only] = causes;
+  const message =
+    causes.length === 1 && only
+      ? `Apply failed with 1 conflict: ${only.message}: ${only.field}`
+      : `Apply failed with ${causes.length} conflicts: ${found
+          .map(({ who, paths }) => [`conflicts with ${who}:`, ...paths.map((path) => `- ${path}`)].join("\n"))
+          .join("\n")}`;
+  return new StatusError(409, "Conflict", message, { causes });
+}
+
+function describe({ manager, operation, apiVersion, subresource }: Manager): string {
+  const by = subresource === undefined ? "" : ` with subresource ${JSON.stringify(subresource)}`;
+  return `${JSON.stringify(manager)}${by}${operation === "Update" ? ` using ${apiVersion}` : ""}`;
+}

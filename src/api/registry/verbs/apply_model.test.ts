@@ -1,0 +1,100 @@
+import { expect, setDefaultTimeout, test } from "bun:test";
+import fc from "fast-check";
+import { isConflict } from "../../../kinds/status_error.ts";
+import { TestCluster, valueAt } from "../cluster.test_support.ts";
+
+setDefaultTimeout(60_000);
+
+interface Write {
+  readonly how: "apply" | "force" | "update";
+  readonly manager: string;
+  readonly data: Readonly<Record<string, string>>;
+}
+
+const writes = fc.array(
+  fc.record<Write>({
+    how: fc.constantFrom("apply", "force", "update"),
+    manager: fc.constantFrom("ann", "ben", "cyd"),
+    data: fc.dictionary(fc.constantFrom("a", "b", "c", "d"), fc.constantFrom("1", "2")),
+  }),
+  { minLength: 1, maxLength: 12 },
+);
+
+/** What Kubernetes' documentation says of field management, for a flat map. */
+class Model {
+  data: Record<string, string> = {};
+  readonly owners = new Map<string, Set<string>>();
+
+  /** False: a conflict, and nothing changed. */
+  write({ how, manager, data }: Write): boolean {
+    const me = `${manager} ${how === "update" ? "Update" : "Apply"}`;
+    const ownersOf = (key: string) => this.owners.get(key) ?? new Set<string>();
+    const changed = Object.keys(data).filter((key) => this.data[key] !== data[key]);
+    if (how === "apply" && changed.some((key) => [...ownersOf(key)].some((owner) => owner !== me))) return false;
+    for (const key of changed) this.owners.set(key, new Set([me]));
+    for (const key of Object.keys(this.data)) {
+      if (key in data) continue;
+      const owners = ownersOf(key);
+      if (how === "update") owners.clear();
+      else if (!owners.delete(me)) continue;
+      if (owners.size === 0) {
+        delete this.data[key];
+        this.owners.delete(key);
+      }
+    }
+    if (how !== "update") for (const key of Object.keys(data)) this.owners.set(key, ownersOf(key).add(me));
+    Object.assign(this.data, data);
+    return true;
+  }
+}
+
+function ownersIn(object: unknown): Map<string, Set<string>> {
+  const owners = new Map<string, Set<string>>();
+  const entries = valueAt(object, "metadata.managedFields");
+  for (const { manager, operation, fieldsV1 } of Array.isArray(entries) ? entries : [])
+    for (const step of Object.keys(valueAt(fieldsV1, "f:data") ?? {}))
+      if (step !== ".")
+        owners.set(step.slice(2), (owners.get(step.slice(2)) ?? new Set()).add(`${manager} ${operation}`));
+  return owners;
+}
+
+test("whoever applies and updates, values and owners are those of the model, and to apply again changes nothing", async () => {
+  await fc.assert(
+    fc.asyncProperty(writes, async (sequence) => {
+      const cluster = await TestCluster.started();
+      const model = new Model();
+      // Owned by itself, so that the object always has an owner: one that has none is not tracked.
+      const base = { apiVersion: "v1", kind: "ConfigMap", metadata: { name: "web", labels: { kept: "1" } } };
+      const query = { fieldManager: "base", force: "true" };
+      const type = { name: "web", patchType: "application/apply-patch+yaml" };
+      await cluster.send("patch", "configmaps", { ...type, query }, base);
+      for (const write of sequence) {
+        const { how, manager, data } = write;
+        const body = { ...base, data: { ...data } };
+        // To say an empty map is to own it, which is another story.
+        const said = Object.keys(data).length === 0 ? {} : { data: { ...data } };
+        const config = { apiVersion: "v1", kind: "ConfigMap", ...said };
+        const where = { ...type, query: { fieldManager: manager, force: String(how === "force") } };
+        const send = () =>
+          how === "update"
+            ? cluster.send("update", "configmaps", { name: "web", userAgent: manager }, body)
+            : cluster.send("patch", "configmaps", where, config);
+        let accepted = true;
+        try {
+          await send();
+        } catch (error) {
+          if (!isConflict(error)) throw error;
+          accepted = false;
+        }
+        expect(accepted).toBe(model.write(write));
+        const object = await cluster.get("configmaps", "web");
+        expect(object.data ?? {}).toEqual(model.data);
+        expect(ownersIn(object)).toEqual(model.owners);
+        if (!accepted) continue;
+        cluster.clock.advance(1000);
+        expect((await send()).object).toBe(object);
+      }
+    }),
+    { numRuns: 25 },
+  );
+});

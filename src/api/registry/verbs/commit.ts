@@ -1,0 +1,38 @@
+import type { AnyKind } from "../../../kinds/kind.ts";
+import type { Charge } from "../quota_ledger.ts";
+import type { Registry } from "../registry.ts";
+import { type Entry, isStoreError, type ObjectChange, type Outcome } from "../storage/object_storage.ts";
+import { convertedEntry, storedForm } from "../versions.ts";
+
+/** The object under `key`, in the version of `kind`. */
+export async function findObject(registry: Registry, kind: AnyKind, key: string): Promise<Entry | undefined> {
+  const entry = await registry.storage.get(key);
+  return entry && convertedEntry(kind, entry);
+}
+
+/** Writes an object, with what it takes of quotas. Rejects with Forbidden for those. */
+export function commitObject(registry: Registry, kind: AnyKind, change: Charge): Promise<Outcome> {
+  return registry.quotas.commit(kind, change, (complete) => commitVersion(registry, kind, complete));
+}
+
+/** In the version that is stored; the outcome is in that of `kind`. With a store lease where the kind expires. */
+async function commitVersion(registry: Registry, kind: AnyKind, change: ObjectChange): Promise<Outcome> {
+  if (kind.versions === undefined) return commitStored(registry, kind, change);
+  const stored = change.put && (await storedForm(kind, change.put));
+  const outcome = await commitStored(registry, kind, { ...change, ...(stored ? { put: stored } : {}) });
+  if (outcome.done) return { ...outcome, entry: outcome.entry && (await convertedEntry(kind, outcome.entry)) };
+  return { ...outcome, present: outcome.present && (await convertedEntry(kind, outcome.present)) };
+}
+
+async function commitStored(registry: Registry, kind: AnyKind, change: ObjectChange): Promise<Outcome> {
+  const { timeToLiveSeconds } = kind;
+  if (timeToLiveSeconds === undefined || change.put === undefined) return registry.storage.commit(change);
+  const lease = await registry.expiry.lease(timeToLiveSeconds);
+  try {
+    return await registry.storage.commit({ ...change, lease });
+  } catch (error) {
+    if (!isStoreError(error, "LeaseNotFound")) throw error;
+    await registry.expiry.forget(timeToLiveSeconds, lease);
+    return registry.storage.commit({ ...change, lease: await registry.expiry.lease(timeToLiveSeconds) });
+  }
+}

@@ -1,0 +1,45 @@
+import { expect, test } from "bun:test";
+import { refusal, TestCluster, valueAt } from "../cluster.test_support.ts";
+import { continueToken } from "./list_cursor.ts";
+
+async function withFiveObjects() {
+  const cluster = await TestCluster.started();
+  for (const name of ["a", "b", "c", "d", "e"]) await cluster.create("configmaps", { metadata: { name } });
+  const page = async (token = "") => {
+    const { object } = await cluster.send("list", "configmaps", { query: { limit: "2", continue: token } });
+    const items = Array.isArray(object.items) ? object.items : [];
+    return {
+      names: items.map((item) => valueAt(item, "metadata.name")),
+      token: String(valueAt(object, "metadata.continue") ?? ""),
+      version: Number(valueAt(object, "metadata.resourceVersion")),
+    };
+  };
+  return { cluster, page };
+}
+
+test("a token expires five minutes after the first page on an idle store, and the list can be finished", async () => {
+  const { cluster, page } = await withFiveObjects();
+  const first = await page();
+  cluster.clock.advance(290_000);
+  const second = await page(first.token);
+  expect(second).toMatchObject({ names: ["c", "d"], version: first.version });
+  cluster.clock.advance(20_000);
+  expect(cluster.store.status().revision).toBe(first.version);
+
+  expect(await refusal(page(second.token))).toMatchObject({ code: 410, reason: "Expired" });
+  const expired = await refusal(page(first.token));
+  expect(cluster.store.status().revision).toBe(first.version + 1);
+
+  const inconsistent = String(valueAt(expired.toStatus(), "metadata.continue"));
+  cluster.clock.advance(600_000);
+  const rest = await page(inconsistent);
+  expect(rest).toMatchObject({ names: ["c", "d"], version: first.version + 1 });
+  expect(await page(rest.token)).toEqual({ names: ["e"], token: "", version: rest.version });
+});
+
+test("a token without an age, as older servers issue it, is accepted", async () => {
+  const { cluster, page } = await withFiveObjects();
+  const { version } = await page();
+  cluster.clock.advance(600_000);
+  expect((await page(continueToken(version, "c"))).names).toEqual(["c", "d"]);
+});

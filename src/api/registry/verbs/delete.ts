@@ -1,0 +1,231 @@
+import { rfc3339 } from "../../../env/clock.ts";
+import { checkMessage, TypeMismatch } from "../../../kinds/check.ts";
+import type { AnyKind } from "../../../kinds/kind.ts";
+import { DeleteOptions } from "../../../kinds/meta.ts";
+import {
+  badRequest,
+  conflict,
+  type FieldError,
+  invalid,
+  invalidValue,
+  notFound,
+  notSupportedValue,
+  qualifiedResource,
+  StatusError,
+} from "../../../kinds/status_error.ts";
+import { admissionRequest, validate } from "../../admission/admission.ts";
+import { type ApiObject, deepFreeze, draftOf, equalJson, isFields, type StoredObject } from "../object.ts";
+import { claimsOf, type Registry, type Subject } from "../registry.ts";
+import { objectKey } from "../storage/keys.ts";
+import { commitObject, findObject } from "./commit.ts";
+import { isTrue, type Query } from "./query.ts";
+import { endsDeletion, isNamespace } from "./update.ts";
+
+/** What a DELETE may say. */
+export interface Removal {
+  readonly gracePeriodSeconds: number | undefined;
+  readonly propagationPolicy: "Orphan" | "Background" | "Foreground" | undefined;
+  readonly uid: string | undefined;
+  readonly resourceVersion: string | undefined;
+  readonly dryRun: boolean;
+}
+
+export interface Removed {
+  /** As it was last, at the revision that ended it, or as it is now that its deletion waits for its grace period or its finalizers. */
+  readonly object: StoredObject;
+  readonly gone: boolean;
+}
+
+const attempts = 50;
+/** A hundred years: beyond some thousand of them a time has no text. */
+const longestGraceSeconds = 100 * 365 * 86_400;
+const orphan = "orphan";
+const foreground = "foregroundDeletion";
+
+/** Reads DeleteOptions leniently, from the body (with or without kind) and from the query. Throws 400 and 422. */
+export function removalOf(body: unknown, query: Query): Removal {
+  const said = bodyOptions(body);
+  const dryRun = said.dryRun?.[0] ?? query.dryRun ?? "";
+  const policy = said.propagationPolicy ?? query.propagationPolicy;
+  const wished = said.gracePeriodSeconds ?? numberOf(query.gracePeriodSeconds);
+  const grace = wished === undefined ? undefined : Number(wished);
+  const orphans = said.orphanDependents ?? (query.orphanDependents ? isTrue(query.orphanDependents) : undefined);
+  const errors: FieldError[] = [];
+  if (dryRun !== "" && dryRun !== "All") errors.push(notSupportedValue("dryRun", dryRun, ["All"]));
+  if (policy !== undefined && policy !== "Orphan" && policy !== "Background" && policy !== "Foreground")
+    errors.push(notSupportedValue("propagationPolicy", policy, ["Background", "Foreground", "Orphan"]));
+  if (policy !== undefined && orphans !== undefined)
+    errors.push(
+      invalidValue("propagationPolicy", policy, "orphanDependents and deletionPropagation cannot be both set"),
+    );
+  if (errors.length > 0) throw invalid({ group: "meta.k8s.io", kind: "DeleteOptions" }, "", errors);
+  return {
+    gracePeriodSeconds: grace === undefined || grace >= 0 ? grace : 1,
+    propagationPolicy:
+      policy === "Orphan" || policy === "Background" || policy === "Foreground"
+        ? policy
+        : orphans === undefined
+          ? undefined
+          : orphans
+            ? "Orphan"
+            : "Background",
+    uid: said.preconditions?.uid,
+    resourceVersion: said.preconditions?.resourceVersion,
+    dryRun: dryRun === "All",
+  };
+}
+
+function bodyOptions(body: unknown): DeleteOptions {
+  if (body === undefined || body === null) return {};
+  if (isFields(body) && body.kind !== undefined && body.kind !== "DeleteOptions" && body.kind !== "")
+    throw badRequest(`the body of a DELETE must be DeleteOptions, not ${JSON.stringify(body.kind)}`);
+  try {
+    return checkMessage(DeleteOptions, body).object;
+  } catch (error) {
+    if (error instanceof TypeMismatch) throw badRequest(`DeleteOptions cannot be read: ${error.message}`, error);
+    throw error;
+  }
+}
+
+function numberOf(text: string | undefined): number | undefined {
+  if (text === undefined || text === "") return undefined;
+  if (!/^-?\d+$/.test(text)) throw badRequest(`gracePeriodSeconds: ${JSON.stringify(text)} is not an integer`);
+  return Number(text);
+}
+
+/**
+ * Deletes, or marks for deletion what must wait. Rejects with NotFound, Conflict (preconditions) or Forbidden. `admitted`: admission
+ * was asked about the request that this is a part of (an eviction).
+ */
+export async function removeObject(
+  registry: Registry,
+  subject: Subject,
+  name: string,
+  removal: Removal,
+  admitted = false,
+): Promise<Removed> {
+  const { kind, namespace } = subject;
+  const key = objectKey(kind, namespace, name);
+  let stored = await findObject(registry, kind, key);
+  for (let attempt = 1; ; attempt++) {
+    if (stored === undefined) throw notFound(kind, name);
+    const old = registry.renewals.current(stored).object;
+    checkPreconditions(subject, name, removal, old);
+    const kept = kind.keptBecause?.(old);
+    if (kept !== undefined)
+      throw new StatusError(403, "Forbidden", `${qualifiedResource(kind)} "${name}" is forbidden: ${kept}`, {
+        name,
+        group: kind.group,
+        kind: kind.plural,
+      });
+    const admission = admissionRequest(subject, {
+      kind,
+      operation: "DELETE",
+      subresource: undefined,
+      name,
+      dryRun: removal.dryRun,
+      options: saidOptions(removal),
+      object: undefined,
+      old,
+    });
+    if (!admitted) await validate(registry.admission, admission);
+    const marked = mark(registry, subject, removal, old);
+    const gone = marked === undefined || endsDeletion(kind, marked);
+    if (!gone && equalJson(marked, old)) return { object: old, gone: false };
+    // Identity was copied from the stored object.
+    const result = marked as StoredObject | undefined;
+    if (removal.dryRun) return { object: deepFreeze(result ?? old), gone };
+
+    const plan = await claimsOf(registry, kind)?.plan(gone ? undefined : marked, old);
+    const outcome = await commitObject(registry, kind, {
+      key,
+      basis: stored.modRevision,
+      old,
+      ...(gone || marked === undefined ? {} : { put: marked }),
+      compare: [...admission.conditions, ...(plan?.compare ?? [])],
+      also: plan?.also ?? [],
+    });
+    if (outcome.done) {
+      if (outcome.entry) {
+        registry.renewals.persisted(outcome.entry);
+        return { object: outcome.entry.object, gone: false };
+      }
+      registry.renewals.forget(key);
+      const last = result ?? old;
+      const metadata = { ...last.metadata, resourceVersion: String(outcome.revision) };
+      return { object: deepFreeze({ ...last, metadata }), gone: true };
+    }
+    stored = outcome.present;
+    if (attempt >= attempts)
+      throw conflict(kind, name, `the object was modified concurrently ${attempts} times; please try again`);
+  }
+}
+
+function saidOptions({ dryRun, uid, resourceVersion, ...removal }: Removal): Readonly<Record<string, unknown>> {
+  const preconditions = uid === undefined && resourceVersion === undefined ? undefined : { uid, resourceVersion };
+  return { ...removal, preconditions, ...(dryRun ? { dryRun: ["All"] } : {}) };
+}
+
+function checkPreconditions({ kind }: Subject, name: string, removal: Removal, old: StoredObject): void {
+  const { uid, resourceVersion } = removal;
+  const { metadata } = old;
+  if (uid !== undefined && uid !== metadata.uid)
+    throw conflict(kind, name, `Precondition failed: UID in precondition: ${uid}, UID in object meta: ${metadata.uid}`);
+  if (resourceVersion !== undefined && resourceVersion !== metadata.resourceVersion)
+    throw conflict(
+      kind,
+      name,
+      `Precondition failed: ResourceVersion in precondition: ${resourceVersion}, ResourceVersion in object meta: ${metadata.resourceVersion}`,
+    );
+}
+
+/** The object as it waits for its end; undefined: it goes at once. */
+function mark(registry: Registry, { kind }: Subject, removal: Removal, old: StoredObject): ApiObject | undefined {
+  const draft = draftOf(old);
+  const { metadata } = draft;
+  const now = registry.clock.now();
+  settleFinalizers(metadata, removal, kind);
+  if (metadata.deletionTimestamp === undefined) kind.prepareForDelete?.(draft, now);
+  const waits = (metadata.finalizers ?? []).length > 0;
+  if (isNamespace(kind)) {
+    if (metadata.deletionTimestamp !== undefined) return draft;
+    metadata.deletionTimestamp = rfc3339(now);
+    draft.status = { ...(isFields(draft.status) ? draft.status : {}), phase: "Terminating" };
+    return draft;
+  }
+
+  const usual = kind.gracePeriodSeconds?.(old) ?? 0;
+  // A kind without grace (or a pod that runs nowhere) goes at once, whatever the caller allows it.
+  const grace = usual === 0 ? 0 : Math.min(removal.gracePeriodSeconds ?? usual, longestGraceSeconds);
+  const pending =
+    metadata.deletionTimestamp !== undefined ? Number(metadata.deletionGracePeriodSeconds ?? 0) : undefined;
+  if (pending === undefined) {
+    if (grace === 0 && !waits) return undefined;
+    metadata.deletionTimestamp = rfc3339(now + grace * 1000);
+    metadata.deletionGracePeriodSeconds = grace;
+    if (metadata.generation !== undefined) metadata.generation++;
+    return draft;
+  }
+  // The grace period of a deletion under way can only get shorter.
+  const shorter = usual === 0 ? 0 : removal.gracePeriodSeconds;
+  if (shorter !== undefined && shorter < pending) {
+    const began = Date.parse(metadata.deletionTimestamp ?? "") - pending * 1000;
+    metadata.deletionTimestamp = rfc3339(began + shorter * 1000);
+    metadata.deletionGracePeriodSeconds = shorter;
+  }
+  if ((metadata.deletionGracePeriodSeconds ?? 0) === 0 && !waits) return undefined;
+  return draft;
+}
+
+/** The garbage collector's finalizers, as the caller wants its dependents treated, or else as the object or its kind says. */
+function settleFinalizers(metadata: ApiObject["metadata"], { propagationPolicy }: Removal, kind: AnyKind): void {
+  const present = metadata.finalizers ?? [];
+  const others = present.filter((finalizer) => finalizer !== orphan && finalizer !== foreground);
+  const isSaid = others.length < present.length || kind.leavesDependents === undefined;
+  const policy = propagationPolicy ?? (isSaid ? undefined : "Orphan");
+  if (policy === undefined) return;
+  if (policy === "Orphan") others.push(orphan);
+  if (policy === "Foreground") others.push(foreground);
+  if (others.length > 0) metadata.finalizers = others;
+  else delete metadata.finalizers;
+}

@@ -1,0 +1,264 @@
+import { rfc3339 } from "../../../env/clock.ts";
+import { Scale } from "../../../kinds/autoscaling/scale.ts";
+import type { AnyKind } from "../../../kinds/kind.ts";
+import { badRequest, forbiddenValue, invalid, isNotFound, StatusError } from "../../../kinds/status_error.ts";
+import type { CoreRequest, CoreResponse } from "../../core.ts";
+import { readComponentStatus } from "../component_status.ts";
+import { type ApiObject, copyJson, deepFreeze, draftOf, isFields, type StoredObject } from "../object.ts";
+import type { Registry, Subject } from "../registry.ts";
+import { isResourceUsage, readResourceUsage } from "../resource_usage.ts";
+import { withApproval, withCertificate } from "../subresources/certificate_status.ts";
+import { evictPod } from "../subresources/eviction.ts";
+import { bindPod, withEphemeralContainers, withResources } from "../subresources/pod.ts";
+import { scaleConfiguration, scaled, scaleOf, scaleView } from "../subresources/scale.ts";
+import { applyConfiguration } from "./apply.ts";
+import { createObject } from "./create.ts";
+import { type Removal, removalOf, removeObject } from "./delete.ts";
+import { checkedBody } from "./incoming.ts";
+import { applyPatch, type Patch, patchedObject } from "./patch.ts";
+import { type WriteOptions, writeOptions } from "./query.ts";
+import { getObject, listByPages, listObjects } from "./read.ts";
+import { success } from "./success.ts";
+import { type Change, changeObject } from "./update.ts";
+
+/** Carries out what was authorized. Rejects with StatusError or StoreError. */
+export function carryOut(registry: Registry, subject: Subject, request: CoreRequest): Promise<CoreResponse> {
+  const { kind } = subject;
+  if (request.verb === "create") {
+    const place = `${kind.plural}.${kind.group}${request.subresource === undefined ? "" : `/${request.subresource}`}`;
+    const procedure = registry.procedures.get(place);
+    if (procedure) return answerOf(procedure(registry, subject, request));
+  }
+  const { builtIn } = kind.custom ?? {};
+  const isWrite = request.verb === "create" || request.verb === "update" || request.verb === "patch";
+  if (builtIn && isWrite) return builtIn.prepareToCheck().then(() => onKind(registry, subject, request));
+  return onKind(registry, subject, request);
+}
+
+function onKind(registry: Registry, subject: Subject, request: CoreRequest): Promise<CoreResponse> {
+  const { kind } = subject;
+  const call: Call = {
+    registry,
+    subject,
+    request,
+    name: request.name ?? "",
+    warnings: kind.deprecation ? [kind.deprecation] : [],
+  };
+  if (request.subresource !== undefined) return onSubresource(call, request.subresource);
+  if (kind.verbs && !kind.verbs.includes(request.verb)) throw methodNotAllowed();
+  return onObject(call);
+}
+
+async function answerOf(procedure: Promise<object>): Promise<CoreResponse> {
+  return { code: 201, object: await procedure, warnings: [] };
+}
+
+interface Call {
+  readonly registry: Registry;
+  readonly subject: Subject;
+  readonly request: CoreRequest;
+  readonly name: string;
+  readonly warnings: string[];
+}
+
+async function onObject(call: Call): Promise<CoreResponse> {
+  const { registry, subject, request, name, warnings } = call;
+  const { kind } = subject;
+  if (kind.group === "" && kind.plural === "componentstatuses")
+    return answer(call, await readComponentStatus(registry, subject, request.name));
+  if (isResourceUsage(kind)) return answer(call, await readResourceUsage(registry, subject, request));
+  switch (request.verb) {
+    case "get":
+      return answer(call, await getObject(registry, subject, name, request.query));
+    case "list": {
+      if (request.byPages !== true) return answer(call, await listObjects(registry, subject, request.query));
+      const { list, rest } = await listByPages(registry, subject, request.query);
+      return { ...answer(call, list), ...(rest ? { rest } : {}) };
+    }
+    case "create": {
+      if (kind.group === "" && kind.plural === "bindings") return bindPod(registry, podsOf(registry, subject), request);
+      if (kind.namespaced && subject.namespace === undefined)
+        throw badRequest("an empty namespace may not be set during creation");
+      const options = writeOptions(request.query, "CreateOptions", request.userAgent);
+      const body = bodyOf(call, options);
+      return answer(call, await createObject(registry, subject, body, options, warnings), 201);
+    }
+    case "update":
+    case "patch":
+      if (isApply(request)) return apply(call);
+      return answer(call, await change(call, "main"));
+    case "delete": {
+      const removed = await removeObject(registry, subject, name, removalOfCall(call));
+      if (!removed.gone || kind.deleteShowsObject) return answer(call, removed.object);
+      const group = kind.group === "" ? {} : { group: kind.group };
+      return answer(call, success({ name, ...group, kind: kind.plural, uid: removed.object.metadata.uid }));
+    }
+    case "deletecollection":
+      return answer(call, await removeCollection(call));
+  }
+}
+
+function onSubresource(call: Call, subresource: string): Promise<CoreResponse> {
+  const { registry, subject, request } = call;
+  const { kind } = subject;
+  const { verb } = request;
+  const place = `${kind.plural}.${kind.group}/${subresource}`;
+  const certificates = "certificatesigningrequests.certificates.k8s.io";
+  const now = rfc3339(registry.clock.now());
+  if (place === `${certificates}/approval`) return onPart(call, "status", withApproval(now));
+  if (place === `${certificates}/status`) return onPart(call, "status", withCertificate(now));
+  if (subresource === "status" && kind.status) return onPart(call, "status", (_, wished) => wished);
+  if (subresource === "scale" && kind.scale) return onScale(call, kind.scale);
+  if (place === "pods./ephemeralcontainers") return onPart(call, "main", withEphemeralContainers);
+  if (place === "pods./resize") return onPart(call, "main", withResources);
+  if (place === "namespaces./finalize" && verb === "update") return onPart(call, "exact", withFinalizers);
+  if (place === "pods./binding" && verb === "create") return bindPod(registry, subject, request);
+  if (place === "pods./eviction" && verb === "create") return evictPod(registry, subject, request);
+  if (kind.subresources?.some(({ name }) => name === subresource)) throw methodNotAllowed();
+  throw unknownResource();
+}
+
+/** A subresource that is the object itself, of which a part may be changed. */
+async function onPart(
+  call: Call,
+  part: Change["part"],
+  limit: (old: StoredObject, wished: ApiObject) => ApiObject,
+): Promise<CoreResponse> {
+  const { registry, subject, request, name } = call;
+  if (request.verb === "get") return answer(call, await getObject(registry, subject, name, request.query));
+  if (request.verb !== "update" && request.verb !== "patch") throw methodNotAllowed();
+  if (part !== "exact" && isApply(request)) return apply(call);
+  return answer(call, await change(call, part, limit));
+}
+
+function isApply({ verb, patchType }: CoreRequest): boolean {
+  return verb === "patch" && patchType === "application/apply-patch+yaml";
+}
+
+async function apply(call: Call): Promise<CoreResponse> {
+  const { registry, subject, request, warnings } = call;
+  const part = request.subresource === "status" ? "status" : "main";
+  const { object, created } = await applyConfiguration(registry, subject, request, part, warnings);
+  return answer(call, object, created ? 201 : 200);
+}
+
+async function change(
+  call: Call,
+  part: Change["part"],
+  limit: (old: StoredObject, wished: ApiObject) => ApiObject = (_, wished) => wished,
+): Promise<StoredObject> {
+  const { registry, subject, request, name, warnings } = call;
+  const options = writeOptions(request.query, optionsKind(request), request.userAgent);
+  const { subresource } = request;
+  const manager = { name: options.fieldManager, subresource };
+  const common = { name, subresource, dryRun: options.dryRun, options, part, manager, warnings };
+  let wish: Change["wish"];
+  if (request.verb === "patch") {
+    const patch = patchOf(request, options);
+    wish = (old) => limit(old, patchedObject(subject.kind, old, patch, warnings));
+  } else {
+    const body = bodyOf(call, options);
+    // A copy each time: what is made of it is changed on the way.
+    wish = (old) => limit(old, copyJson(body));
+  }
+  return (await changeObject(registry, subject, { ...common, wish })).object;
+}
+
+async function onScale(call: Call, access: NonNullable<AnyKind["scale"]>): Promise<CoreResponse> {
+  const { registry, subject, request, name, warnings } = call;
+  if (request.verb === "get")
+    return answer(call, scaleOf(access, await getObject(registry, subject, name, request.query)));
+  if (request.verb !== "update" && request.verb !== "patch") throw methodNotAllowed();
+  if (isApply(request)) {
+    const body = scaleConfiguration(subject.kind, access, request.body);
+    const { object } = await applyConfiguration(registry, subject, { ...request, body }, "main", warnings);
+    return answer(call, scaleOf(access, object));
+  }
+  const options = writeOptions(request.query, optionsKind(request), request.userAgent);
+  const patch = patchOf(request, options);
+  const { object } = await changeObject(registry, subject, {
+    name,
+    subresource: "scale",
+    dryRun: options.dryRun,
+    options,
+    part: "main",
+    manager: { name: options.fieldManager, subresource: "scale" },
+    view: scaleView(access),
+    warnings,
+    wish: (old) => {
+      if (request.verb === "update") return scaled(access, old, request.body);
+      const draft = scaled(access, old, applyPatch(Scale, copyJson(scaleOf(access, old)), patch));
+      if (draft.metadata.resourceVersion === old.metadata.resourceVersion) delete draft.metadata.resourceVersion;
+      return draft;
+    },
+  });
+  return answer(call, scaleOf(access, object));
+}
+
+function removalOfCall({ subject, request, warnings }: Call): Removal {
+  const removal = removalOf(request.body, request.query);
+  const { leavesDependents } = subject.kind;
+  if (leavesDependents && removal.propagationPolicy === undefined) warnings.push(leavesDependents);
+  return removal;
+}
+
+async function removeCollection(call: Call): Promise<unknown> {
+  const { registry, subject, request } = call;
+  const removal = removalOfCall(call);
+  const list = await listObjects(registry, subject, request.query);
+  const items: StoredObject[] = [];
+  for (const { metadata } of list.items) {
+    const place = { ...subject, namespace: subject.kind.namespaced ? metadata.namespace : undefined };
+    try {
+      items.push((await removeObject(registry, place, metadata.name, removal)).object);
+    } catch (error) {
+      // Another was faster.
+      if (!isNotFound(error)) throw error;
+    }
+  }
+  return deepFreeze({ ...list, items });
+}
+
+function answer(call: Call, object: unknown, code = 200): CoreResponse {
+  // A patch that was applied anew after a conflict warns but once.
+  return { code, object, warnings: [...new Set(call.warnings)] };
+}
+
+function bodyOf({ subject, request, warnings }: Call, { fieldValidation }: WriteOptions): ApiObject {
+  return checkedBody(subject.kind, request.body, fieldValidation, request.decodeProblems ?? [], warnings);
+}
+
+function patchOf(request: CoreRequest, { fieldValidation }: WriteOptions): Patch {
+  if (request.verb === "patch" && request.query.force !== undefined)
+    throw invalid({ group: "meta.k8s.io", kind: "PatchOptions" }, "", [
+      forbiddenValue("force", "may not be specified for non-apply patch"),
+    ]);
+  return { type: request.patchType, body: request.body, fieldValidation, decodeProblems: request.decodeProblems ?? [] };
+}
+
+function optionsKind({ verb }: CoreRequest): string {
+  return verb === "patch" ? "PatchOptions" : "UpdateOptions";
+}
+
+/** namespaces/NAME/finalize: only spec.finalizers. */
+function withFinalizers(old: StoredObject, wished: ApiObject): ApiObject {
+  const draft = draftOf(old);
+  const spec = isFields(wished.spec) ? wished.spec : {};
+  draft.spec = { ...(isFields(draft.spec) ? draft.spec : {}), finalizers: spec.finalizers };
+  draft.metadata.resourceVersion = wished.metadata.resourceVersion;
+  return draft;
+}
+
+function podsOf(registry: Registry, subject: Subject): Subject {
+  const kind = registry.kinds.byResource("", "v1", "pods");
+  if (kind === undefined) throw unknownResource();
+  return { ...subject, kind };
+}
+
+export function unknownResource(): StatusError {
+  return new StatusError(404, "NotFound", "the server could not find the requested resource");
+}
+
+export function methodNotAllowed(): StatusError {
+  return new StatusError(405, "MethodNotAllowed", "the server does not allow this method on the requested resource");
+}

@@ -1,0 +1,49 @@
+import { checkObject } from "../../../kinds/check.ts";
+import type { AnyKind, KubeObject } from "../../../kinds/kind.ts";
+import { badRequest } from "../../../kinds/status_error.ts";
+import type { ApiObject } from "../object.ts";
+import type { WriteOptions } from "./query.ts";
+import { strictFault } from "./strict_decoding.ts";
+
+/** Types checked, unknown fields dealt with as `fieldValidation` says; their texts go to `warnings`. */
+export function checkedBody(
+  kind: AnyKind,
+  body: unknown,
+  mode: WriteOptions["fieldValidation"],
+  decodeProblems: readonly string[],
+  warnings: string[],
+): ApiObject {
+  const { object, problems } = checkObject(kind, body);
+  if (mode === "Strict" && decodeProblems.length + problems.length > 0)
+    throw badRequest(
+      `${kind.kind} in version "${kind.version}" cannot be handled as a ${kind.kind}: ${strictFault(body, decodeProblems, problems)}`,
+    );
+  if (mode === "Warn") warnings.push(...decodeProblems, ...problems);
+  return withMetadata(kind, object);
+}
+
+function withMetadata(kind: AnyKind, object: KubeObject): ApiObject {
+  // A shallow copy: metadata is ours to change, and the rest of the body was handed over by the caller.
+  return {
+    ...object,
+    apiVersion: kind.apiVersion,
+    kind: kind.kind,
+    metadata: { ...object.metadata },
+  };
+}
+
+/** Kubernetes' structs write spec and status even when nothing is in them; clients rely on it. */
+export function fillParts(kind: AnyKind, object: ApiObject): void {
+  if (kind.custom) return;
+  for (const part of ["spec", "status"])
+    if (Object.hasOwn(kind.schema.fields, part) && object[part] === undefined) object[part] = {};
+}
+
+/** The namespace of the URL, or the body's when they agree. What belongs to no namespace loses one that it names, as charts often do. */
+export function settleNamespace(kind: AnyKind, object: ApiObject, namespace: string | undefined): void {
+  const { metadata } = object;
+  if (!kind.namespaced) delete metadata.namespace;
+  else if (metadata.namespace === undefined || metadata.namespace === "") metadata.namespace = namespace;
+  else if (metadata.namespace !== namespace)
+    throw badRequest("the namespace of the provided object does not match the namespace sent on the request");
+}

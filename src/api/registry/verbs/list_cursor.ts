@@ -1,0 +1,129 @@
+import {
+  badRequest,
+  type FieldError,
+  forbiddenValue,
+  invalid,
+  notSupportedValue,
+  StatusError,
+} from "../../../kinds/status_error.ts";
+import { isFields } from "../object.ts";
+import type { Query } from "./query.ts";
+import { integerOf, revisionOf } from "./query.ts";
+
+/** From where, and at which state, a list is read. */
+export interface ListPlace {
+  /** 0: the newest. */
+  readonly revision: number;
+  /** The first key, without the collection's prefix. */
+  readonly start: string;
+  /** The list must not be older. */
+  readonly atLeast: number;
+  /** Any state will do. */
+  readonly any: boolean;
+  /** When the first page was served, in seconds since the epoch. Only in a continue token that pins a revision. */
+  readonly issuedAt?: number;
+}
+
+/** Kubernetes' tokens expire with etcd's compaction, after five to ten minutes. */
+const tokenLifetimeSeconds = 300;
+
+/** A token carries its age, because an idle store does not compact: that would be a write. */
+export function isTokenExpired({ issuedAt }: ListPlace, nowMs: number): boolean {
+  return issuedAt !== undefined && Math.floor(nowMs / 1000) - issuedAt > tokenLifetimeSeconds;
+}
+
+function refuse(errors: readonly FieldError[]): void {
+  if (errors.length > 0) throw invalid({ group: "meta.k8s.io", kind: "ListOptions" }, "", errors);
+}
+
+/** Reads resourceVersion, resourceVersionMatch, limit and continue of a list; throws StatusError 400 or 422. */
+export function listPlace(query: Query): ListPlace {
+  const match = query.resourceVersionMatch ?? "";
+  const token = query.continue ?? "";
+  const errors: FieldError[] = [];
+  const forbid = (detail: string) => errors.push(forbiddenValue("resourceVersionMatch", detail));
+  if (match !== "") {
+    if ((query.resourceVersion ?? "") === "")
+      forbid("resourceVersionMatch is forbidden unless resourceVersion is provided");
+    if (token !== "") forbid("resourceVersionMatch is forbidden when continue is provided");
+    if (match !== "Exact" && match !== "NotOlderThan")
+      errors.push(notSupportedValue("resourceVersionMatch", match, ["Exact", "NotOlderThan", ""]));
+    if (match === "Exact" && query.resourceVersion === "0")
+      forbid('resourceVersionMatch "exact" is forbidden for resourceVersion "0"');
+  }
+  if (query.sendInitialEvents !== undefined)
+    errors.push(forbiddenValue("sendInitialEvents", "sendInitialEvents is forbidden for list"));
+  refuse(errors);
+
+  const resourceVersion = revisionOf(query.resourceVersion) ?? 0;
+  if (token !== "") {
+    if (resourceVersion !== 0) throw badRequest("specifying resource version is not allowed when using continue");
+    return { ...readToken(token), atLeast: 0, any: false };
+  }
+  // A limited list at a revision has always been one of just that revision, so that its pages fit together.
+  const exact = match === "Exact" || (match === "" && resourceVersion > 0 && (integerOf(query, "limit") ?? 0) > 0);
+  if (exact) return { revision: resourceVersion, start: "", atLeast: 0, any: false };
+  return { revision: 0, start: "", atLeast: resourceVersion, any: query.resourceVersion === "0" };
+}
+
+/** Checks resourceVersionMatch and sendInitialEvents of a watch; throws StatusError 422. */
+export function checkWatchOptions({
+  resourceVersionMatch: match = "",
+  sendInitialEvents: sends,
+  ...query
+}: Query): void {
+  const errors: FieldError[] = [];
+  const forbid = (detail: string) => errors.push(forbiddenValue("resourceVersionMatch", detail));
+  if (sends !== undefined && match !== "NotOlderThan")
+    forbid("sendInitialEvents requires setting resourceVersionMatch to NotOlderThan");
+  if (match !== "") {
+    if (sends === undefined) forbid("resourceVersionMatch is forbidden for watch unless sendInitialEvents is provided");
+    if (match !== "NotOlderThan") errors.push(notSupportedValue("resourceVersionMatch", match, ["NotOlderThan"]));
+    if ((query.continue ?? "") !== "") forbid("resourceVersionMatch is forbidden when continue is provided");
+  }
+  refuse(errors);
+}
+
+/** Of a token that outlived its revision: the rest of the list as it is now. */
+const newest = -1;
+
+export function continueToken(revision: number, start: string, issuedAt?: number): string {
+  const json = JSON.stringify({ v: "meta.k8s.io/v1", rv: revision, start, issuedAt });
+  return new TextEncoder().encode(json).toBase64({ alphabet: "base64url", omitPadding: true });
+}
+
+function readToken(token: string): Pick<ListPlace, "revision" | "start" | "issuedAt"> {
+  let parsed: unknown;
+  try {
+    parsed = JSON.parse(new TextDecoder().decode(Uint8Array.fromBase64(token, { alphabet: "base64url" })));
+  } catch (error) {
+    throw badRequest(`continue key is not valid: ${String(error)}`, error);
+  }
+  const { v, rv, start, issuedAt } = isFields(parsed) ? parsed : {};
+  if (v !== "meta.k8s.io/v1")
+    throw badRequest(`continue key is not valid: server does not recognize this encoded version ${JSON.stringify(v)}`);
+  if (typeof rv !== "number" || !Number.isSafeInteger(rv) || rv === 0 || rv < newest || typeof start !== "string")
+    throw badRequest("continue key is not valid: incorrect encoded start resourceVersion (version meta.k8s.io/v1)");
+  if (rv === newest) return { revision: 0, start };
+  return { revision: rv, start, ...(typeof issuedAt === "number" ? { issuedAt } : {}) };
+}
+
+/** 410 for a compacted revision or an expired token. A continued list gets a token for an inconsistent remainder. */
+export function tooOld(place: ListPlace, cause?: unknown): StatusError {
+  if (place.start === "")
+    return new StatusError(410, "Expired", "The resourceVersion for the provided list is too old.", undefined, cause);
+  const text =
+    "The provided continue parameter is too old to display a consistent list result. You can start a new list without the " +
+    "continue parameter, or use the continue token in this response to retrieve the remainder of the results. Continuing with " +
+    "the provided token results in an inconsistent list - objects that were created, modified, or deleted between the time the " +
+    "first chunk was returned and now may show up in the list.";
+  return new StatusError(410, "Expired", text, undefined, cause, { continue: continueToken(newest, place.start) });
+}
+
+/** What clients read as "this server is behind, try again": a resourceVersion from the future. */
+export function tooLarge(wanted: number, present: number): StatusError {
+  return new StatusError(504, "Timeout", `Too large resource version: ${wanted}, current: ${present}`, {
+    causes: [{ reason: "ResourceVersionTooLarge", message: "Too large resource version" }],
+    retryAfterSeconds: 1,
+  });
+}

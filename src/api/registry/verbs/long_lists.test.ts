@@ -1,0 +1,105 @@
+import { beforeAll, expect, test } from "bun:test";
+import { configMapKind } from "../../../kinds/core/config_map.ts";
+import { VirtualClock } from "../../../sim/clock.ts";
+import { SimulatedDisk } from "../../../sim/disk.ts";
+import { SeededRandom } from "../../../sim/random.ts";
+import { openEmbeddedStore } from "../../../store/embedded_store.ts";
+import type { Store } from "../../../store/store.ts";
+import { ManualClock, silentLog, TestCluster, valueAt } from "../cluster.test_support.ts";
+import { keyBytes, objectKey } from "../storage/keys.ts";
+import { encodeStored } from "../storage/stored_value.ts";
+
+/** More than are kept decoded. */
+const count = 20_100;
+const nameOf = (number: number) => `c-${String(number).padStart(5, "0")}`;
+let store: Store;
+beforeAll(async () => {
+  store = await openEmbeddedStore({
+    disk: new SimulatedDisk({ random: new SeededRandom(1) }),
+    clock: new VirtualClock(),
+    random: new SeededRandom(2),
+    log: silentLog,
+    directory: "/data",
+    compaction: "off",
+  });
+  for (let from = 0; from < count; from += 2000) {
+    const success = Array.from({ length: Math.min(2000, count - from) }, (_, at) => {
+      const metadata = {
+        name: nameOf(from + at),
+        namespace: "default",
+        uid: String(from + at),
+        labels: { n: `${at}` },
+      };
+      const value = encodeStored({ apiVersion: "v1", kind: "ConfigMap", metadata });
+      return { type: "put", key: keyBytes(objectKey(configMapKind, "default", metadata.name)), value } as const;
+    });
+    await store.txn({ compare: [], success, failure: [] });
+  }
+});
+
+/** Time passes with each look at it, as if everything took long. */
+class BusyClock extends ManualClock {
+  pauses = 0;
+  /** Who will go on in the same turn of the event loop. */
+  waiting = 0;
+  mostWaiting = 0;
+  override monotonicMs(): number {
+    this.time += 2;
+    return this.time;
+  }
+  override schedule(delayMs: number, callback: () => void) {
+    if (delayMs === 0) {
+      this.pauses++;
+      this.mostWaiting = Math.max(this.mostWaiting, ++this.waiting);
+      queueMicrotask(() => {
+        this.waiting--;
+        callback();
+      });
+    }
+    return { cancel: () => undefined };
+  }
+}
+
+test("a very long list comes in pages of one revision, whatever is deleted and compacted meanwhile", async () => {
+  const cluster = new TestCluster({ store });
+  const list = { ...cluster.request("list", "configmaps"), byPages: true };
+  const { object, rest } = await cluster.core.call(list);
+  const { core } = cluster;
+  const selected = await core.call({ ...list, query: { labelSelector: "n=1999" } });
+
+  for (const name of [nameOf(0), nameOf(count - 1)]) await cluster.delete("configmaps", name);
+  await store.compact(store.status().revision);
+  const names: unknown[] = [];
+  const take = (items: unknown) => {
+    if (!Array.isArray(items)) throw new Error("a page is a list");
+    names.push(...items.map((item) => valueAt(item, "metadata.name")));
+  };
+  take(valueAt(object, "items"));
+  expect(names.length).toBeLessThan(1000);
+  for await (const page of rest ?? []) take(page);
+  expect(names).toEqual(Array.from({ length: count }, (_, number) => nameOf(number)));
+
+  names.length = 0;
+  take(valueAt(selected.object, "items"));
+  for await (const page of selected.rest ?? []) take(page);
+  expect(names).toEqual(Array.from({ length: 10 }, (_, at) => nameOf(at * 2000 + 1999)));
+  expect(await cluster.list("configmaps")).toHaveLength(count - 2);
+});
+
+test("who reads a very long list lets others go first now and then, and leaves them what they have decoded", async () => {
+  const clock = new BusyClock();
+  const cluster = new TestCluster({ store, clock });
+  const mine = await cluster.get("configmaps", nameOf(7));
+  clock.pauses = 0;
+  await cluster.list("configmaps");
+  expect(clock.pauses).toBeGreaterThan(20);
+  expect(await cluster.get("configmaps", nameOf(7))).toBe(mine);
+});
+
+test("of many who read very long lists one at a time goes on, so that others wait for none but that one", async () => {
+  const clock = new BusyClock();
+  const cluster = new TestCluster({ store, clock });
+  await Promise.all(Array.from({ length: 5 }, () => cluster.list("configmaps")));
+  expect(clock.pauses).toBeGreaterThan(100);
+  expect(clock.mostWaiting).toBe(1);
+});

@@ -1,0 +1,215 @@
+import { describe, expect, test } from "bun:test";
+import { refusal, TestCluster, valueAt } from "../cluster.test_support.ts";
+import type { Fields } from "../object.ts";
+
+const merge = "application/merge-patch+json";
+const configMap = (data: Record<string, string>) => ({ metadata: { name: "web" }, data });
+
+/** "MANAGER OPERATION[/SUBRESOURCE]" to the fields that it owns. */
+function owners(object: Fields): Record<string, unknown> {
+  const entries = valueAt(object, "metadata.managedFields");
+  const found: Record<string, unknown> = {};
+  for (const entry of Array.isArray(entries) ? entries : [])
+    found[`${entry.manager} ${entry.operation}${entry.subresource ? `/${entry.subresource}` : ""}`] = entry.fieldsV1;
+  return found;
+}
+
+async function withDeployment(): Promise<TestCluster> {
+  const cluster = await TestCluster.started();
+  const labels = { app: "web" };
+  const spec = { containers: [{ name: "nginx", image: "nginx", ports: [{ containerPort: 80 }] }] };
+  const body = {
+    metadata: { name: "web", labels },
+    spec: { selector: { matchLabels: labels }, template: { metadata: { labels }, spec } },
+  };
+  await cluster.create("deployments", body, { userAgent: "kubectl-create" });
+  return cluster;
+}
+
+describe("metadata.managedFields", () => {
+  test("give the creator all that is in the object, defaults included, as Kubernetes writes it", async () => {
+    const cluster = await withDeployment();
+    const { object } = await cluster.send("get", "deployments", { name: "web" });
+    expect(valueAt(object, "metadata.managedFields")).toEqual([
+      {
+        manager: "kubectl-create",
+        operation: "Update",
+        apiVersion: "apps/v1",
+        time: "2026-01-02T03:04:05Z",
+        fieldsType: "FieldsV1",
+        fieldsV1: {
+          "f:metadata": { "f:labels": { ".": {}, "f:app": {} } },
+          "f:spec": {
+            "f:progressDeadlineSeconds": {},
+            "f:replicas": {},
+            "f:revisionHistoryLimit": {},
+            "f:selector": {},
+            "f:strategy": { "f:rollingUpdate": { ".": {}, "f:maxSurge": {}, "f:maxUnavailable": {} }, "f:type": {} },
+            "f:template": {
+              "f:metadata": { "f:labels": { ".": {}, "f:app": {} } },
+              "f:spec": {
+                "f:containers": {
+                  'k:{"name":"nginx"}': {
+                    ".": {},
+                    "f:image": {},
+                    "f:imagePullPolicy": {},
+                    "f:name": {},
+                    "f:ports": {
+                      ".": {},
+                      'k:{"containerPort":80,"protocol":"TCP"}': { ".": {}, "f:containerPort": {}, "f:protocol": {} },
+                    },
+                    "f:resources": {},
+                    "f:terminationMessagePath": {},
+                    "f:terminationMessagePolicy": {},
+                  },
+                },
+                "f:dnsPolicy": {},
+                "f:restartPolicy": {},
+                "f:schedulerName": {},
+                "f:securityContext": {},
+                "f:terminationGracePeriodSeconds": {},
+              },
+            },
+          },
+        },
+      },
+    ]);
+  });
+
+  test("name a part itself where Go has a pointer to it, and only what is in it where it has not", async () => {
+    const cluster = await TestCluster.started();
+    const pod = { metadata: { labels: { app: "web" } }, spec: { containers: [{ name: "nginx", image: "nginx" }] } };
+    const controller = { metadata: { name: "web" }, spec: { selector: { app: "web" }, template: pod } };
+    const by = { userAgent: "kubectl-create" };
+    const template = { "f:template": { ".": {}, "f:metadata": { ".": {} }, "f:spec": { ".": {} } } };
+    expect(owners(await cluster.create("replicationcontrollers", controller, by))).toMatchObject({
+      "kubectl-create Update": { "f:spec": template },
+    });
+    const resources = { requests: { storage: "1Gi" } };
+    const claim = { metadata: { name: "web" }, spec: { accessModes: ["ReadWriteOnce"], resources } };
+    const owned = owners(await cluster.create("persistentvolumeclaims", claim, by))["kubectl-create Update"];
+    expect((owned as Fields)["f:spec"]).toEqual({
+      "f:accessModes": {},
+      "f:resources": { "f:requests": { ".": {}, "f:storage": {} } },
+      "f:volumeMode": {},
+    });
+  });
+
+  test("give a changed field to who changed it, by the subresource it came through", async () => {
+    const cluster = await withDeployment();
+    await cluster.patch(
+      "deployments",
+      "web",
+      merge,
+      { spec: { replicas: 3 } },
+      { subresource: "scale", userAgent: "hpa" },
+    );
+    const status = { status: { replicas: 3, conditions: [{ type: "Available", status: "True" }] } };
+    const where = { subresource: "status", query: { fieldManager: "controller" } };
+    const object = await cluster.patch("deployments", "web", merge, status, where);
+    const found = owners(object);
+    expect(Object.keys(found).sort()).toEqual([
+      "controller Update/status",
+      "hpa Update/scale",
+      "kubectl-create Update",
+    ]);
+    expect(found["hpa Update/scale"]).toEqual({ "f:spec": { "f:replicas": {} } });
+    expect(found["controller Update/status"]).toEqual({
+      "f:status": {
+        "f:conditions": { ".": {}, 'k:{"type":"Available"}': { ".": {}, "f:status": {}, "f:type": {} } },
+        "f:replicas": {},
+      },
+    });
+    expect(valueAt(found["kubectl-create Update"], "f:spec.f:replicas")).toBeUndefined();
+  });
+
+  test("forget what is taken away, and a manager that owns nothing more", async () => {
+    const cluster = await TestCluster.started();
+    await cluster.create("configmaps", configMap({ a: "1" }), { userAgent: "one" });
+    await cluster.update("configmaps", "web", configMap({ a: "1", b: "1" }), { userAgent: "two" });
+    expect(owners(await cluster.update("configmaps", "web", configMap({ a: "1" }), { userAgent: "three" }))).toEqual({
+      "one Update": { "f:data": { ".": {}, "f:a": {} } },
+    });
+  });
+
+  test("keep their time when nothing changes, and a heartbeat keeps its set", async () => {
+    const cluster = await TestCluster.started();
+    const before = await cluster.create("configmaps", configMap({ a: "1" }), { userAgent: "one" });
+    cluster.clock.advance(60_000);
+    expect(await cluster.update("configmaps", "web", configMap({ a: "1" }), { userAgent: "two" })).toBe(before);
+    const after = await cluster.update("configmaps", "web", configMap({ a: "2" }), { userAgent: "one" });
+    expect(valueAt(after, "metadata.managedFields.0.time")).toBe("2026-01-02T03:05:05Z");
+    expect(valueAt(after, "metadata.managedFields.0.fieldsV1")).toBe(
+      valueAt(before, "metadata.managedFields.0.fieldsV1"),
+    );
+  });
+
+  test("keep ten updaters apart; the oldest of more become ancient-changes", async () => {
+    const cluster = await TestCluster.started();
+    await cluster.create("configmaps", configMap({ k0: "" }), { userAgent: "m0" });
+    const data: Record<string, string> = { k0: "" };
+    for (let at = 1; at <= 12; at++) {
+      cluster.clock.advance(1000);
+      data[`k${at}`] = "";
+      await cluster.update("configmaps", "web", configMap({ ...data }), { userAgent: `m${at}` });
+    }
+    const found = owners(await cluster.get("configmaps", "web"));
+    expect(Object.keys(found)).toHaveLength(10);
+    expect(found["ancient-changes Update"]).toEqual({
+      "f:data": { ".": {}, "f:k0": {}, "f:k1": {}, "f:k2": {}, "f:k3": {} },
+    });
+  });
+
+  test.each([[[]], [[{}]]])(
+    "that a client sets to %j are reset, and stay away until an apply",
+    async (managedFields) => {
+      const cluster = await TestCluster.started();
+      await cluster.create("configmaps", configMap({ a: "1" }));
+      const reset = await cluster.patch("configmaps", "web", merge, { metadata: { managedFields } });
+      expect(valueAt(reset, "metadata.managedFields")).toBeUndefined();
+      expect(owners(await cluster.patch("configmaps", "web", merge, { data: { b: "1" } }))).toEqual({});
+      const config = { apiVersion: "v1", kind: "ConfigMap", data: { a: "1" } };
+      const where = { query: { fieldManager: "kubectl" } };
+      expect(owners(await cluster.patch("configmaps", "web", "application/apply-patch+yaml", config, where))).toEqual({
+        "before-first-apply Update": { "f:data": { ".": {}, "f:a": {}, "f:b": {} } },
+        "kubectl Apply": { "f:data": { "f:a": {} } },
+      });
+    },
+  );
+
+  test("that a client changes count; those that it leaves out or garbles do not", async () => {
+    const cluster = await TestCluster.started();
+    const made = await cluster.create("configmaps", configMap({ a: "1" }), { userAgent: "one" });
+    expect(owners(await cluster.update("configmaps", "web", configMap({ a: "1" })))).toEqual(owners(made));
+    const path = "/metadata/managedFields/0/manager";
+    const renamed = [{ op: "replace", path, value: "two" }];
+    const object = await cluster.patch("configmaps", "web", "application/json-patch+json", renamed);
+    expect(owners(object)).toEqual({ "two Update": { "f:data": { ".": {}, "f:a": {} } } });
+    const garbled = { managedFields: [{ manager: "x", operation: "Update", apiVersion: "v1", fieldsType: "other" }] };
+    expect(owners(await cluster.patch("configmaps", "web", merge, { metadata: garbled }))).toEqual(owners(object));
+  });
+
+  test("are not to be forced by anything but an apply", async () => {
+    const cluster = await TestCluster.started();
+    await cluster.create("configmaps", configMap({ a: "1" }));
+    const patch = cluster.patch("configmaps", "web", merge, { data: { a: "2" } }, { query: { force: "true" } });
+    expect((await refusal(patch)).message).toEndWith("force: Forbidden: may not be specified for non-apply patch");
+  });
+
+  test("do not make a binding the scheduler's", async () => {
+    const cluster = await TestCluster.started();
+    await cluster.create("serviceaccounts", { metadata: { name: "default" } });
+    await cluster.create(
+      "pods",
+      { metadata: { name: "web" }, spec: { containers: [{ name: "a", image: "a" }] } },
+      { userAgent: "me" },
+    );
+    await cluster.send(
+      "create",
+      "pods",
+      { name: "web", subresource: "binding", userAgent: "scheduler" },
+      { target: { name: "n1" } },
+    );
+    expect(Object.keys(owners(await cluster.get("pods", "web")))).toEqual(["me Update"]);
+  });
+});

@@ -1,0 +1,117 @@
+import { rfc3339 } from "../../../env/clock.ts";
+import type { AnyKind } from "../../../kinds/kind.ts";
+import type { ManagedFieldsEntry } from "../../../kinds/meta.ts";
+import { changesOf } from "../../fields/changes.ts";
+import { difference, emptySet, type FieldSet, isEmptySet, setOf } from "../../fields/field_set.ts";
+import {
+  afterUpdate,
+  changesByVersion,
+  type Manager,
+  type Owned,
+  ownable,
+  readEntries,
+  type Versions,
+  writeEntries,
+} from "../../fields/managers.ts";
+import { zeroObject } from "../../fields/zero_object.ts";
+import { type ApiObject, equalJson, type Fields, type StoredObject } from "../object.ts";
+import type { Registry } from "../registry.ts";
+import { statusMetadataRule } from "../subresources/status_metadata.ts";
+import { inVersionOf } from "../versions.ts";
+
+/** Who writes, as metadata.managedFields will say it. */
+export interface FieldManager {
+  readonly name: string;
+  readonly subresource: string | undefined;
+}
+
+type Entries = ApiObject["metadata"]["managedFields"];
+
+export const statusField: FieldSet = setOf("f:status");
+
+export function versionsOf({ kinds }: Pick<Registry, "kinds">, kind: AnyKind): Versions {
+  return {
+    schema: (apiVersion) => (apiVersion === kind.apiVersion ? kind : kinds.byKind(apiVersion, kind.kind))?.schema,
+    convert: (object, apiVersion) => inVersionOf(kind, object, apiVersion),
+  };
+}
+
+export function updaterOf(kind: AnyKind, { name, subresource }: FieldManager): Manager {
+  return { manager: name, operation: "Update", apiVersion: kind.apiVersion, subresource };
+}
+
+/** The managedFields of a new object: all that is in it is its creator's, defaults included. */
+export function ownersOfNew(kind: AnyKind, object: ApiObject, by: FieldManager, nowMs: number): Entries {
+  const ignored = kind.status ? statusField : emptySet;
+  return writeEntries(ownedByCreator(kind, object, updaterOf(kind, by), ignored, rfc3339(nowMs)));
+}
+
+export function ownedByCreator(
+  kind: AnyKind,
+  object: Readonly<Fields>,
+  by: Manager,
+  ignored: FieldSet,
+  time: string,
+): Owned[] {
+  const { changed } = ownable(changesOf(kind.schema, zeroObject(kind.schema), object));
+  const set = difference(changed, ignored, true);
+  return isEmptySet(set) ? [] : [{ ...by, set, time }];
+}
+
+/**
+ * The managedFields of a changed object. `asked` are those that the client sent: they count when they say something; `[]` and `[{}]`
+ * mean that nobody shall own anything. An object without them stays without, until it is applied to. The same entries come
+ * back as the same object, and a manager who changes what it owns keeps its set: an update that repeats itself, as heartbeats do,
+ * costs a comparison and a new time.
+ */
+export async function ownersAfter(
+  registry: Registry,
+  kind: AnyKind,
+  { old, wished, asked }: { readonly old: StoredObject; readonly wished: ApiObject; readonly asked: Entries },
+  by: FieldManager,
+): Promise<Entries> {
+  const present = entriesOf(old);
+  const own = asked !== undefined && by.subresource === undefined && !equalJson(asked, present);
+  if (own && isReset(asked)) return undefined;
+  const sent = own ? (readEntries(asked) ?? []) : [];
+  const owned = sent.length > 0 ? sent : (readEntries(present) ?? []);
+  if (owned.length === 0) return undefined;
+
+  const manager = updaterOf(kind, by);
+  // Nothing but status and metadata can have changed through status, which is most of all updates.
+  const isStatus = by.subresource === "status";
+  const unowned = Object.fromEntries(statusMetadataRule(kind).unowned.map((field) => [field, undefined]));
+  const seen = (object: ApiObject | StoredObject): Readonly<Fields> =>
+    isStatus ? { metadata: { ...object.metadata, ...unowned }, status: object.status } : object;
+  const changes = ownable(changesOf(kind.schema, seen(old), seen(wished)));
+  if (isEmptySet(changes.changed) && isEmptySet(changes.removed)) return own ? writeEntries(owned) : present;
+  const at = [kind.apiVersion, changes] as const;
+  const all = await changesByVersion(versionsOf(registry, kind), old, wished, at, owned);
+  return writeEntries(afterUpdate(owned, all, manager, rfc3339(registry.clock.now())));
+}
+
+function isReset(entries: readonly ManagedFieldsEntry[]): boolean {
+  const [first] = entries;
+  return first === undefined || (entries.length === 1 && Object.keys(first).length === 0);
+}
+
+export function entriesOf(object: StoredObject): Entries {
+  // Shared with the stored object, and like it never changed; the type of a draft cannot say so.
+  return object.metadata.managedFields as Entries;
+}
+
+export function ownedOf(object: StoredObject): readonly Owned[] {
+  return readEntries(entriesOf(object)) ?? [];
+}
+
+/** Whether a change came to nothing: new times of managers alone are not worth a revision. */
+export function isUnchanged(wished: ApiObject, old: StoredObject): boolean {
+  const now = wished.metadata.managedFields;
+  const was = entriesOf(old);
+  if (now !== was && !equalJson(now?.map(withoutTime), was?.map(withoutTime))) return false;
+  return equalJson({ ...wished, metadata: { ...wished.metadata, managedFields: was } }, old);
+}
+
+function withoutTime(entry: ManagedFieldsEntry): ManagedFieldsEntry {
+  return { ...entry, time: undefined };
+}

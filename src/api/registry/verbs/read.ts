@@ -1,0 +1,198 @@
+import { describeError } from "../../../env/log.ts";
+import { type AnyKind, listKindOf } from "../../../kinds/kind.ts";
+import { badRequest, notFound } from "../../../kinds/status_error.ts";
+import type { StoredObject } from "../object.ts";
+import type { Registry, Subject } from "../registry.ts";
+import { collectionPrefix, keyBytes, objectKey } from "../storage/keys.ts";
+import { type Entry, isStoreError } from "../storage/object_storage.ts";
+import { convertedEntries, convertedEntry } from "../versions.ts";
+import { continueToken, isTokenExpired, type ListPlace, listPlace, tooLarge, tooOld } from "./list_cursor.ts";
+import { integerOf, type Query, revisionOf, type Selection, selectionOf } from "./query.ts";
+
+export interface ObjectList {
+  readonly kind: string;
+  readonly apiVersion: string;
+  readonly metadata: {
+    readonly resourceVersion: string;
+    readonly continue?: string;
+    readonly remainingItemCount?: number;
+  };
+  readonly items: readonly StoredObject[];
+}
+
+/** Objects read at once while a selector is applied to a limited list. */
+const chunk = 500;
+
+export async function getObject(
+  registry: Registry,
+  subject: Subject,
+  name: string,
+  query: Query,
+): Promise<StoredObject> {
+  const { kind, namespace } = subject;
+  const wanted = revisionOf(query.resourceVersion) ?? 0;
+  const key = objectKey(kind, namespace, name);
+  // "0" is Kubernetes' word for "any state": this server's own is there without the others.
+  const { entry, revision } = await registry.storage.getAt(key, 0, query.resourceVersion === "0");
+  if (wanted > revision) throw tooLarge(wanted, revision);
+  if (entry === undefined) throw notFound(kind, name);
+  return registry.renewals.current(kind.versions ? await convertedEntry(kind, entry) : entry).object;
+}
+
+export async function listObjects(registry: Registry, subject: Subject, query: Query): Promise<ObjectList> {
+  return (await listByPages(registry, subject, query, Number.POSITIVE_INFINITY)).list;
+}
+
+/** A list up to this long is read whole before a word of it is sent: what is wrong with it can still be told. */
+const wholeList = 5000;
+
+interface PagedList {
+  readonly list: ObjectList;
+  /** What follows the list's items, as of the same revision. */
+  readonly rest?: AsyncIterable<readonly StoredObject[]>;
+}
+
+/** There is a rest only where more than `whole` objects have to be looked at, and no webhook may fail to convert them. */
+export async function listByPages(
+  registry: Registry,
+  subject: Subject,
+  query: Query,
+  whole = wholeList,
+): Promise<PagedList> {
+  const place = listPlace(query);
+  if (isTokenExpired(place, registry.clock.now())) {
+    await advancePast(registry, place.revision);
+    throw tooOld(place);
+  }
+  try {
+    return await listAt(registry, subject, query, place, whole);
+  } catch (error) {
+    if (isStoreError(error, "Compacted")) throw tooOld(place, error);
+    if (isStoreError(error, "FutureRevision")) throw tooLarge(place.revision, registry.storage.store.status().revision);
+    throw error;
+  }
+}
+
+const expiredListKey = keyBytes("/wherry/expired-list");
+
+/**
+ * In Kubernetes the remainder of an expired list always has a newer resourceVersion, because compaction is itself a
+ * write. If nothing was written since the first page, one empty write does the same here.
+ */
+async function advancePast({ storage: { store }, log }: Registry, revision: number): Promise<void> {
+  if (store.status().revision !== revision) return;
+  try {
+    const put = { type: "put", key: expiredListKey, value: new Uint8Array(0) } as const;
+    await store.txn({ compare: [], success: [put], failure: [] });
+  } catch (error) {
+    log.debug("could not advance the revision after a continue token expired", { error: describeError(error) });
+  }
+}
+
+async function listAt(
+  registry: Registry,
+  subject: Subject,
+  query: Query,
+  place: ListPlace,
+  whole: number,
+): Promise<PagedList> {
+  const { kind, namespace } = subject;
+  const selection = selectionOf(kind, query);
+  const limit = integerOf(query, "limit") ?? 0;
+  if (limit < 0) throw badRequest(`limit: ${limit} is negative`);
+  const prefix = collectionPrefix(kind, namespace);
+  const listOf = (items: readonly StoredObject[], revision: number, more: Partial<ObjectList["metadata"]> = {}) => {
+    if (place.atLeast > revision) throw tooLarge(place.atLeast, revision);
+    const metadata = { resourceVersion: String(revision), ...more };
+    return { kind: listKindOf(kind), apiVersion: kind.apiVersion, metadata, items };
+  };
+
+  if (selection.name !== undefined && (namespace !== undefined || !kind.namespaced)) {
+    const key = objectKey(kind, namespace, selection.name);
+    const { entry, revision } = await registry.storage.getAt(key, place.revision);
+    const found = await shown(registry, kind, entry ? [entry] : []);
+    return { list: listOf(found.filter(selection.matches), revision) };
+  }
+
+  if (limit > 0) {
+    const { items, revision, ...more } = await limited(registry, subject, selection, place, limit);
+    return { list: listOf(items, revision, more) };
+  }
+
+  const { demand } = place.revision === 0 && place.start === "" ? selection : {};
+  const found = demand && (await registry.indexes.find(kind, demand));
+  if (found) {
+    const objects = await shown(
+      registry,
+      kind,
+      found.entries.filter(({ key }) => key.startsWith(prefix)),
+    );
+    return { list: listOf(objects.filter(selection.matches), found.revision) };
+  }
+  const { revision, start, any } = place;
+  const scan = await registry.storage.scan(prefix, { from: prefix + start, revision, serializable: any });
+  if (demand) await registry.indexes.searched(kind, demand, scan.count);
+  const pages = selected(registry, kind, scan.pages, selection);
+  if (scan.count > whole && kind.versions === undefined) {
+    const first = await pages.next();
+    return { list: listOf(first.done ? [] : first.value, scan.revision), rest: pages };
+  }
+  const items: StoredObject[] = [];
+  for await (const page of pages) items.push(...page);
+  return { list: listOf(items, scan.revision) };
+}
+
+/** The first `limit` objects that match, and where a client finds the others. */
+async function limited(
+  registry: Registry,
+  { kind, namespace }: Subject,
+  selection: Selection,
+  place: ListPlace,
+  limit: number,
+): Promise<Partial<ObjectList["metadata"]> & { readonly items: readonly StoredObject[]; readonly revision: number }> {
+  const prefix = collectionPrefix(kind, namespace);
+  const items: StoredObject[] = [];
+  let { revision } = place;
+  let from = prefix + place.start;
+  while (true) {
+    const size = selection.everything ? limit : Math.max(limit, chunk);
+    const page = await registry.storage.list(prefix, { from, revision, limit: size, serializable: place.any });
+    revision = page.revision;
+    const taken = collect(await shown(registry, kind, page.entries), selection, items, limit);
+    const last = page.entries[taken - 1];
+    if (last) from = `${last.key}\0`;
+    if (!page.more && taken === page.entries.length) return { items, revision };
+    if (items.length < limit) continue;
+    const remaining = selection.everything ? { remainingItemCount: page.count - taken } : {};
+    const issuedAt = place.issuedAt ?? Math.floor(registry.clock.now() / 1000);
+    return { items, revision, continue: continueToken(revision, from.slice(prefix.length), issuedAt), ...remaining };
+  }
+}
+
+async function* selected(
+  registry: Registry,
+  kind: AnyKind,
+  pages: AsyncIterable<readonly Entry[]>,
+  selection: Selection,
+): AsyncGenerator<readonly StoredObject[], undefined> {
+  for await (const entries of pages) {
+    const objects = await shown(registry, kind, entries);
+    yield selection.everything ? objects : objects.filter(selection.matches);
+  }
+}
+
+/** The objects of stored entries as clients see them. */
+async function shown(registry: Registry, kind: AnyKind, entries: readonly Entry[]): Promise<readonly StoredObject[]> {
+  return registry.renewals.allCurrent(await convertedEntries(kind, entries)).map(({ object }) => object);
+}
+
+/** Adds what matches, up to `limit`, and says how many objects that took. */
+function collect(objects: readonly StoredObject[], selection: Selection, items: StoredObject[], limit: number): number {
+  let taken = 0;
+  for (const object of objects) {
+    if (items.length >= limit) break;
+    taken++;
+    if (selection.everything || selection.matches(object)) items.push(object);
+  }
+  return taken;
+}

@@ -1,0 +1,130 @@
+import type { Clock, Timer } from "../../../env/clock.ts";
+import type { StatusError } from "../../../kinds/status_error.ts";
+import type { CoreEvent } from "../../core.ts";
+
+/** So much waits for a client at the most, but for what belongs to one revision. */
+const waitingEvents = 500;
+const waitingBytes = 4 << 20;
+/** Who takes nothing for so long, although something waits, is given up. */
+const patienceMs = 30_000;
+
+export interface InboxOptions {
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+  /** 0: no end. */
+  readonly timeoutMs: number;
+  /** Called when everything was taken: more may come. */
+  emptied(): void;
+  /** Called once, at the end. */
+  release(): void;
+  /** The client stands still; what waits is the last that it gets. */
+  dropped(): void;
+}
+
+/** What waits for one client: ended by a signal, a time-out or an error. It does not refuse what is pushed when it is full. */
+export class Inbox {
+  #events: { readonly event: CoreEvent; readonly size: number }[] = [];
+  #bytes = 0;
+  #reminder: (() => CoreEvent) | undefined;
+  #ended = false;
+  #error: StatusError | undefined;
+  #last = false;
+  #wake: (() => void) | undefined;
+  readonly #options: InboxOptions;
+  readonly #timer: Timer | undefined;
+  #patience: Timer | undefined;
+  readonly #finish = () => this.#end();
+
+  constructor(options: InboxOptions) {
+    const { clock, signal, timeoutMs } = options;
+    this.#options = options;
+    this.#ended = signal.aborted;
+    if (this.#ended) return;
+    signal.addEventListener("abort", this.#finish, { once: true });
+    if (timeoutMs > 0) this.#timer = clock.schedule(timeoutMs, this.#finish);
+  }
+
+  push(event: CoreEvent, size: number): void {
+    if (this.#ended || this.#error || this.#last) return;
+    this.#events.push({ event, size });
+    this.#bytes += size;
+    this.#wake?.();
+  }
+
+  get isFull(): boolean {
+    const isFull = this.#events.length >= waitingEvents || this.#bytes >= waitingBytes;
+    if (isFull) this.#waitForClient();
+    return isFull;
+  }
+
+  #waitForClient(): void {
+    this.#patience ??= this.#options.clock.schedule(patienceMs, () => {
+      this.finish();
+      this.#options.dropped();
+    });
+  }
+
+  /** Calls `make` for an event once nothing else waits, so that a bookmark never overtakes a change. */
+  remind(make: () => CoreEvent): void {
+    this.#reminder = make;
+    this.#wake?.();
+  }
+
+  fail(error: StatusError): void {
+    this.#error ??= error;
+    this.#wake?.();
+  }
+
+  /** Takes no more: what waits is the last. */
+  finish(): void {
+    this.#last = true;
+    this.#wake?.();
+  }
+
+  /** The next event; undefined at the end. What waits is delivered before an error is thrown. */
+  async next(): Promise<CoreEvent | undefined> {
+    for (;;) {
+      if (this.#ended) return undefined;
+      this.#patience?.cancel();
+      this.#patience = undefined;
+      const first = this.#events.shift();
+      if (first) {
+        this.#bytes -= first.size;
+        return first.event;
+      }
+      this.#options.emptied();
+      if (this.#events.length > 0) continue;
+      if (this.#error) throw this.#error;
+      if (this.#last) this.#end();
+      if (this.#last) return undefined;
+      const reminder = this.#reminder;
+      if (reminder) {
+        this.#reminder = undefined;
+        return reminder();
+      }
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve;
+      });
+      this.#wake = undefined;
+    }
+  }
+
+  get ended(): boolean {
+    return this.#ended;
+  }
+
+  close(): void {
+    this.#end();
+  }
+
+  #end(): void {
+    if (this.#ended) return;
+    this.#ended = true;
+    this.#events = [];
+    this.#timer?.cancel();
+    this.#patience?.cancel();
+    this.#options.signal.removeEventListener("abort", this.#finish);
+    this.#options.release();
+    this.#wake?.();
+  }
+}

@@ -1,0 +1,120 @@
+import type { Clock } from "../../../env/clock.ts";
+import { describeError, type Log } from "../../../env/log.ts";
+import type { StoredObject } from "../object.ts";
+import { collectionPrefix } from "../storage/keys.ts";
+import type { ObjectStorage } from "../storage/object_storage.ts";
+import type { Subscription, WatchHub } from "./hub.ts";
+
+const retryMs = 500;
+
+/** What somebody keeps in memory of objects, told of every change. Calls are synchronous. */
+export interface Follower {
+  /** Throws for an object that it cannot use: that one counts as absent, for one bad object must not keep the whole API from starting. */
+  set(object: StoredObject): void;
+  /** Must not throw. */
+  remove(object: StoredObject): void;
+}
+
+export interface FollowOptions {
+  readonly storage: ObjectStorage;
+  readonly hub: WatchHub;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+/**
+ * Keeps a follower equal to what this server's store holds of some resources, for decisions that cannot wait for a read. The store
+ * tells of a change before it answers who made it: what was granted or taken away counts from then on, here. A server that
+ * lags behind the others decides by what it has, which is also what it serves from memory.
+ */
+export class FollowedObjects {
+  /** Resolves when everything was read once. */
+  readonly loaded: Promise<void>;
+  readonly #options: FollowOptions;
+  readonly #follower: Follower;
+  readonly #subscriptions = new Set<Subscription>();
+  #stopped = false;
+
+  constructor(
+    options: FollowOptions,
+    resources: readonly { readonly group: string; readonly plural: string }[],
+    follower: Follower,
+  ) {
+    this.#options = options;
+    this.#follower = follower;
+    this.loaded = Promise.all(resources.map((resource) => this.#begin(collectionPrefix(resource), new Map()))).then(
+      () => undefined,
+    );
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    for (const subscription of this.#subscriptions) subscription.cancel();
+    this.#subscriptions.clear();
+  }
+
+  /** `known`: the last state of each object that the follower was told of. Never rejects. */
+  async #begin(prefix: string, known: Map<string, StoredObject>): Promise<void> {
+    const { storage, hub, clock, log } = this.#options;
+    while (!this.#stopped)
+      try {
+        hub.open(prefix);
+        // Whatever this member has: what follows comes by the watch.
+        const { entries, revision } = await storage.list(prefix, {
+          serializable: true,
+          unreadable: (key, error) => this.#passedOver(key, error),
+        });
+        if (this.#stopped) return;
+        const present = new Set(entries.map(({ key }) => key));
+        for (const [key, object] of known)
+          if (!present.has(key)) {
+            known.delete(key);
+            this.#follower.remove(object);
+          }
+        for (const { key, object } of entries) {
+          if (known.get(key) === object) continue;
+          this.#set(key, object, known);
+        }
+        this.#follow(prefix, revision, known);
+        return;
+      } catch (error) {
+        log.debug("cannot read the objects used for access control; retrying", { prefix, error: describeError(error) });
+        await new Promise<void>((resolve) => clock.schedule(retryMs, resolve));
+      }
+  }
+
+  #set(key: string, object: StoredObject, known: Map<string, StoredObject>): void {
+    known.set(key, object);
+    try {
+      this.#follower.set(object);
+    } catch (error) {
+      this.#follower.remove(object);
+      this.#passedOver(key, error);
+    }
+  }
+
+  #passedOver(key: string, error: unknown): void {
+    this.#options.log.error("cannot decode an object used for access control; treating it as absent", {
+      key,
+      error: describeError(error),
+    });
+  }
+
+  #follow(prefix: string, revision: number, known: Map<string, StoredObject>): void {
+    const subscription = this.#options.hub.subscribe(prefix, revision, {
+      event: ({ type, key, object }) => {
+        if (type === "put") this.#set(key, object, known);
+        else {
+          known.delete(key);
+          this.#follower.remove(object);
+        }
+      },
+      ended: () => {
+        this.#subscriptions.delete(subscription);
+        // Until it is read again the last state counts, as with every client that watches.
+        if (!this.#stopped) this.#options.clock.schedule(retryMs, () => void this.#begin(prefix, known));
+      },
+    });
+    this.#subscriptions.add(subscription);
+  }
+}

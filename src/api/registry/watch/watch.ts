@@ -1,0 +1,228 @@
+import type { Timer } from "../../../env/clock.ts";
+import { describeError } from "../../../env/log.ts";
+import type { AnyKind } from "../../../kinds/kind.ts";
+import { StatusError } from "../../../kinds/status_error.ts";
+import type { StoreError } from "../../../store/store.ts";
+import type { CoreEvent } from "../../core.ts";
+import { deepFreeze, type StoredObject } from "../object.ts";
+import type { Registry, Subject } from "../registry.ts";
+import { collectionPrefix } from "../storage/keys.ts";
+import { checkWatchOptions, tooLarge } from "../verbs/list_cursor.ts";
+import { integerOf, isTrue, type Query, revisionOf, type Selection, selectionOf } from "../verbs/query.ts";
+import { listObjects } from "../verbs/read.ts";
+import { ConvertedEvents } from "../versions.ts";
+import { Inbox } from "./event_queue.ts";
+import { atRevision, type HubEvent } from "./hub.ts";
+import { PacedSubscription } from "./paced_subscription.ts";
+
+const bookmarkEveryMs = 60_000;
+/** So many events are converted ahead of a client, each perhaps by a webhook. */
+const convertedAhead = 100;
+const initialEventsEnd = "k8s.io/initial-events-end";
+
+export interface WatchPlan {
+  readonly selection: Selection;
+  /** The same, as a list is asked for it. */
+  readonly selectors: Query;
+  /** undefined: from the present state on. */
+  readonly from: number | undefined;
+  /** The present objects first, as ADDED. */
+  readonly initial: boolean;
+  /** A bookmark that says so when they are all sent. */
+  readonly marksEnd: boolean;
+  readonly atLeast: number;
+  readonly bookmarks: boolean;
+  /** 0: no end. */
+  readonly timeoutMs: number;
+}
+
+/** Reads a watch's query; throws StatusError 400 or 422. */
+export function watchPlan(subject: Subject, query: Query): WatchPlan {
+  const selection = selectionOf(subject.kind, query);
+  const revision = revisionOf(query.resourceVersion);
+  const sends = query.sendInitialEvents;
+  checkWatchOptions(query);
+  const fromNow = revision === undefined || revision === 0;
+  const initial = sends === undefined ? fromNow : isTrue(sends);
+  const bookmarks = isTrue(query.allowWatchBookmarks);
+  const { labelSelector = "", fieldSelector = "" } = query;
+  return {
+    selection,
+    selectors: { labelSelector, fieldSelector },
+    from: initial || fromNow ? undefined : revision,
+    initial,
+    marksEnd: sends !== undefined && initial && bookmarks,
+    atLeast: initial ? (revision ?? 0) : 0,
+    bookmarks,
+    timeoutMs: Math.max(0, integerOf(query, "timeoutSeconds") ?? 0) * 1000,
+  };
+}
+
+/** A watch of one client. Yields until `signal` aborts or the time is over; throws StatusError 410 or 503. */
+export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
+  readonly #registry: Registry;
+  readonly #subject: Subject;
+  readonly #plan: WatchPlan;
+  readonly #inbox: Inbox;
+  #begun: Promise<void> | undefined;
+  #live = false;
+  /** The present state, which comes before every change. */
+  #initial: CoreEvent[] = [];
+  #sent = 0;
+  #subscription: PacedSubscription | undefined;
+  #bookmarkTimer: Timer | undefined;
+  #unfollow: (() => void) | undefined;
+
+  constructor(registry: Registry, subject: Subject, plan: WatchPlan, signal: AbortSignal, dropped?: () => void) {
+    this.#registry = registry;
+    this.#subject = subject;
+    this.#plan = plan;
+    this.#inbox = new Inbox({
+      clock: registry.clock,
+      signal,
+      timeoutMs: plan.timeoutMs,
+      emptied: () => this.#subscription?.resume(),
+      release: () => this.#release(),
+      dropped: () => dropped?.(),
+    });
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this;
+  }
+
+  async next(): Promise<IteratorResult<CoreEvent, undefined>> {
+    // Not a generator on purpose: an event that waits costs one tick, whatever the number of clients.
+    if (!this.#live) {
+      this.#begun ??= this.#begin();
+      try {
+        await this.#begun;
+      } catch (error) {
+        this.#inbox.close();
+        throw error;
+      }
+    }
+    if (this.#sent < this.#initial.length && !this.#inbox.ended) {
+      const value = this.#initial[this.#sent++];
+      if (this.#sent === this.#initial.length) this.#initial = [];
+      if (value) return { done: false, value };
+    }
+    try {
+      const value = await this.#inbox.next();
+      return value === undefined ? { done: true, value: undefined } : { done: false, value };
+    } catch (error) {
+      this.#inbox.close();
+      throw error;
+    }
+  }
+
+  async return(): Promise<IteratorResult<CoreEvent, undefined>> {
+    this.#inbox.close();
+    return { done: true, value: undefined };
+  }
+
+  async #begin(): Promise<void> {
+    const { kind, namespace } = this.#subject;
+    const { selection, initial, marksEnd, atLeast, bookmarks } = this.#plan;
+    const { hub, clock } = this.#registry;
+    const resource = collectionPrefix(kind);
+    const prefix = collectionPrefix(kind, namespace);
+    hub.open(resource);
+    let { from } = this.#plan;
+    if (from === undefined) {
+      const list = await listObjects(this.#registry, this.#subject, this.#plan.selectors);
+      from = Number(list.metadata.resourceVersion);
+      if (atLeast > from) throw tooLarge(atLeast, from);
+      if (initial) for (const object of list.items) this.#initial.push({ type: "ADDED", object });
+      if (marksEnd) this.#initial.push(bookmarkOf(kind, from, true));
+    }
+    const start = from;
+    this.#live = true;
+    if (this.#inbox.ended) return;
+    if (kind.custom) this.#endWith(kind);
+    const take = (event: HubEvent) => {
+      const shown = translate(event, selection);
+      if (shown) this.#inbox.push(shown, event.size);
+      // The last one that was converted ahead may have been none for this client, who then waits for nothing.
+      if (conversion?.waiting === 1) this.#subscription?.resume();
+    };
+    const failed = (error: unknown) => this.#inbox.fail(error instanceof StatusError ? error : conversionFailed(error));
+    const conversion = kind.versions === undefined ? undefined : new ConvertedEvents(kind, { event: take, failed });
+    const subscription = new PacedSubscription(hub, resource, start, {
+      isFull: () => this.#inbox.isFull || (conversion?.waiting ?? 0) >= convertedAhead,
+      event: (event) => {
+        if (prefix !== resource && !event.key.startsWith(prefix)) return;
+        if (conversion) conversion.event(event);
+        else take(event);
+      },
+      ended: (reason) => this.#inbox.fail(endOf(reason, start)),
+    });
+    this.#subscription = subscription;
+    if (!bookmarks) return;
+    const remind = () => {
+      this.#inbox.remind(() => {
+        const delivered = subscription.revision();
+        return bookmarkOf(kind, conversion?.revision(delivered) ?? delivered, false);
+      });
+      this.#bookmarkTimer = clock.schedule(bookmarkEveryMs, remind);
+    };
+    this.#bookmarkTimer = clock.schedule(bookmarkEveryMs, remind);
+  }
+
+  /** A definition that changes shows its objects differently: who watches them connects again, and goes on from there. */
+  #endWith(kind: AnyKind): void {
+    const { kinds } = this.#registry;
+    const look = () => {
+      if (kinds.byResource(kind.group, kind.version, kind.plural) !== kind) this.#inbox.finish();
+    };
+    this.#unfollow = kinds.onChange(look);
+    look();
+  }
+
+  #release(): void {
+    this.#unfollow?.();
+    this.#bookmarkTimer?.cancel();
+    this.#subscription?.cancel();
+    this.#initial = [];
+  }
+}
+
+function bookmarkOf(kind: AnyKind, revision: number, end: boolean): CoreEvent {
+  const metadata = {
+    resourceVersion: String(revision),
+    ...(end ? { annotations: { [initialEventsEnd]: "true" } } : {}),
+  };
+  return { type: "BOOKMARK", object: deepFreeze({ kind: kind.kind, apiVersion: kind.apiVersion, metadata }) };
+}
+
+/** What a client with this selection sees of a change. */
+export function translate(event: HubEvent, selection: Selection): CoreEvent | undefined {
+  const { type, object, previous, revision } = event;
+  const before = previous !== undefined && (selection.everything || selection.matches(previous));
+  if (type === "delete") return before ? { type: "DELETED", object } : undefined;
+  const now = selection.everything || selection.matches(object);
+  if (now) return { type: before ? "MODIFIED" : "ADDED", object };
+  if (!before || previous === undefined) return undefined;
+  // It left the selection: its last state inside, at the revision that took it out.
+  return { type: "DELETED", object: atRevision(previous, revision) satisfies StoredObject };
+}
+
+function conversionFailed(error: unknown): StatusError {
+  return new StatusError(500, "InternalError", `Internal error occurred: ${describeError(error)}`, undefined, error);
+}
+
+function endOf(reason: StoreError, from: number): StatusError {
+  if (reason.code === "Compacted")
+    return expired(`too old resource version: ${from} (${reason.compactRevision ?? "unknown"})`);
+  return new StatusError(
+    503,
+    "ServiceUnavailable",
+    `the watch ended: ${reason.message}`,
+    { retryAfterSeconds: 1 },
+    reason,
+  );
+}
+
+export function expired(message: string, cause?: unknown): StatusError {
+  return new StatusError(410, "Expired", message, undefined, cause);
+}

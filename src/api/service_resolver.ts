@@ -1,0 +1,27 @@
+import { checkMessage } from "../kinds/check.ts";
+import { Service } from "../kinds/core/service.ts";
+import { objectKey } from "./registry/storage/keys.ts";
+import type { ObjectStorage } from "./registry/storage/object_storage.ts";
+
+const services = { group: "", plural: "services" };
+
+/** Where the API server finds what a Service in the cluster stands for: webhooks, conversions, aggregated APIs. */
+export class ServiceAddresses {
+  readonly #storage: ObjectStorage;
+
+  constructor(storage: ObjectStorage) {
+    this.#storage = storage;
+  }
+
+  /** "10.43.17.4:443": its cluster address, which this machine reaches too. Rejects with an Error in Kubernetes' words. */
+  async addressOf(namespace: string, name: string, port: number): Promise<string> {
+    const entry = await this.#storage.get(objectKey(services, namespace, name));
+    if (entry === undefined) throw new Error(`service "${name}" not found`);
+    const { spec = {} } = checkMessage(Service, entry.object).object;
+    if (spec.type === "ExternalName") return `${spec.externalName ?? ""}:${port}`;
+    if (!spec.clusterIP || spec.clusterIP === "None") throw new Error('cannot route to service with ClusterIP "None"');
+    if (!spec.ports?.some((each) => each.port === port))
+      throw new Error(`no service port ${port} found for service "${name}"`);
+    return `${spec.clusterIP}:${port}`;
+  }
+}

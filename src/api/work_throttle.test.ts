@@ -1,0 +1,38 @@
+import { expect, test } from "bun:test";
+import { realClock } from "../env/real/clock.ts";
+import { VirtualClock } from "../sim/clock.ts";
+import { testServer } from "./http/http.test_support.ts";
+import { Turns } from "./work_throttle.ts";
+
+test("a short request is served between long bodies, not after all of them", async () => {
+  const { fetch, core } = testServer();
+  const done: string[] = [];
+  core.answer = ({ verb }) => {
+    done.push(verb);
+    return { code: 200, object: {}, warnings: [] };
+  };
+  const body = JSON.stringify({ data: { a: "x".repeat(100_000) } });
+  const path = "/api/v1/namespaces/default/configmaps";
+  const long = Array.from({ length: 10 }, () =>
+    fetch(path, { method: "POST", headers: { "content-type": "application/json" }, body }),
+  );
+  // As one that comes while the first long bodies are read.
+  await new Promise<void>((resolve) => realClock.schedule(0, resolve));
+  await fetch(`${path}/a`);
+  await Promise.all(long);
+  expect(done).toHaveLength(11);
+  expect(done.indexOf("get")).toBeLessThan(9);
+});
+
+test("who has many long bodies waits behind those who have few", async () => {
+  const clock = new VirtualClock();
+  const turns = new Turns(clock);
+  const order: string[] = [];
+  for (const user of ["greedy", "greedy", "greedy", "modest", "greedy", "other"])
+    void turns.next(user).then(() => order.push(user));
+  await clock.advance(1000);
+  expect(order).toEqual(["greedy", "greedy", "modest", "other", "greedy", "greedy"]);
+  void turns.next("late").then(() => order.push("late"));
+  await clock.advance(1000);
+  expect(order.at(-1)).toBe("late");
+});

@@ -1,0 +1,201 @@
+/** The alert loop, which runs on the leader and executes the decisions of alerts/plan.ts. */
+import { type Means, sendHeartbeat } from "../../alerts/deliver.ts";
+import { observed, withTargets } from "../../alerts/plan.ts";
+import { type AlertReport, readReport, reportData, trialAnnotation } from "../../alerts/report.ts";
+import { type AlertSettings, alertsObject, readSettings, WrongSettings } from "../../alerts/settings.ts";
+import { noAlerts } from "../../alerts/state.ts";
+import type { Client } from "../../client/client.ts";
+import { EventRecorder } from "../../client/events.ts";
+import type { Finding } from "../../diagnosis/finding.ts";
+import { nextBeat, sleep } from "../../env/clock.ts";
+import { describeError, type Log } from "../../env/log.ts";
+import { configMapKind } from "../../kinds/core/config_map.ts";
+import { type Secret, secretKind } from "../../kinds/core/secret.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { isNotFound } from "../../kinds/status_error.ts";
+import { Messenger } from "./notifier.ts";
+
+export interface AlertOptions extends Means {
+  readonly client: Client;
+  readonly log: Log;
+  readonly nodeName: string;
+  /** What is wrong now. Rejects when the cluster cannot be read. */
+  readonly findings: () => Promise<readonly Finding[]>;
+}
+
+const syncIntervalMs = 5000;
+const evaluationIntervalMs = 30_000;
+/** Deliveries that finish within this time are recorded at once; slower ones by a later pass. */
+const deliveryGraceMs = 1000;
+
+/** As the leader, until `signal` is aborted. */
+export async function keepAlerts(options: AlertOptions, signal: AbortSignal): Promise<void> {
+  const { clock, log } = options;
+  const loop = new AlertLoop(options);
+  let failure = "";
+  while (!signal.aborted) {
+    try {
+      await loop.sync(signal);
+      failure = "";
+    } catch (error) {
+      const why = describeError(error);
+      if (why !== failure) log.warn("cannot evaluate or send alerts; retrying", { error: why });
+      failure = why;
+    }
+    await nextBeat(clock, syncIntervalMs, signal);
+  }
+}
+
+class AlertLoop {
+  readonly #options: AlertOptions;
+  readonly #events: EventRecorder;
+  readonly #messenger: Messenger;
+  /** What lies in the ConfigMap; undefined: it was not read yet. */
+  #written: string | undefined;
+  #report: AlertReport = { state: undefined, problem: undefined, trial: undefined };
+  #wrongVersion = "";
+  #evaluatedMs = Number.NEGATIVE_INFINITY;
+  #heartbeatMs = Number.NEGATIVE_INFINITY;
+  #isSendingHeartbeat = false;
+  /** The last `wherry alerts test` that this leader started. */
+  #startedTrial: string | undefined;
+
+  constructor(options: AlertOptions) {
+    const { client, clock, log, nodeName: host } = options;
+    this.#options = options;
+    this.#events = new EventRecorder({ client, clock, log, component: "wherry-alerts", host });
+    this.#messenger = new Messenger(options);
+  }
+
+  async sync(signal: AbortSignal): Promise<void> {
+    const { client, clock } = this.#options;
+    const secret = await client.get(secretKind, alertsObject).catch(absent);
+    if (this.#written === undefined) await this.#read();
+    if (secret === undefined) return this.#forget();
+    const settings = this.#settingsOf(secret);
+    if (settings === undefined) return this.#write();
+    await this.#startTrial(secret, settings);
+    await this.#record(secret, settings);
+    if (clock.monotonicMs() - this.#evaluatedMs < Math.min(evaluationIntervalMs, settings.for)) return;
+    const findings = await this.#options.findings();
+    // Another server may be the leader by now.
+    if (signal.aborted) return;
+    this.#evaluatedMs = clock.monotonicMs();
+    const targets = settings.to.map((target) => this.#messenger.idOf(target));
+    const state = observed(withTargets(this.#report.state ?? noAlerts, targets), findings, settings, clock.now());
+    this.#report = { ...this.#report, state };
+    await this.#briefly(this.#messenger.start(state, settings));
+    await this.#record(secret, settings);
+    if (!this.#messenger.isStuck()) void this.#sendHeartbeat(settings, secret);
+  }
+
+  /** Waits for `work` for at most `deliveryGraceMs`. */
+  async #briefly(work: Promise<void>): Promise<void> {
+    const finished = new AbortController();
+    await Promise.race([work, sleep(this.#options.clock, deliveryGraceMs, finished.signal)]).finally(() =>
+      finished.abort(),
+    );
+  }
+
+  /** Stores the results of finished deliveries. */
+  async #record(secret: Observed<Secret>, settings: AlertSettings): Promise<void> {
+    const { state, problem } = this.#messenger.collect(this.#report.state ?? noAlerts, settings);
+    if (problem !== undefined && problem !== this.#report.problem) this.#warn(secret, "AlertNotSent", problem);
+    this.#report = { ...this.#report, state, problem };
+    await this.#write();
+  }
+
+  /** Undefined: they are wrong, and somebody was told. */
+  #settingsOf(secret: Observed<Secret>): AlertSettings | undefined {
+    try {
+      const settings = readSettings(secret.data);
+      if (this.#wrongVersion !== "") this.#report = { ...this.#report, problem: undefined };
+      this.#wrongVersion = "";
+      return settings;
+    } catch (error) {
+      if (!(error instanceof WrongSettings)) throw error;
+      const problem = `invalid alert settings: ${error.message}`;
+      const { resourceVersion } = secret.metadata;
+      if (resourceVersion !== this.#wrongVersion) this.#warn(secret, "AlertsMisconfigured", problem);
+      this.#wrongVersion = resourceVersion;
+      this.#report = { ...this.#report, problem };
+      return undefined;
+    }
+  }
+
+  /** `wherry alerts test` */
+  async #startTrial(secret: Observed<Secret>, settings: AlertSettings): Promise<void> {
+    const asked = secret.metadata.annotations?.[trialAnnotation];
+    if (asked === undefined || asked === this.#report.trial?.asked || asked === this.#startedTrial) return;
+    this.#startedTrial = asked;
+    const trial = this.#messenger.tryAll(settings).then((results) => {
+      if (this.#startedTrial === asked) this.#report = { ...this.#report, trial: { asked, results } };
+    });
+    await this.#briefly(trial);
+  }
+
+  /** Never rejects. */
+  async #sendHeartbeat({ heartbeat }: AlertSettings, secret: Observed<Secret>): Promise<void> {
+    const startedMs = this.#options.clock.monotonicMs();
+    if (
+      heartbeat === undefined ||
+      this.#isSendingHeartbeat ||
+      startedMs - this.#heartbeatMs < heartbeat.every - evaluationIntervalMs / 2
+    )
+      return;
+    this.#isSendingHeartbeat = true;
+    try {
+      await sendHeartbeat(heartbeat.url, this.#options);
+      this.#heartbeatMs = startedMs;
+    } catch (error) {
+      this.#warn(secret, "AlertNotSent", `the heartbeat failed: ${describeError(error)}`);
+    } finally {
+      this.#isSendingHeartbeat = false;
+    }
+  }
+
+  #warn(secret: Observed<Secret>, reason: string, message: string): void {
+    this.#options.log.warn("alerting is not working", { problem: message });
+    this.#events.report({ ...secret, apiVersion: "v1", kind: "Secret" }, "Warning", reason, message);
+  }
+
+  async #read(): Promise<void> {
+    const known = await this.#options.client.get(configMapKind, alertsObject).catch(absent);
+    this.#report = readReport(known?.data);
+    this.#written = known === undefined ? "" : JSON.stringify(reportData(this.#report));
+  }
+
+  /** Only what the next leader must know: what nobody has been told yet it sees for itself. */
+  async #write(): Promise<void> {
+    const { client } = this.#options;
+    const { state } = this.#report;
+    const alerts = state?.alerts.filter(({ told }) => Object.keys(told).length > 0) ?? [];
+    const data = reportData({ ...this.#report, state: { ...(state ?? noAlerts), alerts } });
+    const text = JSON.stringify(data);
+    if (text === this.#written) return;
+    const object = { metadata: { ...alertsObject }, data };
+    const create = () => client.create(configMapKind, object);
+    if (this.#written === "") await create();
+    else
+      await client.update(configMapKind, object).catch((error: unknown) => {
+        // Somebody has deleted it.
+        if (isNotFound(error)) return create();
+        throw error;
+      });
+    this.#written = text;
+  }
+
+  /** The Secret is gone, and what came of it with it. */
+  async #forget(): Promise<void> {
+    if (this.#written !== "") await this.#options.client.delete(configMapKind, alertsObject).catch(absent);
+    this.#written = "";
+    this.#startedTrial = undefined;
+    this.#report = { state: undefined, problem: undefined, trial: undefined };
+    this.#evaluatedMs = Number.NEGATIVE_INFINITY;
+  }
+}
+
+function absent(error: unknown): undefined {
+  if (!isNotFound(error)) throw error;
+  return undefined;
+}

@@ -1,0 +1,134 @@
+/** What stands before the API's objects: other servers' groups, priority and fairness, the audit log. Composed for server.ts. */
+
+import { Aggregator } from "../../api/aggregation/aggregator.ts";
+import {
+  type Availability,
+  checkExtensionServer,
+  type ExtensionOptions,
+  readExtension,
+} from "../../api/aggregation/extension_server.ts";
+import type { Audit } from "../../api/audit/audit.ts";
+import type { CredentialOptions } from "../../api/credentials.ts";
+import { FlowControl } from "../../api/flowcontrol/flow_control.ts";
+import type { HttpOptions } from "../../api/http/options.ts";
+import { Informers } from "../../client/informers.ts";
+import type { Env } from "../../env/env.ts";
+import { type APIService, apiServiceKind } from "../../kinds/apiregistration/api_service.ts";
+import { podKind } from "../../kinds/core/pod.ts";
+import { flowSchemaKind } from "../../kinds/flowcontrol/flow_schema.ts";
+import { priorityLevelConfigurationKind } from "../../kinds/flowcontrol/priority_level_configuration.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { Counter } from "../../lib/prometheus_metrics.ts";
+import type { Family } from "../../lib/prometheus_text.ts";
+import type { Store } from "../../store/store.ts";
+import type { Config } from "../process/config.ts";
+import type { ApiServer } from "./api_server.ts";
+import { openAudit } from "./audit.ts";
+import { frontProxyCertificate, publishFrontProxy } from "./front_proxy.ts";
+
+export interface ApiFront {
+  /** For createHttpHandler. */
+  readonly http: {
+    readonly aggregator: Aggregator;
+    readonly flowControl: FlowControl;
+    readonly audit?: Audit;
+  } & Required<Pick<HttpOptions, "readPod">>;
+  /** For the controller of APIServices. */
+  checkExtension(apiService: Observed<APIService>): Promise<Availability>;
+  /** For autoscalers: GET of a path that another server answers; undefined when none is registered for it. */
+  readExtension(path: string): Promise<unknown>;
+  /** For Prometheus: which servers behind APIServices are away. */
+  families(): readonly Family[];
+  /** Writes what is left of the audit log. */
+  close(): Promise<void>;
+}
+
+export interface ApiFrontOptions {
+  readonly api: Pick<ApiServer, "core" | "kinds" | "seal" | "admin" | "authority">;
+  readonly store: Store;
+  readonly credentials: CredentialOptions;
+}
+
+/** Throws ConfigError when the audit policy is wrong. What it watches ends with `signal`. */
+export async function openApiFront(
+  { api, store, credentials }: ApiFrontOptions,
+  config: Pick<Config, "audit">,
+  env: Env,
+  signal: AbortSignal,
+): Promise<ApiFront> {
+  const { clock, random, log, pki } = env;
+  const { core, seal, admin: client } = api;
+  await publishFrontProxy(store, seal, pki, client, api.authority.certificatePem);
+  const auditing = config.audit === undefined ? undefined : await openAudit(config.audit, core, env);
+
+  // Objects that requests are judged by, kept at hand.
+  const watched = new Informers({ client, clock, random, log });
+  const apiServices = watched.of(apiServiceKind);
+  const flowSchemas = watched.of(flowSchemaKind);
+  const priorityLevels = watched.of(priorityLevelConfigurationKind);
+  const flowControl = new FlowControl({
+    clock,
+    flowSchemas: () => flowSchemas.list(),
+    priorityLevels: () => priorityLevels.list(),
+  });
+  const changed = () => flowControl.changed();
+  flowSchemas.on({ add: changed, update: changed, delete: changed });
+  priorityLevels.on({ add: changed, update: changed, delete: changed });
+  const replaced = () => {
+    const elsewhere = apiServices.list().filter(({ spec }) => spec.service);
+    api.kinds.setReplaced(new Set(elsewhere.map(({ spec }) => `${spec.group}/${spec.version}`)));
+  };
+  const losses = new Counter(
+    "aggregator_unavailable_apiservice_total",
+    "Counter of APIServices which are marked as unavailable broken down by APIService name and reason.",
+  );
+  const availability = ({ status }: Observed<APIService>) =>
+    status.conditions?.find(({ type }) => type === "Available");
+  apiServices.on({
+    add: replaced,
+    update: (apiService, before) => {
+      replaced();
+      const { status, reason = "" } = availability(apiService) ?? {};
+      if (status === "False" && availability(before)?.status !== "False")
+        losses.add({ name: apiService.metadata.name, reason });
+    },
+    delete: replaced,
+  });
+  watched.start(signal);
+
+  const extensions: ExtensionOptions = {
+    core,
+    relay: env.httpRelay,
+    random,
+    clock,
+    credentials: frontProxyCertificate(store, seal, { ...credentials, pki, clock }),
+  };
+  const aggregator = new Aggregator({ ...extensions, apiServices: () => apiServices.list() });
+  return {
+    http: {
+      aggregator,
+      flowControl,
+      readPod: (namespace, name) => client.get(podKind, { namespace, name }),
+      ...(auditing === undefined ? {} : { audit: auditing.audit }),
+    },
+    families: () => [
+      {
+        name: "aggregator_unavailable_apiservice",
+        type: "gauge",
+        help: "Gauge of APIServices which are marked as unavailable broken down by APIService name.",
+        samples: apiServices.list().map((apiService) => ({
+          labels: { name: apiService.metadata.name },
+          value: availability(apiService)?.status === "False" ? 1 : 0,
+        })),
+      },
+      losses.family(),
+    ],
+    checkExtension: (apiService) => checkExtensionServer(extensions, apiService),
+    async readExtension(path) {
+      const [, , group = "", version = ""] = path.split("/");
+      const apiService = aggregator.find(group, version);
+      return apiService && readExtension(extensions, apiService, path);
+    },
+    close: async () => auditing?.file.close(),
+  };
+}

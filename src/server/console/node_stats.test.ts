@@ -1,0 +1,97 @@
+import { expect, test } from "bun:test";
+import type { KubeletLink } from "../../api/kubelet_link.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { VirtualClock } from "../../sim/clock.ts";
+import { NodeDiary } from "./node_stats.ts";
+
+const [minuteMs, giga] = [60_000, 1e9];
+
+function node() {
+  const clock = new VirtualClock();
+  const now = { restarts: 7, requests: 1000 as number | undefined, availableBytes: 50 * giga, writtenBytes: 4096 };
+  const serve = async (_: string, path: string) => {
+    const steps = Number(new URLSearchParams(path.split("?")[1]).get("steps"));
+    return Response.json({ stepMinutes: 5, node: { cpuMillis: new Array(steps).fill(0) }, pods: [], path });
+  };
+  const pod = (namespace: string) => ({
+    metadata: { namespace, name: "web" },
+    status: { containerStatuses: [{ restartCount: now.restarts }] },
+  });
+  const diary = new NodeDiary({
+    clock,
+    kubelet: { serve } as unknown as KubeletLink,
+    kernelFiles: {
+      read: (path) =>
+        path === "/proc/self/io" ? `write_bytes: ${now.writtenBytes}\ncancelled_write_bytes: 1\n` : undefined,
+      folders: () => [],
+    },
+    diskFigures: {
+      fileSystem: async (path) =>
+        path === "/gone"
+          ? undefined
+          : { sizeBytes: 100 * giga, freeBytes: 0, availableBytes: now.availableBytes, inodes: 0, freeInodes: 0 },
+    },
+    folders: async () => ["/data", "/images", "/gone"],
+    pods: () => [pod("shop"), pod("other")] as unknown as Observed<Pod>[],
+    requests: async () => (now.requests === undefined ? undefined : new Map([["shop/web", now.requests]])),
+    revision: () => 42,
+  });
+  const { signal } = new AbortController();
+  void diary.keep(signal);
+  const pass = async (minutes: number, each = () => {}) => {
+    for (let minute = 0; minute < minutes; minute++) {
+      await clock.advance(minuteMs / 2);
+      each();
+      await clock.advance(minuteMs / 2);
+    }
+  };
+  return { diary, now, pass, signal, course: () => diary.course({ namespace: "shop", minutes: 15, steps: 3 }, signal) };
+}
+
+test("a disk's growth is told after ten minutes, once for all folders on it, and follows the last day alone", async () => {
+  const { diary, now, pass } = node();
+  const fill = () => {
+    now.availableBytes -= 1e6;
+  };
+  await pass(5, fill);
+  expect((await diary.outlook()).disks).toMatchObject([{ path: "/data", growthBytesPerDay: undefined }]);
+  await pass(60, fill);
+  expect(await diary.outlook()).toMatchObject({ watchedMinutes: 65, disks: [{ growthBytesPerDay: 1440e6 }] });
+  await pass(1441);
+  expect(await diary.outlook()).toMatchObject({ watchedMinutes: 1440, disks: [{ growthBytesPerDay: 0 }] });
+});
+
+test("bytes written are those of the last day", async () => {
+  const { diary, now, pass } = node();
+  await pass(2000, () => {
+    now.writtenBytes += 100;
+  });
+  expect((await diary.outlook()).ownWrittenBytes).toBe(144_000);
+});
+
+test("restarts and requests count when they happen: not those from before, nor a proxy's new beginning as fewer", async () => {
+  const { now, pass, course } = node();
+  await pass(4);
+  expect(await course()).toMatchObject({ restarts: [], requests: [] });
+  Object.assign(now, { restarts: 9, requests: 1030 });
+  await pass(5);
+  now.requests = undefined;
+  await pass(2);
+  now.requests = 4;
+  await pass(3);
+  expect(await course()).toMatchObject({
+    restarts: [{ name: "web", counts: [0, 2, 0] }],
+    requests: [{ name: "web", counts: [0, 30, 4] }],
+  });
+  await pass(1440);
+  expect(await course()).toMatchObject({ restarts: [], requests: [] });
+});
+
+test("the kubelet answers for the diary, and as before for all else", async () => {
+  const { diary, signal } = node();
+  const ask = async (path: string) => (await diary.link.serve("GET", path, signal)).json();
+  expect(await ask("/wherry/v1/outlook")).toMatchObject({ revision: 42 });
+  expect(await ask("/wherry/v1/course?namespace=shop")).toMatchObject({ restarts: [] });
+  expect(await ask("/pods")).toMatchObject({ path: "/pods" });
+});

@@ -1,0 +1,217 @@
+import { afterEach, beforeEach, expect, test } from "bun:test";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { Log } from "../../env/log.ts";
+import { realClock } from "../../env/real/clock.ts";
+import { realDisk } from "../../env/real/fs/disk.ts";
+import { realPki } from "../../env/real/pki/pki.ts";
+import { realRandom } from "../../env/real/random.ts";
+import { SimulatedDisk } from "../../sim/disk.ts";
+import { SeededRandom } from "../../sim/random.ts";
+import { openEmbeddedStore } from "../../store/embedded_store.ts";
+import type { EtcdStoreOptions } from "../../store/etcd/client_store.ts";
+import { silentLog } from "../../store/log.test_support.ts";
+import type { Store } from "../../store/store.ts";
+import { type Config, readConfig } from "../process/config.ts";
+import { EtcdServers, openSharedEtcd, sharedEtcdDesk } from "./external_etcd.ts";
+
+const pki = realPki(realClock, realRandom);
+/** What they meet in; how it is reached does not matter here. */
+let etcd: Store;
+let directory: string;
+let opened: EtcdStoreOptions[];
+let ending: AbortController;
+
+beforeEach(async () => {
+  directory = mkdtempSync(join(tmpdir(), "wherry-shared-"));
+  opened = [];
+  ending = new AbortController();
+  const random = new SeededRandom(1);
+  const disk = new SimulatedDisk({ random });
+  const options = { disk, clock: realClock, random, log: silentLog, directory: "/data", compaction: "off" } as const;
+  etcd = await openEmbeddedStore(options);
+});
+afterEach(async () => {
+  ending.abort();
+  await etcd.close();
+  rmSync(directory, { recursive: true });
+});
+
+function configOf(nodeName: string, ...flags: string[]): Config {
+  return readConfig({
+    argv: [
+      ...["--data-dir", join(directory, nodeName), "--node-name", nodeName],
+      ...["--datastore-endpoint", "http://127.0.0.1:2379", ...flags],
+    ],
+    environment: {},
+    readYaml: () => undefined,
+    hostName: () => "boat",
+    hostAddress: () => `192.0.2.${nodeName.charCodeAt(0)}`,
+  });
+}
+
+async function openAs(config: Config, log: Log = silentLog) {
+  const { dataDir, datastore } = config;
+  if (datastore === undefined) throw new Error("no datastore");
+  await realDisk.makeDirectory(dataDir);
+  const env = {
+    ...{ disk: realDisk, clock: realClock, random: realRandom, log, pki },
+    openEtcdStore: async (options: EtcdStoreOptions): Promise<Store> => {
+      opened.push(options);
+      // The test's to close.
+      return new Proxy(etcd, {
+        get: (target, name) => {
+          if (name === "close") return async () => {};
+          const value = Reflect.get(target, name);
+          return typeof value === "function" ? value.bind(target) : value;
+        },
+      });
+    },
+  };
+  return openSharedEtcd(datastore, config, env, { disk: realDisk, random: realRandom, dataDir });
+}
+
+const pkiFile = (nodeName: string, name: string) => readFileSync(join(directory, nodeName, "pki", name), "utf8");
+
+async function until(condition: () => boolean): Promise<void> {
+  while (!condition()) await new Promise<void>((resolve) => realClock.schedule(5, resolve));
+}
+
+test("servers take over the authority and the token of the first one", async () => {
+  await openAs(configOf("a"));
+  await openAs(configOf("b"));
+  for (const name of ["ca.crt", "ca.key", "admin.token"]) expect(pkiFile("b", name)).toBe(pkiFile("a", name));
+  // And the first one when it is started again.
+  const before = pkiFile("a", "ca.crt");
+  await openAs(configOf("a"));
+  expect(pkiFile("a", "ca.crt")).toBe(before);
+});
+
+test("two servers that are the first at the same time agree", async () => {
+  await Promise.all(["a", "b"].map((name) => openAs(configOf(name))));
+  for (const name of ["ca.crt", "ca.key", "admin.token"]) expect(pkiFile("b", name)).toBe(pkiFile("a", name));
+});
+
+test("who does not belong to the cluster in that etcd is refused, and keeps what it has", async () => {
+  await openAs(configOf("a", "--token", "a-token-of-16-characters"));
+  await expect(openAs(configOf("b", "--cluster-cidr", "10.50.0.0/16"))).rejects.toThrow(
+    "Cannot use the cluster in that etcd: this server has --cluster-cidr 10.50.0.0/16, but the cluster has 10.42.0.0/16",
+  );
+  await expect(openAs(configOf("b", "--token", "another-token-of-16"))).rejects.toThrow("omit --token");
+  await etcd.txn({
+    compare: [],
+    success: [{ type: "deleteRange", key: new TextEncoder().encode("/wherry/credentials") }],
+    failure: [],
+  });
+  await openAs(configOf("c"));
+  // It has served.
+  writeFileSync(join(directory, "a", "pki", "apiserver.crt"), "");
+  const own = pkiFile("a", "ca.crt");
+  await expect(openAs(configOf("a"))).rejects.toThrow("is not the CA of the cluster in that etcd");
+  expect(pkiFile("a", "ca.crt")).toBe(own);
+});
+
+test("a data directory of another store is not led to an etcd that is empty", async () => {
+  const [embedded, moved] = [configOf("a"), configOf("b")];
+  await realDisk.makeDirectory(join(embedded.dataDir, "store"));
+  await expect(openAs(embedded)).rejects.toThrow("contains an embedded store");
+  await openAs(configOf("c"));
+  await realDisk.makeDirectory(moved.dataDir);
+  writeFileSync(join(moved.dataDir, "cluster-uid"), "uid\n");
+  await openAs(moved);
+  await etcd.txn({
+    compare: [],
+    success: [{ type: "deleteRange", key: new TextEncoder().encode("/wherry/credentials") }],
+    failure: [],
+  });
+  await expect(openAs(moved)).rejects.toThrow("belongs to a cluster, but that etcd contains no cluster");
+});
+
+test("credentials that cannot be read are named by their key, and not shown", async () => {
+  const key = new TextEncoder().encode("/wherry/credentials");
+  const value = new TextEncoder().encode('{"adminToken":"secret-of-somebody"}');
+  await etcd.txn({ compare: [], success: [{ type: "put", key, value }], failure: [] });
+  const error = await openAs(configOf("a")).catch((thrown: unknown) => thrown);
+  expect(String(error)).toContain("Cannot read the key /wherry/credentials in etcd");
+  expect(Bun.inspect(error)).not.toContain("secret-of-somebody");
+});
+
+test("servers know of each other as long as they live", async () => {
+  const [a, b] = [await openAs(configOf("a")), await openAs(configOf("b"))];
+  const bEnds = new AbortController();
+  expect(a.servers.reachability("b")).toBeUndefined();
+  const aKept = a.keepPlace(ending.signal);
+  const bKept = b.keepPlace(bEnds.signal);
+  await until(() => a.servers.reachability("b") === true && b.servers.reachability("a") === true);
+  expect(a.servers.urlOf("b")).toBe("https://192.0.2.98:6443");
+  expect(b.servers.apiAddresses()).toEqual(["192.0.2.97", "192.0.2.98"]);
+  expect(a.servers.reachability("elsewhere")).toBeUndefined();
+  // One more that has the name of one that lives, and is not the same.
+  rmSync(join(directory, "b"), { recursive: true });
+  await expect(openAs(configOf("b"))).rejects.toThrow(
+    'A server named "b" with a different data directory already uses that etcd',
+  );
+  bEnds.abort();
+  await bKept;
+  await until(() => a.servers.reachability("b") === false);
+  expect([a.servers.urlOf("b"), a.servers.apiAddresses()]).toEqual([undefined, ["192.0.2.97"]]);
+  await openAs(configOf("b"));
+  ending.abort();
+  await aKept;
+  expect((await etcd.leaseList()).length).toBe(0);
+});
+
+test("a server whose etcd is silent says so", async () => {
+  let now = 0;
+  const clock = { ...realClock, monotonicMs: () => now };
+  const own = { name: "a", url: "https://192.0.2.1:6443", publicKey: "key" };
+  const servers = new EtcdServers(etcd, own, { clock, log: silentLog });
+  await servers.read();
+  now = 10_000;
+  expect(servers.problem()).toBeUndefined();
+  now = 16_000;
+  expect(servers.problem()).toBe("etcd has not responded for 16 s");
+  await servers.read();
+  expect(servers.problem()).toBeUndefined();
+});
+
+test("an etcd that is reached over a network without TLS is worth a warning", async () => {
+  const warnings: string[] = [];
+  const log: Log = { ...silentLog, warn: (message) => void warnings.push(message), with: () => log };
+  await openAs(configOf("a"), log);
+  await openAs(configOf("a", "--datastore-endpoint", "https://192.0.2.1:2379"), log);
+  await openAs(configOf("a", "--datastore-endpoint", "http://localhost:2379,http://[::1]:2379"), log);
+  expect(warnings).toEqual([]);
+  await openAs(configOf("a", "--datastore-endpoint", "http://192.0.2.1:2379"), log);
+  expect(warnings.join()).toContain("does not use TLS");
+});
+
+test("files of certificates are read; one that is missing, or is none, is named", async () => {
+  const file = (name: string, content: string) => {
+    writeFileSync(join(directory, name), content);
+    return join(directory, name);
+  };
+  const ca = file("ca.crt", "-----BEGIN CERTIFICATE-----\nca\n");
+  const https = ["--datastore-endpoint", "https://192.0.2.1:2379"];
+  await openAs(configOf("a", ...https, "--datastore-cafile", ca));
+  expect(opened[0]).toMatchObject({ endpoints: ["https://192.0.2.1:2379"], name: "a" });
+  expect(opened[0]?.tls).toEqual({ authority: "-----BEGIN CERTIFICATE-----\nca\n" });
+  const none = join(directory, "none.crt");
+  await expect(openAs(configOf("b", ...https, "--datastore-cafile", none))).rejects.toThrow(
+    `Cannot read ${none} (--datastore-cafile)`,
+  );
+  const empty = file("empty.crt", "");
+  await expect(openAs(configOf("b", ...https, "--datastore-cafile", empty))).rejects.toThrow("is not PEM");
+  expect(opened).toHaveLength(1);
+});
+
+test("what is of the embedded store's members says where to go instead", async () => {
+  const desk = sharedEtcdDesk({ certificatePem: "ca", privateKeyPem: "" });
+  for (const work of [
+    () => desk.members(),
+    () => desk.remove("a"),
+    () => desk.createToken({ ttlSeconds: 60, description: "" }),
+  ])
+    await expect(work()).rejects.toThrow("the store is an external etcd (--datastore-endpoint)");
+});

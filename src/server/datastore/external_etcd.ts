@@ -1,0 +1,329 @@
+/**
+ * Servers whose store is an etcd of somebody else's (--datastore-endpoint). They share it, and meet in it: their credentials and who
+ * lives are keys under /wherry/, which the API does not serve. Whoever reads that etcd is an administrator of the cluster.
+ */
+import { z } from "zod";
+import { type ClusterDesk, SharedCredentials } from "../../api/cluster_service.ts";
+import {
+  AuthorityError,
+  adoptCredentials,
+  type CredentialOptions,
+  loadAdminToken,
+  loadAuthority,
+  loadPeerIdentity,
+} from "../../api/credentials.ts";
+import { sleep } from "../../env/clock.ts";
+import type { Disk } from "../../env/disk.ts";
+import type { Env } from "../../env/env.ts";
+import { describeError } from "../../env/log.ts";
+import type { KeyPair } from "../../env/pki.ts";
+import { StatusError } from "../../kinds/status_error.ts";
+import type { EtcdStoreOptions } from "../../store/etcd/client_store.ts";
+import { type KeyValue, type Store, StoreError } from "../../store/store.ts";
+import { disagreement, JoinError, settingsOf } from "../members/join.ts";
+import type { Datastore, Servers } from "../members/membership.ts";
+import type { Config, DatastoreConfig } from "../process/config.ts";
+import { ConfigError } from "../process/settings.ts";
+import { clusterUidPath } from "./cluster_uid.ts";
+
+export interface SharedEtcdEnv extends Pick<Env, "disk" | "clock" | "random" | "log" | "pki"> {
+  /** Real I/O, and loaded only where it is wanted. */
+  readonly openEtcdStore: (options: EtcdStoreOptions) => Promise<Store>;
+}
+
+const credentialsKey = "/wherry/credentials";
+const serversPrefix = "/wherry/servers/";
+const afterServers = "/wherry/servers0";
+
+const bytes = (text: string) => new TextEncoder().encode(text);
+const text = (value: Uint8Array) => new TextDecoder().decode(value);
+
+/** Rejects when etcd cannot be used, and when this server is not one of the cluster that is in it. */
+export async function openSharedEtcd(
+  datastore: DatastoreConfig,
+  config: Config,
+  env: SharedEtcdEnv,
+  credentials: CredentialOptions,
+): Promise<Datastore> {
+  const { clock, random, disk } = env;
+  const log = env.log.with({ area: "store" });
+  if (await disk.exists(`${config.dataDir}/store`))
+    throw new ConfigError(
+      `${config.dataDir} contains an embedded store, which the external etcd would replace. Start without --datastore-endpoint, or choose an empty --data-dir`,
+    );
+  const identity = await loadPeerIdentity(env.pki, config.nodeName, credentials);
+  const [authority, certificate, key] = await Promise.all([
+    readPem(disk, "datastore-cafile", datastore.caFile),
+    readPem(disk, "datastore-certfile", datastore.certFile),
+    readPem(disk, "datastore-keyfile", datastore.keyFile),
+  ]);
+  const inTheClear = datastore.endpoints.filter(isInTheClear);
+  if (inTheClear.length > 0)
+    log.warn(
+      "the connection to etcd does not use TLS, so anyone who can capture traffic on that network can read every Secret and the cluster's keys. Use https URLs in --datastore-endpoint",
+      { etcd: inTheClear.join(", ") },
+    );
+  const store = await env.openEtcdStore({
+    endpoints: datastore.endpoints,
+    tls: { ...(authority && { authority }), ...(certificate && { certificate }), ...(key && { key }) },
+    clock,
+    random,
+    log,
+    name: config.nodeName,
+  });
+  try {
+    await shareCredentials(store, config, env, credentials);
+    const own = { name: config.nodeName, url: `https://${config.nodeIp}:${config.httpsListenPort}` };
+    const servers = new EtcdServers(store, { ...own, publicKey: identity.publicKeySha256 }, env);
+    await servers.read();
+    return {
+      store,
+      cluster: undefined,
+      servers,
+      problem: () => servers.problem(),
+      keepPlace: (signal) => servers.run(signal),
+    };
+  } catch (error) {
+    await store.close();
+    throw error;
+  }
+}
+
+/** To another machine, that is. */
+function isInTheClear(endpoint: string): boolean {
+  const { protocol, hostname } = new URL(endpoint);
+  return protocol === "http:" && !/^(localhost|127(\.\d+){3}|\[::1\])$/.test(hostname);
+}
+
+async function readPem(disk: Disk, flag: string, path: string | undefined): Promise<string | undefined> {
+  if (path === undefined) return undefined;
+  let content: string;
+  try {
+    content = text(await disk.readFile(path));
+  } catch (cause) {
+    throw new Error(`Cannot read ${path} (--${flag})`, { cause });
+  }
+  if (!content.includes("-----BEGIN ")) throw new Error(`${path} (--${flag}) is not PEM`);
+  return content;
+}
+
+/** The first server puts its authority and token there, those that follow take them over. */
+async function shareCredentials(
+  store: Store,
+  config: Config,
+  { disk, pki }: SharedEtcdEnv,
+  credentials: CredentialOptions,
+): Promise<void> {
+  const key = bytes(credentialsKey);
+  // The server's certificate is issued last: without it nobody trusts an authority that may be there.
+  const isNew = !(await disk.exists(`${config.dataDir}/pki/apiserver.crt`));
+  let shared = (await store.range({ key })).kvs[0];
+  if (shared === undefined) {
+    if (await disk.exists(clusterUidPath(config.dataDir)))
+      throw new ConfigError(
+        `${config.dataDir} belongs to a cluster, but that etcd contains no cluster: it is a different etcd, or it was emptied. Use the previous --datastore-endpoint, restore etcd from a backup, or choose an empty --data-dir`,
+      );
+    const authority = await loadAuthority(pki, credentials);
+    const adminToken = await loadAdminToken(credentials, config.token);
+    const value = bytes(JSON.stringify({ authority, adminToken, settings: settingsOf(config) }));
+    const { succeeded, results } = await store.txn({
+      compare: [{ key, target: "create", result: "=", operand: 0 }],
+      success: [{ type: "put", key, value }],
+      failure: [{ type: "range", request: { key } }],
+    });
+    if (succeeded) return;
+    const [result] = results;
+    shared = result?.type === "range" ? result.kvs[0] : undefined;
+    if (shared === undefined)
+      throw new StoreError("Unavailable", `The key ${credentialsKey} was modified concurrently: try again`);
+  }
+  const { authority, adminToken, settings } = parseCredentials(shared);
+  const difference = disagreement(settingsOf(config), settings);
+  if (difference !== undefined) throw new JoinError(`Cannot use the cluster in that etcd: ${difference}`);
+  if (config.token !== undefined && config.token !== adminToken)
+    throw new JoinError("--token does not match the token of the cluster in that etcd: omit --token");
+  // Clients trust the authority: another one must not take its place unasked.
+  if (!isNew && (await loadAuthority(pki, credentials)).certificatePem !== authority.certificatePem)
+    throw new AuthorityError(
+      `${config.dataDir}/pki/ca.crt is not the CA of the cluster in that etcd: use a different --datastore-endpoint, or an empty --data-dir`,
+    );
+  await adoptCredentials(credentials, { authority, adminToken });
+}
+
+function parseCredentials({ value }: KeyValue): SharedCredentials {
+  try {
+    return SharedCredentials.parse(JSON.parse(text(value)));
+  } catch {
+    // Not with the cause: it may quote what is secret.
+    throw new Error(`Cannot read the key ${credentialsKey} in etcd: restore it from a backup`);
+  }
+}
+
+const Server = z.object({ name: z.string(), url: z.url(), publicKey: z.string() });
+type ServerRecord = z.infer<typeof Server>;
+
+/** A server that ends without a word is away after this time. */
+const ttlSeconds = 15;
+const retryMs = 1000;
+
+/** The servers, each a key that lives as long as its server keeps its lease alive. */
+export class EtcdServers implements Servers {
+  readonly #store: Store;
+  readonly #own: ServerRecord;
+  readonly #env: Pick<Env, "clock" | "log">;
+  /** All that were ever seen; undefined: away. */
+  readonly #servers = new Map<string, ServerRecord | undefined>();
+  /** When etcd has answered last. */
+  #answeredMs = Number.NEGATIVE_INFINITY;
+
+  constructor(store: Store, own: ServerRecord, env: Pick<Env, "clock" | "log">) {
+    this.#store = store;
+    this.#own = own;
+    this.#env = env;
+  }
+
+  urlOf(nodeName: string): string | undefined {
+    return this.#servers.get(nodeName)?.url;
+  }
+
+  /** Asked only where servers are members of a store of their own. */
+  others(): string[] {
+    return [...this.#servers.values()].flatMap((server) => (server === undefined ? [] : [server.url]));
+  }
+
+  /** The store is not on this server's disk. */
+  failoverUrl(): undefined {
+    return undefined;
+  }
+
+  reachability(nodeName: string): boolean | undefined {
+    if (nodeName === this.#own.name) return true;
+    return this.#servers.has(nodeName) ? this.#servers.get(nodeName) !== undefined : undefined;
+  }
+
+  apiAddresses(): string[] {
+    const others = [...this.#servers.values()].flatMap((server) => (server === undefined ? [] : [server.url]));
+    return [...new Set([this.#own.url, ...others].map((url) => new URL(url).hostname))].sort();
+  }
+
+  problem(): string | undefined {
+    const silentMs = this.#env.clock.monotonicMs() - this.#answeredMs;
+    return silentMs < ttlSeconds * 1000 ? undefined : `etcd has not responded for ${Math.round(silentMs / 1000)} s`;
+  }
+
+  #answered(): void {
+    this.#answeredMs = this.#env.clock.monotonicMs();
+  }
+
+  /** Returns the revision of what was read. Throws JoinError when another server has this one's name. */
+  async read(): Promise<number> {
+    const found = await this.#store.range({ key: bytes(serversPrefix), end: bytes(afterServers) });
+    this.#answered();
+    for (const name of this.#servers.keys()) this.#servers.set(name, undefined);
+    for (const kv of found.kvs) this.#take(kv);
+    const namesake = this.#servers.get(this.#own.name);
+    if (namesake !== undefined && namesake.publicKey !== this.#own.publicKey)
+      throw new JoinError(
+        `A server named "${this.#own.name}" with a different data directory already uses that etcd: choose another --node-name` +
+          `. If that server is permanently gone, its name is released ${ttlSeconds} s after it stopped`,
+      );
+    return found.revision;
+  }
+
+  #take(kv: KeyValue): void {
+    try {
+      const server = Server.parse(JSON.parse(text(kv.value)));
+      this.#servers.set(server.name, server);
+    } catch (error) {
+      this.#env.log.warn("cannot read a server's registration in etcd", {
+        key: text(kv.key),
+        error: describeError(error),
+      });
+    }
+  }
+
+  async run(signal: AbortSignal): Promise<void> {
+    await Promise.all([this.#follow(signal), this.#register(signal)]);
+  }
+
+  async #register(signal: AbortSignal): Promise<void> {
+    const { clock, log } = this.#env;
+    const key = bytes(serversPrefix + this.#own.name);
+    while (!signal.aborted) {
+      let lease = 0n;
+      try {
+        lease = (await this.#store.leaseGrant(ttlSeconds)).id;
+        const value = bytes(JSON.stringify(this.#own));
+        await this.#store.txn({ compare: [], success: [{ type: "put", key, value, lease }], failure: [] });
+        while (!signal.aborted) {
+          this.#answered();
+          await sleep(clock, (ttlSeconds * 1000) / 3, signal);
+          if (!signal.aborted) await this.#store.leaseKeepAlive(lease);
+        }
+      } catch (error) {
+        if (signal.aborted) break;
+        log.debug("cannot register this server in etcd; retrying", { error: describeError(error) });
+        await sleep(clock, retryMs, signal);
+      }
+      // An etcd that is away at the end is not waited for.
+      if (lease !== 0n && signal.aborted)
+        await Promise.race([this.#store.leaseRevoke(lease).catch(() => undefined), sleep(clock, retryMs)]);
+    }
+  }
+
+  async #follow(signal: AbortSignal): Promise<void> {
+    const { clock, log } = this.#env;
+    while (!signal.aborted)
+      try {
+        const revision = await this.read();
+        await this.#watch(revision + 1, signal);
+      } catch (error) {
+        if (!signal.aborted) log.debug("cannot watch the servers in etcd; retrying", { error: describeError(error) });
+        await sleep(clock, retryMs, signal);
+      }
+  }
+
+  /** Resolves with the signal; rejects when the watch has ended. */
+  #watch(startRevision: number, signal: AbortSignal): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const range = { key: bytes(serversPrefix), end: bytes(afterServers), startRevision };
+      const watch = this.#store.watch(range, {
+        events: (_revision, events) => {
+          for (const { type, kv } of events)
+            if (type === "put") this.#take(kv);
+            else this.#servers.set(text(kv.key).slice(serversPrefix.length), undefined);
+        },
+        ended: reject,
+      });
+      const done = () => {
+        watch.cancel();
+        resolve();
+      };
+      signal.addEventListener("abort", done, { once: true });
+      if (signal.aborted) done();
+    });
+  }
+}
+
+/** There are no members to look after: etcd has its own, and servers join by being started with the same endpoint. */
+export function sharedEtcdDesk(authority: KeyPair): ClusterDesk {
+  const refusal = (what: string) =>
+    new StatusError(409, "Conflict", `the store is an external etcd (--datastore-endpoint): ${what}`);
+  const refuse = async (what: string): Promise<never> => {
+    throw refusal(what);
+  };
+  const join = "to add a server, start it with the same --datastore-endpoint; no token is needed";
+  return {
+    authorityPem: authority.certificatePem,
+    admit: () => refuse(join),
+    createToken: () => refuse(join),
+    members: () => refuse("list its members with etcdctl member list"),
+    backup: () => {
+      throw refusal("back it up with etcdctl snapshot save");
+    },
+    rotateEncryptionKey: () =>
+      refuse("the encryption key comes from the cluster's CA key, which is also stored in etcd"),
+    adoptEncryptionKeys: () => refuse("the encryption key comes from the cluster's CA key"),
+    remove: () => refuse("remove its members with etcdctl member remove"),
+  };
+}

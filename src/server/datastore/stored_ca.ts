@@ -1,0 +1,51 @@
+/** Certificate authorities that lie in the store, so that all servers share them without a further way to hand on secrets. */
+import { z } from "zod";
+import { makeAuthority } from "../../api/credentials.ts";
+import { sealedVersion, type ValueSeal } from "../../api/registry/storage/encryption.ts";
+import type { KeyPair, Pki } from "../../env/pki.ts";
+import type { Store } from "../../store/store.ts";
+
+const Authority = z.object({ certificatePem: z.string(), privateKeyPem: z.string() });
+
+export interface StoredAuthority {
+  /** Where it lies. */
+  readonly key: string;
+  readonly commonName: string;
+  /** Whose it is, for messages. */
+  readonly of: string;
+}
+
+/** The one in the store, encrypted when `seal` covers it. Two servers that find none at the same time agree on whose is taken. */
+export async function storedAuthority(
+  store: Store,
+  pki: Pki,
+  which: StoredAuthority,
+  seal?: ValueSeal,
+): Promise<KeyPair> {
+  const key = new TextEncoder().encode(which.key);
+  const present = (await store.range({ key })).kvs[0];
+  if (present !== undefined) return parse(present.value, which, seal);
+  const made = await makeAuthority(pki, which.commonName);
+  const plain = new TextEncoder().encode(JSON.stringify(made));
+  const value = seal?.covers(which.key) ? seal.seal(which.key, plain) : plain;
+  const { results } = await store.txn({
+    compare: [{ key, target: "create", result: "=", operand: 0 }],
+    success: [{ type: "put", key, value }],
+    failure: [{ type: "range", request: { key } }],
+  });
+  const [result] = results;
+  const others = result?.type === "range" ? result.kvs[0] : undefined;
+  return others === undefined ? made : parse(others.value, which, seal);
+}
+
+function parse(value: Uint8Array, { key, of }: StoredAuthority, seal: ValueSeal | undefined): KeyPair {
+  try {
+    const plain = value[0] === sealedVersion && seal ? seal.open(key, value) : value;
+    return Authority.parse(JSON.parse(new TextDecoder().decode(plain)));
+  } catch {
+    // Not with the cause: it may quote what is secret.
+    throw new Error(
+      `Cannot read the CA for ${of} in the store key ${key}. Delete that key and restart the server to generate a new CA`,
+    );
+  }
+}

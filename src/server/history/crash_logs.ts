@@ -1,0 +1,123 @@
+/**
+ * Records why this node's containers exited, with their last log lines. The record goes into the store, so that all
+ * servers have it even if the pod or the node is lost.
+ */
+import type { KubeletLink } from "../../api/kubelet_link.ts";
+import { Expiry } from "../../api/registry/storage/ttl_leases.ts";
+import type { Informer } from "../../client/informer.ts";
+import { endingText } from "../../diagnosis/exit_code.ts";
+import { lastEnding, type Status, statusesOf } from "../../diagnosis/pod_view.ts";
+import { abortAfter } from "../../env/clock.ts";
+import type { Env } from "../../env/env.ts";
+import { describeError } from "../../env/log.ts";
+import type { PastEvent } from "../../history/past_event.ts";
+import { crashReason } from "../../kinds/core/past_events.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { timeMs } from "../../kinds/timestamp.ts";
+import { keyBytes } from "../../store/bytes.ts";
+import type { Store } from "../../store/store.ts";
+import { keepForHistory, keptSeconds, lastWordsPrefix } from "./recent_events.ts";
+
+export interface LastWordsOptions extends Pick<Env, "clock" | "log"> {
+  readonly pods: Informer<Pod>;
+  readonly kubelet: Pick<KubeletLink, "logs">;
+  readonly store: Store;
+  readonly nodeName: string;
+}
+
+const [mostLines, longestLine] = [10, 300];
+const readLimitMs = 10_000;
+
+/** Follows the node's pods until `signal` is aborted. */
+export function keepLastWords(options: LastWordsOptions, signal: AbortSignal): Promise<void> {
+  const { clock, log, pods, store } = options;
+  const expiry = new Expiry(store, clock);
+  let last: Promise<void> = Promise.resolve();
+  const look = (pod: Observed<Pod>, before?: Observed<Pod>) => {
+    for (const crash of newCrashes(pod, before, clock.now() - keptSeconds * 1000))
+      last = last
+        .then(() => (signal.aborted ? undefined : tell(options, expiry, pod, crash, signal)))
+        .catch((error: unknown) =>
+          log.debug("cannot record a container's last log lines in the event history", { error: describeError(error) }),
+        );
+  };
+  pods.on({ add: (pod) => look(pod), update: look });
+  return new Promise((resolve) => signal.addEventListener("abort", () => resolve(last), { once: true }));
+}
+
+/** Containers that ended badly, and by themselves, since `before`. */
+export function newCrashes(pod: Observed<Pod>, before: Observed<Pod> | undefined, sinceMs: number): Status[] {
+  if (pod.metadata.deletionTimestamp !== undefined) return [];
+  const known = before && statusesOf(before);
+  return statusesOf(pod).filter((status) => {
+    const ending = lastEnding(status);
+    if (ending === undefined || ending.exitCode === 0 || (timeMs(ending.finishedAt) ?? 0) < sinceMs) return false;
+    const old = known?.find(({ name }) => name === status.name);
+    return old === undefined || lastEnding(old)?.containerID !== ending.containerID;
+  });
+}
+
+async function tell(
+  options: LastWordsOptions,
+  expiry: Expiry,
+  { metadata }: Observed<Pod>,
+  status: Status,
+  signal: AbortSignal,
+): Promise<void> {
+  const { clock, nodeName, store } = options;
+  const ending = lastEnding(status);
+  if (ending === undefined) return;
+  const { namespace = "default", name, uid } = metadata;
+  const key = keyBytes(`${lastWordsPrefix}${uid}/${status.name}`);
+  const endedMs = timeMs(ending.finishedAt) ?? clock.now();
+  const { kvs } = await store.range({ key, serializable: true });
+  const told = kvs[0] && (JSON.parse(new TextDecoder().decode(kvs[0].value)) as PastEvent);
+  // After a restart all pods are new.
+  if (told !== undefined && told.lastMs >= endedMs) return;
+  const event: PastEvent = {
+    namespace,
+    kind: "Pod",
+    name,
+    part: `spec.containers{${status.name}}`,
+    type: "Warning",
+    reason: crashReason,
+    message: `the container ${status.name} ended: ${endingText(ending)}`,
+    by: `kubelet/${nodeName}`,
+    firstMs: told?.firstMs ?? endedMs,
+    lastMs: endedMs,
+    uid: `${uid}/${status.name}`,
+    count: Math.max(1, status.restartCount + (status.state?.terminated === undefined ? 0 : 1)),
+    before: 0,
+    lastLines: await lastLines(options, { namespace, name, uid }, status, signal).catch(() => []),
+  };
+  await keepForHistory(store, expiry, event);
+}
+
+async function lastLines(
+  { clock, kubelet }: LastWordsOptions,
+  pod: { readonly namespace: string; readonly name: string; readonly uid: string },
+  status: Status,
+  signal: AbortSignal,
+): Promise<string[]> {
+  const request = {
+    pod,
+    container: status.name,
+    follow: false,
+    previous: status.state?.terminated === undefined,
+    timestamps: false,
+    tailLines: mostLines,
+    limitBytes: 64 * 1024,
+  };
+  const limit = abortAfter(clock, readLimitMs);
+  try {
+    const decoder = new TextDecoder();
+    let text = "";
+    const chunks = await kubelet.logs(request, AbortSignal.any([signal, limit.signal]));
+    for await (const chunk of chunks) text += decoder.decode(chunk, { stream: true });
+    const lines = text.split("\n").filter((line) => line.trim() !== "");
+    return lines.slice(-mostLines).map((line) => line.slice(0, longestLine));
+  } finally {
+    limit.cancel();
+  }
+}

@@ -1,0 +1,64 @@
+import { z } from "zod";
+import type { HistoryDesk, HistoryWish } from "../../api/history_service.ts";
+import { abortAfter, rfc3339 } from "../../env/clock.ts";
+import type { Env } from "../../env/env.ts";
+import type { History } from "../../history/history.ts";
+import { addTo, agreed, asEvent, type PastEvent, pastEventOf } from "../../history/past_event.ts";
+import type { Event } from "../../kinds/core/event_versions.ts";
+import { historyPath } from "../../kinds/core/past_events.ts";
+import type { Observed } from "../../kinds/kind.ts";
+
+export interface HistoryDeskOptions extends Pick<Env, "clock" | "httpClient"> {
+  readonly history: History;
+  /** The APIs of the other servers. */
+  readonly others: () => readonly string[];
+  readonly caPem: string;
+  readonly token: () => Promise<string>;
+}
+
+/** The timeout for another server's history. The local history is usually complete without it. */
+const waitMs = 2000;
+/** The latest. */
+const most = 5000;
+
+/** What all servers know: one that was away for a while has gaps. */
+export function historyDesk(options: HistoryDeskOptions): HistoryDesk {
+  const { history, others } = options;
+  return {
+    async read(wish) {
+      const { namespace, sinceMs, withLines, isOwn } = wish;
+      const isWanted = (event: PastEvent) => namespace === undefined || event.namespace === namespace;
+      const [own, ...told] = await Promise.all([
+        history.read(sinceMs, isWanted),
+        ...(isOwn ? [] : others()).map((server) => ask(options, server, wish).catch(() => [])),
+      ]);
+      const all = new Map<string, PastEvent>();
+      for (const event of own) addTo(all, event);
+      for (const event of told.flat()) addTo(all, event, agreed);
+      const latest = [...all.values()].sort((a, b) => a.lastMs - b.lastMs).slice(-most);
+      return latest.map(({ lastLines, ...event }) => asEvent(withLines && lastLines ? { ...event, lastLines } : event));
+    },
+  };
+}
+
+/** Sound: the other server made them of what it stored, checked. */
+const Events = z.object({ items: z.array(z.custom<Observed<Event>>((item) => typeof item === "object")) });
+
+async function ask(
+  { clock, httpClient, caPem, token }: HistoryDeskOptions,
+  server: string,
+  { namespace, sinceMs }: HistoryWish,
+): Promise<PastEvent[]> {
+  const query = new URLSearchParams({ own: "", since: rfc3339(sinceMs), ...(namespace ? { namespace } : {}) });
+  const limit = abortAfter(clock, waitMs);
+  try {
+    const answer = await httpClient.fetch(`${server}${historyPath}?${query}`, {
+      headers: { authorization: `Bearer ${await token()}` },
+      tls: { caPem },
+      signal: limit.signal,
+    });
+    return answer.ok ? Events.parse(await answer.json()).items.map(pastEventOf) : [];
+  } finally {
+    limit.cancel();
+  }
+}

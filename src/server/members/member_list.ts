@@ -1,0 +1,34 @@
+/** The members of the cluster as one server sees them, for who asks by HTTP. */
+import type { ClusterMembers } from "../../api/cluster_service.ts";
+import { type Clock, rfc3339 } from "../../env/clock.ts";
+import type { ClusterStore } from "../../store/cluster.ts";
+import { idText, memberText } from "../../store/members_file.ts";
+
+export function membersSeenBy(
+  store: Pick<ClusterStore, "status" | "members" | "connections" | "fullDisks">,
+  clock: Clock,
+): ClusterMembers {
+  const { clusterId, memberId, leaderId } = store.status();
+  const connections = store.connections();
+  const fullDisks = store.fullDisks();
+  const members = store.members().map((member) => {
+    const { address, roundTripMs, missing, connected } = connections.find(({ id }) => id === member.id) ?? {};
+    const fullDisk = fullDisks.get(member.id);
+    return {
+      ...memberText(member),
+      isLeader: member.id === leaderId,
+      connected: member.id === memberId || connected === true,
+      ...(address === undefined ? {} : { address }),
+      ...(roundTripMs === undefined ? {} : { roundTripMs }),
+      ...(missing === undefined ? {} : { missingSince: rfc3339(clock.now() - missing.forMs) }),
+      ...(missing?.wasThere === false ? { missingSinceStart: true } : {}),
+      ...(fullDisk === undefined ? {} : { fullDisk }),
+    };
+  });
+  const voting = members.filter(({ role }) => role !== "learner");
+  const quorum = Math.floor(voting.length / 2) + 1;
+  const connected = voting.filter((member) => member.connected);
+  // A member with a full disk still votes and confirms reads, but does not acknowledge writes.
+  const tolerates = Math.max(0, connected.filter(({ fullDisk }) => fullDisk === undefined).length - quorum);
+  return { clusterId: idText(clusterId), members, tolerates, hasQuorum: connected.length >= quorum };
+}

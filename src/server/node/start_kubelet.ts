@@ -1,0 +1,222 @@
+/** What runs this node's pods: the kubelet, with their policies, local volumes and diary. */
+
+import { gitVersion } from "../../api/http/version.ts";
+import type { KubeletLink } from "../../api/kubelet_link.ts";
+import type { Client } from "../../client/client.ts";
+import { Informer } from "../../client/informer.ts";
+import { freePodCidr } from "../../control/nodes/node_ipam.ts";
+import type { HttpState } from "../../ingress/http_state.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import { type Pod, podKind } from "../../kinds/core/pod.ts";
+import type { ContainerRuntime } from "../../node/container_runtime.ts";
+import { noEndpointGate } from "../../node/endpoint_gate.ts";
+import { ImageVolumes } from "../../node/image_volumes/image_volumes.ts";
+import { reclaimImageVolumes } from "../../node/image_volumes/reclaim.ts";
+import { createKubelet } from "../../node/kubelet.ts";
+import { KubeletFolder } from "../../node/kubelet_folder.ts";
+import { runLocalPathProvisioner } from "../../node/local_path/provisioner.ts";
+import { bridgeName } from "../../node/pod_rules.ts";
+import { isLocalVolumeInUse } from "../../node/volumes/local_storage.ts";
+import { PolicyController } from "../../policy/controller.ts";
+import type { ProxyController } from "../../proxy/controller.ts";
+import { httpFamilies } from "../../proxy/http_figures.ts";
+import type { ProxyLink } from "../../proxy/state.ts";
+import { requestsByService } from "../../proxy/traffic/http_requests.ts";
+import { NodeTrafficDesk } from "../../proxy/traffic/node_traffic.ts";
+import type { ApiServer } from "../api/api_server.ts";
+import { imagePeers } from "../api/image_peers.ts";
+import { NodeDiary } from "../console/node_stats.ts";
+import type { Parts } from "../lifecycle.ts";
+import type { Datastore } from "../members/membership.ts";
+import type { Config } from "../process/config.ts";
+import type { ServerEnv } from "../server_env.ts";
+import { nodeClient } from "./node_client.ts";
+
+/** This node's pods, for the kubelet, and for the proxy because of their host ports. */
+export function followPods(
+  api: ApiServer,
+  config: Config,
+  { clock, random, log }: ServerEnv,
+  parts: Parts,
+): Informer<Pod> {
+  const select = { fieldSelector: `spec.nodeName=${config.nodeName}` };
+  const pods = new Informer(podKind, { client: nodeClient(api, config), clock, random, log, select });
+  parts.keep("pod informer", pods.run(parts.ending));
+  return pods;
+}
+
+interface KubeletNeeds {
+  readonly api: ApiServer;
+  readonly datastore: Datastore;
+  readonly pods: Informer<Pod>;
+  readonly proxy: ProxyController | undefined;
+  readonly runtime: ContainerRuntime;
+  readonly httpFigures: ProxyLink["figures"];
+  /** What the proxy was told to serve as HTTP. */
+  readonly http: () => HttpState | undefined;
+}
+
+export async function startKubelet(
+  { api, datastore, pods, proxy, runtime, httpFigures, http }: KubeletNeeds,
+  config: Config,
+  env: ServerEnv,
+  parts: Parts,
+) {
+  const podCidr = await podCidrOf(api.admin, config);
+  const figures = async () => (await httpFigures?.()) ?? {};
+  const { readFlows, clock } = env;
+  const traffic = readFlows && new NodeTrafficDesk({ readFlows, clock, figures, http, place: { podCidr, ...config } });
+  const kubelet = createKubelet({
+    traffic: traffic && (() => traffic.report()),
+    client: nodeClient(api, config),
+    pods,
+    networkClient: api.clientOf("system:kube-proxy"),
+    runtime: await withImageVolumes({ api, pods, runtime }, config, env, parts),
+    imagePeers: imagePeers({
+      ...env,
+      others: () => datastore.servers.others(),
+      caPem: api.authority.certificatePem,
+      token: () => api.core.authentication.servers.issue(config.nodeName),
+    }),
+    podNetwork: env.podNetwork,
+    policies: followPolicies(api, podCidr, proxy, config, env, parts),
+    power: env.machinePower,
+    files: env.podFiles,
+    plugins: env.plugins,
+    dialer: env.dialer,
+    http: env.httpClient,
+    gate: proxy ?? noEndpointGate,
+    clock: env.clock,
+    random: env.random,
+    log: env.log,
+    facts: await env.hostFacts(),
+    resolvConf: async () => (await env.hostFacts()).resolvConf,
+    kernelFiles: env.kernelFiles,
+    disks: env.diskFigures,
+    nodeName: config.nodeName,
+    nodeIp: config.nodeIp,
+    dataDir: config.dataDir,
+    podCidr,
+    clusterCidr: config.clusterCidr,
+    serviceCidr: config.serviceCidr,
+    podNetworkMode: config.podNetwork,
+    clusterDns: config.clusterDns,
+    clusterDomain: config.clusterDomain,
+    settings: config.node,
+    // A proxy that is being replaced tells nothing for a moment.
+    requestFigures: async () => [
+      ...api.requests.families(),
+      ...httpFamilies((await httpFigures?.().catch(() => undefined)) ?? {}),
+    ],
+    kubeletPort: config.kubeletPort,
+    kubeletVersion: gitVersion({ version: env.version }),
+  });
+  parts.keep("kubelet", kubelet.run(parts.ending));
+  return kubelet;
+}
+
+/** The runtime, extended so that Compose services keep the data under their images' VOLUME paths. */
+async function withImageVolumes(
+  { api, pods, runtime }: Pick<KubeletNeeds, "api" | "pods" | "runtime">,
+  { nodeName }: Config,
+  { clock, random, log, dockerVolumes }: ServerEnv,
+  parts: Parts,
+): Promise<ContainerRuntime> {
+  if (dockerVolumes === undefined) return runtime;
+  const { admin: client } = api;
+  const docker = dockerVolumes((await client.get(namespaceKind, { name: "kube-system" })).metadata.uid);
+  const options = { client, docker, pods, nodeName, clock, random, log: log.with({ area: "image-volumes" }) };
+  const volumes = new ImageVolumes(options);
+  const running = Promise.all([volumes.adoptExisting(parts.ending), reclaimImageVolumes(options, parts.ending)]);
+  parts.keep(
+    "image volumes",
+    running.then(() => undefined),
+  );
+  return volumes.wrap(runtime);
+}
+
+/** What the console shows of this node's last day. Returns the kubelet, answering for that too. */
+export function keepDiary(
+  kubelet: KubeletLink,
+  { datastore: { store }, pods, runtime, http, httpFigures }: KubeletNeeds,
+  { dataDir, localStoragePath }: Config,
+  env: ServerEnv,
+  parts: Parts,
+): KubeletLink {
+  if (env.consoleApp === undefined) return kubelet;
+  let engineDir: string | undefined;
+  const diary = new NodeDiary({
+    ...env,
+    kubelet,
+    async folders() {
+      engineDir ??= (await runtime.version().catch(() => undefined))?.dataDir;
+      return [dataDir, engineDir ?? dataDir, localStoragePath];
+    },
+    pods: () => (pods.hasSynced ? pods.list() : undefined),
+    async requests() {
+      const routes = http();
+      const figures = routes && (await httpFigures?.());
+      return figures && new Map([...requestsByService(routes, figures)].map(([key, { requests }]) => [key, requests]));
+    },
+    revision: () => store.status().revision,
+  });
+  parts.keep("node statistics", diary.keep(parts.ending));
+  return diary.link;
+}
+
+/** Who may reach whom: in this node's kernel, for this node's pods. */
+function followPolicies(
+  api: ApiServer,
+  podCidr: string,
+  proxy: ProxyController | undefined,
+  config: Config,
+  env: ServerEnv,
+  parts: Parts,
+): PolicyController {
+  const { clock, random, log, policyLink: link } = env;
+  const policies = new PolicyController({
+    client: api.admin,
+    clock,
+    random,
+    log: log.with({ area: "policy" }),
+    link,
+    nodeName: config.nodeName,
+    node: { podCidr, clusterCidr: config.clusterCidr, bridge: bridgeName },
+    clusterDns: config.disable.includes("dns") ? undefined : config.clusterDns,
+    restricted: (addresses, admitted) => proxy?.restrict(addresses, admitted),
+  });
+  parts.keep("network policies", policies.run(parts.ending));
+  return policies;
+}
+
+/** Volumes on this node's own disk. */
+export function startLocalStorage(api: ApiServer, config: Config, env: ServerEnv, parts: Parts): void {
+  const { clock, random, log, podFiles, storageFolders } = env;
+  const { pods: podsDir } = new KubeletFolder(config.dataDir);
+  const running = runLocalPathProvisioner(
+    {
+      client: api.clientOf("system:wherry:local-path"),
+      clock,
+      random,
+      log,
+      folders: storageFolders,
+      nodeName: config.nodeName,
+      baseFolder: config.localStoragePath,
+      isInUse: (volumeName) => isLocalVolumeInUse(podFiles, podsDir, volumeName),
+    },
+    parts.ending,
+  );
+  parts.keep("local volumes", running);
+}
+
+/** This node's share of the pods' network: the one that it has, else the first that no node has. */
+async function podCidrOf(client: Client, { nodeName, clusterCidr }: Config): Promise<string> {
+  const { items } = await client.list(nodeKind);
+  const own = items.find(({ metadata }) => metadata.name === nodeName)?.spec.podCIDR;
+  if (own) return own;
+  const free = freePodCidr(clusterCidr, new Set(items.flatMap(({ spec }) => spec.podCIDR ?? [])));
+  if (free === undefined)
+    throw new Error(`Cannot allocate a pod CIDR for node "${nodeName}": no free subnet is left in ${clusterCidr}`);
+  return free;
+}

@@ -1,0 +1,192 @@
+/**
+ * Run by firewall.test.ts as `unshare -n bun firewall_scenario.ts BACKEND`: a node with the kubelet's and the proxy's kernel
+ * rules, a pod, and a neighbour on its link, behind a closed firewall that has the rules of release 0.1.0. Prints "done"
+ * or throws. BACKEND "firewalld" needs one that runs in this network namespace.
+ */
+import { strict as assert } from "node:assert";
+import { type ChildProcess, execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import net from "node:net";
+import { join } from "node:path";
+import type { Log } from "../../env/log.ts";
+import { createPodNetwork } from "../../node/pod_network.ts";
+import { type Element, elementsOf } from "../../proxy/dataplane/carriage.ts";
+import { LinuxNetwork } from "../../proxy/dataplane/host_network.ts";
+import type { Listener } from "../../proxy/state.ts";
+import type { Probe } from "./connect_probes.ts";
+
+const backend = process.argv[2] ?? "nft";
+const log: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => log };
+const children: ChildProcess[] = [];
+const enter = (pid: number, command: readonly string[]) =>
+  execFileSync("nsenter", ["-t", String(pid), "-n", ...command], { encoding: "utf8", stdio: "pipe" });
+const shell = (pid: number, ...lines: string[]) => enter(pid, ["sh", "-ec", lines.join("\n")]);
+const node = process.pid;
+
+/** A network namespace in which port 8080 accepts connections. */
+async function namespace(): Promise<number> {
+  const listen =
+    'require("node:net").createServer((s) => s.on("error", () => {})).listen(8080, "0.0.0.0", () => console.log("up"))';
+  const child = spawn("unshare", ["-n", process.execPath, "-e", listen]);
+  children.push(child);
+  await once(child.stdout, "data");
+  return child.pid ?? assert.fail("no process");
+}
+
+type Target = readonly [host: string, port: number, from?: string];
+
+function check(pid: number, open: readonly Target[], closed: readonly Target[] = []): void {
+  const probe = (timeoutMs: number) => (target: Target) => {
+    const [host, port, localAddress] = target;
+    return { host, port, timeoutMs, ...(localAddress === undefined ? {} : { localAddress }) } satisfies Probe;
+  };
+  const probes = JSON.stringify([...open.map(probe(20_000)), ...closed.map(probe(300))]);
+  const results: unknown = JSON.parse(
+    enter(pid, [process.execPath, join(import.meta.dirname, "connect_probes.ts"), probes]),
+  );
+  const reached = [...open, ...closed].filter((_, at) => Array.isArray(results) && results[at] === true);
+  assert.deepEqual(reached, open);
+}
+
+/** Closes the firewall, and returns a command by which its owner lets the stranger into the cluster. */
+function closeFirewall(): string | undefined {
+  if (backend === "firewalld") return undefined;
+  if (backend.startsWith("iptables")) {
+    const [v4, v6] = [`${backend} -w`, `${backend.replace("ip", "ip6")} -w`];
+    const [pods, proxy] = ['"wherry pods"', "wherry-proxy"].map((text) => `-m comment --comment ${text} -j ACCEPT`);
+    shell(
+      node,
+      ...[v4, v6].flatMap((tool) => [`${tool} -P INPUT DROP`, `${tool} -P FORWARD DROP`]),
+      `${v6} -A INPUT -p ipv6-icmp -j ACCEPT`,
+      `${v4} -A INPUT -m conntrack --ctstate ESTABLISHED -j ACCEPT`,
+      `${v4} -I INPUT -d 169.254.43.1/32 -m conntrack --ctstate DNAT ${proxy}`,
+      ...["INPUT", "FORWARD"].map((chain) => `${v4} -I ${chain} -m connmark --mark 0x8000/0x8000 ${proxy}`),
+      ...["-i", "-o"].map((way) => `${v4} -I FORWARD ${way} wherry0 ${pods}`),
+    );
+    return `${v4} -A INPUT -s 192.0.2.1 -j ACCEPT; ${v4} -A FORWARD -s 192.0.2.1 -j ACCEPT`;
+  }
+  const old = (...matches: string[]) => matches.map((match) => `${match} accept comment "wherry pods"\n`).join("");
+  const dnat = backend === "nft-dnat" ? "ct status dnat accept\n" : "";
+  const marked = "ct mark & 0x8000 == 0x8000";
+  const rules = `table inet site {
+    chain inputs { type filter hook input priority filter; policy drop;
+      ${old("ip daddr 169.254.43.1 ct status dnat", marked)}${dnat}ct state established accept; meta l4proto ipv6-icmp accept
+    }
+    chain forwards { type filter hook forward priority filter; policy drop;
+      ${old('iifname "wherry0"', 'oifname "wherry0"', marked)}${dnat}
+    }
+  }
+  table ip6 site { chain inputs { type filter hook input priority filter; policy drop; meta l4proto ipv6-icmp accept; }; }`;
+  shell(node, `nft -f - <<'END'\n${rules}\nEND`);
+  if (dnat !== "") return undefined;
+  return "for chain in inputs forwards; do nft add rule inet site $chain ip saddr 192.0.2.1 accept; done";
+}
+
+try {
+  const [neighbour, pod] = await Promise.all([namespace(), namespace()]);
+  // 192.0.2.2 is this node, but not the link's primary address. The neighbour plays a stranger (.1), another node (.3)
+  // with its pod, and a host that spoofs pod addresses.
+  shell(
+    node,
+    `ip link set lo up; ip link add up0 type veth peer name up0 netns ${neighbour}; ip link set up0 up`,
+    "ip address add 192.0.2.9/24 dev up0; ip address add 192.0.2.2/24 dev up0; ip address add 2001:db8::2/64 dev up0 nodad",
+    "ip route add default via 192.0.2.1; sysctl -qw net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.up0.rp_filter=0",
+  );
+  const spoofed = ["10.42.0.77", "10.42.9.9"];
+  shell(
+    neighbour,
+    "ip link set lo up; ip link set up0 up; ip address add 2001:db8::1/64 dev up0 nodad",
+    "ip address add 192.0.2.1/24 dev up0; ip address add 192.0.2.3/24 dev up0; ip route add 10.42.0.0/15 via 192.0.2.2",
+    ...["10.42.1.5", ...spoofed].map((address) => `ip address add ${address}/32 dev lo`),
+    "nft add table ip peer; nft 'add chain ip peer in { type filter hook input priority 0; }'",
+    "nft add rule ip peer in ip saddr 192.0.2.9 ip daddr 10.42.1.5 drop",
+  );
+  // The API, DNS, Ingress, and a port that the firewall keeps closed.
+  for (const port of [6443, 5353, 80, 22])
+    await once(
+      net
+        .createServer((socket) => socket.on("error", () => {}))
+        .listen(port, "::")
+        .unref(),
+      "listening",
+    );
+  const allowStranger = closeFirewall();
+
+  const cidrs = { clusterCidr: "10.42.0.0/16", serviceCidr: "10.43.0.0/16" };
+  const [privateAddress, podCidr] = ["169.254.43.1", "10.42.0.0/24"];
+  const kubelet = createPodNetwork(log, privateAddress, "/nowhere/wireguard.key");
+  await kubelet.prepareNode({ podCidr, ...cidrs });
+  await kubelet.attach("uid-1", pod, "10.42.0.2/24");
+  const peer = { nodeName: "peer", podCidr: "10.42.1.0/24", via: "192.0.2.3", mode: "auto" } as const;
+  await kubelet.setRoutes([peer], { nodeIp: "192.0.2.2", podCidr });
+
+  const service = (frontend: Listener["frontend"], address: string, port = 8080) =>
+    elementsOf({ key: "", protocol: "TCP", frontend, endpoints: [{ address, port }] }, true, () => undefined);
+  const elements: Element[] = [
+    ...service({ type: "clusterIP", address: "10.43.0.9", port: 80 }, "10.42.0.2"),
+    ...service({ type: "clusterIP", address: "10.43.0.8", port: 80 }, "10.42.1.5"),
+    ...service({ type: "clusterIP", address: "10.43.0.1", port: 443 }, "192.0.2.2", 6443),
+    ...service({ type: "nodePort", port: 30080 }, "10.42.0.2"),
+    ...service({ type: "nodePort", port: 30081 }, "10.42.1.5"),
+    { place: "relays", key: "10.43.0.10 . tcp . 53", value: "5353" },
+    { place: "node_relays", key: "tcp . 80", value: "80" },
+  ];
+  const proxy = new LinuxNetwork();
+  assert.ok(await proxy.canCarry());
+  await proxy.prepare(cidrs.serviceCidr, privateAddress);
+  await proxy.apply({ carries: true, ...cidrs, privateAddress, parts: new Map([["", elements]]), ipv6Ports: [80] });
+  assert.deepEqual((await kubelet.restore()).problems, []);
+  assert.deepEqual([(await kubelet.restore()).restored, await proxy.restore()], [[], []], "the rules are stable");
+
+  const inner: Target[] = [
+    ["10.42.0.2", 8080],
+    ["10.43.0.9", 80],
+    ["10.43.0.8", 80],
+    ["10.43.0.1", 443],
+    ["10.43.0.10", 53],
+  ];
+  const published: Target[] = [
+    ["192.0.2.2", 30080],
+    ["192.0.2.2", 30081],
+    ["192.0.2.2", 80],
+    ["2001:db8::2", 80],
+  ];
+  const fromCluster: Target[] = ["192.0.2.3", "10.42.1.5"].map((from) => ["10.42.0.2", 8080, from]);
+  check(neighbour, [...published, ...fromCluster], [...inner, ["192.0.2.2", 22], ["2001:db8::2", 22]]);
+  check(pod, [...inner.filter(([host]) => host !== "10.43.0.9"), ["10.42.1.5", 8080], ["192.0.2.1", 8080]]);
+  check(node, [
+    ["10.42.0.2", 8080],
+    ["10.42.1.5", 8080],
+  ]);
+
+  // Replies to spoofed packets go elsewhere, so count what arrives.
+  const count = [
+    "nft add table ip seen; nft 'add chain ip seen in { type filter hook input priority 200; }'",
+    `nft 'add rule ip seen in ip saddr { ${spoofed.join(", ")} } counter'`,
+  ];
+  for (const pid of [node, pod]) shell(pid, ...count);
+  const attempts = [...inner, ["192.0.2.2", 80] as const];
+  check(
+    neighbour,
+    [],
+    spoofed.flatMap((from) => attempts.map(([host, port]): Target => [host, port, from])),
+  );
+  for (const pid of [node, pod]) assert.match(shell(pid, "nft list table ip seen"), /counter packets 0 /);
+
+  if (allowStranger !== undefined) {
+    shell(node, allowStranger);
+    check(
+      neighbour,
+      inner.filter(([host]) => host !== "10.43.0.8"),
+    );
+  }
+
+  await proxy.remove();
+  await kubelet.removeNode();
+  const listings = ["nft list ruleset", "iptables-legacy-save || true", "ip6tables-legacy-save || true"];
+  assert.doesNotMatch(shell(node, ...listings), /wherry/);
+  console.log("done");
+} finally {
+  for (const child of children) child.kill("SIGKILL");
+}
+process.exit(0);
