@@ -13,7 +13,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Readable } from "node:stream";
 import Docker from "dockerode";
-import { type ImageConfig, imageArchive, type TarEntry } from "../src/node/image_archive.ts";
+import { type ImageConfig, imageArchive, type TarEntry } from "../src/node/docker/image_archive.ts";
 
 const testLabel = "wherry.test-image";
 const encoder = new TextEncoder();

@@ -78,14 +78,14 @@ describe("tidy", () => {
     const rules = rulesOf(
       ["src/main.ts", `import "./server/server.ts";`],
       ["src/server/server.ts", `import "../node/docker.ts"; import "../node/a.ts";`],
-      ["src/node/docker.ts", `import "dockerode";`],
+      ["src/node/docker/real/runtime.ts", `import "dockerode";`],
       ["src/node/a.ts", `import "node:fs"; import "../sim/clock.ts";`],
       ["src/sim/clock.ts", ""],
     );
     expect(rules).toEqual([
       "src/node/a.ts: node:fs is I/O: ask env for the effect",
       "src/node/a.ts: nothing imports the simulator",
-      "src/server/server.ts: src/node/docker.ts does real I/O: hand it in through env",
+      "src/server/server.ts: src/node/docker/real/runtime.ts does real I/O: hand it in through env",
     ]);
   });
 

@@ -62,8 +62,7 @@ const everyRoom = [
 /** Files that do real I/O: what runs in the simulator must not reach them. */
 const realEffects = [
   /^src\/env\/real\//,
-  /^src\/node\/docker(_cgroups|_connection|_devices|_processes)?\.ts$/,
-  /^src\/node\/(pod_(network|routes|firewall)|tunnel_firewall|firewall_rules|firewalld|wireguard_key)\.ts$/,
+  /^src\/node\/(docker|network)\/real\//,
   /^src\/policy\/kernel_policies\.ts$/,
   /^src\/proxy\/dataplane\//,
 ];

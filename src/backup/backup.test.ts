@@ -7,12 +7,12 @@ import { SeededRandom } from "../sim/random.ts";
 import { openEmbeddedStore } from "../store/embedded_store.ts";
 import { silentLog } from "../store/log.test_support.ts";
 import { type Backup, type Credentials, readArchive, writeArchive } from "./archive.ts";
-import { folder } from "./folder.ts";
+import { folder } from "./directory.ts";
+import { type Opening, opened } from "./encryption.ts";
 import { ownerOf } from "./names.ts";
 import { prune } from "./prune.ts";
 import { restoreBackup } from "./restore.ts";
 import { listBackups, saveBackup } from "./save.ts";
-import { type Opening, opened } from "./seal.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 const text = (value: Uint8Array | undefined) => new TextDecoder().decode(value);

@@ -1,7 +1,7 @@
 /** Retention: which backups a schedule may delete, and deleting them. */
 import { describeError } from "../env/log.ts";
+import type { Place } from "./destination.ts";
 import { isWrittenBy, type Owner, parseBackupName } from "./names.ts";
-import type { Place } from "./place.ts";
 import type { BackupSchedule } from "./schedule.ts";
 
 export interface Retention {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { s3Failure, TestBucket, testAccess } from "./bucket.test_support.ts";
-import type { Place } from "./place.ts";
+import type { Place } from "./destination.ts";
 import { type S3Access, s3Place } from "./s3.ts";
 import { bucketUrl } from "./s3_client.ts";
 import { textIn } from "./s3_xml.ts";

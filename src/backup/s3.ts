@@ -1,7 +1,7 @@
 /** Backups in a bucket of an S3-compatible store. */
 import type { HttpClient } from "../env/http.ts";
 import { BackupError } from "./backup_error.ts";
-import type { Place, StoredFile } from "./place.ts";
+import type { Place, StoredFile } from "./destination.ts";
 import { type S3Access, S3Client, S3Error } from "./s3_client.ts";
 import { elements, escapeXml, textIn } from "./s3_xml.ts";
 

@@ -1,9 +1,9 @@
 /** Encrypts a backup, writes it to its destination, and verifies it by reading it back. */
 import { createHash } from "node:crypto";
 import { BackupError } from "./backup_error.ts";
+import type { Place, StoredFile } from "./destination.ts";
+import { type Seal, sealed } from "./encryption.ts";
 import { backupName, type Owner, parseBackupName } from "./names.ts";
-import type { Place, StoredFile } from "./place.ts";
-import { type Seal, sealed } from "./seal.ts";
 
 export interface KeptBackup extends StoredFile {
   /** RFC 3339. */

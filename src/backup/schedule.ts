@@ -6,8 +6,8 @@ import { z } from "zod";
 import type { Disk } from "../env/disk.ts";
 import type { HttpClient } from "../env/http.ts";
 import { BackupError } from "./backup_error.ts";
-import { folder } from "./folder.ts";
-import type { Place } from "./place.ts";
+import type { Place } from "./destination.ts";
+import { folder } from "./directory.ts";
 import { s3Place } from "./s3.ts";
 
 export const scheduleObject = { namespace: "kube-system", name: "wherry-backup" };

@@ -1,4 +1,3 @@
-import { bytes, processors, seconds } from "./amounts.ts";
 import { ComposeError } from "./compose_error.ts";
 import type { Context } from "./context.ts";
 import { parseEnvFile, parseRawEnvFile } from "./env_file.ts";
@@ -6,6 +5,7 @@ import { lookUp } from "./interpolation.ts";
 import { readdressed } from "./names.ts";
 import type { ProjectFiles } from "./project.ts";
 import type { HealthCheck, ServiceSpec } from "./service_spec.ts";
+import { bytes, processors, seconds } from "./units.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 

@@ -1,4 +1,4 @@
-import { isTree, type Tree } from "./short_forms.ts";
+import { isTree, type Tree } from "./short_syntax.ts";
 
 /** Lists that a later file replaces instead of extending. */
 const replaced = new Set(["command", "entrypoint", "test"]);

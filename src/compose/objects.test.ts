@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { ComposedObject, LocalFile } from "./context.ts";
 import { composedObjects } from "./objects.ts";
 import { readProject } from "./project.ts";
-import { isTree, type Tree } from "./short_forms.ts";
+import { isTree, type Tree } from "./short_syntax.ts";
 
 interface Given {
   readonly files?: Readonly<Record<string, string>>;

@@ -3,10 +3,10 @@ import { imageOf } from "./container.ts";
 import { type ComposedObject, type Context, type LocalFolders, projectLabel } from "./context.ts";
 import { objectName, objectNames } from "./names.ts";
 import type { Project, ProjectFiles } from "./project.ts";
-import { servicesOf } from "./reachable.ts";
 import { readService, type ServiceSpec } from "./service_spec.ts";
-import { isTree } from "./short_forms.ts";
-import { leftOutOfProject } from "./without_meaning.ts";
+import { servicesOf } from "./services.ts";
+import { isTree } from "./short_syntax.ts";
+import { leftOutOfProject } from "./unsupported.ts";
 import { wordsOf, workloadOf } from "./workload.ts";
 
 export interface Composed {

@@ -3,7 +3,7 @@ import { describe, expect, test } from "bun:test";
 import { parseEnvFile } from "./env_file.ts";
 import { interpolate } from "./interpolation.ts";
 import { readProject } from "./project.ts";
-import { shellWords } from "./shell_words.ts";
+import { shellWords } from "./shell_split.ts";
 
 /** Files of a folder /app; those whose names begin with "compose" are read over each other. */
 async function project(

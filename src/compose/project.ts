@@ -2,7 +2,7 @@ import { ComposeError } from "./compose_error.ts";
 import { parseEnvFile } from "./env_file.ts";
 import { interpolate, interpolateAll, type Variables } from "./interpolation.ts";
 import { type Directive, merged } from "./merge.ts";
-import { isTree, longForm, type Tree } from "./short_forms.ts";
+import { isTree, longForm, type Tree } from "./short_syntax.ts";
 import { type YamlNumber, yamlNumber } from "./yaml_scalars.ts";
 
 /** The interface for reading the files that a Compose file refers to. */

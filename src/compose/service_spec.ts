@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { ComposeError } from "./compose_error.ts";
-import type { Tree } from "./short_forms.ts";
-import { leftOut, withoutMeaning } from "./without_meaning.ts";
+import type { Tree } from "./short_syntax.ts";
+import { leftOut, withoutMeaning } from "./unsupported.ts";
 
 /** YAML and interpolation may give a number or a boolean either as such or as a string. */
 const text = z.union([z.string(), z.number(), z.boolean()]).transform(String);

@@ -1,12 +1,12 @@
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
-import { bytes } from "./amounts.ts";
 import { ComposeError } from "./compose_error.ts";
 import type { Context } from "./context.ts";
 import { carry, carryAs } from "./files_as_objects.ts";
 import { objectName } from "./names.ts";
 import type { FileSpec, ServiceSpec, VolumeSpec } from "./service_spec.ts";
-import { isTree, type Tree } from "./short_forms.ts";
+import { isTree, type Tree } from "./short_syntax.ts";
+import { bytes } from "./units.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 

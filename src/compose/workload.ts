@@ -1,9 +1,9 @@
-import { seconds } from "./amounts.ts";
 import { containerOf, some } from "./container.ts";
 import { type ComposedObject, type Context, dependsOnAnnotation, filesAnnotation } from "./context.ts";
 import type { ProjectFiles } from "./project.ts";
 import type { ServiceSpec } from "./service_spec.ts";
-import { isTree } from "./short_forms.ts";
+import { isTree } from "./short_syntax.ts";
+import { seconds } from "./units.ts";
 import { podVolumes } from "./volumes.ts";
 
 type Fields = Readonly<Record<string, unknown>>;

@@ -6,8 +6,8 @@ import { type Clock, sleep } from "../env/clock.ts";
 import type { Log } from "../env/log.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
-import type { MachinePower } from "./machine_link.ts";
-import type { Verdict } from "./pod_status.ts";
+import type { MachinePower } from "./host.ts";
+import type { Verdict } from "./pod/status.ts";
 
 export interface ShutdownSettings {
   /** For all pods together; 0: pods are left to the engine, and begin again with the machine. */

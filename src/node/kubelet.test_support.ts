@@ -19,8 +19,8 @@ import { SimPlugins } from "../sim/plugins.ts";
 import { SimPodNetwork } from "../sim/pod_network.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { SimEngine } from "../sim/runtime.ts";
-import type { EndpointGate } from "./endpoint_gate.ts";
 import { createKubelet, type Kubelet } from "./kubelet.ts";
+import type { EndpointGate } from "./network/endpoint_gate.ts";
 import { defaultNodeSettings, type NodeSettings } from "./node_settings.ts";
 
 export class NodeInTest {

@@ -1,8 +1,8 @@
 /** What a kubelet answers to nodes/proxy: its health, the pods that it works on, what they use, its images. */
 import { type Pod, podKind } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
-import type { ContainerRuntime } from "./container_runtime.ts";
-import type { KubeletFigures } from "./metrics/kubelet_figures.ts";
+import type { ContainerRuntime } from "./container/runtime.ts";
+import type { KubeletFigures } from "./metrics/kubelet_stats.ts";
 
 export interface KubeletKnowledge {
   pods(): readonly Observed<Pod>[];

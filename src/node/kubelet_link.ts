@@ -9,19 +9,19 @@ import { waitingText } from "../kinds/core/waiting_container.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 import { badRequest, notFound, StatusError } from "../kinds/status_error.ts";
+import type { PodIdentity } from "./container/names.ts";
 import {
   type ContainerRuntime,
   type LogChunk,
   type ObservedContainer,
   RuntimeError,
   type RuntimeStream,
-} from "./container_runtime.ts";
-import type { PodIdentity } from "./docker_names.ts";
+} from "./container/runtime.ts";
+import type { Connection, Dialer } from "./host.ts";
 import { answerKubeletRequest, type KubeletKnowledge } from "./kubelet_api.ts";
-import type { Connection, Dialer } from "./machine_link.ts";
-import type { ObservedPods } from "./observed_pods.ts";
-import { instancesOf, runningSandbox } from "./pod_actions.ts";
-import { containerSpec } from "./worked_pod.ts";
+import { instancesOf, runningSandbox } from "./pod/actions.ts";
+import type { ObservedPods } from "./pod/runtime_cache.ts";
+import { containerSpec } from "./pod/worker_context.ts";
 
 export interface LinkOptions extends KubeletKnowledge {
   readonly runtime: ContainerRuntime;

@@ -1,4 +1,4 @@
-import { defaultEvictionSettings, type EvictionSettings } from "./eviction/eviction_settings.ts";
+import { defaultEvictionSettings, type EvictionSettings } from "./eviction/settings.ts";
 import type { ShutdownSettings } from "./graceful_shutdown.ts";
 
 /** What an administrator decides about the pods of one node, by flags of `wherry up` that the kubelet has too. */

@@ -1,12 +1,12 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { BackOff } from "./back_off.ts";
-import { RuntimeError } from "./container_runtime.ts";
-import { engineError, pullError } from "./docker_errors.ts";
-import { demultiplex, jsonLines } from "./docker_streams.ts";
-import { imageNameProblem } from "./image_reference.ts";
-import { pauseProgram } from "./pause_image.ts";
-import { loginsFor } from "./registry_login.ts";
+import { BackOff } from "./container/back_off.ts";
+import { RuntimeError } from "./container/runtime.ts";
+import { engineError, pullError } from "./docker/errors.ts";
+import { pauseProgram } from "./docker/pause_image.ts";
+import { demultiplex, jsonLines } from "./docker/streams.ts";
+import { loginsFor } from "./images/pull_secrets.ts";
+import { imageNameProblem } from "./images/reference.ts";
 
 async function* inPieces(bytes: Uint8Array, size: number): AsyncGenerator<Uint8Array> {
   for (let at = 0; at < bytes.length; at += size) yield bytes.subarray(at, at + size);

@@ -3,7 +3,7 @@ import { describe, expect, test } from "bun:test";
 import { persistentVolumeKind } from "../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../kinds/core/persistent_volume_claim.ts";
 import { podKind } from "../kinds/core/pod.ts";
-import { vethOf } from "../node/veth_name.ts";
+import { vethOf } from "../node/network/veth_name.ts";
 import { SimulatedNode } from "../sim/node.ts";
 import { simulate } from "../sim/simulation.ts";
 

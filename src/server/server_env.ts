@@ -1,12 +1,12 @@
-import type { AddressLink } from "../node/address_link.ts";
-import type { ContainerRuntime } from "../node/container_runtime.ts";
+import type { ContainerRuntime } from "../node/container/runtime.ts";
 import type { PluginLink } from "../node/csi/plugin_link.ts";
+import type { HostFacts, MachinePower, PodFiles } from "../node/host.ts";
 import type { DockerVolumes } from "../node/image_volumes/docker_volumes.ts";
-import type { StorageFolders } from "../node/local_path/storage_folders.ts";
-import type { HostFacts, MachinePower, PodFiles } from "../node/machine_link.ts";
-import type { DiskFigures } from "../node/metrics/disk_figures.ts";
+import type { AddressLink } from "../node/load_balancer/address_link.ts";
+import type { StorageFolders } from "../node/local_path/storage_directories.ts";
+import type { DiskFigures } from "../node/metrics/disk_stats.ts";
 import type { KernelFiles } from "../node/metrics/kernel_files.ts";
-import type { PodNetwork } from "../node/pod_network_link.ts";
+import type { PodNetwork } from "../node/network/pod_network_link.ts";
 import type { PolicyLink } from "../policy/policy_view.ts";
 import type { MachinePort, ProxyLink } from "../proxy/state.ts";
 import type { ReadFlows } from "../proxy/traffic/kernel_flow.ts";

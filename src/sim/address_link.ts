@@ -1,5 +1,5 @@
 /** One network that all machines share, as load balancers' addresses see it: who answers for which. */
-import type { AddressLink, Heard, HeldAddress } from "../node/address_link.ts";
+import type { AddressLink, Heard, HeldAddress } from "../node/load_balancer/address_link.ts";
 
 export interface Neighbour {
   /** Its own one. */

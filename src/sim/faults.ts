@@ -1,5 +1,5 @@
 import { sleep } from "../env/clock.ts";
-import type { RuntimeErrorCode } from "../node/container_runtime.ts";
+import type { RuntimeErrorCode } from "../node/container/runtime.ts";
 import type { SimulatedNode } from "./node.ts";
 import type { SeededRandom } from "./random.ts";
 import type { Verb } from "./runtime.ts";

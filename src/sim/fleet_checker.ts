@@ -6,7 +6,7 @@ import { type StatefulSet, statefulSetKind } from "../kinds/apps/stateful_set.ts
 import { type Pod, podKind } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { timeMs } from "../kinds/timestamp.ts";
-import type { ContainerConfig } from "../node/container_runtime.ts";
+import type { ContainerConfig } from "../node/container/runtime.ts";
 import { workloadLabel } from "./fleet_objects.ts";
 import type { Model } from "./model.ts";
 import type { SimulatedNode } from "./node.ts";

@@ -1,6 +1,6 @@
 /** What a simulated kernel counts: cgroups of version 2 for the engine's containers, which use what a test says. */
 import type { Clock } from "../env/clock.ts";
-import type { DiskFigures, FileSystemFigures } from "../node/metrics/disk_figures.ts";
+import type { DiskFigures, FileSystemFigures } from "../node/metrics/disk_stats.ts";
 import type { KernelFiles } from "../node/metrics/kernel_files.ts";
 import type { SimEngine } from "./runtime.ts";
 

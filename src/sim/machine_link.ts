@@ -1,13 +1,5 @@
 /** The rest of a simulated machine: pods' files in memory, connections that tests decide about, facts. */
-import type {
-  Connection,
-  Dialer,
-  GrpcAnswer,
-  HostFacts,
-  MachinePower,
-  PodFile,
-  PodFiles,
-} from "../node/machine_link.ts";
+import type { Connection, Dialer, GrpcAnswer, HostFacts, MachinePower, PodFile, PodFiles } from "../node/host.ts";
 
 type Kind = "file" | "directory" | "socket" | "characterDevice" | "blockDevice";
 

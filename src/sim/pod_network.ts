@@ -1,6 +1,6 @@
 /** The wiring of pods as it is remembered: who has which address, and that nobody has another's. */
 import { type Clock, sleep } from "../env/clock.ts";
-import type { NetworkFindings, NodeNetworkConfig, NodeRoute, PodNetwork } from "../node/pod_network_link.ts";
+import type { NetworkFindings, NodeNetworkConfig, NodeRoute, PodNetwork } from "../node/network/pod_network_link.ts";
 
 export class SimPodNetwork implements PodNetwork {
   readonly #clock: Clock;

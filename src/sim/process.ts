@@ -1,6 +1,6 @@
 /** A process of the simulated engine: runs the words that runtime.ts describes. */
 import { type Clock, sleep } from "../env/clock.ts";
-import type { LogChunk } from "../node/container_runtime.ts";
+import type { LogChunk } from "../node/container/runtime.ts";
 
 const encoder = new TextEncoder();
 

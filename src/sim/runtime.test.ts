@@ -1,5 +1,5 @@
 import { realClock } from "../env/real/clock.ts";
-import { containerRuntimeContract } from "../node/container_runtime_contract.ts";
+import { containerRuntimeContract } from "../node/container/runtime_contract.ts";
 import { SeededRandom } from "./random.ts";
 import { SimEngine } from "./runtime.ts";
 

@@ -1,6 +1,6 @@
 /**
  * A container engine in memory and virtual time. Containers run tiny programs; latencies and faults come from the seed. Passes
- * container_runtime_contract.ts, as Docker does.
+ * runtime_contract.ts, as Docker does.
  *
  * A program is a list of words: `print TEXT`, `print-error TEXT`, `sleep MS`, `copy` (standard input to output until its end), `deaf`
  * (from here on SIGTERM is ignored), `polite` (it ends with 0 at SIGTERM), `exit CODE`. After the last word it runs until it is told to end. A
@@ -27,7 +27,7 @@ import {
   type RuntimeStream,
   type RuntimeVersion,
   type SandboxConfig,
-} from "../node/container_runtime.ts";
+} from "../node/container/runtime.ts";
 import { SimProcess } from "./process.ts";
 
 /** What each container uses of memory, always. */

@@ -1,4 +1,4 @@
-import type { StorageFolders } from "../node/local_path/storage_folders.ts";
+import type { StorageFolders } from "../node/local_path/storage_directories.ts";
 import type { SimPodFiles } from "./machine_link.ts";
 
 /** A simulated machine's folders of local volumes, on the same disk as its pods' files. */

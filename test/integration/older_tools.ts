@@ -23,8 +23,8 @@ const packages = {
 };
 const programs = { nft: "usr/sbin/nft", ip: "bin/ip" };
 const tests = [
-  "src/node/pod_network.test.ts",
-  "src/node/pod_routes.test.ts",
+  "src/node/network/real/pod_network.test.ts",
+  "src/node/network/real/pod_routes.test.ts",
   "src/policy/kernel_policies.test.ts",
   "src/proxy/dataplane/network.test.ts",
 ];

@@ -1,9 +1,9 @@
 /** Where a command finds backups. */
 import { type Backup, readArchive } from "../../backup/archive.ts";
-import type { Place } from "../../backup/place.ts";
+import type { Place } from "../../backup/destination.ts";
+import { opened } from "../../backup/encryption.ts";
 import type { S3Access } from "../../backup/s3.ts";
 import { placeAt } from "../../backup/schedule.ts";
-import { opened } from "../../backup/seal.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath, baseName, directoryOf } from "../path.ts";

@@ -1,6 +1,6 @@
 /** By what backups are sealed and opened: flags, environment, or a question on the terminal. */
 import { BackupError } from "../../backup/backup_error.ts";
-import type { Opening, Seal } from "../../backup/seal.ts";
+import type { Opening, Seal } from "../../backup/encryption.ts";
 import { DiskError } from "../../env/disk.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";

@@ -1,7 +1,7 @@
 /**
  * A Lease in kube-system records which node announces an address of `--load-balancer-pool`: the holder, and the standby
  * that takes over if the holder stops responding. The leader writes it (control/services/address_posts.ts), and nodes
- * watch it (node/address_announcer.ts).
+ * watch it (node/load_balancer/announcer.ts).
  */
 import { ipFamily } from "../../lib/ip.ts";
 import type { Observed } from "../kind.ts";

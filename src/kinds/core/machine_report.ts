@@ -1,6 +1,6 @@
 /**
  * Annotations in which a node describes its host, so that load balancer addresses are assigned to nodes where they are
- * reachable. node/machine_report.ts writes them.
+ * reachable. node/status/host_report.ts writes them.
  */
 import type { Observed } from "../kind.ts";
 import type { Node } from "./node.ts";

@@ -4,14 +4,14 @@ import type { EventRecorder } from "../../client/events.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { Log } from "../../env/log.ts";
 import { attachedVolumeName } from "../../kinds/storage/csi_names.ts";
-import type { KubeletFolder } from "../kubelet_folder.ts";
-import type { PodFiles } from "../machine_link.ts";
+import type { PodFiles } from "../host.ts";
+import type { KubeletFolder } from "../kubelet_root.ts";
 import type { StoragePlugin } from "../volumes/storage_plugin.ts";
 import { Attachments } from "./attachments.ts";
 import { CsiDrivers } from "./csi_drivers.ts";
 import { CsiStorage } from "./csi_storage.ts";
 import type { PluginLink } from "./plugin_link.ts";
-import { VolumeNotes } from "./volume_notes.ts";
+import { VolumeNotes } from "./volume_data.ts";
 
 export interface CsiOptions {
   readonly client: Client;

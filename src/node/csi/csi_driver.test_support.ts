@@ -3,7 +3,7 @@ import { type Clock, sleep } from "../../env/clock.ts";
 import { GrpcError, type GrpcMethods, grpcCodes, type UnaryMethod } from "../../protocols/grpc/grpc.ts";
 import type { Decoded, Message } from "../../protocols/protobuf/schema.ts";
 import type { NodeInTest } from "../kubelet.test_support.ts";
-import { KubeletFolder } from "../kubelet_folder.ts";
+import { KubeletFolder } from "../kubelet_root.ts";
 import { csiNode, nodeCapabilities, pluginRegistration, type StringMap, toEntries } from "./csi_messages.ts";
 
 /** What a driver does to its machine. Paths are those that its container has. */

@@ -1,7 +1,7 @@
 /** A storage driver on this node, as it registered itself. */
 import type { GrpcChannel } from "../../protocols/grpc/grpc.ts";
 import type { Encodable } from "../../protocols/protobuf/schema.ts";
-import type { FileSystemFigures } from "../metrics/disk_figures.ts";
+import type { FileSystemFigures } from "../metrics/disk_stats.ts";
 import { csiNode, fromEntries, nodeCapabilities, type StringMap, usageUnits } from "./csi_messages.ts";
 import { type Call, callPlugin } from "./plugin_call.ts";
 

@@ -2,17 +2,18 @@
  * Volumes of storage drivers: attached to the node where that is needed, staged once for the node, published for each pod; and back in the other
  * order. One volume is worked on by one at a time. Texts of errors are the real kubelet's.
  */
-import { grpcCodes } from "../../protocols/grpc/grpc.ts";
+
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { isNotFound } from "../../kinds/status_error.ts";
 import { type CSIDriver, csiDriverKind } from "../../kinds/storage/csi_driver.ts";
 import { attachedVolumeName, attachmentName } from "../../kinds/storage/csi_names.ts";
-import type { KubeletFolder } from "../kubelet_folder.ts";
-import type { PodFiles } from "../machine_link.ts";
-import type { FileSystemFigures } from "../metrics/disk_figures.ts";
-import { fsGroupOf } from "../pod_volumes.ts";
+import { grpcCodes } from "../../protocols/grpc/grpc.ts";
+import type { PodFiles } from "../host.ts";
+import type { KubeletFolder } from "../kubelet_root.ts";
+import type { FileSystemFigures } from "../metrics/disk_stats.ts";
+import { fsGroupOf } from "../volumes/pod_volumes.ts";
 import type { StoragePlugin, WantedStorage } from "../volumes/storage_plugin.ts";
 import { VolumeError } from "../volumes/volume_error.ts";
 import type { Attachments } from "./attachments.ts";
@@ -20,11 +21,11 @@ import type { CsiDriver } from "./csi_driver.ts";
 import type { CsiDrivers } from "./csi_drivers.ts";
 import { csiAccessModes, type StringMap, toEntries } from "./csi_messages.ts";
 import { type CsiVolume, csiVolumeOf, driverAccessMode, groupIsOurs, stagingPath, targetPath } from "./csi_volume.ts";
+import { Turns } from "./keyed_mutex.ts";
 import { DriverError } from "./plugin_call.ts";
 import { podContext, readSecret } from "./pod_context.ts";
-import { Turns } from "./turns.ts";
+import type { VolumeNote, VolumeNotes } from "./volume_data.ts";
 import { dueExpansion, type ExpansionOptions, finishExpansion } from "./volume_expansion.ts";
-import type { VolumeNote, VolumeNotes } from "./volume_notes.ts";
 
 export interface CsiStorageOptions extends ExpansionOptions {
   readonly files: PodFiles;

@@ -3,7 +3,7 @@ import type { PersistentVolumeSpec } from "../../kinds/core/persistent_volume_sp
 import type { SecretReference } from "../../kinds/core/reference.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { inlineVolumeHandle, stagingFolder } from "../../kinds/storage/csi_names.ts";
-import type { KubeletFolder } from "../kubelet_folder.ts";
+import type { KubeletFolder } from "../kubelet_root.ts";
 import type { WantedStorage } from "../volumes/storage_plugin.ts";
 import type { csiAccessModes, StringMap } from "./csi_messages.ts";
 

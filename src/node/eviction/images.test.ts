@@ -3,8 +3,8 @@ import { VirtualClock } from "../../sim/clock.ts";
 import { SimPodFiles } from "../../sim/machine_link.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { SimEngine } from "../../sim/runtime.ts";
-import { bytesToFree, imagesToRemove } from "./image_collection.ts";
-import { OwnImages } from "./own_images.ts";
+import { bytesToFree, imagesToRemove } from "./image_gc.ts";
+import { OwnImages } from "./pulled_images.ts";
 
 const settings = { highPercent: 85, lowPercent: 80, leastAgeMs: 120_000, mostAgeMs: 0 };
 const disk = (usedPercent: number) => {

@@ -3,7 +3,7 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import { podAmountsWithOverhead } from "../../kinds/core/pod_amounts.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { formatQuantity, integerValue, parseQuantity } from "../../kinds/quantity.ts";
-import type { PodDisk } from "../metrics/pod_disks.ts";
+import type { PodDisk } from "../metrics/pod_disk_usage.ts";
 
 export interface Excess {
   /** For metrics. */

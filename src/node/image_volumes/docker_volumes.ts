@@ -1,7 +1,7 @@
 /** Docker's volumes, as far as image volumes need them. Calls reject with RuntimeError. */
 import { z } from "zod";
-import { engineError, statusOf } from "../docker_errors.ts";
-import { labels } from "../docker_names.ts";
+import { labels } from "../container/names.ts";
+import { engineError, statusOf } from "../docker/errors.ts";
 
 export interface MountedVolume {
   readonly name: string;

@@ -10,7 +10,7 @@ import { nameSuffix } from "../../env/random.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { type ComposeService, composeServiceOf } from "../../kinds/storage/image_volumes.ts";
-import { type ContainerConfig, type ContainerRuntime, RuntimeError } from "../container_runtime.ts";
+import { type ContainerConfig, type ContainerRuntime, RuntimeError } from "../container/runtime.ts";
 import type { DockerVolumes, MountedVolume } from "./docker_volumes.ts";
 import {
   createVolume,

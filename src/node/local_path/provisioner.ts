@@ -25,8 +25,8 @@ import {
 } from "../../kinds/storage/local_path.ts";
 import { type StorageClass, storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
-import { reportFreeSpace } from "./free_space.ts";
-import type { StorageFolders } from "./storage_folders.ts";
+import { reportFreeSpace } from "./storage_capacity.ts";
+import type { StorageFolders } from "./storage_directories.ts";
 
 export interface LocalPathOptions {
   readonly client: Client;

@@ -1,9 +1,9 @@
 /** /metrics/cadvisor: containers, pods' networks and the machine, under the names and labels that the kubelet has for them. */
 
-import type { Family, Labels, Sample } from "../../lib/prometheus_text.ts";
 import { integerValue, milliValue, parseQuantity } from "../../kinds/quantity.ts";
-import { vethOf } from "../veth_name.ts";
-import { type ContainerFigures, containerFigures } from "./container_figures.ts";
+import type { Family, Labels, Sample } from "../../lib/prometheus_text.ts";
+import { vethOf } from "../network/veth_name.ts";
+import { type ContainerFigures, containerFigures } from "./container_stats.ts";
 import {
   isOwnLink,
   type Link,
@@ -13,7 +13,7 @@ import {
   machineProcessorMicros,
   machineStartedAtMs,
   machineWorkingSetBytes,
-} from "./machine_figures.ts";
+} from "./host_stats.ts";
 import type { MetricsSources } from "./metrics_sources.ts";
 
 type Samples = (of: ContainerFigures) => readonly (readonly [extra: Labels, value: number])[];

@@ -1,9 +1,9 @@
 /** What the kubelet counts of its own work. */
 import type { Clock } from "../../env/clock.ts";
-import { Counter, Histogram } from "../../lib/prometheus_metrics.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import type { PodIdentity } from "../docker_names.ts";
+import { Counter, Histogram } from "../../lib/prometheus_metrics.ts";
+import type { PodIdentity } from "../container/names.ts";
 import { RuntimeMeters } from "./metered_runtime.ts";
 
 const startBuckets = [

@@ -1,10 +1,10 @@
 /** /metrics: the kubelet's own work, and the volumes of claims. */
 
 import type { Family, Sample } from "../../lib/prometheus_text.ts";
-import { mountedVolumes } from "../pod_volumes.ts";
-import { type MeteredStorage, pluginOf } from "./claimed_storage.ts";
-import type { DiskFigures, FileSystemFigures } from "./disk_figures.ts";
+import { mountedVolumes } from "../volumes/pod_volumes.ts";
+import type { DiskFigures, FileSystemFigures } from "./disk_stats.ts";
 import type { KubeletMeters } from "./kubelet_meters.ts";
+import { type MeteredStorage, pluginOf } from "./metered_storage.ts";
 import type { MetricsSources } from "./metrics_sources.ts";
 import { processMetrics } from "./process_metrics.ts";
 

@@ -1,7 +1,7 @@
 /** An engine whose calls are counted, under the names that the kubelet has for CRI's. */
 import type { Clock } from "../../env/clock.ts";
 import { Counter, Histogram } from "../../lib/prometheus_metrics.ts";
-import type { ContainerRuntime } from "../container_runtime.ts";
+import type { ContainerRuntime } from "../container/runtime.ts";
 
 /** Calls that end with what they do; events, logs and attachments go on. */
 const operations: Readonly<Record<string, string>> = {

@@ -1,8 +1,8 @@
 import type { Clock } from "../../env/clock.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import type { HostFacts } from "../machine_link.ts";
-import type { ObservedPods } from "../observed_pods.ts";
+import type { HostFacts } from "../host.ts";
+import type { ObservedPods } from "../pod/runtime_cache.ts";
 import type { Cgroups } from "./cgroups.ts";
 import type { KernelFiles } from "./kernel_files.ts";
 

@@ -1,7 +1,7 @@
 /** The figures that every Prometheus client has of its own process. */
 import type { Family } from "../../lib/prometheus_text.ts";
+import { machineStartedAtMs } from "./host_stats.ts";
 import type { KernelFiles } from "./kernel_files.ts";
-import { machineStartedAtMs } from "./machine_figures.ts";
 
 const ticksASecond = 100;
 const pageBytes = 4096;

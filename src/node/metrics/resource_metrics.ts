@@ -1,6 +1,6 @@
 /** /metrics/resource: processor and memory, which metrics-server asks for. */
 import type { Family, Sample } from "../../lib/prometheus_text.ts";
-import { machineProcessorMicros, machineWorkingSetBytes } from "./machine_figures.ts";
+import { machineProcessorMicros, machineWorkingSetBytes } from "./host_stats.ts";
 import type { MetricsSources } from "./metrics_sources.ts";
 
 export function* resourceMetrics({ files, cgroups, observed, clock }: MetricsSources): Generator<Family> {

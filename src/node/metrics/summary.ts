@@ -1,10 +1,9 @@
 /** /stats/summary: the node and its pods as JSON, for those who do not read Prometheus' format. */
 import { rfc3339 } from "../../env/clock.ts";
 import type { UsageReport } from "../../kinds/metrics/usage_report.ts";
-import { vethOf } from "../veth_name.ts";
-import type { MeteredStorage } from "./claimed_storage.ts";
-import { containerFigures } from "./container_figures.ts";
-import type { DiskFigures, FileSystemFigures } from "./disk_figures.ts";
+import { vethOf } from "../network/veth_name.ts";
+import { containerFigures } from "./container_stats.ts";
+import type { DiskFigures, FileSystemFigures } from "./disk_stats.ts";
 import {
   isOwnLink,
   type Link,
@@ -14,9 +13,10 @@ import {
   machineProcessorMicros,
   machineStartedAtMs,
   machineWorkingSetBytes,
-} from "./machine_figures.ts";
+} from "./host_stats.ts";
+import type { MeteredStorage } from "./metered_storage.ts";
 import type { MetricsSources } from "./metrics_sources.ts";
-import type { PodDisks } from "./pod_disks.ts";
+import type { PodDisks } from "./pod_disk_usage.ts";
 
 export interface SummarySources extends MetricsSources {
   readonly disks: DiskFigures;

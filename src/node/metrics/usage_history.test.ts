@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { Minutes } from "./minutes.ts";
+import { Minutes } from "./minute_samples.ts";
 import { UsageHistory } from "./usage_history.ts";
 
 const mebibyte = 1 << 20;

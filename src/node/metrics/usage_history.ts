@@ -1,6 +1,6 @@
 /** What the node and its containers used in the last 24 hours, also those that have ended since. */
 import type { CourseOf, PastUsage, UsageCourse, UsageHistoryReport } from "../../kinds/metrics/usage_report.ts";
-import { type Minute, Minutes, mostMinutes } from "./minutes.ts";
+import { type Minute, Minutes, mostMinutes } from "./minute_samples.ts";
 
 export interface ContainerMinute extends Minute {
   readonly namespace: string;

@@ -101,7 +101,7 @@ function probe(path: string, name: string): Handling[] {
     ...each(at, failing, { periodSeconds: 2 }),
     // Validation allows a successThreshold only for readiness, and a grace period only for the others.
     ...(isReadiness
-      ? [...each(at, passing, { successThreshold: 3 }), elsewhere(`${at}.failureThreshold`, "node/prober.ts")]
+      ? [...each(at, passing, { successThreshold: 3 }), elsewhere(`${at}.failureThreshold`, "node/probes/prober.ts")]
       : each(at, failing, { failureThreshold: 1, terminationGracePeriodSeconds: 1 })),
     elsewhere(`${at}.${isReadiness ? "terminationGracePeriodSeconds" : "successThreshold"}`, "kinds/core"),
   ];
@@ -151,7 +151,7 @@ function container(path: string): Handling[] {
     }).map(([leaf, value]) =>
       implemented(`${path}.${leaf}`, value, leaf === "imagePullPolicy" ? { [`${path}.image`]: "pulled" } : {}),
     ),
-    elsewhere(`${path}.name`, "node/container_config.ts"),
+    elsewhere(`${path}.name`, "node/container/config.ts"),
     ...each(`${path}.env`, [{ name: "V", value: "1" }], { name: "W", value: "2" }),
     ...fieldSelectors(from, variable),
     ...["configMapKeyRef", "secretKeyRef"].flatMap((source) => [
@@ -203,8 +203,8 @@ function longLivedContainer(path: string): Handling[] {
       ...each(`${path}.lifecycle.${hook}.sleep`, { seconds: 0 }, { seconds: 3 }),
     ]),
     implemented(`${path}.lifecycle.stopSignal`, "SIGUSR1"),
-    elsewhere(`${path}.ports`, "proxy/host_ports.ts", "node/probe_actions.ts"),
-    elsewhere(`${path}.resizePolicy`, "node/pod_resize.ts"),
+    elsewhere(`${path}.ports`, "proxy/host_ports.ts", "node/probes/handlers.ts"),
+    elsewhere(`${path}.resizePolicy`, "node/pod/resize.ts"),
     ...each(`${path}.resources`, {}, { limits: { memory: "64Mi" }, requests: { cpu: "500m" } }),
     stops(`${path}.resources.claims`, [{ name: "gpu" }], /resourceClaims \(gpu\)/, {
       resourceClaims: [{ name: "gpu" }],
@@ -246,7 +246,7 @@ const unsupportedVolumes = `awsElasticBlockStore azureDisk azureFile cephfs cind
 
 const projected = "volumes.projected.sources";
 const volumes: Handling[] = [
-  elsewhere("volumes.name", "node/pod_volumes.ts"),
+  elsewhere("volumes.name", "node/volumes/pod_volumes.ts"),
   ...keysAsFiles("volumes.configMap"),
   ...keysAsFiles("volumes.secret", "secretName"),
   ...keysAsFiles(`${projected}.configMap`),
@@ -328,7 +328,7 @@ const pod: Handling[] = [
   stops("resourceClaims", [{ name: "gpu" }], /resourceClaims \(gpu\) is not supported/),
   stops("resources.claims", [{ name: "gpu" }], /resourceClaims \(gpu\)/, { resourceClaims: [{ name: "gpu" }] }),
   stops("workloadRef", { name: "w", podGroup: "g" }, /workloadRef \(w\) is not supported/),
-  elsewhere("imagePullSecrets", "node/pod_sources.ts"),
+  elsewhere("imagePullSecrets", "node/pod/sources.ts"),
   elsewhere("automountServiceAccountToken", "api/admission"),
   elsewhere("priorityClassName", "api/admission"),
   elsewhere("serviceAccount", "kinds/core/pod_defaults.ts"),

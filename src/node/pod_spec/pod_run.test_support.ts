@@ -4,8 +4,8 @@ import type { PodSpec } from "../../kinds/core/pod_spec.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import { runtimeClassKind } from "../../kinds/node/runtime_class.ts";
-import type { ContainerConfig, SandboxConfig } from "../container_runtime.ts";
-import { containerBody, sandboxBody } from "../docker_requests.ts";
+import type { ContainerConfig, SandboxConfig } from "../container/runtime.ts";
+import { containerBody, sandboxBody } from "../docker/requests.ts";
 import { NodeInTest } from "../kubelet.test_support.ts";
 
 export interface PodRun {

@@ -1,8 +1,8 @@
 /** Paths of the machine itself, as a pod or a PersistentVolume names them. */
 import type { HostPathVolumeSource } from "../../kinds/core/volume.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import type { KubeletFolder } from "../kubelet_folder.ts";
-import type { PodFiles } from "../machine_link.ts";
+import type { PodFiles } from "../host.ts";
+import type { KubeletFolder } from "../kubelet_root.ts";
 import type { StoragePlugin } from "./storage_plugin.ts";
 import { VolumeError } from "./volume_error.ts";
 

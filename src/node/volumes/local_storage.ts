@@ -1,9 +1,9 @@
 /** `local` PersistentVolumes, including those of the local-path provisioner. */
 import { describeError } from "../../env/log.ts";
 import { localPathPlace } from "../../kinds/storage/local_path.ts";
-import { Turns } from "../csi/turns.ts";
-import type { PodFiles } from "../machine_link.ts";
-import { fsGroupOf } from "../pod_volumes.ts";
+import { Turns } from "../csi/keyed_mutex.ts";
+import type { PodFiles } from "../host.ts";
+import { fsGroupOf } from "./pod_volumes.ts";
 import type { StoragePlugin, WantedStorage } from "./storage_plugin.ts";
 import { VolumeError } from "./volume_error.ts";
 

@@ -1,4 +1,4 @@
-import type { PodFiles } from "../machine_link.ts";
+import type { PodFiles } from "../host.ts";
 import type { StoragePlugin } from "./storage_plugin.ts";
 
 const folder = (root: string) => `${root}/volumes/kubernetes.io~nfs`;

@@ -9,7 +9,7 @@ import type { Volume } from "../../kinds/core/volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { isNotFound, StatusError } from "../../kinds/status_error.ts";
-import type { FileSystemFigures } from "../metrics/disk_figures.ts";
+import type { FileSystemFigures } from "../metrics/disk_stats.ts";
 import type { StoragePlugin, WantedStorage } from "./storage_plugin.ts";
 import { ClaimError, VolumeError } from "./volume_error.ts";
 

@@ -8,7 +8,7 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { Volume } from "../../kinds/core/volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import type { FileSystemFigures } from "../metrics/disk_figures.ts";
+import type { FileSystemFigures } from "../metrics/disk_stats.ts";
 
 /** One volume that one pod wants. */
 export interface WantedStorage {

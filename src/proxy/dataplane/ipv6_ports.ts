@@ -8,7 +8,7 @@ import { carriedMark } from "./kernel_chains.ts";
 import { tableName } from "./kernel_rules.ts";
 
 /**
- * Replaces the table; without ports, removes it. The kubelet reads the set `published` (node/pod_firewall.ts). Never
+ * Replaces the table; without ports, removes it. The kubelet reads the set `published` (node/network/real/pod_firewall.ts). Never
  * rejects: a kernel that cannot load the table has no IPv6 filter to pass.
  */
 export async function publishIpv6Ports(serviceCidr: string, ports: readonly number[]): Promise<boolean> {

@@ -16,7 +16,7 @@ export interface ChainFacts {
  */
 export const carriedMark = "0x8000";
 export const maskedMark = "0x4000";
-/** A host outside the cluster connects to a pod or Service IP: firewalls are not opened for it (node/source_rules.ts). */
+/** A host outside the cluster connects to a pod or Service IP: firewalls are not opened for it (node/network/source_rules.ts). */
 export const outsiderMark = "0x1000";
 
 /** `what` leads to: "goto cluster_3", "drop". Undefined: to no chain. */

@@ -4,7 +4,7 @@ import { imagePath } from "../../api/image_service.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { bodyChunks } from "../../env/http.ts";
-import type { ImagePeers, PeerOffer } from "../../node/images/image_peers.ts";
+import type { ImagePeers, PeerOffer } from "../../node/images/peers.ts";
 
 export interface ImagePeersOptions extends Pick<Env, "clock" | "httpClient"> {
   /** The APIs of the other servers. */

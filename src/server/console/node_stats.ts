@@ -16,7 +16,7 @@ import {
   type NodeOutlook,
 } from "../../kinds/metrics/outlook.ts";
 import { type UsageCourse, usageCoursePath } from "../../kinds/metrics/usage_report.ts";
-import type { DiskFigures, FileSystemFigures } from "../../node/metrics/disk_figures.ts";
+import type { DiskFigures, FileSystemFigures } from "../../node/metrics/disk_stats.ts";
 import type { KernelFiles } from "../../node/metrics/kernel_files.ts";
 import { DayCounts, dayMinutes } from "./day_counts.ts";
 import { DiskGrowth } from "./disk_growth.ts";

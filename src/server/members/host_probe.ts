@@ -1,5 +1,5 @@
 import { abortAfter, type Clock } from "../../env/clock.ts";
-import type { Dialer } from "../../node/machine_link.ts";
+import type { Dialer } from "../../node/host.ts";
 
 /** On a network that carries pods' traffic an answer takes a few milliseconds. */
 const patienceMs = 500;

@@ -1,7 +1,7 @@
 /** The flags of `wherry up` for eviction and image garbage collection, named after the kubelet's settings. */
 import { z } from "zod";
 import { describeError } from "../../env/log.ts";
-import { defaultThresholdFlags, type EvictionSettings, periodMs } from "../../node/eviction/eviction_settings.ts";
+import { defaultThresholdFlags, type EvictionSettings, periodMs } from "../../node/eviction/settings.ts";
 import { parseThresholds } from "../../node/eviction/thresholds.ts";
 import { ConfigError, type Setting } from "./settings.ts";
 

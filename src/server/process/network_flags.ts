@@ -5,7 +5,7 @@ import type { ForwardedZone } from "../../dns/cluster_names.ts";
 import { forwardedServer } from "../../dns/forwarded_server.ts";
 import type { HttpSettings } from "../../ingress/http_settings.ts";
 import { dnsSubdomainProblems } from "../../kinds/names.ts";
-import { type PodNetworkMode, podNetworkModes } from "../../node/pod_network_mode.ts";
+import { type PodNetworkMode, podNetworkModes } from "../../node/network/pod_network_mode.ts";
 import { ingressFlagShapes, ingressSettingsOf } from "./ingress_flags.ts";
 import { ConfigError, dnsLabel, ipv4, listed, type Setting } from "./settings.ts";
 

@@ -16,7 +16,7 @@ import {
   unpack,
   withFolders,
 } from "../../../scripts/test_images.ts";
-import type { ImageConfig, TarEntry } from "../../../src/node/image_archive.ts";
+import type { ImageConfig, TarEntry } from "../../../src/node/docker/image_archive.ts";
 
 const start = `#!/bin/sh
 set -e

@@ -1,4 +1,4 @@
-/** Disk usage statistics. Implements the interface in node/metrics/disk_figures.ts. */
+/** Disk usage statistics. Implements the interface in node/metrics/disk_stats.ts. */
 import { spawn } from "node:child_process";
 import { statfs } from "node:fs/promises";
 

@@ -1,4 +1,4 @@
-/** Files that pods mount. Implements the interface in node/machine_link.ts. */
+/** Files that pods mount. Implements the interface in node/host.ts. */
 import {
   chmod,
   chown,
@@ -17,9 +17,9 @@ import { dirname, join } from "node:path";
 
 import { type FolderFile, writeFolder } from "./atomic_directory.ts";
 import { giveToGroup } from "./group_ownership.ts";
-import { openInside } from "./open_beneath.ts";
 import { removeUnlessMounted } from "./mount_safe_remove.ts";
 import { canFollowMounts, handsMountsOn, isMountPoint, mount, mountsBelow, unmountAll } from "./mounts.ts";
+import { openInside } from "./open_beneath.ts";
 
 type FileKind = "file" | "directory" | "socket" | "characterDevice" | "blockDevice";
 

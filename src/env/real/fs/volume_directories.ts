@@ -1,4 +1,4 @@
-/** The directories of local volumes. Implements the interface in node/local_path/storage_folders.ts. */
+/** The directories of local volumes. Implements the interface in node/local_path/storage_directories.ts. */
 import { chmod, mkdir, open, readdir, rmdir, stat, statfs } from "node:fs/promises";
 import { dirname } from "node:path";
 

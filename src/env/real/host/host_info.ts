@@ -1,4 +1,4 @@
-/** Reads information about the host. Implements the interface in node/machine_link.ts. */
+/** Reads information about the host. Implements the interface in node/host.ts. */
 import { mkdir, readFile, statfs } from "node:fs/promises";
 import { arch, cpus, hostname, release, totalmem } from "node:os";
 

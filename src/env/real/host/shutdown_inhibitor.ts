@@ -1,6 +1,6 @@
 /**
  * Detects a host shutdown through systemd-logind, and delays it with an inhibitor lock. Implements the interface in
- * node/machine_link.ts.
+ * node/host.ts.
  */
 import { execFile, spawn } from "node:child_process";
 import { existsSync } from "node:fs";

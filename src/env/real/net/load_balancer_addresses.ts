@@ -1,15 +1,15 @@
 /**
  * Load balancer addresses that this host holds in addition to its own. Implements the interface in
- * node/address_link.ts.
+ * node/load_balancer/address_link.ts.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { describeError, type Log } from "../../log.ts";
+import { batch, must } from "../host/run_tool.ts";
 import { ArpSocket, type Interface } from "./arp_socket.ts";
 import { recentInterfaces } from "./interfaces.ts";
 import { readKernelRoutes } from "./kernel_routes.ts";
-import { batch, must } from "../host/run_tool.ts";
 
 interface Held {
   readonly address: string;

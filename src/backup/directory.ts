@@ -1,0 +1,108 @@
+/** Backups in a local directory, such as a mounted disk. */
+import { type Disk, DiskError } from "../env/disk.ts";
+import { BackupError } from "./backup_error.ts";
+import type { Place } from "./destination.ts";
+
+const readBytes = 256 * 1024;
+/** Not whole yet, or never to become so. */
+const unfinished = ".part";
+
+/** The folder must be there: one that is not may be a disk that is not mounted, and the backups would fill another one. */
+export function folder(disk: Disk, path: string): Place {
+  const inside = (file: string) => `${path}/${file}`;
+  const checkThere = async () => {
+    if (!(await disk.exists(path)))
+      throw new BackupError(
+        `Directory ${path} does not exist: mount the backup disk there, or create the directory (mkdir -p ${path})`,
+      );
+  };
+  return {
+    name: path,
+
+    async list() {
+      await checkThere();
+      const files = [];
+      for (const name of await disk.list(path))
+        if (!name.endsWith(unfinished)) files.push({ name, bytes: await sizeOf(disk, inside(name)) });
+      return files;
+    },
+
+    async write(file, content, check) {
+      await checkThere();
+      if (await disk.exists(inside(file))) throw new BackupError(`${inside(file)} already exists`);
+      const part = inside(file) + unfinished;
+      try {
+        await disk.remove(part);
+        const target = await disk.open(part, { create: "new" });
+        try {
+          let offset = 0;
+          for await (const piece of content) {
+            await target.write(offset, piece);
+            offset += piece.length;
+          }
+          await target.sync();
+        } finally {
+          await target.close();
+        }
+        await check(readFile(disk, part));
+        await disk.rename(part, inside(file));
+        await disk.syncDirectory(path);
+      } catch (cause) {
+        await disk.remove(part).catch(() => undefined);
+        if (cause instanceof DiskError)
+          throw new BackupError(
+            `Cannot write ${inside(file)}: ${cause.code === "ENOSPC" ? "the disk is full. Remove old backups, or choose another destination" : cause.message}`,
+            { cause },
+          );
+        throw cause;
+      }
+    },
+
+    read: (file) => readFile(disk, inside(file)),
+
+    async remove(file) {
+      await disk.remove(inside(file));
+      await disk.syncDirectory(path);
+    },
+
+    async removeIncomplete(isOwn) {
+      for (const name of await disk.list(path))
+        if (name.endsWith(unfinished) && isOwn(name.slice(0, -unfinished.length))) await disk.remove(inside(name));
+    },
+  };
+}
+
+async function sizeOf(disk: Disk, path: string): Promise<number> {
+  try {
+    const file = await disk.open(path);
+    try {
+      return await file.size();
+    } finally {
+      await file.close();
+    }
+  } catch (error) {
+    // A folder, or one that nobody may read: it is no backup.
+    if (error instanceof DiskError) return 0;
+    throw error;
+  }
+}
+
+/** A file's bytes. Rejects with BackupError when it cannot be read. */
+export async function* readFile(disk: Disk, path: string): AsyncGenerator<Uint8Array> {
+  try {
+    const file = await disk.open(path);
+    try {
+      for (let offset = 0; ; ) {
+        const piece = await file.read(offset, readBytes);
+        if (piece.length > 0) yield piece;
+        if (piece.length < readBytes) return;
+        offset += piece.length;
+      }
+    } finally {
+      await file.close();
+    }
+  } catch (cause) {
+    if (!(cause instanceof DiskError)) throw cause;
+    throw new BackupError(cause.code === "ENOENT" ? `File ${path} does not exist` : cause.message, { cause });
+  }
+}

@@ -1,0 +1,127 @@
+/** Compose keys that Kubernetes or Wherry does not support, with advice for each. Every ignored key is reported. */
+import type { Project } from "./project.ts";
+import { isTree, type Tree } from "./short_syntax.ts";
+
+/** Keys of a service. */
+export const withoutMeaning: Readonly<Record<string, string>> = {
+  attach: "use wherry logs -f to follow the output",
+  blkio_config: "disk I/O cannot be limited",
+  cgroup: "the node assigns cgroups to containers",
+  cgroup_parent: "the node assigns cgroups to containers",
+  cpu_count: "use cpus",
+  cpu_percent: "use cpus",
+  cpu_period: "use cpus",
+  cpu_quota: "use cpus",
+  cpu_rt_period: "containers cannot use real-time scheduling",
+  cpu_rt_runtime: "containers cannot use real-time scheduling",
+  cpu_shares: "use deploy.resources.reservations.cpus",
+  cpuset: "containers cannot be pinned to CPUs",
+  credential_spec: "it applies only to Windows",
+  develop: "it is for local development; rebuild the image instead",
+  device_cgroup_rules: "a container gets devices only with privileged: true",
+  devices: "a container gets devices only with privileged: true",
+  dns_opt: "set dnsConfig in the Deployment",
+  domainname: "pods use the cluster domain",
+  external_links: "reach Services in other namespaces as NAME.NAMESPACE",
+  gpus: "install a device plugin, and add its resource to the container's limits",
+  isolation: "it applies only to Windows",
+  label_file: "use labels",
+  logging: "the node stores container logs; read them with wherry logs",
+  mac_address: "the node assigns each pod's MAC address",
+  mem_swappiness: "the host's setting applies",
+  memswap_limit: "containers cannot use swap beyond their memory limit",
+  models: "run the model as a separate service",
+  oom_kill_disable: "a container that exceeds its memory limit is killed",
+  oom_score_adj: "the score is derived from the memory reservation",
+  pids_limit: "the node applies the same PID limit to every pod",
+  platform: "the node's platform is used",
+  post_start: "set lifecycle.postStart in the Deployment",
+  pre_start: "add an init container to the Deployment",
+  pre_stop: "set lifecycle.preStop in the Deployment",
+  provider: "run it as a service",
+  pull_refresh_after: "use pull_policy: always to pull at every start",
+  runtime: "use a RuntimeClass",
+  stop_signal: "containers are stopped with the STOPSIGNAL of their image",
+  storage_opt: "set an ephemeral-storage limit in the Deployment",
+  ulimits: "the default ulimits of the node's Docker apply",
+  use_api_socket: "mount /var/run/docker.sock if the container needs it",
+  userns_mode: "set hostUsers in the Deployment",
+  uts: "each pod has its own hostname",
+  volumes_from: "list the same volumes in both services",
+};
+
+const oneNetwork = "all pods use the cluster network and get their IP addresses from it";
+const owner = "the file is owned by root and readable by all users";
+
+/** Keys further down, by their path without the names and numbers of entries. The first that fits counts. */
+const below: readonly (readonly [RegExp, string])[] = [
+  [
+    /^build\./,
+    "--build supports only context, dockerfile, target and args; for other options, use docker build and wherry push",
+  ],
+  [/^(configs|secrets)\.(uid|gid)$/, owner],
+  [/^depends_on\.restart$/, "a service is not restarted with its dependencies; use wherry rollout restart"],
+  [/^deploy\.labels$/, "Swarm labels are not read; for a hostname and TLS, use wherry expose --host"],
+  [/^deploy\.placement\./, "set affinity and topologySpreadConstraints in the Deployment"],
+  [/^deploy\.resources\.\w+\.pids$/, "the node applies the same PID limit to every pod"],
+  [/^deploy\.resources\./, "install a device plugin, and add its resource to the container's limits"],
+  [/^deploy\.restart_policy\./, "a container that exits is restarted with a back-off of up to five minutes"],
+  [/^deploy\.rollback_config$/, "there is no automatic rollback; use wherry rollout undo"],
+  [
+    /^deploy\.update_config$/,
+    "an old pod stops when its replacement is ready or, if it has a volume, before its replacement starts",
+  ],
+  [/^networks\./, oneNetwork],
+  [/^ports\.(name|app_protocol)$/, "ports are named after their numbers"],
+  [/^volumes\.bind$/, "the directory is mounted unchanged, and is created if it is missing"],
+  [/^volumes\.consistency$/, "it applies only to Docker Desktop"],
+  [/^volumes\.tmpfs\.mode$/, "the tmpfs is writable by all users"],
+  [/^volumes\.volume\.nocopy$/, "files from the image are never copied into a volume"],
+];
+
+const unknown = "the key is unknown";
+const isSaid = (key: string, value: unknown) => value !== null && value !== undefined && !key.startsWith("x-");
+
+/** Notes for nested keys that are in `given` but not in `read`: "deploy.update_config is not supported ...". */
+export function leftOut(given: unknown, read: unknown, path: readonly string[] = []): string[] {
+  if (Array.isArray(given) && Array.isArray(read)) return given.flatMap((one, at) => leftOut(one, read[at], path));
+  if (!isTree(given) || !isTree(read)) return [];
+  return Object.entries(given).flatMap(([key, value]) => {
+    if (key in read) return leftOut(value, read[key], [...path, key]);
+    if (path.length === 0 || !isSaid(key, value)) return [];
+    const [first = ""] = path;
+    const general = ["depends_on", "networks"].includes(first) ? `${first}.${key}` : [...path, key].join(".");
+    const why = below.find(([pattern]) => pattern.test(general))?.[1] ?? unknown;
+    return [`${[...path, key].join(".")} is not supported and is ignored: ${why}`];
+  });
+}
+
+const ofFiles = ["file", "environment", "content", "external", "name"];
+const sections = {
+  volumes: [
+    ["name", "external", "driver_opts"],
+    "the volume becomes a PersistentVolumeClaim of the default storage class",
+  ],
+  configs: [ofFiles, "it becomes a plain ConfigMap"],
+  secrets: [ofFiles, "it becomes a plain Secret"],
+  // That nothing is kept apart is said once, for all of them.
+  networks: [["name", "internal"], oneNetwork],
+} as const;
+
+/** The same beside the services. */
+export function leftOutOfProject(project: Project): string[] {
+  const isUsual = (key: string, value: unknown) =>
+    key === "driver" && ["local", "default", "bridge", "overlay"].includes(String(value));
+  const of = (part: keyof typeof sections, name: string, entry: Tree) => {
+    const [known, why]: readonly [readonly string[], string] = sections[part];
+    return Object.entries(entry)
+      .filter(([key, value]) => isSaid(key, value) && !known.includes(key) && !isUsual(key, value))
+      .map(([key]) => `${part}.${name}.${key} is not supported and is ignored: ${why}`);
+  };
+  return [
+    ...(["volumes", "configs", "secrets", "networks"] as const).flatMap((part) =>
+      Object.entries(project[part]).flatMap(([name, entry]) => of(part, name, entry)),
+    ),
+    ...project.otherKeys.map((key) => `${key} is not supported and is ignored: ${withoutMeaning[key] ?? unknown}`),
+  ];
+}

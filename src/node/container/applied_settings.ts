@@ -1,0 +1,34 @@
+/** What a container was given at its creation and its status reports. Stored as a label, to outlive the kubelet. */
+import { z } from "zod";
+import type { PodStatus } from "../../kinds/core/pod_status.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+import type { ObservedContainer } from "./runtime.ts";
+
+const label = "io.wherry.applied";
+
+const AppliedSettings = z.object({
+  user: z.object({ uid: z.number(), gid: z.number(), supplementalGroups: z.array(z.number()).readonly() }).optional(),
+  /** Paths in the container. */
+  recursiveReadOnly: z.array(z.string()).default([]),
+});
+export type AppliedSettings = z.infer<typeof AppliedSettings>;
+
+export function appliedLabel(settings: AppliedSettings): Record<string, string> {
+  return { [label]: JSON.stringify(settings) };
+}
+
+/** Undefined for a container that an older version created, or that was removed. */
+export function appliedSettings(container: ObservedContainer | undefined): AppliedSettings | undefined {
+  const text = container?.labels[label];
+  return text === undefined ? undefined : AppliedSettings.safeParse(JSON.parse(text)).data;
+}
+
+/** The same from the pod's last status, for a container that was removed with its labels. */
+export function reportedSettings(status: DeepReadonly<PodStatus>, containerID: string): AppliedSettings | undefined {
+  const { containerStatuses = [], initContainerStatuses = [], ephemeralContainerStatuses = [] } = status;
+  const all = [...containerStatuses, ...initContainerStatuses, ...ephemeralContainerStatuses];
+  const { user, volumeMounts = [] } = all.find((one) => one.containerID === containerID) ?? {};
+  const recursive = volumeMounts.filter(({ recursiveReadOnly }) => recursiveReadOnly === "Enabled");
+  return AppliedSettings.safeParse({ user: user?.linux, recursiveReadOnly: recursive.map((one) => one.mountPath) })
+    .data;
+}

@@ -1,0 +1,236 @@
+/** A container of a pod as the runtime is asked for it, and its sandbox. Pure. */
+import type { AppArmorProfile, SeccompProfile } from "../../kinds/core/container.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import { dottedSysctl } from "../../kinds/core/sysctl_names.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { integerValue, milliValue, parseQuantity } from "../../kinds/quantity.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+import { resourcesLabel } from "../pod/resize.ts";
+import { unsupportedField } from "../pod_spec/unsupported_fields.ts";
+import { appliedLabel } from "./applied_settings.ts";
+import { type AnyContainer, ConfigError, expand } from "./environment.ts";
+import type {
+  ContainerConfig,
+  ContainerResources,
+  ContainerSecurity,
+  ImageAccounts,
+  Mount,
+  SandboxConfig,
+} from "./runtime.ts";
+import { type ResolvedUser, resolveUser } from "./user.ts";
+
+export const graceLabel = "io.kubernetes.pod.terminationGracePeriod";
+
+export function identityOf(pod: Observed<Pod>): { namespace: string; name: string; uid: string } {
+  return { namespace: pod.metadata.namespace ?? "default", name: pod.metadata.name, uid: pod.metadata.uid };
+}
+
+/** What `hostname` says in the pod: spec.hostname, else the pod's name, cut to what Linux takes. */
+export function hostnameOf(pod: Observed<Pod>): string {
+  const name = pod.spec.hostnameOverride ?? pod.spec.hostname ?? pod.metadata.name;
+  return name.length <= 63 ? name : name.slice(0, 63).replace(/[-.]+$/, "");
+}
+
+/** undefined: it has no subdomain. */
+export function qualifiedNameOf(pod: Observed<Pod>, clusterDomain: string): string | undefined {
+  const { subdomain } = pod.spec;
+  if (!subdomain) return undefined;
+  return `${hostnameOf(pod)}.${subdomain}.${pod.metadata.namespace ?? "default"}.svc.${clusterDomain}`;
+}
+
+/** What Linux takes. */
+const longestHostname = 64;
+
+function shownHostname(pod: Observed<Pod>, clusterDomain: string): string {
+  const { setHostnameAsFQDN, hostnameOverride } = pod.spec;
+  const whole = setHostnameAsFQDN && !hostnameOverride ? qualifiedNameOf(pod, clusterDomain) : undefined;
+  if (whole !== undefined && whole.length > longestHostname)
+    throw new ConfigError(
+      `Failed to construct FQDN from pod hostname and cluster domain, FQDN ${whole} is too long (${longestHostname} characters is the max, ${whole.length} characters requested)`,
+    );
+  return whole ?? hostnameOf(pod);
+}
+
+export function sandboxConfig(
+  pod: Observed<Pod>,
+  attempt: number,
+  podAddress: string | undefined,
+  clusterDomain: string,
+): SandboxConfig {
+  const { spec } = pod;
+  const unsupported = unsupportedField(spec);
+  if (unsupported !== undefined) throw new ConfigError(unsupported);
+  return {
+    pod: identityOf(pod),
+    attempt,
+    hostname: shownHostname(pod, clusterDomain),
+    network: spec.hostNetwork ? "host" : "pod",
+    hostPid: spec.hostPID ?? false,
+    hostIpc: spec.hostIPC ?? false,
+    shareProcessNamespace: spec.shareProcessNamespace ?? false,
+    ...(podAddress === undefined ? {} : { podAddress }),
+    sysctls: Object.fromEntries(
+      (spec.securityContext?.sysctls ?? []).map(({ name, value }) => [dottedSysctl(name), value]),
+    ),
+    ...podLimits(spec),
+    labels: {},
+  };
+}
+
+const quotaOf = (cpuLimit: string) => Math.max(1000, milliValue(parseQuantity(cpuLimit)) * 100);
+
+/** Of the pod as a whole (KEP-2837). */
+function podLimits({ resources }: Observed<Pod>["spec"]): Pick<SandboxConfig, "limits"> {
+  const { cpu, memory } = resources?.limits ?? {};
+  if (cpu === undefined && memory === undefined) return {};
+  return {
+    limits: {
+      ...(cpu === undefined ? {} : { cpuQuotaMicros: quotaOf(cpu) }),
+      ...(memory === undefined ? {} : { memoryBytes: integerValue(parseQuantity(memory)) }),
+    },
+  };
+}
+
+/** A container without a limit of its own has the pod's. */
+export function resourcesOf(container: AnyContainer, pod: Observed<Pod>, nodeMemoryBytes: number): ContainerResources {
+  const limits = { ...pod.spec.resources?.limits, ...container.resources?.limits };
+  const { requests } = container.resources ?? {};
+  const cpuLimit = limits?.cpu;
+  const memoryLimit = limits?.memory;
+  const cpuRequest = requests?.cpu ?? cpuLimit;
+  const millis = cpuRequest === undefined ? 0 : milliValue(parseQuantity(cpuRequest));
+  const quota = cpuLimit === undefined ? undefined : quotaOf(cpuLimit);
+  return {
+    cpuShares: Math.min(262_144, Math.max(2, Math.floor((millis * 1024) / 1000))),
+    ...(quota === undefined ? {} : { cpuQuotaMicros: quota }),
+    ...(memoryLimit === undefined ? {} : { memoryLimitBytes: integerValue(parseQuantity(memoryLimit)) }),
+    oomScoreAdjust: oomScore(container, pod.status.qosClass, nodeMemoryBytes),
+  };
+}
+
+/** Who is ended first when memory runs out: best effort first, then who uses more than it asked for. */
+function oomScore(container: AnyContainer, qosClass: string | undefined, nodeMemoryBytes: number): number {
+  if (qosClass === "Guaranteed") return -997;
+  if (qosClass === "BestEffort") return 1000;
+  const request = container.resources?.requests?.memory ?? container.resources?.limits?.memory;
+  const bytes = request === undefined ? 0 : integerValue(parseQuantity(request));
+  const score = 1000 - Math.floor((1000 * bytes) / Math.max(nodeMemoryBytes, 1));
+  return Math.min(999, Math.max(3, score));
+}
+
+function seccompOf({ type, localhostProfile = "" }: SeccompProfile, profileRoot: string) {
+  if (type === "Localhost") return { localhost: `${profileRoot}/${localhostProfile}` };
+  return type === "Unconfined" ? "unconfined" : "default";
+}
+
+function appArmorOf(profile: DeepReadonly<AppArmorProfile> | undefined): Pick<ContainerSecurity, "appArmorProfile"> {
+  if (profile === undefined || profile.type === "RuntimeDefault") return {};
+  return { appArmorProfile: profile.type === "Unconfined" ? "unconfined" : (profile.localhostProfile ?? "") };
+}
+
+function securityOf(input: ContainerConfigInput, user: ResolvedUser["request"]): ContainerSecurity {
+  const { pod, container, profileRoot, seccompDefault } = input;
+  const own = container.securityContext ?? {};
+  const shared = pod.spec.securityContext ?? {};
+  const profile = own.seccompProfile ??
+    shared.seccompProfile ?? { type: seccompDefault ? "RuntimeDefault" : "Unconfined" };
+  const label = { ...shared.seLinuxOptions, ...own.seLinuxOptions };
+  const capability = (name: string) => name.replace(/^CAP_/, "");
+  return {
+    privileged: own.privileged ?? false,
+    ...user,
+    readOnlyRootFilesystem: own.readOnlyRootFilesystem ?? false,
+    addCapabilities: (own.capabilities?.add ?? []).map(capability),
+    dropCapabilities: (own.capabilities?.drop ?? []).map(capability),
+    noNewPrivileges: own.allowPrivilegeEscalation === false,
+    seccompProfile: seccompOf(profile, profileRoot),
+    ...appArmorOf(own.appArmorProfile ?? shared.appArmorProfile),
+    seLinuxLabel: Object.entries(label).flatMap(([part, value]) => (value ? [`${part}:${value}`] : [])),
+  };
+}
+
+export interface ContainerConfigInput {
+  readonly pod: Observed<Pod>;
+  readonly container: AnyContainer;
+  readonly attempt: number;
+  readonly env: readonly { readonly name: string; readonly value: string }[];
+  readonly mounts: readonly Mount[];
+  readonly devices: NonNullable<ContainerConfig["devices"]>;
+  readonly nodeMemoryBytes: number;
+  /** Where localhost seccomp profiles lie. */
+  readonly profileRoot: string;
+  /** Who names no profile gets the engine's own. */
+  readonly seccompDefault: boolean;
+  /** The image's USER. */
+  readonly imageUser: string;
+  /** Undefined if they could not be read. */
+  readonly accounts: ImageAccounts | undefined;
+  readonly runtimeHandler?: string | undefined;
+  readonly hasAppArmor: boolean;
+  /** The container whose processes it sees, by its id. */
+  readonly processesOf?: string | undefined;
+}
+
+/** Throws ConfigError where the pod forbids what the image would do. */
+export function containerConfig(input: ContainerConfigInput): ContainerConfig {
+  const { pod, container } = input;
+  const variables = new Map(input.env.map(({ name, value }) => [name, value]));
+  const words = (list: readonly string[] | undefined) => list?.map((word) => expand(word, variables));
+  const command = words(container.command);
+  const args = words(container.args);
+  refuseRoot(pod, container, input.imageUser);
+  refuseUnenforced(input);
+  const { request, user } = resolveUser(input);
+  const recursiveReadOnly = input.mounts.filter((mount) => mount.recursiveReadOnly).map((mount) => mount.containerPath);
+  return {
+    pod: identityOf(pod),
+    name: container.name,
+    attempt: input.attempt,
+    image: container.image ?? "",
+    ...(command && command.length > 0 ? { command } : {}),
+    ...(args && args.length > 0 ? { args } : {}),
+    ...(container.workingDir ? { workingDir: container.workingDir } : {}),
+    ...(container.lifecycle?.stopSignal ? { stopSignal: container.lifecycle.stopSignal } : {}),
+    ...(input.runtimeHandler === undefined ? {} : { runtimeHandler: input.runtimeHandler }),
+    env: input.env,
+    mounts: input.mounts,
+    ...(input.devices.length > 0 ? { devices: input.devices } : {}),
+    stdin: container.stdin ?? false,
+    stdinOnce: container.stdinOnce ?? false,
+    tty: container.tty ?? false,
+    resources: resourcesOf(container, pod, input.nodeMemoryBytes),
+    security: securityOf(input, request),
+    ...(input.processesOf === undefined ? {} : { processesOf: input.processesOf }),
+    labels: {
+      [graceLabel]: String(pod.spec.terminationGracePeriodSeconds ?? 30),
+      ...resourcesLabel(container),
+      ...appliedLabel({ user, recursiveReadOnly }),
+    },
+  };
+}
+
+/** Settings that Docker would ignore. Checked for each container, because ephemeral ones are added after admission. */
+function refuseUnenforced({ container, hasAppArmor }: ContainerConfigInput): void {
+  const { appArmorProfile, procMount, windowsOptions } = container.securityContext ?? {};
+  if (!hasAppArmor && appArmorProfile !== undefined && appArmorProfile.type !== "Unconfined")
+    throw new ConfigError("Cannot enforce AppArmor: AppArmor is not enabled on the host");
+  if (procMount === "Unmasked")
+    throw new ConfigError("procMount: Unmasked is not supported, because it needs a user namespace. Remove it");
+  if (windowsOptions?.hostProcess)
+    throw new ConfigError("windowsOptions.hostProcess is not supported: it needs a Windows node");
+}
+
+function refuseRoot(pod: Observed<Pod>, container: AnyContainer, imageUser: string): void {
+  if (!(container.securityContext?.runAsNonRoot ?? pod.spec.securityContext?.runAsNonRoot)) return;
+  const user = container.securityContext?.runAsUser ?? pod.spec.securityContext?.runAsUser;
+  const where = `(pod: "${pod.metadata.name}_${pod.metadata.namespace}(${pod.metadata.uid})", container: ${container.name})`;
+  if (user === 0) throw new ConfigError(`container's runAsUser breaks non-root policy ${where}`);
+  if (user !== undefined) return;
+  const named = imageUser.split(":")[0] ?? "";
+  if (named === "" || named === "0" || named === "root")
+    throw new ConfigError(`container has runAsNonRoot and image will run as root ${where}`);
+  if (!/^\d+$/.test(named))
+    throw new ConfigError(
+      `container has runAsNonRoot and image has non-numeric user (${named}), cannot verify user is non-root ${where}`,
+    );
+}

@@ -1,0 +1,83 @@
+/**
+ * Containers' logs where log agents look for them on every Kubernetes node: /var/log/pods/NAMESPACE_POD_UID/CONTAINER/ATTEMPT.log, and a link to each
+ * in /var/log/containers. The logs themselves stay the engine's.
+ */
+import { describeError, type Log } from "../../env/log.ts";
+import type { PodFiles } from "../host.ts";
+import type { ObservedContainer } from "./runtime.ts";
+
+const podsDir = "/var/log/pods";
+const containersDir = "/var/log/containers";
+
+type LinkFiles = Pick<PodFiles, "link" | "list" | "kindOf" | "removeTree">;
+
+/** Links by their path, to what they lead to. `engineDir`: where the engine keeps its containers. */
+export function logLinks(containers: readonly ObservedContainer[], engineDir: string): Map<string, string> {
+  const links = new Map<string, string>();
+  for (const { id, name, attempt, pod, state } of containers) {
+    if (state === "created") continue;
+    const log = `${podsDir}/${folderOf(pod)}/${name}/${attempt}.log`;
+    links.set(log, `${engineDir}/containers/${id}/${id}-json.log`);
+    links.set(`${containersDir}/${pod.name}_${pod.namespace}_${name}-${id}.log`, log);
+  }
+  return links;
+}
+
+const folderOf = ({ namespace, name, uid }: ObservedContainer["pod"]) => `${namespace}_${name}_${uid}`;
+
+export class LogLinks {
+  readonly #files: LinkFiles;
+  readonly #log: Log;
+  readonly #engineDir: () => Promise<string | undefined>;
+  /** By the pod's uid: what was linked. */
+  readonly #made = new Map<string, ReadonlyMap<string, string>>();
+  #last: Promise<void> = Promise.resolve();
+
+  constructor(files: LinkFiles, engineDir: () => Promise<string | undefined>, log: Log) {
+    this.#files = files;
+    this.#engineDir = engineDir;
+    this.#log = log;
+  }
+
+  /** Brings the pod's links up to date, after those that were asked for before. Never rejects: no pod waits for its links. */
+  follow(podUid: string, containers: readonly ObservedContainer[]): Promise<void> {
+    this.#last = this.#last
+      .then(() => this.#settle(podUid, containers))
+      .catch((error: unknown) =>
+        this.#log.warn("a pod's logs could not be linked", { podUid, error: describeError(error) }),
+      );
+    return this.#last;
+  }
+
+  async #settle(podUid: string, containers: readonly ObservedContainer[]): Promise<void> {
+    const engineDir = await this.#engineDir();
+    if (engineDir === undefined) return;
+    const before = this.#made.get(podUid) ?? new Map<string, string>();
+    const wanted = logLinks(containers, engineDir);
+    for (const [path, target] of wanted) if (before.get(path) !== target) await this.#files.link(path, target);
+    for (const path of before.keys()) if (!wanted.has(path)) await this.#files.removeTree(path);
+    if (wanted.size > 0) this.#made.set(podUid, wanted);
+    else {
+      this.#made.delete(podUid);
+      const [any] = before.keys();
+      if (any?.startsWith(`${podsDir}/`)) await this.#files.removeTree(any.split("/").slice(0, 5).join("/"));
+    }
+  }
+}
+
+/** Takes away what leads nowhere: links of containers that went while nobody looked. Those of others that lead somewhere stay. */
+export async function removeBrokenLogLinks(files: LinkFiles): Promise<void> {
+  const leadsNowhere = async (path: string) => (await files.kindOf(path)) === undefined;
+  for (const name of await files.list(containersDir))
+    if (await leadsNowhere(`${containersDir}/${name}`)) await files.removeTree(`${containersDir}/${name}`);
+  for (const pod of await files.list(podsDir)) {
+    let left = 0;
+    for (const container of await files.list(`${podsDir}/${pod}`))
+      for (const name of await files.list(`${podsDir}/${pod}/${container}`)) {
+        const path = `${podsDir}/${pod}/${container}/${name}`;
+        if (await leadsNowhere(path)) await files.removeTree(path);
+        else left++;
+      }
+    if (left === 0) await files.removeTree(`${podsDir}/${pod}`);
+  }
+}

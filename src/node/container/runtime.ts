@@ -1,0 +1,291 @@
+/**
+ * What the kubelet needs of a container engine: CRI's verbs, with a sandbox per pod. Implemented by docker.ts and by
+ * the simulated runtime in sim/; both pass runtime_contract.ts. All calls reject with RuntimeError.
+ *
+ * Guarantees:
+ * - Only containers with this cluster's label are ever listed, stopped or removed.
+ * - createContainer and createPodSandbox are idempotent by name: an existing one of the same name is returned, but one with
+ *   another address, or in another sandbox, is replaced.
+ * - A container that has been stopped or removed stays so; remove of an absent one is no error.
+ */
+export interface ContainerRuntime {
+  /** Resolves when the engine answers. */
+  version(signal?: AbortSignal): Promise<RuntimeVersion>;
+  /** The same at next to no cost. */
+  ping(): Promise<void>;
+
+  /** Creates the sandbox without starting it; its containers may be created before it is started. */
+  createPodSandbox(config: SandboxConfig): Promise<string>;
+  /** Starts it; afterwards its network namespace can be reached through `pid`. */
+  startPodSandbox(sandboxId: string): Promise<{ readonly pid: number }>;
+  /** Kills the sandbox and every container in it. */
+  stopPodSandbox(sandboxId: string): Promise<void>;
+  removePodSandbox(sandboxId: string): Promise<void>;
+
+  createContainer(sandboxId: string, config: ContainerConfig): Promise<string>;
+  startContainer(containerId: string): Promise<void>;
+  /** SIGTERM (or the image's signal), then SIGKILL after `graceSeconds`. Resolves when it has ended. */
+  stopContainer(containerId: string, graceSeconds: number): Promise<void>;
+  removeContainer(containerId: string): Promise<void>;
+  /**
+   * Other limits for a container that runs on; its oomScoreAdjust stays, and so does a limit that is absent here. Rejects with
+   * InvalidArgument when it uses more memory than it is to have.
+   */
+  updateContainer(containerId: string, resources: ContainerResources): Promise<void>;
+
+  /** Sandboxes and containers of this cluster on this engine, running or not. */
+  list(): Promise<{
+    readonly sandboxes: readonly ObservedSandbox[];
+    readonly containers: readonly ObservedContainer[];
+  }>;
+  /** Tells that something changed (started, died, was removed); the consumer lists again. Ends on `signal`. */
+  events(signal: AbortSignal): AsyncIterable<RuntimeEvent>;
+
+  imageStatus(image: string): Promise<ObservedImage | undefined>;
+  /** Of an image that is present, by its ID. */
+  imageAccounts(imageId: string): Promise<ImageAccounts>;
+  pullImage(image: string, signal?: AbortSignal, login?: RegistryLogin): Promise<void>;
+  /** An archive of the image under that one of its tags, which `loadImage` of any engine of this kind reads. */
+  saveImage(tag: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>>;
+  /** What comes so has no registry digest. */
+  loadImage(archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>;
+  listImages(): Promise<readonly ObservedImage[]>;
+  /** By its id. Resolves to false when it stays: a container needs it, or it has more than one name. An absent one is no error. */
+  removeImage(imageId: string): Promise<boolean>;
+
+  logs(containerId: string, options: RuntimeLogOptions, signal: AbortSignal): Promise<AsyncIterable<LogChunk>>;
+  exec(containerId: string, options: RuntimeExecOptions): Promise<RuntimeStream>;
+  /** Rejects with InvalidArgument when the container does not run (any more): its logs have what it wrote. */
+  attach(containerId: string, options: { readonly stdin: boolean; readonly tty: boolean }): Promise<RuntimeStream>;
+}
+
+export interface RuntimeVersion {
+  /** "docker". */
+  readonly name: string;
+  /** "20.10.24". */
+  readonly version: string;
+  readonly operatingSystem: string;
+  readonly kernelVersion: string;
+  /** Containers survive a restart of the engine. */
+  readonly liveRestore: boolean;
+  readonly cgroupDriver: "cgroupfs" | "systemd";
+  /** Where it keeps images and containers; absent where it does not say so. */
+  readonly dataDir?: string;
+  /** The default runtime has the name "". */
+  readonly handlers: readonly RuntimeHandler[];
+}
+
+/** An OCI runtime that a RuntimeClass can name. */
+export interface RuntimeHandler {
+  readonly name: string;
+  readonly recursiveReadOnly: boolean;
+}
+
+/** The text of an image's /etc/passwd and /etc/group; "" for a file that it does not have. */
+export interface ImageAccounts {
+  readonly passwd: string;
+  readonly group: string;
+}
+
+export interface SandboxConfig {
+  readonly pod: { readonly namespace: string; readonly name: string; readonly uid: string };
+  readonly attempt: number;
+  readonly hostname: string;
+  /** "pod": a network of its own, wired by the kubelet; "host": the node's. */
+  readonly network: "pod" | "host";
+  readonly hostPid: boolean;
+  readonly hostIpc: boolean;
+  readonly shareProcessNamespace: boolean;
+  /** "10.42.0.7/24": kept as a label, so that a restarted kubelet knows which addresses are taken. */
+  readonly podAddress?: string;
+  readonly sysctls: Readonly<Record<string, string>>;
+  /** What all its containers may have together; absent: each has its own limits, and that is all. */
+  readonly limits?: PodLimits;
+  readonly labels: Readonly<Record<string, string>>;
+}
+
+export interface PodLimits {
+  /** Microseconds of processor time in each 100 ms. */
+  readonly cpuQuotaMicros?: number;
+  readonly memoryBytes?: number;
+}
+
+export interface ContainerConfig {
+  readonly pod: { readonly namespace: string; readonly name: string; readonly uid: string };
+  readonly name: string;
+  /** How often this container of this pod has been started before. */
+  readonly attempt: number;
+  readonly image: string;
+  /** The image's ENTRYPOINT and CMD are kept where these are absent. */
+  readonly command?: readonly string[];
+  readonly args?: readonly string[];
+  readonly workingDir?: string;
+  /** Absent: the image's STOPSIGNAL. */
+  readonly stopSignal?: string;
+  /** The name of a RuntimeHandler; absent: the default one. Sandboxes always use the default one. */
+  readonly runtimeHandler?: string;
+  readonly env: readonly { readonly name: string; readonly value: string }[];
+  readonly mounts: readonly Mount[];
+  /** Docker volumes by name. Unlike an image's anonymous volumes, they are not removed with the container. */
+  readonly namedVolumes?: readonly { readonly name: string; readonly containerPath: string }[];
+  /** Of the machine, for reading and writing. */
+  readonly devices?: readonly Pick<Mount, "hostPath" | "containerPath">[];
+  readonly stdin: boolean;
+  readonly stdinOnce: boolean;
+  readonly tty: boolean;
+  readonly resources: ContainerResources;
+  readonly security: ContainerSecurity;
+  /** The container whose processes it sees, by its id. */
+  readonly processesOf?: string;
+  /** Kept as labels: restartCount, the hash of the container's spec, what a restarted kubelet must know. */
+  readonly labels: Readonly<Record<string, string>>;
+}
+
+export interface Mount {
+  readonly hostPath: string;
+  readonly containerPath: string;
+  readonly readOnly: boolean;
+  /** Mounts below a read-only mount are read-only too. Absent: they stay as they are on the host. */
+  readonly recursiveReadOnly?: true;
+  /** Absent: what is mounted on either side later stays there. */
+  readonly propagation?: "rslave" | "rshared";
+}
+
+export interface ContainerResources {
+  readonly cpuShares?: number;
+  /** Microseconds of processor time in each 100 ms. */
+  readonly cpuQuotaMicros?: number;
+  readonly memoryLimitBytes?: number;
+  readonly oomScoreAdjust: number;
+}
+
+export interface ContainerSecurity {
+  readonly privileged: boolean;
+  readonly runAsUser?: number;
+  /** Only with `runAsUser`. If it is set, the user's groups in the image are not added. */
+  readonly runAsGroup?: number;
+  readonly supplementalGroups: readonly number[];
+  readonly readOnlyRootFilesystem: boolean;
+  readonly addCapabilities: readonly string[];
+  readonly dropCapabilities: readonly string[];
+  readonly noNewPrivileges: boolean;
+  readonly seccompProfile: "unconfined" | "default" | { readonly localhost: string };
+  /** The name of a profile that the kernel has; absent: the engine's own, where the machine has AppArmor. */
+  readonly appArmorProfile?: string;
+  /** Parts of its SELinux label: "level:s0:c1,c2". Of no effect on a machine without SELinux. */
+  readonly seLinuxLabel: readonly string[];
+}
+
+export interface ObservedSandbox {
+  readonly id: string;
+  readonly pod: { readonly namespace: string; readonly name: string; readonly uid: string };
+  readonly attempt: number;
+  readonly state: "created" | "running" | "exited";
+  readonly pid?: number;
+  readonly podAddress?: string;
+  readonly labels: Readonly<Record<string, string>>;
+  readonly createdAtMs: number;
+}
+
+export interface ObservedContainer {
+  readonly id: string;
+  readonly sandboxId: string;
+  readonly pod: { readonly namespace: string; readonly name: string; readonly uid: string };
+  readonly name: string;
+  readonly attempt: number;
+  readonly state: "created" | "running" | "exited";
+  /** What the pod asked for, and what the engine resolved it to. */
+  readonly image: string;
+  readonly imageId: string;
+  readonly exitCode?: number;
+  readonly oomKilled?: boolean;
+  /** The engine's message when it could not start. */
+  readonly error?: string;
+  /** Nobody saw its end: it was removed while it ran. Never said by an engine (removed_containers.ts). */
+  readonly lost?: boolean;
+  /** The kubelet ended it to start another, whatever the pod's policy says of its exit code. Never said by an engine (worker_context.ts). */
+  readonly replaced?: boolean;
+  readonly createdAtMs: number;
+  readonly startedAtMs?: number;
+  readonly finishedAtMs?: number;
+  readonly labels: Readonly<Record<string, string>>;
+}
+
+export interface RuntimeEvent {
+  readonly type: "started" | "died" | "removed" | "other";
+  readonly podUid: string;
+  /** Which container or sandbox; absent where the event is about none. */
+  readonly containerId?: string;
+}
+
+export interface ObservedImage {
+  readonly id: string;
+  readonly tags: readonly string[];
+  readonly sizeBytes: number;
+  /** True when it came from a registry; a local build or import has none, and cannot be pulled again. */
+  readonly hasRegistryDigest: boolean;
+  /** The image's USER: a number, a name, or "". */
+  readonly user: string;
+}
+
+/** Who pulls, where a registry asks. */
+export interface RegistryLogin {
+  readonly username: string;
+  readonly password: string;
+  /** In place of a password, where the registry gave one. */
+  readonly identityToken?: string;
+  /** As the login names it: "https://index.docker.io/v1/". */
+  readonly serverAddress: string;
+}
+
+export interface RuntimeLogOptions {
+  readonly follow: boolean;
+  readonly timestamps: boolean;
+  readonly tailLines?: number;
+  /** Seconds since the epoch. */
+  readonly since?: number;
+  readonly stdout: boolean;
+  readonly stderr: boolean;
+}
+
+export interface LogChunk {
+  readonly stream: "stdout" | "stderr";
+  readonly bytes: Uint8Array;
+}
+
+export interface RuntimeExecOptions {
+  readonly command: readonly string[];
+  readonly stdin: boolean;
+  readonly tty: boolean;
+  /** For probes: the process is given up after this long, and `exitCode` rejects with Timeout. */
+  readonly timeoutMs?: number;
+}
+
+export interface RuntimeStream {
+  readonly output: AsyncIterable<LogChunk>;
+  writeStdin(bytes: Uint8Array): Promise<void>;
+  endStdin(): void;
+  resize(columns: number, rows: number): Promise<void>;
+  readonly exitCode: Promise<number | undefined>;
+  close(): void;
+}
+
+export type RuntimeErrorCode =
+  | "Unavailable"
+  | "NotFound"
+  | "ImageNotFound"
+  | "RegistryUnavailable"
+  | "InvalidArgument"
+  | "StartFailed"
+  | "Timeout"
+  | "Unknown";
+
+export class RuntimeError extends Error {
+  override readonly name = "RuntimeError";
+  readonly code: RuntimeErrorCode;
+
+  constructor(code: RuntimeErrorCode, message: string, cause?: unknown) {
+    super(message, { cause });
+    this.code = code;
+  }
+}

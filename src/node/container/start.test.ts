@@ -1,0 +1,70 @@
+import { afterEach, beforeEach, expect, test } from "bun:test";
+import { configMapKind } from "../../kinds/core/config_map.ts";
+import type { PodSpec } from "../../kinds/core/pod_spec.ts";
+import { secretKind } from "../../kinds/core/secret.ts";
+import { NodeInTest, telling, web } from "../kubelet.test_support.ts";
+
+let node: NodeInTest;
+beforeEach(async () => {
+  node = new NodeInTest();
+  node.start();
+  await node.until(() => node.nodeReady(), "a ready node");
+});
+afterEach(() => node.stop());
+
+const metadata = { namespace: "default", name: "late" };
+const optional = { name: "late", optional: true };
+const volumes = [
+  { name: "secret", secret: { secretName: "late", optional: true } },
+  { name: "config", configMap: optional },
+  { name: "projected", projected: { sources: [{ secret: optional }] } },
+];
+const reader = {
+  ...web,
+  envFrom: [{ secretRef: optional }],
+  env: [{ name: "SETTING", valueFrom: { configMapKeyRef: { ...optional, key: "key" } } }],
+  volumeMounts: volumes.map(({ name }) => ({ name, mountPath: `/${name}` })),
+};
+
+async function createSources(): Promise<void> {
+  await node.clock.complete(node.client.create(secretKind, { metadata, data: { key: btoa("new") } }), 1000);
+  await node.clock.complete(node.client.create(configMapKind, { metadata, data: { key: "new" } }), 1000);
+}
+
+/** The environment and the files of a container, as soon as it has been created. */
+async function seenBy(attempt: number) {
+  const find = () =>
+    [...node.engine.containers.values()].find(({ config }) => config.name === "web" && config.attempt === attempt);
+  await node.until(() => find() !== undefined, "the container");
+  const { env = [], mounts = [] } = find()?.config ?? {};
+  const files = mounts.slice(0, volumes.length).map(({ hostPath }) => node.files.text(`${hostPath}/key`));
+  return [...env.map(({ value }) => value), ...files];
+}
+
+const current = ["new", "new", "new", "new", "new"];
+
+test("a restarted container sees current Secrets and ConfigMaps", async () => {
+  await node.createPod("p", { containers: [reader], volumes });
+  await node.until(() => node.isReady("p"), "a ready pod");
+  await createSources();
+  node.engine.kill(node.containerOf("web"));
+  expect(await seenBy(1)).toEqual(current);
+});
+
+test("a container sees what its init container created", async () => {
+  const spec: PodSpec = { initContainers: [telling("sleep", "300", "exit", "0")], containers: [reader], volumes };
+  await node.createPod("p", spec);
+  await node.until(() => node.containers().includes("main/0 running"), "the init container");
+  await createSources();
+  expect(await seenBy(0)).toEqual(current);
+});
+
+test("a container restarts with the last files of a Secret that was deleted", async () => {
+  await createSources();
+  const required = [{ name: "secret", secret: { secretName: "late" } }, ...volumes.slice(1)];
+  await node.createPod("p", { containers: [{ ...web, volumeMounts: reader.volumeMounts }], volumes: required });
+  await node.until(() => node.isReady("p"), "a ready pod");
+  await node.clock.complete(node.client.delete(secretKind, metadata), 1000);
+  node.engine.kill(node.containerOf("web"));
+  expect(await seenBy(1)).toEqual(["new", "new", undefined]);
+});

@@ -1,0 +1,57 @@
+/** Ends containers of one pod: hook, SIGTERM, grace period. */
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { isSidecar } from "../pod/actions.ts";
+import { containerSpec, type WorkedPod } from "../pod/worker_context.ts";
+import { graceLabel } from "./config.ts";
+import type { AnyContainer } from "./environment.ts";
+import { runHook } from "./lifecycle_hook.ts";
+
+/** Kubernetes gives so long even after a hook that took all of the grace period. */
+const afterHookMs = 2000;
+/** And so long when those before it took all. */
+const leastSeconds = 2;
+
+export async function stopContainer(
+  worked: WorkedPod,
+  pod: Observed<Pod> | undefined,
+  spec: AnyContainer | undefined,
+  id: string,
+  graceSeconds?: number | bigint,
+): Promise<void> {
+  const { runtime, clock } = worked.context;
+  const graceMs = 1000 * Number(graceSeconds ?? pod?.spec.terminationGracePeriodSeconds ?? 30);
+  const startedMs = clock.monotonicMs();
+  const hook = spec?.lifecycle?.preStop;
+  if (hook && spec && graceMs > 0) {
+    const podIp = (pod && worked.podIp(pod)) ?? "";
+    const { ok, message } = await runHook(worked, hook, spec, id, podIp, graceMs);
+    if (!ok) worked.event("Warning", "FailedPreStopHook", `PreStopHook failed: ${message}`, spec.name);
+  }
+  const leftMs = Math.max(graceMs - (clock.monotonicMs() - startedMs), hook ? afterHookMs : 0);
+  await runtime.stopContainer(id, Math.ceil(leftMs / 1000));
+}
+
+/** Ends what runs: main containers, then sidecars one by one, the last one first. The grace period is that of all together. */
+export async function stopContainers(
+  worked: WorkedPod,
+  pod: Observed<Pod> | undefined,
+  graceSeconds?: number | bigint,
+): Promise<void> {
+  const running = worked.observation().containers.filter(({ state }) => state === "running");
+  const sidecars = (pod?.spec.initContainers ?? []).filter(isSidecar).map(({ name }) => name);
+  const { clock } = worked.context;
+  const startedMs = clock.monotonicMs();
+  for (const group of [
+    running.filter(({ name }) => !sidecars.includes(name)),
+    ...sidecars.reverse().map((sidecar) => running.filter(({ name }) => name === sidecar)),
+  ])
+    await Promise.all(
+      group.map(({ id, name, labels }) => {
+        worked.event("Normal", "Killing", `Stopping container ${name}`, name);
+        const whole = Number(graceSeconds ?? labels[graceLabel] ?? 30);
+        const left = Math.max(whole - (clock.monotonicMs() - startedMs) / 1000, Math.min(whole, leastSeconds));
+        return stopContainer(worked, pod, pod && containerSpec(pod, name), id, left);
+      }),
+    );
+}

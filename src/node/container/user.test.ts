@@ -1,0 +1,53 @@
+import { afterEach, expect, test } from "bun:test";
+import type { PodSecurityContext } from "../../kinds/core/container.ts";
+import { NodeInTest, web } from "../kubelet.test_support.ts";
+import { RuntimeError } from "./runtime.ts";
+
+let node: NodeInTest;
+afterEach(() => node.stop());
+
+async function start(imageUser: string, securityContext: PodSecurityContext, isReadable = true): Promise<void> {
+  node = new NodeInTest();
+  node.engine.addImage("nginx", false, imageUser);
+  node.engine.accounts = {
+    passwd: "# users\nroot:x:0:0::/:/bin/sh\r\nalice:x:1000:100::/home:/bin/sh\n",
+    group: "users:x:100:\nstaff:x:50:\nextra:x:500:bob,alice\r\nother:x:600:malice\n",
+  };
+  const runtime = node.engine.forCluster("cluster");
+  if (!isReadable) runtime.imageAccounts = () => Promise.reject(new RuntimeError("Unknown", "denied"));
+  node.engine.forCluster = () => runtime;
+  node.start();
+  await node.createPod("p", { securityContext, containers: [web] });
+}
+
+const strict = { supplementalGroupsPolicy: "Strict" };
+
+/** `request`: the user, group and added groups for Docker, which adds the image's groups only without a group. */
+test.each([
+  ["alice", { supplementalGroups: [7] }, [undefined, undefined, [7]], [1000, 100, [100, 500, 7]]],
+  ["alice", { runAsGroup: 3000, fsGroup: 7 }, [1000, 3000, [500, 7]], [1000, 3000, [3000, 500, 7]]],
+  ["", { runAsUser: 1000, runAsGroup: 3000 }, [1000, 3000, [500]], [1000, 3000, [3000, 500]]],
+  ["alice:staff", {}, [1000, 50, [500]], [1000, 50, [50, 500]]],
+  ["alice", { ...strict, supplementalGroups: [7] }, [1000, 100, [7]], [1000, 100, [100, 7]]],
+  ["alice:staff", { ...strict, runAsUser: 2000 }, [2000, 0, []], [2000, 0, [0]]],
+  ["", { runAsGroup: 3000 }, [0, 3000, []], [0, 3000, [3000]]],
+] satisfies [string, PodSecurityContext, unknown[], unknown[]][])(
+  "an image with USER %j and the security context %j",
+  async (imageUser, securityContext, request, reported) => {
+    await start(imageUser, securityContext);
+    await node.until(() => node.isReady("p"), "a ready pod");
+    const { runAsUser, runAsGroup, supplementalGroups } =
+      [...node.engine.containers.values()][0]?.config.security ?? {};
+    expect<unknown>([runAsUser, runAsGroup, supplementalGroups]).toEqual(request);
+    const user = node.pod("p")?.status.containerStatuses?.[0]?.user?.linux;
+    expect<unknown>([user?.uid, user?.gid, user?.supplementalGroups]).toEqual(reported);
+  },
+);
+
+test("if the image's users cannot be read, a container starts unless Strict depends on them", async () => {
+  await start("alice", {}, false);
+  await node.createPod("strict", { securityContext: strict, containers: [web] });
+  const isStopped = () => node.events("strict").some((event) => event.includes("Set both runAsUser and runAsGroup"));
+  await node.until(() => node.isReady("p") && isStopped(), "one ready pod and one that waits");
+  expect(node.containers()).toEqual(["web/0 running"]);
+});

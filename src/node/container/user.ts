@@ -1,0 +1,83 @@
+/** The user and groups of a container's process, resolved against the image as containerd resolves them. Pure. */
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { type AnyContainer, ConfigError } from "./environment.ts";
+import type { ContainerSecurity, ImageAccounts } from "./runtime.ts";
+
+export interface ContainerUser {
+  readonly uid: number;
+  readonly gid: number;
+  /** Includes `gid`. */
+  readonly supplementalGroups: readonly number[];
+}
+
+export interface UserInput {
+  readonly pod: Observed<Pod>;
+  readonly container: AnyContainer;
+  /** The image's USER: "", "app", "1000" or "app:staff". */
+  readonly imageUser: string;
+  /** Undefined if the image's files could not be read. */
+  readonly accounts: ImageAccounts | undefined;
+}
+
+export interface ResolvedUser {
+  /** What the runtime is asked for. */
+  readonly request: Pick<ContainerSecurity, "runAsUser" | "runAsGroup" | "supplementalGroups">;
+  /** What the process gets, for the container's status. Absent if it is not known. */
+  readonly user?: ContainerUser;
+}
+
+const isNumber = (text: string | undefined): text is string => text !== undefined && /^\d+$/.test(text);
+
+/** Lines of passwd(5) or group(5). Both have the name first and the ID third. */
+function entriesOf(text: string) {
+  return text.split("\n").flatMap((line) => {
+    const [name = "", , id, fourth = ""] = line.trim().split(":");
+    return isNumber(id) && !name.startsWith("#") ? [{ name, id: Number(id), fourth }] : [];
+  });
+}
+
+/**
+ * Docker adds the image's groups only if it is given no group, which is unrelated to supplementalGroupsPolicy. So
+ * wherever a group or the policy Strict is involved, the IDs are resolved here and passed as numbers. Throws
+ * ConfigError.
+ */
+export function resolveUser({ pod, container, imageUser, accounts }: UserInput): ResolvedUser {
+  const shared = pod.spec.securityContext ?? {};
+  const runAsUser = container.securityContext?.runAsUser ?? shared.runAsUser;
+  const runAsGroup = container.securityContext?.runAsGroup ?? shared.runAsGroup;
+  const podGroups = [...(shared.supplementalGroups ?? []), ...(shared.fsGroup === undefined ? [] : [shared.fsGroup])];
+  const isStrict = shared.supplementalGroupsPolicy === "Strict";
+  const [userName = "", imageGroup = ""] = (runAsUser === undefined ? imageUser : String(runAsUser)).split(":");
+  const wantedUser = userName || "0";
+  const wantedGroup = runAsGroup === undefined ? imageGroup : String(runAsGroup);
+
+  const groups = entriesOf(accounts?.group ?? "");
+  const account = entriesOf(accounts?.passwd ?? "").find(({ name, id }) =>
+    isNumber(wantedUser) ? id === Number(wantedUser) : name === wantedUser,
+  );
+  const uid = isNumber(wantedUser) ? Number(wantedUser) : account?.id;
+  const defaultGid = accounts && (isNumber(account?.fourth) ? Number(account.fourth) : 0);
+  const namedGid = isNumber(wantedGroup) ? Number(wantedGroup) : groups.find(({ name }) => name === wantedGroup)?.id;
+  const gid = wantedGroup === "" ? defaultGid : namedGid;
+
+  const leftToDocker = {
+    ...(runAsUser === undefined ? {} : { runAsUser: Number(runAsUser) }),
+    supplementalGroups: podGroups.map(Number),
+  };
+  if (uid === undefined || gid === undefined) {
+    if (!isStrict && runAsGroup === undefined) return { request: leftToDocker };
+    const what = uid === undefined ? `user "${wantedUser}"` : `the group of user "${wantedUser}"`;
+    throw new ConfigError(
+      `cannot find ${what} in the image's /etc/passwd and /etc/group, which ` +
+        `${isStrict ? "supplementalGroupsPolicy: Strict" : "runAsGroup"} needs. Set both runAsUser and runAsGroup`,
+    );
+  }
+  const memberships = groups.filter(({ fourth }) => account !== undefined && fourth.split(",").includes(account.name));
+  const added = [...new Set([...(isStrict ? [] : memberships.map(({ id }) => id)), ...podGroups.map(Number)])];
+  const isExplicit = isStrict || wantedGroup !== "";
+  return {
+    request: isExplicit ? { runAsUser: uid, runAsGroup: gid, supplementalGroups: added } : leftToDocker,
+    user: { uid, gid, supplementalGroups: [...new Set([gid, ...added])] },
+  };
+}

@@ -1,0 +1,69 @@
+/**
+ * What of each volume must be known to give it back, in a file beside it: pod, volume and driver may be gone from the API by then, and Wherry started
+ * anew. It is written before the driver is asked for anything and removed when the driver has let go. Kubernetes' names, for drivers that read it.
+ */
+import { z } from "zod";
+import type { PodFiles } from "../host.ts";
+
+const noteSchema = z.looseObject({
+  driverName: z.string(),
+  volumeHandle: z.string(),
+  specVolID: z.string(),
+  volumeLifecycleMode: z.enum(["Persistent", "Ephemeral"]),
+  attachmentID: z.string().optional(),
+  nodeName: z.string(),
+  /** Wherry's own: the node says that it is in use; where the driver was asked to stage it, and to give it to the pod. */
+  isAttachable: z.boolean(),
+  stagingPath: z.string().optional(),
+  targetPath: z.string().optional(),
+});
+export type VolumeNote = z.infer<typeof noteSchema>;
+
+const mostBytes = 64 << 10;
+const folderOf = (root: string) => `${root}/volumes/kubernetes.io~csi`;
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+
+export class VolumeNotes {
+  readonly #files: PodFiles;
+
+  constructor(files: PodFiles) {
+    this.#files = files;
+  }
+
+  async write(root: string, note: VolumeNote): Promise<void> {
+    const content = encoder.encode(JSON.stringify(note));
+    await this.#files.writeFile(`${folderOf(root)}/${note.specVolID}/vol_data.json`, content, 0o600);
+  }
+
+  /** Of one pod. Rejects when one cannot be read: then nobody knows what is to be given back. */
+  async list(root: string): Promise<VolumeNote[]> {
+    const notes: VolumeNote[] = [];
+    for (const name of await this.#files.list(folderOf(root))) {
+      const path = `${folderOf(root)}/${name}/vol_data.json`;
+      const content = await this.#files.readFile(path, mostBytes);
+      // The note is not written yet or already removed, or the machine went down before it was on the disk: then nothing is mounted.
+      if (content === undefined || content.length === 0) continue;
+      try {
+        notes.push(noteSchema.parse(JSON.parse(decoder.decode(content))));
+      } catch (cause) {
+        throw new Error(`Cannot read ${path}`, { cause });
+      }
+    }
+    return notes;
+  }
+
+  /** Of all pods whose folders lie in `pods`. */
+  async listAll(pods: string): Promise<{ readonly root: string; readonly note: VolumeNote }[]> {
+    const roots = (await this.#files.list(pods)).map((uid) => `${pods}/${uid}`);
+    const found = await Promise.all(roots.map(async (root) => (await this.list(root)).map((note) => ({ root, note }))));
+    return found.flat();
+  }
+
+  /** The volume's folder goes too. Rejects when anything but the note is in it. */
+  async remove(root: string, { specVolID }: VolumeNote): Promise<void> {
+    const folder = `${folderOf(root)}/${specVolID}`;
+    await this.#files.removeTree(`${folder}/vol_data.json`);
+    await this.#files.unmount(folder);
+  }
+}

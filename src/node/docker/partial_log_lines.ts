@@ -1,0 +1,47 @@
+import type { LogChunk } from "../container/runtime.ts";
+
+/** In so many bytes the Engine cuts a line that is longer; each piece but the last has no end of line. */
+const pieceBytes = 16_384;
+/** "2026-12-23T03:31:15.895998857Z " */
+const stampBytes = 31;
+const newline = 10;
+
+interface Line {
+  /** Bytes left of the timestamp that is being read. */
+  stampLeft: number;
+  /** It stands within a line, and says nothing new. */
+  isInner: boolean;
+  /** Bytes of the piece until now. */
+  length: number;
+}
+
+/** Of a stream with timestamps: one a line, also where the Engine kept a long line in pieces with one each. */
+export async function* withOneStamp(chunks: AsyncIterable<LogChunk>): AsyncGenerator<LogChunk> {
+  const begun = (isInner: boolean): Line => ({ stampLeft: stampBytes, isInner, length: 0 });
+  const lines = { stdout: begun(false), stderr: begun(false) };
+  for await (const { stream, bytes } of chunks) {
+    let line = lines[stream];
+    let from = 0;
+    for (let at = 0; at < bytes.length; ) {
+      if (line.stampLeft > 0) {
+        const taken = Math.min(line.stampLeft, bytes.length - at);
+        line.stampLeft -= taken;
+        at += taken;
+        if (line.isInner) from = at;
+        continue;
+      }
+      const end = bytes.indexOf(newline, at);
+      const stop = Math.min(end < 0 ? bytes.length : end + 1, at + pieceBytes - line.length);
+      line.length += stop - at;
+      at = stop;
+      const isWhole = bytes[at - 1] === newline;
+      if (!isWhole && line.length < pieceBytes) continue;
+      line = begun(!isWhole);
+      lines[stream] = line;
+      if (isWhole) continue;
+      yield { stream, bytes: bytes.subarray(from, at) };
+      from = at;
+    }
+    if (from < bytes.length) yield { stream, bytes: bytes.subarray(from) };
+  }
+}

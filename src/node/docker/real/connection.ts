@@ -1,0 +1,163 @@
+import { Duplex, Readable } from "node:stream";
+import Docker from "dockerode";
+import type { Clock } from "../../../env/clock.ts";
+import type { RegistryLogin } from "../../container/runtime.ts";
+import { statusOf } from "../errors.ts";
+import { Version } from "../responses.ts";
+
+/**
+ * API 1.54 is the newest whose changes were read for this file; an older Engine is spoken to in its own. From 1.53 on an image
+ * tells where it came from. Only there can an image that was built here be told from a pulled one where containerd keeps the
+ * images (the default of Engine 29), which gives each a digest.
+ */
+const newestApiMinor = 54;
+const shortMs = 30_000;
+
+type Modem = Docker["modem"];
+
+interface Call {
+  readonly query?: Readonly<Record<string, unknown>>;
+  readonly body?: unknown;
+  readonly file?: Readable;
+  readonly isStream?: boolean;
+  readonly hijack?: boolean;
+  readonly openStdin?: boolean;
+  readonly signal?: AbortSignal;
+  /** For the answer to begin. Default 30 s. */
+  readonly timeoutMs?: number;
+  readonly login?: RegistryLogin;
+}
+
+const accepted = { 101: true, 200: true, 201: true, 204: true, 304: true };
+
+/** Requests to a Docker Engine, each within its time. They reject with dockerode's errors (errors.ts reads them). */
+export class DockerConnection {
+  readonly #host: string;
+  readonly #clock: Clock;
+  #modem: Promise<Modem> | undefined;
+  #architecture = "";
+  #minor = 0;
+
+  /** `host`: "unix:///var/run/docker.sock" or "tcp://127.0.0.1:2375". */
+  constructor(host: string, clock: Clock) {
+    this.#host = host;
+    this.#clock = clock;
+  }
+
+  /** The Engine's, in Go's words: "amd64". */
+  async architecture(): Promise<string> {
+    await this.#connect();
+    return this.#architecture;
+  }
+
+  /** The Engine tells where an image came from, if it knows. */
+  get tellsOrigins(): boolean {
+    return this.#minor >= 53;
+  }
+
+  #docker(version?: string): Docker {
+    const at = new URL(this.#host);
+    const where =
+      at.protocol === "unix:"
+        ? { socketPath: at.pathname }
+        : { host: at.hostname, port: at.port || "2375", protocol: "http" as const };
+    return new Docker(version === undefined ? where : { ...where, version });
+  }
+
+  /** Agrees on an API version; again after a failure, because the Engine may have been replaced. */
+  #connect(): Promise<Modem> {
+    const connecting = this.#modem ?? this.#negotiate();
+    this.#modem = connecting;
+    return connecting;
+  }
+
+  async #negotiate(): Promise<Modem> {
+    try {
+      const answer = await this.#dial(this.#docker().modem, "GET", "/version", { timeoutMs: shortMs });
+      const { ApiVersion: offered, Arch } = Version.parse(answer);
+      this.#architecture = Arch;
+      this.#minor = Math.min(Number(offered.split(".")[1] ?? 0), newestApiMinor);
+      return this.#docker(`v1.${this.#minor}`).modem;
+    } catch (error) {
+      this.#modem = undefined;
+      throw error;
+    }
+  }
+
+  #dial(modem: Modem, method: string, path: string, call: Call): Promise<unknown> {
+    return new Promise((resolve, reject) => {
+      const abort = new AbortController();
+      const timer =
+        call.timeoutMs === undefined
+          ? undefined
+          : this.#clock.schedule(call.timeoutMs, () => {
+              abort.abort();
+              reject(new Error(`no answer to ${method} ${path} within ${(call.timeoutMs ?? 0) / 1000} s`));
+            });
+      const stop = () => {
+        abort.abort();
+        reject(new Error("given up"));
+      };
+      call.signal?.addEventListener("abort", stop, { once: true });
+      const release = () => {
+        timer?.cancel();
+        call.signal?.removeEventListener("abort", stop);
+      };
+      modem.dial(
+        {
+          method,
+          path: `${path}?`,
+          options: { _query: call.query ?? {}, _body: call.body ?? {} },
+          statusCodes: accepted,
+          abortSignal: abort.signal,
+          ...(call.file ? { file: call.file } : {}),
+          ...(call.isStream ? { isStream: true } : {}),
+          ...(call.hijack ? { hijack: true } : {}),
+          ...(call.openStdin ? { openStdin: true } : {}),
+          ...(call.login ? { authconfig: authOf(call.login) } : {}),
+        },
+        (error, answer) => {
+          release();
+          if (error) reject(error);
+          else resolve(answer);
+        },
+      );
+    });
+  }
+
+  async request(method: string, path: string, call: Call = {}): Promise<unknown> {
+    const modem = await this.#connect();
+    try {
+      return await this.#dial(modem, method, path, { timeoutMs: shortMs, ...call });
+    } catch (error) {
+      if (statusOf(error) === undefined) this.#modem = undefined;
+      throw error;
+    }
+  }
+
+  async stream(method: string, path: string, call: Call): Promise<Readable> {
+    const answer = await this.request(method, path, { ...call, isStream: true });
+    if (!(answer instanceof Readable)) throw new Error(`${method} ${path} gave no stream`);
+    const { signal } = call;
+    const stop = () => answer.destroy();
+    if (signal?.aborted) stop();
+    signal?.addEventListener("abort", stop, { once: true });
+    answer.on("close", () => signal?.removeEventListener("abort", stop));
+    // A stream that is cut while nobody reads must not end the process; the reader gets the error.
+    answer.on("error", () => undefined);
+    return answer;
+  }
+
+  /** Both ways, until one side ends it. */
+  async hijack(path: string, body: unknown, query: Readonly<Record<string, unknown>>): Promise<Duplex> {
+    const answer = await this.request("POST", path, { body, query, isStream: true, hijack: true, openStdin: true });
+    if (!(answer instanceof Duplex)) throw new Error(`POST ${path} gave no two-way stream`);
+    answer.on("error", () => undefined);
+    return answer;
+  }
+}
+
+function authOf({ username, password, serverAddress, identityToken }: RegistryLogin): Record<string, string> {
+  const secret = identityToken === undefined ? { password } : { identitytoken: identityToken };
+  return { username, ...secret, serveraddress: serverAddress };
+}

@@ -1,0 +1,109 @@
+/** Reads /etc/passwd and /etc/group from images. Docker offers no way but through a container, which is never started. */
+import { posix } from "node:path";
+import type { Readable } from "node:stream";
+import { abortAfter, type Clock } from "../../../env/clock.ts";
+import { readTar } from "../../../lib/tar.ts";
+import { labels } from "../../container/names.ts";
+import type { ImageAccounts } from "../../container/runtime.ts";
+import { engineError, statusOf } from "../errors.ts";
+import { Created, type Summary } from "../responses.ts";
+
+const timeoutMs = 60_000;
+const maxFileBytes = 4 * 2 ** 20;
+const maxLinks = 8;
+const maxCachedImages = 128;
+
+export interface DockerAccountsOptions {
+  readonly connection: {
+    request(method: string, path: string, call: { body: unknown; timeoutMs: number }): Promise<unknown>;
+    stream(method: string, path: string, call: { query: { path: string }; signal: AbortSignal }): Promise<Readable>;
+  };
+  readonly clock: Clock;
+  readonly clusterUid: string;
+  remove(containerId: string): Promise<void>;
+}
+
+export class DockerAccounts {
+  readonly #options: DockerAccountsOptions;
+  /** By image ID, oldest first. */
+  readonly #cache = new Map<string, Promise<ImageAccounts>>();
+  /** Label values of the containers that are being read. */
+  readonly #inFlight = new Set<string>();
+
+  constructor(options: DockerAccountsOptions) {
+    this.#options = options;
+  }
+
+  of(imageId: string): Promise<ImageAccounts> {
+    const cached = this.#cache.get(imageId);
+    if (cached !== undefined) return cached;
+    const accounts = this.#read(imageId).catch((error: unknown) => {
+      this.#cache.delete(imageId);
+      throw engineError(`read /etc/passwd and /etc/group of the image ${imageId}`, error);
+    });
+    this.#cache.set(imageId, accounts);
+    const [oldest] = this.#cache.keys();
+    if (oldest !== undefined && this.#cache.size > maxCachedImages) this.#cache.delete(oldest);
+    return accounts;
+  }
+
+  /** The listed containers that belong to pods. Removes the reader containers that a crash left behind. */
+  async withoutReaders(summaries: readonly Summary[]): Promise<Summary[]> {
+    for (const { Id: id, Labels: own } of summaries) {
+      const reader = own[labels.imageReader];
+      if (reader !== undefined && !this.#inFlight.has(reader)) await this.#options.remove(id).catch(() => undefined);
+    }
+    return summaries.filter(({ Labels: own }) => own[labels.imageReader] === undefined);
+  }
+
+  async #read(imageId: string): Promise<ImageAccounts> {
+    const { connection, clock, clusterUid, remove } = this.#options;
+    const reader = `${clock.now()} ${imageId}`;
+    const body = {
+      Image: imageId,
+      Entrypoint: ["/never-started"],
+      NetworkDisabled: true,
+      Labels: { [labels.cluster]: clusterUid, [labels.imageReader]: reader },
+      HostConfig: { NetworkMode: "none" },
+    };
+    const limit = abortAfter(clock, timeoutMs);
+    this.#inFlight.add(reader);
+    try {
+      const { Id: id } = Created.parse(await connection.request("POST", "/containers/create", { body, timeoutMs }));
+      try {
+        const passwd = await this.#file(id, "/etc/passwd", limit.signal);
+        return { passwd, group: await this.#file(id, "/etc/group", limit.signal) };
+      } finally {
+        await remove(id).catch(() => undefined);
+      }
+    } finally {
+      limit.cancel();
+      this.#inFlight.delete(reader);
+    }
+  }
+
+  /** "" if the image has no such file. */
+  async #file(id: string, path: string, signal: AbortSignal, links = 0): Promise<string> {
+    const archive = await this.#options.connection
+      .stream("GET", `/containers/${id}/archive`, { query: { path }, signal })
+      .catch((error: unknown) => {
+        if (statusOf(error) === 404 && !/no such container: \w+\s*$/i.test(String(error))) return undefined;
+        throw error;
+      });
+    if (archive === undefined) return "";
+    let target: string | undefined;
+    const chunks: Uint8Array[] = [];
+    try {
+      for await (const entry of readTar(archive)) {
+        if (entry.size > maxFileBytes) throw new Error(`${path} is larger than ${maxFileBytes} bytes`);
+        if (entry.type === "symlink") target = entry.target;
+        for await (const chunk of entry.content) chunks.push(chunk);
+        break;
+      }
+    } finally {
+      archive.destroy();
+    }
+    if (target === undefined || links >= maxLinks) return Buffer.concat(chunks).toString();
+    return this.#file(id, posix.resolve(posix.dirname(path), target), signal, links + 1);
+  }
+}

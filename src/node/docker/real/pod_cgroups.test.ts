@@ -1,0 +1,23 @@
+import { expect, test } from "bun:test";
+import { spawnSync } from "node:child_process";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+test.each([
+  ["systemctl", ""],
+  ["nsenter", "--target 1 --mount systemctl "],
+])("a pod's slice is stopped, and its drop-ins are removed without a reload, through %s", (tool, prefix) => {
+  const bin = mkdtempSync(join(tmpdir(), "wherry-cgroups-"));
+  try {
+    writeFileSync(join(bin, tool), `#!/bin/sh\necho "$*" >>${bin}/calls\n`, { mode: 0o755 });
+    const module = JSON.stringify(join(import.meta.dir, "pod_cgroups.ts"));
+    const program = `await (await import(${module})).removePodCgroup("wherry-pod1.slice")`;
+    const { stderr } = spawnSync(process.execPath, ["-e", program], { env: { PATH: bin }, encoding: "utf8" });
+    expect(readFileSync(join(bin, "calls"), "utf8"), stderr).toBe(
+      `${prefix}stop wherry-pod1.slice\n${prefix}revert --no-reload wherry-pod1.slice\n`,
+    );
+  } finally {
+    rmSync(bin, { recursive: true });
+  }
+});

@@ -1,0 +1,83 @@
+/**
+ * The cgroup of a pod that has limits as a whole: the Engine makes it as the parent of the containers' own, and knows nothing of what they may
+ * have together.
+ */
+import { execFile } from "node:child_process";
+import { existsSync } from "node:fs";
+import { readFile, rmdir, writeFile } from "node:fs/promises";
+import { basename, dirname } from "node:path";
+import { promisify } from "node:util";
+import type { PodLimits, RuntimeVersion } from "../../container/runtime.ts";
+
+const root = "/sys/fs/cgroup";
+const periodMicros = 100_000;
+
+/** The `CgroupParent` of a pod's containers. systemd takes a hyphen for a level of its tree. */
+export function podCgroup(driver: RuntimeVersion["cgroupDriver"], podUid: string): string {
+  return driver === "systemd" ? `wherry-pod${podUid.replaceAll("-", "_")}.slice` : `/wherry/pod${podUid}`;
+}
+
+/** From the text of /proc/PID/cgroup. */
+function ownCgroupDir(groups: string): string {
+  const memory = /^\d+:memory:(.*)$/m.exec(groups)?.[1];
+  return memory === undefined ? `${root}${/^0::(.*)$/m.exec(groups)?.[1] ?? ""}` : `${root}/memory${memory}`;
+}
+
+/** Wherry's container image has no systemctl, so there the host's is run in the host's mount namespace. */
+async function systemctl(...args: string[]): Promise<void> {
+  const run = (program: string, all: readonly string[]) => promisify(execFile)(program, all, { timeout: 10_000 });
+  await run("systemctl", args).catch((error: unknown) => {
+    if (!(error instanceof Error && "code" in error && error.code === "ENOENT")) throw error;
+    return run("nsenter", ["--target", "1", "--mount", "systemctl", ...args]);
+  });
+}
+
+/** `pid`: of the pod's sandbox, which runs below `parent`. */
+export async function limitPod(pid: number, parent: string, limits: PodLimits): Promise<void> {
+  const { cpuQuotaMicros, memoryBytes } = limits;
+  const groups = await readFile(`/proc/${pid}/cgroup`, "utf8");
+  if (/:\/\.\.(\/|$)/m.test(groups) || !existsSync(ownCgroupDir(groups)))
+    throw new Error(
+      "Cannot set the pod's resource limits, because Wherry cannot see the host's cgroups. If it runs in a container, " +
+        "start that with --cgroupns=host -v /sys/fs/cgroup:/sys/fs/cgroup",
+    );
+  // "4:memory:/wherry/podUID/ID" of version 1, "0::/wherry/podUID/ID" of version 2.
+  const parentOf = (controller: string) => {
+    const own = new RegExp(`^\\d+:(?:[^:]*,)?${controller}(?:,[^:]*)?:(.*)$`, "m").exec(groups)?.[1];
+    return own === undefined ? undefined : `${root}/${controller}${dirname(own)}`;
+  };
+  const unified = `${root}${dirname(/^0::(.*)$/m.exec(groups)?.[1] ?? "/")}`;
+  if (memoryBytes !== undefined) {
+    const old = parentOf("memory");
+    await writeFile(old ? `${old}/memory.limit_in_bytes` : `${unified}/memory.max`, String(memoryBytes));
+  }
+  if (cpuQuotaMicros !== undefined) {
+    const old = parentOf("cpu");
+    if (old) await writeFile(`${old}/cpu.cfs_quota_us`, String(cpuQuotaMicros));
+    else await writeFile(`${unified}/cpu.max`, `${cpuQuotaMicros} ${periodMicros}`);
+  }
+  if (parent.endsWith(".slice")) await tellSystemd(parent, limits);
+}
+
+/** Or it would set its own values again when it is reloaded. */
+async function tellSystemd(slice: string, { cpuQuotaMicros, memoryBytes }: PodLimits): Promise<void> {
+  const properties = [
+    ...(memoryBytes === undefined ? [] : [`MemoryMax=${memoryBytes}`]),
+    ...(cpuQuotaMicros === undefined ? [] : [`CPUQuota=${(cpuQuotaMicros * 100) / periodMicros}%`]),
+  ];
+  await systemctl("set-property", "--runtime", slice, ...properties);
+}
+
+/** Docker leaves it behind. Nothing of the pod may be running: stopping a slice kills what is in it. */
+export async function removePodCgroup(parent: string): Promise<void> {
+  if (parent.endsWith(".slice")) {
+    await systemctl("stop", basename(parent)).catch(() => undefined);
+    // Removes the drop-ins of set-property. By default this would also reload all of systemd.
+    await systemctl("revert", "--no-reload", basename(parent)).catch(() => undefined);
+    return;
+  }
+  const mounted = await readFile("/proc/self/cgroup", "utf8");
+  const controllers = [...mounted.matchAll(/^\d+:(?:name=)?([^:]*):/gm)].map((match) => match[1] ?? "");
+  for (const controller of [...controllers, "unified"])
+    await rmdir(`${root}/${controller}${parent}`).catch(() => undefined);
+}

@@ -1,0 +1,206 @@
+import { once } from "node:events";
+import type { Duplex, Readable } from "node:stream";
+import { type Clock, sleep } from "../../../env/clock.ts";
+import {
+  type LogChunk,
+  RuntimeError,
+  type RuntimeExecOptions,
+  type RuntimeLogOptions,
+  type RuntimeStream,
+} from "../../container/runtime.ts";
+import { engineError } from "../errors.ts";
+import { withOneStamp } from "../partial_log_lines.ts";
+import { Created, type Inspected, InspectedExec } from "../responses.ts";
+import { asStdout, demultiplex } from "../streams.ts";
+import type { DockerConnection } from "./connection.ts";
+
+export interface DockerProcessesOptions {
+  readonly connection: DockerConnection;
+  readonly clock: Clock;
+  /** The Engine's processes are this machine's. */
+  readonly isLocal: boolean;
+  /** undefined: there is no such container. */
+  readonly inspect: (containerId: string) => Promise<Inspected | undefined>;
+}
+
+/** What containers' processes say, and are told: logs, exec and attach, as ContainerRuntime has them. */
+export class DockerProcesses {
+  readonly #options: DockerProcessesOptions;
+  readonly #connection: DockerConnection;
+
+  constructor(options: DockerProcessesOptions) {
+    this.#options = options;
+    this.#connection = options.connection;
+  }
+
+  async logs(containerId: string, options: RuntimeLogOptions, signal: AbortSignal): Promise<AsyncIterable<LogChunk>> {
+    const inspected = await this.#options.inspect(containerId);
+    if (!inspected) throw new RuntimeError("NotFound", `Cannot read the logs of ${containerId}: it was removed`);
+    try {
+      const stream = await this.#connection.stream("GET", `/containers/${containerId}/logs`, {
+        query: {
+          follow: options.follow,
+          stdout: options.stdout,
+          stderr: options.stderr,
+          timestamps: options.timestamps,
+          ...(options.tailLines === undefined ? {} : { tail: options.tailLines }),
+          ...(options.since === undefined ? {} : { since: options.since }),
+        },
+        signal,
+      });
+      const bytes = untilAborted(stream, signal);
+      const chunks = inspected.Config.Tty ? asStdout(bytes) : demultiplex(bytes);
+      return options.timestamps ? withOneStamp(chunks) : chunks;
+    } catch (error) {
+      throw engineError(`read the logs of the container ${containerId}`, error);
+    }
+  }
+
+  async exec(containerId: string, options: RuntimeExecOptions): Promise<RuntimeStream> {
+    const action = `run ${JSON.stringify(options.command)} in the container ${containerId}`;
+    try {
+      const created = await this.#connection.request("POST", `/containers/${containerId}/exec`, {
+        body: {
+          Cmd: options.command,
+          AttachStdin: options.stdin,
+          AttachStdout: true,
+          AttachStderr: true,
+          Tty: options.tty,
+        },
+      });
+      const { Id: id } = Created.parse(created);
+      const socket = await this.#connection.hijack(`/exec/${id}/start`, { Detach: false, Tty: options.tty }, {});
+      const left = new AbortController();
+      const exitCode = this.#exitOfExec(id, socket, options, action, left.signal);
+      // Whoever reads only the output must not end the process by an unhandled rejection.
+      exitCode.catch(() => undefined);
+      const resize = (columns: number, rows: number) => this.#resize(`/exec/${id}/resize`, columns, rows);
+      const stream = this.#processStream(socket, options.tty, exitCode, resize);
+      const close = () => {
+        left.abort();
+        stream.close();
+      };
+      return { ...stream, close };
+    } catch (error) {
+      throw engineError(action, error);
+    }
+  }
+
+  async #exitOfExec(
+    id: string,
+    socket: Duplex,
+    options: RuntimeExecOptions,
+    action: string,
+    /** Whoever wanted it has gone: the process may run on for ever (the Engine cannot end it), and nobody asks any more. */
+    left: AbortSignal,
+  ): Promise<number | undefined> {
+    const { clock } = this.#options;
+    const closed = new Promise<"ended">((resolve) => {
+      socket.once("close", () => resolve("ended"));
+      socket.once("end", () => resolve("ended"));
+    });
+    const stopTimer = new AbortController();
+    const timeoutMs = options.timeoutMs;
+    const late = timeoutMs === undefined ? [] : [sleep(clock, timeoutMs, stopTimer.signal).then((): "late" => "late")];
+    const first = await Promise.race([closed, ...late]);
+    stopTimer.abort();
+    if (first === "late") {
+      const { Pid: pid } = InspectedExec.parse(await this.#connection.request("GET", `/exec/${id}/json`));
+      // The Engine cannot end an exec; its process can be ended where the Engine is this machine's.
+      if (pid && this.#options.isLocal) {
+        try {
+          process.kill(pid, "SIGKILL");
+        } catch {
+          // It has just ended by itself.
+        }
+      }
+      socket.destroy();
+      throw new RuntimeError("Timeout", `Cannot ${action}: command timed out after ${(timeoutMs ?? 0) / 1000} s`);
+    }
+    for (let waitMs = 2; ; waitMs = Math.min(waitMs * 2, 200)) {
+      const state = InspectedExec.parse(await this.#connection.request("GET", `/exec/${id}/json`));
+      if (!state.Running) return state.ExitCode ?? undefined;
+      if (left.aborted) return undefined;
+      await sleep(clock, waitMs, left);
+    }
+  }
+
+  async attach(
+    containerId: string,
+    options: { readonly stdin: boolean; readonly tty: boolean },
+  ): Promise<RuntimeStream> {
+    try {
+      // Where the input is for several clients one after the other, Docker takes the end of one client's for the end of its output.
+      const keepsInput = options.stdin && (await this.#options.inspect(containerId))?.Config.StdinOnce === false;
+      const query = { stream: true, stdin: options.stdin, stdout: true, stderr: true };
+      // A body, which the Engine does not read: without one the request's head is not sent before its first byte of input.
+      const socket = await this.#connection.hijack(`/containers/${containerId}/attach`, { stream: true }, query);
+      // The Engine attaches to an ended container too, and waits for its next start.
+      if ((await this.#options.inspect(containerId))?.State.Status !== "running") {
+        socket.destroy();
+        throw new RuntimeError("InvalidArgument", `Cannot attach to the container ${containerId}: it is not running`);
+      }
+      const closed = once(socket, "close").then(
+        () => undefined,
+        () => undefined,
+      );
+      const exitCode = closed.then(async () => {
+        const inspected = await this.#options.inspect(containerId);
+        return inspected && inspected.State.Status === "exited" ? inspected.State.ExitCode : undefined;
+      });
+      exitCode.catch(() => undefined);
+      const stream = this.#processStream(socket, options.tty, exitCode, (columns, rows) =>
+        this.#resize(`/containers/${containerId}/resize`, columns, rows),
+      );
+      return keepsInput ? { ...stream, endStdin: () => undefined } : stream;
+    } catch (error) {
+      throw engineError(`attach to the container ${containerId}`, error);
+    }
+  }
+
+  async #resize(path: string, columns: number, rows: number): Promise<void> {
+    try {
+      await this.#connection.request("POST", path, { query: { w: columns, h: rows } });
+    } catch (error) {
+      throw engineError("resize the terminal", error);
+    }
+  }
+
+  #processStream(
+    socket: Duplex,
+    tty: boolean,
+    exitCode: Promise<number | undefined>,
+    resize: (columns: number, rows: number) => Promise<void>,
+  ): RuntimeStream {
+    return {
+      output: tty ? asStdout(untilAborted(socket)) : demultiplex(untilAborted(socket)),
+      writeStdin: (bytes) =>
+        new Promise((resolve, reject) => {
+          socket.write(bytes, (error) => {
+            if (error) reject(engineError("write to the process's standard input", error));
+            else resolve();
+          });
+        }),
+      endStdin: () => {
+        socket.end();
+      },
+      resize,
+      exitCode,
+      close: () => {
+        socket.destroy();
+      },
+    };
+  }
+}
+
+/** The stream's bytes; a cut connection after the consumer let go is the end, not an error. */
+async function* untilAborted(stream: Readable, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
+  try {
+    for await (const chunk of stream) yield chunk;
+  } catch (error) {
+    if (signal?.aborted || stream.destroyed) return;
+    throw error;
+  } finally {
+    stream.destroy();
+  }
+}

@@ -1,0 +1,344 @@
+import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { spawnSync } from "node:child_process";
+import { createHash, randomBytes } from "node:crypto";
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { gzipSync } from "node:zlib";
+import Docker from "dockerode";
+import type { Log } from "../../../env/log.ts";
+import { realClock } from "../../../env/real/clock.ts";
+import { labels, type PodIdentity } from "../../container/names.ts";
+import {
+  type ContainerConfig,
+  type ContainerRuntime,
+  RuntimeError,
+  type SandboxConfig,
+} from "../../container/runtime.ts";
+import { containerRuntimeContract, type RuntimeUnderTest } from "../../container/runtime_contract.ts";
+import { tar } from "../image_archive.ts";
+import { createDockerRuntime } from "./runtime.ts";
+
+setDefaultTimeout(60_000);
+
+const dockerHost = process.env.DOCKER_HOST ?? "unix:///var/run/docker.sock";
+const engine = new Docker();
+const answers = await engine.ping().then(
+  () => true,
+  () => false,
+);
+
+/** A shell. */
+function containerOf(pod: PodIdentity, name: string, command: string): ContainerConfig {
+  return {
+    pod,
+    name,
+    attempt: 0,
+    image: "busybox:latest",
+    command: ["sh", "-c", command],
+    env: [],
+    mounts: [],
+    stdin: false,
+    stdinOnce: false,
+    tty: false,
+    resources: { oomScoreAdjust: 0 },
+    security: {
+      privileged: false,
+      supplementalGroups: [],
+      readOnlyRootFilesystem: false,
+      addCapabilities: [],
+      dropCapabilities: [],
+      noNewPrivileges: false,
+      seccompProfile: "default",
+      seLinuxLabel: [],
+    },
+    labels: {},
+  };
+}
+
+/** What a container says until it ends. */
+async function outputOf(
+  runtime: ContainerRuntime,
+  sandboxId: string,
+  pod: PodIdentity,
+  command: string,
+  more: Partial<ContainerConfig> = {},
+) {
+  const id = await runtime.createContainer(sandboxId, { ...containerOf(pod, "main", command), ...more });
+  await runtime.startContainer(id);
+  let said = "";
+  const options = { follow: true, timestamps: false, stdout: true, stderr: true };
+  for await (const { bytes } of await runtime.logs(id, options, new AbortController().signal))
+    said += Buffer.from(bytes).toString();
+  return { id, said };
+}
+
+/** A registry of one image of one empty layer, tag 1, that asks for a login. */
+function registryWith(name: string, login: string) {
+  const sha256 = (bytes: Uint8Array | string) => `sha256:${createHash("sha256").update(bytes).digest("hex")}`;
+  const layer = tar([{ path: "empty", type: "directory", mode: 0o755 }]);
+  const packed = gzipSync(layer);
+  const rootfs = { type: "layers", diff_ids: [sha256(layer)] };
+  const config = JSON.stringify({ architecture: "amd64", os: "linux", config: {}, rootfs });
+  const v2 = "application/vnd.docker.distribution.manifest.v2+json";
+  const manifest = JSON.stringify({
+    schemaVersion: 2,
+    mediaType: v2,
+    config: {
+      mediaType: "application/vnd.docker.container.image.v1+json",
+      size: config.length,
+      digest: sha256(config),
+    },
+    layers: [
+      {
+        mediaType: "application/vnd.docker.image.rootfs.diff.tar.gzip",
+        size: packed.length,
+        digest: sha256(packed),
+      },
+    ],
+  });
+  const answers = new Map<string, { readonly type: string; readonly body: string | Uint8Array<ArrayBuffer> }>([
+    ["/v2/", { type: "application/json", body: "{}" }],
+    [`/v2/${name}/blobs/${sha256(config)}`, { type: "application/octet-stream", body: config }],
+    [`/v2/${name}/blobs/${sha256(packed)}`, { type: "application/octet-stream", body: new Uint8Array(packed) }],
+    [`/v2/${name}/manifests/1`, { type: v2, body: manifest }],
+    [`/v2/${name}/manifests/${sha256(manifest)}`, { type: v2, body: manifest }],
+  ]);
+  return Bun.serve({
+    port: 0,
+    hostname: "127.0.0.1",
+    fetch(request) {
+      const wanted = `Basic ${Buffer.from(login).toString("base64")}`;
+      if (request.headers.get("authorization") !== wanted) {
+        const headers = { "www-authenticate": 'Basic realm="registry"' };
+        return Response.json({ errors: [{ code: "UNAUTHORIZED", message: "log in" }] }, { status: 401, headers });
+      }
+      const answer = answers.get(new URL(request.url).pathname);
+      if (answer === undefined)
+        return Response.json({ errors: [{ code: "MANIFEST_UNKNOWN", message: "manifest unknown" }] }, { status: 404 });
+      const headers = { "content-type": answer.type, "docker-content-digest": sha256(answer.body) };
+      return new Response(answer.body, { headers });
+    },
+  });
+}
+
+const log: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => log };
+const uid = () => randomBytes(8).toString("hex");
+const runtimeOf = (clusterUid: string, host = dockerHost) =>
+  createDockerRuntime({ dockerHost: host, clusterUid, clock: realClock, log });
+
+describe.skipIf(!answers)("a real runtime (needs Docker)", () => {
+  const clusters: string[] = [];
+  beforeAll(() => {
+    const script = join(import.meta.dirname, "..", "..", "..", "..", "scripts", "test_images.ts");
+    const made = spawnSync(process.execPath, [script], { encoding: "utf8" });
+    expect(made.status, made.stderr).toBe(0);
+  });
+  afterAll(async () => {
+    for (const cluster of clusters) {
+      const left = await engine.listContainers({ all: true, filters: { label: [`${labels.cluster}=${cluster}`] } });
+      await Promise.all(left.map(({ Id: id }) => engine.getContainer(id).remove({ force: true, v: true })));
+    }
+  });
+
+  containerRuntimeContract("Docker", async (): Promise<RuntimeUnderTest> => {
+    const cluster = uid();
+    clusters.push(cluster);
+    return {
+      runtime: runtimeOf(cluster),
+      stranger: runtimeOf(uid()),
+      newUid: uid,
+      programs: {
+        image: "busybox:latest",
+        forever: ["sh", "-c", "trap 'exit 0' TERM; while :; do sleep 1 & wait $!; done"],
+        deaf: ["sh", "-c", "trap '' TERM; while :; do sleep 1; done"],
+        tell: (out, err, code) => ["sh", "-c", `echo "${out}"; echo "${err}" >&2; exit ${code}`],
+        copy: ["cat"],
+        absent: ["/no/such/program"],
+      },
+    };
+  });
+
+  test("an image's users and groups are read through a container that is removed, also after a crash", async () => {
+    const cluster = uid();
+    clusters.push(cluster);
+    const runtime = runtimeOf(cluster);
+    const ours = () => engine.listContainers({ all: true, filters: { label: [`${labels.cluster}=${cluster}`] } });
+    const id = (await runtime.imageStatus("busybox:latest"))?.id ?? "";
+    const { passwd, group } = await runtime.imageAccounts(id);
+    expect([passwd, group]).toEqual([expect.stringContaining("nobody:x:65534"), expect.stringContaining("root:x:0:")]);
+    expect(await ours()).toEqual([]);
+    await engine.createContainer({ Image: id, Labels: { [labels.cluster]: cluster, [labels.imageReader]: "old" } });
+    expect(await runtime.list()).toEqual({ sandboxes: [], containers: [] });
+    expect(await ours()).toEqual([]);
+  });
+
+  describe("Docker", () => {
+    /** On a cluster of its own. */
+    async function startSandbox(name: string, more: Partial<SandboxConfig> = {}) {
+      const cluster = uid();
+      clusters.push(cluster);
+      const runtime = runtimeOf(cluster);
+      const pod = { namespace: "default", name, uid: uid() };
+      const sandboxId = await runtime.createPodSandbox({
+        pod,
+        attempt: 0,
+        hostname: name,
+        network: "pod",
+        hostPid: false,
+        hostIpc: false,
+        shareProcessNamespace: false,
+        sysctls: {},
+        labels: {},
+        ...more,
+      });
+      await runtime.startPodSandbox(sandboxId);
+      return { runtime, pod, sandboxId };
+    }
+
+    test("the sandbox's own process reaps what its pod leaves behind", async () => {
+      const { runtime, pod, sandboxId } = await startSandbox("shared", { shareProcessNamespace: true });
+      // The orphan of a shell that has ended goes to process 1, and must not stay a zombie.
+      const orphan = "(sleep 0.2 &) ; sleep 0.6; grep -l 'State:.Z' /proc/[0-9]*/status; cat /proc/1/comm";
+      const { id, said } = await outputOf(runtime, sandboxId, pod, orphan);
+      expect(said).toBe("pause\n");
+      await runtime.stopContainer(sandboxId, 10);
+      const { sandboxes } = await runtime.list();
+      expect(sandboxes[0]?.state).toBe("exited");
+      await runtime.removeContainer(id);
+      await runtime.removePodSandbox(sandboxId);
+    });
+
+    test("a container sees the processes of another one, and all files of the machine, where it is to", async () => {
+      const { runtime, pod, sandboxId } = await startSandbox("seen");
+      const target = await runtime.createContainer(sandboxId, containerOf(pod, "target", "exec sleep 4711"));
+      await runtime.startContainer(target);
+      const { said } = await outputOf(runtime, sandboxId, pod, "tr '\\0' ' ' </proc/1/cmdline; ls -d /host/proc", {
+        processesOf: target,
+        // With the Engine's own folder in it.
+        mounts: [{ hostPath: "/", containerPath: "/host", readOnly: false }],
+      });
+      expect(said).toBe("sleep 4711 /host/proc\n");
+    });
+
+    test("a container is not limited below what it uses, which the kernel might end it for", async () => {
+      const { runtime, pod, sandboxId } = await startSandbox("greedy");
+      const hold = "x=$(head -c 20000000 /dev/zero | tr '\\0' x); echo full; sleep 4711; exit";
+      const id = await runtime.createContainer(sandboxId, containerOf(pod, "main", hold));
+      await runtime.startContainer(id);
+      const options = { follow: true, timestamps: false, stdout: true, stderr: true };
+      const letGo = new AbortController();
+      for await (const _ of await runtime.logs(id, options, letGo.signal)) letGo.abort();
+      const limit = (memoryLimitBytes: number) => runtime.updateContainer(id, { memoryLimitBytes, oomScoreAdjust: 0 });
+      await expect(limit(10_000_000)).rejects.toThrow("memory limit (10000000) below current usage");
+      await limit(200_000_000);
+      const { HostConfig } = await engine.getContainer(id).inspect();
+      expect([HostConfig.Memory, HostConfig.MemorySwap]).toEqual([200_000_000, 200_000_000]);
+    });
+
+    test("a sandbox's network is bare, for us to wire: loopback alone, without IPv6, under the pod's host name", async () => {
+      const { runtime, pod, sandboxId } = await startSandbox("bare", {
+        hostname: "bare-name",
+        sysctls: { "net.ipv4.ip_local_port_range": "2000 3000" },
+      });
+      const ipv6 = "/proc/sys/net/ipv6/conf/default/disable_ipv6";
+      const command = `hostname; ls /sys/class/net; cat /proc/sys/net/ipv4/ip_local_port_range; cat ${ipv6} || echo 1`;
+      const { said } = await outputOf(runtime, sandboxId, pod, command);
+      expect(said).toBe("bare-name\nlo\n2000\t3000\n1\n");
+    });
+
+    test("pulls from a registry, with a login where it asks, and tells its refusals apart", async () => {
+      const registry = registryWith("secret/image", "sailor:rum");
+      const host = `127.0.0.1:${registry.port}`;
+      const image = `${host}/secret/image:1`;
+      const runtime = runtimeOf(uid());
+      const codeOf = (promise: Promise<unknown>) =>
+        promise.then(
+          () => "pulled",
+          (error: unknown) => (error instanceof RuntimeError ? error.code : String(error)),
+        );
+      try {
+        expect(await codeOf(runtime.pullImage(image))).toBe("ImageNotFound");
+        const login = { username: "sailor", password: "rum", serverAddress: host };
+        expect(await codeOf(runtime.pullImage(`${host}/secret/image:2`, undefined, login))).toBe("ImageNotFound");
+        expect(await runtime.imageStatus(image)).toBeUndefined();
+        expect(await codeOf(runtime.pullImage(image, undefined, login))).toBe("pulled");
+        expect(await runtime.imageStatus(image)).toMatchObject({ tags: [image], hasRegistryDigest: true });
+        expect(await runtime.imageStatus("busybox:latest")).toMatchObject({ hasRegistryDigest: false });
+      } finally {
+        await engine
+          .getImage(image)
+          .remove({ force: true })
+          .catch(() => undefined);
+        await registry.stop(true);
+      }
+      expect(await codeOf(runtime.pullImage(image))).toBe("RegistryUnavailable");
+    });
+
+    test("an Engine that is away gives Unavailable", async () => {
+      const away = runtimeOf(uid(), "unix:///tmp/no-such-engine.sock");
+      const error = await away.version().catch((cause: unknown) => cause);
+      expect(error).toBeInstanceOf(RuntimeError);
+      expect(error).toMatchObject({ code: "Unavailable" });
+      expect(String(error)).toContain("unix:///tmp/no-such-engine.sock");
+    });
+
+    test("a pod's limits as a whole bound what its containers use together, and go with it", async () => {
+      const limits = { memoryBytes: 64 * 2 ** 20, cpuQuotaMicros: 20_000 };
+      const { runtime, pod, sandboxId } = await startSandbox("bounded", { limits });
+      const { id } = await outputOf(runtime, sandboxId, pod, "true");
+      const folders = ["", "memory/", "cpu/", "cpu,cpuacct/"].map((at) => `/sys/fs/cgroup/${at}wherry/pod${pod.uid}`);
+      const present = () => folders.filter((folder) => existsSync(folder));
+      const read = (...names: string[]) =>
+        present()
+          .flatMap((folder) => names.map((name) => `${folder}/${name}`))
+          .filter((file) => existsSync(file))
+          .map((file) => readFileSync(file, "utf8").trim());
+      // systemd has names of its own for them.
+      if (present().length > 0) {
+        expect(read("memory.max", "memory.limit_in_bytes")).toEqual([String(limits.memoryBytes)]);
+        expect(read("cpu.max", "cpu.cfs_quota_us")[0]).toMatch(/^20000/);
+      }
+      await runtime.stopPodSandbox(sandboxId);
+      await runtime.removeContainer(id);
+      await runtime.removePodSandbox(sandboxId);
+      expect(present()).toEqual([]);
+    }, 60_000);
+
+    test("a terminal's output is one stream, and its size can be set", async () => {
+      const { runtime, pod, sandboxId } = await startSandbox("terminal");
+      const body = { pod, name: "main", attempt: 0, image: "busybox:latest", env: [], mounts: [] };
+      const security = {
+        privileged: false,
+        supplementalGroups: [],
+        readOnlyRootFilesystem: false,
+        addCapabilities: [],
+        dropCapabilities: [],
+        noNewPrivileges: false,
+        seccompProfile: "default" as const,
+        seLinuxLabel: [],
+      };
+      const id = await runtime.createContainer(sandboxId, {
+        ...body,
+        command: ["sleep", "60"],
+        stdin: false,
+        stdinOnce: false,
+        tty: false,
+        resources: { oomScoreAdjust: 0 },
+        security,
+        labels: {},
+      });
+      await runtime.startContainer(id);
+      const stream = await runtime.exec(id, { command: ["sh"], stdin: true, tty: true });
+      await stream.resize(91, 17);
+      await stream.writeStdin(new TextEncoder().encode("stty size; hostname; exit 4\n"));
+      let said = "";
+      for await (const { bytes } of stream.output) said += Buffer.from(bytes).toString();
+      expect(said).toContain("17 91");
+      expect(said).toContain("terminal");
+      expect(await stream.exitCode).toBe(4);
+      await runtime.stopPodSandbox(sandboxId);
+      await runtime.removeContainer(id);
+      await runtime.removePodSandbox(sandboxId);
+    });
+  });
+});

@@ -1,0 +1,594 @@
+/** The container runtime on a Docker Engine (20.10 to 29), by its API through dockerode. */
+import { existsSync } from "node:fs";
+import { readFile } from "node:fs/promises";
+import { Readable } from "node:stream";
+import type { z } from "zod";
+import { type Clock, sleep } from "../../../env/clock.ts";
+import { describeError, type Log } from "../../../env/log.ts";
+import { containerNameOf, labels, sandboxName } from "../../container/names.ts";
+import {
+  type ContainerConfig,
+  type ContainerResources,
+  type ContainerRuntime,
+  type ImageAccounts,
+  type LogChunk,
+  type ObservedContainer,
+  type ObservedImage,
+  type ObservedSandbox,
+  type RegistryLogin,
+  RuntimeError,
+  type RuntimeEvent,
+  type RuntimeExecOptions,
+  type RuntimeLogOptions,
+  type RuntimeStream,
+  type RuntimeVersion,
+  type SandboxConfig,
+} from "../../container/runtime.ts";
+import { capabilitiesMissing } from "../capabilities.ts";
+import { engineError, pullError, statusOf } from "../errors.ts";
+import { pauseArchive, pauseImage } from "../pause_image.ts";
+import { containerBody, type EngineLimits, limitsBody, type SandboxNamespaces, sandboxBody } from "../requests.ts";
+import {
+  Created,
+  EngineEvent,
+  ImageSummaries,
+  Info,
+  Inspected,
+  InspectedImage,
+  inspectedFrom,
+  isSandbox,
+  observedContainer,
+  observedImage,
+  observedSandbox,
+  Progress,
+  Summaries,
+  type Summary,
+} from "../responses.ts";
+import { runtimeHandlers } from "../runtime_handlers.ts";
+import { confines, seLinuxRefusal } from "../selinux.ts";
+import { jsonLines } from "../streams.ts";
+import { DockerConnection } from "./connection.ts";
+import { machineDevices } from "./host_devices.ts";
+import { DockerAccounts } from "./image_accounts.ts";
+import { limitPod, podCgroup, removePodCgroup } from "./pod_cgroups.ts";
+import { DockerProcesses } from "./processes.ts";
+
+export interface DockerOptions {
+  /** "unix:///var/run/docker.sock" or "tcp://127.0.0.1:2375". */
+  readonly dockerHost: string;
+  readonly clusterUid: string;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+/** A create or start on a machine that is short of everything. */
+const longMs = 180_000;
+/** The Engine answers when it has all of an image, which may come over a slow line. */
+const loadingMs = 3_600_000;
+
+/** What a list waits for one container that is perhaps being started. */
+const createdMs = 2000;
+
+class DockerRuntime implements ContainerRuntime {
+  readonly #options: DockerOptions;
+  readonly #connection: DockerConnection;
+  readonly #processes: DockerProcesses;
+  readonly #accounts: DockerAccounts;
+  #limits: EngineLimits | undefined;
+  #driver: RuntimeVersion["cgroupDriver"] | undefined;
+  /** A container's states follow each other once, so what was inspected in one state stays true. */
+  readonly #inspected = new Map<string, Inspected>();
+  /** Containers of which the Engine was asked, and did not tell in time. */
+  readonly #unanswered = new Set<string>();
+  readonly #namespaces = new Map<string, SandboxNamespaces>();
+  /** Containers that were made here and never told to start: the list alone says all that there is to know. */
+  readonly #unstarted = new Set<string>();
+
+  constructor(options: DockerOptions) {
+    const { dockerHost, clock } = options;
+    this.#options = options;
+    this.#connection = new DockerConnection(dockerHost, clock);
+    const remove = (id: string) => this.removeContainer(id);
+    this.#accounts = new DockerAccounts({ ...options, connection: this.#connection, remove });
+    this.#processes = new DockerProcesses({
+      connection: this.#connection,
+      clock,
+      isLocal: dockerHost.startsWith("unix:"),
+      inspect: (containerId) => this.#inspect(containerId),
+    });
+  }
+
+  async version(signal?: AbortSignal): Promise<RuntimeVersion> {
+    const info = await this.#info(signal);
+    return {
+      name: "docker",
+      version: info.ServerVersion.replace(/\+.*$/, ""),
+      operatingSystem: info.OperatingSystem,
+      kernelVersion: info.KernelVersion,
+      liveRestore: info.LiveRestoreEnabled,
+      ...(info.DockerRootDir === "" ? {} : { dataDir: info.DockerRootDir }),
+      cgroupDriver: info.CgroupDriver === "systemd" ? "systemd" : "cgroupfs",
+      handlers: runtimeHandlers(info),
+    };
+  }
+
+  async ping(): Promise<void> {
+    await this.#connection.request("GET", "/_ping").catch((error: unknown) => {
+      throw engineError(`reach the Docker Engine at ${this.#options.dockerHost}`, error);
+    });
+  }
+
+  async #info(signal?: AbortSignal): Promise<ReturnType<typeof Info.parse>> {
+    try {
+      return Info.parse(await this.#connection.request("GET", "/info", signal ? { signal } : {}));
+    } catch (error) {
+      throw engineError(`reach the Docker Engine at ${this.#options.dockerHost}`, error);
+    }
+  }
+
+  async createPodSandbox(config: SandboxConfig): Promise<string> {
+    const name = containerNameOf(sandboxName, config.pod, config.attempt);
+    const parent = config.limits && podCgroup(await this.#cgroupDriver(), config.pod.uid);
+    const body = sandboxBody(config, this.#options.clusterUid, await this.#engineLimits(), parent);
+    const create = () => this.#create(name, body, { [labels.podAddress]: config.podAddress });
+    let id: string;
+    try {
+      id = await create();
+    } catch (error) {
+      if (!(error instanceof RuntimeError) || error.code !== "ImageNotFound") throw error;
+      await this.#loadPauseImage();
+      id = await create();
+    }
+    this.#namespaces.set(id, {
+      hostPid: config.hostPid,
+      hostIpc: config.hostIpc,
+      shareProcessNamespace: config.shareProcessNamespace,
+      ...(parent === undefined ? {} : { cgroupParent: parent }),
+    });
+    return id;
+  }
+
+  async #cgroupDriver(): Promise<RuntimeVersion["cgroupDriver"]> {
+    this.#driver ??= (await this.version()).cgroupDriver;
+    return this.#driver;
+  }
+
+  async #limitsOf({ security }: ContainerConfig): Promise<EngineLimits> {
+    const limits = await this.#engineLimits();
+    const isPlain = !security.privileged || limits.missingCapabilities.length === 0;
+    return isPlain ? limits : { ...limits, devices: await machineDevices() };
+  }
+
+  /** Ours stand for the Engine's: it runs on this machine, as root, where such limits matter (in a container, a small VM). */
+  async #engineLimits(): Promise<EngineLimits> {
+    if (this.#limits) return this.#limits;
+    let lowestOomScore = -1000;
+    let missingCapabilities: readonly string[] = [];
+    try {
+      missingCapabilities = capabilitiesMissing(await readFile("/proc/self/status", "utf8"));
+      if (missingCapabilities.includes("SYS_RESOURCE"))
+        lowestOomScore = Number((await readFile("/proc/self/oom_score_adj", "utf8")).trim());
+    } catch (error) {
+      this.#options.log.debug("own capabilities are not readable", { error: describeError(error) });
+    }
+    const hasIpv6 = existsSync("/proc/sys/net/ipv6/conf/all/disable_ipv6");
+    this.#limits = { lowestOomScore, missingCapabilities, hasIpv6 };
+    return this.#limits;
+  }
+
+  async #loadPauseImage(): Promise<void> {
+    try {
+      await this.#load([Buffer.from(pauseArchive(await this.#connection.architecture()))], { timeoutMs: longMs });
+    } catch (error) {
+      throw engineError(`load the image ${pauseImage}`, error);
+    }
+  }
+
+  /**
+   * `place`: labels that say where it stands. One of ours of that name that stands elsewhere is left over from a try that came to
+   * nothing: it is replaced.
+   */
+  async #create(
+    name: string,
+    body: Record<string, unknown>,
+    place: Readonly<Record<string, string | undefined>>,
+  ): Promise<string> {
+    const create = async () => {
+      const call = { query: { name }, body, timeoutMs: longMs };
+      const { Id: id } = Created.parse(await this.#connection.request("POST", "/containers/create", call));
+      this.#unstarted.add(id);
+      return id;
+    };
+    try {
+      return await create();
+    } catch (error) {
+      if (statusOf(error) !== 409) throw engineError(`create the container ${name}`, error);
+      const existing = await this.#inspect(name);
+      const own = existing?.Config.Labels ?? {};
+      if (existing === undefined || own[labels.cluster] !== this.#options.clusterUid)
+        throw engineError(`create the container ${name}, whose name another container holds that is not ours`, error);
+      if (Object.entries(place).every(([label, value]) => own[label] === value)) return existing.Id;
+      await this.removeContainer(existing.Id);
+      return await create().catch((again: unknown) => {
+        throw engineError(`create the container ${name} in place of an older one`, again);
+      });
+    }
+  }
+
+  async #inspect(idOrName: string): Promise<Inspected | undefined> {
+    try {
+      return Inspected.parse(await this.#connection.request("GET", `/containers/${idOrName}/json`));
+    } catch (error) {
+      if (statusOf(error) === 404) return undefined;
+      throw engineError(`inspect the container ${idOrName}`, error);
+    }
+  }
+
+  async startPodSandbox(sandboxId: string): Promise<{ readonly pid: number }> {
+    await this.startContainer(sandboxId);
+    const inspected = await this.#inspect(sandboxId);
+    const pid = inspected?.State.Pid ?? 0;
+    if (pid === 0)
+      throw new RuntimeError(
+        "StartFailed",
+        `Cannot start the sandbox ${sandboxId}: it ended at once (${inspected?.State.Error || "no reason given"})`,
+      );
+    const limits = inspected?.Config.Labels[labels.podLimits];
+    if (limits !== undefined) await limitPod(pid, inspected?.HostConfig.CgroupParent ?? "", JSON.parse(limits));
+    return { pid };
+  }
+
+  async stopPodSandbox(sandboxId: string): Promise<void> {
+    const members = await this.#summaries([`${labels.sandbox}=${sandboxId}`]);
+    const running = members.filter((member) => member.State === "running").map((member) => member.Id);
+    await Promise.all(running.map((id) => this.#kill(id)));
+    await this.#kill(sandboxId);
+  }
+
+  async #kill(id: string): Promise<void> {
+    try {
+      await this.#connection.request("POST", `/containers/${id}/kill`, { query: { signal: "SIGKILL" } });
+      // Killed is not yet ended: only after `wait` are its namespaces gone.
+      await this.#connection.request("POST", `/containers/${id}/wait`, {
+        query: { condition: "not-running" },
+        timeoutMs: longMs,
+      });
+    } catch (error) {
+      const status = statusOf(error);
+      // 409: it does not run; 404: it is gone.
+      if (status !== 404 && status !== 409) throw engineError(`kill the container ${id}`, error);
+    }
+  }
+
+  async removePodSandbox(sandboxId: string): Promise<void> {
+    const parent = (await this.#namespacesOf(sandboxId).catch(() => undefined))?.cgroupParent;
+    const podUid = parent && (await this.#inspect(sandboxId))?.Config.Labels[labels.podUid];
+    this.#namespaces.delete(sandboxId);
+    await this.removeContainer(sandboxId);
+    if (!parent || !podUid) return;
+    // A newer sandbox of the same pod uses the same cgroup.
+    const others = await this.#summaries([`${labels.podUid}=${podUid}`]);
+    if (others.every(({ State: state }) => state === "exited" || state === "created")) await removePodCgroup(parent);
+  }
+
+  async #namespacesOf(sandboxId: string): Promise<SandboxNamespaces> {
+    const known = this.#namespaces.get(sandboxId);
+    if (known) return known;
+    const inspected = await this.#inspect(sandboxId);
+    if (!inspected) throw new RuntimeError("NotFound", `Cannot find the sandbox ${sandboxId}: it was removed`);
+    const found: SandboxNamespaces = {
+      hostPid: inspected.HostConfig.PidMode === "host",
+      hostIpc: inspected.HostConfig.IpcMode === "host",
+      shareProcessNamespace: inspected.Config.Labels[labels.shareProcesses] === "true",
+      ...(inspected.HostConfig.CgroupParent === "" ? {} : { cgroupParent: inspected.HostConfig.CgroupParent }),
+    };
+    this.#namespaces.set(sandboxId, found);
+    return found;
+  }
+
+  async createContainer(sandboxId: string, config: ContainerConfig): Promise<string> {
+    await this.#refuseUnenforced(config.security.seLinuxLabel);
+    const namespaces = await this.#namespacesOf(sandboxId);
+    const profile = config.security.seccompProfile;
+    const seccomp =
+      profile === "default"
+        ? undefined
+        : profile === "unconfined"
+          ? profile
+          : await this.#seccompFile(profile.localhost);
+    const body = containerBody(
+      sandboxId,
+      namespaces,
+      config,
+      this.#options.clusterUid,
+      await this.#limitsOf(config),
+      seccomp,
+    );
+    const name = containerNameOf(config.name, config.pod, config.attempt);
+    return this.#create(name, body, { [labels.sandbox]: sandboxId });
+  }
+
+  async #refuseUnenforced(label: readonly string[]): Promise<void> {
+    if (!confines(label) || (await this.#info()).SecurityOptions?.includes("name=selinux")) return;
+    throw new RuntimeError("InvalidArgument", `Cannot create the container: ${seLinuxRefusal(label)}`);
+  }
+
+  async #seccompFile(path: string): Promise<string> {
+    try {
+      return await readFile(path, "utf8");
+    } catch (error) {
+      throw new RuntimeError(
+        "InvalidArgument",
+        `Cannot read the seccomp profile ${path}: ${describeError(error)}`,
+        error,
+      );
+    }
+  }
+
+  async startContainer(containerId: string): Promise<void> {
+    this.#unstarted.delete(containerId);
+    try {
+      await this.#connection.request("POST", `/containers/${containerId}/start`, { timeoutMs: longMs });
+    } catch (error) {
+      if (statusOf(error) === 404 && /no such container/i.test(describeError(error)))
+        throw engineError(`start the container ${containerId}`, error);
+      throw engineError(`start the container ${containerId}`, error, "start");
+    }
+  }
+
+  async stopContainer(containerId: string, graceSeconds: number): Promise<void> {
+    try {
+      await this.#connection.request("POST", `/containers/${containerId}/stop`, {
+        query: { t: graceSeconds },
+        timeoutMs: graceSeconds * 1000 + longMs,
+      });
+    } catch (error) {
+      if (statusOf(error) !== 404) throw engineError(`stop the container ${containerId}`, error);
+    }
+  }
+
+  async removeContainer(containerId: string): Promise<void> {
+    this.#unstarted.delete(containerId);
+    try {
+      await this.#connection.request("DELETE", `/containers/${containerId}`, {
+        query: { force: true, v: true },
+        timeoutMs: longMs,
+      });
+    } catch (error) {
+      const status = statusOf(error);
+      // 409: its removal is under way.
+      if (status !== 404 && status !== 409) throw engineError(`remove the container ${containerId}`, error);
+    }
+    for (const state of ["created", "running", "exited"]) this.#inspected.delete(`${containerId} ${state}`);
+  }
+
+  async updateContainer(containerId: string, resources: ContainerResources): Promise<void> {
+    const action = `update the resources of the container ${containerId}`;
+    const limit = resources.memoryLimitBytes;
+    try {
+      // With cgroups of version 2 the kernel would take the limit, and end who is above it.
+      const inUse = limit === undefined ? 0 : await this.#memoryInUse(containerId);
+      if (limit !== undefined && inUse > limit)
+        throw new RuntimeError(
+          "InvalidArgument",
+          // The words from "memory limit" on are looked for by Kubernetes' own tests.
+          `Cannot ${action}: attempting to set memory limit (${limit}) below current usage (${inUse})`,
+        );
+      await this.#connection.request("POST", `/containers/${containerId}/update`, { body: limitsBody(resources) });
+    } catch (error) {
+      throw engineError(action, error);
+    }
+  }
+
+  /**
+   * Without files that the kernel can let go at once; 0 where it cannot be seen. From the machine itself, because the Engine's
+   * statistics are empty for a container in a network that we wired.
+   */
+  async #memoryInUse(containerId: string): Promise<number> {
+    const pid = (await this.#inspect(containerId))?.State.Pid ?? 0;
+    if (pid === 0 || !this.#options.dockerHost.startsWith("unix:")) return 0;
+    try {
+      const groups = await readFile(`/proc/${pid}/cgroup`, "utf8");
+      const first = /^\d+:memory:(.*)$/m.exec(groups)?.[1];
+      const folder = first === undefined ? (/^0::(.*)$/m.exec(groups)?.[1] ?? "") : `/memory${first}`;
+      const read = (file: string) => readFile(`/sys/fs/cgroup${folder}/${file}`, "utf8");
+      const used = Number(await read(first === undefined ? "memory.current" : "memory.usage_in_bytes"));
+      return used - Number(/^inactive_file (\d+)$/m.exec(await read("memory.stat"))?.[1] ?? 0);
+    } catch (error) {
+      this.#options.log.debug("a container's use of memory is not readable", { error: describeError(error) });
+      return 0;
+    }
+  }
+
+  async #summaries(filter: readonly string[]): Promise<z.infer<typeof Summaries>> {
+    try {
+      const label = [`${labels.cluster}=${this.#options.clusterUid}`, ...filter];
+      return Summaries.parse(
+        await this.#connection.request("GET", "/containers/json", { query: { all: true, filters: { label } } }),
+      );
+    } catch (error) {
+      throw engineError("list the containers", error);
+    }
+  }
+
+  async list(): Promise<{ sandboxes: readonly ObservedSandbox[]; containers: readonly ObservedContainer[] }> {
+    const summaries = await this.#accounts.withoutReaders(await this.#summaries([]));
+    const inspected = await Promise.all(
+      summaries.map(async (summary) => {
+        const { Id: id, State: state } = summary;
+        const known = this.#inspected.get(`${id} ${state}`);
+        if (known) return known;
+        if (this.#unstarted.has(id)) return inspectedFrom(summary);
+        if (state === "created") return this.#inspectCreated(summary);
+        const fresh = await this.#inspect(id);
+        if (fresh && fresh.State.Status === state) this.#inspected.set(`${id} ${state}`, fresh);
+        return fresh;
+      }),
+    );
+    const living = new Set(summaries.map(({ Id: id, State: state }) => `${id} ${state}`));
+    for (const key of this.#inspected.keys()) if (!living.has(key)) this.#inspected.delete(key);
+    for (const id of this.#unstarted) if (!living.has(`${id} created`)) this.#unstarted.delete(id);
+    const present = inspected.filter((one) => one !== undefined);
+    return {
+      sandboxes: present.filter(isSandbox).map(observedSandbox),
+      containers: present.filter((one) => !isSandbox(one)).map(observedContainer),
+    };
+  }
+
+  /**
+   * The Engine says nothing of a container while it starts it; that takes seconds on a slow machine, and can hang (a mount of a server
+   * that is away). No other pod's list waits for that: of one that keeps us waiting it has what the summary tells. It is never left out:
+   * what is missing was removed, and another takes its place.
+   */
+  #inspectCreated(summary: Summary): Promise<Inspected | undefined> {
+    const { Id: id } = summary;
+    const told = inspectedFrom(summary);
+    if (this.#unanswered.has(id)) return Promise.resolve(told);
+    const answered = new AbortController();
+    const asked = this.#inspect(id).finally(() => {
+      answered.abort();
+      this.#unanswered.delete(id);
+    });
+    asked.catch(() => undefined);
+    const late = sleep(this.#options.clock, createdMs, answered.signal).then(() => {
+      if (answered.signal.aborted) return asked;
+      this.#unanswered.add(id);
+      return told;
+    });
+    return Promise.race([asked, late]);
+  }
+
+  async *events(signal: AbortSignal): AsyncGenerator<RuntimeEvent> {
+    const { clock, log, clusterUid } = this.#options;
+    const types: Readonly<Record<string, RuntimeEvent["type"]>> = { start: "started", die: "died", destroy: "removed" };
+    let delayMs = 100;
+    while (!signal.aborted) {
+      try {
+        const filters = { type: ["container"], label: [`${labels.cluster}=${clusterUid}`] };
+        const stream = await this.#connection.stream("GET", "/events", { query: { filters }, signal });
+        // Whatever happened while nobody listened: the consumer lists.
+        yield { type: "other", podUid: "" };
+        delayMs = 100;
+        for await (const value of jsonLines(stream)) {
+          const event = EngineEvent.parse(value);
+          const type = types[event.Action ?? event.status ?? ""];
+          // Of an exec or an oom nothing follows for the kubelet: `die` comes too.
+          if (type !== undefined) {
+            const { ID: containerId, Attributes } = event.Actor ?? {};
+            yield { type, podUid: Attributes?.[labels.podUid] ?? "", ...(containerId ? { containerId } : {}) };
+          }
+        }
+      } catch (error) {
+        if (!signal.aborted) log.debug("the stream of the engine's events broke", { error: describeError(error) });
+      }
+      await sleep(clock, delayMs, signal);
+      delayMs = Math.min(delayMs * 2, 5000);
+    }
+  }
+
+  async imageStatus(image: string): Promise<ObservedImage | undefined> {
+    try {
+      const inspected = InspectedImage.parse(await this.#connection.request("GET", `/images/${image}/json`));
+      return observedImage(inspected, this.#connection.tellsOrigins);
+    } catch (error) {
+      if (statusOf(error) === 404) return undefined;
+      throw engineError(`inspect the image ${image}`, error);
+    }
+  }
+
+  imageAccounts(imageId: string): Promise<ImageAccounts> {
+    return this.#accounts.of(imageId);
+  }
+
+  async pullImage(image: string, signal?: AbortSignal, login?: RegistryLogin): Promise<void> {
+    // Without a tag the Engine would pull every tag.
+    const digest = image.indexOf("@");
+    const colon = image.lastIndexOf(":");
+    const tagged = digest < 0 && colon > image.lastIndexOf("/");
+    const query =
+      digest >= 0
+        ? { fromImage: image }
+        : { fromImage: tagged ? image.slice(0, colon) : image, tag: tagged ? image.slice(colon + 1) : "latest" };
+    try {
+      const stream = await this.#connection.stream("POST", "/images/create", {
+        query,
+        timeoutMs: longMs,
+        ...(signal ? { signal } : {}),
+        ...(login ? { login } : {}),
+      });
+      for await (const line of jsonLines(stream)) {
+        const { error } = Progress.parse(line);
+        if (error !== undefined) throw pullError(image, error);
+      }
+    } catch (error) {
+      if (error instanceof RuntimeError) throw error;
+      if (statusOf(error) === undefined) throw engineError(`pull the image "${image}"`, error);
+      throw pullError(image, engineError("", error).message.replace(/^Cannot : /, ""), error);
+    }
+  }
+
+  async saveImage(tag: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
+    try {
+      return await this.#connection.stream("GET", `/images/${tag}/get`, { signal, timeoutMs: longMs });
+    } catch (error) {
+      throw engineError(`save the image ${tag}`, error);
+    }
+  }
+
+  async loadImage(archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
+    try {
+      await this.#load(archive, { signal, timeoutMs: loadingMs });
+    } catch (error) {
+      throw engineError("load the image", error);
+    }
+  }
+
+  /** An archive that breaks off ends the call: the Engine would wait for the rest. */
+  async #load(
+    archive: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
+    limits: { readonly timeoutMs: number; readonly signal?: AbortSignal },
+  ): Promise<void> {
+    const file = Readable.from(archive, { objectMode: false });
+    const broken = new Promise<never>((_, reject) => file.once("error", reject));
+    const loading = this.#connection.stream("POST", "/images/load", { file, query: { quiet: true }, ...limits });
+    for await (const line of jsonLines(await Promise.race([loading, broken]))) {
+      const { error } = Progress.parse(line);
+      if (error !== undefined) throw new Error(error);
+    }
+  }
+
+  async listImages(): Promise<readonly ObservedImage[]> {
+    try {
+      const images = ImageSummaries.parse(await this.#connection.request("GET", "/images/json"));
+      return images.map((image) => observedImage(image, false));
+    } catch (error) {
+      throw engineError("list the images", error);
+    }
+  }
+
+  async removeImage(imageId: string): Promise<boolean> {
+    try {
+      await this.#connection.request("DELETE", `/images/${imageId}`);
+    } catch (error) {
+      if (statusOf(error) === 409) return false;
+      if (statusOf(error) !== 404) throw engineError(`remove the image ${imageId}`, error);
+    }
+    return true;
+  }
+
+  logs(containerId: string, options: RuntimeLogOptions, signal: AbortSignal): Promise<AsyncIterable<LogChunk>> {
+    return this.#processes.logs(containerId, options, signal);
+  }
+
+  exec(containerId: string, options: RuntimeExecOptions): Promise<RuntimeStream> {
+    return this.#processes.exec(containerId, options);
+  }
+
+  attach(containerId: string, options: { readonly stdin: boolean; readonly tty: boolean }): Promise<RuntimeStream> {
+    return this.#processes.attach(containerId, options);
+  }
+}
+
+export function createDockerRuntime(options: DockerOptions): ContainerRuntime {
+  return new DockerRuntime(options);
+}

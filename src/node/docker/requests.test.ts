@@ -1,0 +1,82 @@
+import { expect, test } from "bun:test";
+import type { ContainerConfig } from "../container/runtime.ts";
+import { capabilitiesMissing } from "./capabilities.ts";
+import { pullError } from "./errors.ts";
+import { machineDevices } from "./real/host_devices.ts";
+import { containerBody } from "./requests.ts";
+import { Info } from "./responses.ts";
+import { runtimeHandlers } from "./runtime_handlers.ts";
+
+const config: ContainerConfig = {
+  pod: { namespace: "default", name: "web", uid: "1" },
+  name: "main",
+  attempt: 0,
+  image: "nginx",
+  env: [],
+  mounts: [],
+  stdin: false,
+  stdinOnce: false,
+  tty: false,
+  resources: { oomScoreAdjust: 1000 },
+  security: {
+    privileged: true,
+    supplementalGroups: [],
+    readOnlyRootFilesystem: false,
+    addCapabilities: [],
+    dropCapabilities: [],
+    noNewPrivileges: false,
+    seccompProfile: "unconfined",
+    seLinuxLabel: [],
+  },
+  labels: {},
+};
+const namespaces = { hostPid: false, hostIpc: false, shareProcessNamespace: false };
+const host = (missingCapabilities: readonly string[]) => {
+  const limits = { lowestOomScore: 0, missingCapabilities, devices: ["/dev/fuse"], hasIpv6: true };
+  return containerBody("s", namespaces, config, "c", limits, "unconfined").HostConfig;
+};
+
+test("a privileged container has all that root has, also where the machine's root does not have everything", () => {
+  expect(host([])).toMatchObject({ Privileged: true, CgroupnsMode: "host" });
+  expect(host(["SYS_RESOURCE"])).toMatchObject({ CgroupnsMode: "host" });
+  const lacking = host(["SYS_RESOURCE"]);
+  expect(lacking).toMatchObject({ CapAdd: ["ALL"], CapDrop: ["SYS_RESOURCE"], DeviceCgroupRules: ["a *:* rwm"] });
+  expect(lacking).toMatchObject({ Devices: [{ PathOnHost: "/dev/fuse", PathInContainer: "/dev/fuse" }] });
+  expect(lacking).not.toHaveProperty("Privileged");
+});
+
+test("what a machine's root lacks is read from the kernel's words", () => {
+  expect(capabilitiesMissing("Name:\tbun\nCapEff:\t000001ffffffffff\n")).toEqual([]);
+  expect(capabilitiesMissing("CapEff:\t0000003ffeffffff\n")).toEqual(["SYS_RESOURCE"]);
+  expect(capabilitiesMissing("CapEff:\t0000003ffffffffe\n")).toEqual(["CHOWN"]);
+});
+
+test("terminals are not among the machine's devices that a container gets", async () => {
+  const devices = await machineDevices();
+  expect(devices).toContain("/dev/null");
+  expect(devices.filter((path) => path.startsWith("/dev/pts"))).toEqual([]);
+});
+
+test("a read-only mount is recursive only on request, whatever Docker's default is", () => {
+  const mount = { hostPath: "/a", containerPath: "/a", readOnly: true };
+  const mounts = [mount, { ...mount, recursiveReadOnly: true as const }];
+  const limits = { lowestOomScore: 0, missingCapabilities: [], hasIpv6: true };
+  expect(containerBody("s", namespaces, { ...config, mounts }, "c", limits, undefined).HostConfig).toMatchObject({
+    Mounts: [{ BindOptions: { ReadOnlyNonRecursive: true } }, { BindOptions: { ReadOnlyForceRecursive: true } }],
+  });
+});
+
+test("a runtime can make mounts recursively read-only if it reports so and the kernel is new enough", () => {
+  const runc = { status: { "org.opencontainers.runtime-spec.features": '{"mountOptions":["ro","rro"]}' } };
+  const Runtimes = { runc, runsc: {}, "io.containerd.runc.v2": runc };
+  const supported = (KernelVersion: string) =>
+    runtimeHandlers(Info.parse({ ServerVersion: "26", OperatingSystem: "", KernelVersion, Runtimes })).map(
+      ({ name, recursiveReadOnly }) => `${name}=${recursiveReadOnly}`,
+    );
+  expect(supported("6.1.0-13-amd64")).toEqual(["=true", "runc=true", "runsc=false"]);
+  expect(supported("5.10.0")).toEqual(["=false", "runc=false", "runsc=false"]);
+});
+
+test("a registry's rate limit is a temporary failure", () => {
+  expect(pullError("a", "toomanyrequests: You have reached your limit").code).toBe("RegistryUnavailable");
+});

@@ -1,0 +1,209 @@
+/** Bodies of `POST /containers/create` and `update`, from what the kubelet wants. Pure, and the same for Engines 20.10 to 29. */
+
+import { labels, type PodIdentity, sandboxName } from "../container/names.ts";
+import type {
+  ContainerConfig,
+  ContainerResources,
+  ContainerSecurity,
+  Mount,
+  SandboxConfig,
+} from "../container/runtime.ts";
+import { pauseImage } from "./pause_image.ts";
+
+function identityLabels(pod: PodIdentity, container: string, clusterUid: string): Record<string, string> {
+  return {
+    [labels.podName]: pod.name,
+    [labels.podNamespace]: pod.namespace,
+    [labels.podUid]: pod.uid,
+    [labels.containerName]: container,
+    [labels.cluster]: clusterUid,
+  };
+}
+
+/** What of the machine bounds a request. */
+export interface EngineLimits {
+  /** Lowest oom_score_adj that may be set: without CAP_SYS_RESOURCE nothing below that of the Engine starts. */
+  readonly lowestOomScore: number;
+  /** Rights of root that the machine itself does not have: "SYS_RESOURCE". */
+  readonly missingCapabilities: readonly string[];
+  /** What a privileged container gets where such a right is missing. */
+  readonly devices?: readonly string[];
+  /** The kernel has IPv6, so that a setting of it can be made. */
+  readonly hasIpv6: boolean;
+}
+
+/**
+ * Pods have IPv4 addresses only: a neighbour's router advertisement must not give them a route. The link that they get later takes after
+ * `default`; programs that listen on ::1 find it.
+ */
+const ipv6AtHome = { "net.ipv6.conf.default.disable_ipv6": "1", "net.ipv6.conf.lo.disable_ipv6": "0" };
+
+/** `cgroupParent`: of a pod that has limits as a whole. */
+export function sandboxBody(
+  config: SandboxConfig,
+  clusterUid: string,
+  limits: EngineLimits,
+  cgroupParent?: string,
+): Record<string, unknown> {
+  return {
+    Image: pauseImage,
+    // The containers of the pod take this name over; on the host's network it is the host's.
+    // We wire the namespace. Docker's own network code would only cost: it starts a process for each new namespace, a third
+    // of a pod's start. The Engine makes one without that too, and containers join it.
+    ...(config.network === "pod" ? { Hostname: config.hostname, NetworkDisabled: true } : {}),
+    Labels: {
+      ...config.labels,
+      ...identityLabels(config.pod, sandboxName, clusterUid),
+      [labels.type]: "podsandbox",
+      ...(config.shareProcessNamespace ? { [labels.shareProcesses]: "true" } : {}),
+      [labels.attempt]: String(config.attempt),
+      ...(config.podAddress === undefined ? {} : { [labels.podAddress]: config.podAddress }),
+      ...(config.limits === undefined ? {} : { [labels.podLimits]: JSON.stringify(config.limits) }),
+    },
+    HostConfig: {
+      NetworkMode: config.network === "host" ? "host" : "none",
+      PidMode: config.hostPid ? "host" : "",
+      IpcMode: config.hostIpc ? "host" : "shareable",
+      LogConfig: { Type: "none" },
+      RestartPolicy: { Name: "no" },
+      ReadonlyRootfs: true,
+      // Of a process that only waits nothing need be filtered, and a filter costs its time at each start.
+      SecurityOpt: ["no-new-privileges", "seccomp=unconfined"],
+      CapDrop: ["ALL"],
+      // The sandbox holds the pod's namespaces: the kernel shall take it last.
+      OomScoreAdj: Math.max(-998, limits.lowestOomScore),
+      CpuShares: 2,
+      ...(cgroupParent === undefined ? {} : { CgroupParent: cgroupParent }),
+      Sysctls: { ...(config.network === "pod" && limits.hasIpv6 ? ipv6AtHome : {}), ...config.sysctls },
+    },
+  };
+}
+
+/** What the namespaces of a pod's containers follow from. */
+export interface SandboxNamespaces {
+  readonly hostPid: boolean;
+  readonly hostIpc: boolean;
+  readonly shareProcessNamespace: boolean;
+  /** The cgroup of the pod as a whole, where it has one. */
+  readonly cgroupParent?: string;
+}
+
+function deviceBody({ hostPath, containerPath }: NonNullable<ContainerConfig["devices"]>[number]) {
+  return { PathOnHost: hostPath, PathInContainer: containerPath, CgroupPermissions: "rwm" };
+}
+
+function mountBody({ hostPath, containerPath, readOnly, recursiveReadOnly, propagation }: Mount) {
+  const options = {
+    // The default is rprivate, or what Docker needs for a directory that contains its own data.
+    ...(propagation === undefined ? {} : { Propagation: propagation }),
+    // Docker 25 and later make read-only mounts recursive where they can; Kubernetes does so only on request.
+    ...(readOnly ? { [recursiveReadOnly ? "ReadOnlyForceRecursive" : "ReadOnlyNonRecursive"]: true } : {}),
+  };
+  const mount = { Type: "bind", Source: hostPath, Target: containerPath, ReadOnly: readOnly };
+  return Object.keys(options).length === 0 ? mount : { ...mount, BindOptions: options };
+}
+
+/** The whole body of an update. */
+export function limitsBody(resources: ContainerResources): Record<string, number> {
+  const { cpuShares, cpuQuotaMicros, memoryLimitBytes } = resources;
+  return {
+    ...(cpuShares === undefined ? {} : { CpuShares: cpuShares }),
+    ...(cpuQuotaMicros === undefined ? {} : { CpuPeriod: 100_000, CpuQuota: cpuQuotaMicros }),
+    ...(memoryLimitBytes === undefined ? {} : { Memory: memoryLimitBytes, MemorySwap: memoryLimitBytes }),
+  };
+}
+
+function securityOptions(security: ContainerSecurity, seccomp: string | undefined): string[] {
+  const options: string[] = [];
+  if (security.noNewPrivileges) options.push("no-new-privileges");
+  if (seccomp !== undefined) options.push(`seccomp=${seccomp}`);
+  if (security.appArmorProfile !== undefined) options.push(`apparmor=${security.appArmorProfile}`);
+  for (const part of security.seLinuxLabel) options.push(`label=${part}`);
+  return options;
+}
+
+/**
+ * A privileged container has all rights of the machine's root. Where the machine lacks one (a container, a small VM), the Engine starts none that is asked for by
+ * that word: then it gets all that there are, one by one.
+ */
+function privileges(limits: EngineLimits, devices: ContainerConfig["devices"] = []): Record<string, unknown> {
+  if (limits.missingCapabilities.length === 0) return { Privileged: true };
+  return {
+    CapAdd: ["ALL"],
+    CapDrop: limits.missingCapabilities,
+    Devices: [...(limits.devices ?? []).map((path) => ({ hostPath: path, containerPath: path })), ...devices].map(
+      deviceBody,
+    ),
+    DeviceCgroupRules: ["a *:* rwm"],
+    MaskedPaths: [],
+    ReadonlyPaths: [],
+    SecurityOpt: ["seccomp=unconfined", "apparmor=unconfined", "label=disable"],
+  };
+}
+
+/** `seccomp`: "unconfined" or the profile's JSON; undefined is the Engine's default profile. */
+export function containerBody(
+  sandboxId: string,
+  namespaces: SandboxNamespaces,
+  config: ContainerConfig,
+  clusterUid: string,
+  limits: EngineLimits,
+  seccomp: string | undefined,
+): Record<string, unknown> {
+  const { resources, security } = config;
+  const joined = `container:${sandboxId}`;
+  const processes = config.processesOf === undefined ? "" : `container:${config.processesOf}`;
+  const user =
+    security.runAsUser === undefined
+      ? undefined
+      : `${security.runAsUser}${security.runAsGroup === undefined ? "" : `:${security.runAsGroup}`}`;
+  return {
+    Image: config.image,
+    ...(config.command ? { Entrypoint: config.command } : {}),
+    ...(config.args ? { Cmd: config.args } : {}),
+    ...(config.workingDir ? { WorkingDir: config.workingDir } : {}),
+    ...(config.stopSignal ? { StopSignal: config.stopSignal } : {}),
+    ...(user === undefined ? {} : { User: user }),
+    Env: config.env.map(({ name, value }) => `${name}=${value}`),
+    OpenStdin: config.stdin,
+    StdinOnce: config.stdinOnce,
+    Tty: config.tty,
+    // Probes are the kubelet's.
+    Healthcheck: { Test: ["NONE"] },
+    Labels: {
+      ...config.labels,
+      ...identityLabels(config.pod, config.name, clusterUid),
+      [labels.type]: "container",
+      [labels.attempt]: String(config.attempt),
+      [labels.sandbox]: sandboxId,
+      [labels.image]: config.image,
+    },
+    HostConfig: {
+      ...(config.runtimeHandler ? { Runtime: config.runtimeHandler } : {}),
+      NetworkMode: joined,
+      IpcMode: namespaces.hostIpc ? "host" : joined,
+      PidMode: namespaces.hostPid ? "host" : namespaces.shareProcessNamespace ? joined : processes,
+      LogConfig: { Type: "json-file", Config: { "max-size": "10m", "max-file": "5" } },
+      RestartPolicy: { Name: "no" },
+      Mounts: [
+        ...config.mounts.map(mountBody),
+        ...(config.namedVolumes ?? []).map(({ name, containerPath }) => ({
+          Type: "volume",
+          Source: name,
+          Target: containerPath,
+        })),
+      ],
+      ...(config.devices ? { Devices: config.devices.map(deviceBody) } : {}),
+      ...limitsBody(resources),
+      ...(namespaces.cgroupParent === undefined ? {} : { CgroupParent: namespaces.cgroupParent }),
+      OomScoreAdj: Math.max(resources.oomScoreAdjust, limits.lowestOomScore),
+      ReadonlyRootfs: security.readOnlyRootFilesystem,
+      CapAdd: security.addCapabilities,
+      CapDrop: security.dropCapabilities,
+      GroupAdd: security.supplementalGroups.map(String),
+      SecurityOpt: securityOptions(security, seccomp),
+      // As with containerd: node agents need the host's cgroups. Docker's default on cgroup v2 is a private namespace.
+      ...(security.privileged ? { CgroupnsMode: "host", ...privileges(limits, config.devices) } : {}),
+    },
+  };
+}

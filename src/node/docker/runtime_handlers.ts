@@ -1,0 +1,31 @@
+/** The OCI runtimes that Docker is configured with, as Kubernetes runtime handlers. Pure. */
+import { z } from "zod";
+import type { RuntimeHandler } from "../container/runtime.ts";
+import type { Info } from "./responses.ts";
+
+const Features = z.object({ mountOptions: z.array(z.string()).default([]) });
+/** Docker 25 and later report this for runtimes that describe themselves. */
+const featuresKey = "org.opencontainers.runtime-spec.features";
+
+function mountOptionsOf(features: string | undefined): readonly string[] {
+  try {
+    return Features.parse(JSON.parse(features ?? "{}")).mountOptions;
+  } catch {
+    return [];
+  }
+}
+
+/** The default runtime comes first, with the name "". */
+export function runtimeHandlers(info: z.infer<typeof Info>): RuntimeHandler[] {
+  const [major = 0, minor = 0] = info.KernelVersion.split(".").map((part) => Number.parseInt(part, 10));
+  // mount_setattr(2) is in Linux 5.12 and later.
+  const hasMountSetattr = major > 5 || (major === 5 && minor >= 12);
+  const runtimes = info.Runtimes ?? {};
+  const handler = (name: string, runtime: string) => ({
+    name,
+    recursiveReadOnly: hasMountSetattr && mountOptionsOf(runtimes[runtime]?.status?.[featuresKey]).includes("rro"),
+  });
+  // A RuntimeClass can only name a DNS label, which "io.containerd.runc.v2" is not.
+  const names = Object.keys(runtimes).filter((name) => /^[a-z0-9]([-a-z0-9]*[a-z0-9])?$/.test(name));
+  return [handler("", info.DefaultRuntime), ...names.sort().map((name) => handler(name, name))];
+}

@@ -1,0 +1,115 @@
+/** Removes images that pods brought and no container needs: by age, and when their disk is too full, the longest unused first. */
+import type { Clock } from "../../env/clock.ts";
+import { describeError, type Log } from "../../env/log.ts";
+import { type ContainerRuntime, type ObservedImage, RuntimeError } from "../container/runtime.ts";
+import type { FileSystemFigures } from "../metrics/disk_stats.ts";
+import type { OwnImages } from "./pulled_images.ts";
+
+export interface ImageSettings {
+  /** Per cent of the disk in use from which images go, and down to which. */
+  readonly highPercent: number;
+  readonly lowPercent: number;
+  /** None goes sooner after it came. */
+  readonly leastAgeMs: number;
+  /** Unused for so long it goes in any case; 0: never for that. */
+  readonly mostAgeMs: number;
+}
+
+export interface KnownImage {
+  readonly id: string;
+  readonly sizeBytes: number;
+  readonly seenAtMs: number;
+  readonly usedAtMs: number;
+}
+
+/** What is to go, in order. `freeBytes`: how much room is wanted; more goes only for its age. Pure. */
+export function imagesToRemove(
+  unused: readonly KnownImage[],
+  { leastAgeMs, mostAgeMs }: Pick<ImageSettings, "leastAgeMs" | "mostAgeMs">,
+  freeBytes: number,
+  nowMs: number,
+): KnownImage[] {
+  let wanted = freeBytes;
+  return unused
+    .toSorted((a, b) => a.usedAtMs - b.usedAtMs || a.seenAtMs - b.seenAtMs)
+    .filter((image) => {
+      const isOld = mostAgeMs > 0 && nowMs - image.usedAtMs > mostAgeMs;
+      if (!isOld && (wanted <= 0 || nowMs - image.seenAtMs < leastAgeMs)) return false;
+      wanted -= image.sizeBytes;
+      return true;
+    });
+}
+
+/** Bytes that must be free again; 0: there is room. Pure. */
+export function bytesToFree({ highPercent, lowPercent }: ImageSettings, disk: FileSystemFigures): number {
+  const used = disk.sizeBytes - disk.availableBytes;
+  if (disk.sizeBytes === 0 || (100 * used) / disk.sizeBytes < highPercent) return 0;
+  return Math.ceil(used - (disk.sizeBytes * lowPercent) / 100);
+}
+
+export interface CollectionOptions {
+  readonly runtime: ContainerRuntime;
+  readonly own: OwnImages;
+  readonly settings: ImageSettings;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+export class ImageCollection {
+  readonly #options: CollectionOptions;
+  readonly #seen = new Map<string, { readonly seenAtMs: number; usedAtMs: number }>();
+
+  constructor(options: CollectionOptions) {
+    this.#options = options;
+  }
+
+  /** `disk`: where images lie. Resolves to what was wanted and what went; rejects when the engine does not answer. */
+  async collect(disk: FileSystemFigures | undefined): Promise<{ readonly wanted: number; readonly freed: number }> {
+    const { settings, clock } = this.#options;
+    const wanted = disk === undefined ? 0 : bytesToFree(settings, disk);
+    const going = imagesToRemove(await this.#unused(), settings, wanted, clock.monotonicMs());
+    return { wanted, freed: await this.#remove(going) };
+  }
+
+  /** All that nobody uses, however young: the disk is so full that pods would have to go. Resolves to the bytes that went. */
+  async removeUnused(): Promise<number> {
+    return this.#remove(await this.#unused());
+  }
+
+  async #unused(): Promise<KnownImage[]> {
+    const { runtime, own, clock } = this.#options;
+    const nowMs = clock.monotonicMs();
+    const [images, { containers }] = await Promise.all([runtime.listImages(), runtime.list()]);
+    const used = new Set(containers.flatMap(({ image, imageId }) => [image, imageId]));
+    const isUsed = ({ id, tags }: ObservedImage) => used.has(id) || tags.some((tag) => used.has(tag));
+    const present = new Set(images.map(({ id }) => id));
+    for (const id of this.#seen.keys()) if (!present.has(id)) this.#seen.delete(id);
+    const found: KnownImage[] = [];
+    for (const image of images) {
+      const known = this.#seen.get(image.id) ?? { seenAtMs: nowMs, usedAtMs: nowMs };
+      this.#seen.set(image.id, known);
+      if (isUsed(image)) known.usedAtMs = nowMs;
+      else if (await own.has(image.id)) found.push({ id: image.id, sizeBytes: image.sizeBytes, ...known });
+    }
+    return found;
+  }
+
+  async #remove(images: readonly KnownImage[]): Promise<number> {
+    const { runtime, own, log } = this.#options;
+    let freed = 0;
+    for (const { id, sizeBytes } of images) {
+      try {
+        // The engine refuses where a container of somebody else's needs it, or somebody gave it a name of his own.
+        if (await runtime.removeImage(id)) {
+          freed += sizeBytes;
+          log.info("an image that no pod needs was removed", { image: id, sizeBytes });
+        }
+        await own.forget(id);
+      } catch (error) {
+        if (error instanceof RuntimeError && error.code === "Unavailable") throw error;
+        log.warn("an image could not be removed", { image: id, error: describeError(error) });
+      }
+    }
+    return freed;
+  }
+}

@@ -1,0 +1,33 @@
+import { durationMs } from "../../kinds/timestamp.ts";
+import type { ImageSettings } from "./image_gc.ts";
+import { parseThresholds, type Threshold, type ThresholdFlags } from "./thresholds.ts";
+
+export interface EvictionSettings {
+  readonly thresholds: readonly Threshold[];
+  /** A condition stays so long after it was seen last. */
+  readonly transitionMs: number;
+  /** The most that a pod gets to end at a soft threshold. */
+  readonly longestGraceSeconds: number;
+  readonly images: ImageSettings;
+}
+
+/** The kubelet's. */
+export const defaultThresholdFlags: ThresholdFlags = {
+  hard: "memory.available<100Mi,nodefs.available<10%,nodefs.inodesFree<5%,imagefs.available<15%,imagefs.inodesFree<5%",
+  soft: "",
+  softGracePeriod: "",
+  minimumReclaim: "",
+};
+
+export const defaultEvictionSettings: EvictionSettings = {
+  thresholds: parseThresholds(defaultThresholdFlags),
+  transitionMs: 300_000,
+  longestGraceSeconds: 0,
+  images: { highPercent: 85, lowPercent: 80, leastAgeMs: 120_000, mostAgeMs: 0 },
+};
+
+/** Go's durations; undefined for what is none, or lies in the past. */
+export function periodMs(text: string): number | undefined {
+  const ms = durationMs(text);
+  return ms === undefined || ms < 0 ? undefined : ms;
+}

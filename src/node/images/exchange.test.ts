@@ -1,0 +1,116 @@
+import { expect, test } from "bun:test";
+import { VirtualClock } from "../../sim/clock.ts";
+import { SeededRandom } from "../../sim/random.ts";
+import { SimEngine } from "../../sim/runtime.ts";
+import type { RegistryLogin } from "../container/runtime.ts";
+import { ImageExchange } from "./exchange.ts";
+import { ImageOrigins } from "./origins.ts";
+import type { PeerOffer } from "./peers.ts";
+import { ImagePuller } from "./puller.ts";
+
+const clock = new VirtualClock();
+const login: RegistryLogin = { username: "me", password: "mine", serverAddress: "docker.io" };
+type Change = (offer: PeerOffer) => PeerOffer;
+
+/** An Engine with what a kubelet has around it; it asks `others`, whose offers `change` may spoil. */
+function node(name: string, others: readonly { offers(image: string): Promise<PeerOffer[]> }[] = [], change?: Change) {
+  const engine = new SimEngine({ clock, random: new SeededRandom(1) });
+  const runtime = engine.forCluster("c");
+  const disk = new Map<string, Uint8Array>();
+  const files = {
+    readFile: async (path: string) => disk.get(path),
+    writeFile: async (path: string, content: Uint8Array) => void disk.set(path, content),
+  };
+  const [events, brought, given]: [string[], string[], string[]] = [[], [], []];
+  const offers = async (image: string) =>
+    (await Promise.all(others.map((other) => other.offers(image)))).flat().map(change ?? ((offer) => offer));
+  const started = () =>
+    new ImageExchange({
+      runtime,
+      clock,
+      origins: new ImageOrigins(files, "origins"),
+      peers: { offers },
+      brought: async (id) => void brought.push(id),
+    });
+  let exchange = started();
+  const ensure = (image: string, imagePullPolicy = "IfNotPresent", logins: readonly RegistryLogin[] = []) =>
+    new ImagePuller(runtime, clock, exchange).ensure(
+      "pod",
+      { name: "main", image, imagePullPolicy },
+      (_type, _reason, message) => void events.push(message),
+      new AbortController().signal,
+      async () => logins,
+    );
+  return {
+    ...{ engine, events, brought, given, ensure },
+    has: async (...words: Parameters<typeof ensure>) => "image" in (await clock.complete(ensure(...words), 600_000)),
+    restart() {
+      exchange = started();
+    },
+    async offers(image: string): Promise<PeerOffer[]> {
+      const offer = await exchange.offer(image);
+      if (offer === undefined) return [];
+      const archive = async (signal: AbortSignal) => {
+        given.push(image);
+        return (await exchange.archive(image, offer.id, signal)) ?? Promise.reject(new Error("gone"));
+      };
+      return [{ ...offer, node: name, archive }];
+    },
+  };
+}
+
+test("what was built on one node, or pulled there without a login, comes from there, once for all pods", async () => {
+  const first = node("n1");
+  first.engine.addImage("built:1");
+  first.engine.addRegistryImage("open:1");
+  await first.has("open:1");
+  first.restart();
+  const second = node("n2", [first]);
+  const all = ["built:1", "built:1", "open:1"].map((image) => second.ensure(image));
+  for (const outcome of await clock.complete(Promise.all(all), 600_000)) expect(outcome).toHaveProperty("image");
+  expect(first.given.sort()).toEqual(["built:1", "open:1"]);
+  expect(second.events).toContainEqual(expect.stringMatching(/^Successfully pulled image "open:1" from the node n1 /));
+  // Only what a registry gives again is ever collected.
+  expect(second.brought).toEqual([first.engine.image("open:1")?.id ?? ""]);
+});
+
+test("what needed a login, or was pulled by hand, is not given", async () => {
+  const first = node("n1");
+  first.engine.addRegistryImage("private:1");
+  expect(await first.has("private:1", "IfNotPresent", [login])).toBe(true);
+  first.engine.addImage("by-hand:1", true);
+  const second = node("n2", [first]);
+  expect([await second.has("private:1"), await second.has("by-hand:1"), first.given]).toEqual([false, false, []]);
+});
+
+test("Always asks the registry, also for an image that another node gave, and after a restart; Never asks nobody", async () => {
+  const first = node("n1");
+  first.engine.addRegistryImage("open:1");
+  await first.has("open:1");
+  const second = node("n2", [first]);
+  // Its registry knows no such image.
+  expect([await second.has("open:1", "Always"), await second.has("open:1", "Never")]).toEqual([false, false]);
+  expect(await second.has("open:1")).toBe(true);
+  second.restart();
+  expect(await second.has("open:1", "Always")).toBe(false);
+});
+
+const spoiled: Readonly<Record<string, Change>> = {
+  "have different images of that name": (offer) => ({ ...offer, id: offer.node }),
+  "did not give it: broken": (offer) => ({ ...offer, archive: () => Promise.reject(new Error("broken")) }),
+  "did not give it: silent": (offer) => ({
+    ...offer,
+    archive: (signal) =>
+      new Promise((_, reject) => signal.addEventListener("abort", () => reject(new Error("silent")))),
+  }),
+};
+for (const [why, change] of Object.entries(spoiled))
+  test(`the registry is asked where nodes ${why}`, async () => {
+    const others = [node("n1"), node("n2")];
+    for (const { engine } of others) engine.addImage("shop:1");
+    const third = node("n3", others, change);
+    third.engine.addRegistryImage("shop:1");
+    expect(await third.has("shop:1")).toBe(true);
+    expect(third.engine.image("shop:1")?.hasRegistryDigest).toBe(true);
+    expect(third.events).toContainEqual(expect.stringContaining(why));
+  });

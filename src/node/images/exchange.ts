@@ -1,0 +1,136 @@
+/** What this node gives to other nodes of its images, and what it takes of theirs. The rules are in DESIGN.md. */
+import type { Clock } from "../../env/clock.ts";
+import { describeError } from "../../env/log.ts";
+import type { ContainerRuntime, ObservedImage } from "../container/runtime.ts";
+import type { ImageOrigins } from "./origins.ts";
+import type { ImageOffer, ImagePeers, PeerOffer } from "./peers.ts";
+import { repositoryOf } from "./pull_secrets.ts";
+import { imageNameProblem } from "./reference.ts";
+
+export interface ExchangeOptions {
+  readonly runtime: ContainerRuntime;
+  readonly origins: ImageOrigins;
+  readonly peers: ImagePeers;
+  readonly clock: Clock;
+  /** Told of an image that was not here before, and that a registry would give again. */
+  readonly brought: (id: string) => Promise<void>;
+}
+
+export interface Taken {
+  readonly image: ObservedImage;
+  readonly node: string;
+}
+
+/** An Engine packs all of an image before it sends the first byte. */
+const silenceMs = 120_000;
+
+/** "docker.io/library/nginx:latest" for "nginx"; undefined for what is no name, or has a digest. */
+function wholeName(image: string): string | undefined {
+  if (image.includes("@") || imageNameProblem(image) !== undefined) return undefined;
+  return `${repositoryOf(image)}:${/:([^/:]+)$/.exec(image)?.[1] ?? "latest"}`;
+}
+
+export class ImageExchange {
+  readonly #options: ExchangeOptions;
+  /** By name: pods that want the same image wait for one archive. */
+  readonly #coming = new Map<string, Promise<Taken | undefined>>();
+
+  constructor(options: ExchangeOptions) {
+    this.#options = options;
+  }
+
+  /** undefined: it is not here, or not to be given. */
+  async offer(image: string): Promise<(ImageOffer & { readonly tag: string }) | undefined> {
+    const name = wholeName(image);
+    if (name === undefined) return undefined;
+    const found = await this.#options.runtime.imageStatus(image);
+    const tag = found?.tags.find((one) => wholeName(one) === name);
+    if (found === undefined || tag === undefined) return undefined;
+    const isPublic = await this.#options.origins.isPublic(name, found.id);
+    return isPublic || !found.hasRegistryDigest ? { id: found.id, isPublic, tag } : undefined;
+  }
+
+  /** Of what `offer` gives, while the name stands for that id. */
+  async archive(image: string, id: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array> | undefined> {
+    const offered = await this.offer(image);
+    return offered?.id === id ? this.#options.runtime.saveImage(offered.tag, signal) : undefined;
+  }
+
+  /** Whether there is a registry to ask for a newer one. */
+  async isOfRegistry(image: string, present: ObservedImage): Promise<boolean> {
+    return present.hasRegistryDigest || this.#options.origins.isPublic(wholeName(image) ?? image, present.id);
+  }
+
+  /** A registry has given it without a login. What cannot be written down is not given after a restart, and that is all. */
+  async pulledOpenly(image: string, { id }: ObservedImage): Promise<void> {
+    const name = wholeName(image);
+    if (name !== undefined) await this.#options.origins.add(name, id).catch(() => undefined);
+  }
+
+  /** From another node; undefined: none gave it. `failed` is told why, where one had it. */
+  async take(image: string, signal: AbortSignal, failed: (why: string) => void): Promise<Taken | undefined> {
+    const name = wholeName(image);
+    if (name === undefined) return undefined;
+    for (let other = this.#coming.get(name); other !== undefined; other = this.#coming.get(name)) {
+      // Without it, its pod may have been deleted meanwhile.
+      const taken = await other;
+      if (taken !== undefined) return taken;
+    }
+    const coming = this.#takeFromAny(image, name, signal, failed).finally(() => this.#coming.delete(name));
+    this.#coming.set(name, coming);
+    return coming;
+  }
+
+  async #takeFromAny(image: string, name: string, signal: AbortSignal, failed: (why: string) => void) {
+    const offers = await this.#options.peers.offers(image);
+    if (new Set(offers.map(({ id }) => id)).size > 1) {
+      failed(`the nodes ${offers.map(({ node }) => node).join(" and ")} have different images of that name`);
+      return undefined;
+    }
+    const isPublic = offers.some((offer) => offer.isPublic);
+    for (const offer of offers) {
+      if (signal.aborted) break;
+      try {
+        return { image: await this.#takeFrom({ ...offer, isPublic }, image, name, signal), node: offer.node };
+      } catch (error) {
+        failed(`the node ${offer.node} did not give it: ${describeError(error)}`);
+      }
+    }
+    return undefined;
+  }
+
+  async #takeFrom(offer: PeerOffer, image: string, name: string, signal: AbortSignal): Promise<ObservedImage> {
+    const { runtime, origins, clock, brought } = this.#options;
+    const before = await runtime.listImages();
+    if (offer.isPublic) await origins.add(name, offer.id);
+    const stop = new AbortController();
+    const end = () => stop.abort();
+    let silence = clock.schedule(silenceMs, end);
+    signal.addEventListener("abort", end);
+    async function* watched(): AsyncGenerator<Uint8Array> {
+      for await (const chunk of archive) {
+        silence.cancel();
+        silence = clock.schedule(silenceMs, end);
+        yield chunk;
+      }
+      // The Engine unpacks now, which takes its time.
+      silence.cancel();
+    }
+    let archive: AsyncIterable<Uint8Array>;
+    try {
+      archive = await offer.archive(stop.signal);
+      await runtime.loadImage(watched(), stop.signal);
+    } finally {
+      silence.cancel();
+      signal.removeEventListener("abort", end);
+      end();
+    }
+    const loaded = await runtime.imageStatus(image);
+    if (loaded === undefined) throw new Error("its archive had no image of that name");
+    if (!offer.isPublic) return loaded;
+    // Engines that keep their images in other ways have other ids for the same one.
+    await origins.add(name, loaded.id);
+    if (!before.some(({ id }) => id === loaded.id)) await brought(loaded.id);
+    return loaded;
+  }
+}

@@ -1,0 +1,162 @@
+/** Has the image of a container, or says why not: pull policies, back-off, events. */
+import type { Clock } from "../../env/clock.ts";
+import { describeError } from "../../env/log.ts";
+import { BackOff } from "../container/back_off.ts";
+import type { AnyContainer } from "../container/environment.ts";
+import { type ContainerRuntime, type ObservedImage, type RegistryLogin, RuntimeError } from "../container/runtime.ts";
+import { isRateLimited } from "../docker/errors.ts";
+import type { Waiting } from "../pod/status.ts";
+import type { ImageExchange } from "./exchange.ts";
+import { imageNameProblem } from "./reference.ts";
+
+export type ImageEvent = (type: "Normal" | "Warning", reason: string, message: string) => void;
+
+export type ImageOutcome =
+  | { readonly image: ObservedImage }
+  /** Look again after `againMs`; absent: only a change of the pod can help. */
+  | { readonly waiting: Waiting; readonly againMs?: number };
+
+const soonMs = 2000;
+
+export class ImagePuller {
+  readonly #runtime: ContainerRuntime;
+  readonly #clock: Clock;
+  readonly #exchange: ImageExchange;
+  readonly #backOff = new BackOff();
+  readonly #failedAtMs = new Map<string, number>();
+  readonly #lastError = new Map<string, string>();
+
+  constructor(runtime: ContainerRuntime, clock: Clock, exchange: ImageExchange) {
+    this.#exchange = exchange;
+    this.#runtime = runtime;
+    this.#clock = clock;
+  }
+
+  /** Rejects only when the engine is away. */
+  async ensure(
+    podUid: string,
+    container: AnyContainer,
+    event: ImageEvent,
+    signal: AbortSignal,
+    /** Asked only when there is something to pull; tried one after the other. */
+    logins: (image: string) => Promise<readonly RegistryLogin[]>,
+  ): Promise<ImageOutcome> {
+    const image = container.image ?? "";
+    const problem = imageNameProblem(image);
+    if (problem !== undefined) {
+      event("Warning", "InspectFailed", `Failed to apply default image tag "${image}": ${problem}`);
+      event("Warning", "Failed", "Error: InvalidImageName");
+      const message = `Failed to apply default image tag "${image}": ${problem}`;
+      return { waiting: { reason: "InvalidImageName", message } };
+    }
+    const policy = container.imagePullPolicy ?? "IfNotPresent";
+    const present = await this.#runtime.imageStatus(image);
+    if (present && (policy !== "Always" || !(await this.#exchange.isOfRegistry(image, present)))) {
+      event("Normal", "Pulled", `Container image "${image}" already present on machine and can be accessed by the pod`);
+      return { image: present };
+    }
+    if (policy === "Never") {
+      const message = `Container image "${image}" is not present with pull policy of Never`;
+      event("Warning", "ErrImageNeverPull", message);
+      event("Warning", "Failed", "Error: ErrImageNeverPull");
+      return { waiting: { reason: "ErrImageNeverPull", message }, againMs: 10_000 };
+    }
+    const key = `${podUid} ${image}`;
+    const nowMs = this.#clock.monotonicMs();
+    const waitMs = this.#backOff.waitMs(key, this.#failedAtMs.get(key) ?? nowMs, nowMs);
+    if (waitMs > 0) {
+      event("Normal", "BackOff", `Back-off pulling image "${image}"`);
+      event("Warning", "Failed", "Error: ImagePullBackOff");
+      const why = this.#lastError.get(key) ?? "";
+      const message = `Back-off pulling image "${image}"${why === "" ? "" : `: ErrImagePull: ${why}`}`;
+      return { waiting: { reason: "ImagePullBackOff", message }, againMs: waitMs };
+    }
+    event("Normal", "Pulling", `Pulling image "${image}"`);
+    const taken = policy === "Always" ? undefined : await this.#take(key, image, event, signal);
+    return taken ?? this.#pull(key, image, present, event, signal, logins);
+  }
+
+  /** From another node, where one gives it. */
+  async #take(key: string, image: string, event: ImageEvent, signal: AbortSignal): Promise<ImageOutcome | undefined> {
+    const startedMs = this.#clock.monotonicMs();
+    const failed = (why: string) =>
+      event("Warning", "NotFromNodes", `The registry is asked for image "${image}": ${why}`);
+    const taken = await this.#exchange.take(image, signal, failed);
+    if (taken === undefined) return undefined;
+    return this.#pulled(key, `"${image}" from the node ${taken.node}`, taken.image, startedMs, event);
+  }
+
+  #pulled(key: string, what: string, image: ObservedImage, startedMs: number, event: ImageEvent): ImageOutcome {
+    const took = `${Math.round(this.#clock.monotonicMs() - startedMs) / 1000}s`;
+    const size = `Image size: ${image.sizeBytes} bytes.`;
+    event("Normal", "Pulled", `Successfully pulled image ${what} in ${took} (${took} including waiting). ${size}`);
+    this.#backOff.forget(key);
+    return { image };
+  }
+
+  async #pull(
+    key: string,
+    image: string,
+    present: ObservedImage | undefined,
+    event: ImageEvent,
+    signal: AbortSignal,
+    logins: (image: string) => Promise<readonly RegistryLogin[]>,
+  ): Promise<ImageOutcome> {
+    const startedMs = this.#clock.monotonicMs();
+    try {
+      const known = await logins(image);
+      await this.#pullByAny(image, signal, known);
+      const pulled = await this.#runtime.imageStatus(image);
+      if (pulled === undefined) throw new RuntimeError("ImageNotFound", `the image "${image}" is gone after its pull`);
+      if (known.length === 0) await this.#exchange.pulledOpenly(image, pulled);
+      return this.#pulled(key, `"${image}"`, pulled, startedMs, event);
+    } catch (error) {
+      const code = error instanceof RuntimeError ? error.code : "Unknown";
+      if (code === "Unavailable") throw error;
+      const why =
+        error instanceof RuntimeError
+          ? `Error response from daemon: ${error.message.replace(/^Cannot pull the image "[^"]*": /, "")}`
+          : describeError(error);
+      event("Warning", "Failed", `Failed to pull image "${image}": ${why}`);
+      if (present && code === "RegistryUnavailable") {
+        event(
+          "Normal",
+          "Pulled",
+          `The registry does not answer: container image "${image}" already present on machine is used`,
+        );
+        return { image: present };
+      }
+      event("Warning", "Failed", "Error: ErrImagePull");
+      const nowMs = this.#clock.monotonicMs();
+      this.#backOff.repeated(key, this.#failedAtMs.get(key) ?? nowMs, nowMs);
+      this.#failedAtMs.set(key, nowMs);
+      this.#lastError.set(key, why);
+      return { waiting: { reason: "ErrImagePull", message: why }, againMs: soonMs };
+    }
+  }
+
+  /** Without a login where there is none; else the first one that the registry takes counts, and if none does the last one's error. */
+  async #pullByAny(image: string, signal: AbortSignal, logins: readonly RegistryLogin[]): Promise<void> {
+    const tries = logins.length === 0 ? [undefined] : logins;
+    for (const [at, login] of tries.entries()) {
+      try {
+        return await this.#runtime.pullImage(image, signal, login);
+      } catch (error) {
+        const code = error instanceof RuntimeError ? error.code : "Unknown";
+        // Rate limits are per account, so another login may succeed.
+        const isDown = code === "RegistryUnavailable" && !isRateLimited(describeError(error));
+        if (at + 1 === tries.length || code === "Unavailable" || isDown) throw error;
+      }
+    }
+  }
+
+  /** The pod is gone. */
+  forget(podUid: string): void {
+    for (const key of [...this.#failedAtMs.keys()]) {
+      if (!key.startsWith(`${podUid} `)) continue;
+      this.#backOff.forget(key);
+      this.#failedAtMs.delete(key);
+      this.#lastError.delete(key);
+    }
+  }
+}

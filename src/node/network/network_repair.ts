@@ -1,0 +1,73 @@
+import { type Clock, nextBeat } from "../../env/clock.ts";
+import { describeError, type Log } from "../../env/log.ts";
+import type { EndpointGate } from "./endpoint_gate.ts";
+import type { NetworkFindings, PodNetwork } from "./pod_network_link.ts";
+import type { PolicyGate } from "./policy_gate.ts";
+
+export interface NetworkUpkeepOptions {
+  readonly podNetwork: Pick<PodNetwork, "restore">;
+  readonly policies: Pick<PolicyGate, "restore">;
+  readonly gate: Pick<EndpointGate, "problem">;
+  readonly clock: Clock;
+  readonly log: Log;
+  /** `problems` is other than before. */
+  changed(): void;
+}
+
+const everyMs = 5000;
+
+/**
+ * Looks after what the node has put into the machine's kernel: firewalls are loaded anew, links go down and up, people tidy. What is missing is put
+ * back within seconds and told once; what cannot be put back is in `problems` for as long as it is so.
+ */
+export class NetworkUpkeep {
+  readonly #options: NetworkUpkeepOptions;
+  #problems: readonly string[] = [];
+  #restored = "";
+
+  constructor(options: NetworkUpkeepOptions) {
+    this.#options = options;
+  }
+
+  get problems(): readonly string[] {
+    return this.#problems;
+  }
+
+  /** Never rejects; returns after `signal`. */
+  async run(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      await nextBeat(this.#options.clock, everyMs, signal);
+      if (!signal.aborted) this.#tell(await this.#look());
+    }
+  }
+
+  async #look(): Promise<NetworkFindings> {
+    const { podNetwork, policies, gate } = this.#options;
+    try {
+      const wiring = await podNetwork.restore();
+      const rules = await policies.restore(wiring.rulesMayDiffer === true);
+      const services = gate.problem?.();
+      return {
+        restored: [...wiring.restored, ...rules.restored],
+        problems: [...wiring.problems, ...rules.problems, ...(services === undefined ? [] : [services])],
+      };
+    } catch (error) {
+      return { restored: [], problems: [describeError(error)] };
+    }
+  }
+
+  #tell({ restored, problems }: NetworkFindings): void {
+    const { log, changed } = this.#options;
+    const text = restored.join(", ");
+    // Whatever removes it again and again is told of once.
+    if (text !== "" && text !== this.#restored)
+      log.warn("something else had removed parts of the pod network; they are there again", { restored: text });
+    this.#restored = text;
+    if (problems.join() === this.#problems.join()) return;
+    for (const problem of problems)
+      if (!this.#problems.includes(problem)) log.warn("the pod network is not as it should be", { problem });
+    if (problems.length === 0) log.info("the pod network is as it should be again");
+    this.#problems = problems;
+    changed();
+  }
+}

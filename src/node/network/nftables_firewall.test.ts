@@ -1,0 +1,65 @@
+import { expect, test } from "bun:test";
+import { chainChange, cureOf, type FirewallChain, firewallChains, knowsPods } from "./nftables_firewall.ts";
+
+const names = { bridge: "wherry0", proxyAddress: "169.254.43.1", clusterCidr: "10.42.0.0/16", ipv6Ports: [] };
+const missingAccepts = (chain: FirewallChain, shown: string, known = names) => chainChange(chain, shown, known).missing;
+const input = { family: "inet", table: "site", name: "in1", hook: "input" } as const;
+const forward = { ...input, name: "through", hook: "forward" } as const;
+
+test("only others' filter chains at the hooks that pods' packets pass are looked at", () => {
+  const chain = (name: string, type: string) => `\tchain ${name} {\n\t\t${type}\n\t}\n`;
+  const listed = [
+    `table inet site {\n${chain("in1", "type filter hook input priority filter; policy drop;")}${chain("extra", "")}`,
+    `${chain("through", "type filter hook forward priority filter; policy accept;")}}\n`,
+    `table ip filter {\n${chain("INPUT", "type filter hook input priority filter; policy drop;")}}\n`,
+    `table ip mangle {\n${chain("FORWARD", "type filter hook forward priority mangle; policy accept;")}}\n`,
+    `table inet firewalld_policy_drop {\n${chain("filter_input", "type filter hook input priority filter + 9; policy drop;")}}\n`,
+    `table ip6 site {\n${chain("in1", "type filter hook input priority filter; policy drop;")}}\n`,
+    `table ip wherry-proxy-10.43.0.0-16 {\n${chain("x", "type filter hook input priority filter; policy accept;")}}\n`,
+    `table ip6 filter {\n${chain("INPUT", "type filter hook input priority filter; policy drop;")}}\n`,
+    `table ip nat {\n${chain("pre", "type nat hook prerouting priority dstnat; policy accept;")}}\n`,
+  ];
+  expect(firewallChains(listed.join(""))).toEqual([input, forward, { ...input, family: "ip6" }]);
+});
+
+test("a chain gets what lets pods through where it could drop them, once", () => {
+  const open = "type filter hook input priority filter; policy accept;\n";
+  const shut = "type filter hook input priority filter; policy drop;\n";
+  expect(missingAccepts(input, open, names)).toEqual([]);
+  const rules = missingAccepts(input, shut, names);
+  expect(rules).toEqual([
+    'ip daddr 169.254.43.1 ct status dnat ct mark & 0x1000 == 0x0 accept comment "wherry pods"',
+    'ct mark & 0x9000 == 0x8000 accept comment "wherry pods"',
+  ]);
+  expect(missingAccepts(input, `${open}jump zones\n`, names)).toEqual(rules);
+  expect(missingAccepts(input, `${shut}${rules.join("\n")}`, names)).toEqual([]);
+  // As nft shows it; and what an earlier version has put there.
+  const listed = `${shut}${rules.join("\n").replaceAll("0x8000", "0x00008000")}`;
+  expect(missingAccepts(input, listed, names)).toEqual([]);
+  expect(missingAccepts(input, `${shut}${rules[0]}`, names)).toEqual(rules.slice(1));
+  expect(missingAccepts(input, `${shut}\t\tct status dnat accept\n`, names)).toEqual([]);
+  expect(missingAccepts(forward, shut, names)).toHaveLength(3);
+});
+
+test("rules of earlier versions and duplicates are deleted, and the owner's rules are not", () => {
+  const shown = [
+    "type filter hook forward priority filter; policy drop;",
+    'iifname "wherry0" accept comment "wherry pods" # handle 4',
+    'oifname "wherry0" accept comment "wherry pods" # handle 5',
+    'ct mark & 0x00008000 == 0x00008000 accept comment "wherry pods" # handle 6',
+    'iifname "wherry0" accept comment "wherry pods" # handle 7',
+    'oifname "wherry0" ct mark & 0x00001000 == 0x00000000 accept comment "wherry pods" # handle 8',
+    'oifname "wherry0" accept # handle 9',
+  ];
+  expect(chainChange(forward, shown.join("\n"), names)).toEqual({
+    missing: ['ct mark & 0x9000 == 0x8000 accept comment "wherry pods"'],
+    outdated: ["5", "6", "7"],
+  });
+});
+
+test("where it cannot be changed, the cure is the firewall's own, and one that was taken is seen", () => {
+  expect(cureOf({ ...forward, table: "firewalld" }, [], names)).toContain("--add-source=10.42.0.0/16");
+  expect(cureOf(input, ["RULE"], names)).toEndWith("in that chain, before what drops: RULE");
+  expect(knowsPods("ip saddr 10.42.0.0/16 accept", names)).toBe(true);
+  expect(knowsPods("ip saddr 192.0.2.0/24 accept", names)).toBe(false);
+});

@@ -1,0 +1,67 @@
+import { expect, test } from "bun:test";
+import {
+  routeText,
+  shownRoute,
+  vxlanDevice,
+  vxlanNeighbours,
+  vxlanTargets,
+  wayOf,
+  wireguardConfig,
+} from "./node_paths.ts";
+import type { PodNetworkMode } from "./pod_network_mode.ts";
+import { publicKeyOf } from "./real/wireguard_key.ts";
+
+const route = { nodeName: "b", podCidr: "10.42.1.0/24", via: "198.51.100.2", mode: "auto" } as const;
+const key = { ...route, publicKey: "KEY" };
+const underlay = { isOnLink: true, device: "eth0", mtu: 1500, linkMtu: 1500 };
+const text = (mode: PodNetworkMode, change: Partial<typeof underlay> = {}) =>
+  routeText(wayOf({ ...key, mode }, { ...underlay, ...change }), "10.42.0.0/24");
+
+test("two nodes on one network need no tunnel, unless one is wished for", () => {
+  const direct = "10.42.1.0/24 via 198.51.100.2 proto 199";
+  const tunnel = "10.42.1.0/24 via 10.42.1.0 dev wherry-vxlan onlink src 10.42.0.1 proto 199 mtu 1450";
+  expect([text("auto"), text("routes")]).toEqual([direct, direct]);
+  expect([text("auto", { isOnLink: false }), text("vxlan")]).toEqual([tunnel, tunnel]);
+  expect(text("wireguard")).toBe("10.42.1.0/24 dev wherry-wg src 10.42.0.1 proto 199 mtu 1440");
+  expect(() => text("routes", { isOnLink: false })).toThrow("node b (198.51.100.2) is on another network");
+  expect(() => wayOf({ ...route, mode: "wireguard" }, underlay)).toThrow("node b has told no WireGuard key");
+});
+
+test("a way that takes less than its first link is limited to that", () => {
+  expect(text("auto", { mtu: 1400 })).toEndWith("proto 199 mtu 1400");
+  expect(text("vxlan", { mtu: 1400 })).toEndWith("mtu 1350");
+  expect(text("auto", { linkMtu: 9000, mtu: 9000 })).not.toContain("mtu");
+});
+
+test("both ends of a tunnel know each other without a word", () => {
+  const way = wayOf({ ...route, mode: "vxlan" }, underlay);
+  const other = vxlanDevice("198.51.100.2", "10.42.1.0/24");
+  expect(other).toStartWith("link add wherry-vxlan address 0a:58:0a:2a:01:00 type vxlan id 4242 dstport 4789");
+  expect(vxlanNeighbours([way])).toEqual([
+    "neigh replace 10.42.1.0 lladdr 0a:58:0a:2a:01:00 dev wherry-vxlan nud permanent",
+  ]);
+  expect(vxlanTargets([way])).toEqual([
+    "fdb replace 0a:58:0a:2a:01:00 dev wherry-vxlan dst 198.51.100.2 self permanent",
+  ]);
+  expect(shownRoute(way)).toBe("10.42.1.0/24 via 10.42.1.0");
+});
+
+test("WireGuard is told who may send what", () => {
+  const config = wireguardConfig("OWN", [wayOf({ ...key, mode: "wireguard" }, underlay)]);
+  expect(config.split("\n")).toEqual([
+    "[Interface]",
+    "PrivateKey = OWN",
+    "ListenPort = 51820",
+    "[Peer]",
+    "PublicKey = KEY",
+    "AllowedIPs = 10.42.1.0/24",
+    "Endpoint = 198.51.100.2:51820",
+    "",
+  ]);
+  // X25519 of the number 9 (RFC 7748), worked out apart from this program.
+  const [own, shown] = [
+    "77076d0a7318a57d3c16c17251b26645df4c2f92ebc0992ac177fba51db92c2a",
+    "f8a9535a2d2ff605e8e144d54f4ef5c62313a2055dbb21fddd3fd9c299eb015d",
+  ].map((hex) => Buffer.from(hex, "hex").toString("base64"));
+  expect(publicKeyOf(own ?? "")).toBe(shown ?? "");
+});

@@ -1,0 +1,89 @@
+/** How packets reach the pods of another node: by a route where both share a network, else through a tunnel. Pure; pod_routes.ts carries it out. */
+import { gatewayOf, macOf } from "./ip_pool.ts";
+import type { NodeRoute } from "./pod_network_link.ts";
+
+/** What the kernel says of the way to a node. */
+export interface Underlay {
+  /** No router is in between. */
+  readonly isOnLink: boolean;
+  readonly device: string;
+  /** The largest packet that reaches the node. */
+  readonly mtu: number;
+  /** What the first link would take. */
+  readonly linkMtu: number;
+}
+
+export type Way = NodeRoute & {
+  readonly kind: "direct" | "vxlan" | "wireguard";
+  readonly mtu: number;
+  readonly linkMtu: number;
+};
+
+export const vxlan = { device: "wherry-vxlan", port: 4789, vni: 4242 } as const;
+export const wireguard = { device: "wherry-wg", port: 51_820 } as const;
+/** Outer IPv4 and UDP, and what the tunnel puts before the packet: VXLAN's header and an Ethernet frame's; WireGuard's header and seal. */
+const overhead = { direct: 0, vxlan: 20 + 8 + 8 + 14, wireguard: 20 + 8 + 32 } as const;
+/** The routing protocol that marks our routes to other nodes' pods: one of those that nobody has registered. */
+export const routeProtocol = 199;
+
+export function wayOf(route: NodeRoute, { isOnLink, mtu, linkMtu }: Underlay): Way {
+  const { mode } = route;
+  if (mode === "routes" && !isOnLink)
+    throw new Error(
+      `node ${route.nodeName} (${route.via}) is on another network: start all servers with --pod-network auto`,
+    );
+  const kind = mode === "auto" ? (isOnLink ? "direct" : "vxlan") : mode === "routes" ? "direct" : mode;
+  if (kind === "wireguard" && route.publicKey === undefined)
+    throw new Error(`node ${route.nodeName} has told no WireGuard key: start it with --pod-network wireguard too`);
+  return { ...route, kind, mtu: mtu - overhead[kind], linkMtu: linkMtu - overhead[kind] };
+}
+
+/** The other node's end of the tunnel: the first address of its pods' network, which no pod has. */
+const farEnd = ({ podCidr }: NodeRoute) => podCidr.replace(/\/.*/, "");
+
+/** For `ip route replace`. Whoever calls from this node does so from its pods' network, so that the answer takes the tunnel too. */
+export function routeText(way: Way, ownPodCidr: string): string {
+  const { kind, podCidr, via, mtu, linkMtu } = way;
+  const source = `src ${gatewayOf(ownPodCidr)}`;
+  const ways = {
+    direct: `via ${via}`,
+    vxlan: `via ${farEnd(way)} dev ${vxlan.device} onlink ${source}`,
+    wireguard: `dev ${wireguard.device} ${source}`,
+  };
+  // A tunnel's device serves nodes behind different networks.
+  const limit = kind !== "direct" || mtu < linkMtu ? ` mtu ${mtu}` : "";
+  return `${podCidr} ${ways[kind]} proto ${routeProtocol}${limit}`;
+}
+
+/** As readKernelRoutes shows it. */
+export function shownRoute(way: Way): string {
+  const { kind, podCidr, via } = way;
+  return `${podCidr} ${kind === "wireguard" ? `dev ${wireguard.device}` : `via ${kind === "direct" ? via : farEnd(way)}`}`;
+}
+
+/** For `ip -batch`: who is at the other ends. Nothing has to be learned or asked for. */
+export function vxlanNeighbours(ways: readonly Way[]): string[] {
+  return ways.map(
+    (way) => `neigh replace ${farEnd(way)} lladdr ${macOf(farEnd(way))} dev ${vxlan.device} nud permanent`,
+  );
+}
+
+/** For `bridge -batch`. */
+export function vxlanTargets(ways: readonly Way[]): string[] {
+  return ways.map((way) => `fdb replace ${macOf(farEnd(way))} dev ${vxlan.device} dst ${way.via} self permanent`);
+}
+
+/** For `ip`: this node's end. */
+export function vxlanDevice(nodeIp: string, podCidr: string): string {
+  const mac = macOf(podCidr.replace(/\/.*/, ""));
+  return `link add ${vxlan.device} address ${mac} type vxlan id ${vxlan.vni} dstport ${vxlan.port} local ${nodeIp} nolearning`;
+}
+
+/** For `wg setconf`. */
+export function wireguardConfig(privateKey: string, ways: readonly Way[]): string {
+  const peers = ways.map(
+    ({ publicKey, podCidr, via }) =>
+      `[Peer]\nPublicKey = ${publicKey}\nAllowedIPs = ${podCidr}\nEndpoint = ${via}:${wireguard.port}\n`,
+  );
+  return `[Interface]\nPrivateKey = ${privateKey}\nListenPort = ${wireguard.port}\n${peers.join("")}`;
+}

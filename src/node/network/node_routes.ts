@@ -1,0 +1,109 @@
+import type { Client } from "../../client/client.ts";
+import { Informer } from "../../client/informer.ts";
+import { type Clock, sleep, type Timer } from "../../env/clock.ts";
+import { describeError, type Log } from "../../env/log.ts";
+import type { Random } from "../../env/random.ts";
+import { type Node, nodeKind } from "../../kinds/core/node.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import type { NodeRoute, OwnEnd, PodNetwork } from "./pod_network_link.ts";
+import { commonMode, type PodNetworkMode, podNetworkModes } from "./pod_network_mode.ts";
+
+export interface NodeRoutesOptions {
+  /** Sees all nodes. */
+  readonly networkClient: Client;
+  /** Writes to the own one. */
+  readonly client: Client;
+  readonly podNetwork: Pick<PodNetwork, "setRoutes" | "publicKey">;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Log;
+  readonly nodeName: string;
+  readonly own: OwnEnd;
+  readonly mode: PodNetworkMode;
+  /** Resolves when this node's own side of the network is there. */
+  readonly prepared: () => Promise<unknown>;
+}
+
+const tryAgainMs = 5000;
+/** Networks between nodes change without a word. */
+const lookAgainMs = 600_000;
+/** On a Node: how it wishes to reach the others' pods, unless it leaves that to them; and its public key for WireGuard. */
+const modeAnnotation = "wherry.io/pod-network";
+const keyAnnotation = "wherry.io/wireguard-key";
+
+/** The ways to the pods of all nodes but `own`, which wishes for `ownMode`; sorted by network. */
+export function routesOf(nodes: readonly Observed<Node>[], own: string, ownMode: PodNetworkMode): NodeRoute[] {
+  return nodes
+    .flatMap(({ metadata: { name, annotations }, spec, status }) => {
+      const via = status.addresses?.find(({ type }) => type === "InternalIP")?.address;
+      if (name === own || !spec.podCIDR || via === undefined) return [];
+      const publicKey = annotations?.[keyAnnotation];
+      const theirs = podNetworkModes.find((one) => one === annotations?.[modeAnnotation]) ?? "auto";
+      const mode = commonMode(ownMode, theirs);
+      return [{ nodeName: name, podCidr: spec.podCIDR, via, mode, ...(publicKey ? { publicKey } : {}) }];
+    })
+    .sort((a, b) => (a.podCidr < b.podCidr ? -1 : 1));
+}
+
+/** Keeps the ways to other nodes' pods as the Nodes say. One that cannot be set is tried again, and told of once. */
+export async function runNodeRoutes(options: NodeRoutesOptions, signal: AbortSignal): Promise<void> {
+  const { networkClient, podNetwork, clock, random, log, nodeName, own, mode, prepared } = options;
+  const nodes = new Informer(nodeKind, { client: networkClient, clock, random, log });
+  let wake = () => {};
+  const changed = () => wake();
+  nodes.on({ add: changed, update: changed, delete: changed });
+  signal.addEventListener("abort", changed, { once: true });
+  const running = nodes.run(signal);
+  await Promise.race([Promise.all([nodes.synced, prepared()]), running]);
+  let set = "none yet";
+  let lookAgain: Timer | undefined;
+  let complaint = "";
+  while (!signal.aborted) {
+    const woken = new Promise<void>((resolve) => {
+      wake = resolve;
+    });
+    const routes = routesOf(nodes.list(), nodeName, mode);
+    const wanted = JSON.stringify(routes);
+    if (wanted === set) {
+      await woken;
+      continue;
+    }
+    try {
+      await tellOthers(options, routes, nodes.get(undefined, nodeName));
+      await podNetwork.setRoutes(routes, own);
+      set = wanted;
+      lookAgain?.cancel();
+      if (routes.length > 0)
+        lookAgain = clock.schedule(lookAgainMs, () => {
+          set = "to be looked at again";
+          wake();
+        });
+      complaint = "";
+    } catch (error) {
+      const text = describeError(error);
+      if (text !== complaint) log.warn("pods of other nodes cannot be reached: trying again", { error: text });
+      complaint = text;
+      await Promise.race([woken, sleep(clock, tryAgainMs, signal)]);
+    }
+  }
+  lookAgain?.cancel();
+  await running;
+}
+
+/** What they need to know to do the same at their end. */
+async function tellOthers(
+  { client, podNetwork, nodeName, mode }: NodeRoutesOptions,
+  routes: readonly NodeRoute[],
+  node: Observed<Node> | undefined,
+): Promise<void> {
+  const isEncrypted = mode === "wireguard" || routes.some((route) => route.mode === "wireguard");
+  const wanted = {
+    [modeAnnotation]: mode === "auto" ? undefined : mode,
+    [keyAnnotation]: isEncrypted ? await podNetwork.publicKey() : undefined,
+  };
+  const present = node?.metadata.annotations ?? {};
+  const changed = Object.entries(wanted).filter(([name, value]) => present[name] !== value);
+  if (node === undefined || changed.length === 0) return;
+  const annotations = Object.fromEntries(changed.map(([name, value]) => [name, value ?? null]));
+  await client.patch(nodeKind, { name: nodeName }, "application/merge-patch+json", { metadata: { annotations } });
+}

@@ -1,0 +1,22 @@
+/** Rules of ours in the firewalls of others, known by their comment: what pod_firewall.ts and tunnel_firewall.ts share. Real I/O. */
+
+import { run } from "../../../env/real/host/run_tool.ts";
+import { changeRules, iptablesTools, savedRules } from "../../../env/real/net/iptables.ts";
+import { type FirewallChain, firewallChains } from "../nftables_firewall.ts";
+
+export async function listedChains(): Promise<FirewallChain[]> {
+  return firewallChains((await run("nft", ["list", "chains"])).stdout);
+}
+
+/** From these chains and from iptables'. What a firewall does not give up stays. */
+export async function removeRules(comment: string, chains: readonly FirewallChain[]): Promise<void> {
+  for (const { family, table, name } of chains) {
+    const shown = await run("nft", ["-a", "list", "chain", family, table, name]);
+    for (const [, handle = ""] of shown.stdout.matchAll(new RegExp(`"${comment}" # handle (\\d+)`, "g")))
+      await run("nft", ["delete", "rule", family, table, name, "handle", handle]);
+  }
+  for (const tool of await iptablesTools()) {
+    const rules = (await savedRules(tool))?.match(new RegExp(`(?<=^-A ).*--comment "${comment}".*`, "gm"));
+    if (rules) await changeRules(tool, "-D", rules).catch(() => undefined);
+  }
+}

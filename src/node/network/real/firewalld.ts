@@ -1,0 +1,75 @@
+/**
+ * From version 2.2 on firewalld lets nobody else into its table: it is asked, as Docker asks it. Nothing is written to its permanent settings, so a
+ * reload forgets it all, and network_repair.ts asks again. Real I/O.
+ */
+import { run } from "../../../env/real/host/run_tool.ts";
+
+export const firewalldTable = "firewalld";
+
+/** A rich rule has no comment: ours are known by their priority. */
+const ownRule = 'rule priority="-10043"';
+
+/** Undefined: it is not installed, does not run, or refuses. */
+async function ask(...args: readonly string[]): Promise<string | undefined> {
+  const ran = await run("firewall-cmd", args).catch(() => undefined);
+  return ran?.code === 0 ? ran.stdout : undefined;
+}
+
+/** Resolves with whether firewalld did it. */
+export async function trust(network: string): Promise<boolean> {
+  return (await ask("--zone=trusted", `--add-source=${network}`)) !== undefined;
+}
+
+export async function distrust(networks: readonly string[]): Promise<void> {
+  await ask("--zone=trusted", ...networks.map((network) => `--remove-source=${network}`));
+}
+
+/** Those in which another node's packets may arrive. */
+async function zones(): Promise<string[]> {
+  const said = `${(await ask("--get-default-zone")) ?? ""}${(await ask("--get-active-zones")) ?? ""}`;
+  return [...new Set(said.match(/^[\w-]+/gm))].filter((zone) => zone !== "trusted" && zone !== "docker");
+}
+
+/** Resolves with whether firewalld did it. */
+export async function admitUdp(from: readonly { readonly address: string; readonly port: number }[]): Promise<boolean> {
+  const rules = from.map(
+    ({ address, port }) =>
+      `--add-rich-rule=${ownRule} family="ipv4" source address="${address}" port port="${port}" protocol="udp" accept`,
+  );
+  const done: boolean[] = [];
+  for (const zone of await zones()) done.push((await ask(`--zone=${zone}`, ...rules)) !== undefined);
+  return done.length > 0 && done.every(Boolean);
+}
+
+const ipv6Rule = 'rule priority="-10044"';
+
+/** Opens exactly these TCP ports for IPv6. Resolves with whether one had to be added. */
+export async function admitIpv6(ports: readonly number[]): Promise<boolean> {
+  const wanted = ports.map((port) => `${ipv6Rule} family="ipv6" port port="${port}" protocol="tcp" accept`);
+  let added = false;
+  for (const zone of await zones()) {
+    const rules = ((await ask(`--zone=${zone}`, "--list-rich-rules")) ?? "").split("\n");
+    const remove = rules.filter((rule) => rule.startsWith(ipv6Rule) && !wanted.includes(rule));
+    const add = wanted.filter((rule) => !rules.includes(rule));
+    if (remove.length > 0) await ask(`--zone=${zone}`, ...remove.map((rule) => `--remove-rich-rule=${rule}`));
+    if (add.length > 0 && (await ask(`--zone=${zone}`, ...add.map((rule) => `--add-rich-rule=${rule}`))) !== undefined)
+      added = true;
+  }
+  return added;
+}
+
+/** The ports that `admitIpv6` has opened, from `nft list table inet firewalld`: cheaper than asking firewalld. */
+export function admittedIpv6(shown: string): number[] {
+  // Rich rules with a negative priority are in these chains.
+  const early = shown.match(/chain filter_IN_\S+_pre \{[^}]*\}/g) ?? [];
+  const rules = early.join("\n").matchAll(/^\s*meta nfproto ipv6 tcp dport (\d+) .*accept$/gm);
+  return [...new Set([...rules].map(([, port]) => Number(port)))];
+}
+
+export async function forgetAdmitted(): Promise<void> {
+  for (const zone of await zones()) {
+    const rules = ((await ask(`--zone=${zone}`, "--list-rich-rules")) ?? "").split("\n");
+    const ours = rules.filter((rule) => rule.startsWith(ownRule)).map((rule) => `--remove-rich-rule=${rule}`);
+    if (ours.length > 0) await ask(`--zone=${zone}`, ...ours);
+  }
+}

@@ -1,0 +1,153 @@
+/**
+ * Lets the cluster's traffic through the host's firewalls (both kinds of iptables, nft and firewalld), and loads the table
+ * that tells it from outsiders' (source_rules.ts). Real I/O.
+ */
+
+import { readFileSync } from "node:fs";
+import { must, run } from "../../../env/real/host/run_tool.ts";
+import {
+  changeRules,
+  closedForward,
+  hasLegacyTables,
+  type IptablesTool,
+  iptablesTools,
+  savedRules,
+} from "../../../env/real/net/iptables.ts";
+import {
+  chainChange,
+  changeScript,
+  cureOf,
+  type FirewallNames,
+  firewallComment,
+  knowsPods,
+  publishedPorts,
+  unreadableTables,
+} from "../nftables_firewall.ts";
+import { bridgeName } from "../pod_rules.ts";
+import {
+  acceptsAllDnat,
+  dockerBridgesIn,
+  outsiderMark,
+  type Sources,
+  sourceRules,
+  sourceTable,
+} from "../source_rules.ts";
+import { listedChains, removeRules } from "./firewall_rules.ts";
+import { admitIpv6, admittedIpv6, distrust, firewalldTable, trust } from "./firewalld.ts";
+
+export interface Openings {
+  readonly opened: string[];
+  /** What could not be opened. */
+  readonly problems: string[];
+  /** Some firewall accepts every DNATed connection. */
+  acceptsAllDnat: boolean;
+}
+
+export async function openForPods(network: Omit<FirewallNames, "ipv6Ports">): Promise<Openings> {
+  const result = await openForward();
+  const { opened, problems } = result;
+  if (await areLegacyTablesUnreadable()) problems.push(unreadableTables);
+  const chains = await listedChains();
+  if (chains.length === 0) return result;
+  const names = { ...network, ipv6Ports: await ipv6Ports() };
+  let isFirewalldLocked = false;
+  for (const chain of chains) {
+    const { family, table, name } = chain;
+    const { stdout: shown } = await run("nft", ["-a", "list", "chain", family, table, name]);
+    if (family !== "ip6" && acceptsAllDnat(shown)) result.acceptsAllDnat = true;
+    const change = chainChange(chain, shown, names);
+    if (change.missing.length + change.outdated.length === 0) continue;
+    const { code } = await run("nft", ["-f", "-"], changeScript(chain, change));
+    if (change.missing.length === 0) continue;
+    if (code === 0) {
+      opened.push(`way through the firewall's chain ${family} ${table} ${name}`);
+      continue;
+    }
+    isFirewalldLocked ||= table === firewalldTable;
+    if (knowsPods((await run("nft", ["list", "table", family, table])).stdout, names)) continue;
+    if (table === firewalldTable && (await trust(names.clusterCidr))) opened.push("pods in firewalld's zone trusted");
+    else problems.push(cureOf(chain, change.missing, names));
+  }
+  if (isFirewalldLocked && (await openFirewalldIpv6(names.ipv6Ports))) opened.push("IPv6 ports in firewalld");
+  return result;
+}
+
+/** The proxy publishes them in its IPv6 table. */
+async function ipv6Ports(): Promise<number[]> {
+  const { stdout: tables } = await run("nft", ["list", "tables", "ip6"]);
+  const ports: number[] = [];
+  for (const [table] of tables.matchAll(/wherry-proxy-\S+/g))
+    ports.push(...publishedPorts((await run("nft", ["list", "set", "ip6", table, "published"])).stdout));
+  return ports;
+}
+
+async function openFirewalldIpv6(ports: readonly number[]): Promise<boolean> {
+  const admitted = admittedIpv6((await run("nft", ["list", "table", "inet", firewalldTable])).stdout);
+  const isCurrent = admitted.length === ports.length && ports.every((port) => admitted.includes(port));
+  return !isCurrent && admitIpv6(ports);
+}
+
+/** If Docker turned forwarding on, it set the FORWARD policy to DROP. Its user chain is where others add accepts. */
+export async function openForward(): Promise<Openings> {
+  const result = { wasMissing: false, acceptsAllDnat: false };
+  for (const tool of await iptablesTools()) {
+    const saved = (await savedRules(tool)) ?? "";
+    result.acceptsAllDnat ||= acceptsAllDnat(saved);
+    if (await openForwardBy(tool, saved)) result.wasMissing = true;
+  }
+  const opened = result.wasMissing ? ["rules in iptables' FORWARD"] : [];
+  return { opened, problems: [], acceptsAllDnat: result.acceptsAllDnat };
+}
+
+async function openForwardBy(tool: IptablesTool, saved: string): Promise<boolean> {
+  const end = `-m comment --comment "${firewallComment}" -j ACCEPT`;
+  const chain = closedForward(saved);
+  const matches = [`-i ${bridgeName}`, `-o ${bridgeName} -m connmark --mark 0x0/${outsiderMark}`];
+  const wanted = chain === undefined ? [] : matches.map((match) => `${chain} ${match} ${end}`);
+  const missing = wanted.filter((rule) => !saved.includes(`-A ${rule}`));
+  if (missing.length > 0) await changeRules(tool, "-I", missing);
+  // Earlier versions accepted any source.
+  const outdated = saved.match(new RegExp(`(?<=^-A )\\S+ -o ${bridgeName} ${end}$`, "gm"));
+  if (outdated) await changeRules(tool, "-D", outdated);
+  return missing.length > 0;
+}
+
+/** A container may have brought its own tool and made them. Before iptables 1.8 there was one tool, and it was for these. */
+async function areLegacyTablesUnreadable(): Promise<boolean> {
+  if (!(await hasLegacyTables()) || (await savedRules("iptables-legacy")) !== undefined) return false;
+  const version = await run("iptables", ["--version"]).catch(() => undefined);
+  return version === undefined || version.stdout.includes("nf_tables");
+}
+
+const listSourceFilter = async () => (await run("nft", ["list", "chain", "ip", sourceTable, "prerouting"])).stdout;
+const exists = (listing: string) => listing.includes("ct mark set");
+
+function rulesFor(sources: Omit<Sources, "dockerBridges">) {
+  return sourceRules({ ...sources, dockerBridges: dockerBridgesIn(readFileSync("/proc/net/dev", "utf8")) });
+}
+
+/** Leaves an existing table alone: after a restart it knows the other nodes before this process does. */
+export async function ensureSourceFilter(
+  sources: Pick<Sources, "clusterCidr" | "serviceCidr" | "nodes">,
+): Promise<void> {
+  if (!exists(await listSourceFilter()))
+    await must("nft", ["-f", "-"], rulesFor({ ...sources, acceptsAllDnat: false }).script);
+}
+
+/** Resolves with true if the table was missing. */
+export async function updateSourceFilter(sources: Omit<Sources, "dockerBridges">): Promise<boolean> {
+  const { script, digest } = rulesFor(sources);
+  const listing = await listSourceFilter();
+  if (!listing.includes(digest)) await must("nft", ["-f", "-"], script);
+  return !exists(listing);
+}
+
+/** Takes away all that the functions above have made. `networks`: the pods' is among them. */
+export async function closeForPods(networks: readonly string[]): Promise<void> {
+  const chains = await listedChains();
+  await removeRules(firewallComment, chains);
+  await run("nft", ["delete", "table", "ip", sourceTable]);
+  if (!chains.some(({ table }) => table === firewalldTable)) return;
+  await distrust(networks);
+  await admitIpv6([]);
+}

@@ -1,0 +1,316 @@
+/**
+ * The wiring of pods on Linux: one bridge, a veth pair a pod, one nftables table, two rules in Docker's user chain, and
+ * unreachable routes. All of it is found again by name or comment, and every call is idempotent. Commands are run in
+ * batches: a pod costs two processes.
+ */
+
+import { readFileSync } from "node:fs";
+import { readlink, writeFile } from "node:fs/promises";
+import { describeError, type Log } from "../../../env/log.ts";
+import { realKernelFiles } from "../../../env/real/host/kernel_files.ts";
+import { batch, must, run } from "../../../env/real/host/run_tool.ts";
+import { hasLegacyTables } from "../../../env/real/net/iptables.ts";
+import { readKernelRoutes } from "../../../env/real/net/kernel_routes.ts";
+import { RulesWatch } from "../../../env/real/net/rules_monitor.ts";
+import { gatewayOf, macOf } from "../ip_pool.ts";
+import type { NetworkFindings, NodeNetworkConfig, NodeRoute, OwnEnd, PodNetwork } from "../pod_network_link.ts";
+import { addressRules, bridgeName, bridgeRules, podTable } from "../pod_rules.ts";
+import { sourceTable } from "../source_rules.ts";
+import { vethOf } from "../veth_name.ts";
+import { closeForPods, ensureSourceFilter, openForPods, openForward, updateSourceFilter } from "./pod_firewall.ts";
+import { PodRoutes } from "./pod_routes.ts";
+import { ownPrivateKey, publicKeyOf } from "./wireguard_key.ts";
+
+/** Whatever else routes these networks goes first; without that, nothing for them may leave the machine. */
+const lastResortMetric = 4_000_000_000;
+
+/** Rules are asked for when something has changed them, and each so many calls of restore all the same. */
+const everyRuleRounds = 12;
+/** Nothing tells of changes in iptables' older tables, where there are any. */
+const legacyRounds = 3;
+
+/** What is to hold in /proc/sys, by its path there. Pods have IPv4 addresses only: no router advertisements on their bridge. */
+const kernelSettings: readonly (readonly [string, string])[] = [
+  ["net/ipv4/ip_forward", "1"],
+  [`net/ipv6/conf/${bridgeName}/disable_ipv6`, "1"],
+];
+
+interface WiredPod {
+  readonly pid: number;
+  readonly address: string;
+  /** Its network namespace: the number of a process that is gone may have become another's. */
+  readonly namespace: string;
+}
+
+const namespaceOf = (pid: number) => readlink(`/proc/${pid}/ns/net`).catch(() => "");
+
+class LinuxPodNetwork implements PodNetwork {
+  readonly #log: Log;
+  #mtu: number | undefined;
+  /** What was made, for restore. */
+  #node: NodeNetworkConfig | undefined;
+  #nodeIp: string | undefined;
+  readonly #routes: PodRoutes;
+  readonly #keyFile: string;
+  readonly #pods = new Map<string, WiredPod>();
+  /** Settings that this machine does not let us make: nobody has removed them. */
+  readonly #refused = new Set<string>();
+  readonly #rules = new RulesWatch();
+  #round = 0;
+  #opening: Promise<string[]> = Promise.resolve([]);
+  #firewallProblems: readonly string[] = [];
+  #bridgeProblems: readonly string[] = [];
+  readonly #proxyAddress: string;
+
+  constructor(log: Log, proxyAddress: string, keyFile: string) {
+    this.#log = log;
+    this.#keyFile = keyFile;
+    this.#routes = new PodRoutes(log, keyFile);
+    this.#proxyAddress = proxyAddress;
+  }
+
+  async prepareNode(config: NodeNetworkConfig): Promise<void> {
+    try {
+      this.#mtu = config.mtu ?? (await this.#defaultMtu());
+      const { neighbours: nodes } = this.#routes;
+      const rules = must("nft", ["-f", "-"], addressRules(config, nodes, this.#nodeIp));
+      const { clusterCidr, serviceCidr } = config;
+      const firewall = ensureSourceFilter({ clusterCidr, serviceCidr, nodes }).then(openForward);
+      await Promise.all([this.#prepareBridge(config), rules, this.#routeAll(config), firewall]);
+      await this.#forward();
+      this.#node = config;
+    } catch (error) {
+      throw new Error("Cannot prepare the pod network of this node", { cause: error });
+    }
+  }
+
+  async #routeAll(config: NodeNetworkConfig): Promise<void> {
+    const { code, stderr } = await run("nft", ["-f", "-"], bridgeRules(config));
+    const why = `nft: ${stderr.trim().split("\n")[0]}`;
+    const problem = `this kernel has no rules for bridges (CONFIG_NF_TABLES_BRIDGE), so Services and NetworkPolicies may not hold between pods of this node: use the distribution's own kernel (${why})`;
+    this.#bridgeProblems = code === 0 ? [] : [problem];
+  }
+
+  /** That of the interface which the default route takes: a larger one would need fragments on the way out. */
+  async #defaultMtu(): Promise<number> {
+    const route = await run("ip", ["-4", "route", "show", "default"]);
+    const device = /\bdev (\S+)/.exec(route.stdout)?.[1];
+    if (device === undefined) return 1500;
+    const link = await run("ip", ["link", "show", "dev", device]);
+    return Number(/\bmtu (\d+)/.exec(link.stdout)?.[1] ?? 1500);
+  }
+
+  async #prepareBridge({ podCidr, clusterCidr, serviceCidr }: NodeNetworkConfig): Promise<void> {
+    const gateway = `${gatewayOf(podCidr)}/${podCidr.split("/")[1] ?? ""}`;
+    const shown = await run("ip", ["-4", "-o", "addr", "show", "dev", bridgeName]);
+    const lines: string[] = [];
+    if (shown.code !== 0) lines.push(`link add ${bridgeName} address ${macOf(gateway)} type bridge`);
+    const present = [...shown.stdout.matchAll(/\binet (\S+)/g)].map((match) => match[1] ?? "");
+    // Left over from a run with another network.
+    for (const other of present.filter((address) => address !== gateway))
+      lines.push(`addr del ${other} dev ${bridgeName}`);
+    if (!present.includes(gateway)) lines.push(`addr add ${gateway} dev ${bridgeName}`);
+    lines.push(`link set ${bridgeName} address ${macOf(gateway)} mtu ${this.#mtu ?? 1500} up`);
+    for (const cidr of [clusterCidr, serviceCidr])
+      lines.push(`route replace unreachable ${cidr} metric ${lastResortMetric}`);
+    await must("ip", ["-batch", "-"], batch(lines));
+  }
+
+  async #forward(): Promise<void> {
+    for (const [path, value] of kernelSettings) {
+      try {
+        await writeFile(`/proc/sys/${path}`, value);
+        this.#refused.delete(path);
+      } catch (error) {
+        // In a container /proc/sys may be read-only; without forwarding the first probe or request tells.
+        if (!this.#refused.has(path))
+          this.#log.warn("a kernel setting could not be made", { path, value, error: describeError(error) });
+        this.#refused.add(path);
+      }
+    }
+  }
+
+  async restore(): Promise<NetworkFindings> {
+    const config = this.#node;
+    if (config === undefined) return { restored: [], problems: [] };
+    const round = this.#round++;
+    const askRules = this.#rules.haveChanged() || round % everyRuleRounds === 0;
+    const askFirewalls = askRules || (round % legacyRounds === 0 && (await hasLegacyTables()));
+    const kernelRoutes = readKernelRoutes();
+    const missingRoutes = this.#routes.missing(kernelRoutes);
+    const missingParts = await this.#missing(config, kernelRoutes, askRules);
+    const restored = [...missingParts, ...missingRoutes];
+    if (missingParts.length > 0) {
+      await this.prepareNode(config);
+      await this.#wireAgain();
+    }
+    if (missingRoutes.length > 0) await this.#routes.restore();
+    if (askFirewalls || missingParts.length > 0) {
+      restored.push(...(await this.#routes.openFirewalls()));
+      restored.push(...(await this.#openForPods(config)));
+    }
+    const problems = [...this.#bridgeProblems, ...this.#firewallProblems, ...this.#routes.problems];
+    return { restored, problems, rulesMayDiffer: askRules };
+  }
+
+  /** Resolves with what was missing. One call at a time, or both would insert and delete the same rules. */
+  #openForPods({ clusterCidr, serviceCidr }: NodeNetworkConfig): Promise<string[]> {
+    const open = async () => {
+      const names = { bridge: bridgeName, proxyAddress: this.#proxyAddress, clusterCidr };
+      const { opened, problems, acceptsAllDnat } = await openForPods(names);
+      this.#firewallProblems = problems;
+      const sources = { clusterCidr, serviceCidr, nodes: this.#routes.neighbours, acceptsAllDnat };
+      return (await updateSourceFilter(sources)) ? [...opened, `nft table ${sourceTable}`] : opened;
+    };
+    this.#opening = this.#opening.then(open, open);
+    return this.#opening;
+  }
+
+  async #wireAgain(): Promise<void> {
+    for (const [uid, { pid, address, namespace }] of [...this.#pods]) {
+      if ((await namespaceOf(pid)) !== namespace) continue;
+      await this.#wire(uid, pid, address);
+      // It was taken away meanwhile.
+      if (!this.#pods.has(uid)) await this.detach(uid);
+    }
+  }
+
+  async #missing(
+    { podCidr, clusterCidr, serviceCidr }: NodeNetworkConfig,
+    routes: ReadonlySet<string>,
+    askRules: boolean,
+  ): Promise<string[]> {
+    const [rules, ofBridge] = await Promise.all([
+      askRules ? run("nft", ["list", "chain", "ip", podTable, "postrouting"]) : undefined,
+      askRules && this.#bridgeProblems.length === 0
+        ? run("nft", ["list", "chain", "bridge", podTable, "prerouting"])
+        : undefined,
+    ]);
+    // At once: by another thread each of these would wake this one three times.
+    const devices = readFileSync("/proc/net/dev", "utf8");
+    const settings = kernelSettings.map(([path]) => realKernelFiles.read(`/proc/sys/${path}`));
+    const missing: string[] = [];
+    const links = new Set([...devices.matchAll(/^\s*(\S+):/gm)].map((match) => match[1] ?? ""));
+    if (!links.has(bridgeName)) missing.push(`bridge ${bridgeName}`);
+    for (const [uid, { pid, namespace }] of this.#pods)
+      if (!links.has(vethOf(uid)) && (await namespaceOf(pid)) === namespace) missing.push(`link ${vethOf(uid)}`);
+    const wanted = [`${podCidr} dev ${bridgeName}`, `${clusterCidr} unreachable`, `${serviceCidr} unreachable`];
+    for (const route of wanted) if (!routes.has(route)) missing.push(`route ${route}`);
+    const isLost = [rules?.stdout.includes("masquerade"), ofBridge?.stdout.includes("daddr set")].includes(false);
+    if (isLost) missing.push(`nft table ${podTable}`);
+    for (const [at, [path, value]] of kernelSettings.entries())
+      if (settings[at]?.trim() !== value && !this.#refused.has(path)) missing.push(`kernel setting ${path}`);
+    return missing;
+  }
+
+  async setRoutes(routes: readonly NodeRoute[], own: OwnEnd): Promise<void> {
+    const before = [this.#nodeIp, ...this.#routes.neighbours].join();
+    this.#nodeIp = own.nodeIp;
+    try {
+      await this.#routes.set(routes, own);
+    } finally {
+      const { neighbours } = this.#routes;
+      const config = this.#node;
+      if (config !== undefined && [own.nodeIp, ...neighbours].join() !== before) {
+        await must("nft", ["-f", "-"], addressRules(config, neighbours, own.nodeIp));
+        const opened = await this.#openForPods(config);
+        if (opened.length > 0) this.#log.info("opened the host's firewall for pods", { added: opened.join(", ") });
+      }
+    }
+  }
+
+  async publicKey(): Promise<string> {
+    return publicKeyOf(await ownPrivateKey(this.#keyFile));
+  }
+
+  async attach(podUid: string, pid: number, address: string): Promise<void> {
+    const namespace = await namespaceOf(pid);
+    await this.#wire(podUid, pid, address);
+    this.#pods.set(podUid, { pid, address, namespace });
+  }
+
+  async #wire(podUid: string, pid: number, address: string): Promise<void> {
+    const veth = vethOf(podUid);
+    try {
+      await this.#attach(veth, pid, address);
+    } catch (error) {
+      // Half of an earlier attempt may be there; the host's end takes the pod's end with it.
+      if (await this.#isAttached(veth, pid, address)) return;
+      this.#log.debug("attaching a pod again from the start", { podUid, error: describeError(error) });
+      await this.#unwire(veth);
+      try {
+        await this.#attach(veth, pid, address);
+      } catch (again) {
+        throw new Error(`Cannot give the pod ${podUid} the address ${address}`, { cause: again });
+      }
+    }
+  }
+
+  async #attach(veth: string, pid: number, address: string): Promise<void> {
+    const mtu = this.#mtu ?? 1500;
+    await must(
+      "ip",
+      ["-batch", "-"],
+      batch([
+        `link add ${veth} mtu ${mtu} type veth peer name eth0 mtu ${mtu} address ${macOf(address)} netns ${pid}`,
+        // Hairpin: a pod reaches itself through a virtual address.
+        `link set ${veth} master ${bridgeName} up`,
+        `link set ${veth} type bridge_slave hairpin on`,
+      ]),
+    );
+    const gateway = gatewayOf(address);
+    await must(
+      "nsenter",
+      ["-t", String(pid), "-n", "ip", "-batch", "-"],
+      batch([
+        "link set lo up",
+        "link set eth0 up",
+        `route add default via ${gateway} dev eth0 onlink`,
+        // Last: whoever finds it knows that the rest was done.
+        `addr add ${address} dev eth0`,
+      ]),
+    );
+  }
+
+  async #isAttached(veth: string, pid: number, address: string): Promise<boolean> {
+    const [host, pod] = await Promise.all([
+      run("ip", ["-o", "link", "show", "dev", veth]),
+      run("nsenter", ["-t", String(pid), "-n", "ip", "-4", "-o", "addr", "show", "dev", "eth0", "up"]),
+    ]);
+    if (host.code !== 0 || !host.stdout.includes(`master ${bridgeName}`) || pod.code !== 0) return false;
+    // Not its routes: a pod that may change them (one that builds a tunnel) shall keep them when it is adopted.
+    return pod.stdout.includes(`inet ${address} `);
+  }
+
+  async detach(podUid: string): Promise<void> {
+    this.#pods.delete(podUid);
+    await this.#unwire(vethOf(podUid));
+  }
+
+  async #unwire(veth: string): Promise<void> {
+    const { code, stderr } = await run("ip", ["link", "del", veth]);
+    if (code !== 0 && !/Cannot find device/.test(stderr))
+      throw new Error(`Cannot remove the pod's link ${veth}: ${stderr.trim()}`);
+  }
+
+  async removeNode(): Promise<void> {
+    this.#node = undefined;
+    this.#pods.clear();
+    const links = await run("ip", ["-o", "link", "show", "type", "veth"]);
+    const veths = [...links.stdout.matchAll(/^\d+: (whr[0-9a-f]{12})@/gm)].map((match) => match[1] ?? "");
+    for (const device of [...veths, bridgeName]) await run("ip", ["link", "del", device]);
+    await this.#routes.remove();
+    const routes = await run("ip", ["-4", "route", "show", "type", "unreachable"]);
+    const ours = new RegExp(`^unreachable (\\S+) metric ${lastResortMetric}\\b`, "gm");
+    const networks = [...routes.stdout.matchAll(ours)].map((match) => match[1] ?? "");
+    for (const network of networks)
+      await run("ip", ["route", "del", "unreachable", network, "metric", String(lastResortMetric)]);
+    for (const family of ["ip", "bridge"]) await run("nft", ["delete", "table", family, podTable]);
+    await closeForPods(networks);
+  }
+}
+
+/** `proxyAddress`: where the proxy answers for Services; firewalls have to let pods in there. `keyFile`: see pod_routes.ts. */
+export function createPodNetwork(log: Log, proxyAddress: string, keyFile: string): PodNetwork {
+  return new LinuxPodNetwork(log, proxyAddress, keyFile);
+}

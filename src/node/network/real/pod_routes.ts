@@ -1,0 +1,201 @@
+/** The ways to other nodes' pods, in the kernel. Real I/O; which ways they are, node_routes.ts and node_paths.ts say. */
+import { readFile } from "node:fs/promises";
+import { describeError, type Log } from "../../../env/log.ts";
+import { batch, must, run } from "../../../env/real/host/run_tool.ts";
+import { measurePathMtu } from "../../../env/real/net/path_mtu.ts";
+import {
+  routeProtocol,
+  routeText,
+  shownRoute,
+  type Underlay,
+  vxlan,
+  vxlanDevice,
+  vxlanNeighbours,
+  vxlanTargets,
+  type Way,
+  wayOf,
+  wireguard,
+  wireguardConfig,
+} from "../node_paths.ts";
+import type { NodeRoute, OwnEnd } from "../pod_network_link.ts";
+import { closeForTunnels, openForTunnels } from "./tunnel_firewall.ts";
+import { ownPrivateKey } from "./wireguard_key.ts";
+
+/** A way is measured again after so long: networks change. */
+const measuredForMs = 600_000;
+
+export class PodRoutes {
+  readonly #log: Log;
+  readonly #keyFile: string;
+  #own: OwnEnd | undefined;
+  #ways: readonly Way[] = [];
+  /** By node's address and device: the largest packet that arrives. */
+  readonly #pathMtu = new Map<string, { readonly mtu: number; readonly atMs: number }>();
+  #firewallProblems: readonly string[] = [];
+
+  /** `keyFile`: where this node's WireGuard key lies, or is to lie. */
+  constructor(log: Log, keyFile: string) {
+    this.#log = log;
+    this.#keyFile = keyFile;
+  }
+
+  /** Rejects when one of them cannot be set; the others are. */
+  async set(routes: readonly NodeRoute[], own: OwnEnd): Promise<void> {
+    const failures: string[] = [];
+    const attempt = async <T>(name: string, work: () => T | Promise<T>): Promise<T | undefined> => {
+      try {
+        return await work();
+      } catch (error) {
+        failures.push(`${name}: ${describeError(error)}`);
+        return undefined;
+      }
+    };
+    let ways: Way[] = [];
+    for (const route of routes) {
+      const way = await attempt(route.podCidr, async () => wayOf(route, await this.#underlay(route)));
+      if (way !== undefined) ways.push(way);
+    }
+    // Before anything can come in.
+    this.#ways = ways;
+    await attempt("firewall", () => this.openFirewalls());
+    for (const kind of ["vxlan", "wireguard"] as const) {
+      const through = ways.filter((way) => way.kind === kind);
+      const prepare = () => (kind === "vxlan" ? this.#prepareVxlan(through, own) : this.#prepareWireguard(through));
+      const isThere = await attempt(kind, () => prepare().then(() => true));
+      // Never in the clear instead.
+      if (!isThere) ways = ways.filter((way) => way.kind !== kind);
+    }
+    const shown = await run("ip", ["-4", "route", "show", "proto", String(routeProtocol)]);
+    for (const [, podCidr = ""] of shown.stdout.matchAll(/^(\S+) /gm))
+      if (!ways.some((way) => way.podCidr === podCidr))
+        await run("ip", ["route", "del", podCidr, "proto", String(routeProtocol)]);
+    const set: Way[] = [];
+    for (const way of ways) {
+      const text = routeText(way, own.podCidr);
+      const isSet = await attempt(text, () => must("ip", ["route", "replace", ...text.split(" ")]).then(() => true));
+      if (isSet) set.push(way);
+    }
+    this.#ways = set;
+    this.#own = own;
+    if (failures.length > 0) throw new Error(`Cannot set the ways to other nodes' pods: ${failures.join("; ")}`);
+    void this.#measure(set, own);
+  }
+
+  async #underlay({ via }: NodeRoute): Promise<Underlay> {
+    const shown = await must("ip", ["-4", "route", "get", via]);
+    const [, router, device] = /^\S+(?: via (\S+))? dev (\S+)/.exec(shown) ?? [];
+    if (device === undefined) throw new Error(`no way leads to ${via} (ip route get ${via}: ${shown.trim()})`);
+    const link = await must("ip", ["link", "show", "dev", device]);
+    const linkMtu = Number(/\bmtu (\d+)/.exec(link)?.[1] ?? 1500);
+    const measured = this.#pathMtu.get(`${via} ${device}`);
+    return { isOnLink: router === undefined, device, linkMtu, mtu: Math.min(linkMtu, measured?.mtu ?? linkMtu) };
+  }
+
+  /** Finds out which packets arrive whole, and corrects what was set. Never rejects. */
+  async #measure(ways: readonly Way[], own: OwnEnd): Promise<void> {
+    const nowMs = performance.now();
+    for (const way of ways)
+      try {
+        const { device, linkMtu, mtu: before } = await this.#underlay(way);
+        const key = `${way.via} ${device}`;
+        if (nowMs - (this.#pathMtu.get(key)?.atMs ?? Number.NEGATIVE_INFINITY) < measuredForMs) continue;
+        const mtu = (await measurePathMtu(way.via, linkMtu)) ?? linkMtu;
+        this.#pathMtu.set(key, { mtu, atMs: nowMs });
+        if (mtu === before || this.#own !== own) continue;
+        this.#log.info("packets on the way to another node have to be smaller than this node's link takes", {
+          node: way.nodeName,
+          bytes: mtu,
+          link: linkMtu,
+        });
+        const right = wayOf(way, await this.#underlay(way));
+        await must("ip", ["route", "replace", ...routeText(right, own.podCidr).split(" ")]);
+      } catch (error) {
+        this.#log.debug("a way to another node could not be measured", { via: way.via, error: describeError(error) });
+      }
+  }
+
+  async #prepareVxlan(ways: readonly Way[], { nodeIp, podCidr }: OwnEnd): Promise<void> {
+    const { device } = vxlan;
+    const isThere = await hasDevice(device);
+    if (ways.length === 0) {
+      if (isThere) await run("ip", ["link", "del", device]);
+      return;
+    }
+    const shown = isThere ? (await run("ip", ["-d", "link", "show", "dev", device])).stdout : "";
+    const isRight = shown.includes(` id ${vxlan.vni} local ${nodeIp} `);
+    const mtu = Math.max(...ways.map((way) => way.mtu));
+    const lines = [
+      ...(isThere && !isRight ? [`link del ${device}`] : []),
+      ...(isRight ? [] : [vxlanDevice(nodeIp, podCidr)]),
+      `link set ${device} mtu ${mtu} up`,
+      ...vxlanNeighbours(ways),
+    ];
+    await must("ip", ["-batch", "-"], batch(lines));
+    await must("bridge", ["-batch", "-"], batch(vxlanTargets(ways)));
+  }
+
+  async #prepareWireguard(ways: readonly Way[]): Promise<void> {
+    const { device } = wireguard;
+    const isThere = await hasDevice(device);
+    if (ways.length === 0) {
+      if (isThere) await run("ip", ["link", "del", device]);
+      return;
+    }
+    if (!isThere) {
+      const made = await run("ip", ["link", "add", device, "type", "wireguard"]);
+      if (made.code !== 0)
+        throw new Error(
+          `this kernel has no WireGuard (Linux has it from 5.6 on, or as a module): ${made.stderr.trim()}. ` +
+            "Install the distribution's own kernel, or start all servers with --pod-network auto, which does not encrypt",
+        );
+    }
+    const config = wireguardConfig(await ownPrivateKey(this.#keyFile), ways);
+    try {
+      await must("wg", ["syncconf", device, "/dev/stdin"], config);
+    } catch (error) {
+      // Not with the cause: it quotes the key.
+      if (error instanceof Error && error.message.startsWith("Cannot run"))
+        throw new Error("there is no tool wg: install the package wireguard-tools");
+      throw new Error("wg refuses this node's configuration");
+    }
+    await must("ip", ["link", "set", device, "mtu", String(Math.max(...ways.map((way) => way.mtu))), "up"]);
+  }
+
+  /** What something else has removed, in words. `kernel`: by readKernelRoutes. */
+  missing(kernel: ReadonlySet<string>): string[] {
+    return this.#ways.map(shownRoute).flatMap((route) => (kernel.has(route) ? [] : `route ${route}`));
+  }
+
+  /** Addresses of nodes to whose pods no tunnel leads. */
+  get neighbours(): readonly string[] {
+    return this.#ways.filter(({ kind }) => kind === "direct").map(({ via }) => via);
+  }
+
+  async restore(): Promise<void> {
+    if (this.#own !== undefined) await this.set(this.#ways, this.#own);
+  }
+
+  /** Resolves with what was opened for tunnels. */
+  async openFirewalls(): Promise<readonly string[]> {
+    const { opened, problems } = await openForTunnels(this.#ways);
+    this.#firewallProblems = problems;
+    return opened;
+  }
+
+  /** What keeps pods of different nodes apart and is for people to mend. */
+  get problems(): readonly string[] {
+    return this.#firewallProblems;
+  }
+
+  async remove(): Promise<void> {
+    this.#ways = [];
+    this.#own = undefined;
+    await run("ip", ["-4", "route", "flush", "proto", String(routeProtocol)]);
+    for (const { device } of [vxlan, wireguard]) if (await hasDevice(device)) await run("ip", ["link", "del", device]);
+    await closeForTunnels();
+  }
+}
+
+async function hasDevice(name: string): Promise<boolean> {
+  return new RegExp(`^\\s*${name}:`, "m").test(await readFile("/proc/net/dev", "utf8"));
+}

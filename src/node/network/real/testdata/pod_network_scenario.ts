@@ -1,0 +1,226 @@
+/** Run by pod_network.test.ts inside a network namespace: `unshare -n -m bun pod_network_scenario.ts`. Prints "done" or throws. */
+import { strict as assert } from "node:assert";
+import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process";
+import { realpathSync } from "node:fs";
+import type { Log } from "../../../../env/log.ts";
+import { bridgeName } from "../../pod_rules.ts";
+import { vethOf } from "../../veth_name.ts";
+import { createPodNetwork } from "../pod_network.ts";
+
+const log: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => log };
+const run = (command: string, ...args: string[]) => execFileSync(command, args, { encoding: "utf8", stdio: "pipe" });
+const enter = (pid: number, ...command: string[]) =>
+  spawnSync("nsenter", ["-t", String(pid), "-n", ...command], { encoding: "utf8" });
+
+run("ip", "link", "set", "lo", "up");
+// The way out, as far as it goes: a pair whose other end answers for 192.0.2.1.
+const outside = spawn("unshare", ["-n", "sleep", "600"]);
+const pods: ChildProcess[] = [spawn("unshare", ["-n", "sleep", "600"]), spawn("unshare", ["-n", "sleep", "600"])];
+const pidOf = (child: ChildProcess) => child.pid ?? assert.fail("no process");
+try {
+  for (const child of [outside, ...pods])
+    while (run("readlink", `/proc/${pidOf(child)}/ns/net`) === run("readlink", "/proc/self/ns/net")) run("true");
+  const out = pidOf(outside);
+  run("ip", "link", "add", "up0", "mtu", "1400", "type", "veth", "peer", "name", "up1", "netns", String(out));
+  run("ip", "addr", "add", "192.0.2.2/24", "dev", "up0");
+  run("ip", "link", "set", "up0", "up");
+  run("ip", "route", "add", "default", "via", "192.0.2.1");
+  enter(out, "ip", "addr", "add", "192.0.2.1/24", "dev", "up1");
+  enter(out, "ip", "link", "set", "up1", "up");
+  // A Docker that closed FORWARD.
+  run("iptables", "-P", "FORWARD", "DROP");
+  run("iptables", "-N", "DOCKER-USER");
+  run("iptables", "-A", "DOCKER-USER", "-j", "RETURN");
+  run("iptables", "-I", "FORWARD", "-j", "DOCKER-USER");
+
+  const network = createPodNetwork(log, "169.254.43.1", "/nowhere/wireguard.key");
+  const config = { podCidr: "10.42.0.0/24", clusterCidr: "10.42.0.0/16", serviceCidr: "10.43.0.0/16" };
+  await network.prepareNode(config);
+  await network.prepareNode(config);
+  assert.equal(run("iptables", "-S", "DOCKER-USER").match(/wherry pods/g)?.length, 2, "accepts are there once");
+  assert.match(run("ip", "link", "show", bridgeName), /mtu 1400/);
+
+  const [first = 0, second = 0] = pods.map(pidOf);
+  await network.attach("uid-1", first, "10.42.0.2/24");
+  await network.attach("uid-2", second, "10.42.0.3/24");
+  await network.attach("uid-1", first, "10.42.0.2/24");
+  // A refusal is an answer: it came from the other end, and found its way back.
+  const connect = (address: string) => ["timeout", "3", "bash", "-c", `echo > /dev/tcp/${address}/9`];
+  const reaches = (pid: number, address: string) => {
+    const tried = enter(pid, ...connect(address));
+    assert.match(tried.stderr, /Connection refused/, `${pid} reaches ${address}: ${tried.stderr}`);
+  };
+  reaches(first, "10.42.0.3");
+  reaches(second, "10.42.0.1");
+  reaches(first, "192.0.2.2");
+  // Masqueraded: the other end knows no way to 10.42.0.0/24.
+  reaches(first, "192.0.2.1");
+  const fromNode = spawnSync("bash", ["-c", "echo > /dev/tcp/10.42.0.2/9"], { encoding: "utf8", timeout: 3000 });
+  assert.match(fromNode.stderr, /Connection refused/, "the node reaches a pod");
+
+  // What a pod sends to a virtual address comes back to a pod of the same bridge, also to itself.
+  run("nft", "add", "table", "ip", "test_nat");
+  run("nft", "add chain ip test_nat prerouting { type nat hook prerouting priority dstnat; }");
+  run("nft", "add rule ip test_nat prerouting ip daddr 10.43.0.9 dnat to 10.42.0.2");
+  run("nft", "add chain ip test_nat postrouting { type nat hook postrouting priority srcnat; }");
+  run("nft", "add rule ip test_nat postrouting ip saddr 10.42.0.2 ip daddr 10.42.0.2 masquerade");
+  reaches(second, "10.43.0.9");
+  reaches(first, "10.43.0.9");
+
+  // Pods of one node are forwarded as others are, whether the kernel shows bridged packets to its rules or not.
+  run("nft", "add chain ip test_nat forward { type filter hook forward priority filter; }");
+  run("nft", "add rule ip test_nat forward ip saddr 10.42.0.3 ip daddr 10.42.0.2 tcp flags & (syn | ack) == syn drop");
+  for (const shown of ["1", "0"]) {
+    spawnSync("sysctl", ["-q", "-w", `net.bridge.bridge-nf-call-iptables=${shown}`]);
+    assert.equal(enter(second, ...connect("10.42.0.2")).status, 124, `${shown}: a rule holds between pods of one node`);
+    assert.equal(enter(second, ...connect("10.43.0.9")).status, 124, `${shown}: and behind a virtual address`);
+    reaches(first, "10.42.0.3");
+    reaches(first, "10.43.0.9");
+  }
+  run("nft", "delete chain ip test_nat forward");
+  reaches(second, "10.43.0.9");
+
+  // An address of the cluster that nobody has does not leave the machine.
+  assert.match(run("ip", "route", "show", "type", "unreachable"), /10\.42\.0\.0\/16.*\n?.*10\.43\.0\.0\/16/);
+  const lost = spawnSync("ip", ["route", "get", "10.42.9.9"], { encoding: "utf8" });
+  assert.match(lost.stderr, /No route to host|unreachable/i);
+
+  // What others take away is found missing, and is there again.
+  const own = { nodeIp: "192.0.2.2", podCidr: config.podCidr };
+  await network.setRoutes([{ nodeName: "other", podCidr: "10.42.1.0/24", via: "192.0.2.1", mode: "auto" }], own);
+  const look = async () => (await network.restore()).restored.join(", ");
+  for (let round = 0; round < 13; round++) assert.equal(await look(), "", "nothing is missing");
+  /** What is found next: the kernel tells of changed rules in its own time. */
+  const restored = async () => {
+    const endMs = performance.now() + 20_000;
+    while (performance.now() < endMs) {
+      const found = await look();
+      if (found !== "") return found;
+    }
+    return "nothing";
+  };
+  /** Once every rule has been asked for. */
+  const problemsSoon = async () => {
+    for (let round = 0; round < 12; round++) await network.restore();
+    return (await network.restore()).problems.join();
+  };
+  run("ip", "link", "set", "up0", "down");
+  run("ip", "link", "set", "up0", "up");
+  assert.equal(await restored(), "route 10.42.1.0/24 via 192.0.2.1");
+  assert.match(run("ip", "route", "get", "10.42.1.5"), /via 192.0.2.1/);
+  run("ip", "route", "add", "default", "via", "192.0.2.1");
+  run("nft", "flush", "ruleset");
+  assert.match(await restored(), /nft table wherry_pods/);
+  reaches(first, "192.0.2.1");
+  run("ip", "link", "del", vethOf("uid-2"));
+  assert.equal(await restored(), `link ${vethOf("uid-2")}`);
+  reaches(first, "10.42.0.3");
+  run("ip", "link", "del", bridgeName);
+  assert.match(await restored(), /bridge wherry0, .*route 10.42.0.0\/24 dev wherry0/);
+  reaches(first, "10.42.0.3");
+  run("sysctl", "-q", "-w", "net.ipv4.ip_forward=0");
+  assert.equal(await restored(), "kernel setting net/ipv4/ip_forward");
+  reaches(first, "192.0.2.1");
+  run("iptables", "-P", "FORWARD", "DROP");
+  run("iptables", "-N", "DOCKER-USER");
+  run("iptables", "-I", "FORWARD", "-j", "DOCKER-USER");
+  assert.equal(await restored(), "rules in iptables' FORWARD");
+  // firewalld with iptables: Docker's chain leads nowhere any more, and the last rule refuses.
+  run("iptables", "-P", "FORWARD", "ACCEPT");
+  run("iptables", "-F", "FORWARD");
+  run("iptables", "-A", "FORWARD", "-m", "conntrack", "--ctstate", "RELATED,ESTABLISHED,DNAT", "-j", "ACCEPT");
+  run("iptables", "-A", "FORWARD", "-j", "REJECT", "--reject-with", "icmp-host-prohibited");
+  assert.match(enter(first, ...connect("192.0.2.1")).stderr, /No route to host/);
+  assert.equal(await restored(), "rules in iptables' FORWARD");
+  reaches(first, "192.0.2.1");
+  await network.setRoutes([], own);
+  run("nft", "add", "table", "ip", "test_nat");
+  run("nft", "add chain ip test_nat prerouting { type nat hook prerouting priority dstnat; }");
+
+  // Firewalls of others, closed in each of the ways that there are: Services' packets come in, and pods' go out.
+  run("ip", "address", "add", "169.254.43.1/32", "dev", "lo", "scope", "host");
+  run("nft", "add rule ip test_nat prerouting ip daddr 10.43.0.7 dnat to 169.254.43.1");
+  const closed = (pid: number, address: string) => assert.equal(enter(pid, ...connect(address)).status, 124);
+  const chains = ["input", "forward"].map(
+    (hook) => `add chain inet site ${hook}s { type filter hook ${hook} priority filter; policy drop; }`,
+  );
+  for (const line of ["add table inet site", ...chains]) run("nft", line);
+  for (const hook of ["input", "forward"])
+    run("nft", `add rule inet site ${hook}s ct state established,related accept`);
+  closed(first, "10.43.0.7");
+  closed(first, "192.0.2.1");
+  assert.equal(
+    await restored(),
+    "way through the firewall's chain inet site inputs, way through the firewall's chain inet site forwards",
+  );
+  reaches(first, "10.43.0.7");
+  reaches(first, "192.0.2.1");
+  closed(first, "192.0.2.2");
+  run("nft", "delete", "table", "inet", "site");
+  if (spawnSync("iptables-legacy", ["--version"]).status === 0) {
+    run("iptables-legacy", "-P", "FORWARD", "DROP");
+    closed(first, "192.0.2.1");
+    assert.equal(await restored(), "rules in iptables' FORWARD");
+    reaches(first, "192.0.2.1");
+    // Without their tool nothing can be done about those tables but to say so.
+    const tool = realpathSync(run("which", "iptables-legacy-save").trim());
+    run("mount", "--bind", "/dev/null", tool);
+    const withoutTool = await problemsSoon();
+    run("umount", tool);
+    assert.match(withoutTool, /older tables.*no iptables-legacy.*Install it/);
+    assert.equal(await problemsSoon(), "");
+  }
+  // A table that belongs to the program that made it: for people to change. nft 0.9.8 knows none.
+  if (spawnSync("nft", ["-c", "add table inet firewalld { flags owner; }"]).status === 0) {
+    const owner = spawn("nft", ["-i"], { stdio: ["pipe", "ignore", "ignore"] });
+    owner.stdin.write("add table inet firewalld { flags owner; }\n");
+    owner.stdin.write(
+      "add chain inet firewalld filter_INPUT { type filter hook input priority filter; policy drop; }\n",
+    );
+    while (owner.exitCode === null && !run("nft", "list", "chains").includes("filter_INPUT")) await look();
+    assert.match(
+      await problemsSoon(),
+      /firewalld filter_INPUT.*cut pods off.*firewall-cmd .*--add-source=10.42.0.0\/16/,
+    );
+    owner.stdin.end();
+    while (run("nft", "list", "chains").includes("filter_INPUT")) await look();
+    assert.equal(await problemsSoon(), "");
+  }
+
+  // Half of an attempt: the pair is there, the pod's side is bare.
+  enter(second, "ip", "addr", "flush", "dev", "eth0");
+  await network.attach("uid-2", second, "10.42.0.3/24");
+  reaches(second, "10.42.0.2");
+
+  // The bridge was taken away and is there again: the pair is put back on it.
+  run("ip", "link", "del", bridgeName);
+  await network.prepareNode(config);
+  await network.attach("uid-1", first, "10.42.0.2/24");
+  await network.attach("uid-2", second, "10.42.0.3/24");
+  reaches(second, "10.42.0.2");
+
+  // A pod that chose its own way out keeps it when a restarted kubelet takes it over.
+  enter(second, "ip", "route", "replace", "default", "dev", "lo");
+  await network.attach("uid-2", second, "10.42.0.3/24");
+  assert.match(enter(second, "ip", "route", "show", "default").stdout, /dev lo/);
+
+  // A restarted control plane with another network.
+  await createPodNetwork(log, "169.254.43.1", "/nowhere/wireguard.key").prepareNode({
+    ...config,
+    podCidr: "10.42.1.0/24",
+  });
+  assert.doesNotMatch(run("ip", "addr", "show", "dev", bridgeName), /10\.42\.0\.1\//);
+
+  await network.detach("uid-1");
+  await network.detach("uid-1");
+  assert.notEqual(spawnSync("ip", ["link", "show", vethOf("uid-1")]).status, 0, "the pair is gone");
+  await network.removeNode();
+  await network.removeNode();
+  assert.doesNotMatch(run("ip", "link"), /wherry|whr/);
+  assert.doesNotMatch(run("nft", "list", "ruleset"), /wherry/);
+  assert.doesNotMatch(run("iptables", "-S"), /wherry/);
+  assert.equal(run("ip", "route", "show", "type", "unreachable"), "");
+  console.log("done");
+} finally {
+  for (const child of [outside, ...pods]) child.kill("SIGKILL");
+}

@@ -1,0 +1,197 @@
+/**
+ * Run by pod_routes.test.ts inside a network namespace: `unshare -n -m bun pod_routes_scenario.ts`. Two nodes on different networks, a router between them.
+ * Prints "done" or throws.
+ */
+import { strict as assert } from "node:assert";
+import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process";
+import type { Log } from "../../../../env/log.ts";
+import type { PodNetworkMode } from "../../pod_network_mode.ts";
+import { createPodNetwork } from "../pod_network.ts";
+
+const said: string[] = [];
+const log: Log = {
+  debug() {},
+  info: (text, fields) => void said.push(`${text} ${JSON.stringify(fields)}`),
+  warn() {},
+  error() {},
+  with: () => log,
+};
+const run = (command: string, ...args: string[]) => execFileSync(command, args, { encoding: "utf8", stdio: "pipe" });
+const children: ChildProcess[] = [];
+function namespace(): (
+  ...command: string[]
+) => ReturnType<typeof spawnSync> & { stdout: string; stderr: string; pid: number } {
+  const child = spawn("unshare", ["-n", "sleep", "600"]);
+  children.push(child);
+  const pid = child.pid ?? assert.fail("no process");
+  while (run("readlink", `/proc/${pid}/ns/net`) === run("readlink", "/proc/self/ns/net")) run("true");
+  return (...command) => ({
+    ...spawnSync("nsenter", ["-t", String(pid), "-n", ...command], { encoding: "utf8" }),
+    pid,
+  });
+}
+
+try {
+  const [router, other, pod] = [namespace(), namespace(), namespace()];
+  const must = (inside: typeof router, line: string) => {
+    const ran = inside(...line.split(" "));
+    assert.equal(ran.status, 0, `${line}: ${ran.stderr}`);
+    return ran.stdout;
+  };
+  const pidOf = (inside: typeof router) => inside("true").pid;
+
+  // This node, 192.0.2.2, and the other one, 198.51.100.2.
+  run("ip", "link", "set", "lo", "up");
+  run("ip", "link", "add", "up0", "type", "veth", "peer", "name", "near", "netns", String(pidOf(router)));
+  must(router, `ip link add far type veth peer name up0 netns ${pidOf(other)}`);
+  run("ip", "address", "add", "192.0.2.2/24", "dev", "up0");
+  run("ip", "link", "set", "up0", "up");
+  run("ip", "route", "add", "default", "via", "192.0.2.1");
+  for (const line of [
+    "address add 192.0.2.1/24 dev near",
+    "address add 198.51.100.1/24 dev far",
+    "link set near up",
+    "link set far up",
+  ])
+    must(router, `ip ${line}`);
+  must(router, "sysctl -q -w net.ipv4.ip_forward=1");
+  // It knows no way to pods: only what nodes say to each other passes.
+  must(router, "iptables -P FORWARD DROP");
+  must(router, "iptables -A FORWARD -s 192.0.2.2 -d 198.51.100.2 -j ACCEPT");
+  must(router, "iptables -A FORWARD -d 192.0.2.2 -s 198.51.100.2 -j ACCEPT");
+  for (const line of [
+    "link set lo up",
+    "address add 198.51.100.2/24 dev up0",
+    "link set up0 up",
+    "route add default via 198.51.100.1",
+  ])
+    must(other, `ip ${line}`);
+
+  const first = createPodNetwork(log, "169.254.43.1", "/dev/shm/wherry-test.key");
+  const shared = { clusterCidr: "10.42.0.0/16", serviceCidr: "10.43.0.0/16" };
+  await first.prepareNode({ podCidr: "10.42.0.0/24", ...shared });
+  await first.attach("uid-1", pidOf(pod), "10.42.0.2/24");
+  const own = { nodeIp: "192.0.2.2", podCidr: "10.42.0.0/24" };
+  const by = (mode: PodNetworkMode, via = "198.51.100.2") => [{ nodeName: "far", podCidr: "10.42.1.0/24", via, mode }];
+
+  // The other one runs the same in its own namespace, and stays.
+  const peer = spawn(
+    "nsenter",
+    ["-t", String(pidOf(other)), "-n", process.execPath, `${import.meta.dirname}/pod_routes_peer.ts`],
+    {
+      stdio: ["ignore", "pipe", "inherit"],
+    },
+  );
+  children.push(peer);
+  await new Promise((resolve) => peer.stdout.once("data", resolve));
+
+  /** A refusal is an answer. */
+  const connect = (address: string) => ["timeout", "3", "bash", "-c", `echo > /dev/tcp/${address}/9`];
+  const reaches = (inside: typeof router, address: string) => {
+    const { stderr } = inside(...connect(address));
+    assert.match(stderr, /Connection refused/, `${address}: ${stderr}`);
+  };
+  await assert.rejects(
+    first.setRoutes(by("routes"), own),
+    /node far \(198.51.100.2\) is on another network: start all servers with --pod-network auto/,
+  );
+  await first.setRoutes(by("auto"), own);
+  await first.setRoutes(by("auto"), own);
+  const here = (...command: string[]) =>
+    spawnSync(command[0] ?? "", command.slice(1), { encoding: "utf8" }) as ReturnType<typeof router>;
+  reaches(pod, "10.42.1.2");
+  reaches(here, "10.42.1.2");
+  assert.match(run("ip", "link", "show", "wherry-vxlan"), /mtu 1450/);
+
+  // A link on the way takes less than this node's: found out, said, and told to pods.
+  const until = async (what: string, condition: () => boolean | Promise<boolean>) => {
+    const endMs = performance.now() + 20_000;
+    while (!(await condition())) {
+      assert.ok(performance.now() < endMs, `waited in vain for ${what}`);
+      // Lets the measuring go on.
+      await new Promise((resolve) => setTimeout(resolve, 20));
+    }
+  };
+  const ping = (bytes: number) => pod("ping", "-c1", "-W1", "-M", "do", "-s", String(bytes - 28), "10.42.1.2");
+  must(router, "ip link set far mtu 1300");
+  const again = createPodNetwork(log, "169.254.43.1", "/dev/shm/wherry-test.key");
+  await again.prepareNode({ podCidr: "10.42.0.0/24", ...shared });
+  await again.setRoutes(by("auto"), own);
+  await until("the way's measure", () => said.some((text) => text.includes('"bytes":1300')));
+  await until("the route to say so", () => /mtu 1250/.test(run("ip", "route", "show", "10.42.1.0/24")));
+  if (spawnSync("ping", ["-V"]).status === 0) {
+    assert.equal(ping(1250).status, 0);
+    assert.match(ping(1251).stdout, /mtu ?= ?1250/);
+  }
+  must(router, "ip link set far mtu 1500");
+
+  // What others take away is put back.
+  const restored = async () => {
+    const endMs = performance.now() + 20_000;
+    for (let found = ""; performance.now() < endMs; ) {
+      found = (await again.restore()).restored.join(", ");
+      if (found !== "") return found;
+    }
+    return "nothing";
+  };
+  run("ip", "link", "del", "wherry-vxlan");
+  assert.match(await restored(), /route 10.42.1.0\/24 via 10.42.1.0/);
+  reaches(pod, "10.42.1.2");
+
+  // A closed firewall lets the other node in, and nobody else gets into the tunnel.
+  run("nft", "add table inet site");
+  run("nft", "add chain inet site inputs { type filter hook input priority filter; policy drop; }");
+  assert.match(await restored(), /way for tunnels through inet site inputs/);
+  assert.match(run("nft", "list", "chain", "inet", "site", "inputs"), /ip saddr 198.51.100.2 udp dport 4789 accept/);
+  assert.match(run("nft", "list", "table", "ip", "wherry_tunnel"), /ip saddr != (\{ )?198.51.100.2( \})? drop/);
+  run("nft", "delete", "table", "inet", "site");
+  run("nft", "delete", "table", "ip", "wherry_tunnel");
+  assert.match(await restored(), /nft table wherry_tunnel/);
+  run("iptables", "-P", "INPUT", "DROP");
+  assert.match(await restored(), /way for tunnels through iptables's INPUT/);
+  run("iptables", "-P", "INPUT", "ACCEPT");
+
+  // The node has moved to this one's network: no tunnel is needed.
+  must(router, "ip address del 198.51.100.1/24 dev far");
+  // The kernel may show iptables what a bridge carries.
+  must(router, "iptables -P FORWARD ACCEPT");
+  must(router, "ip link add sw0 type bridge");
+  for (const line of [
+    "address flush dev near",
+    "link set near master sw0",
+    "link set far master sw0",
+    "link set sw0 up",
+  ])
+    must(router, `ip ${line}`);
+  for (const line of ["address add 192.0.2.3/24 dev up0", "route add 10.42.0.0/24 via 192.0.2.2"])
+    must(other, `ip ${line.replace("route add", "route replace")}`);
+  await again.setRoutes(by("auto", "192.0.2.3"), own);
+  reaches(pod, "10.42.1.2");
+  assert.doesNotMatch(run("ip", "link"), /vxlan/);
+  assert.doesNotMatch(run("nft", "list", "ruleset"), /tunnel/);
+
+  // WireGuard is never replaced by something that does not encrypt.
+  const key = await again.publicKey();
+  assert.match(key, /^[A-Za-z0-9+/]{43}=$/);
+  assert.equal(await first.publicKey(), key);
+  const spoken = by("wireguard", "192.0.2.3");
+  await assert.rejects(again.setRoutes(spoken, own), /node far has told no WireGuard key/);
+  if (spawnSync("ip", ["link", "add", "try0", "type", "wireguard"]).status !== 0)
+    await assert.rejects(
+      again.setRoutes(
+        spoken.map((route) => ({ ...route, publicKey: key })),
+        own,
+      ),
+      /this kernel has no WireGuard/,
+    );
+  assert.equal(run("ip", "route", "show", "10.42.1.0/24"), "");
+
+  await again.removeNode();
+  assert.doesNotMatch(run("ip", "link"), /wherry|whr/);
+  assert.doesNotMatch(run("nft", "list", "ruleset"), /wherry/);
+  assert.doesNotMatch(run("iptables", "-S"), /wherry/);
+  console.log("done");
+} finally {
+  for (const child of children) child.kill("SIGKILL");
+  spawnSync("rm", ["-f", "/dev/shm/wherry-test.key"]);
+}

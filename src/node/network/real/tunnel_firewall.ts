@@ -1,0 +1,112 @@
+/**
+ * Tunnels' packets come in by UDP from the other nodes. VXLAN knows no password: what comes from anybody else is dropped. And a firewall of the machine
+ * that is closed lets the nodes in. Real I/O, in the manner of nftables_firewall.ts.
+ */
+
+import { batch, must, run } from "../../../env/real/host/run_tool.ts";
+import type { IptablesTool } from "../../../env/real/net/iptables.ts";
+import { changeRules, iptablesTools, savedRules } from "../../../env/real/net/iptables.ts";
+import { type FirewallChain, insertRules } from "../nftables_firewall.ts";
+import { vxlan, type Way, wireguard } from "../node_paths.ts";
+import { listedChains, removeRules } from "./firewall_rules.ts";
+import { admitUdp, firewalldTable, forgetAdmitted } from "./firewalld.ts";
+
+const tableName = "wherry_tunnel";
+const comment = "wherry tunnel";
+
+interface Entry {
+  readonly address: string;
+  readonly port: number;
+}
+
+const entriesOf = (ways: readonly Way[]): Entry[] =>
+  ways.flatMap(({ kind, via }) => (kind === "direct" ? [] : [{ address: via, port: { vxlan, wireguard }[kind].port }]));
+
+const nodesOf = (ways: readonly Way[]) => ways.filter(({ kind }) => kind === "vxlan").map(({ via }) => via);
+
+/** Drops what comes to our own tunnel from others than these nodes; other programs' tunnels have other numbers. */
+function guardRules(ways: readonly Way[]): string {
+  const peers = nodesOf(ways);
+  const isOurs = `udp dport ${vxlan.port} @th,96,24 ${vxlan.vni}`;
+  return batch([
+    `table ip ${tableName}`,
+    `delete table ip ${tableName}`,
+    `table ip ${tableName} {`,
+    "  chain input {",
+    "    type filter hook input priority -10; policy accept;",
+    `    ${isOurs} ip saddr != { ${peers.join(", ")} } drop`,
+    "  }",
+    "}",
+  ]);
+}
+
+/** Resolves with whether it had to be made. */
+async function guard(ways: readonly Way[]): Promise<boolean> {
+  const nodes = nodesOf(ways);
+  const { stdout: shown } = await run("nft", ["list", "chain", "ip", tableName, "input"]);
+  if (nodes.length === 0) {
+    if (shown !== "") await run("nft", ["delete", "table", "ip", tableName]);
+    return false;
+  }
+  // One address stands there without its braces.
+  const listed = new Set(/ip saddr != (.*) drop/.exec(shown)?.[1]?.match(/[\d.]+/g));
+  if (listed.size === nodes.length && nodes.every((node) => listed.has(node))) return false;
+  await must("nft", ["-f", "-"], guardRules(ways));
+  return true;
+}
+
+/** Lets the nodes' packets through whatever could drop them. Resolves with what was opened, and with what cannot be. */
+export async function openForTunnels(ways: readonly Way[]): Promise<{ opened: string[]; problems: string[] }> {
+  const entries = entriesOf(ways);
+  const [opened, problems]: [string[], string[]] = [(await guard(ways)) ? [`nft table ${tableName}`] : [], []];
+  if (entries.length === 0) return { opened, problems };
+  for (const chain of await listedChains()) {
+    if (chain.hook !== "input" || chain.family === "ip6") continue;
+    const { family, table, name } = chain;
+    const shown = (await run("nft", ["list", "chain", family, table, name])).stdout;
+    if (!/policy drop|\b(drop|reject|jump|goto|queue)\b/.test(shown)) continue;
+    const rules = entries.map(
+      ({ address, port }) => `ip saddr ${address} udp dport ${port} accept comment "${comment}"`,
+    );
+    const missing = rules.filter((rule) => !shown.includes(rule));
+    if (missing.length === 0) continue;
+    const place = `${family} ${table} ${name}`;
+    if ((await run("nft", ["-f", "-"], insertRules(chain, missing))).code === 0)
+      opened.push(`way for tunnels through ${place}`);
+    else if (await admitsAll(chain, entries)) continue;
+    else if (table === firewalldTable && (await admitUdp(entries))) opened.push("way for tunnels through firewalld");
+    else
+      problems.push(
+        `the firewall (nft ${place}) may cut this node's pods off from other nodes', and cannot be changed by Wherry. Allow there: ${missing.join("; ")}`,
+      );
+  }
+  for (const tool of await iptablesTools())
+    if (await openIptables(tool, entries)) opened.push(`way for tunnels through ${tool}'s INPUT`);
+  return { opened, problems };
+}
+
+/** Whether the owner of a table has let them in, in a chain of its choice. */
+async function admitsAll({ family, table }: FirewallChain, entries: readonly Entry[]): Promise<boolean> {
+  const { stdout: shown } = await run("nft", ["list", "table", family, table]);
+  return entries.every(({ address, port }) => shown.includes(`ip saddr ${address} udp dport ${port} `));
+}
+
+const matchOf = ({ address, port }: Entry) =>
+  `INPUT -s ${address}/32 -p udp -m udp --dport ${port} -m comment --comment "${comment}" -j ACCEPT`;
+
+async function openIptables(tool: IptablesTool, entries: readonly Entry[]): Promise<boolean> {
+  const saved = (await savedRules(tool)) ?? "";
+  const isClosed = /^:INPUT DROP/m.test(saved) || /^-A INPUT (?!.*(wherry|-j ACCEPT))/m.test(saved);
+  const missing = entries.map(matchOf).filter((match) => !saved.includes(`-A ${match}`));
+  if (!isClosed || missing.length === 0) return false;
+  await changeRules(tool, "-I", missing);
+  return true;
+}
+
+/** Takes away all that the functions above have made. */
+export async function closeForTunnels(): Promise<void> {
+  await run("nft", ["delete", "table", "ip", tableName]);
+  const chains = await listedChains();
+  await removeRules(comment, chains);
+  if (chains.some(({ table }) => table === firewalldTable)) await forgetAdmitted();
+}

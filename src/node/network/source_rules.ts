@@ -1,0 +1,71 @@
+/**
+ * Tells the cluster's connections from outsiders', so that the accept rules in other firewalls apply only to the former.
+ * Pure; pod_firewall.ts loads it. DESIGN.md has the reasoning.
+ */
+import { createHash } from "node:crypto";
+import { vxlan, wireguard } from "./node_paths.ts";
+import { bridgeName } from "./pod_rules.ts";
+
+export const sourceTable = "wherry_sources";
+/** In the connection mark. The proxy uses the same bit: proxy/dataplane/kernel_chains.ts. */
+export const outsiderMark = "0x1000";
+
+export interface Sources {
+  readonly clusterCidr: string;
+  readonly serviceCidr: string;
+  /** Addresses of the nodes that route to this node's pods without a tunnel. */
+  readonly nodes: readonly string[];
+  /** Bridges of this host's plain Docker containers, which count as the node. */
+  readonly dockerBridges: readonly string[];
+  /** The host's firewall accepts every DNATed connection, as firewalld does, so Service IPs would bypass it. */
+  readonly acceptsAllDnat: boolean;
+}
+
+/** From the text of /proc/net/dev. */
+export function dockerBridgesIn(devices: string): string[] {
+  return [...devices.matchAll(/^\s*(docker0|br-[0-9a-f]{12}):/gm)].map(([, name = ""]) => name).sort();
+}
+
+/** Whether a listing by nft or iptables-save has such a rule that is not Wherry's. */
+export function acceptsAllDnat(rules: string): boolean {
+  return rules
+    .split("\n")
+    .some(
+      (line) => /ct status dnat .*accept|--ctstate \S*DNAT.* -j ACCEPT/.test(line) && !/comment "?wherry/.test(line),
+    );
+}
+
+/** A script that replaces the table, and a digest that appears in the table's listing. */
+export function sourceRules(sources: Sources): { readonly script: string; readonly digest: string } {
+  const { clusterCidr, serviceCidr, nodes, dockerBridges } = sources;
+  const digest = createHash("sha256").update(JSON.stringify(sources)).digest("hex").slice(0, 16);
+  const names = (devices: readonly string[]) => `{ ${devices.map((name) => `"${name}"`).join(", ")} }`;
+  const podDevices = [bridgeName, vxlan.device, wireguard.device];
+  const mark = `ct mark set ct mark | ${outsiderMark}`;
+  const members = [clusterCidr, ...new Set(nodes)].map((from) => `ip saddr ${from} fib saddr . iif oif exists return`);
+  const onlyOutsiders = [`ct mark & ${outsiderMark} == 0 return`, "ct direction reply return"];
+  const services = sources.acceptsAllDnat ? ["ct status dnat drop"] : [];
+  const chain = (hook: string, priority: string, rules: readonly string[]) =>
+    `  chain ${hook} {\n    type filter hook ${hook} priority ${priority}; policy accept;\n    ${rules.join("\n    ")}\n  }\n`;
+  const chains = [
+    chain("prerouting", "mangle", [
+      `ct state != new return comment "${digest}"`,
+      `iifname ${names(["lo", ...podDevices, ...dockerBridges])} return`,
+      ...members,
+      `ip saddr ${clusterCidr} ${mark}`,
+      `ip daddr ${clusterCidr} ${mark}`,
+      `ip daddr ${serviceCidr} ${mark}`,
+    ]),
+    // An outsider with a pod's source address is spoofing it.
+    chain("input", "filter - 6", [...onlyOutsiders, `ip saddr ${clusterCidr} drop`, ...services]),
+    // Not all forwarded packets: with br_netfilter this hook also sees what virtual machines on a bridge send each other.
+    chain("forward", "filter - 6", [
+      ...onlyOutsiders,
+      `ip saddr ${clusterCidr} oifname ${names(podDevices)} drop`,
+      `ip saddr ${clusterCidr} ct status dnat drop`,
+      ...services,
+    ]),
+  ];
+  const table = `table ip ${sourceTable}`;
+  return { script: `${table}\ndelete ${table}\n${table} {\n${chains.join("")}}\n`, digest };
+}

@@ -1,0 +1,107 @@
+/**
+ * What the node itself refuses, whoever put the pod here: a pod may come past the scheduler, by its `nodeName`. Pure; reasons and texts
+ * are Kubernetes' own, and the first rule that is broken decides.
+ */
+import type { Node } from "../../kinds/core/node.ts";
+import { hostPortTaken, matchesNodeSelection, tolerates } from "../../kinds/core/node_fit.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import { podAmountsWithOverhead } from "../../kinds/core/pod_amounts.ts";
+import type { PodSpec } from "../../kinds/core/pod_spec.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { integerValue, milliValue } from "../../kinds/quantity.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+import type { PressureCondition } from "../eviction/pressure.ts";
+import { isCritical } from "../eviction/ranking.ts";
+import { mostPods } from "../status/node_status.ts";
+import type { PodShare } from "./resource_allocations.ts";
+import { forbiddenSysctl } from "./sysctls.ts";
+
+export interface Refusal {
+  readonly reason: string;
+  readonly message: string;
+}
+
+/** A pod that is here already and has not ended. */
+export interface Neighbour {
+  readonly spec: DeepReadonly<PodSpec>;
+  /** What it was given. */
+  readonly share: PodShare;
+}
+
+export interface AdmissionInput {
+  readonly pod: Observed<Pod>;
+  readonly pressures: readonly PressureCondition[];
+  /** Undefined while there is none: then nothing that it would say counts. */
+  readonly node: Observed<Node> | undefined;
+  readonly neighbours: readonly Neighbour[];
+  readonly allocatable: PodShare & { readonly storageBytes: number };
+  /** Names and patterns that `--allowed-unsafe-sysctls` adds. */
+  readonly allowedSysctls: readonly string[];
+  readonly hasAppArmor: boolean;
+}
+
+export function refusalOf(input: AdmissionInput): Refusal | undefined {
+  const { pod, node, neighbours } = input;
+  const { spec } = pod;
+  if (isTurnedAway(pod, input.pressures))
+    return { reason: "Evicted", message: `The node had condition: [${input.pressures.join(" ")}]. ` };
+  const sysctl = forbiddenSysctl(spec, input.allowedSysctls);
+  if (sysctl !== undefined) return { reason: "SysctlForbidden", message: sysctl };
+  if (spec.os?.name && spec.os.name !== "linux")
+    return { reason: "PodOSNotSupported", message: "Failed to admit pod as the OS field doesn't match node OS" };
+  const short = shortage(input);
+  if (short !== undefined) return short;
+  const broken = (rule: string, why: string) => ({ reason: rule, message: `Predicate ${rule} failed: ${why}` });
+  if (node !== undefined && !matchesNodeSelection(spec, node))
+    return broken("NodeAffinity", "node(s) didn't match Pod's node affinity/selector");
+  const others = neighbours.map((one) => one.spec);
+  if (hostPortTaken(spec, others))
+    return broken("NodePorts", "node(s) didn't have free ports for the requested pod ports");
+  const repels = (node?.spec.taints ?? []).some(
+    (taint) => taint.effect === "NoExecute" && !tolerates(spec.tolerations ?? [], taint),
+  );
+  if (repels) return broken("TaintToleration", "node(s) had taints that the pod didn't tolerate");
+  if (!input.hasAppArmor && wantsAppArmor(spec))
+    return { reason: "AppArmor", message: "Cannot enforce AppArmor: AppArmor is not enabled on the host" };
+  return undefined;
+}
+
+/** Where memory alone is short, a pod that says what it needs may come. */
+function isTurnedAway(pod: Observed<Pod>, pressures: readonly PressureCondition[]): boolean {
+  if (pressures.length === 0 || isCritical(pod)) return false;
+  if (pressures.join() !== "MemoryPressure") return true;
+  const taint = { key: "node.kubernetes.io/memory-pressure", effect: "NoSchedule" };
+  return pod.status.qosClass === "BestEffort" && !tolerates(pod.spec.tolerations ?? [], taint);
+}
+
+function shortage({ pod, neighbours, allocatable }: AdmissionInput): Refusal | undefined {
+  const asked = podAmountsWithOverhead(pod.spec, "requests");
+  const storageOf = (spec: DeepReadonly<PodSpec>) => {
+    const quantity = podAmountsWithOverhead(spec, "requests").get("ephemeral-storage");
+    return quantity === undefined ? 0 : integerValue(quantity);
+  };
+  const sum = (amountOf: (one: Neighbour) => number) => neighbours.reduce((total, one) => total + amountOf(one), 0);
+  const [cpu, memory] = [asked.get("cpu"), asked.get("memory")];
+  const amounts: readonly (readonly [name: string, requested: number, used: number, capacity: number])[] = [
+    ["pods", 1, neighbours.length, mostPods],
+    ["cpu", cpu ? milliValue(cpu) : 0, sum(({ share }) => share.cpuMillis), allocatable.cpuMillis],
+    ["memory", memory ? integerValue(memory) : 0, sum(({ share }) => share.memoryBytes), allocatable.memoryBytes],
+    ["ephemeral-storage", storageOf(pod.spec), sum(({ spec }) => storageOf(spec)), allocatable.storageBytes],
+    // Nodes offer no huge pages, and Docker cannot limit them.
+    ...[...asked]
+      .filter(([name]) => name.startsWith("hugepages-"))
+      .map(([name, quantity]) => [name, integerValue(quantity), 0, 0] as const),
+  ];
+  const short = amounts.find(([, requested, used, capacity]) => requested > 0 && requested > capacity - used);
+  if (short === undefined) return undefined;
+  const [name, requested, used, capacity] = short;
+  const figures = `requested: ${requested}, used: ${used}, capacity: ${capacity}`;
+  return { reason: `OutOf${name}`, message: `Node didn't have enough resource: ${name}, ${figures}` };
+}
+
+function wantsAppArmor({ securityContext, ...spec }: DeepReadonly<PodSpec>): boolean {
+  const containers = [...spec.containers, ...(spec.initContainers ?? [])];
+  return [securityContext, ...containers.map((container) => container.securityContext)].some(
+    (context) => context?.appArmorProfile !== undefined && context.appArmorProfile.type !== "Unconfined",
+  );
+}

@@ -1,0 +1,98 @@
+/**
+ * Lets pods onto this node, or refuses them (pod_admission.ts): one after the other, so that two never get the same room. A pod that was let
+ * in stays so; it is asked about once, before anything is made for it.
+ */
+import type { Client } from "../../client/client.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { isNotFound } from "../../kinds/status_error.ts";
+import type { PressureCondition } from "../eviction/pressure.ts";
+import type { HostFacts } from "../host.ts";
+import type { NodeSettings } from "../node_settings.ts";
+import { isStaticPod } from "../static_pods/manifest.ts";
+import { allocatableOf } from "../status/node_status.ts";
+import { type Refusal, refusalOf } from "./admission.ts";
+import { podShare } from "./resize.ts";
+import type { NodeRoom } from "./resource_allocations.ts";
+
+export interface AdmissionOptions {
+  readonly client: Client;
+  readonly nodeName: string;
+  readonly facts: HostFacts;
+  readonly settings: NodeSettings;
+  readonly room: NodeRoom;
+  /** What the node is short of. */
+  pressures(): readonly PressureCondition[];
+  /** The machine shuts down. */
+  isEnding(): boolean;
+  /** This node's pods as the API has them: what it counts as ended leaves its room, whatever is still to be cleared away here. */
+  pods(): readonly Observed<Pod>[];
+}
+
+export class AdmissionDesk {
+  readonly #options: AdmissionOptions;
+  readonly #admitted = new Set<string>();
+  #turn: Promise<unknown> = Promise.resolve();
+
+  constructor(options: AdmissionOptions) {
+    this.#options = options;
+  }
+
+  /** It was here before this kubelet. */
+  keep(uid: string): void {
+    this.#admitted.add(uid);
+  }
+
+  forget(uid: string): void {
+    this.#admitted.delete(uid);
+  }
+
+  /** Rejects when the API does not answer: ask again. */
+  ask(pod: Observed<Pod>): Promise<Refusal | undefined> {
+    const answer = this.#turn.then(() => this.#ask(pod));
+    this.#turn = answer.catch(() => undefined);
+    return answer;
+  }
+
+  async #ask(pod: Observed<Pod>): Promise<Refusal | undefined> {
+    const { room, facts, settings } = this.#options;
+    const { uid } = pod.metadata;
+    if (this.#options.isEnding())
+      return { reason: "NodeShutdown", message: "Pod was rejected as the node is shutting down." };
+    // Not one that is kept up to date by a watch: the pod may be here for a label that is newer.
+    const node = await this.#node().catch((error: unknown) => {
+      // A static pod runs whether the API answers or not.
+      if (isStaticPod(pod)) return undefined;
+      throw error;
+    });
+    const neighbours = this.#options.pods().flatMap(({ metadata, spec, status }) => {
+      const isOver = status.phase === "Succeeded" || status.phase === "Failed";
+      const counts = metadata.uid !== uid && this.#admitted.has(metadata.uid) && !isOver;
+      return counts ? [{ spec, share: room.of(metadata.uid) }] : [];
+    });
+    const refusal = refusalOf({
+      pod,
+      pressures: this.#options.pressures(),
+      node,
+      neighbours,
+      allocatable: allocatableOf(facts, settings.eviction.thresholds),
+      allowedSysctls: settings.allowedUnsafeSysctls,
+      hasAppArmor: facts.hasAppArmor,
+    });
+    if (refusal !== undefined) return refusal;
+    this.#admitted.add(uid);
+    room.hold(uid, podShare(pod.spec));
+    return undefined;
+  }
+
+  async #node() {
+    const { client, nodeName } = this.#options;
+    try {
+      return await client.get(nodeKind, { name: nodeName });
+    } catch (error) {
+      if (isNotFound(error)) return undefined;
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,122 @@
+/** What a pod finds in /etc/hosts and /etc/resolv.conf. Pure. */
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { hostnameOf, qualifiedNameOf } from "../container/config.ts";
+
+export interface DnsSettings {
+  /** The cluster's DNS server; absent while there is none. */
+  readonly clusterDns: string | undefined;
+  readonly clusterDomain: string;
+}
+
+interface Resolver {
+  nameservers: string[];
+  searches: string[];
+  options: string[];
+}
+
+function parseResolvConf(text: string): Resolver {
+  const resolver: Resolver = { nameservers: [], searches: [], options: [] };
+  for (const line of text.split("\n")) {
+    const [word, ...rest] = line
+      .replace(/[#;].*/, "")
+      .trim()
+      .split(/\s+/);
+    if (word === "nameserver" && rest[0]) resolver.nameservers.push(rest[0]);
+    // systemd-resolved writes "search ." for an empty list. The kubelet drops it, and musl 1.2.3 fails on it.
+    if (word === "search" || word === "domain")
+      resolver.searches = rest.map((domain) => domain.replace(/\.$/, "")).filter((domain) => domain !== "");
+    if (word === "options") resolver.options.push(...rest);
+  }
+  return resolver;
+}
+
+/** What resolvers take: more servers are not asked, and a longer list of domains makes some of them end the program. */
+const mostNameservers = 3;
+const mostSearches = 32;
+const longestSearch = 253;
+const longestSearchLine = 2048;
+
+export interface ResolverFile {
+  readonly text: string;
+  /** What was left out, in the kubelet's words. */
+  readonly complaints: readonly string[];
+}
+
+export function resolvConf(pod: Observed<Pod>, settings: DnsSettings, nodeResolvConf: string): ResolverFile {
+  const { dnsPolicy = "ClusterFirst", hostNetwork, dnsConfig } = pod.spec;
+  const node = parseResolvConf(nodeResolvConf);
+  const usesCluster = dnsPolicy === "ClusterFirstWithHostNet" || (dnsPolicy === "ClusterFirst" && !hostNetwork);
+  let resolver: Resolver = node;
+  if (dnsPolicy === "None") resolver = { nameservers: [], searches: [], options: [] };
+  else if (usesCluster && settings.clusterDns !== undefined) {
+    const { clusterDomain: domain } = settings;
+    const namespace = pod.metadata.namespace ?? "default";
+    resolver = {
+      nameservers: [settings.clusterDns],
+      searches: [`${namespace}.svc.${domain}`, `svc.${domain}`, domain, ...node.searches],
+      options: ["ndots:5"],
+    };
+  } else if (!hostNetwork) {
+    // A pod does not reach what listens for the machine alone; the cluster's server asks it.
+    const reachable = (server: string) => (/^(127\.|::1$)/.test(server) ? (settings.clusterDns ?? server) : server);
+    resolver = { ...node, nameservers: node.nameservers.map(reachable) };
+  }
+  const options = new Map(resolver.options.map((option) => [option.split(":")[0] ?? option, option]));
+  for (const { name, value } of dnsConfig?.options ?? [])
+    if (name) options.set(name, value ? `${name}:${value}` : name);
+  const allServers = unique([...resolver.nameservers, ...(dnsConfig?.nameservers ?? [])]);
+  const nameservers = allServers.slice(0, mostNameservers);
+  const allSearches = unique([...resolver.searches, ...(dnsConfig?.searches ?? [])]);
+  const searches = fittingSearches(allSearches);
+  const complaints: string[] = [];
+  if (nameservers.length < allServers.length)
+    complaints.push(
+      `Nameserver limits were exceeded, some nameservers have been omitted, the applied nameserver line is: ${nameservers.join(" ")}`,
+    );
+  if (searches.length < allSearches.length)
+    complaints.push(
+      `Search Line limits were exceeded, some search paths have been omitted, the applied search line is: ${searches.join(" ")}`,
+    );
+  const lines = [
+    ...(searches.length > 0 ? [`search ${searches.join(" ")}`] : []),
+    ...nameservers.map((server) => `nameserver ${server}`),
+    ...(options.size > 0 ? [`options ${[...options.values()].join(" ")}`] : []),
+  ];
+  return { text: lines.map((line) => `${line}\n`).join(""), complaints };
+}
+
+function fittingSearches(all: readonly string[]): string[] {
+  const searches = all.slice(0, mostSearches).filter((domain) => domain.length <= longestSearch);
+  while (searches.join(" ").length > longestSearchLine) searches.pop();
+  return searches;
+}
+
+function unique(words: readonly string[]): string[] {
+  return [...new Set(words)];
+}
+
+export function hostsFile(
+  pod: Observed<Pod>,
+  podIp: string | undefined,
+  nodeHosts: string,
+  clusterDomain: string,
+): string {
+  const aliases = (pod.spec.hostAliases ?? []).map(({ ip, hostnames }) => `${ip}\t${(hostnames ?? []).join("\t")}\n`);
+  const tail = aliases.length > 0 ? `\n# Entries added by HostAliases.\n${aliases.join("")}` : "";
+  if (pod.spec.hostNetwork) return `# Kubernetes-managed hosts file (host network).\n${nodeHosts}${tail}`;
+  const name = hostnameOf(pod);
+  const fqdn = qualifiedNameOf(pod, clusterDomain);
+  const own = podIp === undefined ? "" : `${podIp}\t${fqdn === undefined ? "" : `${fqdn}\t`}${name}\n`;
+  return [
+    "# Kubernetes-managed hosts file.\n",
+    "127.0.0.1\tlocalhost\n",
+    "::1\tlocalhost ip6-localhost ip6-loopback\n",
+    "fe00::0\tip6-localnet\n",
+    "fe00::0\tip6-mcastprefix\n",
+    "fe00::1\tip6-allnodes\n",
+    "fe00::2\tip6-allrouters\n",
+    own,
+    tail,
+  ].join("");
+}

@@ -1,0 +1,68 @@
+/** Objects of the API as they were a moment ago: many pods of a node show the same ones, each at its own time. */
+import type { Client } from "../../client/client.ts";
+import type { Clock } from "../../env/clock.ts";
+import type { Kind, KubeObject, Observed } from "../../kinds/kind.ts";
+import { isNotFound } from "../../kinds/status_error.ts";
+
+interface Answer {
+  readonly atMs: number;
+  readonly object: Promise<unknown>;
+}
+
+const keyOf = ({ kind }: { readonly kind: string }, namespace: string, name: string) => `${kind} ${namespace}/${name}`;
+
+export class RecentObjects {
+  readonly #client: Client;
+  readonly #clock: Clock;
+  readonly #maxAgeMs: number;
+  /** Oldest first. */
+  readonly #answers = new Map<string, Answer>();
+
+  constructor(client: Client, clock: Clock, maxAgeMs = 10_000) {
+    this.#client = client;
+    this.#clock = clock;
+    this.#maxAgeMs = maxAgeMs;
+  }
+
+  /** Undefined: there is none. Rejects with StatusError when the API does not answer; that is asked again by the next one. */
+  find<T extends KubeObject>(kind: Kind<T>, namespace: string, name: string): Promise<Observed<T> | undefined> {
+    this.#expire();
+    const known = this.#answers.get(keyOf(kind, namespace, name));
+    if (known !== undefined) return known.object as Promise<Observed<T> | undefined>;
+    return this.fetch(kind, namespace, name);
+  }
+
+  /** Like `find`, but always reads from the API. Later calls of `find` never return an older version. */
+  fetch<T extends KubeObject>(kind: Kind<T>, namespace: string, name: string): Promise<Observed<T> | undefined> {
+    this.#expire();
+    const key = keyOf(kind, namespace, name);
+    const object = findObject(this.#client, kind, namespace, name);
+    this.#answers.delete(key);
+    this.#answers.set(key, { atMs: this.#clock.monotonicMs(), object });
+    object.catch(() => this.#answers.delete(key));
+    return object;
+  }
+
+  #expire(): void {
+    const nowMs = this.#clock.monotonicMs();
+    for (const [key, { atMs }] of this.#answers) {
+      if (nowMs - atMs < this.#maxAgeMs) break;
+      this.#answers.delete(key);
+    }
+  }
+}
+
+/** Undefined: there is none. Rejects with StatusError when the API does not answer. */
+export async function findObject<T extends KubeObject>(
+  client: Client,
+  kind: Kind<T>,
+  namespace: string,
+  name: string,
+): Promise<Observed<T> | undefined> {
+  try {
+    return await client.get(kind, { namespace, name });
+  } catch (error) {
+    if (isNotFound(error)) return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,201 @@
+/** One view of the engine for all workers: listed after each of its events, coalesced, and now and then without. */
+import { type Clock, nextBeat, sleep } from "../../env/clock.ts";
+import { describeError, type Log } from "../../env/log.ts";
+import type { PodIdentity } from "../container/names.ts";
+import type { ContainerRuntime, ObservedContainer, ObservedSandbox } from "../container/runtime.ts";
+import type { PodObservation } from "./actions.ts";
+
+export interface ObservedPodsOptions {
+  readonly runtime: Pick<ContainerRuntime, "list" | "events" | "ping">;
+  readonly clock: Clock;
+  readonly log: Log;
+  /** Something of this pod is other than before. */
+  changed(podUid: string): void;
+  /** The engine went away, or came back; called with the first answer too. */
+  availability(reachable: boolean, why: string): void;
+}
+
+type Listed = Awaited<ReturnType<ContainerRuntime["list"]>>;
+
+interface Entry {
+  readonly pod: PodIdentity;
+  readonly observation: { readonly sandboxes: ObservedSandbox[]; readonly containers: ObservedContainer[] };
+}
+
+const nothing: PodObservation = { sandboxes: [], containers: [] };
+const pollMs = 30_000;
+/** A list of a full node is half a megabyte. While lists tell nothing new, the polls between them only ask whether the engine is there. */
+const listAtRestMs = 120_000;
+const retryMs = 1000;
+
+export class ObservedPods {
+  readonly #options: ObservedPodsOptions;
+  #entries = new Map<string, Entry>();
+  #listing: Promise<void> | undefined;
+  #next: Promise<void> | undefined;
+  #reachable: boolean | undefined;
+  /** When the last list came, if it had nothing new. */
+  #unchangedMs: number | undefined;
+
+  constructor(options: ObservedPodsOptions) {
+    this.#options = options;
+  }
+
+  of(podUid: string): PodObservation {
+    return this.#entries.get(podUid)?.observation ?? nothing;
+  }
+
+  /** Every pod that has something on the engine. */
+  pods(): PodIdentity[] {
+    return [...this.#entries.values()].map(({ pod }) => pod);
+  }
+
+  containers(): ObservedContainer[] {
+    return [...this.#entries.values()].flatMap(({ observation }) => observation.containers);
+  }
+
+  container(containerId: string): ObservedContainer | undefined {
+    for (const { observation } of this.#entries.values()) {
+      const found = observation.containers.find(({ id }) => id === containerId);
+      if (found) return found;
+    }
+    return undefined;
+  }
+
+  /** Addresses that sandboxes hold ("10.42.0.7/24"), by the pod's uid. */
+  addresses(): Map<string, string> {
+    const held = new Map<string, string>();
+    for (const [uid, { observation }] of this.#entries)
+      for (const { state, podAddress } of observation.sandboxes)
+        if (state !== "exited" && podAddress !== undefined) held.set(podAddress, uid);
+    return held;
+  }
+
+  /** Resolves when a list that began after this call is in. Rejects with RuntimeError. */
+  refresh(): Promise<void> {
+    if (this.#listing === undefined) {
+      this.#listing = this.#list().finally(() => {
+        this.#listing = undefined;
+      });
+      return this.#listing;
+    }
+    // One that runs may have missed what the caller did: the next one is for all who ask meanwhile.
+    const running = this.#listing;
+    this.#next ??= running
+      .catch(() => undefined)
+      .then(() => {
+        this.#next = undefined;
+        return this.refresh();
+      });
+    return this.#next;
+  }
+
+  async #list(): Promise<void> {
+    const { runtime, changed, clock } = this.#options;
+    this.#unchangedMs = undefined;
+    let listed: Listed;
+    try {
+      listed = await runtime.list();
+    } catch (error) {
+      this.#tell(false, describeError(error));
+      throw error;
+    }
+    const before = this.#entries;
+    const entries = byPod(listed);
+    this.#entries = entries;
+    this.#tell(true, "");
+    const others: string[] = [];
+    for (const [uid, { observation }] of before)
+      if (!isSame(observation, entries.get(uid)?.observation ?? nothing)) others.push(uid);
+    for (const uid of entries.keys()) if (!before.has(uid)) others.push(uid);
+    if (others.length === 0) this.#unchangedMs = clock.monotonicMs();
+    for (const uid of others) changed(uid);
+  }
+
+  #tell(reachable: boolean, why: string): void {
+    if (reachable === this.#reachable) return;
+    this.#reachable = reachable;
+    this.#options.availability(reachable, why);
+  }
+
+  /** Follows the engine until `signal` is aborted. Never rejects. */
+  async run(signal: AbortSignal): Promise<void> {
+    await Promise.all([this.#followEvents(signal), this.#poll(signal)]);
+  }
+
+  async #followEvents(signal: AbortSignal): Promise<void> {
+    const { runtime, log } = this.#options;
+    try {
+      for await (const { type, containerId } of runtime.events(signal)) {
+        if (type === "died" && containerId !== undefined) this.#afterDeath(containerId, signal);
+        else this.refresh().catch(() => undefined);
+      }
+    } catch (error) {
+      if (!signal.aborted) log.error("the engine's events ended; polling goes on", { error: describeError(error) });
+    }
+  }
+
+  /** Docker tells of a death before its own list knows (seen on 20.10): asks again until the list agrees, or gives up. */
+  async #afterDeath(id: string, signal: AbortSignal): Promise<void> {
+    for (let pauseMs = 10; pauseMs <= 5000 && !signal.aborted; pauseMs *= 2) {
+      try {
+        await this.refresh();
+      } catch {
+        // The engine is away: whoever asks next, or the poll, lists again.
+        return;
+      }
+      if (!this.#runs(id)) return;
+      await sleep(this.#options.clock, pauseMs, signal);
+    }
+  }
+
+  #runs(id: string): boolean {
+    for (const { observation } of this.#entries.values())
+      for (const one of [...observation.sandboxes, ...observation.containers])
+        if (one.id === id) return one.state === "running";
+    return false;
+  }
+
+  async #poll(signal: AbortSignal): Promise<void> {
+    const { clock, runtime } = this.#options;
+    while (!signal.aborted) {
+      const isAtRest = this.#unchangedMs !== undefined && clock.monotonicMs() - this.#unchangedMs < listAtRestMs;
+      const asked = isAtRest ? runtime.ping().catch(() => this.refresh()) : this.refresh();
+      const well = await asked.then(
+        () => true,
+        () => false,
+      );
+      await (well ? nextBeat(clock, pollMs, signal) : sleep(clock, retryMs, signal));
+    }
+  }
+}
+
+function byPod({ sandboxes, containers }: Listed): Map<string, Entry> {
+  const entries = new Map<string, Entry>();
+  const of = (pod: PodIdentity) => {
+    let entry = entries.get(pod.uid);
+    if (entry === undefined) {
+      entry = { pod, observation: { sandboxes: [], containers: [] } };
+      entries.set(pod.uid, entry);
+    }
+    return entry.observation;
+  };
+  for (const sandbox of sandboxes) of(sandbox.pod).sandboxes.push(sandbox);
+  for (const container of containers) of(container.pod).containers.push(container);
+  return entries;
+}
+
+/** The same things in the same states, in whatever order. */
+function isSame(one: PodObservation, other: PodObservation): boolean {
+  return haveSameStates(one.sandboxes, other.sandboxes) && haveSameStates(one.containers, other.containers);
+}
+
+function haveSameStates<T extends ObservedSandbox | ObservedContainer>(
+  some: readonly T[],
+  others: readonly T[],
+): boolean {
+  return (
+    some.length === others.length &&
+    some.every(({ id, state }) => others.some((other) => other.id === id && other.state === state))
+  );
+}

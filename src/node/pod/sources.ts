@@ -1,0 +1,114 @@
+/** The objects of the API that a pod's environment and volumes refer to, read when they are needed. */
+import type { Client } from "../../client/client.ts";
+import { type ConfigMap, configMapKind } from "../../kinds/core/config_map.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import { type Secret, secretKind } from "../../kinds/core/secret.ts";
+import { type Service, serviceKind } from "../../kinds/core/service.ts";
+import type { Kind, KubeObject, Observed } from "../../kinds/kind.ts";
+import { type EnvironmentSources, environmentReferences } from "../container/environment.ts";
+import type { RegistryLogin } from "../container/runtime.ts";
+import { loginsFor } from "../images/pull_secrets.ts";
+import { isStaticPod } from "../static_pods/manifest.ts";
+import { volumeReferences } from "../volumes/pod_volumes.ts";
+import { ephemeralContainers } from "./actions.ts";
+import { findObject, type RecentObjects } from "./object_cache.ts";
+
+export interface SourcesOptions {
+  readonly client: Client;
+  readonly recent: RecentObjects;
+  readonly nodeIp: string;
+  readonly allocatable: EnvironmentSources["allocatable"];
+}
+
+/** The logins for `image` among the pod's imagePullSecrets; a secret that is missing is passed over. */
+export async function readLogins(client: Client, pod: Observed<Pod>, image: string): Promise<readonly RegistryLogin[]> {
+  const names = (pod.spec.imagePullSecrets ?? []).flatMap(({ name }) => name ?? []);
+  const found = await Promise.all(
+    names.map((name) => findObject(client, secretKind, pod.metadata.namespace ?? "default", name)),
+  );
+  return loginsFor(
+    image,
+    found.filter((secret) => secret !== undefined),
+  );
+}
+
+/** What a pod's environment and volumes are made of. Rejects with StatusError when the API does not answer. */
+export async function readSources(
+  options: SourcesOptions,
+  pod: Observed<Pod>,
+  podIp: string,
+  fetchTokens: (pod: Observed<Pod>) => Promise<EnvironmentSources["token"]>,
+): Promise<EnvironmentSources> {
+  const { client } = options;
+  const namespace = pod.metadata.namespace ?? "default";
+  const containers = [...(pod.spec.initContainers ?? []), ...pod.spec.containers, ...ephemeralContainers(pod)];
+  const references = [volumeReferences(pod.spec.volumes ?? []), ...containers.map(environmentReferences)];
+  let services: readonly Observed<Service>[] = [];
+  const readServices = async () => {
+    // How a program finds the API is told whatever the pod wants to know of others.
+    const [kubernetes, own] = await Promise.all([
+      findObject(client, serviceKind, "default", "kubernetes"),
+      pod.spec.enableServiceLinks === false ? undefined : client.list(serviceKind, { namespace }),
+    ]);
+    const others = own?.items.filter(({ metadata }) => metadata.uid !== kubernetes?.metadata.uid) ?? [];
+    services = [...(kubernetes ? [kubernetes] : []), ...others];
+  };
+  const told = readServices().catch((error: unknown) => {
+    // A static pod runs whether the API answers or not.
+    if (!isStaticPod(pod)) throw error;
+  });
+  const read: FindObject = (kind, ofNamespace, name) => options.recent.fetch(kind, ofNamespace, name);
+  const [sources] = await Promise.all([sourcesOf(options, read, pod, podIp, references, fetchTokens), told]);
+  return { ...sources, services };
+}
+
+/** The same for the volumes alone, of a pod that runs: as the objects were a moment ago. */
+export async function readVolumeSources(
+  options: SourcesOptions,
+  pod: Observed<Pod>,
+  podIp: string,
+  fetchTokens: (pod: Observed<Pod>) => Promise<EnvironmentSources["token"]>,
+): Promise<EnvironmentSources> {
+  const references = [volumeReferences(pod.spec.volumes ?? [])];
+  const read: FindObject = (kind, namespace, name) => options.recent.find(kind, namespace, name);
+  return { ...(await sourcesOf(options, read, pod, podIp, references, fetchTokens)), services: [] };
+}
+
+type FindObject = <T extends KubeObject>(
+  kind: Kind<T>,
+  namespace: string,
+  name: string,
+) => Promise<Observed<T> | undefined>;
+
+async function sourcesOf(
+  { nodeIp, allocatable }: SourcesOptions,
+  find: FindObject,
+  pod: Observed<Pod>,
+  podIp: string,
+  references: readonly { readonly configMaps: readonly string[]; readonly secrets: readonly string[] }[],
+  fetchTokens: (pod: Observed<Pod>) => Promise<EnvironmentSources["token"]>,
+): Promise<Omit<EnvironmentSources, "services">> {
+  const namespace = pod.metadata.namespace ?? "default";
+  const configMaps = new Map<string, Observed<ConfigMap>>();
+  const secrets = new Map<string, Observed<Secret>>();
+  const [token] = await Promise.all([
+    fetchTokens(pod),
+    ...[...new Set(references.flatMap((one) => one.configMaps))].map(async (name) => {
+      const found = await find(configMapKind, namespace, name);
+      if (found) configMaps.set(name, found);
+    }),
+    ...[...new Set(references.flatMap((one) => one.secrets))].map(async (name) => {
+      const found = await find(secretKind, namespace, name);
+      if (found) secrets.set(name, found);
+    }),
+  ]);
+  return {
+    pod,
+    configMap: (name) => configMaps.get(name),
+    secret: (name) => secrets.get(name),
+    token,
+    podIp,
+    nodeIp,
+    allocatable,
+  };
+}

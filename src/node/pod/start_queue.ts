@@ -1,0 +1,63 @@
+/**
+ * How many pods' starts the engine works on at once. Each costs it a tenth of a second of processor time: all at once, every pod would be ready
+ * only when the last one is. In turns the first are ready at once, and the last no later.
+ */
+import type { Clock } from "../../env/clock.ts";
+
+/** A start that hangs (a mount of a server that is away) must not stand in the way of others. */
+const patienceMs = 10_000;
+
+export class StartTurns {
+  readonly #clock: Clock;
+  readonly #most: number;
+  #running = 0;
+  #lastPlace = 0;
+  /** Who came first is the first again with its next step. */
+  readonly #waiting: { readonly place: number; readonly begin: () => void }[] = [];
+
+  constructor(clock: Clock, cpus: number) {
+    this.#clock = clock;
+    // One more, for the engine also waits for its disk.
+    this.#most = cpus + 1;
+  }
+
+  /** A pod's place in the queue, for all its steps. */
+  newPlace(): number {
+    return ++this.#lastPlace;
+  }
+
+  /** Does one step of a start when it is its turn. */
+  async take<T>(place: number, step: () => Promise<T>): Promise<T> {
+    if (this.#running >= this.#most) await this.#wait(place);
+    else this.#running++;
+    let isOver = false;
+    const leave = () => {
+      if (isOver) return;
+      isOver = true;
+      if (this.#waiting.length === 0) this.#running--;
+      // After a moment: whoever has done this step may have another one, and comes before those that wait.
+      else this.#clock.schedule(0, () => this.#handOn());
+    };
+    const patience = this.#clock.schedule(patienceMs, leave);
+    try {
+      return await step();
+    } finally {
+      patience.cancel();
+      leave();
+    }
+  }
+
+  #handOn(): void {
+    const next = this.#waiting.shift();
+    if (next === undefined) this.#running--;
+    else next.begin();
+  }
+
+  /** Until somebody hands on a turn. */
+  #wait(place: number): Promise<void> {
+    return new Promise((begin) => {
+      const after = this.#waiting.findIndex((other) => other.place > place);
+      this.#waiting.splice(after < 0 ? this.#waiting.length : after, 0, { place, begin });
+    });
+  }
+}

@@ -1,0 +1,350 @@
+/** A pod's status from what is observed. Pure; the texts are Kubernetes' own. */
+import { rfc3339 } from "../../env/clock.ts";
+import type { ResourceRequirements } from "../../kinds/core/container.ts";
+import type { ContainerState, ContainerStatus, PodCondition, PodStatus } from "../../kinds/core/pod_status.ts";
+import { sameValue } from "../../kinds/equality.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+import { copyJson, equalJson, type Fields } from "../../lib/json/fields.ts";
+import { appliedSettings, reportedSettings } from "../container/applied_settings.ts";
+import type { AnyContainer } from "../container/environment.ts";
+import { lostReason } from "../container/removed_containers.ts";
+import type { ObservedContainer } from "../container/runtime.ts";
+import {
+  ephemeralContainers,
+  instancesOf,
+  isFinished,
+  isInitialised,
+  isSidecar,
+  type PlanInput,
+  restarts,
+  runningSandbox,
+} from "./actions.ts";
+import type { Grant, Resources } from "./resize.ts";
+
+export interface Waiting {
+  readonly reason: string;
+  readonly message?: string;
+}
+
+export interface StatusInput extends Omit<PlanInput, "backOffMs"> {
+  /** Why a container does not run, as far as its last try says: ImagePullBackOff and the like. */
+  waiting(name: string): Waiting | undefined;
+  /** The pause that an ended container waits for, milliseconds; undefined when it does not. */
+  crashLoopMs(name: string): number | undefined;
+  /** What the container left at its terminationMessagePath. */
+  terminationMessage(containerId: string): string | undefined;
+  /** Why containers do not have what the pod's spec asks for: the node cannot give it, or the engine refused. */
+  readonly resize: { readonly pending: Grant["pending"] | undefined; readonly refusal: string | undefined };
+  readonly podIp: string | undefined;
+  readonly nodeIp: string;
+  /** The pod is being ended, or was: nothing starts again. */
+  readonly ending: boolean;
+  readonly verdict?: Verdict;
+}
+
+/** What the kubelet itself decided about a pod: it is over. */
+export interface Verdict {
+  readonly reason: string;
+  readonly message: string;
+  /** It never began here. */
+  readonly isRefusal?: boolean;
+  /** It had to go for the sake of others. */
+  readonly isDisruption?: boolean;
+  /** In place of the pod's own. */
+  readonly graceSeconds?: number;
+}
+
+const containerId = (container: ObservedContainer) => `docker://${container.id}`;
+
+function terminated(container: ObservedContainer, message: string | undefined): ContainerState {
+  const code = container.exitCode ?? 0;
+  const reason = container.lost
+    ? lostReason
+    : container.error
+      ? "ContainerCannotRun"
+      : container.oomKilled
+        ? "OOMKilled"
+        : code === 0
+          ? "Completed"
+          : "Error";
+  const text = message || container.error;
+  return {
+    terminated: {
+      exitCode: code,
+      reason,
+      ...(text ? { message: text } : {}),
+      startedAt: rfc3339(container.startedAtMs ?? container.createdAtMs),
+      finishedAt: rfc3339(container.finishedAtMs ?? container.createdAtMs),
+      containerID: containerId(container),
+    },
+  };
+}
+
+function amountsOf({ limits, requests }: Resources = {}): ResourceRequirements {
+  return { ...(limits ? { limits: { ...limits } } : {}), ...(requests ? { requests: { ...requests } } : {}) };
+}
+
+/** Mounts, user and stop signal, as the latest instance of the container has them. */
+function settingsOf(
+  { pod }: StatusInput,
+  container: AnyContainer,
+  latest: ObservedContainer | undefined,
+): Partial<ContainerStatus> {
+  const applied = latest && (appliedSettings(latest) ?? reportedSettings(pod.status, containerId(latest)));
+  const volumeMounts = (container.volumeMounts ?? []).map(({ name, mountPath, readOnly, recursiveReadOnly }) => {
+    const isRecursive = latest
+      ? applied?.recursiveReadOnly.some((path) => path === mountPath || path === `/${mountPath}`)
+      : recursiveReadOnly === "Enabled";
+    return {
+      name,
+      mountPath,
+      ...(readOnly ? { readOnly, recursiveReadOnly: isRecursive ? "Enabled" : "Disabled" } : {}),
+    };
+  });
+  const { user } = applied ?? {};
+  const stopSignal = latest && container.lifecycle?.stopSignal;
+  return {
+    ...(volumeMounts.length === 0 ? {} : { volumeMounts }),
+    ...(user ? { user: { linux: { ...user, supplementalGroups: [...user.supplementalGroups] } } } : {}),
+    ...(stopSignal ? { stopSignal } : {}),
+  };
+}
+
+function containerStatus(input: StatusInput, container: AnyContainer, init: boolean): ContainerStatus {
+  const { pod, observed } = input;
+  const [latest, previous] = instancesOf(observed, container.name);
+  const messageOf = (one: ObservedContainer) => input.terminationMessage(one.id);
+  const last = (one: ObservedContainer | undefined) =>
+    one?.state === "exited" ? { lastState: terminated(one, messageOf(one)) } : { lastState: {} };
+  const { requests } = container.resources ?? {};
+  const base = {
+    name: container.name,
+    image: latest?.image || (container.image ?? ""),
+    imageID: latest ? `docker://${latest.imageId}` : "",
+    restartCount: latest?.attempt ?? 0,
+    ...(requests ? { allocatedResources: { ...requests } } : {}),
+    resources: amountsOf(latest?.state === "running" ? input.given(latest) : container.resources),
+    ...(latest ? { containerID: containerId(latest) } : {}),
+    ...settingsOf(input, container, latest),
+  };
+  const waits = input.waiting(container.name);
+  if (latest?.state === "running") {
+    const probes = input.probes(latest);
+    return {
+      ...base,
+      ready: init && !isSidecar(container) ? false : probes.ready,
+      started: probes.started,
+      state: { running: { startedAt: rfc3339(latest.startedAtMs ?? latest.createdAtMs) } },
+      ...last(previous),
+    };
+  }
+  if (latest?.state === "exited") {
+    const ended = terminated(latest, messageOf(latest));
+    const endedWell = init && !isSidecar(container) && latest.exitCode === 0;
+    const state = (waiting: Waiting) => ({
+      ...base,
+      ready: false,
+      started: false,
+      state: { waiting: { reason: waiting.reason, ...(waiting.message ? { message: waiting.message } : {}) } },
+      lastState: ended,
+    });
+    const comesBack = !input.ending && !endedWell && restarts(pod, container, init, latest);
+    if (comesBack && waits) return state(waits);
+    const pauseMs = input.crashLoopMs(container.name);
+    if (comesBack && pauseMs !== undefined) {
+      const { metadata } = pod;
+      const where = `${container.name} pod=${metadata.name}_${metadata.namespace}(${metadata.uid})`;
+      const pause =
+        pauseMs >= 60_000 ? `${Math.floor(pauseMs / 60_000)}m${(pauseMs % 60_000) / 1000}s` : `${pauseMs / 1000}s`;
+      return state({
+        reason: "CrashLoopBackOff",
+        message: `back-off ${pause} restarting failed container=${where}`,
+      });
+    }
+    // An end that is told stands: the API takes no other word of a container whose policy would let it rest.
+    const rests = !restarts(pod, container, init, { ...latest, replaced: false });
+    if (comesBack && rests) return state({ reason: "ContainerCreating" });
+    return { ...base, ready: endedWell, started: false, state: ended, ...last(previous) };
+  }
+  const reason = (pod.spec.initContainers ?? []).length > 0 ? "PodInitializing" : "ContainerCreating";
+  const unstarted: Waiting = waits ?? { reason };
+  return {
+    ...base,
+    ready: false,
+    started: false,
+    state: { waiting: { reason: unstarted.reason, ...(unstarted.message ? { message: unstarted.message } : {}) } },
+    ...last(previous),
+  };
+}
+
+function phaseOf(input: StatusInput, main: readonly ContainerStatus[], initialised: boolean): string {
+  const { pod, observed } = input;
+  const before = pod.status.phase;
+  if (before === "Succeeded" || before === "Failed") return before;
+  if (input.verdict) return "Failed";
+  // Who reads that a pod is over may count on it that nothing of it runs any more.
+  const isOver = !(pod.spec.initContainers ?? []).some(
+    (container) => isSidecar(container) && instancesOf(observed, container.name)[0]?.state === "running",
+  );
+  const finished = isOver ? isFinished(pod, observed) : "running";
+  if (finished === "failed") return "Failed";
+  if (finished === "succeeded") return "Succeeded";
+  if (isOver && input.ending && main.every(({ state }) => state?.terminated !== undefined))
+    return main.some(({ state }) => state?.terminated?.exitCode !== 0) ? "Failed" : "Succeeded";
+  if (!initialised && !main.some(({ lastState, state }) => lastState?.terminated || state?.terminated))
+    return "Pending";
+  const neverRan = main.some(
+    ({ state, lastState }) => state?.waiting !== undefined && lastState?.terminated === undefined,
+  );
+  return neverRan ? "Pending" : "Running";
+}
+
+function isResizing({ pod, observed, given }: StatusInput): boolean {
+  return [...(pod.spec.initContainers ?? []), ...pod.spec.containers].some(({ name, resources }) => {
+    const [latest] = instancesOf(observed, name);
+    return latest?.state === "running" && !sameValue(given(latest), resources);
+  });
+}
+
+/** Of a pod that ended before anything was made for it, which has no more to tell than why. */
+function refusedStatus({ pod, observed, verdict, nowMs }: StatusInput): PodStatus | undefined {
+  const { phase, reason, message, startTime, qosClass, containerStatuses, conditions } = pod.status;
+  const wasRefused = phase === "Failed" && containerStatuses === undefined && observed.sandboxes.length === 0;
+  if (!verdict?.isRefusal && !wasRefused) return undefined;
+  const { generation } = pod.metadata;
+  return {
+    phase: "Failed",
+    ...(verdict || !conditions ? {} : { conditions: conditions.map((condition) => ({ ...condition })) }),
+    ...(generation === undefined ? {} : { observedGeneration: generation }),
+    startTime: startTime ?? rfc3339(nowMs),
+    qosClass,
+    reason: verdict?.reason ?? reason,
+    message: verdict?.message ?? message,
+  };
+}
+
+/** The status that the pod should have. Fields and conditions of others are kept. */
+export function podStatus(input: StatusInput): PodStatus {
+  const { pod, observed, nowMs } = input;
+  const refused = refusedStatus(input);
+  if (refused !== undefined) return refused;
+  const sandbox = runningSandbox(observed);
+  const initContainers = pod.spec.initContainers ?? [];
+  const initialised = sandbox
+    ? isInitialised(pod, observed, sandbox, input)
+    : initContainers.every((container) => {
+        const [latest] = instancesOf(observed, container.name);
+        return latest?.state === "exited" && latest.exitCode === 0;
+      });
+  const inits = initContainers.map((container) => containerStatus(input, container, true));
+  const mains = pod.spec.containers
+    .map((container) => containerStatus(input, container, false))
+    .sort((a, b) => (a.name < b.name ? -1 : 1));
+  const ephemeral = ephemeralContainers(pod).map((container) => {
+    // Nobody asks whether it is ready.
+    const { started, ...status } = containerStatus(input, container, false);
+    return { ...status, ready: false };
+  });
+  const phase = phaseOf(input, mains, initialised);
+  const over = phase === "Succeeded" || phase === "Failed";
+
+  const generation = pod.metadata.generation;
+  const conditions: PodCondition[] = [];
+  const old = new Map((pod.status.conditions ?? []).map((condition) => [condition.type, condition]));
+  const put = (type: string, holds: boolean, reason?: string, message?: string) => {
+    const was = old.get(type);
+    old.delete(type);
+    const status = holds ? "True" : "False";
+    conditions.push({
+      type,
+      status,
+      lastProbeTime: was?.lastProbeTime,
+      lastTransitionTime: was?.status === status && was.lastTransitionTime ? was.lastTransitionTime : rfc3339(nowMs),
+      ...(generation === undefined ? {} : { observedGeneration: generation }),
+      ...(reason ? { reason } : {}),
+      ...(message ? { message } : {}),
+    });
+  };
+  // Kubernetes' kubelet tells of the end only when the sandbox is gone: nobody sees an ended pod that has one.
+  const hasEnded = phase === "Succeeded" || phase === "Failed";
+  put("PodReadyToStartContainers", sandbox !== undefined && input.podIp !== undefined && !hasEnded);
+  const uninitialised = inits.filter(({ ready }) => !ready).map(({ name }) => name);
+  if (phase === "Succeeded") put("Initialized", true, "PodCompleted");
+  else if (initialised) put("Initialized", true);
+  else
+    put(
+      "Initialized",
+      false,
+      "ContainersNotInitialized",
+      `containers with incomplete status: [${uninitialised.join(" ")}]`,
+    );
+  const readiness = new Map([...inits, ...mains].map(({ name, ready }) => [name, ready]));
+  const unready = [...initContainers.filter(isSidecar), ...pod.spec.containers]
+    .map(({ name }) => name)
+    .filter((name) => !readiness.get(name));
+  const containersReady = unready.length === 0 && !over && initialised;
+  const why: readonly [string?, string?] =
+    phase === "Succeeded"
+      ? ["PodCompleted"]
+      : phase === "Failed"
+        ? ["PodFailed"]
+        : containersReady
+          ? []
+          : ["ContainersNotReady", `containers with unready status: [${unready.join(" ")}]`];
+  const gates = (pod.spec.readinessGates ?? []).filter(
+    ({ conditionType }) => (pod.status.conditions ?? []).find(({ type }) => type === conditionType)?.status !== "True",
+  );
+  if (containersReady && gates.length > 0) {
+    const texts = gates.map(({ conditionType }) =>
+      (pod.status.conditions ?? []).some(({ type }) => type === conditionType)
+        ? `the status of pod readiness gate "${conditionType}" is not "True", but False`
+        : `corresponding condition of pod readiness gate "${conditionType}" does not exist.`,
+    );
+    put("Ready", false, "ReadinessGatesNotReady", texts.join(", "));
+  } else put("Ready", containersReady, ...why);
+  put("ContainersReady", containersReady, ...why);
+  put("PodScheduled", true);
+  if (input.verdict?.isDisruption) put("DisruptionTarget", true, "TerminationByKubelet", input.verdict.message);
+  const { pending, refusal } = input.resize;
+  if (pending !== undefined) put("PodResizePending", true, pending.reason, pending.message);
+  if (isResizing(input)) put("PodResizeInProgress", true, refusal === undefined ? undefined : "Error", refusal);
+  // These two are only there while they hold.
+  old.delete("PodResizePending");
+  old.delete("PodResizeInProgress");
+  // A condition that another part wrote is its own.
+  for (const other of old.values()) conditions.push({ ...other });
+
+  const reason = input.verdict?.reason ?? pod.status.reason;
+  const message = input.verdict?.message ?? pod.status.message;
+  return {
+    phase,
+    conditions,
+    ...(generation === undefined ? {} : { observedGeneration: generation }),
+    hostIP: input.nodeIp,
+    hostIPs: [{ ip: input.nodeIp }],
+    ...(input.podIp === undefined ? {} : { podIP: input.podIp, podIPs: [{ ip: input.podIp }] }),
+    startTime: pod.status.startTime ?? rfc3339(nowMs),
+    qosClass: pod.status.qosClass,
+    ...(reason ? { reason } : {}),
+    ...(message ? { message } : {}),
+    ...(inits.length === 0 ? {} : { initContainerStatuses: inits }),
+    containerStatuses: mains,
+    ...(ephemeral.length === 0 ? {} : { ephemeralContainerStatuses: ephemeral }),
+  };
+}
+
+/** JSON merge patch from one status to another; undefined when they say the same. */
+export function statusPatch(
+  from: DeepReadonly<PodStatus>,
+  to: DeepReadonly<PodStatus>,
+): Record<string, unknown> | undefined {
+  const before: Readonly<Fields> = from;
+  const after: Readonly<Fields> = to;
+  const patch: Fields = {};
+  for (const [key, value] of Object.entries(after))
+    if (value !== undefined && !equalJson(before[key], value)) patch[key] = copyJson(value);
+  // Of what is ours, only these go away again.
+  for (const key of ["reason", "message", "podIP", "podIPs", "conditions"])
+    if (before[key] !== undefined && after[key] === undefined) patch[key] = null;
+  return Object.keys(patch).length === 0 ? undefined : patch;
+}

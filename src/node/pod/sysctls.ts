@@ -1,0 +1,35 @@
+/** Which kernel settings a pod may make: those that stay in its own namespaces and harm no neighbour. Pure. */
+import type { PodSpec } from "../../kinds/core/pod_spec.ts";
+import { dottedSysctl, sysctlNamespace } from "../../kinds/core/sysctl_names.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+
+const safe: ReadonlySet<string> = new Set([
+  "kernel.shm_rmid_forced",
+  "net.ipv4.ip_local_port_range",
+  "net.ipv4.tcp_syncookies",
+  "net.ipv4.ping_group_range",
+  "net.ipv4.ip_unprivileged_port_start",
+  "net.ipv4.ip_local_reserved_ports",
+  "net.ipv4.tcp_keepalive_time",
+  "net.ipv4.tcp_fin_timeout",
+  "net.ipv4.tcp_keepalive_intvl",
+  "net.ipv4.tcp_keepalive_probes",
+  "net.ipv4.tcp_rmem",
+  "net.ipv4.tcp_wmem",
+]);
+
+/** `allowed`: further names; one that ends in an asterisk stands for all that begin so. */
+export function forbiddenSysctl(spec: DeepReadonly<PodSpec>, allowed: readonly string[]): string | undefined {
+  const isAllowed = (name: string) =>
+    safe.has(name) ||
+    allowed.some((one) => (one.endsWith("*") ? name.startsWith(one.slice(0, -1)) : name === dottedSysctl(one)));
+  for (const { name: written } of spec.securityContext?.sysctls ?? []) {
+    const name = dottedSysctl(written);
+    const refused = (why: string) => `forbidden sysctl: "${written}" ${why}`;
+    if (!isAllowed(name)) return refused("not allowlisted");
+    const namespace = sysctlNamespace(name);
+    if (namespace === "network" && spec.hostNetwork) return refused("not allowed with host net enabled");
+    if (namespace === "ipc" && spec.hostIPC) return refused("not allowed with host ipc enabled");
+  }
+  return undefined;
+}

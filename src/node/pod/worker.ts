@@ -1,0 +1,524 @@
+/**
+ * One pod's life on this node: looks, plans (actions.ts), carries out, says how it is (pod_status.ts), waits. One
+ * pass at a time; every pass starts from what the engine says, so a pass that fails is simply done again.
+ */
+import { sleep } from "../../env/clock.ts";
+import { describeError } from "../../env/log.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { PodStatus } from "../../kinds/core/pod_status.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { BackOff } from "../container/back_off.ts";
+import type { PodIdentity } from "../container/names.ts";
+import { ContainerResizes } from "../container/resize.ts";
+import type { ObservedContainer } from "../container/runtime.ts";
+import { ContainerStarts } from "../container/start.ts";
+import { stopContainer, stopContainers } from "../container/stop.ts";
+import { TerminationMessages } from "../container/termination_messages.ts";
+import { withdraw } from "../network/endpoint_withdrawal.ts";
+import { Prober } from "../probes/prober.ts";
+import {
+  ephemeralContainers,
+  instancesOf,
+  isSidecar,
+  type PodObservation,
+  type PodPlan,
+  type ProbeState,
+  planPod,
+  runningSandbox,
+} from "./actions.ts";
+import { PodFolder } from "./directory.ts";
+import { type Grant, grantResources, podShare } from "./resize.ts";
+import { PodSandboxes } from "./sandboxes.ts";
+import { podStatus, type Verdict } from "./status.ts";
+import type { PodVoice } from "./status_writer.ts";
+import { containerSpec, WorkedPod, type WorkerContext } from "./worker_context.ts";
+
+const firstPauseMs = 1000;
+const longestPauseMs = 30_000;
+/**
+ * Of a pod whose object goes while it runs: only a deletion by force does that, and its last state does not say so (it still has
+ * the old grace period). Kubernetes gives so long in that case.
+ */
+const forcedGraceSeconds = 2;
+
+export class PodWorker {
+  readonly #worked: WorkedPod;
+  readonly #context: WorkerContext;
+  readonly #folder: PodFolder;
+  readonly #sandboxes: PodSandboxes;
+  readonly #starts: ContainerStarts;
+  readonly #messages: TerminationMessages;
+  readonly #resizes: ContainerResizes;
+  readonly #prober: Prober;
+  readonly #backOff = new BackOff();
+  #backingOff: readonly string[] = [];
+  /** The API has it no more, or never had: only ending is left. */
+  #gone: boolean;
+  #endingBegun = false;
+  /** The container that is ended by itself just now, for another to follow. */
+  #killed: string | undefined;
+  /** When the time of what is being ended is over, monotonic. */
+  #endsByMs = 0;
+  /** No pass begins while a pod ends, and its readiness may change. */
+  #tellWhileEnding: () => void = () => {};
+  #verdict: Verdict | undefined;
+  /** The node has taken the pod in. */
+  #isAdmitted: boolean;
+  #done = false;
+  #dirty = true;
+  /** Something is wanted of the pod that the last pass did not know, or what stood in its way may be gone. */
+  #isUrgent = false;
+  /** After a pass that failed: what it has stirred up on the engine itself does not begin the next one. */
+  #isResting = false;
+  /** After so long the pod's volumes are due to be brought up to date; undefined: never. */
+  #refreshMs: number | undefined;
+  #wake: () => void = () => undefined;
+
+  /** `pod` undefined: something on the engine whose pod is gone. */
+  constructor(context: WorkerContext, identity: PodIdentity, pod: Observed<Pod> | undefined, voice?: PodVoice) {
+    const worked = new WorkedPod(context, identity, pod, voice);
+    this.#worked = worked;
+    this.#context = context;
+    this.#folder = new PodFolder(worked);
+    this.#sandboxes = new PodSandboxes(worked);
+    this.#starts = new ContainerStarts(worked, this.#folder, this.#backOff);
+    this.#messages = new TerminationMessages(worked);
+    this.#resizes = new ContainerResizes(worked);
+    this.#gone = pod === undefined;
+    // What an earlier life began goes on.
+    this.#isAdmitted = pod?.status.startTime !== undefined || worked.observation().sandboxes.length > 0;
+    if (this.#isAdmitted) context.admission.keep(identity.uid);
+    const before = new Map(
+      [...(pod?.status.containerStatuses ?? []), ...(pod?.status.initContainerStatuses ?? [])].map((status) => [
+        status.containerID,
+        { ready: status.ready, started: status.started ?? false },
+      ]),
+    );
+    this.#prober = new Prober({
+      effects: context.probeEffects,
+      tried: (container, probe, passed) => context.meters.probed(identity, container, probe, passed),
+      changed: () => {
+        // A try that fails does not stir this up, and neither an unready pod nor a hung container can wait for its pause.
+        this.retry();
+        this.#tellWhileEnding();
+      },
+      warning: (container, message) => worked.event("Warning", "ProbeWarning", message, container),
+      unhealthy: (container, message) => worked.event("Warning", "Unhealthy", message, container),
+      lastKnown: (id) => before.get(`docker://${id}`) ?? { ready: false, started: false },
+    });
+  }
+
+  get done(): boolean {
+    return this.#done;
+  }
+
+  /** The newest state of the pod that is known. */
+  get pod(): Observed<Pod> | undefined {
+    return this.#worked.pod;
+  }
+
+  /** Something may be different: look again, after a failure not before its pause is over. */
+  trigger(): void {
+    this.#dirty = true;
+    if (!this.#isResting) this.#wake();
+  }
+
+  /** Look again at once, also after a failure. */
+  retry(): void {
+    this.#isUrgent = true;
+    this.#dirty = true;
+    this.#wake();
+  }
+
+  update(pod: Observed<Pod>): void {
+    const before = this.pod?.metadata;
+    this.#worked.writer?.observe(pod);
+    const grace = pod.metadata.deletionGracePeriodSeconds;
+    if (grace !== undefined) this.#hurry(Number(grace));
+    if (pod.metadata.deletionTimestamp) this.#worked.giveUpStarting();
+    const { generation, deletionTimestamp } = pod.metadata;
+    // Not for a status, which may be this worker's own.
+    if (generation !== before?.generation || deletionTimestamp !== before?.deletionTimestamp) this.retry();
+    else this.trigger();
+  }
+
+  /** Ends the pod for good, whatever its policy. Its object stays, and says why. */
+  finish(verdict: Verdict): void {
+    this.#verdict ??= verdict;
+    this.#worked.giveUpStarting();
+    this.retry();
+  }
+
+  /** The API object is gone. What runs is ended; what is being ended, sooner. */
+  deleted(): void {
+    this.#gone = true;
+    this.#worked.giveUpStarting();
+    this.#hurry(forcedGraceSeconds);
+    this.retry();
+  }
+
+  /** What is being ended may have less time than it was told: then all goes at once, without hooks. Else it keeps its order. */
+  #hurry(graceSeconds: number): void {
+    const endsByMs = this.#inMs(graceSeconds);
+    if (endsByMs >= this.#endsByMs) return;
+    this.#endsByMs = endsByMs;
+    for (const { id, state } of this.#worked.observation().containers)
+      if (state === "running" && (this.#endingBegun || id === this.#killed))
+        this.#context.runtime.stopContainer(id, graceSeconds).catch(() => undefined);
+  }
+
+  #inMs(graceSeconds: number | bigint | undefined): number {
+    const seconds = Number(graceSeconds ?? this.pod?.spec.terminationGracePeriodSeconds ?? 30);
+    return this.#context.clock.monotonicMs() + seconds * 1000;
+  }
+
+  /** Until the pod has ended and is cleared away, or `signal` is aborted (then everything is left as it is). */
+  async run(signal: AbortSignal): Promise<void> {
+    let failures = 0;
+    while (!signal.aborted && !this.#done) {
+      this.#dirty = false;
+      this.#isUrgent = false;
+      let againMs: number | undefined;
+      const { clock, meters } = this.#context;
+      const startedAtMs = clock.monotonicMs();
+      try {
+        againMs = await this.#pass(signal);
+        meters.passes.observe((clock.monotonicMs() - startedAtMs) / 1000, { operation_type: "sync" });
+        failures = 0;
+      } catch (error) {
+        if (signal.aborted) break;
+        againMs = Math.min(firstPauseMs * 2 ** failures++, longestPauseMs);
+        this.#worked.log.warn("a pod could not be brought to what it should be; trying again", {
+          error: describeError(error),
+          againMs,
+        });
+      }
+      this.#isResting = failures > 0;
+      if (!this.#done) await this.#rest(againMs, signal);
+      this.#isResting = false;
+    }
+    this.#prober.stop();
+  }
+
+  /** Until something may be different or `ms` are over. What the pod's volumes show is kept up meanwhile: for that alone nothing else is looked at. */
+  async #rest(ms: number | undefined, signal: AbortSignal): Promise<void> {
+    const { clock } = this.#context;
+    const endsMs = ms === undefined ? Number.POSITIVE_INFINITY : clock.monotonicMs() + ms;
+    for (;;) {
+      const leftMs = endsMs - clock.monotonicMs();
+      const refreshMs = this.#refreshMs ?? Number.POSITIVE_INFINITY;
+      const pauseMs = Math.min(leftMs, refreshMs);
+      await this.#pause(Number.isFinite(pauseMs) ? pauseMs : undefined, signal);
+      const { pod } = this;
+      if (signal.aborted || this.#dirty || refreshMs >= leftMs || pod === undefined) return;
+      this.#refreshMs = await this.#folder.refresh(pod, this.#worked.podIp(pod) ?? "");
+    }
+  }
+
+  #pause(ms: number | undefined, signal: AbortSignal): Promise<void> {
+    const over = new AbortController();
+    const stop = () => over.abort();
+    this.#wake = stop;
+    if (signal.aborted || this.#isUrgent || (this.#dirty && !this.#isResting)) return Promise.resolve();
+    signal.addEventListener("abort", stop, { once: true });
+    return sleep(this.#context.clock, ms ?? 24 * 3_600_000, over.signal).finally(() => {
+      signal.removeEventListener("abort", stop);
+    });
+  }
+
+  async #pass(signal: AbortSignal): Promise<number | undefined> {
+    this.#refreshMs = undefined;
+    const pod = this.pod;
+    if (pod === undefined || this.#gone || pod.metadata.deletionTimestamp) {
+      await this.#end(signal);
+      return undefined;
+    }
+    if (!this.#isAdmitted) await this.#admit(pod);
+    const deadline = this.#deadline(pod);
+    if (deadline !== undefined && deadline <= 0 && this.#verdict === undefined) {
+      this.#verdict = {
+        reason: "DeadlineExceeded",
+        message: "Pod was active on the node longer than the specified deadline",
+      };
+      this.#worked.event("Normal", "DeadlineExceeded", this.#verdict.message);
+    }
+    const phase = pod.status.phase;
+    if (this.#verdict || phase === "Succeeded" || phase === "Failed") {
+      await this.#stopEverything(pod, signal, this.#verdict?.graceSeconds);
+      this.#context.room.free(this.#worked.identity.uid);
+      await this.#look(signal);
+      await this.#folder.release();
+      return undefined;
+    }
+    const plan = this.#plan(pod);
+    this.#backingOff = plan.backingOff;
+    this.#reportBackOff(pod, plan);
+    this.#publish(signal);
+    let againMs = soonest(plan.againMs, deadline);
+    for (const { id, name, message, replace, graceSeconds } of plan.kill) {
+      const spec = containerSpec(pod, name);
+      if (replace) this.#worked.replace(id);
+      this.#worked.event("Normal", "Killing", message, name);
+      this.#killed = id;
+      this.#endsByMs = this.#inMs(graceSeconds);
+      await stopContainer(this.#worked, pod, spec, id, graceSeconds);
+    }
+    if (plan.finished) {
+      await this.#stopEverything(pod, signal);
+      this.#context.room.free(this.#worked.identity.uid);
+      await this.#look(signal);
+      await this.#folder.release();
+      return undefined;
+    }
+    if (plan.stopSandboxes.length > 0) {
+      this.#worked.event("Normal", "SandboxChanged", "Pod sandbox changed, it will be killed and re-created.");
+      this.#prober.stop();
+      await this.#sandboxes.stop(plan.stopSandboxes);
+    }
+    for (const id of plan.discard) await this.#context.runtime.removeContainer(id);
+    // Before the next is made: where none can be started, they and their addresses must not become more and more.
+    for (const id of plan.removeSandboxes) await this.#context.runtime.removePodSandbox(id);
+    const current = runningSandbox(this.#worked.observation());
+    const unwired = current !== undefined && !this.#sandboxes.isWired(current.id);
+    if (plan.createSandbox !== undefined || plan.start.length > 0 || unwired) {
+      const later = await this.#start(pod, plan, signal);
+      againMs = soonest(againMs, later);
+    }
+    if (runningSandbox(this.#worked.observation()) !== undefined)
+      this.#refreshMs = await this.#folder.refresh(pod, this.#worked.podIp(pod) ?? "");
+    for (const id of plan.removeContainers) {
+      await this.#context.runtime.removeContainer(id);
+      this.#messages.forget(id);
+      this.#resizes.forget(id);
+      this.#worked.forget(id);
+    }
+    againMs = soonest(againMs, await this.#resizes.carryOut(pod, plan.resize));
+    await this.#look(
+      signal,
+      plan.kill.length + plan.start.length + plan.removeContainers.length + plan.removeSandboxes.length > 0,
+    );
+    return againMs;
+  }
+
+  async #admit(pod: Observed<Pod>): Promise<void> {
+    const refusal = await this.#context.admission.ask(pod);
+    this.#isAdmitted = true;
+    if (refusal === undefined) return;
+    const { reason, message } = refusal;
+    this.#verdict = { reason, message: `Pod was rejected: ${message}`, isRefusal: true };
+    this.#worked.event("Warning", reason, message);
+  }
+
+  /** Milliseconds left of activeDeadlineSeconds. */
+  #deadline(pod: Observed<Pod>): number | undefined {
+    const seconds = pod.spec.activeDeadlineSeconds;
+    const { startTime } = pod.status;
+    if (seconds === undefined || !startTime) return undefined;
+    return Date.parse(startTime) + Number(seconds) * 1000 - this.#context.clock.now();
+  }
+
+  /** Lists again where something was done, reads what ended containers left, probes what runs, writes the status. */
+  async #look(signal: AbortSignal, changed = true): Promise<void> {
+    const { observed } = this.#context;
+    if (changed) await observed.refresh();
+    const pod = this.pod;
+    if (pod === undefined) return;
+    const observation = this.#worked.observation();
+    await this.#messages.read(pod);
+    const sandbox = runningSandbox(observation);
+    const running = sandbox
+      ? [
+          ...(pod.spec.initContainers ?? []).filter(isSidecar),
+          ...pod.spec.containers,
+          ...ephemeralContainers(pod),
+        ].flatMap((spec) => {
+          const [latest] = instancesOf(observation, spec.name);
+          return latest?.state === "running" && latest.sandboxId === sandbox.id ? [{ spec, container: latest }] : [];
+        })
+      : [];
+    for (const { spec } of running) this.#starts.waitsNoMore(spec.name);
+    this.#prober.sync(running, this.#worked.podIp(pod) ?? "");
+    this.#publish(signal);
+  }
+
+  #probeState(container: ObservedContainer): ProbeState {
+    const pod = this.pod;
+    const spec = pod && containerSpec(pod, container.name);
+    return spec ? this.#prober.state(container, spec) : { started: true, ready: true };
+  }
+
+  /** What the pod's containers may have of what its spec asks for. */
+  #grant(pod: Observed<Pod>, observed: PodObservation): Grant {
+    const given = (name: string) => {
+      const [latest] = instancesOf(observed, name);
+      return latest && this.#resizes.given(latest);
+    };
+    const { allocatable, room } = this.#context;
+    const { uid } = this.#worked.identity;
+    return grantResources(pod, given, { allocatable, own: room.of(uid), others: room.besides(uid) });
+  }
+
+  /** Takes what the pod may have, so that no other pod gets it, and sees to it that this one hears of room that it lacks. */
+  #take({ pod, pending }: Grant): Observed<Pod> {
+    const { room } = this.#context;
+    const { uid } = this.#worked.identity;
+    if (pending?.reason === "Deferred")
+      room.wait(uid, { priority: pod.spec.priority ?? 0, wake: () => this.trigger() });
+    else room.waitsNoMore(uid);
+    room.hold(uid, podShare(pod.spec));
+    return pod;
+  }
+
+  #plan(pod: Observed<Pod>): PodPlan {
+    const nowMs = this.#context.clock.now();
+    const observed = this.#worked.observation();
+    return planPod({
+      pod: this.#take(this.#grant(pod, observed)),
+      observed,
+      probes: (container) => this.#probeState(container),
+      given: (container) => this.#resizes.given(container),
+      backOffMs: (name, finishedAtMs) => this.#backOff.waitMs(name, finishedAtMs, nowMs),
+      nowMs,
+    });
+  }
+
+  #reportBackOff(pod: Observed<Pod>, plan: PodPlan): void {
+    const { name, namespace, uid } = this.#worked.identity;
+    for (const container of plan.backingOff) {
+      const where = `${container} in pod ${name}_${namespace}(${uid})`;
+      this.#worked.event("Warning", "BackOff", `Back-off restarting failed container ${where}`, container);
+      this.#starts.waitsNoMore(container);
+    }
+    if (pod.spec.containers.length === 0) this.#worked.log.warn("a pod has no containers");
+  }
+
+  #status(): PodStatus {
+    const pod = this.pod;
+    if (pod === undefined) throw new Error("a pod that the API does not have has no status");
+    const podIp = this.#worked.podIp(pod);
+    const observed = this.#worked.observation();
+    const grant = this.#grant(pod, observed);
+    return podStatus({
+      pod: grant.pod,
+      observed,
+      probes: (container) => this.#probeState(container),
+      given: (container) => this.#resizes.given(container),
+      resize: { pending: grant.pending, refusal: this.#resizes.refusal },
+      nowMs: this.#context.clock.now(),
+      waiting: (name) => this.#starts.waiting(name),
+      crashLoopMs: (name) => (this.#backingOff.includes(name) ? this.#backOff.delayMs(name) : undefined),
+      terminationMessage: (id) => this.#messages.of(id),
+      podIp,
+      nodeIp: this.#context.nodeIp,
+      ending: pod.metadata.deletionTimestamp !== undefined || this.#verdict !== undefined,
+      ...(this.#verdict ? { verdict: this.#verdict } : {}),
+    });
+  }
+
+  #publish(signal: AbortSignal): void {
+    if (!this.#gone) this.#worked.writer?.write(() => this.#status(), signal);
+  }
+
+  // Starting
+
+  /** Milliseconds after which to try again what could not be started. */
+  async #start(pod: Observed<Pod>, plan: PodPlan, signal: AbortSignal): Promise<number | undefined> {
+    const { runtime } = this.#context;
+    const found = runningSandbox(this.#worked.observation());
+    let sandboxId = found?.id;
+    let podIp = this.#worked.podIp(pod);
+    let ready: Promise<void> = Promise.resolve();
+    if (plan.createSandbox !== undefined) {
+      this.#folder.renew();
+      const made = await this.#sandboxes.make(pod, plan.createSandbox);
+      sandboxId = made.id;
+      podIp = made.podIp;
+      ready = made.ready;
+      // Awaited below; a failure before that must not count as unhandled.
+      ready.catch(() => undefined);
+    } else if (found !== undefined && !this.#sandboxes.isWired(found.id)) {
+      // An earlier life started it: it may have ended before it was wired, or somebody took the link or the bridge away since.
+      ready = this.#sandboxes.wire(found.id, found.pid ?? 0, found.podAddress);
+      ready.catch(() => undefined);
+    }
+    if (sandboxId === undefined) return undefined;
+    const inSandbox = sandboxId;
+    const address = podIp ?? "";
+    const preparing = plan.start.map((start) => this.#starts.prepare(pod, start, inSandbox, address, ready));
+    const outcomes = await Promise.all([ready, ...preparing]).catch(async (error: unknown) => {
+      // What is still being made would be in the way of the next pass, which makes another sandbox: half a pod is of no use.
+      await Promise.allSettled(preparing);
+      if (plan.createSandbox !== undefined) await runtime.stopPodSandbox(inSandbox).catch(() => undefined);
+      throw error;
+    });
+    let againMs: number | undefined;
+    for (const outcome of outcomes) {
+      if (outcome === undefined) continue;
+      if ("againMs" in outcome) againMs = soonest(againMs, outcome.againMs);
+      else if (!signal.aborted && !this.#worked.starting.aborted) await this.#starts.start(pod, outcome, address);
+    }
+    return againMs;
+  }
+
+  // Ending
+
+  /** Ends what runs, main containers before sidecars, then the sandbox. Ended containers stay for their logs. */
+  async #stopEverything(
+    pod: Observed<Pod> | undefined,
+    signal: AbortSignal,
+    graceSeconds?: number | bigint,
+  ): Promise<void> {
+    this.#endingBegun = true;
+    this.#endsByMs = this.#inMs(graceSeconds);
+    this.#tellWhileEnding = () => this.#publish(signal);
+    const sandboxes = this.#worked.observation().sandboxes.filter(({ state }) => state !== "exited");
+    await stopContainers(this.#worked, pod, graceSeconds);
+    this.#prober.stop();
+    if (sandboxes.length === 0) return;
+    await this.#context.observed.refresh();
+    if (pod) {
+      await this.#messages.read(pod);
+      this.#publish(signal);
+    }
+    await this.#sandboxes.stop(sandboxes.map(({ id }) => id));
+    await this.#context.observed.refresh();
+  }
+
+  async #end(signal: AbortSignal): Promise<void> {
+    const { runtime, addresses, puller, observed } = this.#context;
+    const { uid } = this.#worked.identity;
+    const pod = this.pod;
+    this.#worked.giveUpStarting();
+    // What was made since the last list that came through must be ended too.
+    await observed.refresh();
+    const address = pod && !pod.spec.hostNetwork ? this.#worked.podIp(pod) : undefined;
+    const graceOf = (now = this.pod) =>
+      now?.metadata.deletionGracePeriodSeconds ?? now?.spec.terminationGracePeriodSeconds;
+    if (address !== undefined && this.#worked.observation().containers.some(({ state }) => state === "running"))
+      await withdraw(this.#worked, address, Number(graceOf() ?? 30), signal);
+    if (signal.aborted) return;
+    const hurried = this.#gone && pod !== undefined ? forcedGraceSeconds : graceOf();
+    await this.#stopEverything(pod, signal, hurried);
+    const { sandboxes, containers } = this.#worked.observation();
+    if (pod !== undefined && !this.#gone) {
+      await this.#look(signal, false);
+      // Whoever comes after this pod may count on its storage being free.
+      await this.#folder.release();
+      await this.#worked.writer?.flushed();
+      await this.#worked.writer?.deletePod();
+    }
+    await Promise.all(containers.map(({ id }) => runtime.removeContainer(id)));
+    await Promise.all(sandboxes.map(({ id }) => runtime.removePodSandbox(id)));
+    await this.#folder.remove();
+    addresses.free(uid);
+    this.#context.room.free(uid);
+    puller.forget(uid);
+    await observed.refresh();
+    this.#done = true;
+  }
+}
+
+function soonest(a: number | undefined, b: number | undefined): number | undefined {
+  if (a === undefined) return b;
+  return b === undefined ? a : Math.min(a, b);
+}

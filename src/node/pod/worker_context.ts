@@ -1,0 +1,158 @@
+/** What the rooms of one pod's worker share: the node's means, whose pod it is, what is known of it, and its voice. */
+import type { Client } from "../../client/client.ts";
+import type { EventRecorder } from "../../client/events.ts";
+import type { Clock } from "../../env/clock.ts";
+import type { Log } from "../../env/log.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import type { AnyContainer } from "../container/environment.ts";
+import type { PodIdentity } from "../container/names.ts";
+import { withVanished } from "../container/removed_containers.ts";
+import type { ContainerRuntime, ObservedContainer } from "../container/runtime.ts";
+import type { HostFacts, PodFiles } from "../host.ts";
+import type { ImagePuller } from "../images/puller.ts";
+import type { KubeletFolder } from "../kubelet_root.ts";
+import type { KubeletMeters } from "../metrics/kubelet_meters.ts";
+import type { EndpointGate } from "../network/endpoint_gate.ts";
+import type { AddressBook } from "../network/ip_allocator.ts";
+import type { PodNetwork } from "../network/pod_network_link.ts";
+import type { PolicyGate } from "../network/policy_gate.ts";
+import type { NodeSettings } from "../node_settings.ts";
+import type { ProbeEffects } from "../probes/handlers.ts";
+import type { PodStorage } from "../volumes/pod_storage.ts";
+import { ephemeralContainers, type PodObservation, runningSandbox } from "./actions.ts";
+import type { AdmissionDesk } from "./admitter.ts";
+import type { DnsSettings } from "./dns_files.ts";
+import type { NodeRoom } from "./resource_allocations.ts";
+import type { ObservedPods } from "./runtime_cache.ts";
+import type { SourcesOptions } from "./sources.ts";
+import type { StartTurns } from "./start_queue.ts";
+import { PodStatusWriter, type PodVoice } from "./status_writer.ts";
+
+/** What all workers of a node share. */
+export interface WorkerContext extends SourcesOptions {
+  readonly admission: AdmissionDesk;
+  readonly client: Client;
+  readonly runtime: ContainerRuntime;
+  readonly podNetwork: PodNetwork;
+  readonly observed: ObservedPods;
+  readonly addresses: AddressBook;
+  readonly puller: ImagePuller;
+  readonly files: PodFiles;
+  readonly storage: PodStorage;
+  readonly meters: KubeletMeters;
+  readonly probeEffects: ProbeEffects;
+  readonly gate: EndpointGate;
+  readonly policies: PolicyGate;
+  readonly events: EventRecorder;
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly facts: HostFacts;
+  readonly room: NodeRoom;
+  readonly settings: NodeSettings;
+  readonly turns: StartTurns;
+  readonly dns: DnsSettings;
+  /** The node's resolv.conf as it is now, with servers that a pod can reach. */
+  readonly nodeResolvConf: () => Promise<string>;
+  readonly folder: KubeletFolder;
+  /** Where localhost seccomp profiles lie. */
+  readonly profileRoot: string;
+  /** Resolves when the node's side of the pod network is there. */
+  networkReady(): Promise<void>;
+}
+
+export class WorkedPod {
+  readonly context: WorkerContext;
+  readonly identity: PodIdentity;
+  readonly log: Log;
+  /** Absent for something on the engine whose pod is gone. */
+  readonly writer: PodVoice | undefined;
+  /** Rejects when the pod is to end: for what a start waits on. */
+  readonly givenUp: Promise<never>;
+  /** Instances that were ended so that others follow. */
+  readonly #replaced = new Set<string>();
+  readonly #starting = new AbortController();
+  readonly #place: number;
+
+  /** `voice`: of a pod that the API does not decide about. */
+  constructor(context: WorkerContext, identity: PodIdentity, pod: Observed<Pod> | undefined, voice?: PodVoice) {
+    this.context = context;
+    this.identity = identity;
+    this.#place = context.turns.newPlace();
+    this.log = context.log.with({ pod: `${identity.namespace}/${identity.name}` });
+    this.writer = voice ?? (pod && new PodStatusWriter(context.client, context.clock, this.log, pod));
+    // Of an earlier life the status tells: it waits for the next instance.
+    for (const { state, lastState } of pod?.status.containerStatuses ?? [])
+      if (state?.waiting && lastState?.terminated?.containerID)
+        this.#replaced.add(lastState.terminated.containerID.replace("docker://", ""));
+    this.givenUp = new Promise<never>((_, reject) => {
+      this.starting.addEventListener("abort", () => reject(new Error("the pod is to end")), { once: true });
+    });
+    this.givenUp.catch(() => undefined);
+  }
+
+  /** The newest state of the pod that is known. */
+  get pod(): Observed<Pod> | undefined {
+    return this.writer?.pod;
+  }
+
+  /** Aborted when the pod is to end: a pull or a pause is given up. */
+  get starting(): AbortSignal {
+    return this.#starting.signal;
+  }
+
+  giveUpStarting(): void {
+    this.#starting.abort();
+  }
+
+  /** A step of a start on the engine, when it is this pod's turn. */
+  inTurn<T>(step: () => Promise<T>): Promise<T> {
+    return this.context.turns.take(this.#place, step);
+  }
+
+  /** Where the pod's files lie. */
+  get root(): string {
+    return `${this.context.folder.pods}/${this.identity.uid}`;
+  }
+
+  /** What the engine has of the pod, and what it had as far as the pod's status knows. */
+  observation(): PodObservation {
+    const listed = this.context.observed.of(this.identity.uid);
+    const observed = this.pod ? withVanished(this.pod, listed) : listed;
+    if (this.#replaced.size === 0) return observed;
+    const marked = (container: ObservedContainer) =>
+      this.#replaced.has(container.id) ? { ...container, replaced: true } : container;
+    return { ...observed, containers: observed.containers.map(marked) };
+  }
+
+  replace(containerId: string): void {
+    this.#replaced.add(containerId);
+  }
+
+  /** The instance is no longer on the engine. */
+  forget(containerId: string): void {
+    this.#replaced.delete(containerId);
+  }
+
+  podIp(pod: Observed<Pod>): string | undefined {
+    if (pod.spec.hostNetwork) return this.context.nodeIp;
+    const address = runningSandbox(this.observation())?.podAddress ?? undefined;
+    // An ended pod keeps the address that it had.
+    return address?.split("/")[0] ?? pod.status.podIP;
+  }
+
+  event(type: "Normal" | "Warning", reason: string, message: string, container?: string): void {
+    const { pod } = this;
+    if (pod === undefined) return;
+    const list = (["initContainers", "ephemeralContainers"] as const).find((field) =>
+      pod.spec[field]?.some(({ name }) => name === container),
+    );
+    const path = container === undefined ? undefined : `spec.${list ?? "containers"}{${container}}`;
+    this.context.events.report(pod, type, reason, message, path);
+  }
+}
+
+export function containerSpec(pod: Observed<Pod>, name: string): AnyContainer | undefined {
+  const all = [...pod.spec.containers, ...(pod.spec.initContainers ?? []), ...ephemeralContainers(pod)];
+  return all.find((container) => container.name === name);
+}

@@ -1,0 +1,26 @@
+/** Fields of a PodSpec that this kubelet cannot honour. A pod that sets one does not start, and an event says why. */
+import type { PodSpec } from "../../kinds/core/pod_spec.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+
+/** The reason, or undefined if the pod can start. */
+export function unsupportedField(spec: DeepReadonly<PodSpec>): string | undefined {
+  const containers = [...(spec.initContainers ?? []), ...spec.containers];
+  const contexts = [spec.securityContext, ...containers.map(({ securityContext }) => securityContext)];
+  if (spec.hostUsers === false) return "can't set `spec.hostUsers: false`, runtime does not support user namespaces";
+  if (spec.resourceClaims?.length)
+    return (
+      `spec.resourceClaims (${spec.resourceClaims.map(({ name }) => name).join(", ")}) is not supported: Wherry has ` +
+      "no dynamic resource allocation. Remove the claims, and mount the device with a hostPath volume"
+    );
+  if (spec.workloadRef !== undefined)
+    return `spec.workloadRef (${spec.workloadRef.name}) is not supported: Wherry has no gang scheduling. Remove it`;
+  if (spec.securityContext?.windowsOptions?.hostProcess)
+    return "windowsOptions.hostProcess is not supported: it needs a Windows node";
+  const policy = spec.securityContext?.seLinuxChangePolicy;
+  if (policy !== undefined && contexts.some((context) => (context?.seLinuxOptions?.level ?? "s0") !== "s0"))
+    return (
+      `seLinuxChangePolicy: ${policy} is not supported: Wherry does not relabel volumes. Remove it, and label the ` +
+      "volumes yourself"
+    );
+  return undefined;
+}

@@ -1,0 +1,40 @@
+import { expect, test } from "bun:test";
+import { VirtualClock } from "../../sim/clock.ts";
+import { SimDialer } from "../../sim/machine_link.ts";
+import { SeededRandom } from "../../sim/random.ts";
+import { SimEngine } from "../../sim/runtime.ts";
+import { tryHandler, withVariables } from "./handlers.ts";
+
+test("a probe by HTTP follows redirects of its host, and is content with one that leads elsewhere", async () => {
+  const answers: Readonly<Record<string, number | string>> = {
+    "/moved": "/ready",
+    "/ready": 200,
+    "/broken": "http://192.0.2.7:8080/down",
+    "/down": 500,
+    "/away": "https://example.com/",
+    "/round": "/round",
+  };
+  const http = {
+    fetch: async (url: string) => {
+      const answer = answers[new URL(url).pathname] ?? 404;
+      return typeof answer === "number"
+        ? new Response("", { status: answer })
+        : new Response("", { status: 302, headers: { location: answer } });
+    },
+  };
+  const clock = new VirtualClock();
+  const runtime = new SimEngine({ clock, random: new SeededRandom(1), images: [] }).forCluster("c");
+  const target = { container: { name: "main", image: "x" }, containerId: "c", podIp: "192.0.2.7" };
+  const probe = (path: string) =>
+    tryHandler({ http, clock, runtime, dialer: new SimDialer() }, { httpGet: { path, port: 8080 } }, target, 1000);
+  expect(await probe("/moved")).toEqual({ ok: true, message: "" });
+  expect(await probe("/broken")).toEqual({ ok: false, message: "HTTP probe failed with statuscode: 500" });
+  expect(await probe("/away")).toEqual({ ok: true, message: "Probe terminated redirects", isWarning: true });
+  expect((await probe("/round")).message).toContain("stopped after 10 redirects");
+});
+
+test("a probe's command has the container's variables filled in", () => {
+  const container = { name: "main", image: "x", env: [{ name: "PORT", value: "80" }] };
+  const { exec } = withVariables({ exec: { command: ["check", "$(PORT)", "$$(hostname)", "$(date)"] } }, container);
+  expect(exec?.command).toEqual(["check", "80", "$(hostname)", "$(date)"]);
+});

@@ -1,0 +1,201 @@
+/** One try of a probe or of a lifecycle hook: what it did and what it says. */
+import { abortAfter, type Clock } from "../../env/clock.ts";
+import type { HttpClient } from "../../env/http.ts";
+import { describeError } from "../../env/log.ts";
+import type { LifecycleHandler, Probe } from "../../kinds/core/container.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+import { type AnyContainer, expand } from "../container/environment.ts";
+import { type ContainerRuntime, RuntimeError } from "../container/runtime.ts";
+import type { Dialer } from "../host.ts";
+import { healthMethod, healthRequest, healthStatus } from "./grpc_health.ts";
+
+export type AnyProbe = DeepReadonly<Probe>;
+export type AnyHandler = DeepReadonly<LifecycleHandler>;
+
+export interface ProbeEffects {
+  readonly runtime: ContainerRuntime;
+  readonly http: HttpClient;
+  readonly dialer: Dialer;
+  readonly clock: Clock;
+}
+
+export interface ProbeTarget {
+  readonly container: AnyContainer;
+  readonly containerId: string;
+  readonly podIp: string;
+}
+
+export interface ProbeResult {
+  readonly ok: boolean;
+  /** The words after "Readiness probe failed: ". */
+  readonly message: string;
+  /** It passed, and `message` should still be told. */
+  readonly isWarning?: boolean;
+}
+
+const mostRedirects = 10;
+/** Output beyond this is not kept. */
+const mostOutput = 10 * 1024;
+
+export function portOf(container: AnyContainer, port: number | string): number {
+  if (typeof port === "number") return port;
+  const named = container.ports?.find(({ name }) => name === port)?.containerPort;
+  const number = named ?? Number(port);
+  if (Number.isInteger(number) && number >= 1 && number <= 65535) return number;
+  throw new Error(`invalid port: the container ${container.name} has no port named "${port}"`);
+}
+
+/** $(NAME) in a probe's command, as the kubelet has it: by the values that stand in the container's spec, and "$$" is "$". */
+export function withVariables(probe: AnyProbe, { env = [] }: AnyContainer): AnyProbe {
+  if (probe.exec?.command === undefined) return probe;
+  const variables = new Map(env.map(({ name, value = "" }) => [name, value]));
+  return { ...probe, exec: { command: probe.exec.command.map((word) => expand(word, variables)) } };
+}
+
+/** Never rejects: what cannot be tried has failed. */
+export async function tryHandler(
+  effects: ProbeEffects,
+  handler: Pick<AnyProbe, "exec" | "httpGet" | "tcpSocket" | "grpc"> & Pick<AnyHandler, "sleep">,
+  target: ProbeTarget,
+  timeoutMs: number,
+): Promise<ProbeResult> {
+  try {
+    if (handler.exec) return await tryExec(effects, handler.exec.command ?? [], target, timeoutMs);
+    if (handler.httpGet) return await tryHttp(effects, handler.httpGet, target, timeoutMs);
+    if (handler.tcpSocket) {
+      const { host, port } = handler.tcpSocket;
+      return await tryTcp(effects, host || target.podIp, portOf(target.container, port), timeoutMs);
+    }
+    if (handler.grpc) return await tryGrpc(effects, handler.grpc, target.podIp, timeoutMs);
+    return { ok: false, message: "missing probe handler" };
+  } catch (error) {
+    return { ok: false, message: describeError(error) };
+  }
+}
+
+async function tryExec(
+  { runtime }: ProbeEffects,
+  command: readonly string[],
+  { containerId }: ProbeTarget,
+  timeoutMs: number,
+): Promise<ProbeResult> {
+  const stream = await runtime.exec(containerId, { command, stdin: false, tty: false, timeoutMs });
+  const decoder = new TextDecoder();
+  let output = "";
+  const code = stream.exitCode.then(
+    (value) => ({ value, error: undefined }),
+    (error: unknown) => ({ value: undefined, error }),
+  );
+  for await (const { bytes } of stream.output)
+    if (output.length < mostOutput) output += decoder.decode(bytes, { stream: true });
+  const { value, error } = await code;
+  if (error instanceof RuntimeError && error.code === "Timeout") {
+    const shown = command.join(" ");
+    return { ok: false, message: `command timed out: "${shown}" timed out after ${timeoutMs / 1000}s` };
+  }
+  if (error !== undefined) throw error;
+  return { ok: value === 0, message: output.slice(0, mostOutput) };
+}
+
+async function tryHttp(
+  { http, clock }: ProbeEffects,
+  action: NonNullable<AnyProbe["httpGet"]>,
+  target: ProbeTarget,
+  timeoutMs: number,
+): Promise<ProbeResult> {
+  const scheme = (action.scheme ?? "HTTP").toLowerCase();
+  const host = action.host || target.podIp;
+  const path = action.path ?? "/";
+  const url = `${scheme}://${host}:${portOf(target.container, action.port)}${path.startsWith("/") ? "" : "/"}${path}`;
+  const headers = new Headers({ "user-agent": "kube-probe/1.35", accept: "*/*", connection: "close" });
+  for (const { name, value } of action.httpHeaders ?? []) headers.set(name, value);
+  const limit = abortAfter(clock, timeoutMs);
+  try {
+    let asked = new URL(url);
+    for (let redirects = 0; redirects < mostRedirects; redirects++) {
+      const response = await http.fetch(redirects === 0 ? url : asked.href, {
+        headers,
+        redirect: "manual",
+        signal: limit.signal,
+        ...(asked.protocol === "https:" ? { tls: { insecureSkipVerify: true } } : {}),
+      });
+      await response.body?.cancel();
+      const { status } = response;
+      if (status < 200 || status >= 400) return { ok: false, message: `HTTP probe failed with statuscode: ${status}` };
+      if (status < 300) return { ok: true, message: "" };
+      const location = response.headers.get("location");
+      const next = location === null || status === 304 ? undefined : new URL(location, asked);
+      // What another host says tells nothing of this one.
+      if (next?.hostname !== asked.hostname)
+        return { ok: true, message: "Probe terminated redirects", isWarning: true };
+      asked = next;
+    }
+    return { ok: false, message: `Get "${asked.href}": stopped after ${mostRedirects} redirects` };
+  } catch (error) {
+    const why = limit.signal.aborted
+      ? "context deadline exceeded (Client.Timeout exceeded while awaiting headers)"
+      : connectionFailure(error, host, portOf(target.container, action.port));
+    return { ok: false, message: `Get "${url}": ${why}` };
+  } finally {
+    limit.cancel();
+  }
+}
+
+function connectionFailure(error: unknown, host: string, port: number): string {
+  const text = describeError(error);
+  if (/ConnectionRefused|ECONNREFUSED|refused|Unable to connect/i.test(text))
+    return `dial tcp ${host}:${port}: connect: connection refused`;
+  return text;
+}
+
+async function tryTcp(
+  { dialer, clock }: ProbeEffects,
+  host: string,
+  port: number,
+  timeoutMs: number,
+): Promise<ProbeResult> {
+  const limit = abortAfter(clock, timeoutMs);
+  try {
+    const connection = await dialer.connect(host, port, limit.signal);
+    connection.close();
+    return { ok: true, message: "" };
+  } catch (error) {
+    return {
+      ok: false,
+      message: limit.signal.aborted ? `dial tcp ${host}:${port}: i/o timeout` : describeError(error),
+    };
+  } finally {
+    limit.cancel();
+  }
+}
+
+/** gRPC's code for a method that a server does not have. */
+const unimplemented = 12;
+
+async function tryGrpc(
+  { dialer, clock }: ProbeEffects,
+  { port, service = "" }: NonNullable<AnyProbe["grpc"]>,
+  host: string,
+  timeoutMs: number,
+): Promise<ProbeResult> {
+  const limit = abortAfter(clock, timeoutMs);
+  const failed = (message: string): ProbeResult => ({ ok: false, message });
+  try {
+    const answer = await dialer.callGrpc(host, port, healthMethod, healthRequest(service), limit.signal);
+    if (answer.code === unimplemented)
+      return failed(
+        `error: this server does not implement the grpc health protocol (grpc.health.v1.Health): ${answer.message}`,
+      );
+    if (answer.code !== 0) return failed(`error: health rpc probe failed: ${answer.message}`);
+    const status = healthStatus(answer.body);
+    return status === "SERVING" ? { ok: true, message: "" } : failed(`service unhealthy (responded with "${status}")`);
+  } catch (error) {
+    return failed(
+      limit.signal.aborted
+        ? `timeout: health rpc did not complete within ${timeoutMs / 1000}s`
+        : `error: failed to connect service at "${host}:${port}": ${describeError(error)}`,
+    );
+  } finally {
+    limit.cancel();
+  }
+}

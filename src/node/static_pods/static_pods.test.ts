@@ -1,0 +1,91 @@
+import { afterEach, expect, test } from "bun:test";
+import { podKind } from "../../kinds/core/pod.ts";
+import { NodeInTest } from "../kubelet.test_support.ts";
+import { readManifest } from "./manifest.ts";
+
+const manifest = (name: string, image = "nginx", more = "") =>
+  `apiVersion: v1\nkind: Pod\nmetadata:\n  name: ${name}\nspec:\n  containers:\n  - name: ${name}\n    image: ${image}\n${more}`;
+
+let node: NodeInTest;
+afterEach(() => node.stop());
+
+const write = (name: string, text: string) =>
+  node.files.writeFile(`/static/${name}`, new TextEncoder().encode(text), 0o644);
+
+async function started(files: Readonly<Record<string, string>>): Promise<void> {
+  node = new NodeInTest();
+  node.settings = { ...node.settings, podManifestPath: "/static" };
+  for (const [name, text] of Object.entries(files)) await write(name, text);
+  node.start();
+  await node.until(() => node.nodeReady(), "a ready node");
+}
+
+test("a pod of a file runs, and a mirror shows it, which deletes nothing when it is deleted", async () => {
+  await started({ "web.yaml": manifest("web") });
+  await node.until(() => node.isReady("web-boat"), "a mirror pod that is ready");
+  const mirror = node.pod("web-boat");
+  const hash = mirror?.metadata.annotations?.["kubernetes.io/config.hash"] ?? "";
+  expect(mirror?.metadata).toMatchObject({
+    annotations: { "kubernetes.io/config.mirror": hash, "kubernetes.io/config.source": "file" },
+    ownerReferences: [{ kind: "Node", name: "boat", controller: true }],
+  });
+  expect(mirror?.spec.tolerations).toContainEqual({ operator: "Exists", effect: "NoExecute" });
+  const container = node.containerOf("web");
+  await node.clock.complete(
+    node.client.delete(podKind, { namespace: "default", name: "web-boat" }, { gracePeriodSeconds: 30 }),
+    1000,
+  );
+  const isNew = () => node.pod("web-boat")?.metadata.uid !== mirror?.metadata.uid && node.isReady("web-boat");
+  await node.until(isNew, "another mirror");
+  expect(node.containerOf("web")).toBe(container);
+
+  // A kubelet that is started again takes it over.
+  await node.stop();
+  node.start();
+  await node.until(() => node.nodeReady(), "a ready node");
+  await node.clock.advance(5000);
+  expect(node.containers()).toEqual(["web/0 running"]);
+  expect(node.isReady("web-boat")).toBe(true);
+});
+
+test("files that change, come and go do so to their pods; what is wrong with one is told and ends nothing", async () => {
+  await started({ "web.yaml": manifest("web"), "broken.yaml": "kind: Pod\nspec: {containers: []}\n" });
+  await node.until(() => node.isReady("web-boat"), "a mirror pod that is ready");
+  await node.until(() => node.events("boat").some((event) => event.includes("/static/broken.yaml")), "an event");
+  expect(node.warnings).toContain("a static pod's file cannot be used");
+
+  await write("web.yaml", "kind: Pod\nspec: [");
+  await node.clock.advance(10_000);
+  expect(node.containers()).toEqual(["web/0 running"]);
+
+  await write("web.yaml", manifest("web", "busybox"));
+  await write("more.yaml", `${manifest("a")}---\n${manifest("b")}`);
+  await node.until(() => node.isReady("a-boat") && node.isReady("b-boat"), "two more pods");
+  await node.until(() => node.pod("web-boat")?.spec.containers[0]?.image === "busybox", "a mirror of the new pod");
+  await node.until(() => node.isReady("web-boat"), "the new pod");
+
+  await node.files.removeTree("/static/more.yaml");
+  await node.files.removeTree("/static/web.yaml");
+  await node.until(() => node.containers().length === 0, "the end of all", 120_000);
+  await node.until(() => node.pod("web-boat") === undefined && node.pod("a-boat") === undefined, "no mirrors");
+});
+
+test("a file is read as people save it, and refused where it needs what only the API has", async () => {
+  node = new NodeInTest();
+  const read = (text: string) => readManifest(text, "/static/x", "boat", 0);
+  const { pods } = await read(`\uFEFF${manifest("web").replaceAll("\n", "\r\n")}`);
+  expect(pods.map(({ metadata }) => `${metadata.namespace}/${metadata.name}`)).toEqual(["default/web-boat"]);
+  expect(
+    (
+      await read(
+        JSON.stringify({ kind: "Pod", metadata: { name: "j" }, spec: { containers: [{ name: "c", image: "i" }] } }),
+      )
+    ).pods.length,
+  ).toBe(1);
+  const problems = async (text: string) => (await read(text)).problems.join();
+  expect(await problems("")).toBe("it is empty");
+  expect(await problems("kind: Service\nmetadata: {name: a}")).toContain("Service");
+  expect(await problems("kind: Pod\nmetadata: {name: a}\nspec: {containers: []}")).toContain("spec.containers");
+  const volume = "  volumes:\n  - name: v\n    secret: {secretName: s}\n";
+  expect(await problems(manifest("web", "nginx", volume))).toContain('"s"');
+});

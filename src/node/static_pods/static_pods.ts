@@ -1,0 +1,226 @@
+/**
+ * Static pods: what the files of a folder say runs on this node, whether the API answers or not. The folder is looked at every other second.
+ * What a consumer may assume:
+ * - A file counts when two looks found it the same, or the first one found it: nobody's half-written file starts or ends a pod.
+ * - A folder that cannot be read changes nothing; one that is not there is empty.
+ * - A pod whose file changed ends with its grace period, then the new one begins. Two of one name never run beside each other.
+ */
+import type { Client } from "../../client/client.ts";
+import type { EventRecorder } from "../../client/events.ts";
+import { type Clock, rfc3339, sleep } from "../../env/clock.ts";
+import { describeError, type Log } from "../../env/log.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import type { PodFiles } from "../host.ts";
+import type { PodVoice } from "../pod/status_writer.ts";
+import { readManifest } from "./manifest.ts";
+import { deleteMirror, MirrorPod, mirroredUid } from "./mirror_pod.ts";
+
+export interface StaticPodsOptions {
+  readonly client: Client;
+  readonly events: EventRecorder;
+  readonly files: PodFiles;
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly nodeName: string;
+  /** Undefined: there are none, and mirrors of earlier ones go. */
+  readonly folder: string | undefined;
+  /** Starts a pod's worker; `over` resolves to true when nothing of the pod is left, to false when the kubelet ends before. */
+  begin(pod: Observed<Pod>, voice: PodVoice): { readonly over: Promise<boolean>; end(pod: Observed<Pod>): void };
+}
+
+interface Running {
+  readonly pod: Observed<Pod>;
+  readonly mirror: MirrorPod;
+  readonly end: () => void;
+}
+
+interface ReadFile {
+  readonly text: string;
+  /** Else it may still be written. */
+  readonly isRead: boolean;
+  /** Those of its last state without a fault: a slip of the pen ends nothing. */
+  readonly pods: readonly Observed<Pod>[];
+}
+
+const lookMs = 2000;
+const longestFile = 2 ** 18;
+
+const fullName = ({ metadata }: Observed<Pod>) => `${metadata.namespace}/${metadata.name}`;
+
+export class StaticPods {
+  readonly #options: StaticPodsOptions;
+  #files = new Map<string, ReadFile>();
+  #wanted = new Map<string, Observed<Pod>>();
+  readonly #running = new Map<string, Running>();
+  /** Mirror pods of this node by their own uid. */
+  readonly #mirrors = new Map<string, Observed<Pod>>();
+  /** What is wrong with files, for events. */
+  readonly #untold: string[] = [];
+  #isKnown = false;
+  #folderProblem = "";
+
+  constructor(options: StaticPodsOptions) {
+    this.#options = options;
+  }
+
+  /** What the files want was read: whatever else of static pods is there may go. */
+  get isKnown(): boolean {
+    return this.#isKnown;
+  }
+
+  pods(): Observed<Pod>[] {
+    return [...this.#running.values()].map(({ mirror }) => mirror.pod);
+  }
+
+  /** The uid by which a pod of the API is known on this node. */
+  localUid(uid: string): string {
+    const mirror = this.#mirrors.get(uid);
+    return (mirror && mirroredUid(mirror)) ?? uid;
+  }
+
+  /** The API's news of a mirror pod. */
+  seen(mirror: Observed<Pod>): void {
+    this.#mirrors.set(mirror.metadata.uid, mirror);
+    this.#checkMirror(mirror);
+  }
+
+  gone(mirror: Observed<Pod>): void {
+    this.#mirrors.delete(mirror.metadata.uid);
+    this.#running.get(fullName(mirror))?.mirror.gone(mirror);
+  }
+
+  #checkMirror(mirror: Observed<Pod>): void {
+    if (!this.#isKnown) return;
+    const running = this.#running.get(fullName(mirror));
+    if (running !== undefined) {
+      running.mirror.seen(mirror);
+      return;
+    }
+    deleteMirror(this.#options.client, mirror).catch((error: unknown) =>
+      this.#options.log.debug("the mirror of no pod could not be deleted", { error: describeError(error) }),
+    );
+  }
+
+  /** Begins the pods whose files are there; resolves when that is done, or the folder could not be read. */
+  async look(): Promise<void> {
+    const { folder } = this.#options;
+    const before = this.#files;
+    try {
+      this.#files = folder === undefined ? new Map() : await this.#read(folder);
+      this.#folderProblem = "";
+    } catch (error) {
+      const problem = describeError(error);
+      if (problem !== this.#folderProblem)
+        this.#options.log.warn("the folder of static pods cannot be read; what runs goes on", { folder, problem });
+      this.#folderProblem = problem;
+      return;
+    }
+    if (this.#isKnown && sameFiles(before, this.#files)) return;
+    this.#settle();
+    this.#isKnown = true;
+    for (const mirror of this.#mirrors.values()) this.#checkMirror(mirror);
+  }
+
+  /** Until `signal` is aborted. Never rejects. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { clock, folder } = this.#options;
+    while (!signal.aborted && (folder !== undefined || !this.#isKnown)) {
+      await this.look();
+      void this.#tell();
+      await sleep(clock, lookMs, signal);
+    }
+  }
+
+  async #read(folder: string): Promise<Map<string, ReadFile>> {
+    const { files, clock, nodeName } = this.#options;
+    const read = new Map<string, ReadFile>();
+    for (const name of await files.list(folder)) {
+      if (name.startsWith(".")) continue;
+      const path = `${folder}/${name}`;
+      if ((await files.kindOf(path)) !== "file") continue;
+      const bytes = await files.readFile(path, longestFile);
+      if (bytes === undefined) continue;
+      const text = new TextDecoder().decode(bytes);
+      const before = this.#files.get(path);
+      const old = before?.pods ?? [];
+      if (before?.text === text && before.isRead) read.set(path, before);
+      else if (before?.text === text || !this.#isKnown) {
+        const { pods, problems } = await readManifest(text, path, nodeName, clock.now());
+        for (const problem of problems) this.#sayBroken(path, problem);
+        read.set(path, { text, isRead: true, pods: problems.length > 0 && old.length > 0 ? old : pods });
+      } else read.set(path, { text, isRead: false, pods: old });
+    }
+    return read;
+  }
+
+  /** Begins and ends pods as the files say now. */
+  #settle(): void {
+    const wanted = new Map<string, Observed<Pod>>();
+    const sources = new Map<string, string>();
+    for (const [path, { pods }] of this.#files)
+      for (const pod of pods) {
+        const name = fullName(pod);
+        const other = sources.get(name);
+        if (other !== undefined) this.#sayBroken(path, `the pod "${name}" is also in ${other}, which counts`);
+        else {
+          wanted.set(name, pod);
+          sources.set(name, path);
+        }
+      }
+    this.#wanted = wanted;
+    for (const [name, { pod, end }] of this.#running) if (wanted.get(name)?.metadata.uid !== pod.metadata.uid) end();
+    for (const pod of wanted.values()) this.#begin(pod);
+  }
+
+  #begin(pod: Observed<Pod>): void {
+    const name = fullName(pod);
+    if (this.#running.has(name)) return;
+    const { clock } = this.#options;
+    const shown = [...this.#mirrors.values()].find((mirror) => fullName(mirror) === name);
+    const known = shown && mirroredUid(shown) === pod.metadata.uid ? shown : undefined;
+    // What an earlier life of the kubelet said of it: its probes need not begin from nothing.
+    // One that ended with the machine begins again with it.
+    const isNew = known === undefined || known.status.reason === "Terminated";
+    const told = isNew ? pod : { ...pod, status: known.status };
+    const mirror = new MirrorPod(this.#options, told, shown);
+    const { over, end } = this.#options.begin(told, mirror);
+    let isEnding = false;
+    this.#running.set(name, {
+      pod,
+      mirror,
+      end: () => {
+        if (isEnding) return;
+        isEnding = true;
+        const deletionTimestamp = rfc3339(clock.now());
+        const deletionGracePeriodSeconds = pod.spec.terminationGracePeriodSeconds ?? 30;
+        end({ ...mirror.pod, metadata: { ...pod.metadata, deletionTimestamp, deletionGracePeriodSeconds } });
+      },
+    });
+    void over.then((isOver) => {
+      if (!isOver) return;
+      this.#running.delete(name);
+      const next = this.#wanted.get(name);
+      if (next !== undefined) this.#begin(next);
+    });
+  }
+
+  #sayBroken(path: string, problem: string): void {
+    this.#options.log.warn("a static pod's file cannot be used", { path, problem });
+    this.#untold.push(`Could not process manifest file ${path}: ${problem}`);
+  }
+
+  /** Events of the node, as soon as there is one. */
+  async #tell(): Promise<void> {
+    if (this.#untold.length === 0) return;
+    const { client, events, nodeName } = this.#options;
+    const node = await client.get(nodeKind, { name: nodeName }).catch(() => undefined);
+    if (node === undefined) return;
+    for (const text of this.#untold.splice(0)) events.report(node, "Warning", "InvalidStaticPod", text);
+  }
+}
+
+function sameFiles(a: ReadonlyMap<string, ReadFile>, b: ReadonlyMap<string, ReadFile>): boolean {
+  return a.size === b.size && [...a].every(([path, file]) => b.get(path) === file);
+}

@@ -1,0 +1,55 @@
+import { expect, test } from "bun:test";
+import { Client } from "../../client/client.ts";
+import { machineReportOf } from "../../kinds/core/machine_report.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import { FakeApi } from "../../sim/api_fake.ts";
+import { simulate } from "../../sim/simulation.ts";
+import { runMachineReport } from "./host_report.ts";
+
+test("a Node says where programs of its machine are reached, and writes only what is new", () =>
+  simulate(1, async (sim) => {
+    const { clock, log, signal } = sim;
+    const api = new FakeApi(clock, sim.random.fork());
+    const client = new Client(api);
+    const at = (port: number, address = "0.0.0.0", protocol = "TCP") => ({ port, address, protocol });
+    let ports = [
+      at(80, "192.0.2.7"),
+      at(22),
+      at(22),
+      at(53, "0.0.0.0", "UDP"),
+      at(5432, "127.0.0.1"),
+      at(81, "10.0.0.1"),
+    ];
+    let life = new AbortController();
+    const start = () => {
+      life.abort();
+      life = new AbortController();
+      const machine = { machinePorts: async () => ports, machineNetworks: () => ["192.0.2.0/24"] };
+      const until = AbortSignal.any([signal, life.signal]);
+      runMachineReport({ client, clock, log, nodeName: "a", nodeIp: "192.0.2.7", ...machine }, until);
+    };
+    start();
+    await clock.advance(5000);
+    await client.create(nodeKind, { metadata: { name: "a" } });
+    await clock.advance(2000);
+    const told = async () => machineReportOf(await client.get(nodeKind, { name: "a" }))?.ports;
+    expect(await told()).toEqual(["22/TCP", "53/UDP", "80/TCP"]);
+    const writes = () => api.calls.filter((call) => call.startsWith("patch")).length;
+    const before = writes();
+    await clock.advance(600_000);
+    expect(writes()).toBe(before);
+    // The SSH server is updated.
+    const during = ports;
+    ports = [];
+    await clock.advance(20_000);
+    ports = during;
+    await clock.advance(60_000);
+    expect(writes()).toBe(before);
+    // This process starts before it, with the machine.
+    ports = [];
+    start();
+    await clock.advance(200_000);
+    expect(await told()).toEqual(["22/TCP", "53/UDP", "80/TCP"]);
+    await clock.advance(200_000);
+    expect(await told()).toEqual([]);
+  }));

@@ -1,0 +1,76 @@
+import type { Client } from "../../client/client.ts";
+import { type Clock, nextBeat, sleep } from "../../env/clock.ts";
+import { describeError, type Log } from "../../env/log.ts";
+import { type MachineReport, machineReportOf, reportAnnotations } from "../../kinds/core/machine_report.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+
+interface MachinePort {
+  readonly protocol: string;
+  /** IPv4; 0.0.0.0 is each of the machine's. */
+  readonly address: string;
+  readonly port: number;
+}
+
+export interface MachineReportOptions {
+  /** Writes to the own Node. */
+  readonly client: Client;
+  readonly machinePorts: () => Promise<readonly MachinePort[]>;
+  /** "192.0.2.0/24", sorted. */
+  readonly machineNetworks: () => readonly string[];
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly nodeName: string;
+  readonly nodeIp: string;
+}
+
+/** The kernel walks its whole table of connections for each look. */
+const lookEveryMs = 30_000;
+/** The Node may not be there yet. */
+const tryAgainMs = 1000;
+/** A program that is updated finds its port as it was. */
+const keptForMs = 60_000;
+/** So does one that starts later than this process when the machine does. */
+const keptAtStartMs = 300_000;
+
+/** "22/TCP", of those that others reach at the node's address. */
+function reachedPorts(ports: readonly MachinePort[], nodeIp: string): string[] {
+  const reached = ports.filter(({ address }) => address === "0.0.0.0" || address === nodeIp);
+  return reached.map(({ port, protocol }) => `${port}/${protocol}`);
+}
+
+const inOrder = (ports: Iterable<string>) =>
+  [...ports].sort((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10) || (a < b ? -1 : 1));
+
+/**
+ * Tells the cluster on which networks this machine is, and where its programs listen, above all its SSH server: no load balancer is to take their
+ * callers. Writes only what is new.
+ */
+export async function runMachineReport(options: MachineReportOptions, signal: AbortSignal): Promise<void> {
+  const { client, machinePorts, machineNetworks, clock, log, nodeName, nodeIp } = options;
+  /** By port, until when it is kept. */
+  const kept = new Map<string, number>();
+  let told: string | undefined;
+  while (!signal.aborted) {
+    try {
+      const nowMs = clock.monotonicMs();
+      if (told === undefined) {
+        const before = machineReportOf(await client.get(nodeKind, { name: nodeName }));
+        for (const port of before?.ports ?? []) kept.set(port, nowMs + keptAtStartMs);
+        told = JSON.stringify(before ?? "nothing");
+      }
+      for (const port of reachedPorts(await machinePorts(), nodeIp))
+        kept.set(port, Math.max(kept.get(port) ?? 0, nowMs + keptForMs));
+      for (const [port, untilMs] of kept) if (nowMs > untilMs) kept.delete(port);
+      const report: MachineReport = { ports: inOrder(kept.keys()), networks: machineNetworks() };
+      if (JSON.stringify(report) !== told) {
+        const body = { metadata: { annotations: reportAnnotations(report) } };
+        await client.patch(nodeKind, { name: nodeName }, "application/merge-patch+json", body);
+        told = JSON.stringify(report);
+      }
+      await nextBeat(clock, lookEveryMs, signal);
+    } catch (error) {
+      log.debug("what this machine is could not be told: trying again", { error: describeError(error) });
+      await sleep(clock, tryAgainMs, signal);
+    }
+  }
+}

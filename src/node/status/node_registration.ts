@@ -1,0 +1,282 @@
+/** Keeps the Node object and its Lease at what this kubelet knows: few writes, and at once when it matters. */
+import type { Client } from "../../client/client.ts";
+import type { EventRecorder } from "../../client/events.ts";
+import { type Clock, nextBeat, rfc3339Micro, sleep } from "../../env/clock.ts";
+import { describeError, type Log } from "../../env/log.ts";
+import { type Lease, leaseKind } from "../../kinds/coordination/lease.ts";
+import { type Node, nodeKind } from "../../kinds/core/node.ts";
+import { editable, type Observed } from "../../kinds/kind.ts";
+import { isNotFound } from "../../kinds/status_error.ts";
+import type { ContainerRuntime, RuntimeVersion } from "../container/runtime.ts";
+import type { PressureCondition } from "../eviction/pressure.ts";
+import type { Threshold } from "../eviction/thresholds.ts";
+import type { HostFacts } from "../host.ts";
+import { differs, networkProblem, nodeLabels, nodeStatus } from "./node_status.ts";
+
+export interface RegistrationOptions {
+  readonly client: Client;
+  readonly events: EventRecorder;
+  readonly runtime: ContainerRuntime;
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly nodeName: string;
+  readonly nodeIp: string;
+  readonly podCidr: string;
+  readonly kubeletPort: number;
+  readonly kubeletVersion: string;
+  readonly facts: HostFacts;
+  /** Why this node cannot run pods, as far as its parts say; empty when it can. */
+  problems(): readonly string[];
+  /** What is wrong with its network though it runs pods. */
+  networkProblems(): readonly string[];
+  /** Where evictions begin: pods may have what is above. */
+  readonly thresholds: readonly Threshold[];
+  /** What the node is short of. */
+  pressures(): readonly PressureCondition[];
+  /** The API says that the node is Ready, and nothing keeps pods away from it. */
+  ready(): void;
+}
+
+const checkMs = 10_000;
+const reportMs = 300_000;
+const retryMs = 1000;
+/** So long after the start, parts of the machine that have not answered yet are not held against the node. */
+const settlingMs = 1000;
+/** A ready node may still carry the taint of one that was not; who removes it need not be there. */
+const taintLimitMs = 2000;
+const taintCheckMs = 25;
+const notReadyTaint = "node.kubernetes.io/not-ready";
+const leaseNamespace = "kube-node-lease";
+const leaseSeconds = 40;
+const renewMs = 10_000;
+
+interface Reported {
+  readonly node: Observed<Node>;
+  readonly before: Observed<Node> | undefined;
+  readonly wrote: boolean;
+}
+
+export class NodeRegistration {
+  readonly #options: RegistrationOptions;
+  #version: RuntimeVersion | undefined;
+  #wake: () => void = () => undefined;
+  #dirty = false;
+  /** Whether somebody had cordoned the node when it was last looked at. */
+  #cordoned: boolean | undefined;
+
+  constructor(options: RegistrationOptions) {
+    this.#options = options;
+  }
+
+  /** The engine or the network is other than before. */
+  trigger(): void {
+    this.#dirty = true;
+    this.#wake();
+  }
+
+  /** Never rejects; returns after `signal`. */
+  async run(signal: AbortSignal): Promise<void> {
+    await Promise.all([this.#report(signal), this.#renew(signal)]);
+  }
+
+  async #report(signal: AbortSignal): Promise<void> {
+    const { clock, log } = this.#options;
+    const startedMs = clock.monotonicMs();
+    let reportedMs = Number.NEGATIVE_INFINITY;
+    let readySinceMs: number | undefined;
+    let isFailing = false;
+    while (!signal.aborted) {
+      this.#dirty = false;
+      const hasProblems = this.#options.problems().length > 0;
+      const settlingForMs = startedMs + settlingMs - clock.monotonicMs();
+      let pauseMs = hasProblems ? retryMs : checkMs;
+      try {
+        // A Node that is Ready from its first moment gets no taint, and one that was Ready before a restart keeps so.
+        if (hasProblems && settlingForMs > 0) pauseMs = settlingForMs;
+        else {
+          const force = clock.monotonicMs() - reportedMs >= reportMs;
+          const { node, before, wrote } = await this.#reportOnce(force);
+          isFailing = false;
+          if (wrote) reportedMs = clock.monotonicMs();
+          this.#tellChanges(node, before);
+          readySinceMs = isReady(node) ? (readySinceMs ?? clock.monotonicMs()) : undefined;
+          if (readySinceMs !== undefined) {
+            const tainted = node.spec.taints?.some(({ key }) => key === notReadyTaint) ?? false;
+            if (!tainted || clock.monotonicMs() - readySinceMs >= taintLimitMs) this.#options.ready();
+            else pauseMs = taintCheckMs;
+          }
+        }
+      } catch (error) {
+        // Without a quorum that may go on for hours: once is enough.
+        const level = isFailing ? "debug" : "warn";
+        log[level]("the node's status could not be written; trying again", { error: describeError(error) });
+        isFailing = true;
+        pauseMs = retryMs;
+      }
+      const over = new AbortController();
+      const stop = () => over.abort();
+      this.#wake = stop;
+      signal.addEventListener("abort", stop, { once: true });
+      if (!this.#dirty) await (pauseMs === checkMs ? nextBeat : sleep)(clock, pauseMs, over.signal);
+      signal.removeEventListener("abort", stop);
+    }
+  }
+
+  /** What `kubectl describe node` shows of its past. */
+  #tellChanges(node: Observed<Node>, before: Observed<Node> | undefined): void {
+    const tell = (reason: string) =>
+      this.#options.events.report(node, "Normal", reason, `Node ${node.metadata.name} status is now: ${reason}`);
+    const ready = isReady(node);
+    if (ready !== (before !== undefined && isReady(before))) tell(ready ? "NodeReady" : "NodeNotReady");
+    for (const [type, [short, enough]] of Object.entries(pressureReasons)) {
+      const holds = (of: Observed<Node> | undefined) => of !== undefined && isTrue(of, type);
+      if (holds(node) !== holds(before)) tell(holds(node) ? short : enough);
+    }
+    const problem = networkProblemOf(node);
+    if (problem !== undefined && problem !== (before && networkProblemOf(before)))
+      this.#options.events.report(node, "Warning", networkProblem, problem);
+    const cordoned = node.spec.unschedulable ?? false;
+    if (cordoned !== (this.#cordoned ?? cordoned)) tell(cordoned ? "NodeNotSchedulable" : "NodeSchedulable");
+    this.#cordoned = cordoned;
+  }
+
+  async #reportOnce(force: boolean): Promise<Reported> {
+    const { client, runtime, clock, facts, nodeIp, nodeName, kubeletPort, kubeletVersion, podCidr } = this.#options;
+    const problems = [...this.#options.problems()];
+    // Reloading Docker's configuration can add runtimes.
+    if (force && problems.length === 0 && this.#version !== undefined)
+      this.#version = await runtime.version().catch(() => this.#version);
+    if (problems.length === 0 && this.#version === undefined) {
+      try {
+        this.#version = await runtime.version();
+      } catch (error) {
+        problems.push(`container runtime is down: ${describeError(error)}`);
+      }
+    }
+    // The engine may be another one when it comes back.
+    if (problems.length > 0) this.#version = undefined;
+    const node = await this.#find();
+    const before = node?.status ?? {};
+    const mayList = force && problems.length === 0;
+    const images = mayList ? await runtime.listImages().catch(() => undefined) : undefined;
+    const kept = before.images?.map(({ names, sizeBytes }) => ({
+      id: "",
+      tags: names ?? [],
+      sizeBytes: Number(sizeBytes ?? 0),
+      hasRegistryDigest: false,
+      user: "",
+    }));
+    const status = nodeStatus(
+      {
+        facts,
+        nodeIp,
+        nodeName,
+        kubeletPort,
+        kubeletVersion,
+        runtime: this.#version,
+        images: images ?? kept ?? [],
+        problems,
+        networkProblems: this.#options.networkProblems(),
+        thresholds: this.#options.thresholds,
+        pressures: this.#options.pressures(),
+        nowMs: clock.now(),
+      },
+      before,
+    );
+    if (node === undefined) {
+      const labels = nodeLabels(nodeName, facts);
+      const spec = { podCIDR: podCidr, podCIDRs: [podCidr] };
+      return {
+        node: await client.create(nodeKind, { metadata: { name: nodeName, labels }, spec, status }),
+        before: undefined,
+        wrote: true,
+      };
+    }
+    if (!force && !differs(node.status, status)) return { node, before: node, wrote: false };
+    const written = await client.patch(
+      nodeKind,
+      { name: nodeName },
+      "application/merge-patch+json",
+      { status },
+      { subresource: "status" },
+    );
+    return { node: written, before: node, wrote: true };
+  }
+
+  /** The Node with our labels; undefined when there is none yet. */
+  async #find(): Promise<Observed<Node> | undefined> {
+    const { client, nodeName, facts } = this.#options;
+    const labels = nodeLabels(nodeName, facts);
+    let node: Observed<Node>;
+    try {
+      node = await client.get(nodeKind, { name: nodeName });
+    } catch (error) {
+      if (isNotFound(error)) return undefined;
+      throw error;
+    }
+    const missing = Object.entries(labels).filter(([key, value]) => node.metadata.labels?.[key] !== value);
+    if (missing.length === 0) return node;
+    const body = { metadata: { labels: Object.fromEntries(missing) } };
+    return client.patch(nodeKind, { name: nodeName }, "application/merge-patch+json", body);
+  }
+
+  async #renew(signal: AbortSignal): Promise<void> {
+    const { clock, log } = this.#options;
+    let lease: Observed<Lease> | undefined;
+    while (!signal.aborted) {
+      let pauseMs = renewMs;
+      try {
+        lease = await this.#renewOnce(lease);
+      } catch (error) {
+        lease = undefined;
+        pauseMs = retryMs;
+        log.debug("the node's lease could not be renewed; trying again", { error: describeError(error) });
+      }
+      await (lease === undefined ? sleep : nextBeat)(clock, pauseMs, signal);
+    }
+  }
+
+  async #renewOnce(known: Observed<Lease> | undefined): Promise<Observed<Lease>> {
+    const { client, clock, nodeName } = this.#options;
+    const name = { namespace: leaseNamespace, name: nodeName };
+    const renewTime = rfc3339Micro(clock.now());
+    let lease = known;
+    if (lease === undefined) {
+      try {
+        lease = await client.get(leaseKind, name);
+      } catch (error) {
+        if (!isNotFound(error)) throw error;
+        const node = await client.get(nodeKind, { name: nodeName });
+        return client.create(leaseKind, {
+          metadata: {
+            ...name,
+            ownerReferences: [{ apiVersion: "v1", kind: "Node", name: nodeName, uid: node.metadata.uid }],
+          },
+          spec: { holderIdentity: nodeName, leaseDurationSeconds: leaseSeconds, renewTime },
+        });
+      }
+    }
+    const renewed = editable(lease);
+    renewed.spec = { ...renewed.spec, holderIdentity: nodeName, leaseDurationSeconds: leaseSeconds, renewTime };
+    return client.update(leaseKind, renewed);
+  }
+}
+
+/** As events call them. */
+const pressureReasons: Readonly<Record<PressureCondition, readonly [short: string, enough: string]>> = {
+  MemoryPressure: ["NodeHasInsufficientMemory", "NodeHasSufficientMemory"],
+  DiskPressure: ["NodeHasDiskPressure", "NodeHasNoDiskPressure"],
+  PIDPressure: ["NodeHasInsufficientPID", "NodeHasSufficientPID"],
+};
+
+function isTrue({ status }: Observed<Node>, condition: string): boolean {
+  return status.conditions?.find(({ type }) => type === condition)?.status === "True";
+}
+
+function networkProblemOf({ status }: Observed<Node>): string | undefined {
+  return status.conditions?.find(({ type }) => type === networkProblem)?.message;
+}
+
+function isReady(node: Observed<Node>): boolean {
+  return isTrue(node, "Ready");
+}

@@ -1,0 +1,346 @@
+/** The volumes of a pod: what they hold (pure), and how they come to lie under the pod's folder. */
+import type { ConfigMap } from "../../kinds/core/config_map.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Secret } from "../../kinds/core/secret.ts";
+import type { Volume } from "../../kinds/core/volume.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { integerValue, parseQuantity } from "../../kinds/quantity.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+import {
+  type AnyContainer,
+  ConfigError,
+  type EnvironmentSources,
+  expandWhole,
+  fieldOf,
+  resourceOf,
+} from "../container/environment.ts";
+import type { Mount } from "../container/runtime.ts";
+import type { PodFile } from "../host.ts";
+import { ephemeralContainers } from "../pod/actions.ts";
+import { checkHostPath, type MachinePaths } from "./host_path.ts";
+import type { MountedStorage } from "./pod_storage.ts";
+import { VolumeError } from "./volume_error.ts";
+
+export type AnyVolume = DeepReadonly<Volume>;
+
+/** Those that a container uses: another one holds nobody up, whatever is wrong with it. */
+export function mountedVolumes(pod: Observed<Pod>): AnyVolume[] {
+  const containers = [...pod.spec.containers, ...(pod.spec.initContainers ?? []), ...ephemeralContainers(pod)];
+  const used = new Set(
+    containers.flatMap(({ volumeMounts = [], volumeDevices = [] }) =>
+      [...volumeMounts, ...volumeDevices].map(({ name }) => name),
+    ),
+  );
+  return (pod.spec.volumes ?? []).filter(({ name }) => used.has(name));
+}
+
+/** Whether the API says what is in the volume; then that may change while containers read it. */
+export function isFromApi({ configMap, secret, downwardAPI, projected }: AnyVolume): boolean {
+  return (configMap ?? secret ?? downwardAPI ?? projected) !== undefined;
+}
+
+/** Names of the objects whose keys become files. */
+export function volumeReferences(volumes: readonly AnyVolume[]): { configMaps: string[]; secrets: string[] } {
+  const configMaps = new Set<string>();
+  const secrets = new Set<string>();
+  for (const volume of volumes) {
+    if (volume.configMap?.name) configMaps.add(volume.configMap.name);
+    if (volume.secret?.secretName) secrets.add(volume.secret.secretName);
+    for (const source of volume.projected?.sources ?? []) {
+      if (source.configMap?.name) configMaps.add(source.configMap.name);
+      if (source.secret?.name) secrets.add(source.secret.name);
+    }
+  }
+  return { configMaps: [...configMaps], secrets: [...secrets] };
+}
+
+const noConfigKey = "configmap references non-existent config key";
+const noSecretKey = "references non-existent secret key";
+
+type Items = DeepReadonly<{ key: string; path: string; mode?: number | undefined }[]> | undefined;
+
+const encoder = new TextEncoder();
+const fromBase64 = (text: string) => new Uint8Array(Buffer.from(text, "base64"));
+
+function pick(
+  content: ReadonlyMap<string, Uint8Array>,
+  items: Items,
+  mode: number,
+  optional: boolean | undefined,
+  /** What a key that is missing is to be called. */
+  missing: string,
+  volume: string,
+): PodFile[] {
+  if (items === undefined || items.length === 0)
+    return [...content].map(([path, bytes]) => ({ path, content: bytes, mode }));
+  return items.flatMap((item) => {
+    const bytes = content.get(item.key);
+    if (bytes !== undefined) return [{ path: item.path, content: bytes, mode: item.mode ?? mode }];
+    if (optional) return [];
+    throw new VolumeError(volume, `${missing}: ${item.key}`);
+  });
+}
+
+function configMapContent(object: Observed<ConfigMap> | undefined): ReadonlyMap<string, Uint8Array> {
+  return new Map([
+    ...Object.entries(object?.data ?? {}).map(([key, text]): [string, Uint8Array] => [key, encoder.encode(text)]),
+    ...Object.entries(object?.binaryData ?? {}).map(([key, text]): [string, Uint8Array] => [key, fromBase64(text)]),
+  ]);
+}
+
+function secretContent(object: Observed<Secret> | undefined): ReadonlyMap<string, Uint8Array> {
+  return new Map(
+    Object.entries(object?.data ?? {}).map(([key, text]): [string, Uint8Array] => [key, fromBase64(text)]),
+  );
+}
+
+type DownwardItems = NonNullable<NonNullable<AnyVolume["downwardAPI"]>["items"]>;
+
+function downwardFiles(
+  items: DownwardItems | undefined,
+  mode: number,
+  sources: EnvironmentSources,
+  volume: string,
+): PodFile[] {
+  return (items ?? []).map((item) => {
+    let text = "";
+    if (item.fieldRef) text = fieldOf(sources.pod, item.fieldRef.fieldPath, sources);
+    else if (item.resourceFieldRef) {
+      const { containerName, resource, divisor } = item.resourceFieldRef;
+      const container = [...sources.pod.spec.containers, ...(sources.pod.spec.initContainers ?? [])].find(
+        ({ name }) => name === containerName,
+      );
+      if (!container) throw new VolumeError(volume, `container ${containerName ?? ""} not found`);
+      text = resourceOf(container, resource, divisor, sources.allocatable);
+    }
+    return { path: item.path, content: encoder.encode(text), mode: item.mode ?? mode };
+  });
+}
+
+/** The files of all sources, or all that is wrong with them. */
+function gathered<Source>(
+  volume: string,
+  sources: readonly Source[],
+  filesOf: (source: Source) => PodFile[],
+): PodFile[] {
+  const problems: string[] = [];
+  const files = sources.flatMap((source) => {
+    try {
+      return filesOf(source);
+    } catch (error) {
+      if (!(error instanceof VolumeError)) throw error;
+      problems.push(error.problem);
+      return [];
+    }
+  });
+  const [first] = problems;
+  if (first === undefined) return files;
+  throw new VolumeError(volume, problems.length === 1 ? first : `[${problems.join(", ")}]`);
+}
+
+/** The files of a volume whose content comes from the API; undefined for one of another kind. Throws VolumeError. */
+export function volumeFiles(volume: AnyVolume, sources: EnvironmentSources): PodFile[] | undefined {
+  const files = contentOf(volume, sources);
+  // Who asks for a group wants it to read, also where the mode speaks of the owner alone.
+  return fsGroupOf(sources.pod) === undefined ? files : files?.map((file) => ({ ...file, mode: file.mode | 0o440 }));
+}
+
+function contentOf(volume: AnyVolume, sources: EnvironmentSources): PodFile[] | undefined {
+  const { namespace = "default" } = sources.pod.metadata;
+  const needConfigMap = (name: string | undefined, optional: boolean | undefined) => {
+    const found = sources.configMap(name ?? "");
+    if (!found && !optional) throw new VolumeError(volume.name, `configmap "${name}" not found`);
+    return configMapContent(found);
+  };
+  const needSecret = (name: string | undefined, optional: boolean | undefined) => {
+    const found = sources.secret(name ?? "");
+    if (!found && !optional) throw new VolumeError(volume.name, `secret "${name}" not found`);
+    return secretContent(found);
+  };
+  if (volume.configMap) {
+    const { name, items, defaultMode = 0o644, optional } = volume.configMap;
+    return pick(needConfigMap(name, optional), items, defaultMode, optional, noConfigKey, volume.name);
+  }
+  if (volume.secret) {
+    const { secretName, items, defaultMode = 0o644, optional } = volume.secret;
+    return pick(needSecret(secretName, optional), items, defaultMode, optional, noSecretKey, volume.name);
+  }
+  if (volume.downwardAPI)
+    return downwardFiles(volume.downwardAPI.items, volume.downwardAPI.defaultMode ?? 0o644, sources, volume.name);
+  if (volume.projected) {
+    const mode = volume.projected.defaultMode ?? 0o644;
+    return gathered(volume.name, volume.projected.sources ?? [], (source) => {
+      const { configMap, secret, downwardAPI, serviceAccountToken } = source;
+      if (configMap)
+        return pick(
+          needConfigMap(configMap.name, configMap.optional),
+          configMap.items,
+          mode,
+          configMap.optional,
+          noConfigKey,
+          volume.name,
+        );
+      if (secret)
+        return pick(
+          needSecret(secret.name, secret.optional),
+          secret.items,
+          mode,
+          secret.optional,
+          noSecretKey,
+          volume.name,
+        );
+      if (downwardAPI) return downwardFiles(downwardAPI.items, mode, sources, volume.name);
+      if (serviceAccountToken) {
+        const { path } = serviceAccountToken;
+        const content = encoder.encode(sources.token(serviceAccountToken));
+        const owner = onlyUserOf(sources.pod);
+        // Where it is known who must read it, nobody else may.
+        const isKnown = owner !== undefined || fsGroupOf(sources.pod) !== undefined;
+        return [{ path, content, mode: isKnown ? 0o600 : mode, ...(owner === undefined ? {} : { owner }) }];
+      }
+      const kind = Object.keys(source)[0] ?? "empty";
+      throw new VolumeError(volume.name, `projected source ${kind} is not supported yet (namespace ${namespace})`);
+    });
+  }
+  return undefined;
+}
+
+/** As whom all containers run; undefined if they differ, or if an image says it. */
+function onlyUserOf({ spec }: Observed<Pod>): number | undefined {
+  const containers = [...(spec.initContainers ?? []), ...spec.containers];
+  const users = containers.map(({ securityContext }) => securityContext?.runAsUser ?? spec.securityContext?.runAsUser);
+  const [first] = users;
+  return first === undefined || users.some((user) => user !== first) ? undefined : Number(first);
+}
+
+/** The group that a pod wants to own its volumes. */
+export function fsGroupOf({ spec }: Observed<Pod>): number | undefined {
+  const group = spec.securityContext?.fsGroup;
+  return group === undefined ? undefined : Number(group);
+}
+
+/** What a volume in memory may hold: no more than it asks for, than the pod may use, and than the node has. */
+function memorySize({ pod, allocatable }: EnvironmentSources, sizeLimit: string | undefined): number {
+  const limits = pod.spec.containers.map(({ resources }) => resources?.limits?.memory);
+  const bytes = (text: string | undefined) => integerValue(parseQuantity(text ?? "0"));
+  const isLimited = limits.every((limit) => limit !== undefined);
+  const most = [bytes(sizeLimit), isLimited ? limits.reduce((sum, limit) => sum + bytes(limit), 0) : 0];
+  return Math.min(allocatable.memoryBytes, ...most.filter((size) => size > 0));
+}
+
+/** Makes the volume true under `root`, also where it is there and the API says something else by now, and resolves to the path that containers mount. Rejects with VolumeError. */
+export async function makeVolume(
+  paths: MachinePaths,
+  root: string,
+  volume: AnyVolume,
+  sources: EnvironmentSources,
+): Promise<string> {
+  const { files } = paths;
+  const group = fsGroupOf(sources.pod);
+  try {
+    if (volume.hostPath) return await checkHostPath(paths, volume.name, volume.hostPath);
+    if (volume.emptyDir) {
+      const path = `${root}/volumes/kubernetes.io~empty-dir/${volume.name}`;
+      const { medium, sizeLimit } = volume.emptyDir;
+      if (medium && medium !== "Memory")
+        throw new VolumeError(volume.name, `emptyDir medium "${medium}" is not supported: use "Memory", or omit it`);
+      await files.makeDirectory(path, group === undefined ? 0o777 : 0o2777, group);
+      if (medium === "Memory") await files.mountMemory(path, memorySize(sources, sizeLimit));
+      return path;
+    }
+    const content = volumeFiles(volume, sources);
+    if (content !== undefined) {
+      for (const { path } of content)
+        if (path.startsWith("/") || path.split("/").includes(".."))
+          throw new VolumeError(volume.name, `the path "${path}" leaves the volume`);
+      // Where earlier versions had it: containers that run since then look there.
+      const before = `${root}/volumes/kubernetes.io~projected/${volume.name}`;
+      const isOlder = (await files.kindOf(before)) !== undefined;
+      const path = isOlder ? before : `${paths.folder.memoryOf(sources.pod.metadata.uid)}/${volume.name}`;
+      // As Kubernetes' kubelet has them: a ConfigMap's lies on the disk there, the others' in memory. Containers cannot write in any case.
+      const mode = volume.configMap === undefined ? 0o1777 : 0o777;
+      await files.writeFolder(path, content, group === undefined ? mode : mode | 0o2000, group);
+      return path;
+    }
+  } catch (error) {
+    if (error instanceof VolumeError) throw error;
+    if (error instanceof ConfigError) throw new VolumeError(volume.name, error.message, error);
+    throw new VolumeError(volume.name, error instanceof Error ? error.message : String(error), error);
+  }
+  const kind = Object.keys(volume).find((key) => key !== "name") ?? "empty";
+  throw new VolumeError(volume.name, `volumes of type ${kind} are not supported yet`);
+}
+
+export interface VolumeMount extends Mount {
+  /** Where `hostPath` is the volume and only a part of it is wanted, in which containers may have made links. */
+  readonly subPath?: string;
+}
+
+type WantedMount = NonNullable<AnyContainer["volumeMounts"]>[number];
+
+export function wantsRecursiveReadOnly({ recursiveReadOnly }: WantedMount): boolean {
+  return recursiveReadOnly === "Enabled" || recursiveReadOnly === "IfPossible";
+}
+
+/** Throws ConfigError if the mount must be recursively read-only and cannot be. */
+function isRecursivelyReadOnly(mount: WantedMount, isSupported: boolean): boolean {
+  if (!wantsRecursiveReadOnly(mount)) return false;
+  const request = `volume "${mount.name}" requested recursive read-only mode`;
+  if (!mount.readOnly) throw new ConfigError(`${request}, but it is not read-only`);
+  if ((mount.mountPropagation ?? "None") !== "None")
+    throw new ConfigError(`${request}, but its mountPropagation is not "None"`);
+  if (isSupported || mount.recursiveReadOnly === "IfPossible") return isSupported;
+  throw new ConfigError(
+    `${request}, but it is not supported by the runtime: it needs Docker 25, runc 1.1 and Linux 5.12 or later. ` +
+      "Upgrade the node, or use recursiveReadOnly: IfPossible",
+  );
+}
+
+/** A container's mounts of its pod's volumes. Throws ConfigError. */
+export function volumeMounts(
+  pod: Observed<Pod>,
+  container: AnyContainer,
+  places: ReadonlyMap<string, MountedStorage>,
+  env: readonly { readonly name: string; readonly value: string }[],
+  supportsRecursiveReadOnly = false,
+): VolumeMount[] {
+  const variables = new Map(env.map(({ name, value }) => [name, value]));
+  return (container.volumeMounts ?? []).map((mount) => {
+    const place = places.get(mount.name);
+    const volume = (pod.spec.volumes ?? []).find(({ name }) => name === mount.name);
+    if (place === undefined || volume === undefined)
+      throw new ConfigError(`cannot find volume "${mount.name}" to mount into container "${container.name}"`);
+    const base = place.path;
+    const subPath = mount.subPathExpr === undefined ? mount.subPath : expandWhole(mount.subPathExpr, variables);
+    if (subPath?.split("/").includes("..") || subPath?.startsWith("/"))
+      throw new ConfigError(`subPath "${subPath}" of the volume "${mount.name}" leaves the volume`);
+    const fromApi = isFromApi(volume);
+    const propagation =
+      mount.mountPropagation === "HostToContainer"
+        ? "rslave"
+        : mount.mountPropagation === "Bidirectional"
+          ? "rshared"
+          : undefined;
+    return {
+      ...(subPath && !fromApi ? { hostPath: base, subPath } : { hostPath: subPath ? `${base}/${subPath}` : base }),
+      containerPath: mount.mountPath.startsWith("/") ? mount.mountPath : `/${mount.mountPath}`,
+      // What the API says is the API's to change.
+      readOnly: (mount.readOnly ?? false) || place.readOnly || fromApi,
+      ...(isRecursivelyReadOnly(mount, supportsRecursiveReadOnly) ? { recursiveReadOnly: true } : {}),
+      ...(propagation === undefined ? {} : { propagation }),
+    };
+  });
+}
+
+/** A container's devices: volumes of mode Block. Throws ConfigError. */
+export function volumeDevices(
+  container: AnyContainer,
+  places: ReadonlyMap<string, MountedStorage>,
+): { readonly hostPath: string; readonly containerPath: string }[] {
+  return (container.volumeDevices ?? []).map(({ name, devicePath }) => {
+    const place = places.get(name);
+    if (place === undefined)
+      throw new ConfigError(`cannot find volume "${name}" to map into container "${container.name}"`);
+    return { hostPath: place.path, containerPath: devicePath };
+  });
+}

@@ -1,0 +1,74 @@
+/** The tokens by which a pod's programs speak to the API: files of its volumes, renewed while it runs. */
+import { describeError } from "../../env/log.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import type { EnvironmentSources, TokenProjection } from "../container/environment.ts";
+import type { WorkedPod } from "../pod/worker_context.ts";
+import type { AnyVolume } from "./pod_volumes.ts";
+
+/** Of the time that a token is asked for: then it is fetched anew, as by Kubernetes' kubelet. */
+const renewAfter = 0.8;
+const longestMs = 24 * 3_600_000;
+const retryMs = 30_000;
+const defaultSeconds = 3600;
+
+export function tokenProjections(volumes: readonly AnyVolume[]): TokenProjection[] {
+  return volumes.flatMap(
+    ({ projected }) => projected?.sources?.flatMap((source) => source.serviceAccountToken ?? []) ?? [],
+  );
+}
+
+const keyOf = ({ audience = "", expirationSeconds = defaultSeconds }: TokenProjection) =>
+  `${expirationSeconds} ${audience}`;
+
+export class PodTokens {
+  readonly #worked: WorkedPod;
+  /** What was fetched last; undefined: an earlier life of the kubelet did, if anybody. */
+  #last: EnvironmentSources["token"] | undefined;
+  /** Monotonic. */
+  #dueMs = 0;
+
+  constructor(worked: WorkedPod) {
+    this.#worked = worked;
+  }
+
+  /** New tokens for all volumes of the pod. Rejects with StatusError. */
+  async fetch(pod: Observed<Pod>): Promise<EnvironmentSources["token"]> {
+    const { client, clock } = this.#worked.context;
+    const { namespace, name, uid } = this.#worked.identity;
+    const wanted = new Map(tokenProjections(pod.spec.volumes ?? []).map((each) => [keyOf(each), each]));
+    const seconds = [...wanted.values()].map(({ expirationSeconds = defaultSeconds }) => expirationSeconds);
+    const dueMs = clock.monotonicMs() + Math.min(longestMs, ...seconds.map((each) => Number(each) * 1000 * renewAfter));
+    const account = { namespace, name: pod.spec.serviceAccountName || "default" };
+    const tokens = new Map<string, string>();
+    await Promise.all(
+      [...wanted].map(async ([key, { audience, expirationSeconds = defaultSeconds }]) => {
+        const { token } = await client.requestToken(account, {
+          audiences: audience ? [audience] : [],
+          expirationSeconds,
+          boundObjectRef: { apiVersion: "v1", kind: "Pod", name, uid },
+        });
+        tokens.set(key, token);
+      }),
+    );
+    this.#dueMs = dueMs;
+    this.#last = (projection) => tokens.get(keyOf(projection)) ?? "";
+    return this.#last;
+  }
+
+  /** The last ones, or new ones when it is time for them. Where those cannot be had the last ones still count, if there are any. */
+  async current(pod: Observed<Pod>): Promise<EnvironmentSources["token"]> {
+    const now = this.#worked.context.clock.monotonicMs();
+    if (this.#last !== undefined && this.#dueMs > now) return this.#last;
+    try {
+      return await this.fetch(pod);
+    } catch (error) {
+      if (this.#last === undefined) throw error;
+      this.#dueMs = now + retryMs;
+      this.#worked.log.warn("the pod's tokens could not be renewed: it is tried again", {
+        error: describeError(error),
+      });
+      return this.#last;
+    }
+  }
+}
