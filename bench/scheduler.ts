@@ -15,7 +15,7 @@ import { nodeKind } from "../src/kinds/core/node.ts";
 import { type Pod, podKind } from "../src/kinds/core/pod.ts";
 import { KindRegistry } from "../src/kinds/registry.ts";
 import { componentIdentity, inProcessTransport } from "../src/server/api/in_process_transport.ts";
-import { SimulatedDisk } from "../src/sim/disk.ts";
+import { SimulatedDisk } from "../src/sim/devices/disk.ts";
 import { openEmbeddedStore } from "../src/store/embedded_store.ts";
 
 type Affinity = NonNullable<Pod["spec"]>["affinity"];

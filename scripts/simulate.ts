@@ -3,11 +3,11 @@
  * range. Exit 0, or 127 (crash), 128 (liveness), 129 (correctness), with the seed and how to replay it.
  */
 import { parseArgs } from "node:util";
-import { runFleetWorkload } from "../src/sim/fleet_workload.ts";
 import { SimulationFailure, simulate } from "../src/sim/simulation.ts";
-import { runStoreWorkload } from "../src/sim/store_workload.ts";
-import { Violation } from "../src/sim/verdict.ts";
-import { runWorkload } from "../src/sim/workload.ts";
+import { Violation } from "../src/sim/violation.ts";
+import { runFleetWorkload } from "../src/sim/workloads/fleet/fleet_workload.ts";
+import { runWorkload } from "../src/sim/workloads/node/workload.ts";
+import { runStoreWorkload } from "../src/sim/workloads/store/store_workload.ts";
 
 const usage = `Usage: bun run simulate --seed N [--minutes M] [--fleet [--workloads N] [--small N] | --store [--members N] [--witness|--register] [--lease] [--changes] [--compact]] [--trace]
        bun run simulate --seeds A..B [--minutes M] [--fleet ... | --store ...]

@@ -14,7 +14,7 @@ async function run(): Promise<number> {
       return dataPlane(rest);
     case "relay-thread":
       // Hidden, and no process: the data plane starts a thread with this file.
-      await (await import("./proxy/dataplane/thread/thread_main.ts")).runRelayThread();
+      await (await import("./proxy/dataplane/relay/thread/thread_main.ts")).runRelayThread();
       return 0;
     case "inner-door":
       return innerDoor(rest);

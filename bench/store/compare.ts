@@ -5,7 +5,7 @@
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { cpus, tmpdir } from "node:os";
 import { join } from "node:path";
-import { methods } from "../../src/store/etcd/services.ts";
+import { methods } from "../../src/store/etcd/protocol/services.ts";
 import { Child } from "../child.ts";
 import { Histogram } from "../histogram.ts";
 import { machineSeconds, median, processorSeconds } from "../stats.ts";

@@ -1,7 +1,7 @@
+import { realClock } from "../../src/env/real/clock.ts";
 import { openChannel } from "../../src/protocols/grpc/channel.ts";
 import type { GrpcChannel } from "../../src/protocols/grpc/grpc.ts";
-import { realClock } from "../../src/env/real/clock.ts";
-import { methods } from "../../src/store/etcd/services.ts";
+import { methods } from "../../src/store/etcd/protocol/services.ts";
 import { silentLog } from "../../src/store/log.test_support.ts";
 import type { Target } from "./load.ts";
 

@@ -5,14 +5,14 @@
 import { z } from "zod";
 import { realClock } from "../../src/env/real/clock.ts";
 import { realDisk } from "../../src/env/real/fs/disk.ts";
-import { createLog } from "../../src/env/real/log.ts";
 import { giveBackAtRest } from "../../src/env/real/host/idle_memory.ts";
+import { createLog } from "../../src/env/real/log.ts";
 import { realPeerLink } from "../../src/env/real/peer/link.ts";
 import { realRandom } from "../../src/env/real/random.ts";
 import type { Place } from "../../src/store/cluster.ts";
 import { openEmbeddedStore } from "../../src/store/embedded_store.ts";
-import { startEtcdFace } from "../../src/store/etcd/face.ts";
-import { idText, memberText, readIdText, readMemberText } from "../../src/store/members_file.ts";
+import { startEtcdFace } from "../../src/store/etcd/server/server.ts";
+import { idText, memberText, readIdText, readMemberText } from "../../src/store/membership/members_file.ts";
 import { answerQuestions } from "../child.ts";
 import { Loader, LoadQuestion } from "./loader.ts";
 import { MemberSetup, type PlaceText } from "./member_setup.ts";

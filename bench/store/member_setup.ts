@@ -1,6 +1,6 @@
 /** What a member's process is told at its start. */
 import { z } from "zod";
-import { IdText, MemberText } from "../../src/store/members_file.ts";
+import { IdText, MemberText } from "../../src/store/membership/members_file.ts";
 
 /** A `Place` in JSON. */
 export const PlaceText = z.object({ clusterId: IdText, memberId: IdText, members: z.array(MemberText) });

@@ -4,9 +4,9 @@
  */
 import { realClock } from "../../src/env/real/clock.ts";
 import { noConf } from "../../src/raft/types.ts";
-import { encodeProposal } from "../../src/store/command.ts";
-import { encodeSnapshot, SnapshotDecoder } from "../../src/store/snapshot_format.ts";
-import { StateMachine } from "../../src/store/state_machine.ts";
+import { StateMachine } from "../../src/store/mvcc/state_machine.ts";
+import { encodeProposal } from "../../src/store/replication/command.ts";
+import { encodeSnapshot, SnapshotDecoder } from "../../src/store/snapshot/format.ts";
 
 const keys = Number(process.argv[2] ?? 300_000);
 const value = new Uint8Array(512).fill(7);

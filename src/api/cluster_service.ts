@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { IdText, MemberText } from "../store/members_file.ts";
+import { IdText, MemberText } from "../store/membership/members_file.ts";
 
 /** What the API does with the members of the cluster, by HTTP under /wherry/v1. Composed in server/members/membership.ts. */
 export interface ClusterDesk {

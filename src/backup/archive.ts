@@ -3,13 +3,13 @@
  *
  *   manifest.json      describes the backup (Manifest)
  *   pki/...            the cluster CA, the administrator's token, and the store's encryption keys
- *   store/000001 ...   the state: one snapshot file (store/snapshot_format.ts), in consecutive chunks
+ *   store/000001 ...   the state: one snapshot file (store/snapshot/format.ts), in consecutive chunks
  *   SHA256SUMS         checksums of all earlier entries, as by sha256sum; if missing, the archive is truncated
  */
 import { createHash } from "node:crypto";
 import { z } from "zod";
 import { ArchiveCut, readTar, type TarHeader, tarEnd, tarHeader, tarPadding } from "../lib/tar.ts";
-import { type LoadedSnapshot, SnapshotDecoder, type SnapshotState } from "../store/snapshot_format.ts";
+import { type LoadedSnapshot, SnapshotDecoder, type SnapshotState } from "../store/snapshot/format.ts";
 import { BackupError } from "./backup_error.ts";
 
 /** Grows when an older program could no longer restore what is written. Every version that ever was is read. */

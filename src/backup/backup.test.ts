@@ -1,8 +1,8 @@
 import { beforeAll, describe, expect, test } from "bun:test";
 import { describeError } from "../env/log.ts";
 import { VirtualClock } from "../sim/clock.ts";
-import { SimulatedDisk } from "../sim/disk.ts";
-import { SimulatedPki } from "../sim/pki.ts";
+import { SimulatedDisk } from "../sim/devices/disk.ts";
+import { SimulatedPki } from "../sim/devices/pki.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { openEmbeddedStore } from "../store/embedded_store.ts";
 import { silentLog } from "../store/log.test_support.ts";

@@ -4,7 +4,7 @@ import { sealedVersion, ValueSeal } from "../api/registry/storage/encryption.ts"
 import { keyOfName } from "../api/registry/storage/keys.ts";
 import { decodeStored } from "../api/registry/storage/stored_value.ts";
 import type { Random } from "../env/random.ts";
-import { headsAt } from "../store/refounding.ts";
+import { headsAt } from "../store/recovery/new_cluster.ts";
 import type { Backup } from "./archive.ts";
 import { BackupError } from "./backup_error.ts";
 

@@ -5,7 +5,7 @@ import { type Disk, DiskError } from "../env/disk.ts";
 import type { Log } from "../env/log.ts";
 import type { Pki } from "../env/pki.ts";
 import type { Random } from "../env/random.ts";
-import { foundOn, headsAt } from "../store/refounding.ts";
+import { foundOn, headsAt } from "../store/recovery/new_cluster.ts";
 import { type Backup, credentialFiles } from "./archive.ts";
 import { BackupError } from "./backup_error.ts";
 

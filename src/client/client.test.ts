@@ -4,7 +4,7 @@ import { configMapKind } from "../kinds/core/config_map.ts";
 import { eventKind } from "../kinds/core/event.ts";
 import { editable } from "../kinds/kind.ts";
 import { StatusError } from "../kinds/status_error.ts";
-import { FakeApi } from "../sim/api_fake.ts";
+import { FakeApi } from "../sim/fake_api.ts";
 import { type Simulation, simulate } from "../sim/simulation.ts";
 import { Client } from "./client.ts";
 import { runController } from "./controller.ts";

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { gunzipSync } from "node:zlib";
 import { silentLog } from "../api/registry/cluster.test_support.ts";
 import { VirtualClock } from "../sim/clock.ts";
-import { SimulatedDisk } from "../sim/disk.ts";
+import { SimulatedDisk } from "../sim/devices/disk.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { History } from "./history.ts";
 import type { PastEvent } from "./past_event.ts";

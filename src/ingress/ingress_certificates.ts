@@ -3,7 +3,7 @@ import type { Observed } from "../kinds/kind.ts";
 import type { Ingress } from "../kinds/networking/ingress.ts";
 import { certificateIn, fitsHost, type ServedCertificate } from "./certificates.ts";
 import type { HttpCertificate } from "./http_state.ts";
-import { tlsModeOf, tlsOf } from "./own_tls.ts";
+import { tlsModeOf, tlsOf } from "./managed_tls.ts";
 import type { Report } from "./report.ts";
 
 /** The certificates of the hosts in Ingresses. If several Ingresses name a host, the first one wins. */

@@ -9,7 +9,7 @@ import type { PlacedRoute } from "./hosts.ts";
 import type { HttpCertificate, HttpFilter, HttpHost } from "./http_state.ts";
 import { HostCertificates } from "./ingress_certificates.ts";
 import { classNameOf, servedIngresses } from "./ingress_classes.ts";
-import { challengePath, challengeSecret, challengesIn, tlsModeOf } from "./own_tls.ts";
+import { challengePath, challengeSecret, challengesIn, tlsModeOf } from "./managed_tls.ts";
 import type { Report } from "./report.ts";
 import { Canaries } from "./rules/canaries.ts";
 import { listenerHosts } from "./rules/listener_table.ts";

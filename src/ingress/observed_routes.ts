@@ -11,7 +11,7 @@ import type { HttpState } from "./http_state.ts";
 import { type IngressRoutes, ingressRoutes } from "./ingress_routes.ts";
 import { mergedState } from "./merged_state.ts";
 import { NamedObjects, NamedSecrets, type WatchOptions } from "./named_secrets.ts";
-import { onWishes } from "./wishes.ts";
+import { onWishes } from "./spec_changes.ts";
 
 /** The label that names an EndpointSlice's Service. */
 const serviceNameLabel = "kubernetes.io/service-name";

@@ -2,7 +2,7 @@ import { afterEach, describe, expect, test } from "bun:test";
 import { configMapKind } from "../kinds/core/config_map.ts";
 import { podKind } from "../kinds/core/pod.ts";
 import { secretKind } from "../kinds/core/secret.ts";
-import { simHostFacts } from "../sim/machine_link.ts";
+import { simHostFacts } from "../sim/devices/host.ts";
 import { NodeInTest, telling, web } from "./kubelet.test_support.ts";
 
 let node: NodeInTest;

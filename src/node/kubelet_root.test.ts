@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { SimPodFiles } from "../sim/machine_link.ts";
+import { SimPodFiles } from "../sim/devices/host.ts";
 import { KubeletFolder } from "./kubelet_root.ts";
 
 test("what charts mount of /var/lib/kubelet lies in the node's own folder, and drivers hear their names for it", () => {

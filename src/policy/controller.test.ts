@@ -6,9 +6,9 @@ import { nodeKind } from "../kinds/core/node.ts";
 import { type Pod, podKind } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { networkPolicyKind } from "../kinds/networking/network_policy.ts";
-import { FakeApi } from "../sim/api_fake.ts";
 import { VirtualClock } from "../sim/clock.ts";
-import { SimPolicies } from "../sim/policies.ts";
+import { SimPolicies } from "../sim/devices/policies.ts";
+import { FakeApi } from "../sim/fake_api.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { PolicyController } from "./controller.ts";
 

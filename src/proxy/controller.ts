@@ -11,9 +11,9 @@ import { type Service, serviceKind } from "../kinds/core/service.ts";
 import { type EndpointSlice, endpointSliceKind } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { type HostPorts, hasHostPorts, hostPorts, type RefusedHostPort } from "./host_ports.ts";
-import { type DnsOptions, ObservedNames } from "./observed_names.ts";
+import { type DnsOptions, ObservedNames } from "./observed_dns.ts";
 import { ObservedServices, type ServiceProblem, type ServicesView } from "./observed_services.ts";
-import { type AdmittedClients, policedRoutes } from "./policed_routes.ts";
+import { type AdmittedClients, policedRoutes } from "./route_policies.ts";
 import { dnsAddressesOf, offersAsReady, type RuleOptions } from "./rules.ts";
 import type { Listener, MachinePort, ProxyLink, ProxyState } from "./state.ts";
 

@@ -1,6 +1,6 @@
 import type { ClusterNames } from "../dns/cluster_names.ts";
 import type { HttpState } from "../ingress/http_state.ts";
-import type { HttpFigures } from "./http_figures.ts";
+import type { HttpFigures } from "./http_metrics.ts";
 
 /**
  * The desired state that the control plane sends to the proxy process. It is always complete, so there are no deltas to

@@ -17,7 +17,7 @@ import {
   type Role,
   type SnapshotMeta,
 } from "./types.ts";
-import { markable, needsWitness } from "./witness_use.ts";
+import { markable, needsWitness } from "./witness_commit.ts";
 
 type Of<T extends Message["type"]> = Message extends infer M
   ? M extends { readonly type: infer U }

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { Mutations } from "./cluster.test_support.ts";
-import { type Loss, type Return, runLoss, runReturn, runTrial, type Trial } from "./trial.test_support.ts";
+import { type Loss, type Return, runLoss, runReturn, runTrial, type Trial } from "./random_runs.test_support.ts";
 
 /*
  * `bun test src/raft/raft_random.test.ts` tries some hundred seeds; `SEEDS=5000 bun test src/raft/raft_random.test.ts` that many of each

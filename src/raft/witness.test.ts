@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { Dice } from "./trial.test_support.ts";
+import { Dice } from "./random_runs.test_support.ts";
 import type { MemberId, Message } from "./types.ts";
 import { emptyWitnessRecord, stepWitness, stepWitnessOn, type WitnessRecord, type WitnessRegister } from "./witness.ts";
 

@@ -23,8 +23,8 @@ import { StatusError } from "../kinds/status_error.ts";
 import { JsonPathError, jsonPath } from "../lib/jsonpath.ts";
 import { EngineEvent, Inspected, observedContainer } from "../node/docker/responses.ts";
 import { demultiplex, jsonLines } from "../node/docker/streams.ts";
-import { decodeProposal, encodeProposal } from "../store/command.ts";
-import { decodeFrame, encodeFrame } from "../store/peer_message.ts";
+import { decodeProposal, encodeProposal } from "../store/replication/command.ts";
+import { decodeFrame, encodeFrame } from "../store/replication/peer_message.ts";
 import { readConfig } from "./process/config.ts";
 import { ConfigError } from "./process/settings.ts";
 

@@ -8,7 +8,7 @@ import { startControllers } from "../control/controllers.ts";
 import type { CertificateMeans } from "../control/ingress/certificates.ts";
 import { startScheduler } from "../control/scheduler/scheduler.ts";
 import { describeError } from "../env/log.ts";
-import { idText } from "../store/members_file.ts";
+import { idText } from "../store/membership/members_file.ts";
 import { alertFindings } from "./alerts/alert_findings.ts";
 import { keepAlerts } from "./alerts/alert_loop.ts";
 import type { ApiServer } from "./api/api_server.ts";

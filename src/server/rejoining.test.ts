@@ -3,7 +3,7 @@ import { configMapKind } from "../kinds/core/config_map.ts";
 import { nodeKind } from "../kinds/core/node.ts";
 import { fleet, membersAt } from "../sim/fleet.ts";
 import { type Simulation, simulate } from "../sim/simulation.ts";
-import { PlaceLostError } from "../store/members_file.ts";
+import { PlaceLostError } from "../store/membership/members_file.ts";
 import { startRejoining } from "./rejoining.ts";
 import type { Server } from "./server.ts";
 import type { ServerEnv } from "./server_env.ts";

@@ -2,7 +2,7 @@
  * A member whose disk was rolled back must not continue under its member ID (store/DESIGN.md). Its store stops, and the
  * next start joins the cluster as a new member. That start happens here, in the same process.
  */
-import { PlaceLostError } from "../store/members_file.ts";
+import { PlaceLostError } from "../store/membership/members_file.ts";
 import { Parts } from "./lifecycle.ts";
 import type { Server } from "./running_server.ts";
 import type { ServerEnv } from "./server_env.ts";

@@ -6,17 +6,17 @@ import type { PeerLink } from "../env/peer_link.ts";
 import type { PeerIdentity } from "../env/pki.ts";
 import type { ClusterStore, Place } from "../store/cluster.ts";
 import { type EmbeddedStoreOptions, startEmbeddedStore } from "../store/embedded_store.ts";
-import type { ClusterOptions } from "../store/neighbours.ts";
-import { holdsStore } from "../store/recovery.ts";
-import { startWitness, type Witness } from "../store/witness.ts";
-import { registerMember, type WitnessPlace } from "../store/witness_register.ts";
+import type { ClusterOptions } from "../store/membership/peer_discovery.ts";
+import { holdsStore } from "../store/recovery/recovery.ts";
+import { registerMember, type WitnessPlace } from "../store/witness/register.ts";
+import { startWitness, type Witness } from "../store/witness/witness.ts";
 import type { VirtualClock } from "./clock.ts";
-import { SimulatedDisk } from "./disk.ts";
-import { Life } from "./life.ts";
-import { type SimulatedHost, SimulatedNetwork } from "./network.ts";
-import { SimulatedPki } from "./pki.ts";
+import { SimulatedDisk } from "./devices/disk.ts";
+import { type SimulatedHost, SimulatedNetwork } from "./devices/network.ts";
+import { SimulatedPki } from "./devices/pki.ts";
+import { SimulatedWitnessPlace } from "./devices/witness_registers.ts";
+import { Life } from "./process_lifetime.ts";
 import type { SeededRandom } from "./random.ts";
-import { SimulatedWitnessPlace } from "./witness_place.ts";
 
 export type RunningStore = ClusterStore & { readonly ready: Promise<void> };
 

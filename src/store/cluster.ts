@@ -1,4 +1,4 @@
-import type { Alarm } from "./alarms.ts";
+import type { Alarm } from "./mvcc/alarms.ts";
 import type { Store } from "./store.ts";
 
 /** A member of the cluster that holds the store. Replicated: every member knows all of them. */

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import type { Disk } from "../env/disk.ts";
 import { realDisk } from "../env/real/fs/disk.ts";
 import { VirtualClock } from "../sim/clock.ts";
-import { SimulatedDisk } from "../sim/disk.ts";
+import { SimulatedDisk } from "../sim/devices/disk.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { openEmbeddedStore } from "./embedded_store.ts";
 import { silentLog } from "./log.test_support.ts";

@@ -3,19 +3,27 @@ import type { Disk } from "../env/disk.ts";
 import { describeError, type Log } from "../env/log.ts";
 import type { Random } from "../env/random.ts";
 import { noConf } from "../raft/types.ts";
-import { type Alarm, quotaChanges } from "./alarms.ts";
-import { AutoCompaction, type CompactionPolicy, defaultCompaction } from "./auto_compaction.ts";
 import { keyBytes } from "./bytes.ts";
 import type { ClusterStore, Member, MemberConnection, MemberDetails, NewMember, Place, StateHash } from "./cluster.ts";
-import { MemberChanges } from "./member_changes.ts";
-import { isPlaceLost, readMembersFile, writeMembersFile } from "./members_file.ts";
-import type { ClusterOptions } from "./neighbours.ts";
-import type { PeerAnswer } from "./peer_message.ts";
-import { completeRecovery, findDamage, recoverFromSnapshot, replaceStore } from "./recovery.ts";
-import { askForPlace } from "./rejoin.ts";
-import { type LeaderCall, Replica, randomId } from "./replica.ts";
-import { type LoadedSnapshot, readSnapshot, type SnapshotState, streamSnapshot, writeSnapshot } from "./snapshot.ts";
-import { type ComparisonView, StateComparison } from "./state_compare.ts";
+import { MemberChanges } from "./membership/member_changes.ts";
+import { isPlaceLost, readMembersFile, writeMembersFile } from "./membership/members_file.ts";
+import type { ClusterOptions } from "./membership/peer_discovery.ts";
+import { askForPlace } from "./membership/rejoin.ts";
+import { type Alarm, quotaChanges } from "./mvcc/alarms.ts";
+import { AutoCompaction, type CompactionPolicy, defaultCompaction } from "./mvcc/auto_compaction.ts";
+import { checkTxn, hasPut, isReadOnly } from "./mvcc/txn.ts";
+import { completeRecovery, findDamage, recoverFromSnapshot, replaceStore } from "./recovery/recovery.ts";
+import { type ComparisonView, StateComparison } from "./replication/corruption_check.ts";
+import type { PeerAnswer } from "./replication/peer_message.ts";
+import { type LeaderCall, Replica, randomId } from "./replication/replica.ts";
+import type { EntryVersions } from "./replication/versions.ts";
+import {
+  type LoadedSnapshot,
+  readSnapshot,
+  type SnapshotState,
+  streamSnapshot,
+  writeSnapshot,
+} from "./snapshot/snapshot.ts";
 import {
   type RangeRequest,
   type RangeResponse,
@@ -27,9 +35,7 @@ import {
   type WatchListener,
   type WatchRequest,
 } from "./store.ts";
-import { checkTxn, hasPut, isReadOnly } from "./txn.ts";
-import type { EntryVersions } from "./versions.ts";
-import { Wal } from "./wal.ts";
+import { Wal } from "./wal/wal.ts";
 
 export interface EmbeddedStoreOptions {
   readonly disk: Disk;

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { VirtualClock } from "../sim/clock.ts";
-import { SimulatedDisk } from "../sim/disk.ts";
+import { SimulatedDisk } from "../sim/devices/disk.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { openEmbeddedStore } from "./embedded_store.ts";
 import { silentLog } from "./log.test_support.ts";

@@ -15,7 +15,7 @@ import { realPki } from "../../src/env/real/pki/pki.ts";
 import { realRandom } from "../../src/env/real/random.ts";
 import { freePort } from "../../src/env/real/real.test_support.ts";
 import { openEmbeddedStore } from "../../src/store/embedded_store.ts";
-import { startEtcdFace } from "../../src/store/etcd/face.ts";
+import { startEtcdFace } from "../../src/store/etcd/server/server.ts";
 import { silentLog } from "../../src/store/log.test_support.ts";
 import { type CommandResult, capture, eventually, must } from "./support/command.ts";
 import { executable } from "./support/node_under_test.ts";

@@ -1,6 +1,6 @@
 /** Members of the store as real processes, killed, stopped and cut off under load; `bun run faults --minutes M` runs it for longer. */
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { Violation } from "../../src/sim/verdict.ts";
+import { Violation } from "../../src/sim/violation.ts";
 import type { Breakage } from "../integration/store_faults/protocol.ts";
 import { runFaults } from "../integration/store_faults/workload.ts";
 

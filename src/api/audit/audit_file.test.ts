@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { VirtualClock } from "../../sim/clock.ts";
-import { SimulatedDisk } from "../../sim/disk.ts";
+import { SimulatedDisk } from "../../sim/devices/disk.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { silentLog } from "../registry/cluster.test_support.ts";
 import { AuditFile } from "./audit_file.ts";

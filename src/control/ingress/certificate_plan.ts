@@ -1,6 +1,6 @@
 /** Which certificates Ingresses request, and when each must be issued. Pure. */
 import { certificateIn, fitsHost, type ServedCertificate } from "../../ingress/certificates.ts";
-import { tlsModeOf, tlsOf, tlsRetryAnnotation } from "../../ingress/own_tls.ts";
+import { tlsModeOf, tlsOf, tlsRetryAnnotation } from "../../ingress/managed_tls.ts";
 import type { Secret } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";

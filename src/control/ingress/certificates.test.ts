@@ -1,5 +1,5 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { challengePath, challengeSecret } from "../../ingress/own_tls.ts";
+import { challengePath, challengeSecret } from "../../ingress/managed_tls.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { startAuthority } from "./acme/authority.test_support.ts";

@@ -16,7 +16,7 @@ import { type Secret, secretKind } from "../../kinds/core/secret.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
-import { FakeApi } from "../../sim/api_fake.ts";
+import { FakeApi } from "../../sim/fake_api.ts";
 import { type CertificateMeans, runCertificates } from "./certificates.ts";
 import { textIn } from "./kept_secrets.ts";
 

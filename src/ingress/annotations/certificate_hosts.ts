@@ -2,7 +2,7 @@
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 import type { HttpFilter, HttpHost, HttpRoute } from "../http_state.ts";
-import { challengePath } from "../own_tls.ts";
+import { challengePath } from "../managed_tls.ts";
 import type { Report } from "../report.ts";
 import { clientCertificateFilter } from "./client_certificates.ts";
 import { closed, closedReason } from "./closing.ts";

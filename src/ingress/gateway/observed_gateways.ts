@@ -7,7 +7,7 @@ import { type GRPCRoute, grpcRouteKind } from "../../kinds/gateway/grpc_route.ts
 import { type HTTPRoute, httpRouteKind } from "../../kinds/gateway/http_route.ts";
 import { type ReferenceGrant, referenceGrantKind } from "../../kinds/gateway/reference_grant.ts";
 import type { Kind, KubeObject } from "../../kinds/kind.ts";
-import { onWishes } from "../wishes.ts";
+import { onWishes } from "../spec_changes.ts";
 import type { GatewayObjects } from "./gateway_objects.ts";
 
 /** The Gateway API's objects, as they are now. */

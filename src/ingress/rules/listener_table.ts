@@ -2,7 +2,7 @@ import { hostRedirect, redirectFilter, slashRedirect } from "../annotations/redi
 import { ingressHosts, type PlacedRoute } from "../hosts.ts";
 import type { HttpHost, HttpPathMatch } from "../http_state.ts";
 import { isForNginx } from "../ingress_classes.ts";
-import { challengePath } from "../own_tls.ts";
+import { challengePath } from "../managed_tls.ts";
 import { describePlace, type ParsedIngress, placeOf, type Rule, withoutTrailingSlash } from "./parsed_ingress.ts";
 import { pathMatches, regexHosts } from "./path_matches.ts";
 import { type ListenerContext, type RouteAction, redirectAction, ruleAction } from "./rule_routes.ts";

@@ -6,7 +6,7 @@ import { headerFilters, rewriteFilter } from "../annotations/rewrites.ts";
 import { traefikBackend } from "../annotations/traefik_services.ts";
 import { connectionOf } from "../annotations/upstream.ts";
 import type { HttpBackend, HttpFilter, HttpRoute } from "../http_state.ts";
-import { challengePath } from "../own_tls.ts";
+import { challengePath } from "../managed_tls.ts";
 import { findServicePort } from "../service_backends.ts";
 import type { Canaries } from "./canaries.ts";
 import type { ParsedIngress, Rule } from "./parsed_ingress.ts";

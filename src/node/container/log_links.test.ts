@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { SimPodFiles } from "../../sim/machine_link.ts";
+import { SimPodFiles } from "../../sim/devices/host.ts";
 import { silentLog } from "../../store/log.test_support.ts";
 import { LogLinks, removeBrokenLogLinks } from "./log_links.ts";
 import type { ObservedContainer } from "./runtime.ts";

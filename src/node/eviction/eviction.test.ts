@@ -1,6 +1,6 @@
 /** A whole kubelet on a simulated machine that runs short. */
 import { afterEach, expect, test } from "bun:test";
-import { simHostFacts } from "../../sim/machine_link.ts";
+import { simHostFacts } from "../../sim/devices/host.ts";
 import { NodeInTest } from "../kubelet.test_support.ts";
 
 let node: NodeInTest;

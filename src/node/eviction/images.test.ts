@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import { VirtualClock } from "../../sim/clock.ts";
-import { SimPodFiles } from "../../sim/machine_link.ts";
+import { SimPodFiles } from "../../sim/devices/host.ts";
+import { SimEngine } from "../../sim/devices/runtime.ts";
 import { SeededRandom } from "../../sim/random.ts";
-import { SimEngine } from "../../sim/runtime.ts";
 import { bytesToFree, imagesToRemove } from "./image_gc.ts";
 import { OwnImages } from "./pulled_images.ts";
 

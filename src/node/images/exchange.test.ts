@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { VirtualClock } from "../../sim/clock.ts";
+import { SimEngine } from "../../sim/devices/runtime.ts";
 import { SeededRandom } from "../../sim/random.ts";
-import { SimEngine } from "../../sim/runtime.ts";
 import type { RegistryLogin } from "../container/runtime.ts";
 import { ImageExchange } from "./exchange.ts";
 import { ImageOrigins } from "./origins.ts";

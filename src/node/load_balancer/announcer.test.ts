@@ -3,8 +3,8 @@ import { Client } from "../../client/client.ts";
 import { type AddressPost, addressLabel, setAddressPost } from "../../kinds/coordination/address_post.ts";
 import { type Lease, leaseKind } from "../../kinds/coordination/lease.ts";
 import { editable } from "../../kinds/kind.ts";
-import { SimAddresses } from "../../sim/address_link.ts";
-import { FakeApi } from "../../sim/api_fake.ts";
+import { SimAddresses } from "../../sim/devices/load_balancer_addresses.ts";
+import { FakeApi } from "../../sim/fake_api.ts";
 import { type Simulation, simulate } from "../../sim/simulation.ts";
 import { mayHold, runAddressAnnouncer, type Standing } from "./announcer.ts";
 

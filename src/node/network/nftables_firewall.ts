@@ -46,7 +46,7 @@ export function firewallChains(listed: string): FirewallChain[] {
   return found;
 }
 
-/** Forwarded to an endpoint by the proxy's table (0x8000, proxy/dataplane/kernel_chains.ts), and not from an outsider. */
+/** Forwarded to an endpoint by the proxy's table (0x8000, proxy/dataplane/nftables/chains.ts), and not from an outsider. */
 const carried = `ct mark & 0x${(0x8000 | Number(outsiderMark)).toString(16)} == 0x8000`;
 const notOutsider = `ct mark & ${outsiderMark} == 0x0`;
 
@@ -91,7 +91,7 @@ export function changeScript(chain: FirewallChain, { missing, outdated }: ChainC
   return insertRules(chain, missing) + deletions.join("");
 }
 
-/** From `nft list set`: the ports in the proxy's set (proxy/dataplane/ipv6_ports.ts). */
+/** From `nft list set`: the ports in the proxy's set (proxy/dataplane/nftables/ipv6_ports.ts). */
 export function publishedPorts(listed: string): number[] {
   return /elements = \{([^}]*)\}/.exec(listed)?.[1]?.split(",").map(Number) ?? [];
 }

@@ -7,7 +7,7 @@ import { vxlan, wireguard } from "./node_paths.ts";
 import { bridgeName } from "./pod_rules.ts";
 
 export const sourceTable = "wherry_sources";
-/** In the connection mark. The proxy uses the same bit: proxy/dataplane/kernel_chains.ts. */
+/** In the connection mark. The proxy uses the same bit: proxy/dataplane/nftables/chains.ts. */
 export const outsiderMark = "0x1000";
 
 export interface Sources {

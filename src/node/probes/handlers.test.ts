@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import { VirtualClock } from "../../sim/clock.ts";
-import { SimDialer } from "../../sim/machine_link.ts";
+import { SimDialer } from "../../sim/devices/host.ts";
+import { SimEngine } from "../../sim/devices/runtime.ts";
 import { SeededRandom } from "../../sim/random.ts";
-import { SimEngine } from "../../sim/runtime.ts";
 import { tryHandler, withVariables } from "./handlers.ts";
 
 test("a probe by HTTP follows redirects of its host, and is content with one that leads elsewhere", async () => {

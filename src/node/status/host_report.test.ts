@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { Client } from "../../client/client.ts";
 import { machineReportOf } from "../../kinds/core/machine_report.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
-import { FakeApi } from "../../sim/api_fake.ts";
+import { FakeApi } from "../../sim/fake_api.ts";
 import { simulate } from "../../sim/simulation.ts";
 import { runMachineReport } from "./host_report.ts";
 

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { canonicalQuantity } from "../../kinds/quantity.ts";
-import { simHostFacts } from "../../sim/machine_link.ts";
+import { simHostFacts } from "../../sim/devices/host.ts";
 import { defaultEvictionSettings } from "../eviction/settings.ts";
 import { nodeStatus } from "./node_status.ts";
 

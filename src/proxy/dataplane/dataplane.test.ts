@@ -11,16 +11,16 @@ import { VirtualClock } from "../../sim/clock.ts";
 import { proxyState } from "../state.test_support.ts";
 import type { EndpointAddress, Listener } from "../state.ts";
 import { Dataplane, type DataplaneOptions } from "./dataplane.ts";
-import type { HostNetwork } from "./host_network.ts";
-import { HttpEngine } from "./http/engine.ts";
-import { bunWires } from "./http/wire_bun.ts";
-import type { KernelView } from "./kernel_rules.ts";
-import { namesExchange } from "./names_exchange.ts";
-import { PortMemory } from "./port_memory.ts";
-import { bunTcp } from "./tcp_bun.ts";
-import { until } from "./tcp_contract.ts";
-import { ThreadRelays } from "./thread/thread_relays.ts";
-import { bunUdp } from "./udp_sockets.ts";
+import { namesExchange } from "./dns/upstream.ts";
+import { HttpEngine } from "./http/ingress_proxy.ts";
+import { bunWires } from "./http/transport/wire_bun.ts";
+import type { HostNetwork } from "./nftables/host_network.ts";
+import type { KernelView } from "./nftables/table.ts";
+import { PortMemory } from "./private_ports.ts";
+import { bunTcp } from "./relay/tcp_bun.ts";
+import { until } from "./relay/tcp_contract.ts";
+import { ThreadRelays } from "./relay/thread/thread_relays.ts";
+import { bunUdp } from "./relay/udp_sockets.ts";
 
 const address = "127.0.0.1";
 

@@ -3,20 +3,20 @@ import { type Clock, sleep, type Timer } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
 import { endpointKey } from "../balancer.ts";
-import type { HttpFigures } from "../http_figures.ts";
+import type { HttpFigures } from "../http_metrics.ts";
 import type { Listener, ProxyState } from "../state.ts";
-import { type Element, elementsOf, httpElements, type Relay, relaysOf } from "./carriage.ts";
+import { type NamesServer, startNamesServer } from "./dns/server.ts";
 import { HealthChecks } from "./health_checks.ts";
-import { defaultPrivateAddress, type HostNetwork } from "./host_network.ts";
-import type { KernelView } from "./kernel_rules.ts";
-import { type NamesServer, startNamesServer } from "./names_server.ts";
-import type { PortMemory } from "./port_memory.ts";
-import { type Leading, type LiveRelay, LocalTcpRelays, openUdpRelay, type TcpRelays } from "./relays.ts";
-import { SharedBudget } from "./shared_budget.ts";
-import type { TcpSockets } from "./stream.ts";
-import type { ConnectionBudget } from "./tcp.ts";
-import type { FlowBudget } from "./udp.ts";
-import type { UdpSockets } from "./udp_sockets.ts";
+import { type Element, elementsOf, httpElements, type Relay, relaysOf } from "./nftables/forwarding.ts";
+import { defaultPrivateAddress, type HostNetwork } from "./nftables/host_network.ts";
+import type { KernelView } from "./nftables/table.ts";
+import type { PortMemory } from "./private_ports.ts";
+import { type Leading, type LiveRelay, LocalTcpRelays, openUdpRelay, type TcpRelays } from "./relay/relays.ts";
+import { SharedBudget } from "./relay/shared_budget.ts";
+import type { TcpSockets } from "./relay/stream.ts";
+import type { ConnectionBudget } from "./relay/tcp.ts";
+import type { FlowBudget } from "./relay/udp.ts";
+import type { UdpSockets } from "./relay/udp_sockets.ts";
 
 /**
  * The data plane's interface to the ingress proxy (http/engine.ts), which is loaded with the first state that needs it.

@@ -5,8 +5,8 @@ import { join } from "node:path";
 import type { Log } from "../../env/log.ts";
 import { proxyState } from "../state.test_support.ts";
 import type { Listener, ProxyState } from "../state.ts";
+import { changeBetween } from "./control/state_change.ts";
 import { ProxyDirectory } from "./directory.ts";
-import { changeBetween } from "./state_change.ts";
 
 const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
 

@@ -13,10 +13,10 @@ import {
 import { join } from "node:path";
 import { describeError, type Log } from "../../env/log.ts";
 import type { ProxyState } from "../state.ts";
-import { object } from "./checks.ts";
-import { checkChange, checkState } from "./control_protocol.ts";
-import { KeyMemory } from "./key_memory.ts";
-import { changedState, type StateChange } from "./state_change.ts";
+import { checkChange, checkState } from "./control/protocol.ts";
+import { changedState, type StateChange } from "./control/state_change.ts";
+import { object } from "./control/validation.ts";
+import { KeyMemory } from "./tls_key_store.ts";
 
 /** When the log of changes exceeds this size, the full state is rewritten. */
 const mostChangesBytes = 1024 * 1024;

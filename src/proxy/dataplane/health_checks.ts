@@ -1,5 +1,5 @@
 import type { HealthCheck } from "../state.ts";
-import type { Listening, Stream, TcpSockets } from "./stream.ts";
+import type { Listening, Stream, TcpSockets } from "./relay/stream.ts";
 
 interface Served {
   check: HealthCheck;

@@ -8,9 +8,9 @@ import type { Log } from "../../env/log.ts";
 import { realClock } from "../../env/real/clock.ts";
 import { proxyState } from "../state.test_support.ts";
 import type { EndpointAddress, Listener } from "../state.ts";
-import { connectControl } from "./control_client.ts";
-import { connectProxy, type ProxyConnection, stopProxy } from "./spawn.ts";
-import { until as untilWithin } from "./tcp_contract.ts";
+import { connectControl } from "./control/client.ts";
+import { connectProxy, type ProxyConnection, stopProxy } from "./control/spawn.ts";
+import { until as untilWithin } from "./relay/tcp_contract.ts";
 
 const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
 const missing =

@@ -6,18 +6,18 @@ import { type Clock, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
 import type { ProxyState } from "../state.ts";
-import { type Hello, protocolVersion, type Request } from "./control_protocol.ts";
-import { serveControl } from "./control_socket.ts";
+import { type Hello, protocolVersion, type Request } from "./control/protocol.ts";
+import { serveControl } from "./control/server.ts";
+import { changedState } from "./control/state_change.ts";
 import { Dataplane } from "./dataplane.ts";
 import { ProxyDirectory } from "./directory.ts";
-import { type HostNetwork, LinuxNetwork } from "./host_network.ts";
-import { namesExchange } from "./names_exchange.ts";
-import { PortMemory } from "./port_memory.ts";
-import { succeed } from "./predecessor.ts";
-import type { SharedBudget } from "./shared_budget.ts";
-import { changedState } from "./state_change.ts";
-import type { ThreadRelays } from "./thread/thread_relays.ts";
-import { bunUdp, nodeUdp } from "./udp_sockets.ts";
+import { namesExchange } from "./dns/upstream.ts";
+import { type HostNetwork, LinuxNetwork } from "./nftables/host_network.ts";
+import { PortMemory } from "./private_ports.ts";
+import type { SharedBudget } from "./relay/shared_budget.ts";
+import type { ThreadRelays } from "./relay/thread/thread_relays.ts";
+import { bunUdp, nodeUdp } from "./relay/udp_sockets.ts";
+import { succeed } from "./takeover.ts";
 
 export interface ProxyProcessOptions {
   /** An absolute path. The directory is created if it does not exist. */
@@ -54,7 +54,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
   directory.claim(process.pid);
   const isBun = typeof Bun !== "undefined";
   const ports = new PortMemory(directory.readPorts());
-  const tcp = isBun ? (await import("./tcp_bun.ts")).bunTcp : (await import("./tcp_node.ts")).nodeTcp;
+  const tcp = isBun ? (await import("./relay/tcp_bun.ts")).bunTcp : (await import("./relay/tcp_node.ts")).nodeTcp;
   const udp = isBun ? bunUdp : nodeUdp;
   const forwarder = new Forwarder({ exchange: namesExchange(udp, tcp), clock, random: options.random });
   const ended = Promise.withResolvers<void>();
@@ -66,7 +66,12 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
       threadFailure = error;
       ended.resolve();
     };
-    thread = await (await import("./thread/thread_relays.ts")).ThreadRelays.start({ entry: at, clock, budget, failed });
+    thread = await (await import("./relay/thread/thread_relays.ts")).ThreadRelays.start({
+      entry: at,
+      clock,
+      budget,
+      failed,
+    });
     return thread;
   };
   const resolver = new Resolver({ clock, forwarder, servers: options.dnsServers });
@@ -78,10 +83,10 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
     ports,
     // Its code takes memory that nodes without Ingresses have no use for.
     loadHttp: async (budget) => {
-      const { HttpEngine } = await import("./http/engine.ts");
+      const { HttpEngine } = await import("./http/ingress_proxy.ts");
       const wires = isBun
-        ? (await import("./http/wire_bun.ts")).bunWires
-        : (await import("./http/wire_node.ts")).nodeWires;
+        ? (await import("./http/transport/wire_bun.ts")).bunWires
+        : (await import("./http/transport/wire_node.ts")).nodeWires;
       const accessLogPath = join(options.directory, "access.log");
       const lookup = (name: string) => resolver.lookup(name);
       return new HttpEngine({ wires, clock, random: options.random, log, budget, accessLogPath, lookup });

@@ -1,5 +1,5 @@
 import type { HttpState } from "../../ingress/http_state.ts";
-import type { HttpFigures } from "../http_figures.ts";
+import type { HttpFigures } from "../http_metrics.ts";
 import type { ProxyLink } from "../state.ts";
 
 /** Wraps the link, and calls `seen` with the HTTP part of each state. */

@@ -1,11 +1,11 @@
 import type { Clock, Timer } from "../../env/clock.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
 import type { NodeTraffic } from "../../kinds/metrics/traffic_report.ts";
-import type { HttpFigures } from "../http_figures.ts";
+import type { HttpFigures } from "../http_metrics.ts";
 import { requestsByService, type ServiceRequests } from "./http_requests.ts";
 import type { ReadFlows } from "./kernel_flow.ts";
 import { RecentSums } from "./recent_sums.ts";
-import { rememberedMs, TrafficBook, type TrafficPlace } from "./traffic_book.ts";
+import { rememberedMs, TrafficBook, type TrafficPlace } from "./traffic_counter.ts";
 
 export interface NodeTrafficOptions {
   readonly place: TrafficPlace;

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { membersOf } from "../../store/members.test_support.ts";
+import { membersOf } from "../../store/membership/members.test_support.ts";
 import { healthChecks } from "./health_checks.ts";
 
 test("a server without a leader is not ready, and a restart would not help it", async () => {

@@ -4,9 +4,9 @@ import { restoreBackup } from "../../backup/restore.ts";
 import { bodyChunks } from "../../env/http.ts";
 import { authorityHash, formatJoinToken } from "../../kinds/core/bootstrap_token.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
+import { SimulatedPki } from "../../sim/devices/pki.ts";
 import { flagship, joinToken, membersAt } from "../../sim/fleet.ts";
 import { Harbour, SimulatedNode } from "../../sim/node.ts";
-import { SimulatedPki } from "../../sim/pki.ts";
 import { simulate } from "../../sim/simulation.ts";
 
 const till = { metadata: { namespace: "default", name: "till" }, data: { pin: btoa("4711") } };

@@ -3,7 +3,7 @@ import { adoptCredentials, type CredentialOptions, loadPeerIdentity } from "../.
 import type { Disk } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
 import type { EmbeddedStoreOptions } from "../../store/embedded_store.ts";
-import { holdsStore, recovering } from "../../store/recovery.ts";
+import { holdsStore, recovering } from "../../store/recovery/recovery.ts";
 import { placeOf, requestPlace, selfOf } from "../members/join.ts";
 import { type Datastore, memberServers, takePlace, tellLead } from "../members/membership.ts";
 import { serverRemoved, untilRemoved } from "../members/removal.ts";

@@ -8,7 +8,7 @@ import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import type { GrpcServer, GrpcServerTls } from "../../protocols/grpc/grpc.ts";
 import type { ClusterStore } from "../../store/cluster.ts";
-import type { EtcdFaceOptions } from "../../store/etcd/face.ts";
+import type { EtcdFaceOptions } from "../../store/etcd/server/server.ts";
 import type { Store } from "../../store/store.ts";
 import type { Config } from "../process/config.ts";
 import { storedAuthority } from "./stored_ca.ts";

@@ -18,7 +18,7 @@ import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import type { KeyPair } from "../../env/pki.ts";
 import { StatusError } from "../../kinds/status_error.ts";
-import type { EtcdStoreOptions } from "../../store/etcd/client_store.ts";
+import type { EtcdStoreOptions } from "../../store/etcd/client/store.ts";
 import { type KeyValue, type Store, StoreError } from "../../store/store.ts";
 import { disagreement, JoinError, settingsOf } from "../members/join.ts";
 import type { Datastore, Servers } from "../members/membership.ts";

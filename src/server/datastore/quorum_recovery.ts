@@ -1,8 +1,8 @@
 /** `wherry up --recover majority`: a server goes on alone when most of its cluster is gone for good. */
 import { sleep } from "../../env/clock.ts";
 import { type EmbeddedStoreOptions, startEmbeddedStore } from "../../store/embedded_store.ts";
-import { findDamage, holdsStore } from "../../store/recovery.ts";
-import { type Founder, type Survival, surviveAlone } from "../../store/refounding.ts";
+import { type Founder, type Survival, surviveAlone } from "../../store/recovery/new_cluster.ts";
+import { findDamage, holdsStore } from "../../store/recovery/recovery.ts";
 
 /** Others that were started at the same moment are there by then. */
 const patienceMs = 30_000;

@@ -8,7 +8,7 @@ import { describeError } from "../../env/log.ts";
 import { authorityHash, parseJoinToken } from "../../kinds/core/bootstrap_token.ts";
 import { abortedWith } from "../../lib/abort.ts";
 import { etcdScheme, type MemberDetails, type Place } from "../../store/cluster.ts";
-import { readIdText, readMemberText } from "../../store/members_file.ts";
+import { readIdText, readMemberText } from "../../store/membership/members_file.ts";
 import type { Config } from "../process/config.ts";
 
 const longestAuthority = 64 * 1024;

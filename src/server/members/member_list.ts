@@ -2,7 +2,7 @@
 import type { ClusterMembers } from "../../api/cluster_service.ts";
 import { type Clock, rfc3339 } from "../../env/clock.ts";
 import type { ClusterStore } from "../../store/cluster.ts";
-import { idText, memberText } from "../../store/members_file.ts";
+import { idText, memberText } from "../../store/membership/members_file.ts";
 
 export function membersSeenBy(
   store: Pick<ClusterStore, "status" | "members" | "connections" | "fullDisks">,

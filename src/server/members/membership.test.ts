@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
 import type { Log } from "../../env/log.ts";
 import { VirtualClock } from "../../sim/clock.ts";
-import { SimulatedDisk } from "../../sim/disk.ts";
+import { SimulatedDisk } from "../../sim/devices/disk.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import type { Member } from "../../store/cluster.ts";
-import { holdsStore } from "../../store/recovery.ts";
+import { holdsStore } from "../../store/recovery/recovery.ts";
 import type { StoreStatus } from "../../store/store.ts";
 import { tellLead } from "./membership.ts";
 

@@ -21,7 +21,7 @@ import {
 import { secretKind } from "../../kinds/core/secret.ts";
 import { isNotFound, StatusError } from "../../kinds/status_error.ts";
 import type { ClusterStore, Member } from "../../store/cluster.ts";
-import { idText, memberText } from "../../store/members_file.ts";
+import { idText, memberText } from "../../store/membership/members_file.ts";
 import { type Store, StoreError } from "../../store/store.ts";
 import { type BackupSource, backupArchive } from "../datastore/backup_archive.ts";
 import type { KeyRing } from "../datastore/encryption.ts";

@@ -20,7 +20,7 @@ import { bridgeName } from "../../node/network/pod_rules.ts";
 import { isLocalVolumeInUse } from "../../node/volumes/local_storage.ts";
 import { PolicyController } from "../../policy/controller.ts";
 import type { ProxyController } from "../../proxy/controller.ts";
-import { httpFamilies } from "../../proxy/http_figures.ts";
+import { httpFamilies } from "../../proxy/http_metrics.ts";
 import type { ProxyLink } from "../../proxy/state.ts";
 import { requestsByService } from "../../proxy/traffic/http_requests.ts";
 import { NodeTrafficDesk } from "../../proxy/traffic/node_traffic.ts";

@@ -12,7 +12,7 @@ import { runAddressAnnouncer } from "../../node/load_balancer/announcer.ts";
 import { runMachineReport } from "../../node/status/host_report.ts";
 import { type ProxyController, startProxyController } from "../../proxy/controller.ts";
 import { tellingHttpPorts } from "../../proxy/http_ports.ts";
-import type { DnsOptions } from "../../proxy/observed_names.ts";
+import type { DnsOptions } from "../../proxy/observed_dns.ts";
 import type { ProxyLink } from "../../proxy/state.ts";
 import type { ApiServer } from "../api/api_server.ts";
 import type { Parts } from "../lifecycle.ts";

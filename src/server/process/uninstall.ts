@@ -16,8 +16,8 @@ import { createDockerRuntime } from "../../node/docker/real/runtime.ts";
 import { bridgeName } from "../../node/network/pod_rules.ts";
 import { createPodNetwork } from "../../node/network/real/pod_network.ts";
 import { removePolicies } from "../../policy/kernel_policies.ts";
-import { defaultPrivateAddress } from "../../proxy/dataplane/host_network.ts";
-import { stopProxy } from "../../proxy/dataplane/spawn.ts";
+import { stopProxy } from "../../proxy/dataplane/control/spawn.ts";
+import { defaultPrivateAddress } from "../../proxy/dataplane/nftables/host_network.ts";
 import { clusterUidPath } from "../datastore/cluster_uid.ts";
 import { lockDataDirectory } from "./host.ts";
 

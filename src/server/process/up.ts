@@ -27,10 +27,10 @@ import { createDockerRuntime } from "../../node/docker/real/runtime.ts";
 import { dockerVolumes } from "../../node/image_volumes/docker_volumes.ts";
 import { createPodNetwork } from "../../node/network/real/pod_network.ts";
 import { KernelPolicies } from "../../policy/kernel_policies.ts";
-import { defaultPrivateAddress } from "../../proxy/dataplane/host_network.ts";
-import { countFlows, readKernelFlows } from "../../proxy/dataplane/kernel_flows.ts";
-import { bootedPath } from "../../proxy/dataplane/scope.ts";
-import { connectProxy } from "../../proxy/dataplane/spawn.ts";
+import { countFlows, readKernelFlows } from "../../proxy/dataplane/conntrack/flow_stats.ts";
+import { connectProxy } from "../../proxy/dataplane/control/spawn.ts";
+import { defaultPrivateAddress } from "../../proxy/dataplane/nftables/host_network.ts";
+import { bootedPath } from "../../proxy/dataplane/systemd_scope.ts";
 import { alsoElsewhere } from "../members/fallback_addresses.ts";
 import { type Server, startServer } from "../server.ts";
 import { type Config, readConfig, upCommand } from "./config.ts";
@@ -149,8 +149,8 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       readFlows: readKernelFlows,
       machineNetworks,
       addressesOf: publicAddressesOf,
-      openEtcdStore: async (options) => (await import("../../store/etcd/client_store.ts")).openEtcdStore(options),
-      startEtcdFace: async (options) => (await import("../../store/etcd/face.ts")).startEtcdFace(options),
+      openEtcdStore: async (options) => (await import("../../store/etcd/client/store.ts")).openEtcdStore(options),
+      startEtcdFace: async (options) => (await import("../../store/etcd/server/server.ts")).startEtcdFace(options),
       connectProxy: () =>
         connectProxy({
           directory: join(config.dataDir, "proxy"),

@@ -1,4 +1,4 @@
-/** `wherry witness`: runs a member that votes but stores no cluster data (store/witness.ts). */
+/** `wherry witness`: runs a member that votes but stores no cluster data (store/witness/witness.ts). */
 import { readFileSync } from "node:fs";
 import { parse as parseYaml } from "yaml";
 import { type Applicant, PlaceGrant } from "../../api/cluster_service.ts";
@@ -9,7 +9,7 @@ import { realClock } from "../../env/real/clock.ts";
 import { realEnv } from "../../env/real/env.ts";
 import { giveBackAtRest } from "../../env/real/host/idle_memory.ts";
 import type { Place } from "../../store/cluster.ts";
-import { holdsWitness, startWitness, type Witness, WitnessRemoved } from "../../store/witness.ts";
+import { holdsWitness, startWitness, type Witness, WitnessRemoved } from "../../store/witness/witness.ts";
 import { alsoElsewhere } from "../members/fallback_addresses.ts";
 import { askToJoin, JoinError, placeOf } from "../members/join.ts";
 import { untilRemoved, witnessRemoved } from "../members/removal.ts";

@@ -10,8 +10,8 @@ import net from "node:net";
 import { join } from "node:path";
 import type { Log } from "../../env/log.ts";
 import { createPodNetwork } from "../../node/network/real/pod_network.ts";
-import { type Element, elementsOf } from "../../proxy/dataplane/carriage.ts";
-import { LinuxNetwork } from "../../proxy/dataplane/host_network.ts";
+import { type Element, elementsOf } from "../../proxy/dataplane/nftables/forwarding.ts";
+import { LinuxNetwork } from "../../proxy/dataplane/nftables/host_network.ts";
 import type { Listener } from "../../proxy/state.ts";
 import type { Probe } from "./connect_probes.ts";
 

@@ -1,7 +1,7 @@
 /** The embedded store beside a real etcd: the same random requests to both, and the same answers from both. */
 import { afterAll, afterEach, expect, setDefaultTimeout, test } from "bun:test";
 import { realClock } from "../../env/real/clock.ts";
-import { SimulatedDisk } from "../../sim/disk.ts";
+import { SimulatedDisk } from "../../sim/devices/disk.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { openEmbeddedStore } from "../embedded_store.ts";
 import {
@@ -13,7 +13,7 @@ import {
   StoreError,
   type TxnRequest,
 } from "../store.ts";
-import { openEtcdStore } from "./client_store.ts";
+import { openEtcdStore } from "./client/store.ts";
 import { EtcdSupply, realEffects } from "./etcd.test_support.ts";
 
 setDefaultTimeout(30_000);

@@ -2,12 +2,12 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { openChannel } from "../../protocols/grpc/channel.ts";
 import { realClock } from "../../env/real/clock.ts";
 import { realRandom } from "../../env/real/random.ts";
 import { freePort } from "../../env/real/real.test_support.ts";
+import { openChannel } from "../../protocols/grpc/channel.ts";
 import { silentLog } from "../log.test_support.ts";
-import { methods } from "./services.ts";
+import { methods } from "./protocol/services.ts";
 
 /** PEM files for `RealEtcd.start`. */
 export interface EtcdTls {

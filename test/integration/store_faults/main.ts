@@ -1,6 +1,6 @@
 /** Three members of the store as real processes under real faults: `bun run faults [--seed N] [--minutes M] [--members N] [--witness]`. */
 import { parseArgs } from "node:util";
-import { Violation } from "../../../src/sim/verdict.ts";
+import { Violation } from "../../../src/sim/violation.ts";
 import { runFaults } from "./workload.ts";
 
 const usage = `Usage: bun run faults [--seed N] [--minutes M] [--members N] [--witness] [--trace]

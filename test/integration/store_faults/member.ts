@@ -5,11 +5,11 @@ import { realDisk } from "../../../src/env/real/fs/disk.ts";
 import { createLog } from "../../../src/env/real/log.ts";
 import { realPeerLink } from "../../../src/env/real/peer/link.ts";
 import { realRandom } from "../../../src/env/real/random.ts";
-import { changesOf, everything } from "../../../src/sim/store_client.ts";
+import { changesOf, everything } from "../../../src/sim/workloads/store/client.ts";
 import type { ClusterStore } from "../../../src/store/cluster.ts";
 import { startEmbeddedStore } from "../../../src/store/embedded_store.ts";
 import { StoreError } from "../../../src/store/store.ts";
-import { startWitness } from "../../../src/store/witness.ts";
+import { startWitness } from "../../../src/store/witness/witness.ts";
 import { calls, type FromMember, requestTimeoutMs, type Start, toMember } from "./protocol.ts";
 
 const say = (message: FromMember) => void process.send?.(message);

@@ -5,7 +5,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { join } from "node:path";
 import type { PeerIdentity } from "../../../src/env/pki.ts";
 import type { SeededRandom } from "../../../src/sim/random.ts";
-import type { Change } from "../../../src/sim/store_history.ts";
+import type { Change } from "../../../src/sim/workloads/store/history.ts";
 import type { Place } from "../../../src/store/cluster.ts";
 import { type Store, StoreError, storeErrorCodes } from "../../../src/store/store.ts";
 import { capture, must } from "../../e2e/support/command.ts";

@@ -4,9 +4,9 @@
  * taken as they are.
  */
 import { z } from "zod";
-import type { Change } from "../../../src/sim/store_history.ts";
-import type { Alarm } from "../../../src/store/alarms.ts";
+import type { Change } from "../../../src/sim/workloads/store/history.ts";
 import type { Member, NewMember, Place, StateHash } from "../../../src/store/cluster.ts";
+import type { Alarm } from "../../../src/store/mvcc/alarms.ts";
 import type { RangeRequest, RangeResponse, StoreStatus, TxnRequest, TxnResponse } from "../../../src/store/store.ts";
 
 /** The store's own patience with a request. */

@@ -1,6 +1,6 @@
 /**
  * Three members as real processes, on real disks and links: killed (SIGKILL), stopped (SIGSTOP) and cut off under load. Then all must
- * agree, and what clients and watchers saw must be one history. As sim/store_workload.ts, in real time.
+ * agree, and what clients and watchers saw must be one history. As sim/workloads/store/store_workload.ts, in real time.
  */
 
 import { mkdtempSync, rmSync } from "node:fs";
@@ -11,10 +11,10 @@ import { realClock } from "../../../src/env/real/clock.ts";
 import { realPki } from "../../../src/env/real/pki/pki.ts";
 import { realRandom } from "../../../src/env/real/random.ts";
 import { SeededRandom } from "../../../src/sim/random.ts";
-import { carryOut, chooseAction, learn, leasedKeys } from "../../../src/sim/store_client.ts";
-import { type Action, checkHistory, type Operation, type Watched } from "../../../src/sim/store_history.ts";
-import type { StoreWorkloadResult } from "../../../src/sim/store_workload.ts";
-import { broken, Violation } from "../../../src/sim/verdict.ts";
+import { broken, Violation } from "../../../src/sim/violation.ts";
+import { carryOut, chooseAction, learn, leasedKeys } from "../../../src/sim/workloads/store/client.ts";
+import { type Action, checkHistory, type Operation, type Watched } from "../../../src/sim/workloads/store/history.ts";
+import type { StoreWorkloadResult } from "../../../src/sim/workloads/store/store_workload.ts";
 import { eventually } from "../../e2e/support/command.ts";
 import { Wharf } from "../../e2e/support/docker_in_namespace.ts";
 import { faultsOf, leaderKilled, type RealFault } from "./faults.ts";

@@ -12,7 +12,7 @@ import { jsonPatch } from "../../../kinds/patch/json_patch.ts";
 import { strategicMerge } from "../../../kinds/patch/strategic_merge.ts";
 import { parseQuantity } from "../../../kinds/quantity.ts";
 import { durationMs } from "../../../kinds/timestamp.ts";
-import { decodeFrame } from "../../../store/peer_message.ts";
+import { decodeFrame } from "../../../store/replication/peer_message.ts";
 import { RoleBook } from "../../rbac/role_index.ts";
 import { ruleAllows } from "../../rbac/rules.ts";
 import { admin, refusal, TestCluster } from "../../registry/cluster.test_support.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { VirtualClock } from "../../../sim/clock.ts";
-import { SimulatedDisk } from "../../../sim/disk.ts";
+import { SimulatedDisk } from "../../../sim/devices/disk.ts";
 import { SeededRandom } from "../../../sim/random.ts";
 import { openEmbeddedStore } from "../../../store/embedded_store.ts";
 import { refusal, silentLog, TestCluster, valueAt } from "../cluster.test_support.ts";

@@ -1,7 +1,7 @@
 import { beforeAll, expect, test } from "bun:test";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { VirtualClock } from "../../../sim/clock.ts";
-import { SimulatedDisk } from "../../../sim/disk.ts";
+import { SimulatedDisk } from "../../../sim/devices/disk.ts";
 import { SeededRandom } from "../../../sim/random.ts";
 import { openEmbeddedStore } from "../../../store/embedded_store.ts";
 import type { Store } from "../../../store/store.ts";

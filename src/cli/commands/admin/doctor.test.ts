@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { MachineFacts } from "../../../env/host_inspector.ts";
-import { SimulatedPki } from "../../../sim/pki.ts";
+import { SimulatedPki } from "../../../sim/devices/pki.ts";
 import { type Answer, nowMs, type Situation, wherry } from "../../cluster.test_support.ts";
 
 const at = (minutesAgo: number) => `${new Date(nowMs - minutesAgo * 60_000).toISOString().slice(0, 19)}Z`;

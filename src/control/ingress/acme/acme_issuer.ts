@@ -5,7 +5,7 @@ import type { HttpClient } from "../../../env/http.ts";
 import { describeError } from "../../../env/log.ts";
 import type { KeyPair, Pki } from "../../../env/pki.ts";
 import { fitsHost, type ServedCertificate } from "../../../ingress/certificates.ts";
-import { tlsRetryAnnotation } from "../../../ingress/own_tls.ts";
+import { tlsRetryAnnotation } from "../../../ingress/managed_tls.ts";
 import type { Secret } from "../../../kinds/core/secret.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import type { ControlContext } from "../../context.ts";

@@ -3,7 +3,7 @@ import { createHmac } from "node:crypto";
 import type { HttpClient } from "../../../env/http.ts";
 import { realClock } from "../../../env/real/clock.ts";
 import { realHttpClient } from "../../../env/real/http/client.ts";
-import type { Challenge } from "../../../ingress/own_tls.ts";
+import type { Challenge } from "../../../ingress/managed_tls.ts";
 import { pki, silentLog } from "../certificates.test_support.ts";
 import { orderCertificate } from "./acme_order.ts";
 import { AcmeSession, type SessionOptions } from "./acme_session.ts";

@@ -1,7 +1,7 @@
 /** One order, from its creation to the certificate (RFC 8555, 7.4). */
 import type { z } from "zod";
 import { type Clock, sleep } from "../../../env/clock.ts";
-import type { Challenge } from "../../../ingress/own_tls.ts";
+import type { Challenge } from "../../../ingress/managed_tls.ts";
 import { AcmeError, Authorization, hostErrorsOf, Order } from "./acme_messages.ts";
 import { type AcmeResponse, type AcmeSession, parseResponse } from "./acme_session.ts";
 

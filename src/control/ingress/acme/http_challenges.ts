@@ -2,8 +2,8 @@
 import { abortAfter, sleep } from "../../../env/clock.ts";
 import { type HttpClient, textOf } from "../../../env/http.ts";
 import { nameSuffix } from "../../../env/random.ts";
+import { type Challenge, challengePath, challengeSecret } from "../../../ingress/managed_tls.ts";
 import { ingressReady } from "../../../ingress/node_condition.ts";
-import { type Challenge, challengePath, challengeSecret } from "../../../ingress/own_tls.ts";
 import type { Node } from "../../../kinds/core/node.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import type { ControlContext } from "../../context.ts";

@@ -1,8 +1,8 @@
 import { existsSync, renameSync, statSync, writeFileSync } from "node:fs";
 import { appendFile } from "node:fs/promises";
 import type { Clock } from "../../../env/clock.ts";
-import type { Client, ClientRequest } from "./parties.ts";
-import { headerValue } from "./route_table.ts";
+import type { Client, ClientRequest } from "./interfaces.ts";
+import { headerValue } from "./routing/route_table.ts";
 
 export interface LoggedAnswer {
   readonly status: number;

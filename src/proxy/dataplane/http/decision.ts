@@ -1,15 +1,15 @@
 import type { HttpHeaderChange, HttpRoute } from "../../../ingress/http_state.ts";
 import type { AccessControl, AccessVerdict } from "./access/access_control.ts";
-import { type Affinity, affinityOf } from "./affinity.ts";
-import { forwardedHeaders } from "./forwarded.ts";
-import { changeHeaders } from "./header_change.ts";
-import { chooseBackend, type LiveBackend, type LiveRoute } from "./live_route.ts";
-import { errorPage, type OwnAnswer } from "./pages.ts";
-import type { CallHead, Client, ClientRequest } from "./parties.ts";
-import { Plan } from "./plan.ts";
-import type { Match, NoMatch, RouteTable } from "./route_table.ts";
+import { errorPage, type OwnAnswer } from "./error_pages.ts";
+import { forwardedHeaders } from "./filters/forwarded.ts";
+import { changeHeaders } from "./filters/header_change.ts";
+import { Plan } from "./filters/plan.ts";
+import type { CallHead, Client, ClientRequest } from "./interfaces.ts";
 import { inheritedGuards } from "./routing/inherited_guards.ts";
+import { chooseBackend, type LiveBackend, type LiveRoute } from "./routing/live_route.ts";
 import { patternsLoading } from "./routing/pattern.ts";
+import type { Match, NoMatch, RouteTable } from "./routing/route_table.ts";
+import { type Affinity, affinityOf } from "./upstream/affinity.ts";
 
 export interface DecisionTools {
   /** In [0, 1). */

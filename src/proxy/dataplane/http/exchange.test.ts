@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import http2 from "node:http2";
 import net from "node:net";
 import { until } from "../../../env/real/real.test_support.ts";
-import { address, askHttp2, type Endpoint, HttpBench } from "./engine.test_support.ts";
+import { address, askHttp2, type Endpoint, HttpBench } from "./ingress_proxy.test_support.ts";
 
 let bench: HttpBench;
 beforeEach(() => {
@@ -333,7 +333,7 @@ describe("a back end", () => {
   });
 
   test("with TLS of its own is asked whoever signed its certificate", async () => {
-    const { selfSigned } = await import("./self_signed.ts");
+    const { selfSigned } = await import("./tls/self_signed.ts");
     const { certificate, key } = selfSigned("pod", Date.now());
     const server = Bun.serve({
       hostname: address,

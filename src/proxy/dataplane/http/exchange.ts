@@ -1,23 +1,23 @@
 import { Buffer } from "node:buffer";
 import type { HttpHeaderChange, HttpRoute } from "../../../ingress/http_state.ts";
 import type { AccessLog } from "./access_log.ts";
-import type { Affinity } from "./affinity.ts";
 import type { Deadlines, Expiring } from "./deadlines.ts";
 import { type Decision, type DecisionTools, decide } from "./decision.ts";
 import type { Edge } from "./edge/edge.ts";
-import type { Endpoint, EndpointConnection, EndpointOutcome } from "./endpoints.ts";
+import { errorPage, type OwnAnswer } from "./error_pages.ts";
 import { timeoutOf, type Wait } from "./exchange_timeouts.ts";
-import { areValidFields, type Headers, type Spellings, withoutFraming } from "./fields.ts";
-import { checkedHead } from "./filtered_head.ts";
-import { changeHeaders } from "./header_change.ts";
-import type { LiveBackend, LiveRoute } from "./live_route.ts";
-import { chunkedBody } from "./message_head.ts";
-import { Mirror } from "./mirror.ts";
-import { errorPage, type OwnAnswer } from "./pages.ts";
-import type { Call, CallEvents, CallHead, Client, ClientEvents, ClientRequest } from "./parties.ts";
-import { headerValue, type RouteTable } from "./route_table.ts";
+import { checkedHead } from "./filters/filtered_head.ts";
+import { changeHeaders } from "./filters/header_change.ts";
+import { Mirror } from "./filters/mirror.ts";
+import type { Call, CallEvents, CallHead, Client, ClientEvents, ClientRequest } from "./interfaces.ts";
+import { areValidFields, type Headers, type Spellings, withoutFraming } from "./messages/fields.ts";
+import { chunkedBody } from "./messages/head.ts";
+import type { LiveBackend, LiveRoute } from "./routing/live_route.ts";
+import { headerValue, type RouteTable } from "./routing/route_table.ts";
+import type { Wire } from "./transport/wire.ts";
 import { joinWires, type TunnelOwner } from "./tunnel.ts";
-import type { Wire } from "./wire.ts";
+import type { Affinity } from "./upstream/affinity.ts";
+import type { Endpoint, EndpointConnection, EndpointOutcome } from "./upstream/endpoints.ts";
 
 /** What all exchanges share. */
 export interface ExchangeTools extends DecisionTools {

@@ -1,9 +1,9 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
-import { frame, uint32 } from "../../../protocols/http2/http2.test_support.ts";
-import { errorCode, frameType } from "../../../protocols/http2/frames.ts";
 import { pki, until } from "../../../env/real/real.test_support.ts";
 import type { HttpBackend, HttpFilter } from "../../../ingress/http_state.ts";
-import { address, HttpBench } from "./engine.test_support.ts";
+import { errorCode, frameType } from "../../../protocols/http2/frames.ts";
+import { frame, uint32 } from "../../../protocols/http2/http2.test_support.ts";
+import { address, HttpBench } from "./ingress_proxy.test_support.ts";
 import {
   dataFrame,
   dial,
@@ -15,8 +15,8 @@ import {
   rawBackend,
   reached,
 } from "./peers.test_support.ts";
-import { bunWires } from "./wire_bun.ts";
-import { nodeWires } from "./wire_node.ts";
+import { bunWires } from "./transport/wire_bun.ts";
+import { nodeWires } from "./transport/wire_node.ts";
 
 let bench: HttpBench;
 beforeEach(() => {

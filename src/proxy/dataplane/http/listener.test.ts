@@ -4,8 +4,8 @@ import net from "node:net";
 import tls from "node:tls";
 import { freePort, until } from "../../../env/real/real.test_support.ts";
 import type { HttpState } from "../../../ingress/http_state.ts";
-import { address, askHttp2, HttpBench } from "./engine.test_support.ts";
-import { selfSigned } from "./self_signed.ts";
+import { address, askHttp2, HttpBench } from "./ingress_proxy.test_support.ts";
+import { selfSigned } from "./tls/self_signed.ts";
 
 let bench: HttpBench;
 beforeEach(() => {

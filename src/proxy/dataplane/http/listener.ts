@@ -1,15 +1,15 @@
 import { describeError } from "../../../env/log.ts";
 import type { HttpListener } from "../../../ingress/http_state.ts";
-import { Http1Client } from "./client_http1.ts";
-import { Http2Client } from "./client_http2.ts";
+import { Http1Client } from "./edge/client_http1.ts";
+import { Http2Client } from "./edge/client_http2.ts";
 import { ClientLink, type ClientOwner, type LinkOwner } from "./edge/client_link.ts";
 import type { Edge } from "./edge/edge.ts";
 import { Exchange, type ExchangeTools } from "./exchange.ts";
-import type { LiveRoute } from "./live_route.ts";
-import type { Client, ClientConnection, ClientEvents, ClientRequest, Entrance } from "./parties.ts";
+import type { Client, ClientConnection, ClientEvents, ClientRequest, Entrance } from "./interfaces.ts";
 import { countSockets, everyAddress, handOnWaiting, holdersOf, type PortHolder } from "./port_holder.ts";
-import type { RouteTable } from "./route_table.ts";
-import type { AcceptedWire, TlsHost, WireListening, Wires } from "./wire.ts";
+import type { LiveRoute } from "./routing/live_route.ts";
+import type { RouteTable } from "./routing/route_table.ts";
+import type { AcceptedWire, TlsHost, WireListening, Wires } from "./transport/wire.ts";
 
 export interface ListenerOptions {
   readonly wires: Wires;

@@ -2,12 +2,12 @@
 import net from "node:net";
 import tls from "node:tls";
 import type { Clock, Timer } from "../../../env/clock.ts";
-import { encodeHeaderList, HpackDecoder } from "../../../protocols/http2/hpack.ts";
-import { frame } from "../../../protocols/http2/http2.test_support.ts";
-import { flag, frameType, preface } from "../../../protocols/http2/frames.ts";
 import { realClock } from "../../../env/real/clock.ts";
 import { until } from "../../../env/real/real.test_support.ts";
-import { address, type Endpoint, type HttpBench } from "./engine.test_support.ts";
+import { flag, frameType, preface } from "../../../protocols/http2/frames.ts";
+import { encodeHeaderList, HpackDecoder } from "../../../protocols/http2/hpack.ts";
+import { frame } from "../../../protocols/http2/http2.test_support.ts";
+import { address, type Endpoint, type HttpBench } from "./ingress_proxy.test_support.ts";
 
 /** Time stands still until the test moves it, so that a busy machine cannot trigger a timeout. */
 export class SteppedClock implements Clock {

@@ -2,10 +2,10 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { posix } from "node:path";
 import fc from "fast-check";
-import { HttpBench } from "./engine.test_support.ts";
-import { type MemoryWire, MemoryWires } from "./memory_wires.test_support.ts";
+import { HttpBench } from "./ingress_proxy.test_support.ts";
 import { dataFrame, headersFrame, http2Start, pseudoHeaders, SteppedClock } from "./peers.test_support.ts";
 import { readStrictly, type StrictMessage, valuesOf } from "./strict_http.test_support.ts";
+import { type MemoryWire, MemoryWires } from "./transport/memory_wires.test_support.ts";
 
 const wires = new MemoryWires();
 const bench = new HttpBench(wires, new SteppedClock());

@@ -1,8 +1,8 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
-import { frame, settingsPayload } from "../../../protocols/http2/http2.test_support.ts";
-import { errorCode, frameType, preface, setting } from "../../../protocols/http2/frames.ts";
 import { until } from "../../../env/real/real.test_support.ts";
-import { HttpBench, type TestRoute } from "./engine.test_support.ts";
+import { errorCode, frameType, preface, setting } from "../../../protocols/http2/frames.ts";
+import { frame, settingsPayload } from "../../../protocols/http2/http2.test_support.ts";
+import { HttpBench, type TestRoute } from "./ingress_proxy.test_support.ts";
 import {
   dataFrame,
   dial,
@@ -15,8 +15,8 @@ import {
   reached,
   SteppedClock,
 } from "./peers.test_support.ts";
-import { bunWires } from "./wire_bun.ts";
-import { nodeWires } from "./wire_node.ts";
+import { bunWires } from "./transport/wire_bun.ts";
+import { nodeWires } from "./transport/wire_node.ts";
 
 const [second, minute, hour] = [1000, 60_000, 3_600_000];
 const get = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";

@@ -1,6 +1,6 @@
-import type { StreamEvents } from "../stream.ts";
-import type { Upgraded } from "./parties.ts";
-import type { Wire } from "./wire.ts";
+import type { StreamEvents } from "../relay/stream.ts";
+import type { Upgraded } from "./interfaces.ts";
+import type { Wire } from "./transport/wire.ts";
 
 export interface TunnelOwner {
   /** Bytes have passed, in either direction. `isBuffered`: the receiver has not taken them all. */

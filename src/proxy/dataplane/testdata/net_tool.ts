@@ -13,8 +13,8 @@ import net from "node:net";
 import { createInterface } from "node:readline";
 import { realClock } from "../../../env/real/clock.ts";
 import { createLog } from "../../../env/real/log.ts";
-import { checkState } from "../control_protocol.ts";
-import { connectProxy } from "../spawn.ts";
+import { checkState } from "../control/protocol.ts";
+import { connectProxy } from "../control/spawn.ts";
 
 const [verb = "", ...args] = process.argv.slice(2);
 

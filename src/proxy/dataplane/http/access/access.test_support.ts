@@ -4,7 +4,7 @@ import { clusterOf, ingressOf, type PathSpec, stored } from "../../../../ingress
 import type { ConfigMap } from "../../../../kinds/core/config_map.ts";
 import type { Secret } from "../../../../kinds/core/secret.ts";
 import type { EndpointSlice } from "../../../../kinds/discovery/endpoint_slice.ts";
-import { address, type Endpoint, HttpBench } from "../engine.test_support.ts";
+import { address, type Endpoint, HttpBench } from "../ingress_proxy.test_support.ts";
 
 export type Texts = Readonly<Record<string, string>>;
 

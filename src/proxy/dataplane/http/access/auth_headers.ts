@@ -1,8 +1,8 @@
 import { Buffer, isUtf8 } from "node:buffer";
 import { type AuthSubrequest, clientCertificateHeaders } from "../../../../ingress/http_access.ts";
 import type { HttpHeaderChange } from "../../../../ingress/http_state.ts";
-import { type Headers, isValidField } from "../fields.ts";
-import type { ClientRequest } from "../parties.ts";
+import type { ClientRequest } from "../interfaces.ts";
+import { type Headers, isValidField } from "../messages/fields.ts";
 import type { RequestVariables } from "./request_variables.ts";
 import type { SubrequestResponse } from "./subrequest.ts";
 import { type AccessVerdict, canonicalName, denied, headerValues, spellingsOf } from "./verdict.ts";

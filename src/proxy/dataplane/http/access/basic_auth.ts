@@ -4,7 +4,7 @@ import type { Clock } from "../../../../env/clock.ts";
 import { clientKey } from "../../../../ingress/cidr.ts";
 import { hashesByUser } from "../../../../ingress/htpasswd_file.ts";
 import type { BasicAuth } from "../../../../ingress/http_access.ts";
-import type { ClientRequest } from "../parties.ts";
+import type { ClientRequest } from "../interfaces.ts";
 import { FairQueue } from "./fair_queue.ts";
 import { matchesHash } from "./htpasswd.ts";
 import { type AccessRequest, type AccessVerdict, denied, headerValues } from "./verdict.ts";

@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect } from "node:tls";
-import { address } from "../engine.test_support.ts";
+import { address } from "../ingress_proxy.test_support.ts";
 import { AccessBench, annotated, type Texts } from "./access.test_support.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "wherry-client-certificates-"));

@@ -2,7 +2,7 @@ import { Buffer } from "node:buffer";
 import { X509Certificate } from "node:crypto";
 import { type ClientCertificate, clientCertificateHeaders } from "../../../../ingress/http_access.ts";
 import { pemBlocks } from "../../../../ingress/pem.ts";
-import type { Client } from "../parties.ts";
+import type { Client } from "../interfaces.ts";
 import { compilePattern, patternsLoading } from "../routing/pattern.ts";
 import { type AccessRequest, type AccessVerdict, denied, spellingsOf } from "./verdict.ts";
 

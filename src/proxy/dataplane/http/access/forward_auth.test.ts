@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { realClock } from "../../../../env/real/clock.ts";
 import type { ForwardAuth } from "../../../../ingress/http_access.ts";
-import { address } from "../engine.test_support.ts";
+import { address } from "../ingress_proxy.test_support.ts";
 import { AccessBench, annotated, basic, type Texts } from "./access.test_support.ts";
 import { AuthCache } from "./auth_cache.ts";
 

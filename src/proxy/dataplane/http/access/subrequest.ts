@@ -1,9 +1,9 @@
 import type { Clock, Timer } from "../../../../env/clock.ts";
-import type { Endpoint, EndpointConnection, EndpointOutcome } from "../endpoints.ts";
-import type { LiveBackend } from "../live_route.ts";
-import type { Headers } from "../message_head.ts";
-import type { Call, CallEvents, CallHead } from "../parties.ts";
-import type { Wire } from "../wire.ts";
+import type { Call, CallEvents, CallHead } from "../interfaces.ts";
+import type { Headers } from "../messages/head.ts";
+import type { LiveBackend } from "../routing/live_route.ts";
+import type { Wire } from "../transport/wire.ts";
+import type { Endpoint, EndpointConnection, EndpointOutcome } from "../upstream/endpoints.ts";
 
 export interface SubrequestResponse {
   readonly status: number;

@@ -1,9 +1,9 @@
 import type { HttpHeaderChange } from "../../../../ingress/http_state.ts";
-import type { LiveRoute } from "../live_route.ts";
-import type { Headers } from "../message_head.ts";
-import { errorPage, type OwnAnswer } from "../pages.ts";
-import type { Client, ClientRequest } from "../parties.ts";
-import type { Match } from "../route_table.ts";
+import { errorPage, type OwnAnswer } from "../error_pages.ts";
+import type { Client, ClientRequest } from "../interfaces.ts";
+import type { Headers } from "../messages/head.ts";
+import type { LiveRoute } from "../routing/live_route.ts";
+import type { Match } from "../routing/route_table.ts";
 
 export interface AccessRequest {
   readonly client: Client;

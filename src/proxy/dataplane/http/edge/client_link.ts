@@ -1,8 +1,8 @@
 import { Buffer } from "node:buffer";
 import { clientKey } from "../../../../ingress/cidr.ts";
-import type { StreamEvents } from "../../stream.ts";
-import type { Client, ClientConnection, ClientEvents, ClientRequest, Entrance } from "../parties.ts";
-import type { AcceptedWire } from "../wire.ts";
+import type { StreamEvents } from "../../relay/stream.ts";
+import type { Client, ClientConnection, ClientEvents, ClientRequest, Entrance } from "../interfaces.ts";
+import type { AcceptedWire } from "../transport/wire.ts";
 import type { BufferHolder, Usage } from "./client_limits.ts";
 import type { Checked, Edge } from "./edge.ts";
 import { parseProxyHeader } from "./proxy_header.ts";

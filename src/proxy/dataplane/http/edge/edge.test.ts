@@ -1,10 +1,10 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import tls from "node:tls";
-import { errorCode } from "../../../../protocols/http2/frames.ts";
 import { until } from "../../../../env/real/real.test_support.ts";
 import type { HttpRoute } from "../../../../ingress/http_state.ts";
-import { proxyGreeting } from "../../proxy_protocol.ts";
-import { address, HttpBench } from "../engine.test_support.ts";
+import { errorCode } from "../../../../protocols/http2/frames.ts";
+import { proxyGreeting } from "../../relay/proxy_protocol.ts";
+import { address, HttpBench } from "../ingress_proxy.test_support.ts";
 import {
   dial,
   headersFrame,
@@ -16,8 +16,8 @@ import {
   reached,
   SteppedClock,
 } from "../peers.test_support.ts";
-import { bunWires } from "../wire_bun.ts";
-import { nodeWires } from "../wire_node.ts";
+import { bunWires } from "../transport/wire_bun.ts";
+import { nodeWires } from "../transport/wire_node.ts";
 
 const get = (headers = "") => `GET / HTTP/1.1\r\nHost: a\r\n${headers}\r\n`;
 const other = { localAddress: "127.0.0.2" };

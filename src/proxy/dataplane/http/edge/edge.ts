@@ -2,7 +2,7 @@ import type { Clock, Timer } from "../../../../env/clock.ts";
 import type { Log } from "../../../../env/log.ts";
 import { CidrSet } from "../../../../ingress/cidr.ts";
 import { defaultHttpSettings, type HttpSettings } from "../../../../ingress/http_settings.ts";
-import type { ConnectionBudget } from "../../tcp.ts";
+import type { ConnectionBudget } from "../../relay/tcp.ts";
 import { ClientLimits, type LimitName } from "./client_limits.ts";
 
 const flags: Readonly<Record<LimitName, string>> = {

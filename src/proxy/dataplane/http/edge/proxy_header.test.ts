@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { proxyGreeting } from "../../proxy_protocol.ts";
+import { proxyGreeting } from "../../relay/proxy_protocol.ts";
 import { parseProxyHeader } from "./proxy_header.ts";
 
 const parse = (text: string) => parseProxyHeader(Buffer.from(text, "latin1"));

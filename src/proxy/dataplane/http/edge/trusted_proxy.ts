@@ -1,8 +1,8 @@
 /** What a trusted proxy reports about its client in `X-Forwarded-*` headers. Pure. */
 import { type CidrSet, parseCidr } from "../../../../ingress/cidr.ts";
 import { formatIp } from "../../../../lib/ip.ts";
-import { type Headers, hostOf } from "../fields.ts";
-import type { Entrance } from "../parties.ts";
+import type { Entrance } from "../interfaces.ts";
+import { type Headers, hostOf } from "../messages/fields.ts";
 
 export interface Origin {
   readonly address: string;

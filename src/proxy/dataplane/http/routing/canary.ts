@@ -1,10 +1,10 @@
 import type { HttpCanary } from "../../../../ingress/http_nginx.ts";
-import { cookieEndpoint } from "../affinity.ts";
-import type { Headers } from "../fields.ts";
-import { headerValue } from "../route_table.ts";
+import type { Headers } from "../messages/fields.ts";
+import { cookieEndpoint } from "../upstream/affinity.ts";
 import { cookieValue } from "./cookies.ts";
 import type { LiveBackend } from "./live_backend.ts";
 import { compilePattern, type Pattern } from "./pattern.ts";
+import { headerValue } from "./route_table.ts";
 
 /** Decides between a route's main backend and its canary: by session, then header, then cookie, then weight. */
 export class Canary {

@@ -1,4 +1,4 @@
-import type { Headers } from "../fields.ts";
+import type { Headers } from "../messages/fields.ts";
 
 /** The value of the first cookie with this name, whatever its case, as nginx's $cookie_name has it. */
 export function cookieValue(headers: Headers, name: string): string | undefined {

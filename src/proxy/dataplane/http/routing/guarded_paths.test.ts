@@ -4,9 +4,9 @@ import { posix } from "node:path";
 import fc from "fast-check";
 import type { HttpRoute } from "../../../../ingress/http_state.ts";
 import { ingressOf } from "../../../../ingress/objects.test_support.ts";
-import { percentDecoded } from "../request_path.ts";
-import { RouteTable } from "../route_table.ts";
 import { basicAuth, credentials, host, IngressBench, nginxIngress } from "./ingress_bench.test_support.ts";
+import { percentDecoded } from "./request_path.ts";
+import { RouteTable } from "./route_table.ts";
 
 const solver = "cm-acme-http-solver-x";
 let bench: IngressBench;

@@ -5,8 +5,8 @@ import net from "node:net";
 import { ingressRoutes } from "../../../../ingress/ingress_routes.ts";
 import { clusterOf, type IngressSpecs, ingressOf, stored } from "../../../../ingress/objects.test_support.ts";
 import type { EndpointSlice } from "../../../../kinds/discovery/endpoint_slice.ts";
-import { checkHttp } from "../../http_protocol.ts";
-import { address, HttpBench } from "../engine.test_support.ts";
+import { checkHttp } from "../../control/http_validation.ts";
+import { address, HttpBench } from "../ingress_proxy.test_support.ts";
 
 export interface TestRequest {
   readonly target: string;

@@ -1,6 +1,6 @@
 import type { HttpFilter } from "../../../../ingress/http_state.ts";
 import { isGuard } from "../../../../ingress/route_guards.ts";
-import type { Match } from "../route_table.ts";
+import type { Match } from "./route_table.ts";
 
 /** A filter, and the match of the route that it belongs to. */
 export interface FilterStep<T> {

@@ -1,7 +1,7 @@
 import type { NginxCors } from "../../../../ingress/http_nginx.ts";
-import type { CorsOutcome } from "../cors.ts";
-import type { ClientRequest } from "../parties.ts";
-import { headerValue } from "../route_table.ts";
+import type { CorsOutcome } from "../filters/cors.ts";
+import type { ClientRequest } from "../interfaces.ts";
+import { headerValue } from "./route_table.ts";
 
 const vary = [{ name: "vary", value: "Origin" }];
 

@@ -1,7 +1,7 @@
 import type { HttpVariable, NginxRedirect, NginxRewrite } from "../../../../ingress/http_nginx.ts";
-import type { OwnAnswer } from "../pages.ts";
-import { encodePath, encodeQueryText, encodeUnprintable, pathOf, queryOf } from "../request_path.ts";
+import type { OwnAnswer } from "../error_pages.ts";
 import { expand, type RequestContext } from "./nginx_variables.ts";
+import { encodePath, encodeQueryText, encodeUnprintable, pathOf, queryOf } from "./request_path.ts";
 
 /** A ".." segment, as any common server would recognise it. */
 const parentSegment = /[/\\]\.\.(?:[/\\;]|$)/;

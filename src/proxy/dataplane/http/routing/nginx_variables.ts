@@ -1,8 +1,8 @@
 import type { HttpTemplate, HttpVariable } from "../../../../ingress/http_nginx.ts";
-import type { Client, ClientRequest } from "../parties.ts";
-import { asBytes, queryOf } from "../request_path.ts";
-import { headerValue, type Match } from "../route_table.ts";
+import type { Client, ClientRequest } from "../interfaces.ts";
 import { cookieValue } from "./cookies.ts";
+import { asBytes, queryOf } from "./request_path.ts";
+import { headerValue, type Match } from "./route_table.ts";
 
 /** What variables are taken from. */
 export interface RequestContext {

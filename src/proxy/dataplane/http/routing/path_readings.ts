@@ -1,4 +1,4 @@
-import { percentDecoded } from "../request_path.ts";
+import { percentDecoded } from "./request_path.ts";
 
 const ambiguous = /[%\\;]|\/\/|\/\./;
 /** Ordinary URLs have a handful of readings. The limits bound the work that one request can cause. */

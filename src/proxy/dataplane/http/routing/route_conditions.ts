@@ -1,7 +1,7 @@
 import type { HttpPathMatch, HttpRoute, HttpValueMatch } from "../../../../ingress/http_state.ts";
-import type { Headers } from "../fields.ts";
-import { asBytes, normalPath, percentDecoded, queryOf, queryValue } from "../request_path.ts";
+import type { Headers } from "../messages/fields.ts";
 import { compilePattern, type Pattern } from "./pattern.ts";
+import { asBytes, normalPath, percentDecoded, queryOf, queryValue } from "./request_path.ts";
 
 /** The parts of a request that select a route. */
 export interface RoutedRequest {

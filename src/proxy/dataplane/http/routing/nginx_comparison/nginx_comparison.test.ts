@@ -1,8 +1,8 @@
 /** Sends the same requests through Wherry and through nginx, and compares what the backend and the client receive. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import fc from "fast-check";
-import { encodePath, normalPath, pathOf, percentDecoded } from "../../request_path.ts";
 import { IngressBench, nginxIngress, type TestRequest, type TestResponse } from "../ingress_bench.test_support.ts";
+import { encodePath, normalPath, pathOf, percentDecoded } from "../request_path.ts";
 import { request, services, sites } from "./generators.test_support.ts";
 import { asksForRegex, nginxProgram, type Site, withNginx } from "./nginx.test_support.ts";
 

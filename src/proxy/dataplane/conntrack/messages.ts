@@ -1,0 +1,67 @@
+/** Netlink messages that list and delete conntrack entries (<linux/netfilter/nfnetlink_conntrack.h>). Pure. */
+import type { NetlinkMessage } from "../../../env/real/net/netlink.ts";
+import { ackFlag, attributesIn, dumpFlag, netlinkMessage } from "../../../env/real/net/netlink_message.ts";
+import type { StaleMemory } from "./stale_entries.ts";
+
+export interface Flow {
+  /** Where the client sends to. */
+  readonly address: string;
+  readonly port: number;
+  /** Who answers: "10.42.0.5 . 8080". */
+  readonly endpoint: string;
+  readonly isAnswered: boolean;
+  /** As the kernel wrote it: how it is known again. */
+  readonly tuple: Uint8Array;
+}
+
+const connectionTracking = 1;
+const [get, remove] = [1, 2].map((message) => connectionTracking * 256 + message);
+const ipv4 = 2;
+const protocols = { tcp: 6, udp: 17 } as const;
+/** Attributes, and the last byte of a status that says "answered". */
+const [status, statusMask, answered] = [3, 26, 2];
+
+export const flowsRequest = netlinkMessage({ type: get ?? 0, flags: dumpFlag, family: ipv4 });
+
+/** Linux before 5.15 lists the others too. */
+export const unansweredRequest = netlinkMessage({ type: get ?? 0, flags: dumpFlag, family: ipv4 }, [
+  [status, new Uint8Array(4)],
+  [statusMask, Uint8Array.of(0, 0, 0, answered)],
+]);
+
+export function forgetRequest({ tuple }: Flow): Uint8Array {
+  return netlinkMessage({ type: remove ?? 0, flags: ackFlag, family: ipv4 }, [[1, tuple]]);
+}
+
+/** Undefined: it is none of that protocol over IPv4. */
+export function flowIn({ payload }: NetlinkMessage, protocol: keyof typeof protocols): Flow | undefined {
+  const attributes = attributesIn(payload, 4);
+  const tuple = attributes.get(1);
+  const sent = tuple && endsOf(tuple, protocols[protocol]);
+  const back = endsOf(attributes.get(2) ?? new Uint8Array(), protocols[protocol]);
+  if (tuple === undefined || sent === undefined || back === undefined) return undefined;
+  const { address, port } = sent.to;
+  const isAnswered = ((attributes.get(status)?.[3] ?? answered) & answered) !== 0;
+  return { address, port, endpoint: `${back.from.address} . ${back.from.port}`, isAnswered, tuple };
+}
+
+function endsOf(tuple: Uint8Array, wanted: number) {
+  const parts = attributesIn(tuple);
+  const protocol = attributesIn(parts.get(2) ?? new Uint8Array());
+  if (protocol.get(1)?.[0] !== wanted) return undefined;
+  const addresses = attributesIn(parts.get(1) ?? new Uint8Array());
+  const end = (at: number) => {
+    const [high = 0, low = 0] = protocol.get(at + 1) ?? [];
+    return { address: (addresses.get(at) ?? new Uint8Array()).join("."), port: high * 256 + low };
+  };
+  return { from: end(1), to: end(2) };
+}
+
+export function isStale({ address, port, endpoint }: Flow, memory: StaleMemory): boolean {
+  return (
+    (memory.address === undefined || memory.address === address) &&
+    memory.port === port &&
+    // Of flows that were not translated the one who answers is the one who was called.
+    endpoint === (memory.endpoint ?? `${address} . ${port}`)
+  );
+}

@@ -1,0 +1,106 @@
+/**
+ * Finds the kernel state that a change makes stale: conntrack entries of active UDP flows, and the endpoints recorded
+ * for clients with session affinity. TCP connections drain, except those that never got a reply. Pure.
+ */
+import { parseCidr } from "../../../lib/ip.ts";
+import type { Element } from "../nftables/forwarding.ts";
+import type { ElementChange, KernelView } from "../nftables/table.ts";
+
+/** Where callers were led from: one address, or every one of the node. */
+export interface RememberedFrontend {
+  readonly address?: string;
+  readonly protocol: string;
+  readonly port: number;
+}
+
+export interface StaleMemory extends RememberedFrontend {
+  /** "10.42.0.5 . 8080"; absent: nowhere, the packets stayed as they were. */
+  readonly endpoint?: string;
+}
+
+/** Whether it leads callers of UDP somewhere. */
+const isLeading = ({ place, key }: Element) => /(endpoints|relays)$/.test(place) && key.includes("udp . ");
+
+/** Flows of UDP that lead elsewhere than a caller would be led now. */
+export function staleFlows({ added, removed, parts }: ElementChange, privateAddress: string): StaleMemory[] {
+  if (![...added, ...removed].some(isLeading)) return [];
+  const idOf = (element: Element) => `${frontendId(element)} ${endpointOf(element, privateAddress)}`;
+  const now = new Set(parts.flatMap(({ after }) => after.filter(isLeading).map(idOf)));
+  const before = new Set(parts.flatMap((part) => part.before.filter(isLeading).map(frontendId)));
+  const stale = new Map<string, StaleMemory>();
+  for (const element of removed.filter(isLeading))
+    if (!now.has(idOf(element)))
+      stale.set(idOf(element), { ...frontendOf(element), endpoint: endpointOf(element, privateAddress) });
+  // A client that sent before there was anybody was answered by the machine itself, or by somebody outside.
+  for (const element of added.filter(isLeading))
+    if (!before.has(frontendId(element))) stale.set(frontendId(element), frontendOf(element));
+  return [...stale.values()];
+}
+
+/** Endpoints to which the kernel leads callers of TCP no more. */
+export function leftTcpEndpoints({ removed, parts }: ElementChange): StaleMemory[] {
+  const isTcp = ({ place, key }: Element) => place.endsWith("endpoints") && key.includes("tcp . ");
+  if (!removed.some(isTcp)) return [];
+  const idOf = (element: Element) => `${frontendId(element)} ${element.value}`;
+  const now = new Set(parts.flatMap(({ after }) => after.filter(isTcp).map(idOf)));
+  return removed
+    .filter((element) => isTcp(element) && !now.has(idOf(element)))
+    .map((element) => ({ ...frontendOf(element), endpoint: element.value }));
+}
+
+/**
+ * For a start, when nobody knows what was before: whether a UDP flow leads where the table would lead it, or was never its concern. `address` and `port` are
+ * those that the client sends to.
+ */
+export function leadsRightly(view: KernelView): (address: string, port: number, endpoint: string) => boolean {
+  const rightly = new Map<string, Set<string>>();
+  for (const part of view.parts.values())
+    for (const element of part) {
+      if (!isLeading(element)) continue;
+      const id = frontendId(element);
+      const endpoint = endpointOf(element, view.privateAddress);
+      rightly.set(id, (rightly.get(id) ?? new Set()).add(endpoint));
+    }
+  const isOfService = isInside(view.serviceCidr);
+  return (address, port, endpoint) => {
+    const known = [rightly.get(`${address} udp ${port}`), rightly.get(` udp ${port}`)];
+    if (known.some((endpoints) => endpoints?.has(endpoint))) return true;
+    return known.every((endpoints) => endpoints === undefined) && !isOfService(address);
+  };
+}
+
+function isInside(cidr: string): (address: string) => boolean {
+  const network = parseCidr(cidr);
+  return (address) => network !== undefined && parseCidr(`${address}/${network.length}`)?.value === network.value;
+}
+
+/** Choices of clients with session affinity that hold no more. Without `endpoint`: all of the frontend. */
+export function staleChoices({ removed, parts }: ElementChange): StaleMemory[] {
+  const stale: StaleMemory[] = [];
+  const isSticky = ({ place }: Element) => place === "sticky" || place === "sticky_node_ports";
+  for (const { before, after } of parts) {
+    if (!before.some(isSticky)) continue;
+    const left = new Set(after.filter(({ place }) => place.endsWith("endpoints")).map(({ value }) => value));
+    const isSame = after.some(isSticky);
+    for (const element of before)
+      if (!isSame && isSticky(element)) stale.push(frontendOf(element));
+      else if (isSame && element.place.endsWith("endpoints") && !left.has(element.value) && removed.includes(element))
+        stale.push({ ...frontendOf(element), endpoint: element.value });
+  }
+  return stale;
+}
+
+function frontendOf({ place, key }: Element): RememberedFrontend {
+  const words = key.split(" . ");
+  const isNode = place.startsWith("node_") || place === "sticky_node_ports";
+  const [address, protocol, port] = isNode ? [undefined, ...words] : words;
+  return { ...(address === undefined ? {} : { address }), protocol: protocol ?? "", port: Number(port) };
+}
+
+function frontendId(element: Element): string {
+  const { address = "", protocol, port } = frontendOf(element);
+  return `${address} ${protocol} ${port}`;
+}
+
+const endpointOf = ({ place, value }: Element, privateAddress: string) =>
+  place.endsWith("relays") ? `${privateAddress} . ${value}` : value;

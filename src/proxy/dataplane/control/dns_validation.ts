@@ -1,0 +1,87 @@
+import type { ClusterNames, EndpointGroup, NamedPort, NamedService, RuleBlock } from "../../../dns/cluster_names.ts";
+import type { Directive } from "../../../dns/directives.ts";
+import { ipFamily } from "../../../lib/ip.ts";
+import { integer, ipv4, listOf, object, ProtocolError, text } from "./validation.ts";
+
+/** Validates the DNS part of a state from the state file or the control socket. */
+export function checkNames(value: unknown, at: string): ClusterNames {
+  const names = object(value, at);
+  return {
+    domain: text(names.domain, `${at}.domain`),
+    addresses: listOf(names.addresses, `${at}.addresses`, ipv4),
+    namespaces: listOf(names.namespaces, `${at}.namespaces`, text),
+    services: listOf(names.services, `${at}.services`, checkNamedService),
+    hosts: listOf(names.hosts ?? [], `${at}.hosts`, (item, place) => {
+      const host = object(item, place);
+      return {
+        address: address(host.address, `${place}.address`),
+        names: listOf(host.names, `${place}.names`, text),
+      };
+    }),
+    aliases: listOf(names.aliases ?? [], `${at}.aliases`, (item, place) => {
+      const { name, target } = object(item, place);
+      return { name: text(name, `${place}.name`), target: text(target, `${place}.target`) };
+    }),
+    ...(names.rules === undefined ? {} : { rules: listOf(names.rules, `${at}.rules`, checkRuleBlock) }),
+    forwards: listOf(names.forwards ?? [], `${at}.forwards`, (item, place) => {
+      const { zone, servers } = object(item, place);
+      return { zone: text(zone, `${place}.zone`), servers: listOf(servers, `${place}.servers`, text) };
+    }),
+  };
+}
+
+function checkRuleBlock(value: unknown, at: string): RuleBlock {
+  const { zones, directives } = object(value, at);
+  return {
+    zones: listOf(zones, `${at}.zones`, text),
+    directives: listOf(directives, `${at}.directives`, checkDirective),
+  };
+}
+
+function checkDirective(value: unknown, at: string): Directive {
+  const { words, block } = object(value, at);
+  return { words: listOf(words, `${at}.words`, text), block: listOf(block, `${at}.block`, checkDirective) };
+}
+
+export function checkNamedService(value: unknown, at: string): NamedService {
+  const { namespace, name, alias, addresses, ports, endpoints } = object(value, at);
+  return {
+    namespace: text(namespace, `${at}.namespace`),
+    name: text(name, `${at}.name`),
+    ...(alias === undefined ? {} : { alias: text(alias, `${at}.alias`) }),
+    ...(addresses === undefined ? {} : { addresses: listOf(addresses, `${at}.addresses`, address) }),
+    ports: listOf(ports, `${at}.ports`, checkPort),
+    endpoints: listOf(endpoints, `${at}.endpoints`, checkGroup),
+  };
+}
+
+function checkPort(value: unknown, at: string): NamedPort {
+  const { name, protocol, port } = object(value, at);
+  return {
+    name: text(name, `${at}.name`),
+    protocol: text(protocol, `${at}.protocol`),
+    port: integer(port, `${at}.port`, 0),
+  };
+}
+
+function checkGroup(value: unknown, at: string): EndpointGroup {
+  const { ports, members } = object(value, at);
+  return {
+    ports: listOf(ports, `${at}.ports`, checkPort),
+    members: listOf(members, `${at}.members`, (item, place) => {
+      const member = object(item, place);
+      const { hostname } = member;
+      return {
+        address: address(member.address, `${place}.address`),
+        ...(hostname === undefined ? {} : { hostname: text(hostname, `${place}.hostname`) }),
+      };
+    }),
+  };
+}
+
+function address(value: unknown, at: string): string {
+  const given = text(value, at);
+  if (ipFamily(given) === undefined)
+    throw new ProtocolError(`${at} is ${JSON.stringify(given)}, expected an IP address`);
+  return given;
+}

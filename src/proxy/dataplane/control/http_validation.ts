@@ -1,0 +1,87 @@
+import { isAddress } from "../../../ingress/cidr.ts";
+import { accessFilterTypes } from "../../../ingress/http_access.ts";
+import type { HttpState } from "../../../ingress/http_state.ts";
+import { array, integer, ipv4, object, ProtocolError, port, text } from "./validation.ts";
+
+/** Validates the fields that the ingress proxy relies on. The other fields are optional and are passed on unchanged. */
+export function checkHttp(value: unknown, at: string): HttpState {
+  const { listeners, certificates } = object(value, at);
+  each(listeners, `${at}.listeners`, checkListener);
+  each(certificates, `${at}.certificates`, (item, place) => {
+    const certificate = object(item, place);
+    each(certificate.hosts, `${place}.hosts`, text);
+    text(certificate.certificate, `${place}.certificate`);
+    text(certificate.key, `${place}.key`);
+  });
+  // Sound: what must be there is, and of what may be there the engine checks nothing but its type.
+  return value as HttpState;
+}
+
+function each(value: unknown, at: string, check: (item: unknown, at: string) => void): void {
+  for (const [index, item] of array(value, at).entries()) check(item, `${at}[${index}]`);
+}
+
+function oneOf(value: unknown, known: readonly string[], at: string): void {
+  if (typeof value !== "string" || !known.includes(value))
+    throw new ProtocolError(`${at} is ${JSON.stringify(value)}, expected one of ${known.join(", ")}`);
+}
+
+function checkListener(value: unknown, at: string): void {
+  const listener = object(value, at);
+  port(listener.port, `${at}.port`);
+  if (listener.address !== undefined) ipv4(listener.address, `${at}.address`);
+  if (typeof listener.tls !== "boolean") throw new ProtocolError(`${at}.tls is not true or false`);
+  each(listener.hosts, `${at}.hosts`, (item, place) => {
+    const host = object(item, place);
+    text(host.name, `${place}.name`);
+    each(host.routes, `${place}.routes`, checkRoute);
+  });
+}
+
+function checkRoute(value: unknown, at: string): void {
+  const route = object(value, at);
+  text(route.key, `${at}.key`);
+  const path = object(route.path, `${at}.path`);
+  oneOf(path.type, ["exact", "prefix", "textPrefix", "regex"], `${at}.path.type`);
+  text(path.value, `${at}.path.value`);
+  each(route.backends, `${at}.backends`, checkBackend);
+  checkFilters(route.filters, `${at}.filters`);
+}
+
+function checkBackend(value: unknown, at: string): void {
+  const backend = object(value, at);
+  text(backend.key, `${at}.key`);
+  integer(backend.weight, `${at}.weight`, 0);
+  oneOf(backend.protocol, ["http", "https", "h2c", "h2"], `${at}.protocol`);
+  each(backend.endpoints, `${at}.endpoints`, (item, place) => {
+    const endpoint = object(item, place);
+    if (!isAddress(text(endpoint.address, `${place}.address`)))
+      throw new ProtocolError(`${place}.address is ${JSON.stringify(endpoint.address)}, expected an IP address`);
+    port(endpoint.port, `${place}.port`);
+  });
+  checkFilters(backend.filters, `${at}.filters`);
+}
+
+const filterTypes = [
+  "requestHeaders",
+  "responseHeaders",
+  "redirect",
+  "rewrite",
+  "mirror",
+  ...accessFilterTypes,
+  "cors",
+  "answer",
+  "nginxRewrite",
+  "nginxRedirect",
+  "nginxRequestHeader",
+  "nginxCors",
+];
+
+function checkFilters(value: unknown, at: string): void {
+  if (value === undefined) return;
+  each(value, at, (item, place) => {
+    const filter = object(item, place);
+    oneOf(filter.type, filterTypes, `${place}.type`);
+    if (filter.backend !== undefined) checkBackend(filter.backend, `${place}.backend`);
+  });
+}

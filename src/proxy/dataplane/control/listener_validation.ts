@@ -1,0 +1,55 @@
+import type { EndpointAddress, Exposure, Listener, RelayOptions } from "../../state.ts";
+import { cidr, integer, ipv4, listOf, object, ProtocolError, port, text } from "./validation.ts";
+
+const exposures: readonly Exposure[] = ["cluster", "outside", "local", "host"];
+
+/** Validates a listener from the state file or the control socket. */
+export function checkListener(value: unknown, at: string): Listener {
+  const listener = object(value, at);
+  const frontend = object(listener.frontend, `${at}.frontend`);
+  const frontendPort = port(frontend.port, `${at}.frontend.port`);
+  if (frontend.type !== "clusterIP" && frontend.type !== "nodePort")
+    throw new ProtocolError(`${at}.frontend.type is ${JSON.stringify(frontend.type)}, expected clusterIP or nodePort`);
+  const { affinitySeconds, exposure, inside, isSilent, sources, relay } = listener;
+  return {
+    key: text(listener.key, `${at}.key`),
+    protocol: protocolOf(listener.protocol, at),
+    frontend:
+      frontend.type === "nodePort"
+        ? { type: "nodePort", port: frontendPort }
+        : { type: "clusterIP", address: ipv4(frontend.address, `${at}.frontend.address`), port: frontendPort },
+    ...(exposure === undefined ? {} : { exposure: oneOf(exposures, exposure, `${at}.exposure`) }),
+    endpoints: endpoints(listener.endpoints, `${at}.endpoints`),
+    ...(inside === undefined ? {} : { inside: endpoints(inside, `${at}.inside`) }),
+    ...(isSilent === true ? { isSilent } : {}),
+    ...(affinitySeconds === undefined ? {} : { affinitySeconds: integer(affinitySeconds, `${at}.affinitySeconds`, 1) }),
+    ...(sources === undefined ? {} : { sources: listOf(sources, `${at}.sources`, cidr) }),
+    ...(relay === undefined ? {} : { relay: relayOptions(relay, `${at}.relay`) }),
+  };
+}
+
+export function protocolOf(protocol: unknown, at: string): "TCP" | "UDP" {
+  return oneOf(["TCP", "UDP"], protocol, `${at}.protocol`);
+}
+
+function oneOf<const T extends string | number>(known: readonly T[], value: unknown, at: string): T {
+  const found = known.find((one) => one === value);
+  if (found === undefined) throw new ProtocolError(`${at} is ${JSON.stringify(value)}, expected ${known.join(" or ")}`);
+  return found;
+}
+
+function endpoints(value: unknown, at: string): EndpointAddress[] {
+  return listOf(value, at, (item, place) => {
+    const { address, port: number } = object(item, place);
+    return { address: ipv4(address, `${place}.address`), port: port(number, `${place}.port`) };
+  });
+}
+
+function relayOptions(value: unknown, at: string): RelayOptions {
+  const { balance, proxyProtocol, maxConnections } = object(value, at);
+  return {
+    ...(balance === undefined ? {} : { balance: oneOf(["leastConnections"], balance, `${at}.balance`) }),
+    ...(proxyProtocol === undefined ? {} : { proxyProtocol: oneOf([1, 2], proxyProtocol, `${at}.proxyProtocol`) }),
+    ...(maxConnections === undefined ? {} : { maxConnections: integer(maxConnections, `${at}.maxConnections`, 1) }),
+  };
+}

@@ -1,0 +1,214 @@
+/**
+ * The messages of the control socket: one JSON object per line. They are validated by hand, because zod would add 8 MB
+ * (a third) to the proxy process. The control plane and the tests share this file.
+ */
+
+import type { HttpFigures } from "../../http_metrics.ts";
+import type { HealthCheck, MachinePort, ProxyState } from "../../state.ts";
+import type { DataplaneStatus, HttpStatus } from "../dataplane.ts";
+import { checkNamedService, checkNames } from "./dns_validation.ts";
+import { checkHttp } from "./http_validation.ts";
+import { checkListener, protocolOf } from "./listener_validation.ts";
+import type { ListChange, StateChange } from "./state_change.ts";
+import { array, cidr, integer, ipv4, listOf, object, ProtocolError, port, text } from "./validation.ts";
+
+/** 2 knows names, 3 HTTP, 4 exposures and changes, 5 ingress-nginx's filters. A proxy of another version is replaced. */
+export const protocolVersion = 5;
+export const maxLineBytes = 16 * 1024 * 1024;
+
+/** What the proxy says first. */
+export interface Hello {
+  readonly protocol: number;
+  /** Of the executable. */
+  readonly version: string;
+  readonly pid: number;
+}
+
+export type Request =
+  | { readonly id: number; readonly type: "apply"; readonly state: ProxyState }
+  | { readonly id: number; readonly type: "change"; readonly change: StateChange }
+  | { readonly id: number; readonly type: "status" }
+  | { readonly id: number; readonly type: "figures" }
+  | { readonly id: number; readonly type: "shutdown"; readonly drainMs: number; readonly removeRules: boolean }
+  | { readonly id: number; readonly type: "retire" };
+
+export type Reply =
+  | {
+      readonly id: number;
+      readonly ok: true;
+      readonly generation?: number;
+      readonly status?: DataplaneStatus;
+      /** By the keys of HTTP's routes. */
+      readonly figures?: Readonly<Record<string, HttpFigures>>;
+    }
+  | { readonly id: number; readonly ok: false; readonly error: string };
+
+export function parseHello(line: string): Hello {
+  const hello = object(parseJson(line), "hello");
+  return {
+    protocol: integer(hello.protocol, "protocol", 1),
+    version: text(hello.version, "version"),
+    pid: integer(hello.pid, "pid", 1),
+  };
+}
+
+export function parseRequest(line: string): Request {
+  const request = object(parseJson(line), "request");
+  const id = integer(request.id, "id", 0);
+  switch (request.type) {
+    case "apply":
+      return { id, type: "apply", state: checkState(request.state) };
+    case "change":
+      return { id, type: "change", change: checkChange(request.change) };
+    case "status":
+    case "figures":
+    case "retire":
+      return { id, type: request.type };
+    case "shutdown":
+      return {
+        id,
+        type: "shutdown",
+        drainMs: integer(request.drainMs, "drainMs", 0),
+        removeRules: request.removeRules === true,
+      };
+    default:
+      throw new ProtocolError(
+        `Unknown request type ${JSON.stringify(request.type)}: expected apply, change, status, figures, shutdown or retire`,
+      );
+  }
+}
+
+export function parseReply(line: string): Reply {
+  const reply = object(parseJson(line), "reply");
+  const id = integer(reply.id, "id", 0);
+  if (reply.ok !== true) return { id, ok: false, error: text(reply.error, "error") };
+  return {
+    id,
+    ok: true,
+    ...(reply.generation === undefined ? {} : { generation: integer(reply.generation, "generation", 0) }),
+    ...(reply.status === undefined ? {} : { status: checkStatus(reply.status) }),
+    ...(reply.figures === undefined ? {} : { figures: checkFigures(reply.figures) }),
+  };
+}
+
+/** A state as the file or the socket gave it, checked; what it says goes into nft commands. */
+export function checkState(value: unknown): ProxyState {
+  const state = object(value, "state");
+  if (state.version !== 1) throw new ProtocolError(`state.version is ${JSON.stringify(state.version)}, expected 1`);
+  const range = object(state.nodePortRange, "state.nodePortRange");
+  const { keptPorts, names, http, ownEndpoints, healthChecks } = state;
+  return {
+    version: 1,
+    generation: integer(state.generation, "state.generation", 0),
+    serviceCidr: cidr(state.serviceCidr, "state.serviceCidr"),
+    clusterCidr: cidr(state.clusterCidr, "state.clusterCidr"),
+    nodePortRange: { from: port(range.from, "nodePortRange.from"), to: port(range.to, "nodePortRange.to") },
+    listeners: listOf(state.listeners, "state.listeners", checkListener),
+    ...checkLists({ ownEndpoints, keptPorts, healthChecks }),
+    ...(names === undefined ? {} : { names: checkNames(names, "state.names") }),
+    ...(http === undefined ? {} : { http: checkHttp(http, "state.http") }),
+  };
+}
+
+/** What is in a state and in a change alike. */
+function checkLists(given: Readonly<Record<"ownEndpoints" | "keptPorts" | "healthChecks", unknown>>) {
+  const { ownEndpoints, keptPorts, healthChecks } = given;
+  return {
+    ...(ownEndpoints === undefined ? {} : { ownEndpoints: listOf(ownEndpoints, "ownEndpoints", ipv4) }),
+    ...(keptPorts === undefined ? {} : { keptPorts: listOf(keptPorts, "keptPorts", keptPort) }),
+    ...(healthChecks === undefined ? {} : { healthChecks: listOf(healthChecks, "healthChecks", healthCheck) }),
+  };
+}
+
+/** As checkState: from the socket, or a file. */
+export function checkChange(value: unknown): StateChange {
+  const { from, to, listeners, named, ownEndpoints, keptPorts, healthChecks } = object(value, "change");
+  return {
+    from: integer(from, "change.from", 0),
+    to: integer(to, "change.to", 0),
+    listeners: checkListChange(listeners, "change.listeners", checkListener),
+    ...checkLists({ ownEndpoints, keptPorts, healthChecks }),
+    ...(named === undefined ? {} : { named: checkListChange(named, "change.named", checkNamedService) }),
+  };
+}
+
+function checkListChange<T>(value: unknown, at: string, check: (item: unknown, at: string) => T): ListChange<T> {
+  const { put, drop } = object(value, at);
+  return { put: listOf(put, `${at}.put`, check), drop: listOf(drop, `${at}.drop`, text) };
+}
+
+function healthCheck(value: unknown, at: string): HealthCheck {
+  const { port: number, namespace, name, localEndpoints } = object(value, at);
+  return {
+    port: port(number, `${at}.port`),
+    namespace: text(namespace, `${at}.namespace`),
+    name: text(name, `${at}.name`),
+    localEndpoints: integer(localEndpoints, `${at}.localEndpoints`, 0),
+  };
+}
+
+function keptPort(value: unknown, at: string): MachinePort {
+  const { protocol, address, port: number } = object(value, at);
+  return {
+    protocol: protocolOf(protocol, at),
+    address: ipv4(address, `${at}.address`),
+    port: port(number, `${at}.port`),
+  };
+}
+
+function checkStatus(value: unknown): DataplaneStatus {
+  const status = object(value, "status");
+  const count = (name: string) => integer(status[name], `status.${name}`, 0);
+  return {
+    generation: count("generation"),
+    listeners: count("listeners"),
+    connections: count("connections"),
+    refusedConnections: count("refusedConnections"),
+    flows: count("flows"),
+    ...(status.http === undefined ? {} : { http: checkHttpStatus(status.http) }),
+  };
+}
+
+function checkFigures(value: unknown): Readonly<Record<string, HttpFigures>> {
+  const numbers = (list: unknown, at: string) => array(list, at).map((item) => integer(item, at, 0));
+  const checked = Object.entries(object(value, "figures")).map(([key, item]): [string, HttpFigures] => {
+    const at = `figures of ${key}`;
+    const route = object(item, at);
+    const count = (name: string) => integer(Math.round(Number(route[name])), `${at}.${name}`, 0);
+    return [
+      key,
+      {
+        requests: count("requests"),
+        classes: numbers(route.classes, `${at}.classes`),
+        receivedBytes: count("receivedBytes"),
+        sentBytes: count("sentBytes"),
+        durationMs: count("durationMs"),
+        durations: numbers(route.durations, `${at}.durations`),
+      },
+    ];
+  });
+  return Object.fromEntries(checked);
+}
+
+function checkHttpStatus(value: unknown): HttpStatus {
+  const { listeners } = object(value, "status.http");
+  return {
+    listeners: array(listeners, "status.http.listeners").map((item, n) => {
+      const at = `status.http.listeners[${n}]`;
+      const { port: number, address, problem } = object(item, at);
+      return {
+        port: port(number, `${at}.port`),
+        ...(address === undefined ? {} : { address: ipv4(address, `${at}.address`) }),
+        ...(problem === undefined ? {} : { problem: text(problem, `${at}.problem`) }),
+      };
+    }),
+  };
+}
+
+function parseJson(line: string): unknown {
+  try {
+    return JSON.parse(line);
+  } catch (cause) {
+    throw new ProtocolError("Not a line of JSON", { cause });
+  }
+}

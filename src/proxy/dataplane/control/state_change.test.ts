@@ -1,0 +1,56 @@
+import { expect, test } from "bun:test";
+import fc from "fast-check";
+import type { NamedService } from "../../../dns/cluster_names.ts";
+import { proxyState } from "../../state.test_support.ts";
+import type { Listener } from "../../state.ts";
+import { changeBetween, changedState } from "./state_change.ts";
+
+const listener = (name: string, port: number): Listener => ({
+  key: name,
+  protocol: "TCP",
+  frontend: { type: "clusterIP", address: "10.43.0.1", port },
+  endpoints: [],
+});
+const named = (name: string): NamedService => ({ namespace: "default", name, ports: [], endpoints: [] });
+const state = (generation: number, listeners: readonly Listener[], services: readonly NamedService[] = []) =>
+  proxyState({
+    generation,
+    listeners,
+    names: { domain: "cluster.local", addresses: [], namespaces: [], services },
+  });
+
+test("from any state to any other, a change makes of the one what the other is, and leaves objects alone that stay", () => {
+  const names = fc.uniqueArray(fc.constantFrom("a", "b", "c", "d", "e", "f"));
+  const ports = fc.dictionary(fc.constantFrom("a", "b", "c", "d", "e", "f"), fc.integer({ min: 1, max: 2 }));
+  const pool = new Map<string, Listener>();
+  const pooled = (name: string, port: number) => {
+    const found = pool.get(name + port) ?? listener(name, port);
+    pool.set(name + port, found);
+    return found;
+  };
+  const listed = (chosen: Record<string, number>) =>
+    Object.entries(chosen)
+      .sort(([a], [b]) => (a < b ? -1 : 1))
+      .map(([name, port]) => pooled(name, port));
+  fc.assert(
+    fc.property(ports, ports, names, names, (before, after, some, others) => {
+      const from = state(1, listed(before), some.sort().map(named));
+      const to = state(2, listed(after), others.sort().map(named));
+      const change = changeBetween(from, to);
+      if (change === undefined) throw new Error("only lists differ");
+      const made = changedState(from, JSON.parse(JSON.stringify(change)));
+      expect(made).toEqual(to);
+      for (const one of made.listeners)
+        if (from.listeners.includes(pooled(one.key, one.frontend.port))) expect(from.listeners).toContain(one);
+    }),
+  );
+});
+
+test("a change is only for the state that it was made from, and other differences want the whole state", () => {
+  const [from, to] = [state(1, []), state(2, [listener("a", 1)])];
+  const change = changeBetween(from, to);
+  expect(change).toMatchObject({ from: 1, to: 2, listeners: { put: [{ key: "a" }], drop: [] } });
+  if (change !== undefined) expect(() => changedState(state(7, []), change)).toThrow("send the full state");
+  expect(changeBetween(from, { ...to, clusterCidr: "10.44.0.0/16" })).toBeUndefined();
+  expect(changeBetween(from, state(2, [listener("b", 1), listener("a", 1)]))).toBeUndefined();
+});

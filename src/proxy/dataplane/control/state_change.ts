@@ -1,0 +1,128 @@
+/**
+ * The difference between two states. With it, adding one endpoint among thousands of Services costs only that
+ * endpoint's size on the control socket and on disk. Both sides hold full states, and a change is applied only to the
+ * exact state that it was computed from. Pure.
+ */
+import type { ClusterNames, NamedService } from "../../../dns/cluster_names.ts";
+import type { Listener, ProxyState } from "../../state.ts";
+
+export interface StateChange {
+  /** Generations. */
+  readonly from: number;
+  readonly to: number;
+  readonly listeners: ListChange<Listener>;
+  /** Absent: as before. */
+  readonly ownEndpoints?: NonNullable<ProxyState["ownEndpoints"]>;
+  readonly keptPorts?: NonNullable<ProxyState["keptPorts"]>;
+  readonly healthChecks?: NonNullable<ProxyState["healthChecks"]>;
+  readonly named?: ListChange<NamedService>;
+}
+
+export interface ListChange<T> {
+  readonly put: readonly T[];
+  /** Keys. */
+  readonly drop: readonly string[];
+}
+
+export const listenerKey = ({ key }: Listener) => key;
+/** With an end, so that its order is that of the listeners' keys. */
+export const namedKey = ({ namespace, name }: NamedService) => `${namespace}/${name}:`;
+
+const isSame = (a: unknown, b: unknown) => a === b || JSON.stringify(a) === JSON.stringify(b);
+
+/** Undefined: it is not worth it, or more than lists has changed; then the whole state is to be told. */
+export function changeBetween(from: ProxyState, to: ProxyState): StateChange | undefined {
+  const rest = (state: ProxyState) => {
+    const { serviceCidr, clusterCidr, nodePortRange, http, names } = state;
+    return [serviceCidr, clusterCidr, nodePortRange, http, names && restOf(names)];
+  };
+  const named = [from.names?.services ?? [], to.names?.services ?? []] as const;
+  const areInOrder =
+    [from, to].every(({ listeners }) => isInOrder(listeners, listenerKey)) &&
+    named.every((services) => isInOrder(services, namedKey));
+  if (!areInOrder || !isSame(rest(from), rest(to))) return undefined;
+  const change = {
+    from: from.generation,
+    to: to.generation,
+    listeners: listChange(from.listeners, to.listeners, listenerKey),
+    ...(isSame(from.ownEndpoints, to.ownEndpoints) ? {} : { ownEndpoints: to.ownEndpoints ?? [] }),
+    ...(isSame(from.keptPorts, to.keptPorts) ? {} : { keptPorts: to.keptPorts ?? [] }),
+    ...(isSame(from.healthChecks, to.healthChecks) ? {} : { healthChecks: to.healthChecks ?? [] }),
+    ...(named[0] === named[1] ? {} : { named: listChange(...named, namedKey) }),
+  };
+  return change.listeners.put.length * 2 > to.listeners.length + 100 ? undefined : change;
+}
+
+const restOf = (names: ClusterNames) => ({ ...names, services: [] });
+
+export function changedState(from: ProxyState, change: StateChange): ProxyState {
+  const { listeners, named, from: before, to: generation, ...rest } = change;
+  if (before !== from.generation)
+    throw new Error(
+      `Cannot change state ${from.generation}: the change is based on state ${before}; send the full state`,
+    );
+  const names =
+    from.names === undefined || named === undefined
+      ? from.names
+      : { ...from.names, services: changedList(from.names.services, named, namedKey) };
+  return {
+    ...from,
+    ...rest,
+    generation,
+    listeners: changedList(from.listeners, listeners, listenerKey),
+    ...(names === undefined ? {} : { names }),
+  };
+}
+
+/** Lists are compared with the next one, and so looked at twice. */
+const knownInOrder = new WeakSet<readonly unknown[]>();
+
+function isInOrder<T>(list: readonly T[], keyOf: (item: T) => string): boolean {
+  if (knownInOrder.has(list)) return true;
+  let last = "";
+  for (const item of list) {
+    const key = keyOf(item);
+    if (key <= last) return false;
+    last = key;
+  }
+  knownInOrder.add(list);
+  return true;
+}
+
+/** Both in the order of their keys. What is the same object is taken for unchanged. */
+function listChange<T>(old: readonly T[], now: readonly T[], keyOf: (item: T) => string): ListChange<T> {
+  const put: T[] = [];
+  const drop: string[] = [];
+  let at = 0;
+  for (const item of now) {
+    if (old[at] === item) {
+      at++;
+      continue;
+    }
+    const key = keyOf(item);
+    for (let other = old[at]; other !== undefined && keyOf(other) < key; other = old[++at]) drop.push(keyOf(other));
+    const before = old[at];
+    if (before !== undefined && keyOf(before) === key) at++;
+    if (before !== item) put.push(item);
+  }
+  for (const item of old.slice(at)) drop.push(keyOf(item));
+  return { put, drop };
+}
+
+function changedList<T>(old: readonly T[], { put, drop }: ListChange<T>, keyOf: (item: T) => string): readonly T[] {
+  if (put.length === 0 && drop.length === 0) return old;
+  const gone = new Set(drop);
+  const list: T[] = [];
+  let next = 0;
+  for (const item of old) {
+    const key = keyOf(item);
+    for (let one = put[next]; one !== undefined && keyOf(one) < key; one = put[++next]) list.push(one);
+    const replaced = put[next];
+    if (replaced !== undefined && keyOf(replaced) === key) {
+      list.push(replaced);
+      next++;
+    } else if (!gone.has(key)) list.push(item);
+  }
+  list.push(...put.slice(next));
+  return list;
+}

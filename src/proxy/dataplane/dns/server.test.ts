@@ -1,0 +1,100 @@
+import { afterEach, describe, expect, test } from "bun:test";
+import { type Answer, decode, encode, TRUNCATED_RESPONSE } from "dns-packet";
+import { overrideNames } from "../../../dns/corefile.ts";
+import { queryOf } from "../../../dns/dns.test_support.ts";
+import { type Exchange, Forwarder } from "../../../dns/forwarder.ts";
+import { Resolver } from "../../../dns/resolver.ts";
+import { framed } from "../../../dns/tcp_framing.ts";
+import { realClock } from "../../../env/real/clock.ts";
+import { realRandom } from "../../../env/real/random.ts";
+import { checkNames } from "../control/dns_validation.ts";
+import type { Stream, StreamEvents, TcpSockets } from "../relay/stream.ts";
+import { bunTcp } from "../relay/tcp_bun.ts";
+import { nodeTcp } from "../relay/tcp_node.ts";
+import { bunUdp } from "../relay/udp_sockets.ts";
+import { startNamesServer } from "./server.ts";
+import { namesExchange } from "./upstream.ts";
+
+const address = "127.0.0.1";
+const names = { domain: "cluster.local", addresses: ["10.43.0.10"], namespaces: [], services: [] };
+const cleanups: (() => void)[] = [];
+afterEach(() => {
+  for (const cleanup of cleanups.splice(0)) cleanup();
+});
+
+async function serve(tcp: TcpSockets, exchange: Exchange) {
+  const forwarder = new Forwarder({ exchange, clock: realClock, random: realRandom });
+  const resolver = new Resolver({ clock: realClock, forwarder, servers: () => ["192.0.2.53:53"] });
+  resolver.use(names, []);
+  const ports = { udp: 0, tcp: 0 };
+  const server = await startNamesServer({ tcp, udp: bunUdp, clock: realClock, resolver, address, ports });
+  cleanups.push(() => server.close());
+  return server;
+}
+
+/** An upstream server with 3000 addresses for every name, which it gives only over TCP. */
+const large: Exchange = async (_, query, over) => {
+  const { id = 0, questions = [] } = decode(Buffer.from(query));
+  if (over === "udp") return encode({ type: "response", id, flags: TRUNCATED_RESPONSE, questions });
+  const answers = Array.from(
+    { length: 3000 },
+    (_, n): Answer => ({ name: "a", type: "A", data: `10.0.${n >> 8}.${n & 255}` }),
+  );
+  return encode({ type: "response", id, questions, answers });
+};
+
+describe.each([
+  ["Bun's sockets", bunTcp],
+  ["node:net", nodeTcp],
+] as const)("over %s", (_, tcp) => {
+  test("a response that needs TCP arrives complete, through two servers", async () => {
+    const exchange = namesExchange(bunUdp, tcp);
+    const through =
+      (server: { udpPort: number; tcpPort: number }): Exchange =>
+      (_, query, over, signal) =>
+        exchange(`${address}:${over === "udp" ? server.udpPort : server.tcpPort}`, query, over, signal);
+    const ask = through(await serve(tcp, through(await serve(tcp, large))));
+    const reply = async (over: "udp" | "tcp") =>
+      decode(Buffer.from(await ask("", queryOf("a", "A"), over, new AbortController().signal)));
+    expect(await reply("udp")).toMatchObject({ flag_tc: true, answers: { length: 29 } });
+    expect(await reply("tcp")).toMatchObject({ flag_tc: false, answers: { length: 3000 } });
+  });
+});
+
+test("a client that pipelines queries and reads nothing has few responses queued, and gets all when it reads", async () => {
+  const client = { responses: 0, isFull: true, isPaused: false, isClosed: false };
+  const stream: Stream = {
+    write: () => ++client.responses > 0 && !client.isFull,
+    pause: () => Object.assign(client, { isPaused: true }),
+    resume: () => Object.assign(client, { isPaused: false }),
+    close: () => Object.assign(client, { isClosed: true }),
+    finish() {},
+    keepAlive() {},
+    reset: () => events?.closed(undefined),
+  };
+  let events: StreamEvents | undefined;
+  const listen: TcpSockets["listen"] = async (_address, _port, accept) => {
+    events = accept(
+      stream,
+      () => address,
+      () => 1,
+    );
+    return { port: 1, stop() {} };
+  };
+  await serve({ ...bunTcp, listen }, large);
+  const settled = () => new Promise((resolve) => setImmediate(resolve));
+  events?.data(Buffer.concat(new Array(500).fill(framed(queryOf("cluster.local", "SOA")))));
+  events?.ended();
+  await settled();
+  expect(client).toMatchObject({ responses: 16, isPaused: true, isClosed: false });
+  client.isFull = false;
+  events?.drained();
+  await settled();
+  expect(client).toMatchObject({ responses: 500, isClosed: true });
+});
+
+test("rules survive the state file, and a state without them is still read", () => {
+  const { rules } = overrideNames('template IN A lan {\nanswer "{{ .Name }} A 192.0.2.1"\n}');
+  expect(checkNames(JSON.parse(JSON.stringify({ ...names, rules })), "names").rules).toEqual(rules);
+  expect(checkNames(names, "names").rules).toBeUndefined();
+});

@@ -1,0 +1,142 @@
+import type { Resolver } from "../../../dns/resolver.ts";
+import { framed, MessageReader } from "../../../dns/tcp_framing.ts";
+import { type Clock, sleep } from "../../../env/clock.ts";
+import type { Listening, Stream, StreamEvents, TcpSockets } from "../relay/stream.ts";
+import type { UdpSocket, UdpSockets } from "../relay/udp_sockets.ts";
+
+export interface NamesServerOptions {
+  readonly tcp: TcpSockets;
+  readonly udp: UdpSockets;
+  readonly clock: Clock;
+  readonly resolver: Resolver;
+  readonly address: string;
+  /** The ports to listen on. With 0, the kernel chooses. */
+  readonly ports: { readonly udp: number; readonly tcp: number };
+}
+
+export interface NamesServer {
+  readonly udpPort: number;
+  readonly tcpPort: number;
+  close(): void;
+}
+
+/** Clients over TCP at a time, and how long one may be silent: few ask so, and none for long. */
+const mostStreams = 256;
+const idleMs = 10_000;
+/** Pipelined queries in progress per connection. Each response can have 64 KiB. */
+const maxPipelined = 16;
+
+/** Answers DNS queries on a private address, over UDP and TCP. */
+export async function startNamesServer(options: NamesServerOptions): Promise<NamesServer> {
+  const { udp, tcp, resolver, address, ports } = options;
+  const streams = new Set<QueryStream>();
+  const socket: UdpSocket = await udp.bind(address, ports.udp, {
+    message(datagram, from) {
+      const reply = resolver.answer(datagram, "udp");
+      if (reply instanceof Promise) reply.then((bytes) => socket.send(bytes, from));
+      else if (reply !== undefined) socket.send(reply, from);
+    },
+    // A client went away before its answer came.
+    error: () => {},
+  });
+  let listening: Listening;
+  try {
+    listening = await tcp.listen(address, ports.tcp, (stream) => {
+      const queries = new QueryStream(stream, options, () => streams.delete(queries));
+      if (streams.size >= mostStreams) queueMicrotask(() => stream.reset());
+      else streams.add(queries);
+      return queries;
+    });
+  } catch (error) {
+    socket.close();
+    throw error;
+  }
+  return {
+    udpPort: socket.port,
+    tcpPort: listening.port,
+    close() {
+      socket.close();
+      listening.stop();
+      for (const { stream } of streams) stream.reset();
+    },
+  };
+}
+
+/** One client over TCP: each message has its length before it, in two bytes (RFC 7766). */
+class QueryStream implements StreamEvents {
+  readonly stream: Stream;
+  readonly #options: NamesServerOptions;
+  readonly #gone: () => void;
+  readonly #closed = new AbortController();
+  readonly #reader = new MessageReader();
+  #lastMs: number;
+  #answering = 0;
+  #isEnded = false;
+  #isFull = false;
+  #isPaused = false;
+
+  constructor(stream: Stream, options: NamesServerOptions, gone: () => void) {
+    this.stream = stream;
+    this.#options = options;
+    this.#gone = gone;
+    this.#lastMs = options.clock.monotonicMs();
+    this.#watch();
+  }
+
+  data(chunk: Uint8Array): void {
+    this.#reader.push(chunk);
+    this.#proceed();
+  }
+
+  /** Starts the queries that have arrived, and stops reading while the client does not take its responses. */
+  #proceed(): void {
+    if (this.#closed.signal.aborted) return;
+    const isBusy = () => this.#isFull || this.#answering >= maxPipelined;
+    while (!isBusy()) {
+      const message = this.#reader.next();
+      if (message === undefined) break;
+      this.#lastMs = this.#options.clock.monotonicMs();
+      this.#answer(message);
+    }
+    if (isBusy() !== this.#isPaused) {
+      this.#isPaused = !this.#isPaused;
+      if (this.#isPaused) this.stream.pause();
+      else this.stream.resume();
+    }
+    if (this.#isEnded && this.#answering === 0 && !this.#isFull) this.stream.close();
+  }
+
+  async #answer(message: Uint8Array): Promise<void> {
+    this.#answering++;
+    const reply = await this.#options.resolver.answer(message, "tcp");
+    this.#answering--;
+    if (this.#closed.signal.aborted) return;
+    if (reply === undefined) return this.stream.reset();
+    if (!this.stream.write(framed(reply))) this.#isFull = true;
+    this.#proceed();
+  }
+
+  drained(): void {
+    this.#isFull = false;
+    this.#proceed();
+  }
+
+  ended(): void {
+    this.#isEnded = true;
+    this.#proceed();
+  }
+
+  closed(): void {
+    this.#closed.abort();
+    this.#gone();
+  }
+
+  async #watch(): Promise<void> {
+    const { clock } = this.#options;
+    while (!this.#closed.signal.aborted) {
+      const leftMs = this.#lastMs + idleMs - clock.monotonicMs();
+      if (leftMs <= 0) return this.stream.reset();
+      await sleep(clock, leftMs, this.#closed.signal);
+    }
+  }
+}

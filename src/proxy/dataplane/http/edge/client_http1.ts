@@ -1,0 +1,362 @@
+import { Buffer } from "node:buffer";
+import type { StreamEvents } from "../../relay/stream.ts";
+import { errorPage } from "../error_pages.ts";
+import type { Client, ClientConnection, ClientEvents, Entrance, Upgraded } from "../interfaces.ts";
+import { BodyReader, type BodySink } from "../messages/body.ts";
+import type { Headers, Spellings } from "../messages/fields.ts";
+import { BadMessage, chunkedBody, noBody, parseRequestHead, type RequestHead, untilClose } from "../messages/head.ts";
+import { HeadReader } from "../messages/head_reader.ts";
+import { headerLines, lengthLine, writeChunk, writeLastChunk } from "../messages/serialize.ts";
+import { statusText } from "../messages/status_text.ts";
+import type { ClientTrust, PeerCertificate, Wire } from "../transport/wire.ts";
+import type { ClientLink, ClientOwner } from "./client_link.ts";
+import type { Origin } from "./trusted_proxy.ts";
+
+/** The first half of the HTTP/2 client preface (RFC 9113, 3.4). */
+const http2Preface = "PRI * HTTP/2.0\r\n\r\n";
+const never = Number.POSITIVE_INFINITY;
+/** The idle timeout while another process takes over. */
+const leavingMs = 5000;
+/** After the last response, what the client still sends is read and dropped: closing at once could lose the response. */
+const lingerMs = 5000;
+const lingerBytes = 4 << 20;
+/** A client that has closed its side is either waiting for the response or gone. */
+const halfClosedMs = 10_000;
+/** The next pipelined request is not read while this much of the earlier responses is unwritten. */
+const maxBacklogBytes = 128 << 10;
+const nothing = new Uint8Array();
+
+/** A client connection that speaks HTTP/1.1: one request after the other. */
+export class Http1Client implements StreamEvents, Client, ClientConnection, BodySink {
+  readonly version = "1.1";
+  readonly #link: ClientLink;
+  readonly #wire: Wire;
+  readonly #owner: ClientOwner;
+  /** Between requests. During a request, the exchange has the timeouts. */
+  #deadlineMs = never;
+  readonly #head = new HeadReader();
+  readonly #body = new BodyReader();
+  #origin: Origin;
+  /** What came and cannot be read yet, such as the next request. */
+  #input: Uint8Array | undefined;
+  #isReading = false;
+  #isPaused = false;
+  /** The request that is under way. */
+  #request: RequestHead | undefined;
+  #exchange: ClientEvents | undefined;
+  #isWhole = false;
+  #owesContinue = false;
+  #hasBegunAnswer = false;
+  #isChunked = false;
+  #isKept = false;
+  #hasEnded = false;
+  /** No more requests: what comes is dropped. */
+  #isClosing = false;
+  #isOver = false;
+  #dropped = 0;
+  /** Of the last request: the next one is often the same. */
+  #lastText = "";
+  #lastRequest: RequestHead | undefined;
+
+  constructor(link: ClientLink, owner: ClientOwner) {
+    this.#link = link;
+    this.#wire = link.wire;
+    this.#owner = owner;
+    this.#origin = link.peer;
+    this.#limit(link.edge.settings.headerTimeoutMs);
+    link.wire.events = this;
+  }
+
+  get entrance(): Entrance {
+    return this.#origin.entrance;
+  }
+
+  get bufferedBytes(): number {
+    const held = this.#head.bufferedBytes + this.#lastText.length + (this.#input?.length ?? 0);
+    return held + (this.#exchange?.bufferedBytes ?? 0);
+  }
+
+  address(): string {
+    return this.#origin.address;
+  }
+
+  peerCertificate(trust: ClientTrust): PeerCertificate {
+    return this.#link.wire.peerCertificate(trust);
+  }
+
+  buffered(): void {
+    this.#link.remeasure();
+  }
+
+  /** One more response at most. An idle connection is not closed at once, because a request may be in transit. */
+  leave(): void {
+    if (this.#request === undefined) this.#deadlineMs = Math.min(this.#deadlineMs, this.#nowMs() + leavingMs);
+  }
+
+  // What the connection tells.
+
+  data(chunk: Uint8Array): void {
+    if (this.#isClosing) {
+      this.#drop(chunk.length);
+      return;
+    }
+    this.#input = this.#input === undefined ? chunk : Buffer.concat([this.#input, chunk]);
+    this.#read();
+  }
+
+  drained(): void {
+    if (this.#request !== undefined) this.#exchange?.clientWritable();
+    else this.#readNext();
+  }
+
+  ended(): void {
+    this.#hasEnded = true;
+    if (this.#isClosing || (this.#request === undefined && this.#input === undefined)) this.#wire.close();
+    else if (this.#request !== undefined) this.#afterHalfClose();
+  }
+
+  #afterHalfClose(): void {
+    if (this.#isWhole) {
+      this.#wire.keepAlive();
+      if (!this.#hasBegunAnswer) this.#limit(halfClosedMs);
+      return;
+    }
+    // The rest of the request will not come.
+    this.#abandon();
+    this.#close();
+  }
+
+  closed(): void {
+    this.#isOver = true;
+    this.#isClosing = true;
+    this.#input = undefined;
+    this.#abandon();
+  }
+
+  #abandon(): void {
+    const exchange = this.#exchange;
+    this.#exchange = undefined;
+    exchange?.clientGone();
+  }
+
+  check(nowMs: number): void {
+    if (nowMs < this.#deadlineMs || this.#isOver) return;
+    // A client that is still reading the last response is not idle. The link notices if it stops.
+    if (this.#request === undefined || this.#isClosing)
+      if (this.#wire.unwrittenBytes > 0) {
+        this.#limit(lingerMs);
+        return;
+      }
+    this.#deadlineMs = never;
+    if (this.#isClosing) this.#wire.close();
+    else if (this.#hasEnded) this.#wire.reset();
+    else if (this.#head.isWithin) this.#refuse(408);
+    else this.#close();
+  }
+
+  #nowMs(): number {
+    return this.#link.edge.clock.monotonicMs();
+  }
+
+  #limit(ms: number): void {
+    this.#deadlineMs = this.#nowMs() + ms;
+  }
+
+  // The request.
+
+  #read(): void {
+    if (this.#isReading) return;
+    this.#isReading = true;
+    while (this.#input !== undefined && !this.#isClosing && this.#wantsInput) {
+      const chunk = this.#input;
+      this.#input = undefined;
+      const at = this.#readPart(chunk);
+      if (at < chunk.length && !this.#isClosing) this.#input = at === 0 ? chunk : chunk.subarray(at);
+    }
+    this.#isReading = false;
+    if (this.#input === undefined || this.#isClosing) return;
+    this.#pause(true);
+    this.buffered();
+  }
+
+  get #wantsInput(): boolean {
+    return this.#request === undefined ? this.#wire.unwrittenBytes < maxBacklogBytes : !this.#isWhole;
+  }
+
+  #readNext(): void {
+    if (this.#isClosing) return;
+    this.#pause(false);
+    this.#read();
+    if (!this.#hasEnded || this.#isReading || this.#isClosing) return;
+    if (this.#request !== undefined) this.#afterHalfClose();
+    else if (this.#input === undefined) this.#close();
+  }
+
+  #readPart(chunk: Uint8Array): number {
+    try {
+      if (this.#request !== undefined) return this.#body.read(chunk, 0, this);
+      let at = 0;
+      const wasWithin = this.#head.isWithin;
+      // Empty lines before a request are ignored (RFC 9112, 2.2).
+      if (!wasWithin) while (chunk[at] === 13 || chunk[at] === 10) at++;
+      if (at === chunk.length) return at;
+      at = this.#head.read(chunk, at);
+      const text = this.#head.take();
+      if (text === http2Preface) {
+        this.#leave();
+        this.#owner.turnToHttp2(this.#link, Buffer.concat([Buffer.from(text), chunk.subarray(at)]));
+        return chunk.length;
+      }
+      if (text !== undefined) this.#begin(this.#parse(text));
+      else if (!wasWithin) this.#limit(this.#link.edge.settings.headerTimeoutMs);
+      return at;
+    } catch (error) {
+      if (!(error instanceof BadMessage)) throw error;
+      this.#refuse(error.status);
+      return chunk.length;
+    }
+  }
+
+  #parse(text: string): RequestHead {
+    if (text === this.#lastText && this.#lastRequest !== undefined) return this.#lastRequest;
+    this.#lastRequest = parseRequestHead(text);
+    this.#lastText = text;
+    return this.#lastRequest;
+  }
+
+  #begin(request: RequestHead): void {
+    this.#request = request;
+    this.#isKept = request.isKept;
+    this.#isWhole = request.length === 0;
+    this.#owesContinue = request.expectsContinue && !this.#isWhole;
+    this.#deadlineMs = never;
+    this.#origin = this.#link.originOf(request);
+    this.#body.begin(request.length);
+    const exchange = this.#owner.exchange(this, request);
+    this.#exchange = exchange;
+    if (this.#isWhole) exchange.requestEnded();
+    exchange.begin();
+  }
+
+  bodyData(bytes: Uint8Array, from: number, to: number): void {
+    this.#exchange?.requestData(bytes, from, to);
+  }
+
+  bodyEnded(): void {
+    this.#isWhole = true;
+    this.#exchange?.requestEnded();
+  }
+
+  readBody(isWanted: boolean): void {
+    if (isWanted && this.#owesContinue) {
+      this.#owesContinue = false;
+      this.#wire.writeText("HTTP/1.1 100 Continue\r\n\r\n");
+    }
+    this.#pause(!isWanted);
+  }
+
+  #pause(isPaused: boolean): void {
+    if (this.#isPaused === isPaused) return;
+    this.#isPaused = isPaused;
+    if (isPaused) this.#wire.pause();
+    else this.#wire.resume();
+  }
+
+  // The answer.
+
+  inform(status: number, headers: Headers): void {
+    if (this.#request?.isHttp10) return;
+    this.#wire.writeText(`HTTP/1.1 ${status} ${statusText(status)}\r\n${headerLines(headers)}\r\n`);
+  }
+
+  answer(status: number, headers: Headers, given: number, spellings?: Spellings): void {
+    const length = given === noBody ? 0 : given;
+    const isHttp10 = this.#request?.isHttp10 ?? false;
+    const hasBody = this.#request?.method !== "HEAD" && status !== 204 && status !== 304;
+    this.#hasBegunAnswer = true;
+    // A client that has half closed was waited for, and gets all of it.
+    this.#deadlineMs = never;
+    this.#isChunked = hasBody && length < 0 && !isHttp10;
+    if (!this.#isWhole || this.#owner.isLeaving || (hasBody && length < 0 && isHttp10)) this.#isKept = false;
+    const told = hasBody ? lengthLine(this.#isChunked ? chunkedBody : length < 0 ? untilClose : length, spellings) : "";
+    const connection = this.#isKept ? (isHttp10 ? "connection: keep-alive\r\n" : "") : "connection: close\r\n";
+    this.#wire.writeText(
+      `HTTP/1.1 ${status} ${statusText(status)}\r\n${headerLines(headers, spellings)}${told}${connection}\r\n`,
+    );
+  }
+
+  send(bytes: Uint8Array, from: number, to: number): boolean {
+    return this.#isChunked ? writeChunk(this.#wire, bytes, from, to) : this.#wire.write(bytes, from, to);
+  }
+
+  finish(trailers: Headers | undefined): void {
+    if (this.#isChunked) writeLastChunk(this.#wire, trailers);
+    this.#exchange = undefined;
+    if (!this.#isKept) {
+      this.#close();
+      return;
+    }
+    this.#request = undefined;
+    this.#hasBegunAnswer = false;
+    this.#limit(this.#owner.isLeaving ? leavingMs : this.#link.edge.settings.idleTimeoutMs);
+    this.#readNext();
+  }
+
+  cut(): void {
+    this.#exchange = undefined;
+    this.#isClosing = true;
+    this.#wire.reset();
+  }
+
+  decline(): boolean {
+    return false;
+  }
+
+  leaveHttp(headers: Headers, upgrade: string, spellings: Spellings): Upgraded | undefined {
+    if (this.#isClosing) return undefined;
+    const lines = headerLines([...headers, "connection", "upgrade", "upgrade", upgrade], spellings);
+    this.#wire.writeText(`HTTP/1.1 101 Switching Protocols\r\n${lines}\r\n`);
+    const rest = this.#input ?? nothing;
+    this.#leave();
+    return { wire: this.#wire, rest };
+  }
+
+  /** Another protocol has the wire from now on. */
+  #leave(): void {
+    this.#isOver = true;
+    this.#isClosing = true;
+    this.#input = undefined;
+  }
+
+  /** After a request that cannot be read, nothing else on the connection can. */
+  #refuse(status: number): void {
+    this.#abandon();
+    if (!this.#hasBegunAnswer) {
+      this.#isKept = false;
+      const { headers, body } = errorPage(status);
+      const bytes = Buffer.from(body);
+      this.answer(status, headers, bytes.length);
+      this.#wire.write(bytes, 0, bytes.length);
+    }
+    this.#close();
+  }
+
+  /** After what was written. What the client still sends is dropped for a while. */
+  #close(): void {
+    if (this.#isClosing) return;
+    this.#isClosing = true;
+    this.#input = undefined;
+    this.#pause(false);
+    if (this.#hasEnded) {
+      this.#wire.close();
+      return;
+    }
+    this.#wire.finish();
+    this.#limit(lingerMs);
+  }
+
+  #drop(bytes: number): void {
+    this.#dropped += bytes;
+    if (this.#dropped > lingerBytes) this.#wire.reset();
+  }
+}

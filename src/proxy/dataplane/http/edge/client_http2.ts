@@ -1,0 +1,320 @@
+import { UnderWay } from "../../../../lib/in_flight_map.ts";
+import {
+  type HeaderList,
+  Http2Connection,
+  type Http2ConnectionOwner,
+  type Http2Stream,
+  nobody,
+  type StreamOwner,
+} from "../../../../protocols/http2/connection.ts";
+import { errorCode } from "../../../../protocols/http2/frames.ts";
+import { encodeHeaderList } from "../../../../protocols/http2/hpack.ts";
+import type { Client, ClientConnection, ClientEvents, ClientRequest, Entrance } from "../interfaces.ts";
+import { areValidHttp2Fields, type Headers } from "../messages/fields.ts";
+import { noBody } from "../messages/head.ts";
+import { maxHeadBytes } from "../messages/head_reader.ts";
+import { type Http2RequestResult, readHttp2Request } from "../messages/request_http2.ts";
+import type { ClientTrust, PeerCertificate } from "../transport/wire.ts";
+import { WireBytes } from "../transport/wire_bytes.ts";
+import type { ClientLink, ClientOwner } from "./client_link.ts";
+import type { Origin } from "./trusted_proxy.ts";
+
+/** The time that a client gets to learn that it must reconnect. */
+const leaveMs = 1000;
+const limits = { maxStreams: 128, streamWindowBytes: 256 << 10, connectionWindowBytes: 1 << 20 };
+const nothing = new Uint8Array();
+
+/** A client connection that speaks HTTP/2. */
+export class Http2Client implements ClientConnection, Http2ConnectionOwner {
+  readonly link: ClientLink;
+  readonly owner: ClientOwner;
+  readonly http2: Http2Connection;
+  /** By stream ID, until the response has left the stream's queue. */
+  readonly #requests = new UnderWay<Http2Request>();
+  /** When it was last seen with a request. PINGs do not count. */
+  #activeMs: number;
+  #hasOpened = false;
+  /** Of the last request: the next one is often the same. */
+  #lastHeaders: HeaderList | undefined;
+  #lastIsEnd = false;
+  #lastRequest: Http2RequestResult = "malformed";
+
+  constructor(link: ClientLink, owner: ClientOwner) {
+    this.link = link;
+    this.owner = owner;
+    const { clock } = link.edge;
+    this.#activeMs = clock.monotonicMs();
+    const bytes = new WireBytes(link.wire);
+    const options = { ...limits, isPaced: true, maxHeaderListBytes: maxHeadBytes, defer: owner.afterEvents, clock };
+    this.http2 = new Http2Connection(
+      bytes,
+      { ...options, role: "server", monotonicMs: () => clock.monotonicMs() },
+      this,
+    );
+    bytes.feed(this.http2, () => {});
+    link.wire.keepAlive();
+  }
+
+  get bufferedBytes(): number {
+    return this.#requests.list().reduce((sum, request) => sum + request.bufferedBytes, 0);
+  }
+
+  /** Requests that the client sent before it heard of this are still served. */
+  leave(): void {
+    this.http2.announceLeave("another server takes over");
+    this.link.edge.clock.schedule(leaveMs, () => this.http2.leave("another server takes over"));
+  }
+
+  check(nowMs: number): void {
+    const requests = this.#requests.list();
+    const isAnyMoving = requests.filter((request) => request.takeProgress()).length > 0;
+    for (const request of requests) request.check(nowMs, isAnyMoving);
+    if (this.#hasOpened || requests.length > 0 || this.link.wire.unwrittenBytes > 0) this.#activeMs = nowMs;
+    this.#hasOpened = false;
+    if (nowMs - this.#activeMs >= this.link.edge.settings.idleTimeoutMs) this.http2.end(errorCode.noError, "idle");
+  }
+
+  opened(stream: Http2Stream, headers: HeaderList, isEnd: boolean): StreamOwner {
+    this.#hasOpened = true;
+    if (headers !== this.#lastHeaders || isEnd !== this.#lastIsEnd) {
+      this.#lastRequest = readHttp2Request(headers, isEnd);
+      this.#lastHeaders = headers;
+      this.#lastIsEnd = isEnd;
+    }
+    const request = this.#lastRequest;
+    if (request === "malformed") this.http2.reset(stream, errorCode.protocolError);
+    else if (typeof request === "number") this.#reject(stream, request);
+    else if (!this.link.countRequests(this.#requests.size + 1)) this.http2.reset(stream, errorCode.refusedStream);
+    else {
+      const served = new Http2Request(this, stream, request);
+      this.#requests.add(stream.id, served);
+      served.begin(isEnd);
+      return served;
+    }
+    return nobody;
+  }
+
+  /** Without a body, so that nothing waits for the client's window. */
+  #reject(stream: Http2Stream, status: number): void {
+    this.http2.answerWhole(stream, encodeHeaderList([":status", String(status), "content-length", "0"]), nothing);
+  }
+
+  forget(stream: Http2Stream): void {
+    this.#requests.delete(stream.id);
+    this.link.countRequests(this.#requests.size);
+  }
+
+  changed(): void {}
+
+  ended(): void {}
+}
+
+/** Of the last answer: the next one often has the same headers. */
+let lastBlock: Uint8Array = nothing;
+let lastBlockHeaders: Headers | undefined;
+let lastBlockStatus = 0;
+let lastBlockLength = 0;
+
+function blockOf(status: number, headers: Headers, length: number): Uint8Array {
+  if (headers === lastBlockHeaders && status === lastBlockStatus && length === lastBlockLength) return lastBlock;
+  const list = [":status", String(status), ...headers];
+  if (length >= 0) list.push("content-length", String(length));
+  lastBlock = encodeHeaderList(list);
+  lastBlockHeaders = headers;
+  lastBlockStatus = status;
+  lastBlockLength = length;
+  return lastBlock;
+}
+
+/** One request of such a connection. */
+class Http2Request implements StreamOwner, Client {
+  readonly version = "2";
+  readonly #connection: Http2Client;
+  readonly #stream: Http2Stream;
+  readonly #request: ClientRequest;
+  readonly #origin: Origin;
+  readonly #exchange: ClientEvents;
+  #owesContinue: boolean;
+  #isPaused = false;
+  #receivedBytes = 0;
+  #unreadBytes = 0;
+  /** Of a response whose body has not come: both go out together. */
+  #head: Uint8Array | undefined;
+  #length = 0;
+  #headBytes: number | undefined;
+  /** Of the response: given to the stream, and of those, taken from its queue at the last check. */
+  #queuedBytes = 0;
+  #takenBytes = 0;
+  #hasMoved = false;
+  #stalledSinceMs: number | undefined;
+
+  constructor(connection: Http2Client, stream: Http2Stream, request: ClientRequest) {
+    this.#connection = connection;
+    this.#stream = stream;
+    this.#request = request;
+    this.#origin = connection.link.originOf(request);
+    this.#owesContinue = request.expectsContinue;
+    this.#exchange = connection.owner.exchange(this, request);
+  }
+
+  begin(isEnd: boolean): void {
+    this.#stream.owner = this;
+    // The layer below calls this once the response is sent, or the stream is reset.
+    this.#stream.whenSent = () => this.#connection.forget(this.#stream);
+    if (isEnd) this.#exchange.requestEnded();
+    this.#exchange.begin();
+  }
+
+  get entrance(): Entrance {
+    return this.#origin.entrance;
+  }
+
+  address(): string {
+    return this.#origin.address;
+  }
+
+  peerCertificate(trust: ClientTrust): PeerCertificate {
+    return this.#connection.link.wire.peerCertificate(trust);
+  }
+
+  get bufferedBytes(): number {
+    this.#headBytes ??= this.#request.headers.reduce((sum, text) => sum + text.length, this.#request.target.length);
+    return this.#headBytes + this.#stream.waitingBytes + this.#exchange.bufferedBytes;
+  }
+
+  buffered(): void {
+    this.#connection.link.remeasure();
+  }
+
+  /** Whether the client has taken part of the response since the last call. */
+  takeProgress(): boolean {
+    const takenBytes = this.#queuedBytes - this.#stream.waitingBytes;
+    this.#hasMoved = takenBytes !== this.#takenBytes;
+    this.#takenBytes = takenBytes;
+    return this.#hasMoved;
+  }
+
+  /** Resets the stream if the client has stopped reading it. One that only waits for its turn has not stopped. */
+  check(nowMs: number, isAnyMoving: boolean): void {
+    const { waitingBytes, sendWindow } = this.#stream;
+    if (waitingBytes === 0 || this.#hasMoved || (sendWindow > 0 && isAnyMoving)) {
+      this.#stalledSinceMs = undefined;
+      return;
+    }
+    this.#stalledSinceMs ??= nowMs;
+    const { bodyTimeoutMs, streamTimeoutMs } = this.#connection.link.edge.settings;
+    if (nowMs - this.#stalledSinceMs >= (this.#exchange.isGrpc ? streamTimeoutMs : bodyTimeoutMs))
+      this.#reset(errorCode.cancel);
+  }
+
+  // The request. The layer below checks that trailers end it.
+
+  headers(trailers: HeaderList): void {
+    if (areValidHttp2Fields(trailers, 0)) this.#end();
+    else this.#reset(errorCode.protocolError);
+  }
+
+  data(bytes: Uint8Array, from: number, to: number, isEnd: boolean): void {
+    const { length } = this.#request;
+    this.#receivedBytes += to - from;
+    // Against the length that the backend was given: it would read the excess as the next request.
+    if (length >= 0 && this.#receivedBytes > length) {
+      this.#reset(errorCode.protocolError);
+      return;
+    }
+    if (to > from) {
+      this.#unreadBytes += to - from;
+      this.#exchange.requestData(bytes, from, to);
+      if (!this.#isPaused) this.#read();
+    }
+    if (isEnd) this.#end();
+  }
+
+  #end(): void {
+    if (this.#receivedBytes < this.#request.length) this.#reset(errorCode.protocolError);
+    else this.#exchange.requestEnded();
+  }
+
+  #read(): void {
+    const bytes = this.#unreadBytes;
+    this.#unreadBytes = 0;
+    if (bytes > 0) this.#connection.http2.hasRead(this.#stream, bytes);
+  }
+
+  #reset(code: number): void {
+    this.#connection.http2.reset(this.#stream, code);
+    this.#exchange.clientGone();
+  }
+
+  readBody(isWanted: boolean): void {
+    if (isWanted && this.#owesContinue) {
+      this.#owesContinue = false;
+      this.#connection.http2.sendHeaders(this.#stream, encodeHeaderList([":status", "100"]));
+    }
+    this.#isPaused = !isWanted;
+    if (isWanted) this.#read();
+  }
+
+  closed(): void {
+    this.#exchange.clientGone();
+  }
+
+  writable(): void {
+    this.#exchange.clientWritable();
+  }
+
+  // The answer.
+
+  inform(status: number, headers: Headers): void {
+    this.#connection.http2.sendHeaders(this.#stream, encodeHeaderList([":status", String(status), ...headers]));
+  }
+
+  answer(status: number, headers: Headers, length: number): void {
+    const hasBody = this.#request.method !== "HEAD" && status !== 204 && status !== 304;
+    const block = blockOf(status, headers, hasBody ? length : -1);
+    if (length >= 0 || length === noBody) {
+      this.#head = block;
+      this.#length = Math.max(0, length);
+    } else this.#connection.http2.sendHeaders(this.#stream, block);
+  }
+
+  send(bytes: Uint8Array, from: number, to: number): boolean {
+    const { http2 } = this.#connection;
+    const view = from === 0 && to === bytes.length ? bytes : bytes.subarray(from, to);
+    const head = this.#head;
+    this.#queuedBytes += view.length;
+    if (head !== undefined) {
+      this.#head = undefined;
+      if (view.length === this.#length) {
+        http2.answerWhole(this.#stream, head, view);
+        if (this.#stream.waitingBytes > 0) this.buffered();
+        return true;
+      }
+      http2.sendHeaders(this.#stream, head);
+    }
+    http2.send(this.#stream, view);
+    return !this.#stream.wasHigh;
+  }
+
+  finish(trailers: Headers | undefined): void {
+    const { http2 } = this.#connection;
+    const head = this.#head;
+    this.#head = undefined;
+    if (head !== undefined && trailers === undefined) http2.answerWhole(this.#stream, head, nothing);
+    else {
+      if (head !== undefined) http2.sendHeaders(this.#stream, head);
+      http2.finish(this.#stream, trailers === undefined ? "end" : encodeHeaderList(trailers));
+    }
+  }
+
+  cut(): void {
+    this.#connection.http2.reset(this.#stream, errorCode.internalError);
+  }
+
+  decline(): boolean {
+    this.#connection.http2.reset(this.#stream, errorCode.refusedStream);
+    return true;
+  }
+
+  leaveHttp(): undefined {}
+}

@@ -1,0 +1,67 @@
+import type { HttpFilter, HttpHeaderChange } from "../../../../ingress/http_state.ts";
+import type { OwnAnswer } from "../error_pages.ts";
+import type { ClientRequest } from "../interfaces.ts";
+import { headerValue } from "../routing/route_table.ts";
+
+type Cors = Extract<HttpFilter, { type: "cors" }>;
+
+export interface CorsOutcome {
+  /** The response to a preflight request. */
+  readonly answer?: OwnAnswer;
+  /** Of the answer that the back end gives. */
+  readonly change?: HttpHeaderChange;
+}
+
+/** What pages of other origins may do (the Fetch standard, 3.2). Nothing is said to an origin that is not allowed. */
+export function corsOutcome(cors: Cors, { method, headers }: ClientRequest): CorsOutcome {
+  const origin = headerValue(headers, "origin");
+  if (origin === undefined) return {};
+  const isQuestion = method === "OPTIONS" && headerValue(headers, "access-control-request-method") !== undefined;
+  // The question is never the back end's, who might allow what the route does not.
+  if (!cors.origins.some((pattern) => fitsOrigin(pattern, origin)))
+    return isQuestion ? { answer: { status: 204, headers: [], body: "" } } : {};
+  const isForAll = cors.origins.includes("*") && !cors.credentials;
+  const common = [{ name: "access-control-allow-origin", value: isForAll ? "*" : origin }];
+  if (!isForAll) common.push({ name: "vary", value: "Origin" });
+  if (cors.credentials) common.push({ name: "access-control-allow-credentials", value: "true" });
+  const { exposed = [] } = cors;
+  if (exposed.length > 0) common.push({ name: "access-control-expose-headers", value: exposed.join(", ") });
+  if (!isQuestion) {
+    const isVary = ({ name }: { readonly name: string }) => name === "vary";
+    return { change: { set: common.filter((header) => !isVary(header)), add: common.filter(isVary) } };
+  }
+  const asked = headerValue(headers, "access-control-request-headers");
+  const allowed = cors.headers.includes("*") ? (asked ?? "") : cors.headers.join(", ");
+  const methods = cors.methods.includes("*")
+    ? (headerValue(headers, "access-control-request-method") ?? "")
+    : cors.methods.join(", ");
+  return {
+    answer: {
+      status: 204,
+      headers: [
+        ...common.flatMap(({ name, value }) => [name, value]),
+        "access-control-allow-methods",
+        methods,
+        ...(allowed === "" ? [] : ["access-control-allow-headers", allowed]),
+        ...(cors.maxAgeSeconds === undefined ? [] : ["access-control-max-age", String(cors.maxAgeSeconds)]),
+      ],
+      body: "",
+    },
+  };
+}
+
+/** "https://*.example.com": one label or more. */
+function fitsOrigin(pattern: string, origin: string): boolean {
+  if (pattern === "*" || pattern.toLowerCase() === origin.toLowerCase()) return true;
+  const star = pattern.indexOf("*");
+  if (star < 0) return false;
+  const [before, after] = [pattern.slice(0, star).toLowerCase(), pattern.slice(star + 1).toLowerCase()];
+  const given = origin.toLowerCase();
+  const middle = given.slice(before.length, given.length - after.length);
+  return (
+    given.length > before.length + after.length &&
+    given.startsWith(before) &&
+    given.endsWith(after) &&
+    /^[a-z0-9.-]+$/.test(middle)
+  );
+}

@@ -1,0 +1,153 @@
+import { describe, expect, test } from "bun:test";
+import type { HttpFilter, HttpPathMatch } from "../../../../ingress/http_state.ts";
+import type { Client, ClientRequest } from "../interfaces.ts";
+import { RouteTable } from "../routing/route_table.ts";
+import { Plan } from "./plan.ts";
+
+const everything: HttpPathMatch = { type: "prefix", value: "/" };
+
+interface Given {
+  readonly path?: HttpPathMatch;
+  readonly target?: string;
+  readonly method?: string;
+  readonly headers?: string[];
+  readonly port?: number;
+  readonly isSecure?: boolean;
+}
+
+function follow(filters: readonly HttpFilter[], given: Given = {}): Plan {
+  const { path = everything, target = "/", method = "GET", headers = [], port = 80, isSecure = false } = given;
+  const request: ClientRequest = {
+    method,
+    target,
+    host: "shop.example",
+    authority: "shop.example",
+    headers,
+    length: 0,
+    upgrade: undefined,
+    expectsContinue: false,
+  };
+  const table = new RouteTable([{ name: "", routes: [{ key: "it", path, backends: [] }] }], () => undefined);
+  const match = table.find(request);
+  if (typeof match === "string") throw new Error(match);
+  const client = { entrance: { port, portText: String(port), isSecure }, address: () => "192.0.2.7" };
+  // Sound: a plan asks its client for nothing else.
+  const plan = new Plan(client as Client, request, match, () => 0.5);
+  plan.follow(filters);
+  return plan;
+}
+
+const header = (plan: Plan, name: string) => {
+  const { headers = [] } = plan.answer ?? {};
+  const at = headers.indexOf(name);
+  return at < 0 ? undefined : headers[at + 1];
+};
+
+describe("a redirect", () => {
+  const secure = { type: "redirect", scheme: "https", status: 308 } as const;
+  test.each<[string, HttpFilter, Given, string]>([
+    ["to HTTPS keeps path and query", secure, { target: "/a?b=c" }, "https://shop.example/a?b=c"],
+    ["says a port that is not its scheme's", { ...secure, port: 8443 }, {}, "https://shop.example:8443/"],
+    ["stays on the listener's port", { type: "redirect", host: "b", status: 302 }, { port: 8080 }, "http://b:8080/"],
+    [
+      "replaces the route's prefix",
+      { type: "redirect", path: { type: "prefix", value: "/new" }, status: 302 },
+      { path: { type: "prefix", value: "/old" }, target: "/old/x?y" },
+      "http://shop.example/new/x?y",
+    ],
+    [
+      "keeps escapes",
+      { type: "redirect", path: { type: "prefix", value: "/n%C3%A9" }, status: 302 },
+      { path: { type: "prefix", value: "/old" }, target: "/old/a%2Fb?c=%26", port: 8080 },
+      "http://shop.example:8080/n%C3%A9/a%2Fb?c=%26",
+    ],
+  ])("%s", (_, filter, given, location) => {
+    expect(header(follow([filter], given), "location")).toBe(location);
+  });
+});
+
+describe("a rewrite", () => {
+  const v1: HttpPathMatch = { type: "prefix", value: "/v1" };
+  const to = (type: "full" | "prefix" | "regex", value: string): HttpFilter => ({
+    type: "rewrite",
+    path: { type, value },
+  });
+  test.each<[string, HttpFilter, Given, string]>([
+    ["the whole path", to("full", "/x"), { target: "/a/b?c" }, "/x?c"],
+    ["the prefix", to("prefix", "/v2"), { path: { type: "prefix", value: "/v1" }, target: "/v1/a%20b" }, "/v2/a%20b"],
+    ["the prefix by nothing", to("prefix", "/"), { path: { type: "prefix", value: "/v1" }, target: "/v1" }, "/"],
+    [
+      "a prefix that the client spelled in its way",
+      to("prefix", "/x"),
+      { path: { type: "prefix", value: "/v1" }, target: "/%761/a%3Fb" },
+      "/x/a%3Fb",
+    ],
+    ["the whole path, with an escape", to("full", "/a%20b"), { target: "/x?c=%2F" }, "/a%20b?c=%2F"],
+    ["the whole path, with a query", to("full", "/x?a=1"), { target: "/?b=2" }, "/x?a=1&b=2"],
+    ["the whole path, with unsafe text", to("full", "/ä b\r\n#100%"), {}, "/%C3%A4%20b%0D%0A%23100%25"],
+    ["the prefix, by unsafe text", to("prefix", "/a b\r\n"), { target: "/x" }, "/a%20b%0D%0A/x"],
+    [
+      "the prefix, with escaped slashes",
+      to("prefix", "/v2"),
+      { path: v1, target: "/v1/a%2Fb%2b//c?d?e" },
+      "/v2/a%2Fb%2b//c?d?e",
+    ],
+    [
+      "an escaped prefix",
+      to("prefix", "/x"),
+      { path: { type: "prefix", value: "/a%20b" }, target: "/a%20b/c%2F" },
+      "/x/c%2F",
+    ],
+    ["the prefix, after dot segments", to("prefix", "/x"), { path: v1, target: "/a/../v1/b" }, "/x/b"],
+    ["the prefix, before dot segments", to("prefix", "/x/y"), { path: v1, target: "/v1/%2e%2e/v1/b" }, "/x/y/b"],
+    ["a prefix that ends in an escaped slash", to("prefix", "/x"), { path: v1, target: "/v1%2Fa/b" }, "/x/a/b"],
+    [
+      "what was captured",
+      to("regex", "/$2"),
+      { path: { type: "regex", value: "/api(/|$)(.*)" }, target: "/api/a/b?c" },
+      "/a/b?c",
+    ],
+  ])("of %s", (_, filter, given, target) => {
+    expect(follow([filter], given).target).toBe(target);
+  });
+});
+
+describe("CORS", () => {
+  const cors: HttpFilter = {
+    type: "cors",
+    origins: ["https://*.example.com", "https://a.test"],
+    methods: ["GET", "PUT"],
+    headers: ["X-One"],
+    credentials: true,
+    maxAgeSeconds: 60,
+  };
+  const asks = (origin: string) => ["origin", origin, "access-control-request-method", "PUT"];
+
+  test("answers a browser that asks whether it may", () => {
+    const plan = follow([cors], { method: "OPTIONS", headers: asks("https://b.example.com") });
+    expect(plan.answer?.status).toBe(204);
+    expect(header(plan, "access-control-allow-origin")).toBe("https://b.example.com");
+    expect(header(plan, "access-control-allow-methods")).toBe("GET, PUT");
+  });
+
+  test("allows others nothing, whatever the back end would say, and leaves their requests to it", () => {
+    for (const origin of ["https://evil.test", "https://evil.test/.example.com", "https://.example.com"])
+      expect(follow([cors], { method: "OPTIONS", headers: asks(origin) }).answer).toMatchObject({ headers: [] });
+    expect(follow([cors], { headers: ["origin", "https://evil.test"] }).answerChanges).toEqual([]);
+  });
+
+  test("adds to the back end's answer what the browser wants to see", () => {
+    const [change] = follow([cors], { headers: ["origin", "https://a.test"] }).answerChanges;
+    expect(change?.set).toContainEqual({ name: "access-control-allow-origin", value: "https://a.test" });
+  });
+});
+
+test("filters are followed in their order, and the first answer counts", () => {
+  const plan = follow([
+    { type: "rewrite", host: "in.example" },
+    { type: "answer", status: 200, body: "challenge" },
+    { type: "redirect", scheme: "https", status: 308 },
+  ]);
+  expect(plan.authority).toBe("in.example");
+  expect(plan.answer).toMatchObject({ status: 200, body: "challenge" });
+});

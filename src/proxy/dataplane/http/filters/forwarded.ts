@@ -1,0 +1,75 @@
+import { Buffer } from "node:buffer";
+import type { Client, ClientRequest } from "../interfaces.ts";
+
+/** Only the proxy sets these: a client's own are removed. */
+const ours: ReadonlySet<string> = new Set([
+  "x-request-id",
+  "x-real-ip",
+  "x-forwarded-for",
+  "x-forwarded-host",
+  "x-forwarded-port",
+  "x-forwarded-proto",
+  "x-forwarded-scheme",
+  "x-scheme",
+  "x-original-forwarded-for",
+  "x-original-forwarded-host",
+]);
+/** Many a back end takes "x_real_ip" for the same. */
+const isOurs = (name: string) => ours.has(name) || (name.includes("_") && ours.has(name.replaceAll("_", "-")));
+const idForm = /^[\w\-.:=+/@]{1,128}$/;
+
+/** The request's headers for a back end, with what ingress-nginx adds by default. A new list, that may be changed. */
+export function forwardedHeaders(client: Client, request: ClientRequest, newId: () => string): string[] {
+  const { headers } = request;
+  const sent: string[] = [];
+  let id: string | undefined;
+  let chain: string | undefined;
+  let claimedHost: string | undefined;
+  for (let at = 0; at < headers.length; at += 2) {
+    const name = headers[at] ?? "";
+    const value = headers[at + 1] ?? "";
+    // 120 is "x": a look at most names is enough.
+    if (name.charCodeAt(0) !== 120 || !isOurs(name)) sent.push(name, value);
+    else if (name === "x-request-id") id = value;
+    else if (name === "x-forwarded-host") claimedHost = value;
+    else if (name === "x-forwarded-for") chain = chain === undefined ? value : `${chain}, ${value}`;
+  }
+  const address = client.address();
+  const scheme = client.entrance.isSecure ? "https" : "http";
+  sent.push(
+    "x-request-id",
+    id !== undefined && idForm.test(id) ? id : newId(),
+    "x-real-ip",
+    address,
+    "x-forwarded-for",
+    address,
+    "x-forwarded-host",
+    client.entrance.forwardedHost ?? request.authority,
+    "x-forwarded-port",
+    client.entrance.portText,
+    "x-forwarded-proto",
+    scheme,
+    "x-forwarded-scheme",
+    scheme,
+    "x-scheme",
+    scheme,
+  );
+  if (chain !== undefined) sent.push("x-original-forwarded-for", chain);
+  if (claimedHost !== undefined) sent.push("x-original-forwarded-host", claimedHost);
+  return sent;
+}
+
+/** 32 hexadecimal digits at a time, out of many random bytes at once. */
+export function requestIds(randomBytes: (length: number) => Uint8Array): () => string {
+  const digits = 32;
+  let hex = "";
+  let at = 0;
+  return () => {
+    if (at >= hex.length) {
+      hex = Buffer.from(randomBytes(4096)).toString("hex");
+      at = 0;
+    }
+    at += digits;
+    return hex.slice(at - digits, at);
+  };
+}

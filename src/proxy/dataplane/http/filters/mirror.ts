@@ -1,0 +1,109 @@
+import type { Deadlines, Expiring } from "../deadlines.ts";
+import type { Call, CallEvents, CallHead } from "../interfaces.ts";
+import type { Headers } from "../messages/head.ts";
+import type { LiveBackend } from "../routing/live_route.ts";
+import type { Wire } from "../transport/wire.ts";
+import type { Endpoint, EndpointConnection, EndpointOutcome } from "../upstream/endpoints.ts";
+
+/** The buffer limit for a mirror that is slower than the backend. Beyond it, the mirrored request is abandoned. */
+const maxWaitingBytes = 256 << 10;
+
+/** A copy of a request, whose answer nobody reads. It never holds the request up. */
+export class Mirror implements CallEvents, EndpointOutcome, Expiring {
+  deadlineMs: number;
+  slot = -1;
+  readonly #deadlines: Deadlines;
+  readonly #head: CallHead;
+  #connecting: { cancel(): void } | undefined;
+  #call: Call | undefined;
+  #waiting: Uint8Array[] = [];
+  #waitingBytes = 0;
+  #isPaused = false;
+  #owesEnd = false;
+  #isOver = false;
+
+  /** The copy is abandoned at `deadlineMs`. */
+  constructor({ balancer }: LiveBackend, head: CallHead, deadlines: Deadlines, deadlineMs: number) {
+    this.deadlineMs = deadlineMs;
+    this.#deadlines = deadlines;
+    deadlines.watch(this);
+    this.#head = head;
+    const endpoint: Endpoint | undefined = balancer.pick("");
+    const open = endpoint?.take(true);
+    if (open !== undefined) this.connected(open);
+    else if (endpoint !== undefined) this.#connecting = endpoint.connect(this);
+    else this.refused();
+  }
+
+  connected(connection: EndpointConnection): void {
+    this.#connecting = undefined;
+    this.#call = connection.ask(this.#head, this);
+    if (this.#isOver) this.#call.cancel();
+    else this.callWritable();
+  }
+
+  data(bytes: Uint8Array, from: number, to: number): void {
+    if (this.#isOver) return;
+    this.#waiting.push(bytes.subarray(from, to));
+    this.#waitingBytes += to - from;
+    if (this.#waitingBytes > maxWaitingBytes) this.stop();
+    else if (!this.#isPaused) this.callWritable();
+  }
+
+  finish(): void {
+    this.#owesEnd = true;
+    if (!this.#isPaused) this.callWritable();
+  }
+
+  /** The request was not whole: neither is the copy. */
+  stop(): void {
+    this.refused();
+    this.#connecting?.cancel();
+    this.#call?.cancel();
+    this.#call = undefined;
+  }
+
+  expired(): void {
+    this.stop();
+  }
+
+  callWritable(): void {
+    const call = this.#call;
+    if (call === undefined) return;
+    this.#isPaused = false;
+    while (this.#waiting.length > 0 && !this.#isPaused) {
+      const part = this.#waiting.shift();
+      if (part === undefined) break;
+      this.#waitingBytes -= part.length;
+      this.#isPaused = !call.send(part, 0, part.length);
+    }
+    if (this.#waiting.length > 0 || !this.#owesEnd) return;
+    this.#owesEnd = false;
+    call.finish(undefined);
+  }
+
+  refused(): void {
+    this.#deadlines.forget(this);
+    this.#isOver = true;
+    this.#waiting = [];
+  }
+
+  callFailed(): void {
+    this.#call = undefined;
+    this.refused();
+  }
+
+  answerEnded(): void {
+    this.#call = undefined;
+    this.refused();
+  }
+
+  leftHttp(_headers: Headers, _upgrade: string, wire: Wire): void {
+    wire.reset();
+    this.callFailed();
+  }
+
+  informed(): void {}
+  answered(): void {}
+  answerData(): void {}
+}

@@ -1,0 +1,37 @@
+import type { HttpPathChange } from "../../../../ingress/http_state.ts";
+import { asBytes, encodePath, encodeUnprintable, normalPath, pathOf, queryOf } from "../routing/request_path.ts";
+import type { Match } from "../routing/route_table.ts";
+
+/** Applies a Gateway API path modifier to a request target. The client's query and escapes are preserved. */
+export function changedTarget(change: HttpPathChange, target: string, match: Match<unknown>): string {
+  const value = encodeUnprintable(asBytes(change.value)).replace(/#|%(?![0-9a-f]{2})/gi, encodePath);
+  const changed = changedPath(change.type, pathOf(value), pathOf(target), match);
+  const path = changed.startsWith("/") ? changed : `/${changed}`;
+  if (!value.includes("?")) return path + target.slice(pathOf(target).length);
+  const ownQuery = change.type === "regex" ? withCaptures(queryOf(value), match) : queryOf(value);
+  return `${path}?${[ownQuery, queryOf(target)].filter((query) => query !== "").join("&")}`;
+}
+
+function changedPath(type: HttpPathChange["type"], value: string, rawPath: string, match: Match<unknown>): string {
+  if (type === "full") return value;
+  if (type === "regex") return withCaptures(value, match);
+  const rest = afterPrefix(rawPath, match);
+  return rest === "" ? value : value.replace(/\/+$/, "") + rest;
+}
+
+function withCaptures(value: string, { captures }: Match<unknown>): string {
+  return value.replace(/\$(\d)/g, (_, digit: string) => encodePath(captures[Number(digit)] ?? ""));
+}
+
+/** The part of the path after the route's prefix, as the client sent it unless dot segments make that unsafe. */
+function afterPrefix(rawPath: string, { route, path }: Match<unknown>): string {
+  const prefix = route.path.type === "prefix" ? (normalPath(asBytes(route.path.value)) ?? "").replace(/\/$/, "") : "";
+  let end = 0;
+  for (let segments = prefix.split("/").length - 1; segments > 0; segments--)
+    end += /^\/*[^/]*/.exec(rawPath.slice(end))?.[0].length ?? 0;
+  const rest = rawPath.slice(end);
+  const isSameSplit = (end === 0 || normalPath(rawPath.slice(0, end)) === prefix) && !hasDotSegment.test(rest);
+  return isSameSplit ? rest : encodePath(path.slice(prefix.length));
+}
+
+const hasDotSegment = /(?:\/|%2f)(?:\.|%2e){1,2}(?:\/|%2f|$)/i;

@@ -1,0 +1,108 @@
+import { accessFilterTypes, type HttpAccessFilter } from "../../../../ingress/http_access.ts";
+import type { HttpBackend, HttpFilter, HttpHeaderChange } from "../../../../ingress/http_state.ts";
+import { errorPage, type OwnAnswer } from "../error_pages.ts";
+import type { Client, ClientRequest } from "../interfaces.ts";
+import { nginxCorsOutcome } from "../routing/nginx_cors.ts";
+import { nginxRedirectAnswer, rewrittenTarget } from "../routing/nginx_rewrite.ts";
+import { expand } from "../routing/nginx_variables.ts";
+import { encodeUnprintable } from "../routing/request_path.ts";
+import type { Match } from "../routing/route_table.ts";
+import { corsOutcome } from "./cors.ts";
+import { changedTarget } from "./path_change.ts";
+import { redirectAnswer } from "./redirect.ts";
+
+const isAccessFilter = (filter: HttpFilter): filter is HttpAccessFilter => accessFilterTypes.includes(filter.type);
+
+/** The result of applying a route's filters to one request. */
+export class Plan {
+  target: string;
+  authority: string;
+  /** Given in place of a back end's. */
+  answer: OwnAnswer | undefined;
+  readonly requestChanges: HttpHeaderChange[] = [];
+  readonly answerChanges: HttpHeaderChange[] = [];
+  readonly mirrors: HttpBackend[] = [];
+  readonly #client: Client;
+  readonly #request: ClientRequest;
+  readonly #match: Match<unknown>;
+  readonly #fraction: () => number;
+
+  constructor(client: Client, request: ClientRequest, match: Match<unknown>, fraction: () => number) {
+    this.target = request.target;
+    this.authority = request.authority;
+    this.#client = client;
+    this.#request = request;
+    this.#match = match;
+    this.#fraction = fraction;
+  }
+
+  /**
+   * Follows the filters from `from` on, in their order, until one answers. Stops at an access filter and returns it, so
+   * that the caller can run it and continue.
+   */
+  follow(
+    filters: readonly HttpFilter[],
+    from = 0,
+  ): { readonly access: HttpAccessFilter; readonly next: number } | undefined {
+    for (let at = from; at < filters.length && this.answer === undefined; at++) {
+      const filter = filters[at];
+      if (filter === undefined) continue;
+      if (isAccessFilter(filter)) return { access: filter, next: at + 1 };
+      this.#apply(filter);
+    }
+    return undefined;
+  }
+
+  #apply(filter: Exclude<HttpFilter, HttpAccessFilter>): void {
+    const [request, client, match] = [this.#request, this.#client, this.#match];
+    switch (filter.type) {
+      case "requestHeaders":
+        this.requestChanges.push(filter.change);
+        break;
+      case "responseHeaders":
+        this.answerChanges.push(filter.change);
+        break;
+      case "redirect":
+        this.answer = redirectAnswer(filter, request, client.entrance, match);
+        break;
+      case "rewrite":
+        if (filter.host !== undefined) this.authority = filter.host;
+        if (filter.path !== undefined) this.target = changedTarget(filter.path, this.target, match);
+        break;
+      case "mirror":
+        if (filter.percent === undefined || this.#fraction() * 100 < filter.percent) this.mirrors.push(filter.backend);
+        break;
+      case "nginxRewrite": {
+        const target = rewrittenTarget(filter, { client, request, match });
+        if (target === undefined) this.answer = errorPage(400);
+        else this.target = target;
+        break;
+      }
+      case "nginxRedirect":
+        this.answer = nginxRedirectAnswer(filter, { client, request, match });
+        break;
+      case "nginxRequestHeader":
+        this.#setHeader(filter.name, expand(filter.value, { client, request, match }, encodeUnprintable));
+        break;
+      case "cors":
+      case "nginxCors": {
+        const { answer, change } =
+          filter.type === "cors" ? corsOutcome(filter, request) : nginxCorsOutcome(filter, request);
+        this.answer = answer;
+        if (change !== undefined) this.answerChanges.push(change);
+        break;
+      }
+      case "answer":
+        this.answer = {
+          status: filter.status,
+          headers: ["content-type", filter.contentType ?? "text/plain; charset=utf-8"],
+          body: filter.body ?? "",
+        };
+    }
+  }
+
+  #setHeader(name: string, value: string): void {
+    if (name === "host") this.authority = value || this.authority;
+    else this.requestChanges.push(value === "" ? { remove: [name] } : { set: [{ name, value }] });
+  }
+}

@@ -1,0 +1,172 @@
+/** An engine with real sockets on free ports, and back ends for it. */
+
+import type http2 from "node:http2";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { Clock } from "../../../env/clock.ts";
+import type { Log } from "../../../env/log.ts";
+import { realClock } from "../../../env/real/clock.ts";
+import { realRandom } from "../../../env/real/random.ts";
+import type { HttpSettings } from "../../../ingress/http_settings.ts";
+import type { HttpBackend, HttpCertificate, HttpRoute, HttpState } from "../../../ingress/http_state.ts";
+import { HttpEngine } from "./ingress_proxy.ts";
+import type { Wires } from "./transport/wire.ts";
+import { bunWires } from "./transport/wire_bun.ts";
+
+export const address = "127.0.0.1";
+export const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
+
+export interface Endpoint {
+  readonly address: string;
+  readonly port: number;
+}
+
+export type TestRoute = Omit<HttpRoute, "key" | "backends" | "path"> & {
+  readonly path?: HttpRoute["path"];
+  /** All of one back end. */
+  readonly to?: readonly Endpoint[];
+  readonly backends?: readonly HttpBackend[];
+  readonly protocol?: HttpBackend["protocol"];
+};
+
+let count = 0;
+
+export class HttpBench {
+  readonly engine: HttpEngine;
+  readonly budget = { limit: 1000, open: 0, refused: 0 };
+  /** For the next `apply`. */
+  settings: Partial<HttpSettings> = {};
+  /** False: every IPv4 and IPv6 address. */
+  isLoopbackOnly = true;
+  /** What DNS resolves. */
+  readonly names = new Map<string, readonly string[]>();
+  readonly warnings: string[] = [];
+  /** Without TLS, and with it. */
+  port = 0;
+  securePort = 0;
+  readonly #cleanUps: (() => unknown)[] = [];
+
+  /** In a folder that is not there until a test makes it. */
+  readonly accessLogPath = join(tmpdir(), `wherry-http-${process.pid}-${count++}`, "access.log");
+
+  constructor(wires: Wires = bunWires, clock: Clock = realClock) {
+    this.engine = new HttpEngine({
+      wires,
+      clock,
+      random: realRandom,
+      log: { ...silent, warn: (message) => void this.warnings.push(message) },
+      budget: this.budget,
+      accessLogPath: this.accessLogPath,
+      lookup: async (name) => ({ addresses: this.names.get(name) ?? [] }),
+    });
+    this.#cleanUps.push(() => {
+      this.engine.stop();
+      this.engine.abort();
+    });
+  }
+
+  cleanUp(work: () => unknown): void {
+    this.#cleanUps.push(work);
+  }
+
+  async close(): Promise<void> {
+    for (const work of this.#cleanUps.splice(0).reverse()) await work();
+  }
+
+  backend(answer: (request: Request) => Response | Promise<Response>): Endpoint {
+    const server = Bun.serve({ hostname: address, port: 0, fetch: answer, idleTimeout: 0 });
+    this.cleanUp(() => server.stop(true));
+    return { address, port: server.port ?? 0 };
+  }
+
+  /** Both listeners have the same hosts. */
+  async apply(
+    hosts: Readonly<Record<string, readonly TestRoute[]>>,
+    certificates: readonly HttpCertificate[] = [],
+  ): Promise<void> {
+    const state: HttpState = {
+      listeners: [false, true].map((tls) => ({
+        port: 0,
+        ...(this.isLoopbackOnly ? { address } : {}),
+        tls,
+        hosts: Object.entries(hosts).map(([name, routes]) => ({ name, routes: routes.map(routeOf(name)) })),
+      })),
+      certificates,
+      settings: this.settings,
+    };
+    await this.engine.apply(state).opened;
+    [this.port = 0, this.securePort = 0] = this.engine.boundPorts;
+  }
+
+  get(host: string, path: string, init: RequestInit = {}): Promise<Response> {
+    const headers = new Headers(init.headers);
+    headers.set("host", host);
+    return fetch(`http://${address}:${this.port}${path}`, { redirect: "manual", ...init, headers });
+  }
+
+  async text(host: string, path: string, init?: RequestInit): Promise<string> {
+    return (await this.get(host, path, init)).text();
+  }
+
+  /** Sends bytes as they are, and returns all that comes back until the connection ends or `isWhole` says so. */
+  async raw(text: string, isWhole: (heard: string) => boolean = () => false): Promise<string> {
+    const done = Promise.withResolvers<string>();
+    let heard = "";
+    const socket = await Bun.connect({
+      hostname: address,
+      port: this.port,
+      socket: {
+        data(_socket, chunk) {
+          heard += chunk.toString("latin1");
+          if (isWhole(heard)) done.resolve(heard);
+        },
+        close: () => done.resolve(heard),
+        error: (_socket, error) => done.reject(error),
+      },
+    });
+    socket.write(Buffer.from(text, "latin1"));
+    try {
+      return await done.promise;
+    } finally {
+      socket.terminate();
+    }
+  }
+}
+
+const routeOf =
+  (host: string) =>
+  (
+    { to, backends, protocol = "http", path = { type: "prefix", value: "/" }, ...rest }: TestRoute,
+    at: number,
+  ): HttpRoute => ({
+    key: `${host}/${at}`,
+    path,
+    backends: backends ?? (to === undefined ? [] : [{ key: `${host}/${at}:80`, weight: 1, endpoints: to, protocol }]),
+    ...rest,
+  });
+
+/** One request on a connection of HTTP/2. */
+export function askHttp2(
+  session: http2.ClientHttp2Session,
+  headers: http2.OutgoingHttpHeaders,
+  body = "",
+): Promise<{ status: number; text: string; headers: http2.IncomingHttpHeaders; trailers: http2.IncomingHttpHeaders }> {
+  return new Promise((resolve, reject) => {
+    const stream = session.request(headers, { endStream: body === "" });
+    let heard: http2.IncomingHttpHeaders = {};
+    let trailers: http2.IncomingHttpHeaders = {};
+    let text = "";
+    stream.on("response", (given) => {
+      heard = given;
+    });
+    stream.on("trailers", (given) => {
+      trailers = given;
+    });
+    stream.on("data", (chunk) => {
+      text += chunk;
+    });
+    stream.on("end", () => resolve({ status: Number(heard[":status"]), text, headers: heard, trailers }));
+    stream.on("error", reject);
+    if (body !== "") stream.end(body);
+  });
+}

@@ -1,0 +1,225 @@
+import type { Clock, Timer } from "../../../env/clock.ts";
+import type { Log } from "../../../env/log.ts";
+import type { Random } from "../../../env/random.ts";
+import type { HttpBackend, HttpListener, HttpState } from "../../../ingress/http_state.ts";
+import type { HttpServer, HttpStatus } from "../dataplane.ts";
+import type { ConnectionBudget } from "../relay/tcp.ts";
+import { AccessControl } from "./access/access_control.ts";
+import { AccessLog } from "./access_log.ts";
+import { Deadlines } from "./deadlines.ts";
+import { decide } from "./decision.ts";
+import { Edge } from "./edge/edge.ts";
+import type { ExchangeTools } from "./exchange.ts";
+import { requestIds } from "./filters/forwarded.ts";
+import { Listener, type ListenerOptions } from "./listener.ts";
+import { RouteFigures } from "./metrics.ts";
+import { Backends, filterBackends, type LiveRoute } from "./routing/live_route.ts";
+import { RouteTable } from "./routing/route_table.ts";
+import { Certificates, KeyPairs } from "./tls/certificates.ts";
+import { ClientTrusts } from "./tls/client_trust.ts";
+import { selfSigned } from "./tls/self_signed.ts";
+import type { KeyPair, Wires } from "./transport/wire.ts";
+import { BackendNames, type Lookup } from "./upstream/backend_resolver.ts";
+import { Endpoints } from "./upstream/endpoints.ts";
+
+export interface HttpEngineOptions {
+  readonly wires: Wires;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Log;
+  /** See AccessLog. */
+  readonly accessLogPath: string;
+  /** Of clients' connections, shared with others. */
+  readonly budget: ConnectionBudget;
+  /** For backends outside the cluster. */
+  readonly lookup: Lookup;
+}
+
+/** How often a port is tried that another program had. */
+const retryMs = 5000;
+const fallbackName = "wherry.invalid";
+
+/** Serves the HTTP part of the state: listeners, routes, certificates. */
+export class HttpEngine implements HttpServer {
+  readonly #options: HttpEngineOptions;
+  readonly #listenerOptions: ListenerOptions;
+  readonly #endpoints: Endpoints;
+  readonly #backends: Backends;
+  readonly #figures = new Map<string, RouteFigures>();
+  readonly #listeners = new Map<string, Listener>();
+  /** They take no more clients, and have some. */
+  readonly #draining = new Set<Listener>();
+  readonly #pairs: KeyPairs;
+  readonly #edge: Edge;
+  #certificates: Certificates;
+  #clientTrusts = new ClientTrusts([]);
+  #ownPair: KeyPair | undefined;
+  #retrying: Timer | undefined;
+
+  constructor(options: HttpEngineOptions) {
+    const { wires, clock, random, log, budget, lookup } = options;
+    this.#options = options;
+    const edge = new Edge(clock, log, budget);
+    this.#edge = edge;
+    wires.faultsTo((error) =>
+      log.error("reset a connection after an internal error in the ingress proxy", {
+        error: error instanceof Error ? (error.stack ?? error.message) : String(error),
+      }),
+    );
+    const monotonicMs = () => clock.monotonicMs();
+    const tools: ExchangeTools = {
+      monotonicMs,
+      nowMs: () => clock.now(),
+      edge,
+      fraction: () => random.fraction(),
+      requestId: requestIds((length) => random.bytes(length)),
+      deadlines: new Deadlines(clock),
+      access: new AccessControl({
+        clock,
+        log,
+        route: (client, request, isSecure) => {
+          const table = this.#ingressTable(isSecure);
+          return table && decide(client, request, table, tools);
+        },
+      }),
+      accessLog: new AccessLog(options.accessLogPath, clock),
+    };
+    const names = new BackendNames({
+      lookup,
+      clusterNetworks: () => edge.settings.clusterNetworks,
+      warn: (message, fields) => edge.warn(message, fields),
+    });
+    this.#endpoints = new Endpoints({ wires, clock, addressesOf: (name) => names.addressesOf(name) });
+    this.#backends = new Backends(this.#endpoints, monotonicMs);
+    this.#pairs = new KeyPairs((hosts, reason) => log.warn("cannot use a TLS certificate", { hosts, reason }));
+    this.#certificates = this.#certificatesOf([]);
+    this.#listenerOptions = {
+      wires,
+      edge,
+      tools,
+      tlsHost: (name) => ({ pair: this.#certificates.for(name), clientTrust: this.#clientTrusts.for(name) }),
+      ingressTable: (isSecure) => this.#ingressTable(isSecure),
+    };
+  }
+
+  get status(): HttpStatus {
+    return {
+      listeners: [...this.#listeners.values()].map(({ port, address, problem }) => ({
+        port,
+        ...(address === undefined ? {} : { address }),
+        ...(problem === undefined ? {} : { problem }),
+      })),
+    };
+  }
+
+  /** By the keys of routes. */
+  get figures(): Readonly<Record<string, RouteFigures>> {
+    return Object.fromEntries(this.#figures);
+  }
+
+  /** For tests, which ask for port 0. */
+  get boundPorts(): readonly number[] {
+    return [...this.#listeners.values()].map(({ boundPort }) => boundPort);
+  }
+
+  /**
+   * Routes, certificates and endpoints are in force when it returns; `opened` resolves once every port was tried. `lastChoiceMs`: when an endpoint
+   * that left was chosen last, at the latest.
+   */
+  apply(state: HttpState): { readonly lastChoiceMs: number; readonly opened: Promise<void> } {
+    this.#certificates = this.#certificatesOf(state.certificates);
+    this.#clientTrusts = new ClientTrusts(state.listeners, this.#clientTrusts);
+    this.#edge.configure(state.settings);
+    const hasPreamble = this.#edge.settings.proxyProtocolFrom.length > 0;
+    const wanted = new Map<string, Listener>();
+    const backends: HttpBackend[] = [];
+    for (const listener of state.listeners) {
+      const table = new RouteTable(listener.hosts, (route) => {
+        backends.push(...route.backends, ...filterBackends(route));
+        return this.#backends.routeOf(route, this.#figuresOf(route.key));
+      });
+      const key = `${keyOf(listener)}${hasPreamble ? "/proxy" : ""}`;
+      const live = this.#listeners.get(key) ?? new Listener(listener, table, this.#listenerOptions);
+      live.table = table;
+      wanted.set(key, live);
+    }
+    const lastChoiceMs = this.#backends.settle(backends);
+    for (const [key, listener] of this.#listeners) if (!wanted.has(key)) this.#retire(key, listener);
+    for (const [key, listener] of wanted) this.#listeners.set(key, listener);
+    this.#forgetFigures(state);
+    return { lastChoiceMs, opened: this.#open() };
+  }
+
+  /** A successor has come: it gets the clients, and what is under way here ends by itself. */
+  leave(): void {
+    this.#retrying?.cancel();
+    for (const listener of this.#listeners.values()) listener.leave();
+  }
+
+  /** Takes no more clients. */
+  stop(): void {
+    this.#retrying?.cancel();
+    for (const [key, listener] of this.#listeners) this.#retire(key, listener);
+    this.#endpoints.close();
+  }
+
+  /** Cuts every connection. */
+  abort(): void {
+    for (const listener of [...this.#listeners.values(), ...this.#draining]) listener.abort();
+  }
+
+  /** The routes of port 443 or 80. Tests listen on port 0 instead. */
+  #ingressTable(isSecure: boolean): RouteTable<LiveRoute> | undefined {
+    for (const { entrance, port, table } of this.#listeners.values())
+      if (entrance.isSecure === isSecure && (port === (isSecure ? 443 : 80) || port === 0)) return table;
+    return undefined;
+  }
+
+  #retire(key: string, listener: Listener): void {
+    this.#listeners.delete(key);
+    listener.stop();
+    for (const old of this.#draining) if (old.connections === 0) this.#draining.delete(old);
+    if (listener.connections > 0) this.#draining.add(listener);
+  }
+
+  async #open(): Promise<void> {
+    const { log } = this.#options;
+    for (const listener of this.#listeners.values()) {
+      if (listener.isOpen) continue;
+      const before = listener.problem;
+      await listener.open();
+      const { problem, port } = listener;
+      // Once: what goes on for days must not fill the disk.
+      if (problem !== undefined && problem !== before) log.warn("cannot serve HTTP on a port", { port, problem });
+    }
+    const isAnyClosed = [...this.#listeners.values()].some(({ isOpen }) => !isOpen);
+    if (isAnyClosed) this.#retryLater();
+  }
+
+  #retryLater(): void {
+    this.#retrying?.cancel();
+    this.#retrying = this.#options.clock.schedule(retryMs, () => void this.#open());
+  }
+
+  #certificatesOf(certificates: HttpState["certificates"]): Certificates {
+    return new Certificates(certificates, this.#pairs, () => {
+      this.#ownPair ??= selfSigned(fallbackName, this.#options.clock.now());
+      return this.#ownPair;
+    });
+  }
+
+  #figuresOf(key: string): RouteFigures {
+    const known = this.#figures.get(key) ?? new RouteFigures();
+    this.#figures.set(key, known);
+    return known;
+  }
+
+  #forgetFigures(state: HttpState): void {
+    const present = new Set(
+      state.listeners.flatMap(({ hosts }) => hosts.flatMap(({ routes }) => routes.map(({ key }) => key))),
+    );
+    for (const key of this.#figures.keys()) if (!present.has(key)) this.#figures.delete(key);
+  }
+}
+
+const keyOf = ({ address, port, tls }: HttpListener) => `${address ?? "*"}:${port}${tls ? "/tls" : ""}`;

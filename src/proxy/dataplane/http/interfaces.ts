@@ -1,0 +1,127 @@
+import type { Headers, Spellings } from "./messages/fields.ts";
+import type { ClientTrust, PeerCertificate, Wire } from "./transport/wire.ts";
+
+/** The two sides of an exchange: the client, and the connection to an endpoint. Each speaks HTTP/1.1 or HTTP/2. */
+
+export interface ClientRequest {
+  readonly method: string;
+  /** "/path?query", or "*". */
+  readonly target: string;
+  /** In lower case, without port. */
+  readonly host: string;
+  /** As the client wrote it. */
+  readonly authority: string;
+  readonly headers: Headers;
+  /** Absent with HTTP/2. */
+  readonly spellings?: Spellings;
+  /** Of the body: bytes, or `chunkedBody`. */
+  readonly length: number;
+  readonly upgrade: string | undefined;
+  readonly expectsContinue: boolean;
+}
+
+/** The port and scheme that the client called: the listener's, or those that a trusted proxy reports. */
+export interface Entrance {
+  readonly port: number;
+  /** The same, for headers. */
+  readonly portText: string;
+  readonly isSecure: boolean;
+  /** The X-Forwarded-Host of a trusted proxy. It is passed on, and has no effect on routing. */
+  readonly forwardedHost?: string;
+}
+
+export interface Client {
+  /** Of HTTP. */
+  readonly version: "1.1" | "2";
+  readonly entrance: Entrance;
+  /** Behind a trusted proxy, the address that it reports. */
+  address(): string;
+  peerCertificate(trust: ClientTrust): PeerCertificate;
+  /** Sends a 1xx response other than 101. */
+  inform(status: number, headers: Headers): void;
+  /**
+   * Starts the response. `length` of the body: bytes, `chunkedBody`, `untilClose` or `noBody`. The headers contain no
+   * framing, except for the Content-Length of a response without a body, as after HEAD.
+   */
+  answer(status: number, headers: Headers, length: number, spellings?: Spellings): void;
+  /** Sends part of the response body. False: wait for `clientWritable`. */
+  send(bytes: Uint8Array, from: number, to: number): boolean;
+  finish(trailers: Headers | undefined): void;
+  /** The response has started and cannot be finished: the client must notice. */
+  cut(): void;
+  /** Tells the client that the request was not processed, so that it can resend it. False if its protocol cannot. */
+  decline(): boolean;
+  /** Pauses or resumes the request body. A client that waits for 100 Continue gets it. */
+  readBody(isWanted: boolean): void;
+  /** Sends 101 and hands over the connection, with the bytes that followed the request. */
+  leaveHttp(headers: Headers, upgrade: string, spellings: Spellings): Upgraded | undefined;
+  /** The exchange's `bufferedBytes` have grown. The connection is reset if that exceeds a limit. */
+  buffered(): void;
+}
+
+export interface Upgraded {
+  readonly wire: Wire;
+  /** Already read from the wire. */
+  readonly rest: Uint8Array;
+}
+
+/** What a client tells its exchange. */
+export interface ClientEvents {
+  /** Bytes of the request that the exchange holds for the backend. */
+  readonly bufferedBytes: number;
+  /** It is a gRPC call, whose client may stop reading for long. */
+  readonly isGrpc: boolean;
+  /** Called first, except that `requestEnded` precedes it for a request without a body. */
+  begin(): void;
+  requestData(bytes: Uint8Array, from: number, to: number): void;
+  /** Request trailers are dropped, as by nginx: some backends merge them into the headers, past every filter. */
+  requestEnded(): void;
+  clientWritable(): void;
+  clientGone(): void;
+}
+
+/** The HTTP protocol on a ClientLink. */
+export interface ClientConnection {
+  /** Held for this connection, apart from what its wire has not written. */
+  readonly bufferedBytes: number;
+  /** Enforces the timeouts between requests. */
+  check(nowMs: number): void;
+  /** Accepts no further request, and closes after those in flight. */
+  leave(): void;
+}
+
+export interface CallHead {
+  readonly method: string;
+  readonly target: string;
+  readonly authority: string;
+  readonly headers: Headers;
+  /** Of the body: bytes, or `chunkedBody`. */
+  readonly length: number;
+  readonly upgrade: string | undefined;
+}
+
+/** One request on a connection to an endpoint. */
+export interface Call {
+  /** Of the request, not written yet. */
+  readonly bufferedBytes: number;
+  /** False: wait for `callWritable`. */
+  send(bytes: Uint8Array, from: number, to: number): boolean;
+  finish(trailers: Headers | undefined): void;
+  /** Pauses or resumes the response body. */
+  readAnswer(isWanted: boolean): void;
+  /** The response is not needed any more. No event follows. */
+  cancel(): void;
+}
+
+export interface CallEvents {
+  informed(status: number, headers: Headers): void;
+  /** As Client.answer. */
+  answered(status: number, headers: Headers, length: number, spellings?: Spellings): void;
+  answerData(bytes: Uint8Array, from: number, to: number): void;
+  answerEnded(trailers: Headers | undefined): void;
+  /** After a 101 that the request asked for. `rest` came with it. */
+  leftHttp(headers: Headers, upgrade: string, wire: Wire, rest: Uint8Array, spellings: Spellings): void;
+  callWritable(): void;
+  /** No event follows. `wasSeen` is false only if an HTTP/2 backend has declared that it did not process the request. */
+  callFailed(reason: string, wasSeen: boolean): void;
+}

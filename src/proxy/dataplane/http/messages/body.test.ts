@@ -1,0 +1,64 @@
+import { describe, expect, test } from "bun:test";
+import fc from "fast-check";
+import { BodyReader } from "./body.ts";
+import { BadMessage, chunkedBody, type Headers } from "./head.ts";
+
+/** Reads it in pieces that end at `cuts`; `rest`: what follows the body. */
+function read(text: string, length: number, cuts: readonly number[] = []) {
+  const reader = new BodyReader();
+  const heard = { body: "", trailers: undefined as Headers | undefined, ends: 0, rest: "" };
+  const sink = {
+    bodyData: (bytes: Uint8Array, from: number, to: number) => {
+      heard.body += Buffer.from(bytes.subarray(from, to)).toString("latin1");
+    },
+    bodyEnded: (trailers: Headers | undefined) => {
+      heard.ends++;
+      heard.trailers = trailers;
+    },
+  };
+  reader.begin(length);
+  const places = [0, ...[...cuts].sort((a, b) => a - b), text.length];
+  for (let at = 1; at < places.length; at++) {
+    const piece = Buffer.from(text.slice(places[at - 1], places[at]), "latin1");
+    heard.rest += piece.toString("latin1", reader.isReading ? reader.read(piece, 0, sink) : 0);
+  }
+  return heard;
+}
+
+const chunked = "5;name=value\r\nhello\r\n1\r\n \r\nA\r\nworld12345\r\n0\r\nX-Sum: 7\r\n\r\nGET";
+
+describe("a body in chunks", () => {
+  test("is the same however its bytes are cut", () => {
+    fc.assert(
+      fc.property(fc.array(fc.nat(chunked.length)), (cuts) => {
+        expect(read(chunked, chunkedBody, cuts)).toEqual({
+          body: "hello world12345",
+          trailers: ["x-sum", "7"],
+          ends: 1,
+          rest: "GET",
+        });
+      }),
+    );
+  });
+
+  test.each([
+    ["no size", "\r\n"],
+    ["a size that is no number", "5x\r\nhello"],
+    ["a size in another system", "0x5\r\nhello"],
+    ["a size with a sign", "+5\r\nhello"],
+    ["a size beyond all numbers", "fffffffffffffff1\r\n"],
+    ["a bare LF", "5\nhello"],
+    ["a bare CR", "5\rhello"],
+    ["a LF in an extension", "5;a\n0\r\n"],
+    ["more than its size", "5\r\nhello!\r\n"],
+    ["trailers that are none", "0\r\nx y\r\n\r\n"],
+    ["an endless extension", `5;${"x".repeat(5000)}`],
+    ["endless trailers", `0\r\n${"x: y\r\n".repeat(5000)}`],
+  ])("with %s is refused", (_, text) => {
+    expect(() => read(text, chunkedBody)).toThrow(BadMessage);
+  });
+});
+
+test("a body of a known length ends there", () => {
+  expect(read("helloGET", 5, [2])).toMatchObject({ body: "hello", ends: 1, rest: "GET" });
+});

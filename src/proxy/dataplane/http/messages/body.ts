@@ -1,0 +1,157 @@
+import { Buffer } from "node:buffer";
+import { BadMessage, chunkedBody, type Headers, parseTrailers, untilClose } from "./head.ts";
+
+export interface BodySink {
+  /** A view, which may be kept. */
+  bodyData(bytes: Uint8Array, from: number, to: number): void;
+  /** Called once. */
+  bodyEnded(trailers: Headers | undefined): void;
+}
+
+/** Of a chunk's line, extensions included, and of all trailers. */
+const maxLineBytes = 4096;
+const maxTrailerBytes = 16_384;
+const [cr, lf] = [13, 10];
+
+type State =
+  | "none"
+  | "length"
+  | "untilClose"
+  | "size"
+  | "extension"
+  | "sizeEnd"
+  | "chunk"
+  | "chunkCr"
+  | "chunkLf"
+  | "trailers";
+
+/** Cuts the body of one message after another out of a connection's bytes (RFC 9112, 6 and 7). Holds nothing but a line. */
+export class BodyReader {
+  #state: State = "none";
+  /** Of the body, or of the chunk. */
+  #left = 0;
+  #sizeDigits = 0;
+  #lineBytes = 0;
+  #trailers = "";
+
+  get isReading(): boolean {
+    return this.#state !== "none";
+  }
+
+  /** A message without a body has no reading. */
+  begin(length: number): void {
+    this.#left = length;
+    if (length > 0) this.#state = "length";
+    else if (length === untilClose) this.#state = "untilClose";
+    else if (length === chunkedBody) this.#beginSize();
+    else this.#state = "none";
+  }
+
+  /** The connection has ended: true when the body ends with it in good order. */
+  endsByClose(): boolean {
+    const isGood = this.#state === "untilClose";
+    this.#state = "none";
+    return isGood;
+  }
+
+  /** Returns where the next message begins, or `bytes.length`. Throws BadMessage. */
+  read(bytes: Uint8Array, from: number, sink: BodySink): number {
+    let at = from;
+    while (at < bytes.length && this.#state !== "none") {
+      switch (this.#state) {
+        case "length":
+        case "chunk": {
+          const to = Math.min(bytes.length, at + this.#left);
+          this.#left -= to - at;
+          const start = at;
+          at = to;
+          const isEnd = this.#left === 0;
+          const isChunk = this.#state === "chunk";
+          if (isEnd) this.#state = isChunk ? "chunkCr" : "none";
+          sink.bodyData(bytes, start, to);
+          if (isEnd && !isChunk) sink.bodyEnded(undefined);
+          break;
+        }
+        case "untilClose":
+          sink.bodyData(bytes, at, bytes.length);
+          return bytes.length;
+        case "trailers":
+          at = this.#readTrailers(bytes, at, sink);
+          break;
+        default:
+          this.#readFraming(bytes[at++] ?? 0);
+      }
+    }
+    return at;
+  }
+
+  #beginSize(): void {
+    this.#state = "size";
+    this.#left = 0;
+    this.#sizeDigits = 0;
+    this.#lineBytes = 0;
+  }
+
+  /** One byte between the data. */
+  #readFraming(byte: number): void {
+    switch (this.#state) {
+      case "size": {
+        const digit = hexDigit(byte);
+        if (digit >= 0) {
+          // 48 bits: no number that the runtime would round.
+          if (++this.#sizeDigits > 12) throw new BadMessage(400, "a chunk is too large");
+          this.#left = this.#left * 16 + digit;
+          return;
+        }
+        if (this.#sizeDigits === 0) throw new BadMessage(400, "a chunk has no size");
+        if (byte === cr) this.#state = "sizeEnd";
+        else if (byte === 59 || byte === 32 || byte === 9) this.#state = "extension";
+        else throw new BadMessage(400, "a chunk's size is not a number");
+        return;
+      }
+      case "extension":
+        if (byte === cr) this.#state = "sizeEnd";
+        else if (byte === lf || byte === 0) throw new BadMessage(400, "a chunk's line is broken");
+        else if (++this.#lineBytes > maxLineBytes) throw new BadMessage(400, "a chunk's line is too long");
+        return;
+      case "sizeEnd":
+        if (byte !== lf) throw new BadMessage(400, "a chunk's line is broken");
+        this.#trailers = "";
+        this.#state = this.#left === 0 ? "trailers" : "chunk";
+        return;
+      case "chunkCr":
+        if (byte !== cr) throw new BadMessage(400, "a chunk is longer than its size");
+        this.#state = "chunkLf";
+        return;
+      default:
+        if (byte !== lf) throw new BadMessage(400, "a chunk is longer than its size");
+        this.#beginSize();
+    }
+  }
+
+  /** Lines up to an empty one, which is nearly always the first. */
+  #readTrailers(bytes: Uint8Array, from: number, sink: BodySink): number {
+    let at = from;
+    while (at < bytes.length) {
+      const end = bytes.indexOf(lf, at);
+      const to = end < 0 ? bytes.length : end + 1;
+      this.#trailers += Buffer.prototype.latin1Slice.call(bytes, at, to);
+      at = to;
+      if (this.#trailers.length > maxTrailerBytes) throw new BadMessage(431, "too many trailers");
+      const isWhole = this.#trailers === "\r\n" || this.#trailers.endsWith("\r\n\r\n");
+      if (!isWhole) continue;
+      const trailers = this.#trailers === "\r\n" ? undefined : parseTrailers(this.#trailers);
+      this.#trailers = "";
+      this.#state = "none";
+      sink.bodyEnded(trailers);
+      break;
+    }
+    return at;
+  }
+}
+
+function hexDigit(byte: number): number {
+  if (byte >= 48 && byte <= 57) return byte - 48;
+  const lower = byte | 32;
+  return lower >= 97 && lower <= 102 ? lower - 87 : -1;
+}

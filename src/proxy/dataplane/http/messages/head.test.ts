@@ -1,0 +1,116 @@
+import { describe, expect, test } from "bun:test";
+import { BadMessage, chunkedBody, parseAnswerHead, parseRequestHead, untilClose } from "./head.ts";
+
+const request = (...lines: string[]) => parseRequestHead(`${lines.join("\r\n")}\r\n\r\n`);
+const get = (...lines: string[]) => request("GET / HTTP/1.1", "Host: a", ...lines);
+
+function statusOf(parse: () => unknown): number {
+  try {
+    parse();
+  } catch (error) {
+    if (error instanceof BadMessage) return error.status;
+    throw error;
+  }
+  return 200;
+}
+
+describe("a request's head", () => {
+  test("is read into names in lower case, without what belongs to the connection", () => {
+    const head = request(
+      "POST /a?b=c HTTP/1.1",
+      "Host: Shop.Example:8080",
+      "User-Agent:  x y  ",
+      "Connection: keep-alive, X-Mine",
+      "X-Mine: 1",
+      "Keep-Alive: 5",
+      "Proxy: http://evil",
+      "Content-Length: 12",
+    );
+    expect(head).toMatchObject({
+      method: "POST",
+      target: "/a?b=c",
+      host: "shop.example",
+      authority: "Shop.Example:8080",
+      headers: ["user-agent", "x y"],
+      length: 12,
+      isKept: true,
+    });
+  });
+
+  test("names its host in its first line too", () => {
+    expect(request("GET http://b.example/x HTTP/1.1", "Host: a")).toMatchObject({ host: "b.example", target: "/x" });
+    expect(request("GET http://b.example?x HTTP/1.1", "Host: a").target).toBe("/?x");
+    expect(request("GET / HTTP/1.1", "Host: a.").host).toBe("a");
+    expect(request("GET / HTTP/1.1", "Host: [::1]:80").host).toBe("[::1]");
+  });
+
+  test.each([
+    ["two lengths", ["Content-Length: 1", "Content-Length: 1"]],
+    ["a length that is a list", ["Content-Length: 1, 1"]],
+    ["a length with a sign", ["Content-Length: +1"]],
+    ["a length in another system", ["Content-Length: 0x1"]],
+    ["no length", ["Content-Length:"]],
+    ["a length and chunks", ["Content-Length: 1", "Transfer-Encoding: chunked"]],
+    ["a space before the colon", ["Content-Length : 1"]],
+    ["a line that goes on", ["X: 1", " 2"]],
+    ["a bare LF", ["X: 1\nTransfer-Encoding: chunked"]],
+    ["a bare CR", ["X: 1\rTransfer-Encoding: chunked"]],
+    ["a NUL", ["X: \0"]],
+    ["a name in brackets", ["(X): 1"]],
+    ["no name", [": 1"]],
+    ["no colon", ["X"]],
+    ["a second Host", ["Host: b"]],
+  ])("with %s is refused", (_, lines) => {
+    expect(statusOf(() => get(...lines))).toBe(400);
+  });
+
+  test.each([
+    ["GET / HTTP/1.1", 400],
+    ["GET  / HTTP/1.1\r\nHost: a", 400],
+    ["GET / HTTP/2.0\r\nHost: a", 400],
+    ["GET /a b HTTP/1.1\r\nHost: a", 400],
+    ["GET a HTTP/1.1\r\nHost: a", 400],
+    ["CONNECT a:443 HTTP/1.1\r\nHost: a", 400],
+    ["GET / HTTP/1.1\r\nHost: a/b", 400],
+    ["GET / HTTP/1.1\r\nHost: a@b", 400],
+    ["POST / HTTP/1.0\r\nTransfer-Encoding: chunked", 400],
+    ["POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: gzip, chunked", 501],
+    ["POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: xchunked", 501],
+    ["POST / HTTP/1.1\r\nHost: a\r\nExpect: tea", 417],
+    [`GET / HTTP/1.1\r\nHost: a${"\r\nX: 1".repeat(257)}`, 431],
+  ])("%j is answered with %d", (text, status) => {
+    expect(statusOf(() => request(text))).toBe(status);
+  });
+
+  test("says whether the connection is kept, and what it would rather speak", () => {
+    expect(get("Connection: close").isKept).toBe(false);
+    expect(request("GET / HTTP/1.0").isKept).toBe(false);
+    expect(request("GET / HTTP/1.0", "Connection: Keep-Alive").isKept).toBe(true);
+    expect(get("Connection: Upgrade", "Upgrade: websocket").upgrade).toBe("websocket");
+    expect(get("Upgrade: websocket").upgrade).toBeUndefined();
+    expect(get("Connection: Upgrade, HTTP2-Settings", "Upgrade: h2c", "HTTP2-Settings: AA")).toMatchObject({
+      upgrade: undefined,
+      headers: [],
+    });
+  });
+});
+
+describe("an answer's head", () => {
+  const answer = (method: string, ...lines: string[]) => parseAnswerHead(`${lines.join("\r\n")}\r\n\r\n`, method);
+
+  test("says how long the body is", () => {
+    expect(answer("GET", "HTTP/1.1 200 OK", "Content-Length: 5").length).toBe(5);
+    expect(answer("GET", "HTTP/1.1 200", "Transfer-Encoding: chunked").length).toBe(chunkedBody);
+    expect(answer("GET", "HTTP/1.1 200 OK")).toMatchObject({ length: untilClose, isKept: false });
+    expect(answer("GET", "HTTP/1.1 204 No Content").length).toBe(0);
+    expect(answer("HEAD", "HTTP/1.1 200 OK", "Content-Length: 5")).toMatchObject({
+      length: 0,
+      headers: ["content-length", "5"],
+    });
+    // Others forgive both; the connection is in doubt afterwards.
+    expect(answer("GET", "HTTP/1.1 200 OK", "Content-Length: 5", "Transfer-Encoding: chunked")).toMatchObject({
+      length: chunkedBody,
+      isKept: false,
+    });
+  });
+});

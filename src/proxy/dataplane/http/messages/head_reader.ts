@@ -1,0 +1,73 @@
+import { Buffer } from "node:buffer";
+import { tokenChars } from "./fields.ts";
+import { BadMessage } from "./head.ts";
+
+/** The size limit of one head: enough for large cookies, and small enough for many connections. */
+export const maxHeadBytes = 64 << 10;
+
+const end = Buffer.from("\r\n\r\n", "latin1");
+const nothing = Buffer.alloc(0);
+const [cr, lf] = [13, 10];
+
+/** Finds heads in a connection's bytes. Holds the beginning of one at most. */
+export class HeadReader {
+  #held: Buffer = nothing;
+  #heldBytes = 0;
+  #text: string | undefined;
+
+  /** Part of a head has arrived. */
+  get isWithin(): boolean {
+    return this.#heldBytes > 0;
+  }
+
+  get bufferedBytes(): number {
+    return this.#held.length;
+  }
+
+  /** Returns where the head ends in the chunk, or its length. Throws BadMessage if it is too large or is not HTTP. */
+  read(chunk: Uint8Array, from: number): number {
+    const found = this.#heldBytes > 0 ? -1 : Buffer.prototype.indexOf.call(chunk, end, from);
+    const to = found + end.length;
+    if (found < 0 || to - from > maxHeadBytes) return this.#readPart(chunk, from);
+    this.#text = Buffer.prototype.latin1Slice.call(chunk, from, to);
+    return to;
+  }
+
+  /** The head that was found, once; undefined until it is complete. */
+  take(): string | undefined {
+    const text = this.#text;
+    this.#text = undefined;
+    return text;
+  }
+
+  #readPart(chunk: Uint8Array, from: number): number {
+    const before = this.#heldBytes;
+    const held = this.#append(chunk.subarray(from, from + maxHeadBytes - before));
+    const found = held.indexOf(end, Math.max(0, before - 3));
+    if (found >= 0) {
+      this.#held = nothing;
+      this.#heldBytes = 0;
+      this.#text = held.toString("latin1", 0, found + end.length);
+      return from + found + end.length - before;
+    }
+    // These heads would never end, so their sender would wait for the timeout.
+    if (tokenChars[held[0] ?? 0] !== 1) throw new BadMessage(400, "the message is not HTTP");
+    for (let at = held.indexOf(lf, before); at >= 0; at = held.indexOf(lf, at + 1))
+      if (held[at - 1] !== cr) throw new BadMessage(400, "a line ends with LF instead of CRLF");
+    if (held.length >= maxHeadBytes) throw new BadMessage(431, `more than ${maxHeadBytes} bytes of headers`);
+    return chunk.length;
+  }
+
+  /** The buffer doubles, so that a head that arrives byte by byte is not copied for each byte. */
+  #append(bytes: Uint8Array): Buffer {
+    const needed = this.#heldBytes + bytes.length;
+    if (needed > this.#held.length) {
+      const larger = Buffer.allocUnsafeSlow(Math.min(maxHeadBytes, Math.max(256, needed * 2)));
+      this.#held.copy(larger, 0, 0, this.#heldBytes);
+      this.#held = larger;
+    }
+    this.#held.set(bytes, this.#heldBytes);
+    this.#heldBytes = needed;
+    return this.#held.subarray(0, needed);
+  }
+}

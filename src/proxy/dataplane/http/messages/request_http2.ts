@@ -1,0 +1,69 @@
+import { type HeaderList, oversizedHeaders } from "../../../../protocols/http2/connection.ts";
+import { readRequestHead } from "../../../../protocols/http2/request_head.ts";
+import type { ClientRequest } from "../interfaces.ts";
+import {
+  areValidHttp2Fields,
+  hostOf,
+  isValidMethod,
+  isValidTarget,
+  lengthOf,
+  maxFieldCount,
+  trimmedValue,
+} from "./fields.ts";
+import { chunkedBody } from "./head.ts";
+
+/** "malformed" resets the stream (RFC 9113, 8.1.1). A number is the status that rejects a well-formed request. */
+export type Http2RequestResult = ClientRequest | "malformed" | 400 | 431;
+
+/** Reads a request that arrived by HTTP/2. An accepted one means the same when it is written as HTTP/1.1. */
+export function readHttp2Request(list: HeaderList, isEnd: boolean): Http2RequestResult {
+  if (list === oversizedHeaders) return 431;
+  const head = readRequestHead(list);
+  if (head === undefined || !isValidMethod(head.method) || !areValidHttp2Fields(list, head.rest)) return "malformed";
+  const headers: string[] = [];
+  let authority = head.authority;
+  let cookie = "";
+  let length: number | undefined;
+  let expectsContinue = false;
+  for (let at = head.rest; at < list.length; at += 2) {
+    const [name, value] = [list[at] ?? "", trimmedValue(list[at + 1] ?? "")];
+    switch (name) {
+      case "host":
+        authority ??= value;
+        if (authority.toLowerCase() !== value.toLowerCase()) return "malformed";
+        break;
+      // It may come in pieces (RFC 9113, 8.2.3).
+      case "cookie":
+        cookie += cookie === "" ? value : `; ${value}`;
+        break;
+      case "content-length":
+        if (length !== undefined) return "malformed";
+        length = lengthOf(value);
+        if (length === undefined || (isEnd && length > 0)) return "malformed";
+        break;
+      case "expect":
+        expectsContinue = true;
+        break;
+      case "te":
+      case "proxy":
+        break;
+      default:
+        headers.push(name, value);
+    }
+  }
+  if (cookie !== "") headers.push("cookie", trimmedValue(cookie));
+  if (headers.length > maxFieldCount * 2) return 431;
+  const host = authority ? hostOf(authority) : undefined;
+  if (authority === undefined || host === undefined) return 400;
+  if (head.method === "CONNECT" || !isValidTarget(head.method, head.path)) return 400;
+  return {
+    method: head.method,
+    target: head.path,
+    host,
+    authority,
+    headers,
+    length: isEnd ? 0 : (length ?? chunkedBody),
+    upgrade: undefined,
+    expectsContinue: expectsContinue && !isEnd,
+  };
+}

@@ -1,0 +1,36 @@
+import type { Wire } from "../transport/wire.ts";
+import type { Headers, Spellings } from "./fields.ts";
+import { chunkedBody } from "./head.ts";
+
+/** Writes the parts of HTTP/1.1 messages. */
+
+export const noSpellings: Spellings = new Map();
+
+/** Names are written as their sender wrote them, else as in `defaults`, else in lower case. */
+export function headerLines(headers: Headers, spellings = noSpellings, defaults = noSpellings): string {
+  let text = "";
+  for (let at = 0; at < headers.length; at += 2) {
+    const name = headers[at] ?? "";
+    text += `${spellings.get(name) ?? defaults.get(name) ?? name}: ${headers[at + 1]}\r\n`;
+  }
+  return text;
+}
+
+/** "" if the end of the connection is the end of the body. */
+export function lengthLine(length: number, spellings = noSpellings, defaults = noSpellings): string {
+  if (length === chunkedBody) return headerLines(["transfer-encoding", "chunked"], spellings, defaults);
+  return length >= 0 ? headerLines(["content-length", String(length)], spellings, defaults) : "";
+}
+
+/** False: the wire is full. */
+export function writeChunk(wire: Wire, bytes: Uint8Array, from: number, to: number): boolean {
+  if (to === from) return true;
+  wire.writeText(`${(to - from).toString(16)}\r\n`);
+  const takesMore = wire.write(bytes, from, to);
+  wire.writeText("\r\n");
+  return takesMore;
+}
+
+export function writeLastChunk(wire: Wire, trailers: Headers | undefined): void {
+  wire.writeText(trailers === undefined ? "0\r\n\r\n" : `0\r\n${headerLines(trailers)}\r\n`);
+}

@@ -1,0 +1,100 @@
+import type { HttpBackend, HttpRoute } from "../../../../ingress/http_state.ts";
+import { Balancer } from "../../../balancer.ts";
+import type { Headers } from "../messages/fields.ts";
+import type { RouteFigures } from "../metrics.ts";
+import type { Endpoint, Endpoints } from "../upstream/endpoints.ts";
+import { Canary } from "./canary.ts";
+import type { LiveBackend } from "./live_backend.ts";
+
+export type { LiveBackend };
+
+/** The runtime data that the ingress proxy holds for a route of the state. */
+export interface LiveRoute {
+  readonly key: string;
+  readonly backends: readonly LiveBackend[];
+  /** Of their weights. */
+  readonly weight: number;
+  readonly canary: Canary | undefined;
+  readonly figures: RouteFigures;
+  /** The backends that its filters call. */
+  readonly filterBackends: ReadonlyMap<HttpBackend, LiveBackend>;
+}
+
+/** Balancers live as long as their back ends, so that one remembers what failed. */
+export class Backends {
+  readonly #endpoints: Endpoints;
+  readonly #nowMs: () => number;
+  #known = new Map<string, Balancer<Endpoint>>();
+  #next = new Map<string, Balancer<Endpoint>>();
+
+  constructor(endpoints: Endpoints, nowMs: () => number) {
+    this.#endpoints = endpoints;
+    this.#nowMs = nowMs;
+  }
+
+  want(state: HttpBackend): LiveBackend {
+    const key = balancerKey(state);
+    let balancer = this.#next.get(key);
+    if (balancer === undefined) {
+      balancer = this.#known.get(key) ?? new Balancer<Endpoint>({ nowMs: this.#nowMs });
+      this.#next.set(key, balancer);
+    }
+    return { state, balancer };
+  }
+
+  routeOf(route: HttpRoute, figures: RouteFigures): LiveRoute {
+    const backends = route.backends.filter(({ weight }) => weight > 0).map((backend) => this.want(backend));
+    const canary = route.backends.find((backend) => backend.canary !== undefined);
+    const called = filterBackends(route);
+    return {
+      key: route.key,
+      backends,
+      weight: backends.reduce((sum, { state }) => sum + state.weight, 0),
+      canary: canary?.canary && new Canary(this.want(canary), canary.canary),
+      figures,
+      filterBackends: new Map(called.map((backend) => [backend, this.want(backend)])),
+    };
+  }
+
+  /** Puts the endpoints of what was wanted into force. Returns when one that left was chosen last, at the latest. */
+  settle(wanted: Iterable<HttpBackend>): number {
+    let lastChoiceMs = Number.NEGATIVE_INFINITY;
+    for (const state of wanted) {
+      const endpoints = this.#endpoints.wantAll(state);
+      const chosenMs = this.#next.get(balancerKey(state))?.replace(endpoints);
+      lastChoiceMs = Math.max(lastChoiceMs, chosenMs ?? lastChoiceMs);
+    }
+    for (const [key, balancer] of this.#known)
+      if (!this.#next.has(key)) lastChoiceMs = Math.max(lastChoiceMs, balancer.replace([]));
+    this.#known = this.#next;
+    this.#next = new Map();
+    this.#endpoints.settle();
+    return lastChoiceMs;
+  }
+}
+
+/** Routes to one Service share a balancer only if they connect to it in the same way. */
+const balancerKey = ({ protocol, key, tls }: HttpBackend) => `${protocol} ${key} ${JSON.stringify(tls)}`;
+
+/** The backends that filters call: mirrors and authentication services. */
+export function filterBackends({ filters = [], backends }: HttpRoute): HttpBackend[] {
+  const all = [...filters, ...backends.flatMap((backend) => backend.filters ?? [])];
+  return all.flatMap((filter) => ("backend" in filter ? [filter.backend] : []));
+}
+
+/** Chooses the canary, or a backend by weight. `fraction` returns a random number in [0, 1). */
+export function chooseBackend(
+  { backends, weight, canary }: LiveRoute,
+  headers: Headers,
+  fraction: () => number,
+): LiveBackend | undefined {
+  const first = backends[0];
+  if (first !== undefined && canary?.takes(headers, first, fraction)) return canary.backend;
+  if (backends.length < 2) return first;
+  let at = fraction() * weight;
+  for (const backend of backends) {
+    at -= backend.state.weight;
+    if (at < 0) return backend;
+  }
+  return backends.at(-1);
+}

@@ -1,0 +1,102 @@
+import { describe, expect, test } from "bun:test";
+import type { HttpHost, HttpPathMatch, HttpRoute } from "../../../../ingress/http_state.ts";
+import { normalPath } from "./request_path.ts";
+import { RouteTable } from "./route_table.ts";
+
+const route = (key: string, path: HttpPathMatch, more: Partial<HttpRoute> = {}): HttpRoute => ({
+  key,
+  path,
+  backends: [],
+  ...more,
+});
+const host = (name: string, ...routes: HttpRoute[]): HttpHost => ({ name, routes });
+const everything: HttpPathMatch = { type: "prefix", value: "/" };
+
+function find(
+  hosts: readonly HttpHost[],
+  asked: string,
+  target = "/",
+  more: { method?: string; headers?: string[] } = {},
+) {
+  const table = new RouteTable(hosts, () => undefined);
+  const found = table.find({ method: "GET", headers: [], ...more, host: asked, target });
+  return typeof found === "string" ? found : found.route.key;
+}
+
+describe("the host", () => {
+  const hosts = [
+    host("", route("any", everything)),
+    { ...host("*.example.com", route("one", everything)), wildcardLabels: "one" as const },
+    host("*.many.com", route("many", everything)),
+    host("shop.example.com", route("shop", { type: "exact", value: "/only" })),
+  ];
+  test.each([
+    ["shop.example.com", "none"],
+    ["api.example.com", "one"],
+    ["a.b.example.com", "any"],
+    ["example.com", "any"],
+    ["a.b.many.com", "many"],
+    ["many.com", "any"],
+    ["other", "any"],
+  ])("%s is asked for by %s", (asked, key) => {
+    expect(find(hosts, asked)).toBe(key);
+  });
+});
+
+describe("the path", () => {
+  test.each<[HttpPathMatch["type"], string, string, boolean]>([
+    ["prefix", "/foo", "/foo", true],
+    ["prefix", "/foo", "/foo/", true],
+    ["prefix", "/foo", "/foo/bar?x=/y", true],
+    ["prefix", "/foo", "/foobar", false],
+    ["prefix", "/foo/", "/foo", true],
+    ["prefix", "/", "/any", true],
+    ["exact", "/foo", "/foo", true],
+    ["exact", "/foo", "/foo?a", true],
+    ["exact", "/foo", "/foo/", false],
+    ["regex", "/a(b|c)", "/ac/d", true],
+    ["regex", "/a(b|c)", "/x/ac", false],
+    ["regex", "(", "/(", false],
+    ["prefix", "/käse", "/k%C3%A4se/1", true],
+  ])("%s %s and %s", (type, value, target, fits) => {
+    expect(find([host("", route("it", { type, value }))], "a", target)).toBe(fits ? "it" : "none");
+  });
+
+  test.each([
+    ["/a/../b", "/b"],
+    ["/a/./b/", "/a/b/"],
+    ["//a///b", "/a/b"],
+    ["/%61dmin", "/admin"],
+    ["/a/..%2fb", "/b"],
+    ["/a%2F%2e%2E/", "/"],
+    ["/..", undefined],
+    ["/a%", undefined],
+    ["/a%00", undefined],
+    ["*", "*"],
+  ])("%s leads to %s, for no spelling may lead around a rule", (given, normal) => {
+    expect(normalPath(given)).toBe(normal);
+  });
+});
+
+test("method, headers and parameters choose among routes of one path, the first that fits", () => {
+  const hosts = [
+    host(
+      "",
+      route("post", everything, { method: "POST" }),
+      route("both", everything, {
+        headers: [{ name: "x-version", type: "exact", value: "2" }],
+        query: [{ name: "beta", type: "regex", value: "y.*" }],
+      }),
+      route("rest", everything),
+    ),
+  ];
+  expect(find(hosts, "a", "/", { method: "POST" })).toBe("post");
+  expect(find(hosts, "a", "/?beta=yes", { headers: ["x-version", "2"] })).toBe("both");
+  expect(find(hosts, "a", "/?beta=no", { headers: ["x-version", "2"] })).toBe("rest");
+  expect(find(hosts, "a", "/?beta=yes")).toBe("rest");
+});
+
+test("a query parameter is found after a second question mark", () => {
+  const hosts = [host("", route("it", everything, { query: [{ name: "b", type: "exact", value: "ä" }] }))];
+  expect(find(hosts, "a", "/?next=/x?y&b=%C3%A4")).toBe("it");
+});

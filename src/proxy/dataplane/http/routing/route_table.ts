@@ -1,0 +1,142 @@
+import type { HttpHost, HttpRoute } from "../../../../ingress/http_state.ts";
+import { literalPrefix } from "../../../../ingress/regex/regex_plan.ts";
+import { isGuarded } from "../../../../ingress/route_guards.ts";
+import { pathReadings } from "./path_readings.ts";
+import type { Pattern } from "./pattern.ts";
+import { asBytes, normalPath, pathOf } from "./request_path.ts";
+import { type Condition, conditionsOf, pathTest, type RoutedRequest } from "./route_conditions.ts";
+
+export { headerValue, type RoutedRequest } from "./route_conditions.ts";
+
+export interface Match<T> {
+  readonly route: HttpRoute;
+  /** The data that the table's owner stores with the route. */
+  readonly kept: T;
+  /** Normalised, without the query. */
+  readonly path: string;
+  /** The match of a regular expression, followed by its groups. */
+  readonly captures: readonly (string | undefined)[];
+  /** Other routes whose access control also applies, because the backend may take the request for one of theirs. */
+  readonly alsoGuardedBy?: readonly Match<T>[];
+}
+
+/** "badPath": the path leads above the root, has an invalid escape or has too many readings. */
+export type NoMatch = "none" | "badPath" | "tooLong";
+
+interface Entry<T> {
+  readonly route: HttpRoute;
+  readonly kept: T;
+  readonly matchPath: Pattern;
+  readonly conditions: readonly Condition[];
+  /** Later routes with a longer literal path, which this route's regular expression can hide. */
+  readonly hidden: Entry<T>[];
+}
+
+interface HostRoutes<T> {
+  readonly entries: readonly Entry<T>[];
+  readonly hasGuards: boolean;
+}
+
+interface Wildcard<T> extends HostRoutes<T> {
+  /** ".example.com" */
+  readonly suffix: string;
+  readonly isOneLabel: boolean;
+}
+
+/** The hosts and routes of one listener. `find` must wait for `patternsLoading`. */
+export class RouteTable<T> {
+  readonly #exact = new Map<string, HostRoutes<T>>();
+  /** The longest first. */
+  readonly #wildcards: Wildcard<T>[] = [];
+  #others: HostRoutes<T> = { entries: [], hasGuards: false };
+
+  constructor(hosts: readonly HttpHost[], keep: (route: HttpRoute) => T) {
+    for (const { name, wildcardLabels, routes } of hosts) {
+      const entries = routes.map((route) => entryOf(route, keep(route)));
+      const host = { entries, hasGuards: routes.some(isGuarded) };
+      if (host.hasGuards) noteHiddenRoutes(entries);
+      if (name === "") this.#others = host;
+      else if (name.startsWith("*."))
+        this.#wildcards.push({ ...host, suffix: name.slice(1), isOneLabel: wildcardLabels === "one" });
+      else this.#exact.set(name, host);
+    }
+    this.#wildcards.sort((a, b) => b.suffix.length - a.suffix.length);
+  }
+
+  find(request: RoutedRequest): Match<T> | NoMatch {
+    const rawPath = pathOf(request.target);
+    const path = normalPath(rawPath);
+    if (path === undefined) return "badPath";
+    const { entries, hasGuards } = this.#routesOf(request.host);
+    const match = firstMatch(entries, path, request);
+    if (typeof match === "string" || !hasGuards) return match;
+
+    const readings = pathReadings(rawPath);
+    if (readings === undefined) return "badPath";
+    const candidates = [...(match.alsoGuardedBy ?? [])];
+    for (const reading of readings) {
+      const other = reading === path ? "none" : firstMatch(entries, reading, request);
+      if (other === "tooLong") return other;
+      if (other !== "none") candidates.push(other, ...(other.alsoGuardedBy ?? []));
+    }
+    if (candidates.length === 0) return match;
+    return { ...match, alsoGuardedBy: candidates.filter(({ route }) => route !== match.route && isGuarded(route)) };
+  }
+
+  #routesOf(host: string): HostRoutes<T> {
+    const exact = this.#exact.get(host);
+    if (exact !== undefined) return exact;
+    for (const wildcard of this.#wildcards) {
+      const labels = host.length - wildcard.suffix.length;
+      if (labels <= 0 || !host.endsWith(wildcard.suffix)) continue;
+      if (!wildcard.isOneLabel || !host.slice(0, labels).includes(".")) return wildcard;
+    }
+    return this.#others;
+  }
+}
+
+function firstMatch<T>(
+  entries: readonly Entry<T>[],
+  path: string,
+  request: RoutedRequest,
+): Match<T> | "none" | "tooLong" {
+  for (const { route, kept, matchPath, conditions, hidden } of entries) {
+    const captures = matchPath(path);
+    if (captures === undefined) continue;
+    if (captures === "tooLong") return captures;
+    if (conditions.length > 0 && !conditions.every((holds) => holds(request))) continue;
+    const behind = hidden.length === 0 ? "none" : firstMatch(hidden, path, request);
+    if (behind === "none") return { route, kept, path, captures };
+    if (behind === "tooLong") return behind;
+    return { route, kept, path, captures, alsoGuardedBy: [behind, ...(behind.alsoGuardedBy ?? [])] };
+  }
+  return "none";
+}
+
+function entryOf<T>(route: HttpRoute, kept: T): Entry<T> {
+  const entry = { route, kept, conditions: conditionsOf(route), hidden: [] };
+  const matchPath = pathTest(route.path);
+  if (matchPath !== undefined) return { ...entry, matchPath };
+  if (!isGuarded(route)) return { ...entry, matchPath: () => undefined };
+  // Skipping a guarded route would pass its requests to an open one. Close everything that the pattern could match.
+  const prefix = asBytes(literalPrefix(route.path.value)).toLowerCase();
+  return {
+    ...entry,
+    route: { ...route, filters: [{ type: "answer", status: 503, body: "Service Unavailable\n" }] },
+    matchPath: (path) => (path.toLowerCase().startsWith(prefix) ? [] : undefined),
+  };
+}
+
+/** Routes are ordered by the length of their pattern, so an open "/(.*)" comes before a guarded "/api". */
+function noteHiddenRoutes<T>(entries: readonly Entry<T>[]): void {
+  const literals = entries.map(({ route: { path } }) =>
+    // A single dot, as in "/.env", is almost always meant literally.
+    path.type === "regex" ? literalPrefix(path.value.replace(/(?<!\\)\.(?![*+?{])/g, "\\.")) : path.value,
+  );
+  for (const [at, { route, hidden }] of entries.entries()) {
+    const literal = literals[at] ?? "";
+    if (literal === route.path.value) continue;
+    const isHidden = (other: number) => other > at && (literals[other]?.length ?? 0) > Math.max(1, literal.length);
+    hidden.push(...entries.filter((_, other) => isHidden(other)));
+  }
+}

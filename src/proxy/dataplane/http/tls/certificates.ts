@@ -1,0 +1,75 @@
+import { createPrivateKey, X509Certificate } from "node:crypto";
+import { describeError } from "../../../../env/log.ts";
+import type { HttpCertificate } from "../../../../ingress/http_state.ts";
+import type { KeyPair } from "../transport/wire.ts";
+
+/**
+ * Caches valid and invalid key pairs. A pair stays the same object while the state contains it, so the runtime's TLS
+ * context for it stays valid too.
+ */
+export class KeyPairs {
+  readonly #refused: (hosts: readonly string[], reason: string) => void;
+  #known = new Map<string, KeyPair | undefined>();
+  #next = new Map<string, KeyPair | undefined>();
+
+  constructor(refused: (hosts: readonly string[], reason: string) => void) {
+    this.#refused = refused;
+  }
+
+  /** undefined: the key does not fit the certificate, or one of them is none. */
+  want({ certificate, key, hosts }: HttpCertificate): KeyPair | undefined {
+    const name = certificate + key;
+    if (this.#next.has(name)) return this.#next.get(name);
+    const pair = this.#known.has(name) ? this.#known.get(name) : this.#check({ certificate, key }, hosts);
+    this.#next.set(name, pair);
+    return pair;
+  }
+
+  /** Forgets those that were not wanted since the last time. */
+  settle(): void {
+    this.#known = this.#next;
+    this.#next = new Map();
+  }
+
+  #check(pair: KeyPair, hosts: readonly string[]): KeyPair | undefined {
+    // A state that was restored without its keys.
+    if (pair.key === "") return undefined;
+    try {
+      if (new X509Certificate(pair.certificate).checkPrivateKey(createPrivateKey(pair.key))) return pair;
+      this.#refused(hosts, "the private key does not match the certificate");
+    } catch (error) {
+      this.#refused(hosts, describeError(error));
+    }
+    return undefined;
+  }
+}
+
+/** Which certificate a client gets, by the name that it asks for. */
+export class Certificates {
+  readonly #exact = new Map<string, KeyPair>();
+  readonly #wildcards = new Map<string, KeyPair>();
+  readonly #fallback: () => KeyPair;
+
+  /** Where two have the same name, the first one counts. `fallback`: for names that none has. */
+  constructor(certificates: readonly HttpCertificate[], pairs: KeyPairs, fallback: () => KeyPair) {
+    this.#fallback = fallback;
+    for (const certificate of certificates) {
+      const pair = pairs.want(certificate);
+      if (pair === undefined) continue;
+      for (const host of certificate.hosts) {
+        const isWildcard = host.startsWith("*.");
+        const known = isWildcard ? this.#wildcards : this.#exact;
+        const name = isWildcard ? host.slice(1) : host;
+        if (!known.has(name)) known.set(name, pair);
+      }
+    }
+    pairs.settle();
+  }
+
+  for(serverName: string): KeyPair {
+    const exact = this.#exact.get(serverName);
+    if (exact !== undefined) return exact;
+    const dot = serverName.indexOf(".");
+    return (dot > 0 ? this.#wildcards.get(serverName.slice(dot)) : undefined) ?? this.#fallback();
+  }
+}

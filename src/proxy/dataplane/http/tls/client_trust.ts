@@ -1,0 +1,36 @@
+import type { HttpHost, HttpListener } from "../../../../ingress/http_state.ts";
+import type { ClientTrust } from "../transport/wire.ts";
+
+/** The hosts whose TLS handshakes request a client certificate. */
+export class ClientTrusts {
+  /** By the name of a host's table, also for hosts without a CA, because only the most exact name counts. */
+  readonly #hosts = new Map<string, ClientTrust | undefined>();
+  readonly #byContent = new Map<string, ClientTrust>();
+
+  /** An unchanged CA remains the same object as in `previous`, so that its TLS context is reused. */
+  constructor(listeners: readonly HttpListener[], previous?: ClientTrusts) {
+    const before = previous === undefined ? undefined : previous.#byContent;
+    for (const host of listeners.flatMap(({ tls, hosts }) => (tls ? hosts : []))) {
+      const wanted = trustOf(host);
+      if (wanted === undefined || this.#hosts.get(host.name) !== undefined) {
+        this.#hosts.set(host.name, this.#hosts.get(host.name));
+        continue;
+      }
+      const content = `${wanted.ca}\0${wanted.crl}`;
+      const trust = this.#byContent.get(content) ?? before?.get(content) ?? wanted;
+      this.#byContent.set(content, trust);
+      this.#hosts.set(host.name, trust);
+    }
+  }
+
+  for(serverName: string): ClientTrust | undefined {
+    if (this.#byContent.size === 0) return undefined;
+    const name = [serverName, serverName.replace(/^[^.]+/, "*")].find((one) => this.#hosts.has(one));
+    return this.#hosts.get(name ?? "");
+  }
+}
+
+function trustOf({ routes }: HttpHost): ClientTrust | undefined {
+  const filter = routes.flatMap(({ filters = [] }) => filters).find((one) => one.type === "clientCertificate");
+  return filter && { ca: filter.ca, crl: filter.crl };
+}

@@ -1,0 +1,52 @@
+import { generateKeyPairSync, randomBytes, sign } from "node:crypto";
+import type { KeyPair } from "../transport/wire.ts";
+
+/**
+ * A self-signed certificate for hosts that have no certificate. Clients that verify it get an error, and the others are
+ * served. It is encoded by hand (RFC 5280), because a certificate library would use more memory than the rest of this
+ * process.
+ */
+
+type Der = Buffer;
+
+function der(tag: number, ...parts: readonly Uint8Array[]): Der {
+  const content = Buffer.concat(parts);
+  const { length } = content;
+  const size = length < 128 ? [length] : length < 256 ? [0x81, length] : [0x82, length >> 8, length & 255];
+  return Buffer.concat([Buffer.from([tag, ...size]), content]);
+}
+const [sequence, set, oid, utf8, integer, bits, octets, time] = [0x30, 0x31, 0x06, 0x0c, 0x02, 0x03, 0x04, 0x18];
+const hex = (digits: string) => Buffer.from(digits, "hex");
+
+const ecdsaWithSha256 = der(sequence, der(oid, hex("2a8648ce3d040302")));
+const commonName = hex("550403");
+const alternativeNames = hex("551d11");
+
+const timeText = (epochMs: number) =>
+  Buffer.from(`${new Date(epochMs).toISOString().replace(/\D/g, "").slice(0, 14)}Z`);
+
+/** Good for ten years from the day before `nowMs`. */
+export function selfSigned(name: string, nowMs: number): KeyPair {
+  const dayMs = 86_400_000;
+  const { privateKey, publicKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
+  const subject = der(sequence, der(set, der(sequence, der(oid, commonName), der(utf8, Buffer.from(name)))));
+  const names = der(sequence, der(0x82, Buffer.from(name)));
+  const body = der(
+    sequence,
+    der(0xa0, der(integer, Buffer.from([2]))),
+    der(integer, Buffer.concat([Buffer.from([1]), randomBytes(15)])),
+    ecdsaWithSha256,
+    subject,
+    der(sequence, der(time, timeText(nowMs - dayMs)), der(time, timeText(nowMs + 3650 * dayMs))),
+    subject,
+    publicKey.export({ type: "spki", format: "der" }),
+    der(0xa3, der(sequence, der(sequence, der(oid, alternativeNames), der(octets, names)))),
+  );
+  const signature = sign("sha256", body, privateKey);
+  const whole = der(sequence, body, ecdsaWithSha256, der(bits, Buffer.from([0]), signature));
+  const lines = whole.toString("base64").replace(/.{64}/g, "$&\n").trimEnd();
+  return {
+    certificate: `-----BEGIN CERTIFICATE-----\n${lines}\n-----END CERTIFICATE-----\n`,
+    key: privateKey.export({ type: "pkcs8", format: "pem" }).toString(),
+  };
+}

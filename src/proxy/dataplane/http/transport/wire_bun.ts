@@ -1,0 +1,445 @@
+import { Buffer } from "node:buffer";
+import { X509Certificate } from "node:crypto";
+import { checkServerIdentity } from "node:tls";
+import type { Socket, TLSOptions, TLSUpgradeOptions } from "bun";
+import { type Libc, loadLibc } from "../../../../env/real/net/libc.ts";
+import type { StreamEvents } from "../../relay/stream.ts";
+import { SecureContexts } from "../tls/secure_contexts.ts";
+import {
+  type AcceptedWire,
+  type ClientTrust,
+  closeTimeoutMs,
+  noEvents,
+  notRequested,
+  type PeerCertificate,
+  type TlsHost,
+  type WireConnectOptions,
+  type Wires,
+} from "./wire.ts";
+
+/**
+ * Bun.listen and Bun.connect under HTTP. Beyond what tcp_bun.ts says of them (Bun 1.4.5):
+ * - An accepted socket starts with a timeout of 120 s that traffic does not renew.
+ * - A listener asks its `serverName` handler for the context of a handshake, as node:tls has it do.
+ * - `handshake` also reports a failed one. A TLS session is not resumed under a context with another client CA.
+ * - With TLS, `end()` waits for the peer's close_notify, and `close()` does not.
+ * - After `upgradeTLS`, the plain socket's handlers still see the encrypted bytes.
+ */
+
+const keepAliveMs = 60_000;
+
+/**
+ * What one wire writes while events are told is gathered here, and written when the event is over or another wire writes: one system call
+ * and one record of TLS where a head, a chunk's size and a chunk would take three.
+ */
+const batch = Buffer.allocUnsafeSlow(64 << 10);
+/** Larger pieces are written as they are. */
+const smallBytes = 16 << 10;
+let batched = 0;
+let batchOwner: BunWire | undefined;
+let eventDepth = 0;
+
+function flushBatch(): void {
+  const owner = batchOwner;
+  const length = batched;
+  batchOwner = undefined;
+  batched = 0;
+  if (owner !== undefined && length > 0) owner.pass(batch, 0, length, true);
+}
+
+class BunWire implements AcceptedWire {
+  events: StreamEvents = noEvents;
+  protocol = "";
+  writtenBytes = 0;
+  whenClosed: (() => void) | undefined;
+  socket: Socket<BunWire>;
+  /** Of an accepted TLS connection. */
+  tls: ServerTls | undefined;
+  #queue: Uint8Array[] = [];
+  #queuedBytes = 0;
+  #finishing = false;
+  #closing = false;
+  #gone = false;
+
+  constructor(socket: Socket<BunWire>) {
+    this.socket = socket;
+    socket.data = this;
+    socket.timeout(0);
+  }
+
+  get unwrittenBytes(): number {
+    return this.#queuedBytes + (batchOwner === this ? batched : 0);
+  }
+
+  address(): string {
+    return this.#gone ? "" : this.socket.remoteAddress;
+  }
+
+  startTls(first: Uint8Array, secured: () => void): void {
+    if (this.tls === undefined || this.#gone) return;
+    this.tls.secured = secured;
+    this.tls.upgrade?.(this, first);
+  }
+
+  peerCertificate({ ca, crl }: ClientTrust): PeerCertificate {
+    const { trust, peer = notRequested } = this.tls ?? {};
+    return trust?.ca === ca && trust.crl === crl ? peer : notRequested;
+  }
+
+  writeText(text: string): void {
+    if (this.#gone) return;
+    if (text.length > batch.length) {
+      const bytes = Buffer.from(text, "latin1");
+      this.write(bytes, 0, bytes.length);
+      return;
+    }
+    this.#own(text.length);
+    batched += batch.write(text, batched, "latin1");
+    if (eventDepth === 0) flushBatch();
+  }
+
+  write(bytes: Uint8Array, from: number, to: number): boolean {
+    if (this.#gone) return true;
+    const length = to - from;
+    if (length <= smallBytes) {
+      this.#own(length);
+      if (length < 64) for (let at = from; at < to; at++) batch[batched++] = bytes[at] ?? 0;
+      else {
+        batch.set(from === 0 && to === bytes.length ? bytes : bytes.subarray(from, to), batched);
+        batched += length;
+      }
+      if (eventDepth === 0) flushBatch();
+    } else {
+      if (batchOwner === this) flushBatch();
+      this.pass(bytes, from, to, false);
+    }
+    return this.#queuedBytes === 0;
+  }
+
+  #own(length: number): void {
+    if (batchOwner !== this || batched + length > batch.length) {
+      flushBatch();
+      batchOwner = this;
+    }
+  }
+
+  /** To the kernel, or to the queue. */
+  pass(bytes: Uint8Array, from: number, to: number, isShared: boolean): void {
+    if (this.#gone) return;
+    let at = from;
+    if (this.#queuedBytes === 0) at += Math.max(0, this.socket.write(bytes, from, to - from));
+    this.writtenBytes += at - from;
+    if (at >= to) return;
+    // A small rest is copied, so that it does not hold the whole chunk for a slow reader.
+    const rest =
+      isShared || (to - at) * 2 < bytes.length ? new Uint8Array(bytes.subarray(at, to)) : bytes.subarray(at, to);
+    this.#queue.push(rest);
+    this.#queuedBytes += rest.length;
+  }
+
+  pause(): void {
+    if (!this.#gone) this.socket.pause();
+  }
+
+  resume(): void {
+    if (!this.#gone) this.socket.resume();
+  }
+
+  finish(): void {
+    if (batchOwner === this) flushBatch();
+    this.#finishing = true;
+    if (this.#queuedBytes === 0 && !this.#gone) this.socket.shutdown();
+  }
+
+  close(): void {
+    if (batchOwner === this) flushBatch();
+    if (this.#closing || this.#gone) return;
+    this.#closing = true;
+    this.socket.timeout(closeTimeoutMs / 1000);
+    if (this.#queuedBytes === 0) this.#end();
+  }
+
+  /** The kernel delivers what it has, without waiting for the peer here. */
+  #end(): void {
+    this.socket.end();
+    if (!this.#gone) this.socket.close();
+  }
+
+  keepAlive(): void {
+    if (!this.#gone) this.socket.setKeepAlive(true, keepAliveMs);
+  }
+
+  reset(): void {
+    if (batchOwner === this) {
+      batchOwner = undefined;
+      batched = 0;
+    }
+    this.#queue = [];
+    this.#queuedBytes = 0;
+    if (!this.#gone) this.socket.terminate();
+  }
+
+  /** The kernel takes more. */
+  drain(): void {
+    if (this.#queuedBytes === 0) return;
+    while (this.#queue.length > 0) {
+      const chunk = this.#queue[0];
+      if (chunk === undefined || this.#gone) return;
+      const written = Math.max(0, this.socket.write(chunk));
+      this.#queuedBytes -= written;
+      this.writtenBytes += written;
+      if (this.#closing && written > 0) this.socket.timeout(closeTimeoutMs / 1000);
+      if (written < chunk.length) {
+        this.#queue[0] = chunk.subarray(written);
+        return;
+      }
+      this.#queue.shift();
+    }
+    if (this.#closing) this.#end();
+    else if (this.#finishing) this.socket.shutdown();
+    this.events.drained();
+  }
+
+  gone(error: Error | undefined): void {
+    if (this.#gone) return;
+    this.#gone = true;
+    if (batchOwner === this) {
+      batchOwner = undefined;
+      batched = 0;
+    }
+    const lost = this.#queuedBytes > 0 ? new Error("closed before all data was written") : undefined;
+    this.#queue = [];
+    this.#queuedBytes = 0;
+    try {
+      this.events.closed(error ?? lost);
+    } finally {
+      this.whenClosed?.();
+    }
+  }
+}
+
+interface ServerTls {
+  /** Starts the handshake on a socket that was accepted without TLS. */
+  readonly upgrade: ((wire: BunWire, first: Uint8Array) => void) | undefined;
+  secured?: () => void;
+  /** Set if the handshake requested a client certificate. */
+  trust?: ClientTrust;
+  peer?: PeerCertificate;
+}
+
+let tellFault: (error: unknown) => void = () => {};
+
+function fault(wire: BunWire, error: unknown): void {
+  tellFault(error);
+  wire.reset();
+}
+
+/** Tells an event. */
+function told(wire: BunWire | undefined, tell: (wire: BunWire) => void): void {
+  if (wire === undefined) return;
+  eventDepth++;
+  try {
+    tell(wire);
+  } catch (error) {
+    fault(wire, error);
+  } finally {
+    if (--eventDepth === 0) flushBatch();
+  }
+}
+
+const ended = (wire: BunWire) => wire.events.ended();
+const drained = (wire: BunWire) => wire.drain();
+
+/** One set of handlers for every socket: what differs is in socket.data. */
+const handlers = {
+  data(socket: Socket<BunWire>, chunk: Uint8Array) {
+    eventDepth++;
+    try {
+      socket.data?.events.data(chunk);
+    } catch (error) {
+      fault(socket.data, error);
+    } finally {
+      if (--eventDepth === 0) flushBatch();
+    }
+  },
+  drain(socket: Socket<BunWire>) {
+    told(socket.data, drained);
+  },
+  end(socket: Socket<BunWire>) {
+    told(socket.data, ended);
+  },
+  close(socket: Socket<BunWire>, error?: Error) {
+    told(socket.data, (wire) => wire.gone(error));
+  },
+  error(socket: Socket<BunWire>, error: Error) {
+    told(socket.data, (wire) => wire.gone(error));
+    socket.terminate();
+  },
+  timeout(socket: Socket<BunWire>) {
+    socket.terminate();
+  },
+};
+
+function peerCertificateOf(socket: Socket<BunWire>, error: Error | null): PeerCertificate {
+  const { raw } = socket.getPeerCertificate() ?? {};
+  if (raw === undefined) return { status: "none" };
+  const certificate = new X509Certificate(raw);
+  if (!error) return { status: "verified", certificate };
+  return { status: "failed", certificate, reason: "code" in error ? String(error.code) : error.message };
+}
+
+/** The options and handlers of a server's TLS sockets. */
+function serverTls(tlsHost: (serverName: string) => TlsHost) {
+  const contexts = new SecureContexts();
+  const socket = {
+    ...handlers,
+    serverName(_server: unknown, name: unknown, socket: Socket<BunWire> | undefined) {
+      const host = tlsHost(typeof name === "string" ? name.toLowerCase() : "");
+      const tls = socket?.data?.tls;
+      if (host.clientTrust !== undefined && tls !== undefined) {
+        tls.trust = host.clientTrust;
+        // A missing or invalid certificate is the route's to reject, with a response that says so.
+        socket?.setVerifyMode(true, false);
+      }
+      return contexts.of(host).context;
+    },
+    handshake(socket: Socket<BunWire>, isDone: boolean, error: Error | null) {
+      const { data: wire } = socket;
+      const { tls } = wire;
+      const secured = tls?.secured;
+      if (!isDone || tls === undefined) return void socket.terminate();
+      if (secured === undefined) return;
+      delete tls.secured;
+      wire.protocol = socket.alpnProtocol || "";
+      told(wire, () => {
+        if (tls.trust !== undefined) tls.peer = peerCertificateOf(socket, error);
+        secured();
+      });
+    },
+  };
+  const secureContext = contexts.of({ pair: tlsHost("").pair, clientTrust: undefined }).context;
+  // Sound: Bun takes the native context of node:tls, but its types do not say so.
+  const tls = { secureContext, ALPNProtocols: protocolList(["h2", "http/1.1"]) } as TLSOptions;
+  return { tls, socket };
+}
+
+const [tcpLevel, tcpNotsentLowat] = [6, 25];
+const maxUnsentBytes = 512 << 10;
+
+/** Otherwise the kernel holds 4 MB for each client that reads nothing. Accepted sockets inherit the option. */
+function limitUnsentBytes(libc: Libc, listener: number): void {
+  libc.setsockopt(listener, tcpLevel, tcpNotsentLowat, new Uint8Array(Int32Array.of(maxUnsentBytes).buffer), 4);
+}
+
+export const bunWires: Wires = {
+  async listen({ address, port, tlsHost, hasPreamble = false }, accept) {
+    const libc = await loadLibc().catch(() => undefined);
+    const secure = tlsHost && serverTls(tlsHost);
+    const upgrade = (wire: BunWire, initialData: Uint8Array) => {
+      const plain: Socket<BunWire | undefined> = wire.socket;
+      plain.data = undefined;
+      const options = { ...secure, data: wire, isServer: true, ...(initialData.length > 0 ? { initialData } : {}) };
+      // Sound: `isServer` and `initialData` are what node:tls passes.
+      const [raw, encrypted] = plain.upgradeTLS(options as TLSUpgradeOptions<BunWire>);
+      (raw as Socket<BunWire | undefined>).data = undefined;
+      wire.socket = encrypted;
+      encrypted.timeout(0);
+    };
+    const open = (socket: Socket<BunWire>) => {
+      const wire = new BunWire(socket);
+      if (secure !== undefined) wire.tls = { upgrade: hasPreamble ? upgrade : undefined };
+      told(wire, accept);
+    };
+    const common = { hostname: address, port, allowHalfOpen: true, reusePort: true, ipv6Only: address === "::" };
+    const server =
+      secure === undefined || hasPreamble
+        ? Bun.listen<BunWire>({ ...common, socket: { ...handlers, open } })
+        : Bun.listen<BunWire>({ ...common, tls: secure.tls, socket: { ...secure.socket, open } });
+    // Sound: a listener has its descriptor, but Bun's types do not say so.
+    if (libc !== undefined) limitUnsentBytes(libc, (server as unknown as { readonly fd: number }).fd);
+    return { port: server.port, stop: () => server.stop(false) };
+  },
+
+  connect({ address, port, tls }: WireConnectOptions, outcome) {
+    let isSettled = false;
+    let handshaking: Socket<BunWire> | undefined;
+    const failed = (error: Error) => {
+      if (isSettled) return;
+      isSettled = true;
+      eventDepth++;
+      try {
+        outcome.failed(error);
+      } finally {
+        if (--eventDepth === 0) flushBatch();
+      }
+    };
+    const opened = (socket: Socket<BunWire>) => {
+      // Cancelled meanwhile: Bun has no way to give up an attempt, so it ends here.
+      if (isSettled) return void socket.terminate();
+      isSettled = true;
+      handshaking = undefined;
+      const wire = new BunWire(socket);
+      wire.protocol = tls === undefined ? "" : socket.alpnProtocol || "";
+      told(wire, (opened) => outcome.opened(opened));
+    };
+    const common = { hostname: address, port, allowHalfOpen: true };
+    const socket = { ...handlers, connectError() {} };
+    const attempt =
+      tls === undefined
+        ? Bun.connect<BunWire>({ ...common, socket: { ...socket, open: opened } })
+        : Bun.connect<BunWire>({
+            ...common,
+            tls: {
+              rejectUnauthorized: false,
+              serverName: tls.serverName,
+              ...(tls.verify?.ca === undefined ? {} : { ca: tls.verify.ca }),
+              ...(tls.protocols.length > 0 ? { ALPNProtocols: protocolList(tls.protocols) } : {}),
+            },
+            socket: {
+              ...socket,
+              open(socket) {
+                if (isSettled) socket.terminate();
+                else handshaking = socket;
+              },
+              handshake(socket, _isDone, error) {
+                const problem = handshakeProblem(socket, error, tls.verify?.name);
+                if (problem === undefined) return opened(socket);
+                failed(problem);
+                socket.terminate();
+              },
+              close(socket, error) {
+                failed(error ?? new Error("closed before the TLS handshake"));
+                handlers.close(socket, error);
+              },
+            },
+          });
+    attempt.catch((error: unknown) => failed(error instanceof Error ? error : new Error(String(error))));
+    return {
+      cancel() {
+        isSettled = true;
+        handshaking?.terminate();
+      },
+    };
+  },
+
+  faultsTo(tell) {
+    tellFault = tell;
+  },
+
+  afterEvents: (callback) => void setImmediate(callback),
+};
+
+/** `name`: what the backend's certificate must be valid for; undefined if any will do. */
+function handshakeProblem(socket: Socket<BunWire>, error: Error | null, name: string | undefined): Error | undefined {
+  // Bun also reports a failure for a certificate that it does not trust, so the cipher decides.
+  if (!socket.getCipher()?.name) return new Error("the TLS handshake failed");
+  if (name === undefined) return undefined;
+  // Bun compares the certificate with the SNI name, after the chain has passed. The name that counts may be another.
+  const isOtherName = !!error && "code" in error && error.code === "ERR_TLS_CERT_ALTNAME_INVALID";
+  return error && !isOtherName ? error : checkServerIdentity(name, socket.getPeerCertificate());
+}
+
+/** As ALPN has it on the wire: each with its length before it. */
+function protocolList(names: readonly string[]): string {
+  return names.map((name) => String.fromCharCode(name.length) + name).join("");
+}

@@ -1,0 +1,60 @@
+import type { ByteDuplex, Http2Connection } from "../../../../protocols/http2/connection.ts";
+import type { StreamEvents } from "../../relay/stream.ts";
+import type { Wire } from "./wire.ts";
+
+/** Adapts a wire for an HTTP/2 connection. */
+export class WireBytes implements ByteDuplex, StreamEvents {
+  readonly #wire: Wire;
+  #http2: Http2Connection | undefined;
+  #gone: (() => void) | undefined;
+
+  constructor(wire: Wire) {
+    this.#wire = wire;
+  }
+
+  /** From now on. `gone`: the wire is closed. */
+  feed(http2: Http2Connection, gone: () => void): void {
+    this.#http2 = http2;
+    this.#gone = gone;
+    this.#wire.events = this;
+  }
+
+  write(bytes: Uint8Array, taken?: () => void): void {
+    this.#wire.write(bytes, 0, bytes.length);
+    // Where something waits, the wire may hold a view of these bytes: they are left to it.
+    if (taken !== undefined && this.#wire.unwrittenBytes === 0) taken();
+  }
+
+  end(): void {
+    this.#wire.close();
+  }
+
+  pause(): void {
+    this.#wire.pause();
+  }
+
+  resume(): void {
+    this.#wire.resume();
+  }
+
+  get bufferedAmount(): number {
+    return this.#wire.unwrittenBytes;
+  }
+
+  data(chunk: Uint8Array): void {
+    this.#http2?.receive(chunk);
+  }
+
+  drained(): void {
+    this.#http2?.drained();
+  }
+
+  ended(): void {
+    this.#http2?.lost("closed by the peer");
+  }
+
+  closed(): void {
+    this.#http2?.lost("closed");
+    this.#gone?.();
+  }
+}

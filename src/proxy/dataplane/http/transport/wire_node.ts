@@ -1,0 +1,217 @@
+import net from "node:net";
+import tls from "node:tls";
+import { listening, opening } from "../../relay/node_sockets.ts";
+import type { StreamEvents } from "../../relay/stream.ts";
+import { SecureContexts } from "../tls/secure_contexts.ts";
+import {
+  type AcceptedWire,
+  closeTimeoutMs,
+  noEvents,
+  notRequested,
+  type PeerCertificate,
+  type TlsHost,
+  type Wires,
+} from "./wire.ts";
+
+/** node:net and node:tls, for Deno and Node. They buffer unwritten data and batch the writes of one event-loop tick. */
+
+const keepAliveMs = 60_000;
+
+let tellFault: (error: unknown) => void = () => {};
+
+type Handshake = (plain: net.Socket, secured: (socket: tls.TLSSocket) => void) => void;
+
+class NodeWire implements AcceptedWire {
+  events: StreamEvents = noEvents;
+  protocol = "";
+  writtenBytes = 0;
+  whenClosed: (() => void) | undefined;
+  #socket: net.Socket;
+  readonly #handshake: Handshake | undefined;
+  #isCorked = false;
+  #isClosed = false;
+  #failure: Error | undefined;
+
+  constructor(socket: net.Socket, handshake?: Handshake) {
+    this.#socket = socket;
+    this.#handshake = handshake;
+    this.#attach(socket);
+  }
+
+  #attach(socket: net.Socket): void {
+    this.#socket = socket;
+    if (socket instanceof tls.TLSSocket) this.protocol = socket.alpnProtocol || "";
+    socket.on("data", this.#data).on("drain", this.#drained).on("end", this.#ended).on("close", this.#closed);
+    socket.on("error", (error) => {
+      this.#failure = error;
+    });
+  }
+
+  readonly #data = (chunk: Uint8Array) => this.#told(() => this.events.data(chunk));
+  readonly #drained = () => this.#told(() => this.events.drained());
+  readonly #ended = () => this.#told(() => this.events.ended());
+
+  readonly #closed = (): void => {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#told(() => this.events.closed(this.#failure));
+    this.whenClosed?.();
+  };
+
+  startTls(first: Uint8Array, secured: () => void): void {
+    const plain = this.#socket;
+    plain.pause().off("data", this.#data).off("drain", this.#drained).off("end", this.#ended);
+    if (first.length > 0) plain.unshift(first);
+    this.#handshake?.(plain, (socket) => {
+      this.#attach(socket);
+      this.#told(secured);
+    });
+  }
+
+  /** node:tls requests client certificates for a whole listener or not at all, and Deno's reports any client as authorized. */
+  peerCertificate(): PeerCertificate {
+    return notRequested;
+  }
+
+  #told(tell: () => void): void {
+    try {
+      tell();
+    } catch (error) {
+      tellFault(error);
+      this.reset();
+    }
+  }
+
+  get unwrittenBytes(): number {
+    return this.#socket.writableLength;
+  }
+
+  address(): string {
+    return this.#socket.remoteAddress?.replace(/^::ffff:/, "") ?? "";
+  }
+
+  writeText(text: string): void {
+    if (this.#socket.destroyed) return;
+    this.#cork();
+    this.#socket.write(text, "latin1", () => this.#wrote(text.length));
+  }
+
+  write(bytes: Uint8Array, from: number, to: number): boolean {
+    if (this.#socket.destroyed) return true;
+    this.#cork();
+    return this.#socket.write(from === 0 && to === bytes.length ? bytes : bytes.subarray(from, to), () =>
+      this.#wrote(to - from),
+    );
+  }
+
+  #wrote(bytes: number): void {
+    this.writtenBytes += bytes;
+  }
+
+  #cork(): void {
+    if (this.#isCorked) return;
+    this.#isCorked = true;
+    this.#socket.cork();
+    process.nextTick(() => {
+      this.#isCorked = false;
+      this.#socket.uncork();
+    });
+  }
+
+  pause(): void {
+    this.#socket.pause();
+  }
+
+  resume(): void {
+    this.#socket.resume();
+  }
+
+  finish(): void {
+    this.#socket.end();
+  }
+
+  close(): void {
+    const socket = this.#socket;
+    socket.setTimeout(closeTimeoutMs, () => socket.destroy());
+    socket.resume();
+    if (socket.writableFinished) socket.destroy();
+    else socket.once("finish", () => socket.destroy()).end();
+  }
+
+  keepAlive(): void {
+    this.#socket.setKeepAlive(true, keepAliveMs);
+  }
+
+  reset(): void {
+    if (this.#socket instanceof tls.TLSSocket) this.#socket.destroy();
+    else this.#socket.resetAndDestroy();
+  }
+}
+
+/** Runs server handshakes on sockets that are already accepted. */
+function handshakes(tlsHost: (serverName: string) => TlsHost): Handshake {
+  const contexts = new SecureContexts();
+  const { certificate, key } = tlsHost("").pair;
+  const pending = new Map<string, (socket: tls.TLSSocket) => void>();
+  const keyOf = (socket: net.Socket) => `${socket.remoteAddress} ${socket.remotePort} ${socket.localAddress}`;
+  const server = tls.createServer(
+    {
+      allowHalfOpen: true,
+      cert: certificate,
+      key,
+      minVersion: "TLSv1.2",
+      ALPNProtocols: ["h2", "http/1.1"],
+      SNICallback: (name, done) => done(null, contexts.of({ ...tlsHost(name.toLowerCase()), clientTrust: undefined })),
+    },
+    (socket) => {
+      const secured = pending.get(keyOf(socket));
+      if (secured === undefined) socket.destroy();
+      else secured(socket);
+    },
+  );
+  server.on("tlsClientError", (_error, socket) => socket.destroy());
+  return (plain, secured) => {
+    const key = keyOf(plain);
+    pending.set(key, secured);
+    plain.once("close", () => {
+      if (pending.get(key) === secured) pending.delete(key);
+    });
+    server.emit("connection", plain);
+  };
+}
+
+export const nodeWires: Wires = {
+  listen({ address, port, tlsHost }, accept) {
+    const handshake = tlsHost && handshakes(tlsHost);
+    const server = net.createServer({ allowHalfOpen: true, noDelay: true }, (socket) =>
+      accept(new NodeWire(socket, handshake)),
+    );
+    return listening(server, { host: address, port, reusePort: true, ipv6Only: address === "::" });
+  },
+
+  connect({ address, port, tls: secure }, outcome) {
+    const options = { host: address, port, allowHalfOpen: true, noDelay: true };
+    const socket =
+      secure === undefined
+        ? net.connect(options)
+        : tls.connect({
+            ...options,
+            rejectUnauthorized: secure.verify !== undefined,
+            checkServerIdentity: (_host: string, certificate: tls.PeerCertificate) =>
+              secure.verify && tls.checkServerIdentity(secure.verify.name, certificate),
+            ...(secure.verify?.ca === undefined ? {} : { ca: secure.verify.ca }),
+            ALPNProtocols: [...secure.protocols],
+            ...(secure.serverName === "" ? {} : { servername: secure.serverName }),
+          });
+    return opening(socket, secure === undefined ? "connect" : "secureConnect", {
+      opened: () => outcome.opened(new NodeWire(socket)),
+      failed: (error) => outcome.failed(error),
+    });
+  },
+
+  faultsTo(tell) {
+    tellFault = tell;
+  },
+
+  afterEvents: (callback) => void setImmediate(callback),
+};

@@ -1,0 +1,80 @@
+import type { AffinityCookie } from "../../../../ingress/http_nginx.ts";
+import type { Headers } from "../messages/fields.ts";
+import { cookieValue } from "../routing/cookies.ts";
+import type { LiveBackend } from "../routing/live_backend.ts";
+import { expand, type RequestContext } from "../routing/nginx_variables.ts";
+import { headerValue } from "../routing/route_table.ts";
+import type { Endpoint } from "./endpoints.ts";
+
+/** Ties one request to an endpoint. */
+export interface Affinity {
+  /** Undefined leaves the choice to the balancer. */
+  pick(tried: ReadonlySet<Endpoint> | undefined): Endpoint | undefined;
+  /** The response headers, with a cookie for `endpoint` if the client needs one. */
+  withCookie(headers: Headers, endpoint: Endpoint | undefined): Headers;
+}
+
+/** As in ingress-nginx, a cookie takes precedence over a hash. */
+export function affinityOf(backend: LiveBackend, context: RequestContext, nowMs: () => number): Affinity | undefined {
+  const { affinityCookie, hashBy } = backend.state;
+  if (affinityCookie !== undefined) {
+    const known = cookieEndpoint(backend, context.request.headers);
+    return {
+      pick: (tried) => (known === undefined || tried?.has(known) ? undefined : known),
+      withCookie: (headers, endpoint) =>
+        endpoint === undefined || endpoint === known
+          ? headers
+          : [...headers, "set-cookie", setCookie(affinityCookie, endpoint.token, context, nowMs())],
+    };
+  }
+  if (hashBy === undefined) return undefined;
+  const key = fnv1a(expand(hashBy, context));
+  return { pick: (tried) => highestScoring(backend.balancer.endpoints, key, tried), withCookie: (headers) => headers };
+}
+
+/** The endpoint of `backend` that the request's affinity cookie names. */
+export function cookieEndpoint({ state, balancer }: LiveBackend, headers: Headers): Endpoint | undefined {
+  const value = state.affinityCookie && cookieValue(headers, state.affinityCookie.name);
+  return value === undefined ? undefined : balancer.endpoints.find(({ token }) => token === value);
+}
+
+function setCookie(cookie: AffinityCookie, value: string, { client, request }: RequestContext, nowMs: number): string {
+  const { name, path = "/", domain, maxAgeSeconds, expiresSeconds, sameSite } = cookie;
+  const parts = [`${name}=${value}`, `Path=${path}`];
+  if (expiresSeconds !== undefined) parts.push(`Expires=${new Date(nowMs + expiresSeconds * 1000).toUTCString()}`);
+  if (maxAgeSeconds !== undefined) parts.push(`Max-Age=${maxAgeSeconds}`);
+  if (domain !== undefined) parts.push(`Domain=${domain}`);
+  if (cookie.secure || client.entrance.isSecure) parts.push("Secure");
+  parts.push("HttpOnly");
+  const isConditional = sameSite === "None" && cookie.conditionalSameSiteNone === true;
+  const omitsSameSite = isConditional && rejectsSameSiteNone(headerValue(request.headers, "user-agent") ?? "");
+  if (sameSite !== undefined && !omitsSameSite) parts.push(`SameSite=${sameSite}`);
+  return parts.join("; ");
+}
+
+/** Chrome 40 to 69, iOS 12, and Safari on macOS 10.14. */
+function rejectsSameSiteNone(userAgent: string): boolean {
+  if (/Chrome\/[456]|CPU iPhone OS 12|iPad; CPU OS 12/.test(userAgent)) return true;
+  return userAgent.includes("Intel Mac OS X 10_14") && userAgent.includes("Safari") && !userAgent.includes("Chrome");
+}
+
+/** Rendezvous hashing: every node chooses alike, and a change of one endpoint moves only that endpoint's keys. */
+function highestScoring(
+  endpoints: readonly Endpoint[],
+  key: number,
+  tried: ReadonlySet<Endpoint> | undefined,
+): Endpoint | undefined {
+  let best: Endpoint | undefined;
+  let bestScore = -1;
+  for (const endpoint of endpoints) {
+    const score = fnv1a(endpoint.token, key);
+    if (score > bestScore && !tried?.has(endpoint)) [best, bestScore] = [endpoint, score];
+  }
+  return best;
+}
+
+function fnv1a(text: string, seed = 0x811c9dc5): number {
+  let hash = seed;
+  for (let at = 0; at < text.length; at++) hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193);
+  return hash >>> 0;
+}

@@ -1,0 +1,35 @@
+import { forbiddenAddressKind } from "../../../../ingress/backend_hosts.ts";
+import { CidrSet } from "../../../../ingress/cidr.ts";
+
+/** Resolves a name as for a pod. It has its own cache and timeout, and gives no address if it fails. */
+export type Lookup = (name: string) => Promise<{ readonly addresses: readonly string[] }>;
+
+export interface BackendNamesOptions {
+  readonly lookup: Lookup;
+  readonly clusterNetworks: () => readonly string[];
+  readonly warn: (message: string, fields: Readonly<Record<string, string>>) => void;
+}
+
+/** Finds the addresses of backends outside the cluster. */
+export class BackendNames {
+  readonly #options: BackendNamesOptions;
+
+  constructor(options: BackendNamesOptions) {
+    this.#options = options;
+  }
+
+  /** Sorted, so that callers can rotate through them. Empty, with a warning in the log, if there is no usable one. */
+  async addressesOf(name: string): Promise<readonly string[]> {
+    const { lookup, clusterNetworks, warn } = this.#options;
+    const { addresses } = await lookup(name);
+    const cluster = new CidrSet(clusterNetworks());
+    const usable = addresses.filter((address) => forbiddenAddressKind(address) === undefined && !cluster.has(address));
+    if (addresses.length === 0) warn("cannot resolve the name of an Ingress backend; its requests fail", { name });
+    else if (usable.length === 0)
+      warn(
+        "the name of an Ingress backend resolves only to loopback, link-local, pod or Service addresses, which is not allowed; use the Service's name instead",
+        { name, addresses: addresses.join(", ") },
+      );
+    return usable.toSorted();
+  }
+}

@@ -1,0 +1,241 @@
+import { describeError } from "../../../../env/log.ts";
+import type { StreamEvents } from "../../relay/stream.ts";
+import type { Call, CallEvents, CallHead } from "../interfaces.ts";
+import { BodyReader, type BodySink } from "../messages/body.ts";
+import { type AnswerHead, chunkedBody, type Headers, parseAnswerHead } from "../messages/head.ts";
+import { HeadReader } from "../messages/head_reader.ts";
+import { headerLines, lengthLine, noSpellings, writeChunk, writeLastChunk } from "../messages/serialize.ts";
+import type { Wire } from "../transport/wire.ts";
+
+export interface Http1EndpointOwner {
+  /** It may take another request. */
+  free(connection: Http1Endpoint): void;
+  /** It is over. */
+  lost(connection: Http1Endpoint): void;
+}
+
+/** Requests of these methods have a body as a rule: its length is told even when it is 0. */
+const bodyMethods: ReadonlySet<string> = new Set(["POST", "PUT", "PATCH"]);
+/** For the names that the proxy adds, or that came by HTTP/2: as nginx writes them. */
+const usualSpellings = new Map(
+  [
+    "Connection",
+    "Content-Length",
+    "Transfer-Encoding",
+    "Upgrade",
+    "X-Forwarded-For",
+    "X-Forwarded-Host",
+    "X-Forwarded-Port",
+    "X-Forwarded-Proto",
+    "X-Forwarded-Scheme",
+    "X-Original-Forwarded-For",
+    "X-Original-Forwarded-Host",
+    "X-Real-IP",
+    "X-Request-ID",
+    "X-Scheme",
+  ].map((name) => [name.toLowerCase(), name]),
+);
+const nothing = new Uint8Array();
+
+/** A connection to an endpoint that speaks HTTP/1.1: one request at a time. */
+export class Http1Endpoint implements StreamEvents, Call, BodySink {
+  readonly wire: Wire;
+  /** Since when it is free, by its owner's clock. */
+  freeSinceMs = 0;
+  readonly #owner: Http1EndpointOwner;
+  readonly #head = new HeadReader();
+  readonly #body = new BodyReader();
+  /** Of the request that is under way. */
+  #events: CallEvents | undefined;
+  #method = "";
+  #isChunked = false;
+  #isAsked = false;
+  #isKept = false;
+  #isPaused = false;
+  #mayUpgrade = false;
+  /** The response has ended, and its events have not been told yet. */
+  #isComplete = false;
+  #trailers: Headers | undefined;
+  #isOver = false;
+  /** Of the last answer: the next one is often the same. */
+  #lastText = "";
+  #lastMethod = "";
+  #lastHead: AnswerHead | undefined;
+
+  constructor(wire: Wire, owner: Http1EndpointOwner) {
+    this.wire = wire;
+    this.#owner = owner;
+    wire.events = this;
+  }
+
+  get isOver(): boolean {
+    return this.#isOver;
+  }
+
+  get bufferedBytes(): number {
+    return this.wire.unwrittenBytes;
+  }
+
+  ask(head: CallHead, events: CallEvents, spellings = noSpellings): Call {
+    this.#events = events;
+    this.#method = head.method;
+    this.#isChunked = head.length === chunkedBody;
+    this.#isAsked = false;
+    this.#mayUpgrade = head.upgrade !== undefined;
+    const lines = (headers: Headers) => headerLines(headers, spellings, usualSpellings);
+    const host = `${spellings.get("host") ?? "Host"}: ${head.authority}\r\n`;
+    const upgrade = head.upgrade === undefined ? "" : lines(["connection", "upgrade", "upgrade", head.upgrade]);
+    const length =
+      head.length !== 0 || bodyMethods.has(head.method) ? lengthLine(head.length, spellings, usualSpellings) : "";
+    this.wire.writeText(
+      `${head.method} ${head.target} HTTP/1.1\r\n${host}${lines(head.headers)}${upgrade}${length}\r\n`,
+    );
+    return this;
+  }
+
+  // The request's.
+
+  send(bytes: Uint8Array, from: number, to: number): boolean {
+    if (this.#isOver) return true;
+    return this.#isChunked ? writeChunk(this.wire, bytes, from, to) : this.wire.write(bytes, from, to);
+  }
+
+  finish(trailers: Headers | undefined): void {
+    if (this.#isOver) return;
+    if (this.#isChunked) writeLastChunk(this.wire, trailers);
+    this.#isAsked = true;
+  }
+
+  readAnswer(isWanted: boolean): void {
+    if (this.#isPaused === !isWanted) return;
+    this.#isPaused = !isWanted;
+    if (isWanted) this.wire.resume();
+    else this.wire.pause();
+  }
+
+  cancel(): void {
+    this.#events = undefined;
+    this.#end();
+  }
+
+  /** Nobody needs it any more. */
+  close(): void {
+    this.#end();
+  }
+
+  // What the connection tells.
+
+  data(chunk: Uint8Array): void {
+    try {
+      this.#read(chunk);
+    } catch (error) {
+      this.#fail(describeError(error));
+    }
+  }
+
+  drained(): void {
+    this.#events?.callWritable();
+  }
+
+  ended(): void {
+    if (this.#body.endsByClose()) {
+      this.#isKept = false;
+      this.bodyEnded(undefined);
+      this.#complete();
+    } else this.#fail("the connection was closed before the response was complete");
+  }
+
+  closed(error: Error | undefined): void {
+    this.#fail(error === undefined ? "the connection was closed" : describeError(error));
+  }
+
+  /** Reads one response at most: the connection may be given to another request as soon as that ends. */
+  #read(chunk: Uint8Array): void {
+    const events = this.#events;
+    let at = 0;
+    while (at < chunk.length && events !== undefined && this.#events === events && !this.#isComplete) {
+      if (this.#body.isReading) {
+        at = this.#body.read(chunk, at, this);
+        continue;
+      }
+      at = this.#head.read(chunk, at);
+      const text = this.#head.take();
+      if (text === undefined) return;
+      const head = this.#parse(text);
+      if (head.status === 101) {
+        this.#leave(events, head, chunk, at);
+        return;
+      }
+      if (head.status < 200) {
+        events.informed(head.status, head.headers);
+        continue;
+      }
+      this.#isKept = head.isKept;
+      this.#body.begin(head.length);
+      events.answered(head.status, head.headers, head.length, head.spellings);
+      if (head.length === 0) this.bodyEnded(undefined);
+    }
+    // Bytes beyond the response would be taken for the response to the next client's request.
+    if (at < chunk.length) this.#isKept = false;
+    if (this.#isComplete) this.#complete();
+    else if (at < chunk.length) this.#end();
+  }
+
+  #parse(text: string): AnswerHead {
+    if (text === this.#lastText && this.#method === this.#lastMethod && this.#lastHead !== undefined)
+      return this.#lastHead;
+    this.#lastHead = parseAnswerHead(text, this.#method);
+    this.#lastText = text;
+    this.#lastMethod = this.#method;
+    return this.#lastHead;
+  }
+
+  #leave(events: CallEvents, head: AnswerHead, chunk: Uint8Array, at: number): void {
+    // A tunnel carries whatever the client sends past the routes, so only a complete upgrade request opens one.
+    if (head.upgrade === undefined || !this.#mayUpgrade || !this.#isAsked) {
+      this.#fail("it switched protocols without a matching request");
+      return;
+    }
+    this.#events = undefined;
+    this.#isOver = true;
+    this.#owner.lost(this);
+    const rest = at < chunk.length ? chunk.subarray(at) : nothing;
+    events.leftHttp(head.headers, head.upgrade, this.wire, rest, head.spellings);
+  }
+
+  bodyData(bytes: Uint8Array, from: number, to: number): void {
+    this.#events?.answerData(bytes, from, to);
+  }
+
+  bodyEnded(trailers: Headers | undefined): void {
+    this.#isComplete = true;
+    this.#trailers = trailers;
+  }
+
+  #complete(): void {
+    const [events, trailers] = [this.#events, this.#trailers];
+    this.#isComplete = false;
+    this.#events = undefined;
+    // Its end may have come while the client was still busy with the rest.
+    this.readAnswer(true);
+    // First, so that the client's next request can take it. One that was answered before it was whole leaves it in no state to be used.
+    if (this.#isKept && this.#isAsked && !this.#isOver && this.wire.unwrittenBytes === 0) this.#owner.free(this);
+    else this.#end();
+    events?.answerEnded(trailers);
+  }
+
+  #end(): void {
+    if (this.#isOver) return;
+    this.#isOver = true;
+    this.#owner.lost(this);
+    if (this.wire.unwrittenBytes > 0) this.wire.reset();
+    else this.wire.close();
+  }
+
+  #fail(reason: string): void {
+    const events = this.#events;
+    this.#events = undefined;
+    this.#end();
+    events?.callFailed(reason, true);
+  }
+}

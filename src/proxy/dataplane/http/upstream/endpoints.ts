@@ -1,0 +1,267 @@
+import { createHash } from "node:crypto";
+import type { Clock, Timer } from "../../../../env/clock.ts";
+import type { HttpBackend } from "../../../../ingress/http_state.ts";
+import type { EndpointAddress } from "../../../state.ts";
+import type { Call, CallEvents, CallHead } from "../interfaces.ts";
+import type { Spellings } from "../messages/fields.ts";
+import type { WireOutcome, Wires } from "../transport/wire.ts";
+import { Http1Endpoint, type Http1EndpointOwner } from "./endpoint_http1.ts";
+import { Http2Endpoint } from "./endpoint_http2.ts";
+
+export type EndpointProtocol = HttpBackend["protocol"];
+
+/** A connection that can take a request now. */
+export interface EndpointConnection {
+  ask(head: CallHead, events: CallEvents, spellings?: Spellings): Call;
+}
+
+export interface EndpointOutcome {
+  connected(connection: EndpointConnection): void;
+  refused(reason: string): void;
+}
+
+export interface EndpointOptions {
+  readonly wires: Wires;
+  readonly clock: Clock;
+  /** For an endpoint that has a DNS name in place of an address. */
+  readonly addressesOf: (name: string) => Promise<readonly string[]>;
+}
+
+/** Free connections of one endpoint, and for how long. Servers close theirs after 5 s and more. */
+const maxFree = 256;
+const freeMs = 60_000;
+/**
+ * The endpoint may close an idle connection just as a request goes out on it. An idempotent request is then resent. Any
+ * other takes no connection that has been idle for longer than this; Gunicorn closes its own after 2 s.
+ */
+const surelyOpenMs = 1000;
+const sweepMs = 10_000;
+
+/** How to reach an endpoint. */
+interface EndpointTarget extends EndpointAddress, Pick<HttpBackend, "protocol" | "tls"> {
+  /** `address` is a DNS name. */
+  readonly isNamed: boolean;
+}
+
+/** One endpoint that speaks one protocol, and its connections. */
+export class Endpoint implements EndpointAddress, Http1EndpointOwner {
+  readonly address: string;
+  readonly port: number;
+  readonly protocol: EndpointProtocol;
+  /** False: it gets no new request, and keeps no connection. */
+  isPresent = true;
+  readonly #target: EndpointTarget;
+  readonly #options: EndpointOptions;
+  readonly #freed: () => void;
+  /** The one that was free last is at the end, and taken first. */
+  readonly #free: Http1Endpoint[] = [];
+  /** Of HTTP/2: each takes many requests. */
+  readonly #shared: Http2Endpoint[] = [];
+  /** They wait for the next one of these. */
+  #waiting: EndpointOutcome[] | undefined;
+  #sharedAttempt: { cancel(): void } | undefined;
+  #token: string | undefined;
+  /** Among the addresses of a name. It moves on unless a connection succeeds. */
+  #nextAddress = 0;
+
+  constructor(target: EndpointTarget, options: EndpointOptions, freed: () => void) {
+    this.address = target.address;
+    this.port = target.port;
+    this.protocol = target.protocol;
+    this.#target = target;
+    this.#options = options;
+    this.#freed = freed;
+  }
+
+  /** For a cookie: tells endpoints apart without saying where they are. */
+  get token(): string {
+    this.#token ??= createHash("sha256").update(`${this.address}:${this.port}`).digest("hex").slice(0, 32);
+    return this.#token;
+  }
+
+  /** A connection that is open already. */
+  take(mayRepeat: boolean): EndpointConnection | undefined {
+    if (this.#isHttp2) return this.#takeShared();
+    const last = this.#free.at(-1);
+    if (last === undefined) return undefined;
+    if (!mayRepeat && this.#options.clock.monotonicMs() - last.freeSinceMs > surelyOpenMs) return undefined;
+    this.#free.pop();
+    return last;
+  }
+
+  get #isHttp2(): boolean {
+    return this.protocol === "h2c" || this.protocol === "h2";
+  }
+
+  #takeShared(): Http2Endpoint | undefined {
+    const connection = this.#shared.find(({ canTake }) => canTake);
+    if (connection !== undefined) connection.usedMs = this.#options.clock.monotonicMs();
+    return connection;
+  }
+
+  /** Neither is called after `cancel`. */
+  connect(outcome: EndpointOutcome): { cancel(): void } {
+    if (this.#isHttp2) return this.#connectShared(outcome);
+    return this.#open({
+      opened: (wire) => outcome.connected(new Http1Endpoint(wire, this)),
+      failed: (error) => outcome.refused(error.message),
+    });
+  }
+
+  #open(outcome: WireOutcome): { cancel(): void } {
+    if (!this.#target.isNamed) return this.#dial(this.address, outcome);
+    let attempt: { cancel(): void } | undefined;
+    let isCancelled = false;
+    const tryNext = (addresses: readonly string[], left: number, error: Error) => {
+      if (isCancelled) return;
+      if (left === 0) return outcome.failed(error);
+      const index = this.#nextAddress++;
+      attempt = this.#dial(addresses[index % addresses.length] ?? "", {
+        opened: (wire) => {
+          this.#nextAddress = index;
+          outcome.opened(wire);
+        },
+        failed: (error) => tryNext(addresses, left - 1, error),
+      });
+    };
+    void this.#options
+      .addressesOf(this.address)
+      .catch(() => [])
+      .then((addresses) => tryNext(addresses, addresses.length, new Error(`${this.address} has no usable address`)));
+    return {
+      cancel() {
+        isCancelled = true;
+        attempt?.cancel();
+      },
+    };
+  }
+
+  #dial(address: string, outcome: WireOutcome): { cancel(): void } {
+    const { port, protocol, isNamed, tls: { serverName = isNamed ? this.address : "", verify } = {} } = this.#target;
+    const tls = { serverName, protocols: protocol === "h2" ? ["h2"] : [], verify };
+    const isSecure = protocol === "https" || protocol === "h2";
+    return this.#options.wires.connect({ address, port, ...(isSecure ? { tls } : {}) }, outcome);
+  }
+
+  /** One connection for all who ask until it is there. */
+  #connectShared(outcome: EndpointOutcome): { cancel(): void } {
+    const waiting = this.#waiting ?? [];
+    waiting.push(outcome);
+    const cancel = () => {
+      const at = waiting.indexOf(outcome);
+      if (at >= 0) waiting.splice(at, 1);
+      // Otherwise a handshake that hangs would hold up every later request.
+      if (waiting.length > 0 || this.#waiting !== waiting) return;
+      this.#waiting = undefined;
+      this.#sharedAttempt?.cancel();
+    };
+    if (this.#waiting !== undefined) return { cancel };
+    this.#waiting = waiting;
+    const { clock, wires } = this.#options;
+    const settle = (tell: (outcome: EndpointOutcome) => void) => {
+      this.#waiting = undefined;
+      for (const waiter of waiting.splice(0)) tell(waiter);
+    };
+    this.#sharedAttempt = this.#open({
+      opened: (wire) => {
+        const lost = (connection: Http2Endpoint) => {
+          const at = this.#shared.indexOf(connection);
+          if (at >= 0) this.#shared.splice(at, 1);
+        };
+        const connection = new Http2Endpoint(
+          wire,
+          this.protocol === "h2" ? "https" : "http",
+          wires,
+          () => clock.monotonicMs(),
+          lost,
+        );
+        connection.usedMs = clock.monotonicMs();
+        if (this.isPresent) this.#shared.push(connection);
+        settle((waiter) => waiter.connected(connection));
+        if (!this.isPresent) connection.leave();
+        else this.#freed();
+      },
+      failed: (error) => settle((waiter) => waiter.refused(error.message)),
+    });
+    return { cancel };
+  }
+
+  free(connection: Http1Endpoint): void {
+    if (!this.isPresent || this.#free.length >= maxFree) {
+      connection.close();
+      return;
+    }
+    connection.freeSinceMs = this.#options.clock.monotonicMs();
+    this.#free.push(connection);
+    if (this.#free.length === 1) this.#freed();
+  }
+
+  lost(connection: Http1Endpoint): void {
+    const at = this.#free.indexOf(connection);
+    if (at >= 0) this.#free.splice(at, 1);
+  }
+
+  /** Closes what was free for long. Returns whether any is left. */
+  sweep(): boolean {
+    const beforeMs = this.#options.clock.monotonicMs() - freeMs;
+    while ((this.#free[0]?.freeSinceMs ?? Number.POSITIVE_INFINITY) < beforeMs) this.#free.shift()?.close();
+    for (const connection of [...this.#shared])
+      if (connection.http2.size === 0 && connection.usedMs < beforeMs) connection.leave();
+    return this.#free.length + this.#shared.length > 0;
+  }
+
+  leave(): void {
+    this.isPresent = false;
+    for (const connection of this.#free.splice(0)) connection.close();
+    for (const connection of this.#shared.splice(0)) connection.leave();
+  }
+}
+
+/** Every endpoint that the state has: the same object for as long as it is there. */
+export class Endpoints {
+  readonly #options: EndpointOptions;
+  #known = new Map<string, Endpoint>();
+  #next = new Map<string, Endpoint>();
+  #sweeping: Timer | undefined;
+
+  constructor(options: EndpointOptions) {
+    this.#options = options;
+  }
+
+  /** The endpoints of a backend, for a state that is being prepared. */
+  wantAll({ endpoints, dnsName, protocol, tls }: HttpBackend): Endpoint[] {
+    const addresses = dnsName === undefined ? endpoints : [{ address: dnsName.name, port: dnsName.port }];
+    const shared = { protocol, isNamed: dnsName !== undefined, ...(tls === undefined ? {} : { tls }) };
+    return addresses.map(({ address, port }) => this.#want({ address, port, ...shared }));
+  }
+
+  #want(target: EndpointTarget): Endpoint {
+    const key = `${target.protocol} ${target.address}:${target.port} ${JSON.stringify(target.tls)}`;
+    const endpoint =
+      this.#next.get(key) ?? this.#known.get(key) ?? new Endpoint(target, this.#options, this.#sweepLater);
+    this.#next.set(key, endpoint);
+    return endpoint;
+  }
+
+  /** The state is in force: those that were not wanted since the last one have left. */
+  settle(): void {
+    for (const [key, endpoint] of this.#known) if (!this.#next.has(key)) endpoint.leave();
+    this.#known = this.#next;
+    this.#next = new Map();
+  }
+
+  close(): void {
+    this.#next = new Map();
+    this.settle();
+    this.#sweeping?.cancel();
+  }
+
+  readonly #sweepLater = (): void => {
+    this.#sweeping ??= this.#options.clock.schedule(sweepMs, () => {
+      this.#sweeping = undefined;
+      let isAnyFree = false;
+      for (const endpoint of this.#known.values()) if (endpoint.sweep()) isAnyFree = true;
+      if (isAnyFree) this.#sweepLater();
+    });
+  };
+}

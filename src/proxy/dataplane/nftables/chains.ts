@@ -1,0 +1,91 @@
+/**
+ * The chains that map elements jump to. A chain's name determines its rules. There are few chains, and all Services
+ * share them: the exposure selects the first ("local"), and the number of endpoints the second ("pick_3"). Adding or
+ * removing an endpoint therefore changes only map elements, never a rule. Pure.
+ */
+import { outsidersFrom } from "./forwarding.ts";
+
+export interface ChainFacts {
+  readonly clusterCidr: string;
+  readonly privateAddress: string;
+}
+
+/**
+ * Bits of the connection's mark. `carried`: the kernel led it to an endpoint, so that firewalls can let it pass. `masked`: its caller is shown as the node.
+ * The numbers are kube-proxy's and kubelet's in packets' marks, which others leave alone.
+ */
+export const carriedMark = "0x8000";
+export const maskedMark = "0x4000";
+/** A host outside the cluster connects to a pod or Service IP: firewalls are not opened for it (node/network/source_rules.ts). */
+export const outsiderMark = "0x1000";
+
+/** `what` leads to: "goto cluster_3", "drop". Undefined: to no chain. */
+export function chainOf(what: string): string | undefined {
+  return /^(?:goto|jump) (\S+)$/.exec(what)?.[1];
+}
+
+const translate = "meta l4proto { tcp, udp } dnat ip addr . port to";
+const carry = [
+  `ct mark set ct mark | ${carriedMark}`,
+  `${translate} ip saddr . ip daddr . meta l4proto . th dport map @affinity`,
+];
+const mask = `ct mark set ct mark | ${maskedMark}`;
+
+/** "" for frontends on one address, "node_" for node ports, whose address does not matter. */
+export type Reach = "" | "node_";
+const frontendOf = (reach: Reach) => `${reach === "" ? "ip daddr . " : ""}meta l4proto . th dport`;
+
+/** The chains for each sort of caller, which every table has. */
+export function exposureChains(reach: Reach, { clusterCidr, privateAddress }: ChainFacts): Record<string, string[]> {
+  const at = frontendOf(reach);
+  const toRelay = (map: string) => `meta l4proto { tcp, udp } dnat to ${privateAddress}:${at} map @${reach}${map}`;
+  return {
+    [`${reach}host`]: [...carry, `${at} vmap @${reach}picks`],
+    [`${reach}cluster`]: [`ip saddr != ${clusterCidr} ${mask}`, `goto ${reach}host`],
+    [`${reach}outside`]: [mask, `goto ${reach}host`],
+    [`${reach}local`]: [
+      `fib saddr type local ${mask} goto ${reach}host`,
+      `ip saddr ${clusterCidr} goto ${reach}host`,
+      ...carry,
+      `${at} vmap @${reach}outsiders_picks`,
+      "drop",
+    ],
+    [`${reach}relay`]: [
+      `fib saddr type local ${toRelay("relays")}`,
+      `ip saddr ${clusterCidr} ${toRelay("relays")}`,
+      toRelay("outsiders_relays"),
+      "drop",
+    ],
+  };
+}
+
+/** For one element's chain: "node_pick_3", "outsiders_pick_1", "remember_60". */
+export function chainRules(name: string): string[] {
+  const [, seconds] = /^remember_(\d+)$/.exec(name) ?? [];
+  if (seconds !== undefined)
+    return ["tcp", "udp"].map(
+      (protocol) =>
+        `meta l4proto ${protocol} update @affinity { ip saddr . ct original ip daddr . meta l4proto . ct original proto-dst timeout ${seconds}s : ip daddr . ${protocol} dport }`,
+    );
+  const [, node, outsiders, count] = /^(node_)?(outsiders_)?pick_(\d+)$/.exec(name) ?? [];
+  if (count === undefined) throw new Error(`No chain is named ${name}`);
+  const reach = node === undefined ? "" : "node_";
+  const from = outsiders === undefined ? "" : ` offset ${outsidersFrom}`;
+  return [`${translate} ${frontendOf(reach)} . numgen random mod ${count}${from} map @${reach}endpoints`];
+}
+
+/** Whether nft can add it to a table that is there: some versions cannot read the maps of endpoints again. */
+export const canComeLater = (name: string) => name.startsWith("remember_");
+
+const fewest = 16;
+
+/** The chains that elements lead to, and so many more that there are some for Services that grow. */
+export function chainsWithRoom(names: Iterable<string>): Set<string> {
+  const all = new Set(names);
+  for (const kind of ["pick", "node_pick", "outsiders_pick", "node_outsiders_pick"]) {
+    const counts = [...all].filter((name) => name.startsWith(`${kind}_`)).map((name) => Number(name.split("_").at(-1)));
+    const room = counts.length === 0 ? 4 : 2 * Math.max(fewest, ...counts);
+    for (let count = 1; count <= room; count++) all.add(`${kind}_${count}`);
+  }
+  return all;
+}

@@ -1,0 +1,125 @@
+/**
+ * Encodes changes to the table's elements as one netlink transaction (<linux/netfilter/nf_tables.h>). It is equivalent
+ * to the nft script from table.ts, at a hundredth of the cost. Pure.
+ */
+import { type Attribute, ackFlag, createFlag, netlinkMessage } from "../../../env/real/net/netlink_message.ts";
+import type { Element, Place } from "./forwarding.ts";
+import { type ElementChange, tableName } from "./table.ts";
+
+const ipv4 = 2;
+const nfTables = 10;
+const [batchBegin, batchEnd] = [0x10, 0x11];
+const [newElements, deleteElements, getGeneration] = [12, 14, 16].map((message) => nfTables * 256 + message);
+const verdicts: Readonly<Record<string, number>> = { drop: 0, jump: -3, goto: -4 };
+const protocols: Readonly<Record<string, number>> = { tcp: 6, udp: 17 };
+/** An attribute holds 64 KiB. */
+const elementsAMessage = 200;
+
+/** More of them go to nft as text: the socket holds a limited batch. */
+export const mostElements = 1000;
+
+export function elementBatch(
+  { removed, added }: Pick<ElementChange, "removed" | "added">,
+  serviceCidr: string,
+): Uint8Array {
+  const table = tableName(serviceCidr);
+  const messages: Uint8Array[] = [];
+  const lists = [...listsOf(removed, deleteElements ?? 0, 0), ...listsOf(added, newElements ?? 0, createFlag)];
+  for (const [at, { type, flags, place, elements }] of lists.entries())
+    messages.push(
+      netlinkMessage({ type, flags: at === lists.length - 1 ? flags | ackFlag : flags, family: ipv4 }, [
+        [1, text(table)],
+        [2, text(place)],
+        [3, elements.map((element): Attribute => [1, elementOf(element, type === newElements)])],
+      ]),
+    );
+  const edge = (type: number) => netlinkMessage({ type, flags: 0, family: 0, resource: nfTables });
+  return joined([edge(batchBegin), ...messages, edge(batchEnd)]);
+}
+
+interface List {
+  readonly type: number;
+  readonly flags: number;
+  readonly place: Place;
+  readonly elements: Element[];
+}
+
+function listsOf(elements: readonly Element[], type: number, flags: number): List[] {
+  const lists: List[] = [];
+  const open = new Map<Place, List>();
+  for (const element of elements) {
+    const { place } = element;
+    let list = open.get(place);
+    if (list === undefined || list.elements.length === elementsAMessage) {
+      list = { type, flags, place, elements: [] };
+      open.set(place, list);
+      lists.push(list);
+    }
+    list.elements.push(element);
+  }
+  return lists;
+}
+
+function elementOf({ place, key, value }: Element, withValue: boolean): Attribute[] {
+  const network = place === "sources" ? key.slice(key.lastIndexOf(" ") + 1) : undefined;
+  const attributes: Attribute[] = [[1, [[1, keyBytes(key, network && "first")]]]];
+  if (network !== undefined) attributes.push([10, [[1, keyBytes(key, "last")]]]);
+  if (withValue && value !== "") attributes.push([2, [resultOf(value)]]);
+  return attributes;
+}
+
+/** Every part of a key takes four bytes. Addresses and ports are the network's, numbers of endpoints the processor's. */
+function keyBytes(key: string, edge?: "first" | "last" | ""): Uint8Array {
+  const parts = key.split(" . ");
+  const bytes = new Uint8Array(parts.length * 4);
+  const view = new DataView(bytes.buffer);
+  let hasPort = false;
+  for (const [at, part] of parts.entries()) {
+    const protocol = protocols[part];
+    if (protocol !== undefined) bytes[at * 4] = protocol;
+    else if (part.includes(".")) view.setUint32(at * 4, edge ? edgeOf(part, edge) : addressOf(part));
+    else if (hasPort) view.setUint32(at * 4, Number(part), true);
+    else {
+      view.setUint16(at * 4, Number(part));
+      hasPort = true;
+    }
+  }
+  return bytes;
+}
+
+function edgeOf(network: string, edge: "first" | "last"): number {
+  const [address = "", bits] = network.split("/");
+  const size = bits === undefined ? 1 : 2 ** (32 - Number(bits));
+  const first = Math.floor(addressOf(address) / size) * size;
+  return edge === "first" ? first : first + size - 1;
+}
+
+const addressOf = (address: string) => address.split(".").reduce((sum, octet) => sum * 256 + Number(octet), 0);
+
+/** "goto cluster_3", "drop", "10.42.0.5 . 8080" or "40001". */
+function resultOf(value: string): Attribute {
+  const [word = "", chain] = value.split(" ");
+  const verdict = verdicts[word];
+  if (verdict !== undefined) {
+    const code = new Uint8Array(4);
+    new DataView(code.buffer).setInt32(0, verdict);
+    return [2, [[1, code], ...(chain === undefined ? [] : [[2, text(chain)] as const])]];
+  }
+  if (value.includes(".")) return [1, keyBytes(value)];
+  return [1, keyBytes(value).slice(0, 2)];
+}
+
+const text = (value: string) => new TextEncoder().encode(`${value}\0`);
+
+function joined(messages: readonly Uint8Array[]): Uint8Array {
+  const bytes = new Uint8Array(messages.reduce((sum, one) => sum + one.length, 0));
+  let at = 0;
+  for (const message of messages) {
+    bytes.set(message, at);
+    at += message.length;
+  }
+  return bytes;
+}
+
+/** Asks for a number that grows with every transaction, whoever makes it. */
+export const generationRequest = netlinkMessage({ type: getGeneration ?? 0, flags: 0, family: 0 });

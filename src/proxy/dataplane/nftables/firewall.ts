@@ -1,0 +1,72 @@
+/**
+ * Accept rules in iptables for what the proxy's table has translated. A closed INPUT chain (ufw, or a policy of DROP)
+ * would drop connections to the private address and to endpoints on the host. A closed FORWARD chain (Docker) would drop
+ * what a node port sends to another node. The rules do not match outsiders' connections to Service IPs.
+ *
+ * They are added only to chains that can drop, and with the iptables tool, because iptables refuses to list a table that
+ * has a rule made by nft. The kubelet opens firewalls written in nft, because it can report those that it cannot change.
+ */
+import {
+  changeRules,
+  closedForward,
+  type IptablesTool,
+  ip6tablesTools,
+  iptablesTools,
+  savedRules,
+} from "../../../env/real/net/iptables.ts";
+import { carriedMark, outsiderMark } from "./chains.ts";
+
+const end = "-m comment --comment wherry-proxy -j ACCEPT";
+const bothMarks = `0x${(Number(carriedMark) | Number(outsiderMark)).toString(16)}`;
+/** Forwarded to an endpoint by the kernel, in both directions. */
+const carried = `-m connmark --mark ${carriedMark}/${bothMarks} ${end}`;
+/** Forwarded to the proxy's own sockets. */
+const relayed = (address: string) =>
+  `-d ${address}/32 -m conntrack --ctstate DNAT -m connmark --mark 0x0/${outsiderMark} ${end}`;
+
+const ownRules = (saved: string): string[] => saved.match(/(?<=^-A ).*--comment wherry-proxy .*/gm) ?? [];
+
+/** The rules that `iptables-save -t filter` lacks, as "CHAIN rule". Without `address`: for ip6tables. Pure. */
+export function missingRules(saved: string, address?: string): string[] {
+  const lines = saved.split("\n");
+  const isOurs = (line: string) => line.includes("--comment wherry-proxy ");
+  const isClosed = lines.some(
+    (line) => line.startsWith(":INPUT DROP") || (line.startsWith("-A INPUT ") && !isOurs(line)),
+  );
+  const forward = address === undefined ? undefined : closedForward(saved);
+  const input = address === undefined ? [carried] : [relayed(address), carried];
+  const wanted = [
+    ...(isClosed ? input.map((rule) => `INPUT ${rule}`) : []),
+    ...(forward === undefined ? [] : [`${forward} ${carried}`]),
+  ];
+  return wanted.filter((rule) => !lines.includes(`-A ${rule}`));
+}
+
+/** Rules of earlier versions, which accepted any source. Pure. */
+function outdatedRules(saved: string): string[] {
+  return ownRules(saved).filter((rule) => !rule.includes(`/${outsiderMark} `) && !rule.includes(`/${bothMarks} `));
+}
+
+/** Inserts the missing rules first in their chains, and deletes outdated ones. Returns the chains, for the log. */
+export async function acceptCarried(address: string, withIpv6: boolean): Promise<string[]> {
+  const opened = new Set<string>();
+  const open = async (tool: IptablesTool, family: string, to?: string) => {
+    // Without the tool there is no chain of it that drops.
+    const saved = (await savedRules(tool)) ?? "";
+    const [missing, outdated] = [missingRules(saved, to), outdatedRules(saved)];
+    if (missing.length > 0 && (await changeRules(tool, "-I", missing).catch(() => undefined)) === undefined) return;
+    if (outdated.length > 0) await changeRules(tool, "-D", outdated).catch(() => undefined);
+    for (const rule of missing) opened.add(`rule in ${family}' ${rule.split(" ")[0]}`);
+  };
+  for (const tool of await iptablesTools()) await open(tool, "iptables", address);
+  if (withIpv6) for (const tool of await ip6tablesTools()) await open(tool, "ip6tables");
+  return [...opened];
+}
+
+/** No error when there are no such rules. */
+export async function forgetAccepts(): Promise<void> {
+  for (const tool of [...(await iptablesTools()), ...(await ip6tablesTools())]) {
+    const rules = ownRules((await savedRules(tool)) ?? "");
+    if (rules.length > 0) await changeRules(tool, "-D", rules).catch(() => undefined);
+  }
+}

@@ -1,0 +1,163 @@
+/**
+ * Decides whether the kernel, the userspace proxy or both forward a listener's traffic, and computes its elements in
+ * the nftables maps. Pure. DESIGN.md explains the table.
+ */
+import type { HttpState } from "../../../ingress/http_state.ts";
+import type { EndpointAddress, Exposure, Listener } from "../../state.ts";
+
+/** A private socket of the proxy. */
+export interface Relay {
+  /** "": for all callers, or for those from inside. */
+  readonly of: "" | "/outsiders";
+  readonly endpoints: readonly EndpointAddress[];
+}
+
+/** One element of a map or a set of the table, as nft writes it. */
+export interface Element {
+  readonly place: Place;
+  /** "10.43.0.9 . tcp . 80" */
+  readonly key: string;
+  /** "" in a set. */
+  readonly value: string;
+}
+
+/** The maps and sets of the table whose elements follow the state. */
+export type Place =
+  | "services"
+  | "node_services"
+  | "picks"
+  | "node_picks"
+  | "outsiders_picks"
+  | "node_outsiders_picks"
+  | "endpoints"
+  | "node_endpoints"
+  | "relays"
+  | "outsiders_relays"
+  | "node_relays"
+  | "node_outsiders_relays"
+  | "closed"
+  | "closed_node_ports"
+  | "kept_ports"
+  | "guarded"
+  | "sources"
+  | "sticky"
+  | "sticky_node_ports"
+  | "loops";
+
+/** Endpoints for callers from outside stand in the same map as the others, from here on. */
+export const outsidersFrom = 65_536;
+
+const isLoopback = (address: string) => address.startsWith("127.");
+
+export function exposureOf({ exposure, frontend }: Listener): Exposure {
+  return exposure ?? (frontend.type === "nodePort" ? "outside" : "cluster");
+}
+
+/** What the kernel cannot do, or was not asked for: it does not lead packets to or from 127.0.0.0/8. */
+export function isRelayed({ relay, frontend, endpoints, inside = [] }: Listener): boolean {
+  return (
+    relay !== undefined ||
+    (frontend.type === "clusterIP" && isLoopback(frontend.address)) ||
+    endpoints.some(({ address }) => isLoopback(address)) ||
+    inside.some(({ address }) => isLoopback(address))
+  );
+}
+
+/** The private sockets that a listener needs. A node port has one also where the kernel carries it: for the machine's calls to its loopback. */
+export function relaysOf(listener: Listener, kernelCarries: boolean): Relay[] {
+  const { endpoints, inside, frontend } = listener;
+  if (kernelCarries && !isRelayed(listener))
+    return frontend.type === "nodePort" ? [{ of: "", endpoints: inside ?? endpoints }] : [];
+  if (inside === undefined) return [{ of: "", endpoints }];
+  return [
+    { of: "", endpoints: inside },
+    { of: "/outsiders", endpoints },
+  ];
+}
+
+/** What the kernel is told of a listener that has its frontend. `portOf`: of its private sockets; undefined where there is none. */
+export function elementsOf(
+  listener: Listener,
+  kernelCarries: boolean,
+  portOf: (relay: Relay["of"]) => number | undefined,
+): Element[] {
+  const { frontend, endpoints, inside = endpoints, affinitySeconds, sources, isSilent } = listener;
+  const protocol = listener.protocol.toLowerCase();
+  const isNode = frontend.type === "nodePort";
+  const key = isNode ? `${protocol} . ${frontend.port}` : `${frontend.address} . ${protocol} . ${frontend.port}`;
+  const exposure = exposureOf(listener);
+  const elements: Element[] = [];
+  const add = (place: Place, value = "", at = key) => elements.push({ place, key: at, value });
+  const services = isNode ? "node_services" : "services";
+
+  if (sources !== undefined && !isNode) {
+    add("guarded");
+    for (const network of outermost(sources)) add("sources", "", `${key} . ${network}`);
+  }
+  if (inside.length === 0 && endpoints.length === 0) {
+    if (isSilent) add(services, "drop");
+    else if (isNode) add("closed_node_ports");
+    // Whatever is left for the Services' own network is refused anyway.
+    else if (exposure !== "cluster") add("closed");
+    return elements;
+  }
+  const port = portOf("");
+  if (port !== undefined) add(isNode ? "node_relays" : "relays", String(port));
+  if (!kernelCarries || isRelayed(listener)) {
+    const outsidersPort = portOf("/outsiders");
+    if (outsidersPort === undefined) return elements;
+    if (endpoints.length > 0) add(isNode ? "node_outsiders_relays" : "outsiders_relays", String(outsidersPort));
+    add(services, `goto ${isNode ? "node_" : ""}relay`);
+    return elements;
+  }
+  const node = isNode ? "node_" : "";
+  add(services, `goto ${node}${exposure}`);
+  const lead = (of: "" | "outsiders_", to: readonly EndpointAddress[]) => {
+    if (to.length > 0) add(`${node}${of}picks`, `goto ${node}${of}pick_${to.length}`);
+    const from = of === "" ? 0 : outsidersFrom;
+    for (const [index, { address, port: toPort }] of to.entries())
+      add(`${node}endpoints`, `${address} . ${toPort}`, `${key} . ${from + index}`);
+  };
+  lead("", exposure === "local" ? inside : endpoints);
+  if (exposure === "local") lead("outsiders_", endpoints);
+  if (affinitySeconds !== undefined) add(isNode ? "sticky_node_ports" : "sticky", `jump remember_${affinitySeconds}`);
+  return elements;
+}
+
+/**
+ * The proxy's own ports for HTTP, by their frontends. Callers are led to the same port of the private address, because firewalls let pass what was led there.
+ * Not where another program has the port, nor where a Service leads callers there from another port: those are let through already.
+ */
+export function httpElements(
+  http: HttpState | undefined,
+  ports: readonly { readonly port: number; readonly problem?: string }[],
+): Map<string, Element> {
+  const open = new Set(ports.filter(({ problem }) => problem === undefined).map(({ port }) => port));
+  const elements = new Map<string, Element>();
+  for (const { port, address, publicPort = port } of http?.listeners ?? [])
+    if (address === undefined && publicPort === port && open.has(port))
+      elements.set(`node:${port}/TCP`, { place: "node_relays", key: `tcp . ${port}`, value: String(port) });
+  return elements;
+}
+
+/** The kernel refuses a network inside another one of the same frontend. */
+function outermost(networks: readonly string[]): string[] {
+  const parsed = networks.map((text) => {
+    const [address = "", bits = "32"] = text.split("/");
+    const value = address.split(".").reduce((sum, octet) => sum * 256 + Number(octet), 0);
+    const size = 2 ** (32 - Number(bits));
+    return { first: Math.floor(value / size) * size, size, bits };
+  });
+  const kept = parsed.filter(
+    (one, at) =>
+      !parsed.some(
+        (other, place) =>
+          place !== at &&
+          other.first <= one.first &&
+          one.first + one.size <= other.first + other.size &&
+          (other.size > one.size || place < at),
+      ),
+  );
+  const dotted = (value: number) => [24, 16, 8, 0].map((shift) => Math.floor(value / 2 ** shift) % 256).join(".");
+  return kept.map(({ first, bits }) => `${dotted(first)}/${bits}`);
+}

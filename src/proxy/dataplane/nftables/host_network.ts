@@ -1,0 +1,225 @@
+import { must } from "../../../env/real/host/run_tool.ts";
+import { hasLegacyTables } from "../../../env/real/net/iptables.ts";
+import { readKernelRoutes } from "../../../env/real/net/kernel_routes.ts";
+import { errorOf, type Netlink, openNetlink } from "../../../env/real/net/netlink.ts";
+import { RulesWatch } from "../../../env/real/net/rules_monitor.ts";
+import { forgetFlows, forgetPredecessors, UnansweredCalls } from "../conntrack/cleanup.ts";
+import { leftTcpEndpoints, type StaleMemory, staleChoices, staleFlows } from "../conntrack/stale_entries.ts";
+import { canComeLater, chainsWithRoom } from "./chains.ts";
+import { elementBatch, mostElements } from "./element_messages.ts";
+import { acceptCarried, forgetAccepts } from "./firewall.ts";
+import { hasIpv6Ports, publishIpv6Ports } from "./ipv6_ports.ts";
+import { RulesGeneration } from "./rules_generation.ts";
+import {
+  addChains,
+  chainsOf,
+  changedElements,
+  changeText,
+  type ElementChange,
+  type KernelView,
+  removeTable,
+  tableName,
+  trialTable,
+  wholeTable,
+} from "./table.ts";
+
+/**
+ * The interface to the kernel's part of the proxy. Tests without root use an implementation that only records calls.
+ */
+export interface HostNetwork {
+  /** Whether the kernel and its tool can lead callers to endpoints themselves. Without that, all goes through private sockets. */
+  canCarry(): Promise<boolean>;
+  /** Makes the private address exist, so that sockets can be bound to it, and routes the CIDR to this machine. */
+  prepare(serviceCidr: string, privateAddress: string): Promise<void>;
+  /** Makes the kernel do `view`: all of it, or nothing and an error. Cheap when little or nothing has changed. */
+  apply(view: KernelView): Promise<void>;
+  /** Restores what others have removed since; returns what was missing, for people. */
+  restore(): Promise<readonly string[]>;
+  /** Takes table, route and address away. */
+  remove(): Promise<void>;
+}
+
+/** `ip route` and `ip rule` show this number: how we know our route again. */
+export const routeProtocol = 243;
+/** Link-local, so that it is nobody's; host scope, so that the kernel never chooses it towards others by itself. */
+export const defaultPrivateAddress = "169.254.43.1";
+
+/** Rules are asked for when something has changed them, and each so many calls of restore all the same. */
+const everyRuleRounds = 12;
+/** Nothing tells of changes in iptables' older tables, where there are any. */
+const legacyRounds = 3;
+
+/** With nft, ip and, where they are there, conntrack and iptables. */
+export class LinuxNetwork implements HostNetwork {
+  #current: KernelView | undefined;
+  /** Those that the table has, also when nothing leads to them any more. */
+  #chains = new Set<string>();
+  #netlink: Netlink | undefined;
+  #unanswered: UnansweredCalls | undefined;
+  /** Without netlink a process listens for others' changes. */
+  #rules: RulesWatch | RulesGeneration | undefined;
+  #round = 0;
+
+  async canCarry(): Promise<boolean> {
+    this.#netlink ??= await openNetlink();
+    this.#unanswered ??= this.#netlink && new UnansweredCalls(this.#netlink);
+    this.#rules ??= this.#netlink === undefined ? new RulesWatch() : new RulesGeneration(this.#netlink);
+    return nft(trialTable()).then(
+      () => true,
+      () => false,
+    );
+  }
+
+  async prepare(serviceCidr: string, privateAddress: string): Promise<void> {
+    await must(
+      "ip",
+      ["-4", "-batch", "-"],
+      [
+        "link set lo up",
+        `address replace ${privateAddress}/32 dev lo scope host`,
+        `route replace ${serviceCidr} dev lo src ${privateAddress} proto ${routeProtocol}`,
+        "",
+      ].join("\n"),
+    );
+    await acceptCarried(privateAddress, hasIpv6(this.#current));
+  }
+
+  apply(view: KernelView): Promise<void> {
+    const work = () => this.#apply(view);
+    return this.#rules instanceof RulesGeneration ? this.#rules.own(work) : work();
+  }
+
+  async #apply(view: KernelView): Promise<void> {
+    const current = this.#current;
+    const isSameTable =
+      current !== undefined &&
+      current.serviceCidr === view.serviceCidr &&
+      current.clusterCidr === view.clusterCidr &&
+      current.privateAddress === view.privateAddress;
+    const change = changedElements(isSameTable ? current : { ...view, parts: new Map() }, view);
+    if (!isSameTable) {
+      await this.#replace(view, current);
+      if (current !== undefined && current.serviceCidr !== view.serviceCidr) {
+        await removeRoute(current.serviceCidr);
+        await publishIpv6Ports(current.serviceCidr, []);
+      }
+    } else if (change.added.length > 0 || change.removed.length > 0) {
+      // The table may be gone, or not be what it was: then all of it.
+      await this.#change(change, view).catch(() => this.#replace(view));
+    }
+    this.#current = view;
+    if (!isSameTable || String(current.ipv6Ports ?? []) !== String(view.ipv6Ports ?? [])) {
+      await publishIpv6Ports(view.serviceCidr, view.ipv6Ports ?? []);
+      if (hasIpv6(view)) await acceptCarried(view.privateAddress, true);
+    }
+    if (current === undefined) await forgetPredecessors(view, this.#netlink);
+    else await forgetFlows(staleFlows(change, view.privateAddress), this.#netlink);
+    this.#unanswered?.forgetSoon(leftTcpEndpoints(change));
+    if (isSameTable) await forgetChoices(staleChoices(change), view);
+  }
+
+  async #change(change: ElementChange, view: KernelView): Promise<void> {
+    const missing = [...chainsOf([change.added])].filter((name) => !this.#chains.has(name));
+    if (!missing.every(canComeLater))
+      throw new Error("A Service has more endpoints than the nftables table has chains for");
+    const isSmall = change.added.length + change.removed.length <= mostElements;
+    if (this.#netlink === undefined || !isSmall) {
+      await nft(addChains(missing, view.serviceCidr) + changeText(change, view.serviceCidr));
+    } else {
+      // First, and apart: nothing leads to them yet.
+      if (missing.length > 0) await nft(addChains(missing, view.serviceCidr));
+      const failure = this.#netlink
+        .request(elementBatch(change, view.serviceCidr))
+        .map(errorOf)
+        .find((code) => code !== 0);
+      if (failure !== undefined)
+        throw new Error(
+          `The kernel rejected elements of the nftables table ${tableName(view.serviceCidr)}: errno ${failure}`,
+        );
+    }
+    for (const name of missing) this.#chains.add(name);
+  }
+
+  async #replace(view: KernelView, old?: KernelView): Promise<void> {
+    await nft((old === undefined ? "" : removeTable(old.serviceCidr)) + wholeTable(view));
+    this.#chains = chainsWithRoom(chainsOf(view.parts.values()));
+  }
+
+  async restore(): Promise<readonly string[]> {
+    const view = this.#current;
+    if (view === undefined) return [];
+    const missing: string[] = [];
+    const table = tableName(view.serviceCidr);
+    const round = this.#round++;
+    const askRules = this.#rules?.haveChanged() !== false || round % everyRuleRounds === 0;
+    const hasLegacy = async () => (await hasLegacyTables()) || (hasIpv6(view) && (await hasLegacyTables("ip6")));
+    const askFirewalls = askRules || (round % legacyRounds === 0 && (await hasLegacy()));
+    const isPresent = () =>
+      must("nft", ["list", "chain", "ip", table, "refuse_output"]).then(
+        (text) => text.includes("jump refuse"),
+        () => false,
+      );
+    if (askRules && !(await isPresent())) {
+      missing.push(`nft table ${table}`);
+      await this.#replace(view);
+    }
+    const lacksIpv6 = askRules && hasIpv6(view) && !(await hasIpv6Ports(view.serviceCidr));
+    if (lacksIpv6 && (await publishIpv6Ports(view.serviceCidr, view.ipv6Ports ?? [])))
+      missing.push(`nft table ip6 ${table}`);
+    if (!readKernelRoutes().has(`${view.serviceCidr} dev lo`)) {
+      missing.push(`route ${view.serviceCidr}`);
+      await this.prepare(view.serviceCidr, view.privateAddress);
+    } else if (askFirewalls) missing.push(...(await acceptCarried(view.privateAddress, hasIpv6(view))));
+    return missing;
+  }
+
+  async remove(): Promise<void> {
+    const view = this.#current;
+    this.#current = undefined;
+    if (view !== undefined) await removeFromHost(view.serviceCidr, view.privateAddress);
+  }
+}
+
+/** Removes what a proxy for this CIDR has left on the host. No error when nothing is there. */
+export async function removeFromHost(serviceCidr: string, privateAddress = defaultPrivateAddress): Promise<void> {
+  await nft(removeTable(serviceCidr));
+  await publishIpv6Ports(serviceCidr, []);
+  await removeRoute(serviceCidr);
+  // Another proxy in this network namespace uses the address too.
+  const others = await must("ip", ["-4", "route", "show", "proto", String(routeProtocol)]);
+  if (others.trim() !== "") return;
+  await must("ip", ["address", "del", `${privateAddress}/32`, "dev", "lo"]).catch(() => {});
+  await forgetAccepts();
+}
+
+const hasIpv6 = (view: KernelView | undefined) => (view?.ipv6Ports?.length ?? 0) > 0;
+
+const nft = (text: string) => must("nft", ["-f", "-"], text);
+
+async function removeRoute(serviceCidr: string): Promise<void> {
+  await must("ip", ["-4", "route", "del", serviceCidr, "dev", "lo", "proto", String(routeProtocol)]).catch(() => {});
+}
+
+async function forgetChoices(stale: readonly StaleMemory[], { serviceCidr }: KernelView): Promise<void> {
+  if (stale.length === 0) return;
+  const table = tableName(serviceCidr);
+  const shown = await must("nft", ["-n", "list", "map", "ip", table, "affinity"]);
+  const keys: string[] = [];
+  for (const [, key = "", address = "", protocol, port, endpoint] of shown.matchAll(
+    /((?:[\d.]+) \. ([\d.]+) \. (\w+) \. (\d+))(?: timeout \S+)?(?: expires \S+)? : ([\d.]+ \. \d+)/g,
+  ))
+    if (
+      stale.some(
+        (one) =>
+          (one.address === undefined || one.address === address) &&
+          protocolNumbers[one.protocol] === protocol &&
+          String(one.port) === port &&
+          (one.endpoint === undefined || one.endpoint === endpoint),
+      )
+    )
+      keys.push(key);
+  // One that ended by itself meanwhile must not keep the others.
+  for (const key of keys) await nft(`delete element ip ${table} affinity { ${key} }\n`).catch(() => {});
+}
+
+const protocolNumbers: Readonly<Record<string, string>> = { tcp: "6", udp: "17" };

@@ -1,0 +1,46 @@
+import type { Netlink } from "../../../env/real/net/netlink.ts";
+import { attributesIn } from "../../../env/real/net/netlink_message.ts";
+import { generationRequest } from "./element_messages.ts";
+
+/**
+ * Detects changes to nftables by other processes, from the kernel's count of all transactions. A query takes
+ * microseconds and needs no monitoring process.
+ */
+export class RulesGeneration {
+  readonly #netlink: Netlink;
+  #known: number | undefined;
+  #hasChanged = true;
+
+  constructor(netlink: Netlink) {
+    this.#netlink = netlink;
+  }
+
+  /** Since the last call, but for what was done in `own`. */
+  haveChanged(): boolean {
+    this.#look();
+    const answer = this.#hasChanged;
+    this.#hasChanged = false;
+    return answer;
+  }
+
+  async own<T>(work: () => Promise<T>): Promise<T> {
+    this.#look();
+    try {
+      return await work();
+    } finally {
+      this.#known = this.#now();
+    }
+  }
+
+  #look(): void {
+    const now = this.#now();
+    if (now !== this.#known || now === undefined) this.#hasChanged = true;
+    this.#known = now;
+  }
+
+  #now(): number | undefined {
+    const [answer] = this.#netlink.request(generationRequest);
+    const bytes = answer && attributesIn(answer.payload, 4).get(1);
+    return bytes === undefined ? undefined : new DataView(bytes.buffer, bytes.byteOffset, 4).getUint32(0);
+  }
+}

@@ -1,0 +1,260 @@
+/**
+ * Generates the nft script for one table: maps and sets that follow the state, and the chains that their elements jump
+ * to. Pure; host_network.ts applies it. DESIGN.md explains the table.
+ */
+
+import {
+  type ChainFacts,
+  carriedMark,
+  chainOf,
+  chainRules,
+  chainsWithRoom,
+  exposureChains,
+  maskedMark,
+  outsiderMark,
+} from "./chains.ts";
+import type { Element, Place } from "./forwarding.ts";
+
+export interface KernelView extends ChainFacts {
+  /** Whether callers are led to endpoints. Without that the table has only what every nft knows. */
+  readonly carries: boolean;
+  readonly serviceCidr: string;
+  /** The proxy's own HTTP ports that are opened in the host's firewall. `parts` does it for IPv4. */
+  readonly ipv6Ports?: readonly number[];
+  /** Elements by what they are for: one frontend, or something else. Nobody's are another's too. A list that has not changed is the same object. */
+  readonly parts: ReadonlyMap<string, readonly Element[]>;
+}
+
+export interface ElementChange {
+  /** Also those whose value is another one in `added`. */
+  readonly removed: readonly Element[];
+  readonly added: readonly Element[];
+  /** Where they are from: each list that is another one, as it was and as it is. */
+  readonly parts: readonly { readonly before: readonly Element[]; readonly after: readonly Element[] }[];
+}
+
+const tablePrefix = "wherry-proxy-";
+
+/** One table for one service CIDR: two proxies that share a network namespace differ in it, or they would collide anyway. */
+export function tableName(serviceCidr: string): string {
+  return `${tablePrefix}${serviceCidr.replace("/", "-")}`;
+}
+
+export function removeTable(serviceCidr: string): string {
+  // Added first, because deleting what is not there is an error that would undo the transaction.
+  return `table ip ${tableName(serviceCidr)}\ndelete table ip ${tableName(serviceCidr)}\n`;
+}
+
+const frontend = "ipv4_addr . inet_proto . inet_service";
+const nodePort = "inet_proto . inet_service";
+
+/** nft's words for each place. An index is a number of numgen's, which has no other name as a type. */
+const places: Readonly<Record<Place, string>> = {
+  services: `map services { type ${frontend} : verdict`,
+  node_services: `map node_services { type ${nodePort} : verdict`,
+  picks: `map picks { type ${frontend} : verdict`,
+  node_picks: `map node_picks { type ${nodePort} : verdict`,
+  outsiders_picks: `map outsiders_picks { type ${frontend} : verdict`,
+  node_outsiders_picks: `map node_outsiders_picks { type ${nodePort} : verdict`,
+  endpoints: "map endpoints { typeof ip daddr . meta l4proto . th dport . numgen random mod 2 : ip daddr . th dport",
+  node_endpoints: "map node_endpoints { typeof meta l4proto . th dport . numgen random mod 2 : ip daddr . th dport",
+  relays: `map relays { type ${frontend} : inet_service`,
+  outsiders_relays: `map outsiders_relays { type ${frontend} : inet_service`,
+  node_relays: `map node_relays { type ${nodePort} : inet_service`,
+  node_outsiders_relays: `map node_outsiders_relays { type ${nodePort} : inet_service`,
+  closed: `set closed { type ${frontend}`,
+  closed_node_ports: `set closed_node_ports { type ${nodePort}`,
+  kept_ports: `set kept_ports { type ${frontend}`,
+  guarded: `set guarded { type ${frontend}`,
+  sources: `set sources { type ${frontend} . ipv4_addr\n    flags interval`,
+  sticky: `map sticky { type ${frontend} : verdict`,
+  sticky_node_ports: `map sticky_node_ports { type ${nodePort} : verdict`,
+  loops: "set loops { type ipv4_addr . ipv4_addr",
+};
+
+/** What only a table has that leads callers to endpoints. */
+const isOfEndpoints = (place: string) => /picks$|endpoints$|^sticky|^loops$/.test(place);
+
+/** The whole table, in place of whatever is there, in one transaction. */
+export function wholeTable(view: KernelView): string {
+  const { serviceCidr: cidr, privateAddress: address } = view;
+  const elements = new Map<Place, string[]>();
+  for (const part of view.parts.values())
+    for (const element of part) {
+      const list = elements.get(element.place);
+      if (list === undefined) elements.set(element.place, [written(element)]);
+      else list.push(written(element));
+    }
+  const known = Object.entries(places).filter(([place]) => view.carries || !isOfEndpoints(place));
+  const declared = known.map(([place, words]) => {
+    // Sound: the keys of `places` are places.
+    const list = elements.get(place as Place);
+    return `  ${words}\n${list === undefined ? "" : `    elements = { ${list.join(", ")} }\n`}  }\n`;
+  });
+  const leading = view.carries ? [...chainsWithRoom(chainsOf(view.parts.values()))] : [];
+  const chains = [
+    ...leading.map((name) => chainText(name, chainRules(name))),
+    ...(["", "node_"] as const).flatMap((reach) =>
+      Object.entries(exposureChains(reach, view))
+        .filter(([name]) => view.carries || name.endsWith("relay"))
+        .map(([name, rules]) => chainText(name, rules)),
+    ),
+  ];
+  const at = "ip daddr . meta l4proto . th dport";
+  const toRelay = (key: string, map: string) => `meta l4proto { tcp, udp } dnat to ${address}:${key} map @${map}`;
+  const refuse = `    ip daddr ${cidr} jump refuse\n    ct state new ${at} @closed jump refuse`;
+  // Not by `meta l4proto`: for a set of ranges nft 1.0 swaps that byte as if it were two, which Linux 7.3 refuses.
+  const guard = `    ct state new ${at} @guarded ip daddr . ip protocol . th dport . ip saddr != @sources drop`;
+  const remember = ["tcp", "udp"].flatMap((protocol) => [
+    `    meta l4proto ${protocol} ct original ip daddr . meta l4proto . ct original proto-dst vmap @sticky`,
+    `    meta l4proto ${protocol} meta l4proto . ct original proto-dst vmap @sticky_node_ports`,
+  ]);
+  const affinity = `  map affinity {
+    type ipv4_addr . ${frontend} : ipv4_addr . inet_service
+    flags dynamic,timeout
+    size 262144
+  }
+`;
+  // No chain of type nat is asked after one that has translated, as that of policies does at srcnat - 10: so `leaving` remembers before it.
+  const afterwards = `  chain remember {
+${remember.join("\n")}
+  }
+  chain outsiders {
+    type filter hook prerouting priority mangle; policy accept;
+    iifname { "lo", "docker0", "wherry0" } return
+    ct state new ip daddr ${cidr} ip saddr != ${view.clusterCidr} iifname != "br-*" ct mark set ct mark | ${outsiderMark}
+  }
+  chain input {
+    type nat hook input priority 95; policy accept;
+    ct mark & ${carriedMark} == ${carriedMark} jump remember
+  }
+  chain leaving {
+    type nat hook postrouting priority srcnat - 15; policy accept;
+    ct mark & ${carriedMark} == ${carriedMark} jump remember
+  }
+  chain postrouting {
+    type nat hook postrouting priority srcnat - 5; policy accept;
+    ct mark & ${carriedMark} != ${carriedMark} return
+    ct mark & ${maskedMark} == ${maskedMark} masquerade fully-random
+    ip saddr . ip daddr @loops masquerade fully-random
+  }
+`;
+  return `${removeTable(cidr)}table ip ${tableName(cidr)} {
+${declared.join("")}${view.carries ? affinity : ""}${chains.join("")}  chain refuse {
+    meta l4proto tcp reject with tcp reset
+    reject
+  }
+  chain node_ports {
+    ${at} @kept_ports return
+    ip daddr != 127.0.0.0/8 meta l4proto . th dport vmap @node_services
+    ${toRelay("meta l4proto . th dport", "node_relays")}
+  }
+  chain translate {
+    ${at} vmap @services
+    ${toRelay(at, "relays")}
+    fib daddr type local ip daddr != ${address} jump node_ports
+  }
+  chain guard {
+    type filter hook prerouting priority raw; policy accept;
+    iifname != "lo" ip daddr ${address} drop
+  }
+  chain guard_sources {
+    type filter hook prerouting priority dstnat - 10; policy accept;
+${guard}
+  }
+  chain prerouting {
+    type nat hook prerouting priority dstnat - 5; policy accept;
+    jump translate
+  }
+  chain output {
+    type nat hook output priority -105; policy accept;
+    jump translate
+  }
+${view.carries ? afterwards : ""}  chain refuse_input {
+    type filter hook input priority filter - 5; policy accept;
+${refuse}
+    ct state new fib daddr type local meta l4proto . th dport @closed_node_ports jump refuse
+  }
+  chain refuse_forward {
+    type filter hook forward priority filter - 5; policy accept;
+${refuse}
+  }
+  chain refuse_output {
+    type filter hook output priority filter - 5; policy accept;
+${refuse}
+  }
+}
+`;
+}
+
+/** What turns `from` into `to`. Both of one table. */
+export function changedElements(from: KernelView, to: KernelView): ElementChange {
+  const parts: ElementChange["parts"][number][] = [];
+  for (const [name, after] of to.parts) {
+    const before = from.parts.get(name);
+    if (before !== after) parts.push({ before: before ?? [], after });
+  }
+  for (const [name, before] of from.parts) if (!to.parts.has(name)) parts.push({ before, after: [] });
+  const removed: Element[] = [];
+  const added: Element[] = [];
+  for (const { before, after } of parts) {
+    const old = new Map(before.map((element) => [`${element.place} ${element.key}`, element]));
+    for (const element of after) {
+      const id = `${element.place} ${element.key}`;
+      if (old.get(id)?.value === element.value) old.delete(id);
+      else added.push(element);
+    }
+    removed.push(...old.values());
+  }
+  return { removed, added, parts };
+}
+
+/** Those that elements lead to, but for the ones that every table has. */
+export function chainsOf(parts: Iterable<readonly Element[]>): Set<string> {
+  const names = new Set<string>();
+  for (const part of parts)
+    for (const { value } of part) {
+      const name = chainOf(value);
+      if (name !== undefined && /_\d+$/.test(name)) names.add(name);
+    }
+  return names;
+}
+
+const chainText = (name: string, rules: readonly string[]) =>
+  `  chain ${name} {\n${rules.map((rule) => `    ${rule}\n`).join("")}  }\n`;
+
+export function addChains(names: readonly string[], serviceCidr: string): string {
+  if (names.length === 0) return "";
+  const chains = names.map((name) => chainText(name, chainRules(name)));
+  return `table ip ${tableName(serviceCidr)} {\n${chains.join("")}}\n`;
+}
+
+export function changeText({ removed, added }: Pick<ElementChange, "removed" | "added">, serviceCidr: string): string {
+  const table = `ip ${tableName(serviceCidr)}`;
+  const lines = (verb: "add" | "delete", elements: readonly Element[]) => {
+    const byPlace = new Map<Place, string[]>();
+    for (const element of elements) {
+      const list = byPlace.get(element.place) ?? [];
+      list.push(verb === "add" ? written(element) : element.key);
+      byPlace.set(element.place, list);
+    }
+    return [...byPlace].map(([place, items]) => `${verb} element ${table} ${place} { ${items.join(", ")} }\n`);
+  };
+  return [...lines("delete", removed), ...lines("add", added)].join("");
+}
+
+const written = ({ key, value }: Element) => (value === "" ? key : `${key} : ${value}`);
+
+/** A table with one of everything, made and taken away in one transaction: fails where kernel or nft lack something. */
+export function trialTable(): string {
+  const key = "192.0.2.1 . tcp . 80";
+  const part: Element[] = [
+    { place: "services", key, value: "goto local" },
+    { place: "picks", key, value: "goto pick_1" },
+    { place: "endpoints", key: `${key} . 0`, value: "192.0.2.2 . 80" },
+    { place: "sticky", key, value: "jump remember_60" },
+    { place: "sources", key: `${key} . 192.0.2.0/24`, value: "" },
+  ];
+  const view = { carries: true, serviceCidr: "192.0.2.1/32", clusterCidr: "192.0.2.2/32", privateAddress: "192.0.2.3" };
+  return wholeTable({ ...view, parts: new Map([["", part]]) }) + removeTable(view.serviceCidr);
+}

@@ -1,0 +1,59 @@
+/**
+ * Linux sockets and epoll through the C library, on Bun. A negative result is a failure, and `errno` holds the cause
+ * until the thread's next call.
+ */
+import { dlopen, toArrayBuffer } from "bun:ffi";
+import { getSystemErrorName } from "node:util";
+import { libcNames } from "../../../../env/real/net/libc.ts";
+
+const call = <const Args extends readonly ("i32" | "ptr" | "u64")[]>(...args: Args) =>
+  ({ args, returns: "i32" }) as const;
+
+const symbols = {
+  socket: call("i32", "i32", "i32"),
+  setsockopt: call("i32", "i32", "i32", "ptr", "i32"),
+  getsockname: call("i32", "ptr", "ptr"),
+  bind: call("i32", "ptr", "i32"),
+  listen: call("i32", "i32"),
+  accept4: call("i32", "ptr", "ptr", "i32"),
+  connect: call("i32", "ptr", "i32"),
+  recv: call("i32", "ptr", "u64", "i32"),
+  send: call("i32", "ptr", "u64", "i32"),
+  shutdown: call("i32", "i32"),
+  close: call("i32"),
+  epoll_create1: call("i32"),
+  epoll_ctl: call("i32", "i32", "i32", "ptr"),
+  epoll_wait: call("i32", "ptr", "i32", "i32"),
+  eventfd: call("i32", "i32"),
+  eventfd_write: call("i32", "u64"),
+  __errno_location: { args: [], returns: "ptr" },
+} as const;
+
+function load() {
+  const failures: unknown[] = [];
+  for (const name of libcNames)
+    try {
+      return dlopen(name, symbols).symbols;
+    } catch (error) {
+      failures.push(error);
+    }
+  throw new AggregateError(failures, `Cannot load the C library (tried ${libcNames.join(", ")})`);
+}
+
+export const system = load();
+
+const errnoPlace = system.__errno_location();
+if (errnoPlace === null) throw new Error("The C library has no errno");
+/** This thread's. Read as memory: another call in between could change it. */
+const errnoCell = new Int32Array(toArrayBuffer(errnoPlace, 0, 4));
+
+export const errno = (): number => errnoCell[0] ?? 0;
+export const [wouldBlock, inProgress] = [11, 115];
+/** SOCK_NONBLOCK, which is the same for an eventfd. */
+export const nonBlocking = 0o4000;
+
+/** Of the call that has just failed. */
+export function lastError(what: string): Error {
+  const code = getSystemErrorName(-errno());
+  return Object.assign(new Error(`Cannot ${what}: ${code}`), { code });
+}

@@ -1,0 +1,150 @@
+/** TCP over IPv4 with raw system calls: two for each forwarded chunk, and no promise per connection. */
+import { closeOnExec } from "../../../../env/real/net/libc.ts";
+import type { EndpointAddress } from "../../../state.ts";
+import type { ConnectOutcome, Listening, TcpSockets } from "../stream.ts";
+import { EpollStream } from "./epoll_stream.ts";
+import { type EventLoop, failed, hungUp, type Watcher } from "./event_loop.ts";
+import { acknowledgeAtOnce, resetOnClose, reuseAddress, sendAtOnce } from "./socket_options.ts";
+import { errno, inProgress, lastError, nonBlocking, system, wouldBlock } from "./system_calls.ts";
+
+const [internet, stream] = [2, 1];
+/** The kernel cuts it to net.core.somaxconn. */
+const backlog = 65_535;
+/** In one turn: those that are open have theirs too. */
+const mostAccepts = 64;
+/** Without descriptors or memory, clients wait in the kernel's queue for so long. */
+const acceptAgainMs = 100;
+
+/** struct sockaddr_in, and its length. */
+const place = new Uint8Array(16);
+const placeView = new DataView(place.buffer);
+const placeLength = Int32Array.of(place.length);
+/** Endpoints are the same objects for many connections. */
+const places = new WeakMap<EndpointAddress, Uint8Array>();
+
+function placeOf(endpoint: EndpointAddress): Uint8Array {
+  let known = places.get(endpoint);
+  if (known === undefined) {
+    const { address, port } = endpoint;
+    known = new Uint8Array(place.length);
+    known.set([internet, 0, port >> 8, port & 255, ...address.split(".").map(Number)]);
+    places.set(endpoint, known);
+  }
+  return known;
+}
+
+export function epollTcp(loop: EventLoop): TcpSockets {
+  return {
+    listen: async (address, port, accept) => new Listener(loop, { address, port }, accept),
+    connect: (endpoint, outcome) => new Attempt(loop, endpoint, outcome),
+  };
+}
+
+class Listener implements Listening, Watcher {
+  readonly port: number;
+  readonly #loop: EventLoop;
+  readonly #accept: Parameters<TcpSockets["listen"]>[2];
+  #fd = system.socket(internet, stream | nonBlocking | closeOnExec, 0);
+  #isDue = false;
+
+  constructor(loop: EventLoop, at: EndpointAddress, accept: Parameters<TcpSockets["listen"]>[2]) {
+    this.#loop = loop;
+    this.#accept = accept;
+    const fd = this.#fd;
+    if (fd < 0) throw lastError("make a socket");
+    reuseAddress(fd);
+    sendAtOnce(fd);
+    if (system.bind(fd, placeOf(at), place.length) < 0 || system.listen(fd, backlog) < 0 || !loop.watch(fd, this)) {
+      const error = lastError(`listen on ${at.address}:${at.port}`);
+      this.stop();
+      throw error;
+    }
+    system.getsockname(fd, place, placeLength);
+    this.port = placeView.getUint16(2);
+  }
+
+  happened(): void {
+    if (this.#isDue) return;
+    for (let count = 0; count < mostAccepts; count++) {
+      if (this.#fd < 0) return;
+      const fd = system.accept4(this.#fd, place, placeLength, nonBlocking | closeOnExec);
+      if (fd < 0) {
+        if (errno() !== wouldBlock) this.#loop.schedule(acceptAgainMs, this.#goOn());
+        return;
+      }
+      this.#take(fd, placeView.getUint32(4), placeView.getUint16(2));
+    }
+    this.#loop.later(this.#goOn());
+  }
+
+  #goOn(): () => void {
+    this.#isDue = true;
+    return () => {
+      this.#isDue = false;
+      this.happened();
+    };
+  }
+
+  #take(fd: number, address: number, port: number): void {
+    const client = new EpollStream(this.#loop, fd);
+    const dotted = () => [24, 16, 8, 0].map((shift) => (address >>> shift) & 255).join(".");
+    if (this.#loop.watch(fd, client)) client.events = this.#accept(client, dotted, () => port);
+    else client.reset();
+  }
+
+  stop(): void {
+    if (this.#fd >= 0) this.#loop.release(this.#fd);
+    this.#fd = -1;
+  }
+}
+
+class Attempt implements Watcher {
+  readonly #loop: EventLoop;
+  readonly #outcome: ConnectOutcome;
+  readonly #fd = system.socket(internet, stream | nonBlocking | closeOnExec, 0);
+  #isOver = false;
+
+  constructor(loop: EventLoop, endpoint: EndpointAddress, outcome: ConnectOutcome) {
+    this.#loop = loop;
+    this.#outcome = outcome;
+    const fd = this.#fd;
+    if (fd >= 0) {
+      sendAtOnce(fd);
+      // Most clients have spoken by the time the endpoint answers: a packet less.
+      acknowledgeAtOnce(fd, false);
+      const hasBegun = system.connect(fd, placeOf(endpoint), place.length) === 0 || errno() === inProgress;
+      if (hasBegun && loop.watch(fd, this)) return;
+    }
+    const error = lastError(`connect to ${endpoint.address}:${endpoint.port}`);
+    loop.later(() => this.#fail(error));
+  }
+
+  /** The first that is heard of a socket that connects is how it went. */
+  happened(events: number): void {
+    if (this.#isOver) return;
+    if (events & (failed | hungUp)) {
+      this.#fail(new Error("the endpoint did not accept the connection"));
+      return;
+    }
+    this.#isOver = true;
+    const backend = new EpollStream(this.#loop, this.#fd);
+    this.#loop.pass(this.#fd, backend);
+    backend.events = this.#outcome.opened(backend);
+    if (!backend.hasWritten) acknowledgeAtOnce(this.#fd, true);
+    backend.happened(events);
+  }
+
+  #fail(error: Error): void {
+    if (this.#isOver) return;
+    this.cancel();
+    this.#outcome.failed(error);
+  }
+
+  cancel(): void {
+    if (this.#isOver) return;
+    this.#isOver = true;
+    if (this.#fd < 0) return;
+    resetOnClose(this.#fd);
+    this.#loop.release(this.#fd);
+  }
+}

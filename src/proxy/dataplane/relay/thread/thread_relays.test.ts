@@ -1,0 +1,127 @@
+import { afterEach, expect, test } from "bun:test";
+import net from "node:net";
+import { join } from "node:path";
+import { realClock } from "../../../../env/real/clock.ts";
+import type { EndpointAddress } from "../../../state.ts";
+import { SharedBudget } from "../shared_budget.ts";
+import { until } from "../tcp_contract.ts";
+import { system } from "./system_calls.ts";
+import { ThreadRelays } from "./thread_relays.ts";
+
+const address = "127.0.0.1";
+const place = { address, port: 0, frontend: { address, port: 80 } };
+const to = (...endpoints: EndpointAddress[]) => ({ endpoints, affinitySeconds: undefined, asked: {} });
+
+const cleanUps: (() => unknown)[] = [];
+afterEach(async () => {
+  for (const cleanUp of cleanUps.splice(0)) await cleanUp();
+});
+
+async function start(entry = "../../../../main.ts", budget = new SharedBudget(100)) {
+  const failures: Error[] = [];
+  const failed = (error: Error) => void failures.push(error);
+  const relays = await ThreadRelays.start({
+    entry: join(import.meta.dirname, entry),
+    clock: realClock,
+    budget,
+    failed,
+  });
+  cleanUps.push(() => relays.end());
+  return { relays, failures };
+}
+
+/** Keeps what it hears, and says it back. */
+function backend() {
+  const said = { text: "" };
+  const server = Bun.listen({
+    hostname: address,
+    port: 0,
+    socket: {
+      data(socket, chunk) {
+        said.text += chunk;
+        socket.write(chunk);
+      },
+    },
+  });
+  cleanUps.push(() => server.stop(true));
+  return { endpoint: { address, port: server.port }, said };
+}
+
+/** The first answer, or the error's code. */
+function ask(port: number): Promise<string> {
+  const socket = net.connect(port, address, () => socket.write("x"));
+  cleanUps.push(() => socket.destroy());
+  return new Promise((resolve) => {
+    socket.on("data", (chunk) => resolve(String(chunk)));
+    socket.on("error", (error: NodeJS.ErrnoException) => resolve(error.code ?? ""));
+  });
+}
+
+test("both threads have one limit", async () => {
+  const budget = new SharedBudget(3);
+  const { relays } = await start(undefined, budget);
+  const { port } = await relays.open(place, to(backend().endpoint));
+  budget.open += 2;
+  expect(await ask(port)).toBe("x");
+  expect(await ask(port)).toMatch(/ECONNRESET|EPIPE/);
+  expect([budget.sums, budget.limit]).toEqual([{ open: 3, refused: 1 }, 2]);
+  budget.open--;
+  expect(await ask(port)).toBe("x");
+});
+
+test("a port that is taken is told in words, and the next order is carried out", async () => {
+  const { relays } = await start();
+  const { endpoint } = backend();
+  expect(await relays.open({ ...place, ...endpoint }, to()).catch(String)).toEndWith(
+    `Cannot listen at ${address}:${endpoint.port}: EADDRINUSE`,
+  );
+  expect(await ask((await relays.open(place, to(endpoint))).port)).toBe("x");
+});
+
+test("an endpoint that never answers is passed over after two seconds", async () => {
+  // Its queue is full with one client, and it accepts none.
+  const silent = system.socket(2, 1, 0);
+  cleanUps.push(() => system.close(silent));
+  const at = Uint8Array.of(2, 0, 0, 0, 127, 0, 0, 1, ...new Uint8Array(8));
+  expect([
+    system.bind(silent, at, 16),
+    system.listen(silent, 0),
+    system.getsockname(silent, at, Int32Array.of(16)),
+  ]).toEqual([0, 0, 0]);
+  const first = system.socket(2, 1, 0);
+  cleanUps.push(() => system.close(first));
+  expect(system.connect(first, at, 16)).toBe(0);
+  const { relays } = await start();
+  const { port } = await relays.open(place, to({ address, port: Buffer.from(at).readUInt16BE(2) }, backend().endpoint));
+  expect(await ask(port)).toBe("x");
+}, 30_000);
+
+test("what follows an urgent byte does not wait for more to come", async () => {
+  const { relays } = await start();
+  const { endpoint, said } = backend();
+  const { port } = await relays.open(place, to(endpoint));
+  const fd = system.socket(2, 1, 0);
+  cleanUps.push(() => system.close(fd));
+  expect(system.connect(fd, Uint8Array.of(2, 0, port >> 8, port & 255, 127, 0, 0, 1, ...new Uint8Array(8)), 16)).toBe(
+    0,
+  );
+  // TCP_CORK: all three arrive as one.
+  const cork = (on: number) => system.setsockopt(fd, 6, 3, Int32Array.of(on), 4);
+  cork(1);
+  for (const [text, flags] of [
+    ["before ", 0],
+    ["!", 1],
+    ["after", 0],
+  ] as const)
+    system.send(fd, Buffer.from(text), text.length, flags);
+  cork(0);
+  await until(() => said.text.endsWith("after"));
+  expect(said.text).toBe("before after");
+}, 30_000);
+
+test("a thread that dies is told of once, and nobody waits for it", async () => {
+  const { relays, failures } = await start("../../testdata/failing_thread.ts");
+  expect(await relays.open(place, to()).catch(String)).toEndWith("The proxy's thread has failed");
+  await relays.abort();
+  expect(failures).toHaveLength(1);
+});

@@ -1,0 +1,102 @@
+/**
+ * The main thread's handle on the thread that forwards Services in userspace. DESIGN.md explains why that thread
+ * exists.
+ */
+
+import { MessageChannel, type MessagePort, Worker } from "node:worker_threads";
+import type { Clock } from "../../../../env/clock.ts";
+import { closeOnExec } from "../../../../env/real/net/libc.ts";
+import type { Leading, LiveRelay, RelayPlace, TcpRelays } from "../relays.ts";
+import type { SharedBudget } from "../shared_budget.ts";
+import type { Answer, Order, ThreadSetup } from "./commands.ts";
+import { lastError, nonBlocking, system } from "./system_calls.ts";
+
+export interface ThreadOptions {
+  /** The executable's entry, which knows the hidden command `relay-thread`. */
+  readonly entry: string;
+  readonly clock: Clock;
+  readonly budget: SharedBudget;
+  /** It has died after it had started, and its sockets are nobody's: the process has to end. */
+  readonly failed: (error: Error) => void;
+}
+
+export class ThreadRelays implements TcpRelays {
+  readonly #clock: Clock;
+  readonly #port: MessagePort;
+  readonly #bell = system.eventfd(0, nonBlocking | closeOnExec);
+  readonly #waiting: PromiseWithResolvers<number>[] = [];
+  #count = 0;
+  #failed: ThreadOptions["failed"] | undefined;
+  #death: Error | undefined;
+
+  /** Resolves when it takes orders. */
+  static async start(options: ThreadOptions): Promise<ThreadRelays> {
+    const relays = new ThreadRelays(options);
+    await relays.#ask({ type: "abort" });
+    relays.#failed = options.failed;
+    return relays;
+  }
+
+  private constructor({ entry, clock, budget: { total, counts } }: ThreadOptions) {
+    if (this.#bell < 0) throw lastError("create an eventfd");
+    this.#clock = clock;
+    const { port1, port2 } = new MessageChannel();
+    this.#port = port1;
+    port1.on("message", (answer: Answer) => {
+      const asked = this.#waiting.shift();
+      if ("error" in answer) asked?.reject(new Error(answer.error));
+      else asked?.resolve(answer.value);
+    });
+    const workerData: ThreadSetup = { port: port2, bell: this.#bell, budget: { limit: total, counts } };
+    // Bun's `smol`: nothing else collects its garbage before there are 32 MB of it.
+    const options = { argv: ["relay-thread"], workerData, transferList: [port2], smol: true };
+    const worker = new Worker(entry, options);
+    worker.on("error", (error) => this.#died(new Error("The proxy's thread has failed", { cause: error })));
+    worker.on("exit", (code) => this.#died(new Error(`The proxy's thread exited with status ${code}`)));
+  }
+
+  #died(error: Error): void {
+    if (this.#death !== undefined) return;
+    this.#death = error;
+    this.#port.close();
+    system.close(this.#bell);
+    for (const asked of this.#waiting.splice(0)) asked.reject(error);
+    this.#failed?.(error);
+  }
+
+  #ask(order: Order): Promise<number> {
+    if (this.#death !== undefined) return Promise.reject(this.#death);
+    const asked = Promise.withResolvers<number>();
+    this.#waiting.push(asked);
+    this.#port.postMessage(order);
+    system.eventfd_write(this.#bell, 1);
+    return asked.promise;
+  }
+
+  async open(place: RelayPlace, leading: Leading): Promise<LiveRelay> {
+    const relay = this.#count++;
+    return {
+      port: await this.#ask({ type: "open", relay, place, leading }),
+      lead: async (next) => {
+        const agoMs = await this.#ask({ type: "lead", relay, leading: next });
+        return this.#clock.monotonicMs() - agoMs;
+      },
+      stop: () => this.#tell({ type: "stop", relay }),
+    };
+  }
+
+  abort(): Promise<void> {
+    return this.#tell({ type: "abort" });
+  }
+
+  /** Cuts every connection, and ends the thread. */
+  end(): Promise<void> {
+    this.#failed = undefined;
+    return this.#tell({ type: "end" });
+  }
+
+  /** For what a dead thread has no need of. */
+  async #tell(order: Order): Promise<void> {
+    await this.#ask(order).catch(() => undefined);
+  }
+}

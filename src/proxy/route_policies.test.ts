@@ -1,0 +1,49 @@
+import { expect, test } from "bun:test";
+import type { HttpBackend, HttpRoute } from "../ingress/http_state.ts";
+import { policedRoutes } from "./route_policies.ts";
+
+const admitted: Record<string, string[]> = { closed: [], office: ["192.0.2.0/24"], desk: ["192.0.2.7/32"] };
+
+const backend = (...pods: string[]): HttpBackend => ({
+  key: "shop/web:80",
+  weight: 1,
+  protocol: "http",
+  endpoints: pods.map((address) => ({ address, port: 80 })),
+});
+const only = (...allowed: string[]) => ({ type: "sources", allowed }) as const;
+
+function policed(parts: Pick<HttpRoute, "backends" | "filters">): HttpRoute | undefined {
+  const routes = [{ key: "web", path: { type: "prefix", value: "/" } as const, ...parts }];
+  const state = { certificates: [], listeners: [{ port: 80, tls: false, hosts: [{ name: "", routes }] }] };
+  return policedRoutes(state, (address) => admitted[address]).listeners[0]?.hosts[0]?.routes[0];
+}
+
+test("a back end serves the clients that all of its pods admit", () => {
+  const of = (...pods: string[]) => policed({ backends: [backend(...pods)] })?.backends[0];
+  expect(of("open")).toEqual(backend("open"));
+  expect(of()).toEqual(backend());
+  expect(of("closed")?.filters).toEqual([only()]);
+  expect(of("office", "office", "open", "desk")?.filters).toEqual([only("192.0.2.0/24"), only("192.0.2.7/32")]);
+  expect(of("closed", "open")).toEqual(backend("open"));
+});
+
+test("copies of requests go to no pod whose callers a policy chooses", () => {
+  const mirror = (...pods: string[]) => [{ type: "mirror", backend: backend(...pods) } as const];
+  const filters = mirror("office", "open");
+  const route = policed({ filters, backends: [{ ...backend("open"), filters }] });
+  expect([route?.filters, route?.backends[0]?.filters]).toEqual([mirror("open"), mirror("open")]);
+});
+
+test("an authentication service is subject to its own pods' policies", () => {
+  const subrequest = {
+    method: "GET",
+    target: "/",
+    headers: [],
+    responseHeaders: [],
+    alwaysSetCookie: false,
+    timeoutMs: 1,
+  };
+  const filter = { type: "forwardAuth", subrequest, authority: "sso", backend: backend("office") } as const;
+  const route = policed({ filters: [filter], backends: [backend("open")] });
+  expect(route?.filters).toMatchObject([{ backend: { filters: [only("192.0.2.0/24")] } }]);
+});

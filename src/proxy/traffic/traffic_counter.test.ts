@@ -1,0 +1,59 @@
+import { expect, test } from "bun:test";
+import type { KernelFlow } from "./kernel_flow.ts";
+import { TrafficBook } from "./traffic_counter.ts";
+
+const place = {
+  podCidr: "10.42.1.0/24",
+  clusterCidr: "10.42.0.0/16",
+  serviceCidr: "10.43.0.0/16",
+  nodeIp: "192.0.2.11",
+};
+const number = (address: string) => address.split(".").reduce((sum, octet) => sum * 256 + Number(octet), 0);
+/** "FROM TO" or "FROM TO ENDPOINT". */
+function flow(id: number, ends: string, bytes = 0): KernelFlow {
+  const [from = "", to = "", endpoint = to] = ends.split(" ");
+  return { id, from: number(from), to: number(to), port: 80, answeredBy: number(endpoint), bytes };
+}
+async function* pieces(...flows: readonly KernelFlow[]) {
+  for (const one of flows) yield [one];
+}
+const said = (book: TrafficBook) =>
+  book.report().calls.map(({ from, to, endpoint, connections, bytes }) => [from, to, endpoint, connections, bytes]);
+
+test("each call is counted by one node, and probes and the nodes' own connections by none", async () => {
+  const book = new TrafficBook(place);
+  const flows = [
+    "10.42.1.5 10.43.0.9 10.42.2.7",
+    "10.42.1.5 10.43.0.9 10.42.2.7",
+    "10.42.1.5 10.42.2.8",
+    // By a pod of another node, which counts it.
+    "10.42.2.7 10.42.1.5",
+    "192.0.2.99 192.0.2.11 10.42.2.7",
+    "192.0.2.11 10.43.0.9 10.42.2.7",
+    // A probe; servers among themselves; to the internet.
+    "10.42.1.1 10.42.1.5",
+    "192.0.2.12 192.0.2.11",
+    "10.42.1.5 198.51.100.1",
+    // Through a private socket of the proxy.
+    "10.42.1.5 10.43.0.10 169.254.43.1",
+  ];
+  await book.look(pieces(...flows.map((ends, id) => flow(id, ends))), 0);
+  expect(said(book)).toEqual([
+    ["10.42.1.5", "10.43.0.9", "10.42.2.7", 2, 0],
+    ["10.42.1.5", "10.42.2.8", "10.42.2.8", 1, 0],
+    ["outside", "192.0.2.11", "10.42.2.7", 1, 0],
+    ["node", "10.43.0.9", "10.42.2.7", 1, 0],
+    ["10.42.1.5", "10.43.0.10", undefined, 1, 0],
+  ]);
+});
+
+test("bytes count from the first look on, of connections that came since as a whole, and for two minutes", async () => {
+  const book = new TrafficBook(place);
+  const ends = "10.42.1.5 10.43.0.9 10.42.2.7";
+  await book.look(pieces(flow(1, ends, 5000)), 0);
+  await book.look(pieces(flow(1, ends, 5100), flow(2, ends, 30)), 10_000);
+  expect(said(book)).toEqual([["10.42.1.5", "10.43.0.9", "10.42.2.7", 2, 130]]);
+  expect(book.report().seconds).toBe(10);
+  await book.look(pieces(flow(1, ends, 5101)), 131_000);
+  expect(said(book)).toEqual([["10.42.1.5", "10.43.0.9", "10.42.2.7", 1, 1]]);
+});

@@ -1,0 +1,103 @@
+/**
+ * Counts connections by source and destination, from samples of conntrack. Conntrack retains closed connections for two
+ * minutes, so samples a few seconds apart miss none. One node counts each connection: the client's node if the client
+ * is a pod, or else the node that forwarded it to a Service's pod. Pure.
+ */
+
+import type { NodeTraffic } from "../../kinds/metrics/traffic_report.ts";
+import { formatIp, parseCidr } from "../../lib/ip.ts";
+import type { KernelFlow } from "./kernel_flow.ts";
+import { RecentSums } from "./recent_sums.ts";
+
+export interface TrafficPlace {
+  /** Of this node's pods: "10.42.0.0/24". */
+  readonly podCidr: string;
+  readonly clusterCidr: string;
+  readonly serviceCidr: string;
+  readonly nodeIp: string;
+}
+
+export const rememberedMs = 120_000;
+
+type Call = Omit<NodeTraffic["calls"][number], "connections" | "bytes">;
+
+interface CountedCall {
+  readonly call: Call;
+  connections: number;
+}
+
+export class TrafficBook {
+  readonly #callOf: (flow: KernelFlow) => Call | undefined;
+  readonly #bytes = new RecentSums(rememberedMs);
+  /** Bytes of each connection at the last look; none before the first. */
+  #last: { readonly atMs: number; readonly flows: ReadonlyMap<number, number> } | undefined;
+  #calls: ReadonlyMap<string, CountedCall> = new Map();
+
+  constructor(place: TrafficPlace) {
+    this.#callOf = callsAt(place);
+  }
+
+  async look(flows: AsyncIterable<readonly KernelFlow[]>, nowMs: number): Promise<void> {
+    const seen = new Map<number, number>();
+    const calls = new Map<string, CountedCall>();
+    const added = new Map<string, number>();
+    for await (const some of flows)
+      for (const flow of some) {
+        const call = this.#callOf(flow);
+        if (call === undefined) continue;
+        const key = `${call.from} ${call.to} ${call.port} ${call.endpoint ?? ""}`;
+        const known = calls.get(key);
+        if (known === undefined) calls.set(key, { call, connections: 1 });
+        else known.connections++;
+        seen.set(flow.id, flow.bytes);
+        // What went before the first look went at an unknown time.
+        const more = flow.bytes - (this.#last?.flows.get(flow.id) ?? 0);
+        if (this.#last !== undefined && more > 0) added.set(key, (added.get(key) ?? 0) + more);
+      }
+    if (this.#last !== undefined) this.#bytes.add(this.#last.atMs, nowMs, added);
+    this.#last = { atMs: nowMs, flows: seen };
+    this.#calls = calls;
+  }
+
+  report(): Omit<NodeTraffic, "requests"> {
+    const bytes = this.#bytes.sums();
+    const calls = [...this.#calls].map(([key, { call, connections }]) => ({
+      ...call,
+      connections,
+      bytes: bytes.get(key) ?? 0,
+    }));
+    return { seconds: this.#bytes.seconds, calls };
+  }
+}
+
+/** Undefined: it is none between applications, or another node's to count. */
+function callsAt(place: TrafficPlace): (flow: KernelFlow) => Call | undefined {
+  const isOwnPod = isInside(place.podCidr);
+  const isPod = isInside(place.clusterCidr);
+  const isService = isInside(place.serviceCidr);
+  const bridge = Number(parseCidr(place.podCidr)?.value ?? 0) + 1;
+  const machine = ["127.0.0.0/8", "169.254.0.0/16", place.nodeIp].map(isInside);
+  const isMachine = (address: number) => address === bridge || machine.some((test) => test(address));
+  const text = (value: number) => formatIp({ family: "IPv4", value: BigInt(value) });
+  return ({ from, to, port, answeredBy }) => {
+    const isLed = to !== answeredBy;
+    const isOfPod = isPod(from) && !isMachine(from);
+    if (isOfPod ? !isOwnPod(from) : !isLed) return undefined;
+    const endpoint = isPod(answeredBy) ? text(answeredBy) : undefined;
+    if (endpoint === undefined && !isService(to)) return undefined;
+    return {
+      from: isOfPod ? text(from) : isMachine(from) ? "node" : "outside",
+      to: text(to),
+      port,
+      ...(endpoint === undefined ? {} : { endpoint }),
+    };
+  };
+}
+
+/** One address is a network too. */
+function isInside(network: string): (address: number) => boolean {
+  const { value, length } = parseCidr(network.includes("/") ? network : `${network}/32`) ?? { value: -1n, length: 32 };
+  const size = 2 ** (32 - length);
+  const first = Number(value);
+  return (address) => address >= first && address < first + size;
+}

@@ -1,0 +1,218 @@
+/** The rest of a simulated machine: pods' files in memory, connections that tests decide about, facts. */
+import type { Connection, Dialer, GrpcAnswer, HostFacts, MachinePower, PodFile, PodFiles } from "../../node/host.ts";
+
+type Kind = "file" | "directory" | "socket" | "characterDevice" | "blockDevice";
+
+const isBelow = (path: string, folder: string) => path[folder.length] === "/" && path.startsWith(folder);
+
+export class SimPodFiles implements PodFiles {
+  readonly files = new Map<string, { readonly content: Uint8Array; readonly mode: number }>();
+  readonly directories = new Map<string, number>([["/", 0o755]]);
+  /** What others have mounted, by where. */
+  readonly mounts = new Map<string, string>();
+  readonly inMemory = new Set<string>();
+  /** To whom volumes were given. */
+  readonly groups = new Map<string, number>();
+
+  #makeParents(path: string): void {
+    const parts = path.split("/");
+    for (let depth = parts.length - 1; depth > 1; depth--) {
+      const parent = parts.slice(0, depth).join("/");
+      if (!this.directories.has(parent)) this.directories.set(parent, 0o755);
+    }
+  }
+
+  async writeFile(path: string, content: Uint8Array, mode: number): Promise<void> {
+    this.#makeParents(path);
+    this.files.set(path, { content: content.slice(), mode });
+  }
+
+  /** As a file that says where it leads. */
+  async link(path: string, target: string): Promise<void> {
+    await this.writeFile(path, new TextEncoder().encode(target), 0o777);
+  }
+
+  async makeDirectory(path: string, mode: number): Promise<void> {
+    this.#makeParents(path);
+    this.directories.set(path, mode);
+  }
+
+  async writeFolder(path: string, files: readonly PodFile[]): Promise<void> {
+    await this.removeTree(path);
+    await this.makeDirectory(path, 0o755);
+    for (const file of files) await this.writeFile(`${path}/${file.path}`, file.content, file.mode);
+  }
+
+  async readFile(path: string, limit: number): Promise<Uint8Array | undefined> {
+    return this.files.get(path)?.content.slice(0, limit);
+  }
+
+  async list(path: string): Promise<readonly string[]> {
+    const names = new Set<string>();
+    for (const map of [this.files, this.directories])
+      for (const known of map.keys())
+        if (isBelow(known, path)) names.add(known.slice(path.length + 1).split("/", 1)[0] ?? "");
+    return [...names].sort();
+  }
+
+  async kindOf(path: string): Promise<Kind | undefined> {
+    if (this.files.has(path)) return "file";
+    return this.directories.has(path) ? "directory" : undefined;
+  }
+
+  async mountMemory(path: string): Promise<void> {
+    this.inMemory.add(path);
+  }
+
+  async mountNetwork(_type: string, _source: string, target: string): Promise<void> {
+    await this.makeDirectory(target, 0o755);
+  }
+
+  async bindMount(source: string, target: string, _options: readonly string[]): Promise<void> {
+    await this.makeDirectory(target, 0o755);
+    this.mounts.set(target, source);
+  }
+
+  async unmount(path: string): Promise<void> {
+    this.mounts.delete(path);
+    await this.removeTree(path);
+  }
+
+  async mountInside(base: string, path: string, target: string): Promise<void> {
+    const place = `${base}/${path}`;
+    const mode = this.directories.get(base) ?? 0o755;
+    if (!this.files.has(place) && !this.directories.has(place)) await this.makeDirectory(place, mode);
+    await this.makeDirectory(target, mode);
+  }
+
+  async isMounted(path: string): Promise<boolean> {
+    return this.mounts.has(path);
+  }
+
+  async giveToGroup(path: string, group: number, _lazily: boolean): Promise<void> {
+    this.groups.set(path, group);
+  }
+
+  async shareMounts(): Promise<void> {}
+
+  /** Mounts whose later ones no container sees. */
+  readonly privateMounts = new Set<string>();
+
+  async canFollowMounts(path: string): Promise<boolean> {
+    return !this.privateMounts.has(path);
+  }
+
+  async moveFolder(from: string, to: string): Promise<void> {
+    const move = <T>(map: Map<string, T>) => {
+      for (const [path, value] of [...map])
+        if (path === from || path.startsWith(`${from}/`)) {
+          map.delete(path);
+          map.set(to + path.slice(from.length), value);
+        }
+    };
+    move(this.files);
+    move(this.directories);
+  }
+
+  async removeTree(path: string): Promise<void> {
+    for (const map of [this.files, this.directories])
+      for (const known of map.keys()) if (known === path || isBelow(known, path)) map.delete(known);
+  }
+
+  /** A file's text, for tests. */
+  text(path: string): string | undefined {
+    const file = this.files.get(path);
+    return file && new TextDecoder().decode(file.content);
+  }
+}
+
+/** A machine that is shut down when a test says so. */
+export class SimPower implements MachinePower {
+  /** Whether somebody waits to hear of the end. */
+  isFollowed = false;
+  /** Whether nothing delays it any more. */
+  isReleased = false;
+  maxDelaySeconds = Number.POSITIVE_INFINITY;
+  shutDown: () => void = () => {};
+
+  shutdown(seconds: number, signal: AbortSignal): Promise<{ readonly seconds: number; release(): void } | undefined> {
+    this.isFollowed = true;
+    const release = () => {
+      this.isReleased = true;
+    };
+    return new Promise((resolve) => {
+      signal.addEventListener("abort", () => resolve(undefined), { once: true });
+      this.shutDown = () => resolve({ seconds: Math.min(seconds, this.maxDelaySeconds), release });
+    });
+  }
+}
+
+/** Connects to "address:port" where `open` or the machine says so; what is written comes back. */
+export class SimDialer implements Dialer {
+  readonly open = new Set<string>();
+  /** What gRPC servers answer, by "address:port/SERVICE/METHOD". */
+  readonly grpc = new Map<string, GrpcAnswer>();
+  readonly #accepts: (address: string, port: number) => boolean;
+
+  constructor(accepts: (address: string, port: number) => boolean = () => false) {
+    this.#accepts = accepts;
+  }
+
+  async callGrpc(address: string, port: number, method: string): Promise<GrpcAnswer> {
+    const answer = this.grpc.get(`${address}:${port}${method}`);
+    if (answer === undefined) throw new Error(`dial tcp ${address}:${port}: connect: connection refused`);
+    return answer;
+  }
+
+  connectInside(pid: number, port: number): Promise<Connection> {
+    return this.connect(`inside ${pid}`, port);
+  }
+
+  async connect(address: string, port: number): Promise<Connection> {
+    const where = `${address}:${port}`;
+    if (!this.open.has(where) && !this.#accepts(address, port))
+      throw new Error(`dial tcp ${where}: connect: connection refused`);
+    const queue: Uint8Array[] = [];
+    let wake: () => void = () => undefined;
+    let over = false;
+    const end = () => {
+      over = true;
+      wake();
+    };
+    return {
+      input: (async function* () {
+        while (true) {
+          const bytes = queue.shift();
+          if (bytes !== undefined) yield bytes;
+          else if (over) return;
+          else
+            await new Promise<void>((resolve) => {
+              wake = resolve;
+            });
+        }
+      })(),
+      async write(bytes) {
+        queue.push(bytes);
+        wake();
+      },
+      end,
+      close: end,
+    };
+  }
+}
+
+export const simHostFacts: HostFacts = {
+  cpus: 4,
+  memoryBytes: 8 * 2 ** 30,
+  storageBytes: 100 * 2 ** 30,
+  hasAppArmor: false,
+  architecture: "amd64",
+  osImage: "Simulated",
+  kernelVersion: "0.0.0",
+  machineId: "0123456789abcdef0123456789abcdef",
+  systemUuid: "01234567-89ab-cdef-0123-456789abcdef",
+  bootId: "fedcba98-7654-3210-fedc-ba9876543210",
+  hostName: "boat",
+  resolvConf: "nameserver 192.0.2.53\nsearch example.com\n",
+  hosts: "127.0.0.1\tlocalhost\n",
+};

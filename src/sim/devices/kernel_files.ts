@@ -1,0 +1,89 @@
+/** What a simulated kernel counts: cgroups of version 2 for the engine's containers, which use what a test says. */
+import type { Clock } from "../../env/clock.ts";
+import type { DiskFigures, FileSystemFigures } from "../../node/metrics/disk_stats.ts";
+import type { KernelFiles } from "../../node/metrics/kernel_files.ts";
+import type { SimEngine } from "./runtime.ts";
+
+interface Load {
+  /** Processors' worth of time. */
+  readonly cores: number;
+  readonly memoryBytes: number;
+}
+
+interface Meter {
+  readonly atMs: number;
+  readonly cpuMicros: number;
+}
+
+const cgroup = /^\/sys\/fs\/cgroup\/docker\/([^/]+)\/(.+)$/;
+
+export class SimKernelFiles implements KernelFiles {
+  readonly #clock: Clock;
+  readonly #engine: SimEngine;
+  readonly #loads = new Map<string, Load>();
+  readonly #meters = new Map<string, Meter>();
+
+  constructor(clock: Clock, engine: SimEngine) {
+    this.#clock = clock;
+    this.#engine = engine;
+  }
+
+  /** Other files of the kernel, by their paths. */
+  readonly texts = new Map<string, string>();
+
+  /** From now on each container of the pod uses this much. Until then it uses nothing. */
+  use(podName: string, load: Load): void {
+    for (const id of this.#engine.containers.keys()) this.#meter(id);
+    this.#loads.set(podName, load);
+  }
+
+  read(path: string): string | undefined {
+    if (path === "/sys/fs/cgroup/cgroup.controllers") return "cpu memory pids\n";
+    const text = this.texts.get(path);
+    if (text !== undefined) return text;
+    const [, id = "", file] = cgroup.exec(path) ?? [];
+    if (this.#engine.containers.get(id)?.state !== "running") return undefined;
+    if (file === "cpu.stat") return `usage_usec ${Math.round(this.#meter(id).cpuMicros)}\n`;
+    if (file === "memory.current") return `${this.#loadOf(id).memoryBytes}\n`;
+    return file === "memory.stat" ? "inactive_file 0\n" : file === "cgroup.procs" ? "1\n" : undefined;
+  }
+
+  folders(): readonly string[] {
+    return [];
+  }
+
+  #loadOf(id: string): Load {
+    const pod = this.#engine.containers.get(id)?.config.pod.name ?? "";
+    return this.#loads.get(pod) ?? { cores: 0, memoryBytes: 0 };
+  }
+
+  /** Its reading, brought up to the present. */
+  #meter(id: string): Meter {
+    const atMs = this.#clock.monotonicMs();
+    const before = this.#meters.get(id) ?? { atMs, cpuMicros: 0 };
+    const meter = { atMs, cpuMicros: before.cpuMicros + (atMs - before.atMs) * 1000 * this.#loadOf(id).cores };
+    this.#meters.set(id, meter);
+    return meter;
+  }
+}
+
+/** A disk that is as full as a test says. */
+export class SimDiskFigures implements DiskFigures {
+  figures: FileSystemFigures = {
+    sizeBytes: 2 ** 36,
+    freeBytes: 2 ** 35,
+    availableBytes: 2 ** 35,
+    inodes: 2 ** 22,
+    freeInodes: 2 ** 21,
+  };
+  /** Bytes that lie below a path. */
+  readonly bytes = new Map<string, number>();
+
+  async fileSystem(): Promise<FileSystemFigures> {
+    return this.figures;
+  }
+
+  async taken(paths: readonly string[]): Promise<ReadonlyMap<string, number>> {
+    return new Map(paths.map((path) => [path, this.bytes.get(path) ?? 0]));
+  }
+}

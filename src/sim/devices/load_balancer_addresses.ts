@@ -1,0 +1,55 @@
+/** One network that all machines share, as load balancers' addresses see it: who answers for which. */
+import type { AddressLink, Heard, HeldAddress } from "../../node/load_balancer/address_link.ts";
+
+export interface Neighbour {
+  /** Its own one. */
+  readonly address: string;
+  readonly addresses: SimAddresses;
+}
+
+/** What one machine answers for. It outlives the process. */
+export class SimAddresses implements AddressLink {
+  #held: readonly HeldAddress[] = [];
+  #answers = new Set<string>();
+  readonly #others: () => readonly Neighbour[];
+
+  /** `others`: the machines that hear this one, and are heard, now. */
+  constructor(others: () => readonly Neighbour[]) {
+    this.#others = others;
+  }
+
+  get held(): readonly string[] {
+    return this.#held.map(({ address }) => address);
+  }
+
+  async hold(addresses: readonly HeldAddress[]): Promise<void> {
+    const before = this.held;
+    this.#held = addresses;
+    for (const { address } of addresses) if (!before.includes(address)) this.announce(address);
+  }
+
+  announce(address: string): void {
+    for (const { addresses } of this.#others()) addresses.#answers.add(address);
+  }
+
+  async look(ask: readonly string[], neighbours: readonly string[] = []): Promise<Heard> {
+    const addresses = this.#answers;
+    this.#answers = new Set();
+    for (const { address, addresses: other } of this.#others())
+      for (const one of [...ask, ...neighbours])
+        if (one === address || other.held.includes(one)) this.#answers.add(one);
+    return { addresses, asked: new Set(ask) };
+  }
+
+  close(): void {}
+
+  /** The process has died: others may take what was shared. */
+  processDied(): void {
+    this.#held = this.#held.filter(({ isShared }) => !isShared);
+  }
+
+  /** The kernel is gone with all that it had. */
+  powerLost(): void {
+    this.#held = [];
+  }
+}

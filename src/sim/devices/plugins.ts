@@ -1,0 +1,101 @@
+/** Programs behind sockets of a simulated machine: calls reach their methods without a wire, in virtual time. */
+import type { Clock } from "../../env/clock.ts";
+import type { PluginLink, PluginSocket } from "../../node/csi/plugin_link.ts";
+import {
+  GrpcCallError,
+  type GrpcChannel,
+  GrpcError,
+  type GrpcMethods,
+  grpcCodes,
+  type UnaryCall,
+} from "../../protocols/grpc/grpc.ts";
+
+const latencyMs = 1;
+const noCall: UnaryCall = { header: () => undefined, onCancel: () => undefined };
+
+export class SimPlugins implements PluginLink {
+  readonly #clock: Clock;
+  /** By path; null: the socket is there, and nobody listens. */
+  readonly #served = new Map<string, { readonly id: string; methods: GrpcMethods | null }>();
+  readonly #watchers = new Set<{ readonly folder: string; changed(): void }>();
+  #count = 0;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  serve(path: string, methods: GrpcMethods): void {
+    this.#served.set(path, { id: String(++this.#count), methods });
+    this.#tell(path);
+  }
+
+  /** Its program dies; the socket's file stays. */
+  kill(path: string): void {
+    const served = this.#served.get(path);
+    if (served !== undefined) served.methods = null;
+  }
+
+  remove(path: string): void {
+    this.#served.delete(path);
+    this.#tell(path);
+  }
+
+  #tell(path: string): void {
+    for (const { folder, changed } of this.#watchers) if (path.startsWith(`${folder}/`)) changed();
+  }
+
+  async sockets(folder: string): Promise<readonly PluginSocket[]> {
+    return [...this.#served].flatMap(([path, { id }]) => (path.startsWith(`${folder}/`) ? [{ path, id }] : []));
+  }
+
+  watch(folder: string, changed: () => void): () => void {
+    const watcher = { folder, changed };
+    this.#watchers.add(watcher);
+    return () => void this.#watchers.delete(watcher);
+  }
+
+  connect(socket: string): GrpcChannel {
+    return {
+      unary: (path, request, options) => this.#call(socket, path, request, options?.timeoutMs),
+      stream: () => {
+        throw new Error("streams are not simulated");
+      },
+      leave: () => undefined,
+      close: () => undefined,
+    };
+  }
+
+  #call(socket: string, path: string, request: Uint8Array, timeoutMs: number | undefined): Promise<Uint8Array> {
+    return new Promise((resolve, reject) => {
+      const limit =
+        timeoutMs === undefined
+          ? undefined
+          : this.#clock.schedule(timeoutMs, () =>
+              reject(new GrpcCallError(grpcCodes.deadlineExceeded, "no answer", { sent: true })),
+            );
+      const settle = (over: () => void) => {
+        limit?.cancel();
+        over();
+      };
+      const fail = (error: unknown) =>
+        settle(() =>
+          reject(error instanceof GrpcError ? error : new GrpcError(grpcCodes.unknown, "it failed", { cause: error })),
+        );
+      this.#clock.schedule(latencyMs, () => {
+        const methods = this.#served.get(socket)?.methods;
+        if (!methods) {
+          fail(new GrpcCallError(grpcCodes.unavailable, `connect unix ${socket}: refused`, { sent: false }));
+          return;
+        }
+        const method = methods.get(path);
+        if (method?.kind !== "unary") {
+          fail(new GrpcCallError(grpcCodes.unimplemented, `unknown method ${path}`, { sent: true }));
+          return;
+        }
+        Promise.resolve()
+          .then(() => method.handle(request, noCall))
+          .then((answer) => settle(() => resolve(answer)), fail);
+      });
+    });
+  }
+}

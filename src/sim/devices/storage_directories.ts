@@ -1,0 +1,44 @@
+import type { StorageFolders } from "../../node/local_path/storage_directories.ts";
+import type { SimPodFiles } from "./host.ts";
+
+/** A simulated machine's folders of local volumes, on the same disk as its pods' files. */
+export class SimStorageFolders implements StorageFolders {
+  readonly #files: SimPodFiles;
+  /** Bytes by folder; none are set without `hasQuotas`. */
+  readonly limits = new Map<string, number>();
+  hasQuotas = false;
+  /** Why no folder can be made. */
+  problem: string | undefined;
+
+  constructor(files: SimPodFiles) {
+    this.#files = files;
+  }
+
+  async make(path: string): Promise<void> {
+    if (this.problem !== undefined) throw new Error(this.problem);
+    if (!this.#files.directories.has(path)) await this.#files.makeDirectory(path, 0o777);
+  }
+
+  async remove(path: string): Promise<void> {
+    await this.#files.removeTree(path);
+  }
+
+  async removeEmpty(path: string): Promise<boolean> {
+    if ((await this.#files.list(path)).length > 0) return false;
+    await this.#files.removeTree(path);
+    return true;
+  }
+
+  list(path: string): Promise<readonly string[]> {
+    return this.#files.list(path);
+  }
+
+  async limit(path: string, bytes: number): Promise<boolean> {
+    if (this.hasQuotas) this.limits.set(path, bytes);
+    return this.hasQuotas;
+  }
+
+  async freeBytes(): Promise<number> {
+    return 50 * 2 ** 30;
+  }
+}

@@ -1,0 +1,60 @@
+/** A place with compare and swap that all members reach, where a witness without a process keeps its record: slow, and at times away. */
+import { type Clock, sleep } from "../../env/clock.ts";
+import { emptyWitnessRecord, type WitnessRecord, type WitnessRegister } from "../../raft/raft.ts";
+import type { MemberId } from "../../raft/types.ts";
+import { type WitnessPlace, witnessPlace } from "../../store/witness/register.ts";
+import type { SeededRandom } from "../random.ts";
+
+export class SimulatedWitnessPlace {
+  readonly #clock: Clock;
+  readonly #random: SeededRandom;
+  readonly #records = new Map<MemberId, { readonly record: WitnessRecord; readonly version: number }>();
+  /** How long each way takes. */
+  latencyMs: readonly [from: number, to: number] = [1, 20];
+  /** Of the requests, and of the answers. */
+  lost = 0;
+  swaps = 0;
+
+  constructor(clock: Clock, random: SeededRandom) {
+    this.#clock = clock;
+    this.#random = random;
+  }
+
+  recordOf(id: MemberId): WitnessRecord {
+    return this.#stateOf(id).record;
+  }
+
+  #stateOf(id: MemberId) {
+    return this.#records.get(id) ?? { record: emptyWitnessRecord, version: 0 };
+  }
+
+  async #way(): Promise<void> {
+    const [from, to] = this.latencyMs;
+    await sleep(this.#clock, from + this.#random.fraction() * (to - from));
+    if (this.#random.chance(this.lost)) throw new Error("the place does not answer");
+  }
+
+  #registerOf(id: MemberId): WitnessRegister<number> {
+    return {
+      read: async () => {
+        await this.#way();
+        const state = this.#stateOf(id);
+        await this.#way();
+        return state;
+      },
+      swap: async (expected, record) => {
+        await this.#way();
+        const fits = this.#stateOf(id).version === expected;
+        if (fits) this.#records.set(id, { record, version: expected + 1 });
+        if (fits) this.swaps++;
+        await this.#way();
+        return fits;
+      },
+    };
+  }
+
+  /** What the members are given. */
+  get place(): WitnessPlace {
+    return witnessPlace((id) => this.#registerOf(id));
+  }
+}

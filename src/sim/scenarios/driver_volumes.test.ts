@@ -1,0 +1,104 @@
+/** What storage drivers say of nodes, as the real scheduler and controllers heed it. */
+import { expect, test } from "bun:test";
+import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import { podKind } from "../../kinds/core/pod.ts";
+import { csiDriverKind } from "../../kinds/storage/csi_driver.ts";
+import { csiNodeKind } from "../../kinds/storage/csi_node.ts";
+import { csiStorageCapacityKind } from "../../kinds/storage/csi_storage_capacity.ts";
+import { storageClassKind } from "../../kinds/storage/storage_class.ts";
+import { type Simulation, simulate } from "../simulation.ts";
+import { startControlPlane } from "./control_plane.test_support.ts";
+
+const driver = "boats.example.com";
+const namespace = "default";
+
+async function harbour(sim: Simulation) {
+  const plane = await startControlPlane(sim);
+  const { client, now } = plane;
+  const findPod = (name: string) => now(client.get(podKind, { namespace, name }));
+  return {
+    ...plane,
+    createClaim: (name: string, storage: string, spec: { storageClassName?: string; volumeName?: string }) =>
+      now(
+        client.create(persistentVolumeClaimKind, {
+          metadata: { namespace, name },
+          spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage } }, ...spec },
+        }),
+      ),
+    createPod: (name: string, claimName: string) =>
+      now(
+        client.create(podKind, {
+          metadata: { namespace, name },
+          spec: {
+            containers: [{ name: "a", image: "a" }],
+            volumes: [{ name: "v", persistentVolumeClaim: { claimName } }],
+          },
+        }),
+      ),
+    nodeOf: async (name: string) => (await findPod(name)).spec.nodeName,
+    why: async (name: string) =>
+      (await findPod(name)).status.conditions?.find(({ type }) => type === "PodScheduled")?.message,
+  };
+}
+
+test("a node gets no more volumes of a driver than it can have, and the next pod when one is free", () =>
+  simulate(1, async (sim) => {
+    const { client, now, clock, addNode, createClaim, createPod, nodeOf, why } = await harbour(sim);
+    await addNode("node-1");
+    await now(client.create(csiDriverKind, { metadata: { name: driver }, spec: { attachRequired: false } }));
+    const drivers = [{ name: driver, nodeID: "1", allocatable: { count: 1 } }];
+    await now(client.create(csiNodeKind, { metadata: { name: "node-1" }, spec: { drivers } }));
+    for (const name of ["one", "two"]) {
+      const csi = { driver, volumeHandle: name };
+      const spec = { accessModes: ["ReadWriteOnce"], capacity: { storage: "1Gi" }, csi };
+      await now(client.create(persistentVolumeKind, { metadata: { name }, spec }));
+      await createClaim(name, "1Gi", { volumeName: name });
+    }
+    await clock.advance(5000);
+    await createPod("first", "one");
+    // It shares the first one's volume.
+    await createPod("guest", "one");
+    await clock.advance(5000);
+    await createPod("second", "two");
+    await clock.advance(5000);
+    expect([await nodeOf("first"), await nodeOf("guest"), await nodeOf("second")]).toEqual([
+      "node-1",
+      "node-1",
+      undefined,
+    ]);
+    expect(await why("second")).toStartWith("0/1 nodes are available: 1 node(s) exceed max volume count.");
+    for (const name of ["first", "guest"]) await now(client.delete(podKind, { namespace, name }));
+    await clock.advance(30_000);
+    expect(await nodeOf("second")).toBe("node-1");
+  }));
+
+test("a volume is made where its driver has room for it, once it says so", () =>
+  simulate(2, async (sim) => {
+    const { client, now, clock, addNode, createClaim, createPod, nodeOf, why } = await harbour(sim);
+    for (const name of ["node-1", "node-2"]) await addNode(name);
+    const spec = { attachRequired: false, storageCapacity: true };
+    await now(client.create(csiDriverKind, { metadata: { name: driver }, spec }));
+    const volumeBindingMode = "WaitForFirstConsumer";
+    await now(client.create(storageClassKind, { metadata: { name: "disks" }, provisioner: driver, volumeBindingMode }));
+    const say = (node: string, capacity: string, maximumVolumeSize?: string) =>
+      now(
+        client.create(csiStorageCapacityKind, {
+          metadata: { namespace, name: node },
+          storageClassName: "disks",
+          nodeTopology: { matchLabels: { "kubernetes.io/hostname": node } },
+          capacity,
+          ...(maximumVolumeSize === undefined ? {} : { maximumVolumeSize }),
+        }),
+      );
+    await say("node-1", "100Gi", "1Gi");
+    await createClaim("data", "5Gi", { storageClassName: "disks" });
+    await createPod("web", "data");
+    await clock.advance(5000);
+    expect(await why("web")).toStartWith("0/2 nodes are available: 2 node(s) did not have enough free storage.");
+    await say("node-2", "5Gi");
+    await clock.advance(10_000);
+    const claim = await now(client.get(persistentVolumeClaimKind, { namespace, name: "data" }));
+    expect(claim.metadata.annotations?.["volume.kubernetes.io/selected-node"]).toBe("node-2");
+    expect(await nodeOf("web")).toBeUndefined();
+  }));

@@ -1,0 +1,155 @@
+/** Image volumes of Compose services, on whole nodes in virtual time with Docker's volumes in memory. */
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { type Deployment, deploymentKind } from "../../kinds/apps/deployment.ts";
+import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import { podKind } from "../../kinds/core/pod.ts";
+import { composeProjectLabel, composeServiceLabel } from "../../kinds/storage/image_volumes.ts";
+import type { DockerVolumes } from "../../node/image_volumes/docker_volumes.ts";
+import { SimulatedNode } from "../node.ts";
+import { type Simulation, simulate } from "../simulation.ts";
+
+setDefaultTimeout(60_000);
+
+const namespace = "default";
+const db = { namespace, name: "db" };
+const mergePatch = "application/merge-patch+json";
+const composeLabels = { [composeProjectLabel]: "shop", [composeServiceLabel]: "db" };
+
+function deployment(replicas = 1, labels: Readonly<Record<string, string>> = composeLabels): Deployment {
+  const spec = { containers: [{ name: "db", image: "nginx:1" }] };
+  return {
+    metadata: { ...db, labels },
+    spec: { replicas, selector: { matchLabels: labels }, template: { metadata: { labels }, spec } },
+  };
+}
+
+async function boot(sim: Simulation, { isEarlierRelease = false } = {}) {
+  const { clock } = sim;
+  const node = new SimulatedNode(sim);
+  const { client, engine } = node;
+  const volumes = new Set<string>();
+  const spared: string[] = [];
+  /** Every image declares /data. Docker gives a container an anonymous volume there, unless it has a named one. */
+  const containers = () =>
+    [...engine.containers].map(([id, { config, state }]) => ({
+      id,
+      config,
+      state,
+      volumes: config.namedVolumes ?? [{ name: `anonymous-${id}`, containerPath: "/data" }],
+    }));
+  const docker: DockerVolumes = {
+    declaredBy: async () => ["/data/"],
+    newestContainer: async (podUid) => containers().findLast(({ config }) => config.pod.uid === podUid),
+    usersOf: async (volume) => containers().filter((one) => one.volumes.some(({ name }) => name === volume)),
+    exists: async (volume) => volumes.has(volume),
+    async ensure(volume) {
+      volumes.add(volume);
+      return `/var/lib/docker/volumes/${volume}/_data`;
+    },
+    remove: async (volume) => void volumes.delete(volume),
+    removeContainerOnly: async (id) => void spared.push(`anonymous-${id}`),
+  };
+  const now = <T>(work: Promise<T>) => clock.complete(work, 60_000);
+  const start = async (hasImageVolumes: boolean) => {
+    node.dockerVolumes = hasImageVolumes ? docker : undefined;
+    await now(node.start());
+    await now(node.server.ready);
+  };
+  /** Lets things settle, and returns the volumes of the running containers. No volume ever has two. */
+  const mounted = async () => {
+    let names: string[] = [];
+    for (let step = 0; step < 24; step++) {
+      await clock.advance(500);
+      names = containers().flatMap(({ state, volumes }) =>
+        state === "running" ? volumes.map(({ name }) => name) : [],
+      );
+      expect(new Set(names).size).toBe(names.length);
+    }
+    return names.sort();
+  };
+  let changes = 0;
+  const change = () => {
+    const template = { metadata: { annotations: { change: String(++changes) } } };
+    return now(client.patch(deploymentKind, db, mergePatch, { spec: { template } }));
+  };
+  await start(!isEarlierRelease);
+  return { node, client, volumes, spared, now, start, mounted, change };
+}
+
+test("each replica keeps its volume through an update, a deleted pod and a restart, until the claims are deleted", async () => {
+  await simulate(1, async (sim) => {
+    const { node, client, volumes, now, mounted, change } = await boot(sim);
+    await now(client.create(deploymentKind, deployment(2)));
+    const original = await mounted();
+    expect(original).toHaveLength(2);
+    await change();
+    expect(await mounted()).toEqual(original);
+    await now(client.deleteCollection(podKind, { namespace }));
+    expect(await mounted()).toEqual(original);
+    node.engine.restart();
+    await mounted();
+    expect(await mounted()).toEqual(original);
+    await now(client.delete(deploymentKind, db));
+    expect(await mounted()).toEqual([]);
+    await now(client.create(deploymentKind, deployment(2)));
+    expect(await mounted()).toEqual(original);
+
+    await now(client.deleteCollection(persistentVolumeClaimKind, { namespace }));
+    expect([await mounted(), [...volumes].sort()]).toEqual([original, original]);
+    await change();
+    const fresh = await mounted();
+    expect(fresh.filter((name) => !original.includes(name))).toHaveLength(2);
+    expect([...volumes].sort()).toEqual(fresh);
+    expect((await now(client.list(persistentVolumeKind))).items).toHaveLength(2);
+  });
+});
+
+test("the anonymous volume of a container that an earlier release started is passed on", async () => {
+  await simulate(1, async (sim) => {
+    const { node, client, spared, now, start, mounted, change } = await boot(sim, { isEarlierRelease: true });
+    await now(client.create(deploymentKind, deployment()));
+    const original = await mounted();
+    node.kill();
+    await start(true);
+    // The container that owns the volume is no longer the newest when the node starts the next time.
+    node.engine.restart();
+    await mounted();
+    expect(await mounted()).toEqual(original);
+    node.kill();
+    await start(true);
+    await change();
+    expect(await mounted()).toEqual(original);
+    expect(spared).toEqual(expect.arrayContaining(original));
+  });
+});
+
+test("a pod waits for the node that has its volume instead of starting empty", async () => {
+  await simulate(1, async (sim) => {
+    const { client, now, mounted } = await boot(sim);
+    await now(client.create(deploymentKind, deployment()));
+    await mounted();
+    const [volume] = (await now(client.list(persistentVolumeKind))).items;
+    const key = "compose.wherry.io/image-volume";
+    const moved = volume?.metadata.annotations?.[key]?.replace('"node":"boat"', '"node":"away"');
+    const patch = { metadata: { annotations: { [key]: moved } } };
+    await now(client.patch(persistentVolumeKind, { name: volume?.metadata.name ?? "" }, mergePatch, patch));
+    await now(client.deleteCollection(podKind, { namespace }));
+    expect(await mounted()).toEqual([]);
+    const [pod] = (await now(client.list(podKind, { namespace }))).items;
+    expect(pod?.status.conditions?.[0]?.message).toContain(`to start empty: ${volume?.spec.claimRef?.name} on away`);
+    await now(client.deleteCollection(persistentVolumeClaimKind, { namespace }));
+    expect(await mounted()).toHaveLength(1);
+  });
+});
+
+test("other pods, and paths where the service mounts something, get no image volume", async () => {
+  await simulate(1, async (sim) => {
+    const { client, volumes, now, mounted } = await boot(sim);
+    await now(client.create(deploymentKind, deployment(1, { app: "db" })));
+    const containers = [{ name: "db", image: "nginx:1", volumeMounts: [{ name: "v", mountPath: "/data" }] }];
+    const metadata = { namespace, name: "mounted", labels: composeLabels };
+    await now(client.create(podKind, { metadata, spec: { containers, volumes: [{ name: "v", emptyDir: {} }] } }));
+    expect([(await mounted()).length, volumes.size]).toEqual([2, 0]);
+  });
+});

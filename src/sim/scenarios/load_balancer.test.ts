@@ -1,0 +1,78 @@
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { serviceKind } from "../../kinds/core/service.ts";
+import { fleet } from "../fleet.ts";
+import type { SimulatedNode } from "../node.ts";
+import { simulate } from "../simulation.ts";
+
+// Virtual time costs real time, and more of it on a busy machine.
+setDefaultTimeout(60_000);
+
+const address = "192.0.2.100";
+const holders = (nodes: readonly SimulatedNode[]) =>
+  nodes
+    .filter(({ addresses }) => addresses.held.includes(address))
+    .map(({ name }) => name)
+    .join();
+
+test("a load balancer's address is answered for within two seconds of any node's end, by one node at a time", async () => {
+  for (let seed = 1; seed <= 3; seed++)
+    await simulate(seed, async (sim) => {
+      const nodes = await fleet(sim, { flags: ["--load-balancer-pool", address] });
+      const { clock } = sim;
+      const [first] = nodes;
+      if (first === undefined) throw new Error("there are three");
+      const metadata = { namespace: "default", name: "web" };
+      const service = { metadata, spec: { type: "LoadBalancer", ports: [{ port: 80 }] } };
+      await clock.complete(first.server.client.create(serviceKind, service), 5000);
+      await clock.runUntil(() => holders(nodes) !== "", 1500, "a node that answers");
+      // Until all know of it.
+      await clock.advance(1000);
+      const wayOfEnd = { 1: "cutPower", 2: "kill", 3: "stop" } as const;
+      const end = wayOfEnd[seed as keyof typeof wayOfEnd];
+      for (let round = 0; round < 2; round++) {
+        const holder = nodes.find(({ name }) => name === holders(nodes)) ?? first;
+        if (end === "stop") await clock.complete(holder.stop(), 10_000, "a clean end");
+        else holder[end]();
+        const others = nodes.filter((node) => node !== holder);
+        await clock.runUntil(() => holders(others) !== "", 2000, `an heir of ${holder.name}`);
+        const heir = holders(nodes);
+        expect(nodes.map(({ name }) => name)).toContain(heir);
+        await clock.advance(15_000);
+        await clock.complete(holder.start(), 20_000, "its return");
+        // Whoever has it keeps it.
+        for (let at = 0; at < 50; at++) {
+          await clock.advance(200);
+          expect(holders(nodes)).toBe(heir);
+        }
+      }
+    });
+});
+
+test("a node that lost the others gives the address up, and another one has it", () =>
+  simulate(4, async (sim) => {
+    const nodes = await fleet(sim, { flags: ["--load-balancer-pool", address] });
+    const { clock } = sim;
+    const [first] = nodes;
+    if (first === undefined) throw new Error("there are three");
+    const service = {
+      metadata: { namespace: "default", name: "web" },
+      spec: { type: "LoadBalancer", ports: [{ port: 80 }] },
+    };
+    await clock.complete(first.server.client.create(serviceKind, service), 5000);
+    await clock.runUntil(() => holders(nodes) !== "", 1500, "a node that answers");
+    // Until all know of it.
+    await clock.advance(1000);
+    const lost = holders(nodes);
+    const others = nodes.filter(({ name }) => name !== lost);
+    first.harbour.network.partition(
+      [lost],
+      others.map(({ name }) => name),
+    );
+    await clock.advance(2000);
+    expect(others.map(({ name }) => name)).toContain(holders(nodes));
+    const heir = holders(nodes);
+    await clock.advance(20_000);
+    first.harbour.network.heal();
+    await clock.advance(10_000);
+    expect(holders(nodes)).toBe(heir);
+  }));

@@ -1,0 +1,284 @@
+/** Volumes on a node's own disk, by a whole node in virtual time. */
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { eventKind } from "../../kinds/core/event.ts";
+import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import { type PersistentVolumeClaim, persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import { type Pod, podKind } from "../../kinds/core/pod.ts";
+import type { Kind, KubeObject } from "../../kinds/kind.ts";
+import { isNotFound } from "../../kinds/status_error.ts";
+import { storageClassKind } from "../../kinds/storage/storage_class.ts";
+import { SimulatedNode, type SimulatedNodeOptions } from "../node.ts";
+import { type Simulation, simulate } from "../simulation.ts";
+
+setDefaultTimeout(60_000);
+
+const namespace = "default";
+const data = { namespace, name: "data" };
+const web = { namespace, name: "web" };
+const base = "/var/lib/wherry/storage";
+
+const claim = (spec: Partial<PersistentVolumeClaim["spec"]> = {}): PersistentVolumeClaim => ({
+  metadata: data,
+  spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } }, ...spec },
+});
+
+const pod: Pod = {
+  metadata: web,
+  spec: {
+    containers: [{ name: "nginx", image: "nginx:1", volumeMounts: [{ name: "v", mountPath: "/v" }] }],
+    volumes: [{ name: "v", persistentVolumeClaim: { claimName: "data" } }],
+  },
+};
+
+async function boot(sim: Simulation, options?: SimulatedNodeOptions) {
+  const { clock } = sim;
+  const node = new SimulatedNode(sim, options);
+  const { client, files } = node;
+  const now = <T>(work: Promise<T>) => clock.complete(work, 60_000, "an answer");
+  const start = async () => {
+    await clock.complete(node.start(), 10_000, "the API");
+    await clock.complete(node.server.ready, 60_000, "the node's readiness");
+  };
+  /** Asks every 50 virtual milliseconds. */
+  const until = async (what: string, condition: () => Promise<boolean>) => {
+    for (let tries = 0; !(await now(condition())); tries++) {
+      if (tries > 1200) throw new Error(`Waited in vain for ${what}`);
+      await clock.advance(50);
+    }
+  };
+  const isRunning = async () => (await client.get(podKind, web)).status.phase === "Running";
+  const isGone =
+    <T extends KubeObject>(kind: Kind<T>, name: typeof web) =>
+    () =>
+      client.get(kind, name).then(() => false, isNotFound);
+  const volumes = async () => (await client.list(persistentVolumeKind)).items;
+  const said = async (name: string) => {
+    const { items } = await now(client.list(eventKind));
+    return items.filter(({ involvedObject }) => involvedObject.name === name).map(({ reason }) => reason);
+  };
+  await start();
+  return { node, client, clock, files, now, start, until, isRunning, isGone, volumes, said };
+}
+
+test("a claim without a class gets a folder where its pod runs; data outlives the pod and a power cut, and goes with the claim", async () => {
+  await simulate(1, async (sim) => {
+    const { node, client, clock, files, now, start, until, isRunning, isGone, volumes, said } = await boot(sim);
+    await now(client.create(persistentVolumeClaimKind, claim()));
+    await clock.advance(5000);
+    // Nobody needs it yet.
+    expect([await now(volumes()), await files.list(base)]).toEqual([[], []]);
+    await now(client.create(podKind, pod));
+    await until("a pod that runs", isRunning);
+    const [volume] = await now(volumes());
+    const { uid } = (await now(client.get(persistentVolumeClaimKind, data))).metadata;
+    const path = `${base}/pvc-${uid}_default_data`;
+    expect(volume).toMatchObject({
+      metadata: { name: `pvc-${uid}` },
+      spec: { local: { path }, persistentVolumeReclaimPolicy: "Delete", storageClassName: "local-path" },
+      status: { phase: "Bound" },
+    });
+    expect(files.directories.get(path)).toBe(0o777);
+    expect((await said("data")).sort()).toEqual([
+      "ExternalProvisioning",
+      "Provisioning",
+      "ProvisioningSucceeded",
+      "WaitForFirstConsumer",
+      "WaitForPodScheduled",
+    ]);
+    await files.writeFile(`${path}/file`, new Uint8Array([1]), 0o644);
+
+    await now(client.delete(podKind, web));
+    await until("the end of the pod", isGone(podKind, web));
+    node.cutPower();
+    node.engine.restart();
+    await start();
+    await now(client.create(podKind, pod));
+    await until("a pod that runs", isRunning);
+    const mounts = [...node.engine.containers.values()].flatMap(({ config }) => config.mounts);
+    expect(mounts).toContainEqual({ hostPath: path, containerPath: "/v", readOnly: false });
+    expect(await files.list(path)).toEqual(["file"]);
+
+    // While a pod has it, a deleted claim stays, and its data too.
+    await now(client.delete(persistentVolumeClaimKind, data));
+    await clock.advance(10_000);
+    expect(await files.list(path)).toEqual(["file"]);
+    await now(client.delete(podKind, web));
+    await until("the end of the claim", isGone(persistentVolumeClaimKind, data));
+    await until("the end of the volume", async () => (await client.list(persistentVolumeKind)).items.length === 0);
+    expect(await files.list(base)).toEqual([]);
+  });
+});
+
+test("data stays as long as a container has it, also of a pod that was removed by force", async () => {
+  await simulate(1, async (sim) => {
+    const { node, client, clock, files, now, until, isRunning, volumes } = await boot(sim);
+    await now(client.create(persistentVolumeClaimKind, claim()));
+    await now(client.create(podKind, pod));
+    await until("a pod that runs", isRunning);
+    const path = (await now(volumes()))[0]?.spec.local?.path ?? "";
+    await files.writeFile(`${path}/file`, new Uint8Array([1]), 0o644);
+    // The Engine cannot end it: the container runs on, though the API has forgotten its pod.
+    node.engine.fail("stop", 1);
+    await now(client.delete(podKind, web, { gracePeriodSeconds: 0 }));
+    await now(client.delete(persistentVolumeClaimKind, data));
+    await clock.advance(30_000);
+    expect((await now(volumes()))[0]?.status.phase).toBe("Released");
+    expect(await files.list(path)).toEqual(["file"]);
+    node.engine.fail("stop", 0);
+    await until("the end of the volume", async () => (await volumes()).length === 0);
+    expect([...node.engine.containers.values()].filter(({ state }) => state === "running")).toEqual([]);
+    expect(await files.list(base)).toEqual([]);
+  });
+});
+
+test("a class chooses folder and policy: what is retained is left, also when its volume is deleted by hand", async () => {
+  await simulate(1, async (sim) => {
+    const { client, clock, files, now, until, isRunning, isGone, volumes } = await boot(sim);
+    const ssd = {
+      metadata: { name: "ssd" },
+      provisioner: "rancher.io/local-path",
+      reclaimPolicy: "Retain",
+      parameters: { nodePath: "/mnt/ssd" },
+    };
+    // It does not wait for a pod: the node is chosen at once.
+    await now(client.create(storageClassKind, ssd));
+    await now(client.create(persistentVolumeClaimKind, claim({ storageClassName: "ssd" })));
+    await until("a volume", async () => (await client.get(persistentVolumeClaimKind, data)).status.phase === "Bound");
+    await now(client.create(podKind, pod));
+    await until("a pod that runs", isRunning);
+    const [volume] = await now(volumes());
+    const path = volume?.spec.local?.path ?? "";
+    expect(path).toStartWith("/mnt/ssd/pvc-");
+    await files.writeFile(`${path}/file`, new Uint8Array([1]), 0o644);
+    await now(client.delete(podKind, web));
+    await now(client.delete(persistentVolumeClaimKind, data));
+    await until("the end of the claim", isGone(persistentVolumeClaimKind, data));
+    await until("a released volume", async () => (await volumes())[0]?.status.phase === "Released");
+    await clock.advance(10_000);
+    expect(await files.list(path)).toEqual(["file"]);
+    await now(client.delete(persistentVolumeKind, { name: volume?.metadata.name ?? "" }));
+    await until("the end of the volume", async () => (await volumes()).length === 0);
+    expect(await files.list(path)).toEqual(["file"]);
+  });
+});
+
+test("a volume below /tmp that a person made for a try is deleted with its claim, another hostPath is not", async () => {
+  await simulate(1, async (sim) => {
+    const { client, files, now, until } = await boot(sim);
+    const made = async (name: string, path: string) => {
+      const where = { namespace, name };
+      const spec = { ...claim().spec, storageClassName: "", volumeName: name };
+      await files.writeFile(`${path}/file`, new Uint8Array([1]), 0o644);
+      await client.create(persistentVolumeKind, {
+        metadata: { name },
+        spec: {
+          accessModes: ["ReadWriteOnce"],
+          capacity: { storage: "1Gi" },
+          hostPath: { path },
+          persistentVolumeReclaimPolicy: "Delete",
+        },
+      });
+      await client.create(persistentVolumeClaimKind, { metadata: where, spec });
+    };
+    const phase = async (name: string) => (await client.get(persistentVolumeKind, { name })).status.phase;
+    for (const [name, path] of [
+      ["try", "/tmp/try"],
+      ["dear", "/srv/dear"],
+    ] as const) {
+      await now(made(name, path));
+      await until("a bound volume", async () => (await phase(name)) === "Bound");
+      await now(client.delete(persistentVolumeClaimKind, { namespace, name }));
+    }
+    await until("a failure", async () => (await phase("dear")) === "Failed");
+    await until("one volume", async () => (await client.list(persistentVolumeKind)).items.length === 1);
+    expect([await files.list("/tmp"), await files.list("/srv/dear")]).toEqual([[], ["file"]]);
+  });
+});
+
+test("a claim that asks for more gets it, within the quota of its folder", async () => {
+  await simulate(1, async (sim) => {
+    const { node, client, now, until, isRunning, volumes } = await boot(sim);
+    node.folders.hasQuotas = true;
+    await now(client.create(persistentVolumeClaimKind, claim()));
+    await now(client.create(podKind, pod));
+    await until("a pod that runs", isRunning);
+    const limits = () => [...node.folders.limits.values()];
+    expect(limits()).toEqual([2 ** 30]);
+    const more = { spec: { resources: { requests: { storage: "3Gi" } } } };
+    await now(client.patch(persistentVolumeClaimKind, data, "application/merge-patch+json", more));
+    const size = async () => (await client.get(persistentVolumeClaimKind, data)).status.capacity?.storage;
+    await until("a larger volume", async () => (await size()) === "3Gi");
+    expect([(await now(volumes()))[0]?.spec.capacity, limits()]).toEqual([{ storage: "3Gi" }, [3 * 2 ** 30]]);
+  });
+});
+
+test("a claim that no folder can satisfy says why, and one whose folder cannot be made is tried again", async () => {
+  await simulate(1, async (sim) => {
+    const { node, client, now, until, isRunning, volumes, clock } = await boot(sim);
+    const messages = async () =>
+      (await client.list(eventKind)).items
+        .filter(({ reason }) => reason === "ProvisioningFailed")
+        .map(({ message }) => message);
+    node.folders.problem = "EROFS: read-only file system, mkdir";
+    await now(client.create(persistentVolumeClaimKind, claim()));
+    await now(client.create(podKind, pod));
+    await until("a failure", async () => (await messages()).length > 0);
+    const prefix = 'failed to provision volume with StorageClass "local-path": ';
+    expect(await now(messages())).toEqual([`${prefix}EROFS: read-only file system, mkdir`]);
+    node.folders.problem = undefined;
+    await until("a pod that runs", isRunning);
+    const shared = { ...claim({ accessModes: ["ReadWriteMany"] }), metadata: { namespace, name: "shared" } };
+    await now(client.create(persistentVolumeClaimKind, shared));
+    const volume = { name: "v", persistentVolumeClaim: { claimName: "shared" } };
+    const other = {
+      metadata: { namespace, name: "other" },
+      spec: { ...pod.spec, containers: pod.spec?.containers ?? [], volumes: [volume] },
+    };
+    await now(client.create(podKind, other));
+    await clock.advance(5000);
+    expect(await now(messages())).toContain(
+      `${prefix}its volumes are folders of one node: want access mode ReadWriteOnce or ReadWriteOncePod, not ReadWriteMany`,
+    );
+    expect(await now(volumes())).toHaveLength(1);
+  });
+});
+
+test("wherever the node is cut off, no volume is without its folder, no folder without its volume, and no data goes with a claim that stays", async () => {
+  for (let seed = 1; seed <= 3; seed++)
+    await simulate(seed, async (sim) => {
+      const { random } = sim;
+      const { node, client, clock, files, now, start, until, volumes } = await boot(sim);
+      const names = ["a", "b", "c"];
+      const kept = names.map((name) => ({ namespace, name }));
+      const create = async (name: string) => {
+        const volume = { name: "v", persistentVolumeClaim: { claimName: name } };
+        const spec = { ...pod.spec, containers: pod.spec?.containers ?? [], volumes: [volume] };
+        await client.create(persistentVolumeClaimKind, { ...claim(), metadata: { namespace, name } });
+        await client.create(podKind, { metadata: { namespace, name }, spec });
+      };
+      const cut = async () => {
+        await clock.advance(random.between(1, 600));
+        node.kill();
+        await start();
+      };
+      for (const name of names) {
+        await now(create(name));
+        await cut();
+      }
+      const isBound = async (name: string) =>
+        (await client.get(persistentVolumeClaimKind, { namespace, name })).status.phase === "Bound";
+      for (const name of names) await until("a bound claim", () => isBound(name));
+      for (const volume of await now(volumes()))
+        await files.writeFile(`${volume.spec.local?.path}/file`, new Uint8Array([1]), 0o644);
+      const [first, ...others] = kept;
+      if (first === undefined) return;
+      await now(client.delete(podKind, first));
+      await now(client.delete(persistentVolumeClaimKind, first));
+      for (let times = 0; times < 4; times++) await cut();
+      await until("the end of one volume", async () => (await client.list(persistentVolumeKind)).items.length === 2);
+      const paths = (await now(volumes())).map(({ spec }) => spec.local?.path ?? "");
+      expect(paths.map((path) => path.split("_").at(-1)).sort()).toEqual(others.map(({ name }) => name));
+      expect((await files.list(base)).map((folder) => `${base}/${folder}`)).toEqual([...paths].sort());
+      for (const path of paths) expect(await files.list(path)).toEqual(["file"]);
+    });
+}, 120_000);

@@ -1,0 +1,140 @@
+import { expect, test } from "bun:test";
+import fc from "fast-check";
+import { createApiCore } from "../../api/registry/api_core.ts";
+import { Client } from "../../client/client.ts";
+import { allKinds } from "../../kinds/all.ts";
+import { deploymentKind } from "../../kinds/apps/deployment.ts";
+import { podKind } from "../../kinds/core/pod.ts";
+import { countQuota } from "../../kinds/core/quota_usage.ts";
+import { resourceQuotaKind } from "../../kinds/core/resource_quota.ts";
+import { editable } from "../../kinds/kind.ts";
+import { KindRegistry } from "../../kinds/registry.ts";
+import { isConflict, isNotFound, StatusError } from "../../kinds/status_error.ts";
+import { componentIdentity, inProcessTransport } from "../../server/api/in_process_transport.ts";
+import { simulate } from "../simulation.ts";
+import { startControlPlane } from "./control_plane.test_support.ts";
+
+const namespace = "default";
+const pods = { group: "", plural: "pods" };
+const quota = (hard: Record<string, string>) => ({ metadata: { namespace, name: "q" }, spec: { hard } });
+const pod = (name: string, cpu = "100m") => ({
+  metadata: { namespace, name },
+  spec: { containers: [{ name: "a", image: "a", resources: { requests: { cpu } } }] },
+});
+
+test("a quota is counted within a moment, holds a deployment back, and lets it grow when there is room again", async () => {
+  await simulate(1, async (sim) => {
+    const { client, informers, clock, now, addNode } = await startControlPlane(sim);
+    await addNode("node-1");
+    await now(client.create(podKind, pod("before")));
+    await now(client.create(resourceQuotaKind, quota({ pods: "3", "requests.cpu": "1" })));
+    const quotas = informers.of(resourceQuotaKind);
+    const used = () => quotas.get(namespace, "q")?.status.used;
+    await clock.runUntil(() => used()?.pods === "1", 5000, "the first count");
+    expect(quotas.get(namespace, "q")?.status).toEqual({
+      hard: { pods: "3", "requests.cpu": "1" },
+      used: { pods: "1", "requests.cpu": "100m" },
+    });
+    const template = { metadata: { labels: { app: "web" } }, spec: pod("x").spec };
+    await now(
+      client.create(deploymentKind, {
+        metadata: { namespace, name: "web" },
+        spec: { replicas: 3, selector: { matchLabels: { app: "web" } }, template },
+      }),
+    );
+    const deployments = informers.of(deploymentKind);
+    const available = () => deployments.get(namespace, "web")?.status.availableReplicas;
+    await clock.runUntil(() => available() === 2, 60_000, "two of three pods");
+    expect(used()).toEqual({ pods: "3", "requests.cpu": "300m" });
+    await now(client.delete(podKind, { namespace, name: "before" }));
+    await clock.runUntil(() => available() === 3, 600_000, "the third pod");
+  });
+});
+
+test("a pod on a lost node gives back what it took once its end is overdue, and only once", async () => {
+  await simulate(2, async (sim) => {
+    const { client, informers, clock, now } = await startControlPlane(sim);
+    await now(client.create(resourceQuotaKind, quota({ pods: "1", "count/pods": "9" })));
+    const quotas = informers.of(resourceQuotaKind);
+    const used = () => quotas.get(namespace, "q")?.status.used;
+    await clock.runUntil(() => used()?.pods === "0", 5000, "the first count");
+    await now(client.create(podKind, { ...pod("lost"), spec: { ...pod("lost").spec, nodeName: "gone" } }));
+    await now(client.delete(podKind, { namespace, name: "lost" }, { gracePeriodSeconds: 30 }));
+    await clock.advance(20_000);
+    expect(used()).toEqual({ pods: "1", "count/pods": "1" });
+    await clock.runUntil(() => used()?.pods === "0", 200_000, "the overdue pod to count no more");
+    await now(client.create(podKind, pod("next")));
+    const { metadata } = await now(client.get(podKind, { namespace, name: "lost" })).catch(() => ({
+      metadata: undefined,
+    }));
+    if (metadata) await now(client.delete(podKind, { namespace, name: "lost" }, { gracePeriodSeconds: 0 }));
+    await clock.advance(5000);
+    expect(used()).toEqual({ pods: "1", "count/pods": "1" });
+  });
+});
+
+/** What one of several clients does, each on a server of its own. */
+const step = fc.record({
+  what: fc.constantFrom("create", "create", "create", "delete", "end", "count"),
+  name: fc.constantFrom("a", "b", "c", "d", "e", "f"),
+  cpu: fc.constantFrom("100m", "300m", "1"),
+});
+
+test("however many servers write at once, a quota is never exceeded, and its book is right", async () => {
+  await fc.assert(
+    fc.asyncProperty(fc.array(fc.array(step, { maxLength: 12 }), { minLength: 2, maxLength: 4 }), async (clients) => {
+      await simulate(3, async (sim) => {
+        const { store, clock, now, client: first } = await startControlPlane(sim);
+        const { random, log } = sim;
+        const hard = { pods: "4", "requests.cpu": "1500m" };
+        await now(first.create(resourceQuotaKind, quota(hard)));
+        const check = async () => {
+          const { items } = await first.list(podKind, { namespace });
+          const truth = countQuota(
+            { hard },
+            items.map((each) => [pods, each] as const),
+            clock.now(),
+          );
+          expect(Number(truth.used?.pods)).toBeLessThanOrEqual(4);
+          expect(Number.parseInt(truth.used?.["requests.cpu"] ?? "", 10)).toBeLessThanOrEqual(1500);
+          return truth;
+        };
+        await clock.advance(5000);
+        const run = async (steps: (typeof clients)[number]) => {
+          const core = createApiCore({
+            store,
+            kinds: new KindRegistry(allKinds),
+            clock,
+            random,
+            log,
+            serviceCidr: "10.43.0.0/16",
+            nodePortRange: { first: 30_000, last: 32_767 },
+          });
+          const client = new Client(inProcessTransport(core, componentIdentity("test", "system:masters"), "test"));
+          for (const { what, name, cpu } of steps)
+            try {
+              if (what === "create") await client.create(podKind, pod(name, cpu));
+              else if (what === "delete") await client.delete(podKind, { namespace, name });
+              else if (what === "end") {
+                const ended = editable(await client.get(podKind, { namespace, name }));
+                await client.updateStatus(podKind, { ...ended, status: { ...ended.status, phase: "Failed" } });
+              } else {
+                // Somebody counts, with whatever comes between.
+                const counted = editable(await client.get(resourceQuotaKind, { namespace, name: "q" }));
+                await client.updateStatus(resourceQuotaKind, { ...counted, status: await check() });
+              }
+            } catch (error) {
+              const expected = error instanceof StatusError && error.code === 403;
+              if (!expected && !isConflict(error) && !isNotFound(error) && !String(error).includes("exists"))
+                throw error;
+            }
+        };
+        await now(Promise.all(clients.map(run)));
+        const truth = await now(check());
+        const { status } = await now(first.get(resourceQuotaKind, { namespace, name: "q" }));
+        expect(status).toEqual(truth);
+      });
+    }),
+    { numRuns: 25 },
+  );
+}, 120_000);

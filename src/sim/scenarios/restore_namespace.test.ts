@@ -1,0 +1,206 @@
+/** `wherry restore --namespace` against a whole node in virtual time: which volume each claim gets. */
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { readArchive } from "../../backup/archive.ts";
+import { restoreNamespace } from "../../cli/backup/restore_namespace.ts";
+import type { Cli } from "../../cli/cli.ts";
+import { httpConnection } from "../../cli/client/http_connection.ts";
+import { ExitWith } from "../../cli/errors.ts";
+import { bodyChunks } from "../../env/http.ts";
+import { configMapKind } from "../../kinds/core/config_map.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
+import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import { type PersistentVolumeClaim, persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import { isNotFound } from "../../kinds/status_error.ts";
+import { localPathProvisioner } from "../../kinds/storage/local_path.ts";
+import { storageClassKind } from "../../kinds/storage/storage_class.ts";
+import { SimulatedNode } from "../node.ts";
+import { type Simulation, simulate } from "../simulation.ts";
+
+setDefaultTimeout(60_000);
+
+const namespace = "shop";
+const storage = { storage: "1Gi" };
+const accessModes = ["ReadWriteOnce"];
+
+const nfs = (name: string, spec: PersistentVolume["spec"] = {}): PersistentVolume => ({
+  metadata: { name },
+  spec: { capacity: storage, accessModes, nfs: { server: "192.0.2.99", path: `/${name}` }, ...spec },
+});
+const claim = (name: string, spec: PersistentVolumeClaim["spec"] = {}, metadata = {}): PersistentVolumeClaim => ({
+  metadata: { namespace, name, ...metadata },
+  spec: { accessModes, resources: { requests: storage }, storageClassName: "", ...spec },
+});
+
+async function boot(sim: Simulation) {
+  const { clock } = sim;
+  const node = new SimulatedNode(sim);
+  await clock.complete(node.start(), 10_000);
+  await clock.complete(node.server.ready, 60_000);
+  const { client } = node;
+  const now = <T>(work: Promise<T>) => clock.complete(work, 120_000);
+  const token = new TextDecoder().decode(await now(node.disk.readFile("/var/lib/wherry/pki/admin.token"))).trim();
+  const httpClient = { fetch: (url: string, init?: RequestInit) => node.http.fetch(6443, new Request(url, init)) };
+  const unused = undefined as never;
+  const api = httpConnection({
+    access: { server: "https://boat:6443", token } as never,
+    ...{ httpClient, clock, webSocketClient: unused, httpRelay: unused },
+    ...{ userAgent: "test", requestTimeoutMs: 0, warn() {} },
+  });
+  await now(client.create(namespaceKind, { metadata: { name: namespace } }));
+  for (const reclaimPolicy of ["Retain", "Delete"])
+    await now(
+      client.create(storageClassKind, {
+        metadata: { name: reclaimPolicy.toLowerCase() },
+        provisioner: localPathProvisioner,
+        reclaimPolicy,
+      }),
+    );
+  const settle = () => clock.advance(3000);
+  return {
+    node,
+    client,
+    now,
+    async create(volumes: readonly PersistentVolume[], claims: readonly PersistentVolumeClaim[] = []) {
+      for (const volume of volumes) await now(client.create(persistentVolumeKind, volume));
+      for (const each of claims) await now(client.create(persistentVolumeClaimKind, each));
+      await settle();
+    },
+    async deleteVolume(name: string) {
+      await now(client.delete(persistentVolumeKind, { name }));
+      await settle();
+    },
+    /** "PHASE VOLUME" by claim. */
+    async claims() {
+      await settle();
+      const { items } = await now(client.list(persistentVolumeClaimKind, { namespace }));
+      return Object.fromEntries(
+        items.map(({ metadata, spec, status }) => [metadata.name, `${status.phase} ${spec.volumeName ?? ""}`]),
+      );
+    },
+    /** Takes a backup and deletes the namespace. Returns a function that restores it. */
+    async lose() {
+      const headers = { authorization: `Bearer ${token}` };
+      const { body } = await now(httpClient.fetch("https://boat:6443/wherry/v1/backup", { headers }));
+      const backup = await now(readArchive("the backup", bodyChunks(body)));
+      await now(client.delete(namespaceKind, { name: namespace }));
+      while (!(await now(client.get(namespaceKind, { name: namespace }).then(() => false, isNotFound)))) await settle();
+      await settle();
+      return async (clusterUid = backup.manifest.clusterUid) => {
+        const lines: string[] = [];
+        const write = async (line: string) => void lines.push(line);
+        const session = async () => ({ api, namespace });
+        const cli = { env: { clock, random: sim.random }, session, print: write, warn: write } as unknown as Cli;
+        const given = { ...backup, manifest: { ...backup.manifest, clusterUid } };
+        const code = await now(
+          restoreNamespace(cli, given, namespace, undefined).then(
+            () => 0,
+            (error: unknown) => (error instanceof ExitWith ? error.code : Promise.reject(error)),
+          ),
+        );
+        return { code, text: lines.join("\n") };
+      };
+    },
+  };
+}
+
+test("named, static, retained and owned claims get their surviving volumes back, also a second time", async () => {
+  await simulate(1, async (sim) => {
+    const { client, now, create, claims, lose } = await boot(sim);
+    const owner = await now(client.create(configMapKind, { metadata: { namespace, name: "owner" } }));
+    const ownerReferences = [
+      { apiVersion: "v1", kind: "ConfigMap", name: "owner", uid: owner.metadata.uid, controller: true },
+    ];
+    await create([nfs("mine")], [claim("named", { volumeName: "mine" })]);
+    await create([nfs("static")], [claim("matched")]);
+    await create([nfs("undeletable", { persistentVolumeReclaimPolicy: "Delete" })], [claim("failed")]);
+    await create(
+      [nfs("a-decoy")],
+      [
+        claim("local", { storageClassName: "retain" }),
+        claim("owned", { storageClassName: "retain" }, { ownerReferences }),
+      ],
+    );
+    const before = await claims();
+    expect(Object.values(before).filter((state) => state.startsWith("Bound"))).toHaveLength(5);
+    for (const round of [1, 2]) {
+      const restore = await lose();
+      // An administrator has freed it.
+      const patch = { spec: { claimRef: null } };
+      if (round === 1)
+        await now(client.patch(persistentVolumeKind, { name: "static" }, "application/merge-patch+json", patch));
+      const { code, text } = await restore();
+      expect(text).toContain("persistentvolumeclaims/named is bound to its volume mine again");
+      expect([code, await claims()]).toEqual([0, before]);
+    }
+    const { spec } = await now(client.get(persistentVolumeKind, { name: "undeletable" }));
+    expect(spec.persistentVolumeReclaimPolicy).toBe("Delete");
+  });
+});
+
+test("a deleted volume is re-created if its storage was retained, and replaced with a warning if not", async () => {
+  await simulate(1, async (sim) => {
+    const { node, client, now, create, deleteVolume, claims, lose } = await boot(sim);
+    await create([], [claim("kept", { storageClassName: "retain" }), claim("gone", { storageClassName: "delete" })]);
+    const before = await claims();
+    const name = before.kept?.split(" ")[1] ?? "";
+    const path = (await now(client.get(persistentVolumeKind, { name }))).spec.local?.path ?? "";
+    await node.files.writeFile(`${path}/orders`, new Uint8Array([1]), 0o644);
+    const restore = await lose();
+    await deleteVolume(name);
+    const { code, text } = await restore();
+    const after = await claims();
+    expect([code, after.kept, await node.files.list(path)]).toEqual([0, before.kept, ["orders"]]);
+    expect(after.gone).toStartWith("Bound");
+    expect(text).toContain("persistentvolumeclaims/gone gets a new volume, which is empty: its volume pvc-");
+    expect(text).toContain(`check that the data is still in ${path} on node boat`);
+  });
+});
+
+test("a claim whose volume was taken, replaced or left in another cluster gets no other volume", async () => {
+  await simulate(1, async (sim) => {
+    const { client, now, create, deleteVolume, claims, lose } = await boot(sim);
+    for (const name of ["taken", "replaced", "absent"]) await create([nfs(name)], [claim(name)]);
+    await create([], [claim("dynamic", { storageClassName: "delete" })]);
+    const restore = await lose();
+    const setClaimRef = (claimRef: object | null) =>
+      now(
+        client.patch(persistentVolumeKind, { name: "taken" }, "application/merge-patch+json", { spec: { claimRef } }),
+      );
+    await setClaimRef({ namespace: "default", name: "other", uid: null });
+    for (const name of ["replaced", "absent"]) await deleteVolume(name);
+    const elsewhere = { nfs: { server: "192.0.2.99", path: "/elsewhere" } };
+    await create([nfs("replaced", elsewhere), nfs("free"), nfs("same-class", { storageClassName: "delete" })]);
+    const { code, text } = await restore("another cluster");
+    expect([code, await claims()]).toEqual([
+      1,
+      { taken: "Pending taken", replaced: "Lost ", absent: "Pending absent", dynamic: "Lost " },
+    ]);
+    expect(text).toContain("its volume taken was taken by the claim default/other");
+    expect(text).toContain("replaced is now a different volume; the original was 192.0.2.99:/replaced");
+    expect(text).toContain("its volume absent is not in this cluster (it was 192.0.2.99:/absent)");
+    expect(text).toContain("could bind to the unrelated volume same-class");
+
+    // The steps that the messages name work.
+    await setClaimRef(null);
+    await create([nfs("absent")]);
+    const patch = { spec: { volumeName: "replaced" } };
+    await now(
+      client.patch(persistentVolumeClaimKind, { namespace, name: "replaced" }, "application/merge-patch+json", patch),
+    );
+    expect(await claims()).toMatchObject({ taken: "Bound taken", absent: "Bound absent", replaced: "Bound replaced" });
+  });
+});
+
+test("a claim that was re-created empty is left alone, and the released data beside it is pointed out", async () => {
+  await simulate(1, async (sim) => {
+    const { client, now, create, claims, lose } = await boot(sim);
+    await create([], [claim("data", { storageClassName: "retain" })]);
+    const [, original] = (await claims()).data?.split(" ") ?? [];
+    const restore = await lose();
+    await now(client.create(namespaceKind, { metadata: { name: namespace } }));
+    await create([], [claim("data", { storageClassName: "delete" })]);
+    const before = await claims();
+    expect((await restore()).text).toContain(`warning: the released volume ${original} (`);
+    expect(await claims()).toEqual(before);
+  });
+});

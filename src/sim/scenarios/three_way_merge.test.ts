@@ -1,0 +1,42 @@
+import { expect, test } from "bun:test";
+import fc from "fast-check";
+import { threeWayPatch } from "../../cli/apply/three_way_patch.ts";
+import { Pod } from "../../kinds/core/pod.ts";
+import { strategicMerge } from "../../kinds/patch/strategic_merge.ts";
+
+/**
+ * `kubectl apply` from the client's side: a patch made of what was applied last, what is applied now and what is there, merged by the
+ * server. The model: what is said now holds, what was said and is no more goes, what others wrote stays.
+ */
+type Values = Readonly<Record<string, string>>;
+
+const values = fc.dictionary(fc.constantFrom("a", "b", "c", "d", "e"), fc.constantFrom("1", "2"));
+
+function modelled(last: Values, now: Values, live: Values): Values {
+  const theirs = Object.entries(live).filter(([key]) => !(key in last) || key in now);
+  return { ...Object.fromEntries(theirs), ...now };
+}
+
+const podOf = (labels: Values, env: Values) => ({
+  metadata: { name: "web", labels },
+  spec: { containers: [{ name: "c", env: Object.entries(env).map(([name, value]) => ({ name, value })) }] },
+});
+
+function valuesOf(pod: unknown): { readonly labels: Values; readonly env: Values } {
+  const { metadata, spec } = pod as { metadata: { labels?: Values }; spec: ReturnType<typeof podOf>["spec"] };
+  const env = spec.containers.flatMap((container) => container.env ?? []);
+  return { labels: metadata.labels ?? {}, env: Object.fromEntries(env.map(({ name, value }) => [name, value])) };
+}
+
+test("a three-way merge is that of the model, in maps and in lists by key, and then there is nothing left to patch", () => {
+  fc.assert(
+    fc.property(fc.tuple(values, values, values), fc.tuple(values, values, values), (labels, env) => {
+      const [last, now, live] = [0, 1, 2].map((at) => podOf(labels[at] ?? {}, env[at] ?? {}));
+      if (!last || !now || !live) throw new Error("three states are needed");
+      const patch = threeWayPatch(last, now, live, Pod);
+      const merged = patch === undefined ? live : strategicMerge(Pod, live, patch);
+      expect(valuesOf(merged)).toEqual({ labels: modelled(...labels), env: modelled(...env) });
+      expect(threeWayPatch(now, now, merged, Pod)).toBeUndefined();
+    }),
+  );
+});

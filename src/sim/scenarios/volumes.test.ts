@@ -1,0 +1,339 @@
+/** Claims, PersistentVolumes and pods that wait for them, by the real API, controllers and scheduler. */
+import { describe, expect, test } from "bun:test";
+import { eventKind } from "../../kinds/core/event.ts";
+import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import { type PersistentVolumeClaim, persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import { podKind } from "../../kinds/core/pod.ts";
+import { type StorageClass, storageClassKind } from "../../kinds/storage/storage_class.ts";
+import { type Simulation, simulate } from "../simulation.ts";
+import { startControlPlane } from "./control_plane.test_support.ts";
+
+type VolumeSpec = NonNullable<PersistentVolume["spec"]>;
+type ClaimSpec = NonNullable<PersistentVolumeClaim["spec"]>;
+
+async function harbour(sim: Simulation) {
+  const plane = await startControlPlane(sim);
+  const { client, clock, now } = plane;
+  const namespace = "default";
+  const claim = async (name: string) => now(client.get(persistentVolumeClaimKind, { namespace, name }));
+  const volume = async (name: string) => now(client.get(persistentVolumeKind, { name }));
+  return {
+    ...plane,
+    claim,
+    volume,
+    createVolume: (name: string, size: string, spec: Partial<VolumeSpec> = {}, labels: Record<string, string> = {}) =>
+      now(
+        client.create(persistentVolumeKind, {
+          metadata: { name, labels },
+          spec: { accessModes: ["ReadWriteOnce"], capacity: { storage: size }, hostPath: { path: "/srv" }, ...spec },
+        }),
+      ),
+    createClaim: (name: string, size: string, spec: Partial<ClaimSpec> = {}) =>
+      now(
+        client.create(persistentVolumeClaimKind, {
+          metadata: { namespace, name },
+          spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: size } }, ...spec },
+        }),
+      ),
+    createClass: (name: string, rest: Partial<StorageClass> = {}) =>
+      now(client.create(storageClassKind, { metadata: { name }, provisioner: "example.com/disks", ...rest })),
+    createPod: (name: string, claims: readonly string[]) =>
+      now(
+        client.create(podKind, {
+          metadata: { namespace, name },
+          spec: {
+            containers: [{ name: "a", image: "a" }],
+            volumes: claims.map((claimName) => ({ name: claimName, persistentVolumeClaim: { claimName } })),
+          },
+        }),
+      ),
+    pod: (name: string) => now(client.get(podKind, { namespace, name })),
+    settle: () => clock.advance(5000),
+    /** What was said of an object: "Normal FailedBinding: ...". */
+    async events(name: string): Promise<string[]> {
+      const { items } = await now(client.list(eventKind));
+      return items
+        .filter(({ involvedObject }) => involvedObject.name === name)
+        .map(({ type, reason, message }) => `${type} ${reason}: ${message}`);
+    },
+  };
+}
+
+const onNode = (name: string): Partial<VolumeSpec> => ({
+  nodeAffinity: {
+    required: {
+      nodeSelectorTerms: [{ matchExpressions: [{ key: "kubernetes.io/hostname", operator: "In", values: [name] }] }],
+    },
+  },
+});
+
+describe("a claim", () => {
+  test("gets the smallest volume that fits; both say so, and the volume is kept when the claim is gone", async () => {
+    await simulate(1, async (sim) => {
+      const { createVolume, createClaim, claim, volume, settle, client, now } = await harbour(sim);
+      await createVolume("large", "10Gi");
+      await createVolume("small", "1Gi");
+      await createVolume("medium", "5Gi");
+      const { metadata } = await createClaim("data", "2Gi");
+      await settle();
+      expect(await claim("data")).toMatchObject({
+        metadata: {
+          annotations: { "pv.kubernetes.io/bind-completed": "yes", "pv.kubernetes.io/bound-by-controller": "yes" },
+        },
+        spec: { volumeName: "medium" },
+        status: { phase: "Bound", accessModes: ["ReadWriteOnce"], capacity: { storage: "5Gi" } },
+      });
+      const { uid } = metadata;
+      expect(await volume("medium")).toMatchObject({
+        spec: { claimRef: { kind: "PersistentVolumeClaim", namespace: "default", name: "data", uid } },
+        status: { phase: "Bound" },
+      });
+      expect((await volume("large")).status.phase).toBe("Available");
+      await now(client.delete(persistentVolumeClaimKind, { namespace: "default", name: "data" }));
+      await settle();
+      expect((await volume("medium")).status.phase).toBe("Released");
+      // What was somebody's is not given to the next one.
+      await createClaim("other", "5Gi", { volumeName: "medium" });
+      await settle();
+      expect((await claim("other")).status.phase).toBe("Pending");
+    });
+  });
+
+  test("chooses by class, access modes, volume mode, labels and name, and a promised volume waits for it", async () => {
+    await simulate(1, async (sim) => {
+      const { createVolume, createClaim, claim, settle } = await harbour(sim);
+      await createVolume("fast", "1Gi", { storageClassName: "fast" });
+      await createVolume("shared", "1Gi", { accessModes: ["ReadWriteMany", "ReadWriteOnce"] });
+      await createVolume("raw", "1Gi", { volumeMode: "Block" });
+      await createVolume("blue", "1Gi", {}, { colour: "blue" });
+      await createVolume("promised", "1Gi", { claimRef: { namespace: "default", name: "awaited" } });
+      await createVolume("named", "9Gi");
+      await createClaim("a", "1Gi", { storageClassName: "fast" });
+      await createClaim("b", "1Gi", { accessModes: ["ReadWriteMany"] });
+      await createClaim("c", "1Gi", { volumeMode: "Block" });
+      await createClaim("d", "1Gi", { selector: { matchLabels: { colour: "blue" } } });
+      await createClaim("e", "1Gi", { volumeName: "named" });
+      await createClaim("awaited", "1Gi");
+      await createClaim("late", "1Gi");
+      await settle();
+      const found = [];
+      for (const name of ["a", "b", "c", "d", "e", "awaited", "late"]) found.push((await claim(name)).spec.volumeName);
+      expect(found).toEqual(["fast", "shared", "raw", "blue", "named", "promised", undefined]);
+    });
+  });
+
+  test("that nothing can satisfy says why, in Kubernetes' words", async () => {
+    await simulate(1, async (sim) => {
+      const { createVolume, createClaim, createClass, claim, events, settle } = await harbour(sim);
+      await createClass("outside");
+      await createClass("none", { provisioner: "kubernetes.io/no-provisioner" });
+      await createClass("later", { volumeBindingMode: "WaitForFirstConsumer" });
+      await createVolume("tiny", "1Mi");
+      await createClaim("plain", "1Gi");
+      await createClaim("lost", "1Gi", { storageClassName: "nowhere" });
+      await createClaim("static", "1Gi", { storageClassName: "none" });
+      await createClaim("waits", "1Gi", { storageClassName: "later" });
+      await createClaim("external", "1Gi", { storageClassName: "outside" });
+      await createClaim("greedy", "1Gi", { volumeName: "tiny" });
+      await settle();
+      const last = async (name: string) => (await events(name)).at(-1);
+      expect(await last("plain")).toBe(
+        "Normal FailedBinding: no persistent volumes available for this claim and no storage class is set",
+      );
+      expect(await last("lost")).toBe('Warning ProvisioningFailed: storageclass.storage.k8s.io "nowhere" not found');
+      expect(await last("static")).toBe(
+        "Warning ProvisioningFailed: no volume plugin matched name: kubernetes.io/no-provisioner",
+      );
+      expect(await last("waits")).toBe(
+        "Normal WaitForFirstConsumer: waiting for first consumer to be created before binding",
+      );
+      expect(await last("external")).toStartWith(
+        "Normal ExternalProvisioning: Waiting for a volume to be created either by the external provisioner 'example.com/disks'",
+      );
+      expect((await claim("external")).metadata.annotations).toEqual({
+        "volume.beta.kubernetes.io/storage-provisioner": "example.com/disks",
+        "volume.kubernetes.io/storage-provisioner": "example.com/disks",
+      });
+      expect(await last("greedy")).toBe(
+        'Warning VolumeMismatch: Cannot bind to requested volume "tiny": requested PV is too small',
+      );
+    });
+  });
+
+  test("without a class gets the default one as soon as there is one, the newest of several", async () => {
+    await simulate(1, async (sim) => {
+      const { createClaim, createClass, claim, settle } = await harbour(sim);
+      await createClaim("data", "1Gi");
+      await createClaim("none", "1Gi", { storageClassName: "" });
+      await settle();
+      const annotations = { "storageclass.kubernetes.io/is-default-class": "true" };
+      await createClass("ordinary");
+      await createClass("standard", { metadata: { name: "standard", annotations } });
+      await settle();
+      expect((await claim("data")).spec.storageClassName).toBe("standard");
+      expect((await claim("none")).spec.storageClassName).toBe("");
+    });
+  });
+
+  test("whose volume vanished is lost, and says that its data is", async () => {
+    await simulate(1, async (sim) => {
+      const { createVolume, createClaim, claim, events, settle, client, now } = await harbour(sim);
+      await createVolume("pv", "1Gi");
+      await createClaim("data", "1Gi");
+      await settle();
+      await now(client.delete(persistentVolumeKind, { name: "pv" }));
+      await settle();
+      // It is protected while the claim is bound; somebody takes the protection away.
+      const merge = "application/merge-patch+json";
+      await now(client.patch(persistentVolumeKind, { name: "pv" }, merge, { metadata: { finalizers: null } }));
+      await settle();
+      expect((await claim("data")).status).toEqual({ phase: "Lost" });
+      expect(await events("data")).toContain(
+        "Warning ClaimLost: Bound claim has lost its PersistentVolume. Data on the volume is lost!",
+      );
+    });
+  });
+});
+
+test("a claim that asks for more waits for whoever made its volume, where the class allows it", async () => {
+  await simulate(1, async (sim) => {
+    const { createVolume, createClaim, createClass, claim, events, settle, client, now } = await harbour(sim);
+    await createClass("grows", { allowVolumeExpansion: true });
+    await createVolume("pv", "1Gi", { storageClassName: "grows" });
+    await createClaim("data", "1Gi", { storageClassName: "grows" });
+    await settle();
+    const more = { spec: { resources: { requests: { storage: "2Gi" } } } };
+    const name = { namespace: "default", name: "data" };
+    await now(client.patch(persistentVolumeClaimKind, name, "application/merge-patch+json", more));
+    await settle();
+    expect((await claim("data")).status.capacity).toEqual({ storage: "1Gi" });
+    expect((await events("data")).at(-1)).toBe(
+      "Normal ExternalExpanding: waiting for an external controller to expand this PVC",
+    );
+  });
+});
+
+test("a volume that lives as long as its pod gets a claim of the pod's own", async () => {
+  await simulate(1, async (sim) => {
+    const { addNode, createVolume, createClaim, claim, pod, events, settle, client, now } = await harbour(sim);
+    await addNode("a");
+    await createVolume("pv", "1Gi");
+    const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
+    const volumeClaimTemplate = { metadata: { labels: { a: "b" } }, spec };
+    const create = (name: string) =>
+      now(
+        client.create(podKind, {
+          metadata: { namespace: "default", name },
+          spec: {
+            containers: [{ name: "a", image: "a" }],
+            volumes: [{ name: "v", ephemeral: { volumeClaimTemplate } }],
+          },
+        }),
+      );
+    const { uid } = (await create("web")).metadata;
+    await settle();
+    expect((await claim("web-v")).metadata).toMatchObject({
+      labels: { a: "b" },
+      ownerReferences: [
+        { apiVersion: "v1", kind: "Pod", name: "web", uid, controller: true, blockOwnerDeletion: true },
+      ],
+    });
+    expect((await pod("web")).spec.nodeName).toBe("a");
+    // A claim of that name that is somebody else's is not taken.
+    await createClaim("other-v", "1Gi");
+    await create("other");
+    await settle();
+    const why = "PVC default/other-v was not created for pod default/other (pod is not owner)";
+    expect((await pod("other")).status.conditions?.[0]?.message).toBe(`0/1 nodes are available: ${why}. not found`);
+    expect(await events("other")).toContain(`Warning FailedBinding: ephemeral volume v: ${why}`);
+    await now(client.delete(podKind, { namespace: "default", name: "web" }));
+    await settle();
+    await settle();
+    const gone = claim("web-v").then(
+      () => false,
+      () => true,
+    );
+    expect(await gone).toBe(true);
+  });
+});
+
+describe("a pod", () => {
+  test("runs where its bound volume is, and says so when it cannot", async () => {
+    await simulate(1, async (sim) => {
+      const { addNode, createVolume, createClaim, createPod, pod, settle } = await harbour(sim);
+      await addNode("a");
+      await addNode("b");
+      await createVolume("on-b", "1Gi", onNode("b"));
+      await createVolume("on-c", "2Gi", onNode("c"));
+      await createClaim("near", "1Gi", { volumeName: "on-b" });
+      await createClaim("far", "1Gi", { volumeName: "on-c" });
+      await settle();
+      await createPod("goes", ["near"]);
+      await createPod("waits", ["far"]);
+      await createPod("early", ["missing"]);
+      await settle();
+      expect((await pod("goes")).spec.nodeName).toBe("b");
+      const why = async (name: string) => (await pod(name)).status.conditions?.[0]?.message;
+      expect(await why("waits")).toBe(
+        "0/2 nodes are available: 2 node(s) had volume node affinity conflict. no new claims to deallocate, preemption: 0/2 nodes are available: 2 Preemption is not helpful for scheduling.",
+      );
+      expect(await why("early")).toBe('0/2 nodes are available: persistentvolumeclaim "missing" not found. not found');
+      await createClaim("missing", "1Gi");
+      await settle();
+      expect(await why("early")).toBe(
+        "0/2 nodes are available: pod has unbound immediate PersistentVolumeClaims. not found",
+      );
+      await createVolume("late", "1Gi", onNode("a"));
+      await settle();
+      expect((await pod("early")).spec.nodeName).toBe("a");
+    });
+  });
+
+  test("chooses volumes of a class that waits for it, all on one node", async () => {
+    await simulate(1, async (sim) => {
+      const { addNode, createClass, createVolume, createClaim, createPod, pod, claim, events, settle } =
+        await harbour(sim);
+      await addNode("a");
+      await addNode("b");
+      const provisioner = "kubernetes.io/no-provisioner";
+      await createClass("local", { provisioner, volumeBindingMode: "WaitForFirstConsumer" });
+      const local = { storageClassName: "local" };
+      await createVolume("a-1", "1Gi", { ...local, ...onNode("a") });
+      await createVolume("b-1", "1Gi", { ...local, ...onNode("b") });
+      await createVolume("b-2", "5Gi", { ...local, ...onNode("b") });
+      await createClaim("large", "3Gi", local);
+      await createClaim("small", "1Gi", local);
+      await createPod("db", ["large", "small"]);
+      await settle();
+      expect((await pod("db")).spec.nodeName).toBe("b");
+      expect([(await claim("large")).spec.volumeName, (await claim("small")).spec.volumeName]).toEqual(["b-2", "b-1"]);
+      await createClaim("more", "3Gi", local);
+      await createPod("second", ["more"]);
+      await settle();
+      expect((await pod("second")).status.conditions?.[0]?.message).toStartWith(
+        "0/2 nodes are available: 2 node(s) didn't find available persistent volumes to bind.",
+      );
+      expect((await events("more")).at(-1)).toContain("waiting for");
+    });
+  });
+
+  test("waits for the end of another one that has the same claim for itself alone", async () => {
+    await simulate(1, async (sim) => {
+      const { addNode, createVolume, createClaim, createPod, pod, settle, client, now } = await harbour(sim);
+      await addNode("a");
+      const accessModes = ["ReadWriteOncePod"];
+      await createVolume("pv", "1Gi", { accessModes });
+      await createClaim("data", "1Gi", { accessModes });
+      await createPod("first", ["data"]);
+      await settle();
+      await createPod("second", ["data"]);
+      await settle();
+      expect((await pod("second")).status.conditions?.[0]?.message).toStartWith(
+        "0/1 nodes are available: 1 node(s) unavailable due to PersistentVolumeClaim with ReadWriteOncePod access mode already in-use by another pod.",
+      );
+      await now(client.delete(podKind, { namespace: "default", name: "first" }));
+      await settle();
+      expect((await pod("second")).spec.nodeName).toBe("a");
+    });
+  });
+});

@@ -1,0 +1,179 @@
+import { isPodReady, isPodTerminal, podCondition } from "../../../control/pod_state.ts";
+import type { Clock } from "../../../env/clock.ts";
+import { type DaemonSet, daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
+import { type Deployment, deploymentKind } from "../../../kinds/apps/deployment.ts";
+import { type StatefulSet, statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
+import { type Pod, podKind } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { timeMs } from "../../../kinds/timestamp.ts";
+import type { ContainerConfig } from "../../../node/container/runtime.ts";
+import type { SimulatedNode } from "../../node.ts";
+import type { SeededRandom } from "../../random.ts";
+import { Violation } from "../../violation.ts";
+import type { Model } from "../node/model.ts";
+import { WatchChecker } from "../node/watch_checker.ts";
+import { workloadLabel } from "./objects.ts";
+
+/** How late another kind's watch may tell what led to a pod's end. */
+const settleMs = 2000;
+/** Who has decided may not have heard yet of a pod that stopped working so shortly before. */
+const unheardMs = 10_000;
+
+interface Bound {
+  readonly atMs: number;
+  /** So many pods there shall be, and so many of them may be missing. */
+  readonly wanted: number;
+  readonly missing: number;
+  readonly atRest: boolean;
+}
+
+/**
+ * While the fleet works: no two pods of one name run anywhere at the same time, so no number of a StatefulSet lives twice; a
+ * claim is used on one node only; no rollout and no
+ * eviction takes away a pod that works when too few others do; no index of a Job runs again that has succeeded.
+ */
+export class FleetChecker {
+  readonly checkers: readonly { run(signal: AbortSignal): Promise<void> }[];
+  readonly #nodes: readonly SimulatedNode[];
+  readonly #clock: Clock;
+  /** By uid. */
+  readonly #pods = new Map<string, Observed<Pod>>();
+  /** The fewest pods that each workload must keep, by every spec that it had lately. */
+  readonly #bounds = new Map<string, Bound[]>();
+  /** Pods that worked when they were ended, the last ones. */
+  #ended: { readonly workload: string; readonly atMs: number; readonly isEvicted: boolean }[] = [];
+  /** Indexes of Jobs, "uid/index", and when they succeeded. */
+  readonly #succeeded = new Map<string, number>();
+  /** Uids of pods that users have asked to evict. Their workload's budget lets one of it be missing. */
+  readonly evicted = new Set<string>();
+  #violation: Violation | undefined;
+
+  constructor(nodes: readonly SimulatedNode[], via: SimulatedNode, model: Model, clock: Clock) {
+    this.#nodes = nodes;
+    this.#clock = clock;
+    this.checkers = [
+      new WatchChecker(deploymentKind, via, model, clock, (type, one) => this.#deployment(type, one)),
+      new WatchChecker(statefulSetKind, via, model, clock, (type, one) => this.#statefulSet(type, one)),
+      new WatchChecker(daemonSetKind, via, model, clock, (type, one) => this.#daemonSet(type, one)),
+      new WatchChecker(podKind, via, model, clock, (type, one) => this.#pod(type, one)),
+    ];
+    for (const node of nodes)
+      node.engine.listen((event) => {
+        if (event !== "cut" && event.type === "started") this.#started(node, event.podUid);
+      });
+  }
+
+  /** Throws what was found since the last call. */
+  check(): void {
+    if (this.#violation) throw this.#violation;
+  }
+
+  #found(message: string): void {
+    this.#violation ??= new Violation("correctness", message);
+  }
+
+  /** A pod that works, for a user to evict. */
+  somePod(random: SeededRandom, workloads: ReadonlySet<string>): Observed<Pod> | undefined {
+    const fitting = [...this.#pods.values()].filter(
+      (pod) => isPodReady(pod) && workloads.has(pod.metadata.labels?.[workloadLabel] ?? ""),
+    );
+    return fitting[random.below(fitting.length)];
+  }
+
+  /** Something of a pod has started on `node`: nothing else may run under its name, nor with its volumes elsewhere. */
+  #started(node: SimulatedNode, podUid: string): void {
+    for (const { config, state } of node.engine.containers.values())
+      if (config.pod.uid === podUid && state === "running") this.#compare(node, config);
+  }
+
+  #compare(node: SimulatedNode, config: ContainerConfig): void {
+    const { name, uid } = config.pod;
+    const volumes = volumesOf(config);
+    for (const there of this.#nodes)
+      for (const { config: other, state } of there.engine.containers.values()) {
+        if (state !== "running") continue;
+        if (other.pod.name === name && (other.pod.uid !== uid || there !== node))
+          this.#found(`The pod ${name} lives twice: ${other.pod.uid} on ${there.name} and ${uid} on ${node.name}`);
+        for (const volume of there === node ? [] : volumes)
+          if (volumesOf(other).includes(volume))
+            this.#found(`The volume ${volume} is used on ${there.name} and ${node.name}`);
+      }
+  }
+
+  #deployment(type: string, { metadata, spec, status }: Observed<Deployment>): void {
+    const { replicas = 1, strategy } = spec;
+    const missing = Number(strategy?.rollingUpdate?.maxUnavailable ?? 0);
+    this.#bound(type, metadata, replicas, missing, status.replicas === replicas && status.updatedReplicas === replicas);
+  }
+
+  #statefulSet(type: string, { metadata, spec, status }: Observed<StatefulSet>): void {
+    const { replicas = 1 } = spec;
+    this.#bound(type, metadata, replicas, 1, status.replicas === replicas && status.updatedReplicas === replicas);
+  }
+
+  #daemonSet(type: string, { metadata, spec, status }: Observed<DaemonSet>): void {
+    const missing = Number(spec.updateStrategy?.rollingUpdate?.maxUnavailable ?? 1);
+    this.#bound(type, metadata, status.desiredNumberScheduled, missing, false);
+  }
+
+  /** What was asked before the last rest is forgotten late: one kind's watch may be behind another's. */
+  #bound(type: string, { name }: { readonly name: string }, wanted: number, missing: number, atRest: boolean): void {
+    const atMs = this.#clock.monotonicMs();
+    const history = this.#bounds.get(name) ?? [];
+    const from = history.findLastIndex((entry) => entry.atRest && entry.atMs < atMs - 2 * settleMs);
+    const bound = { atMs, wanted: type === "DELETED" ? 0 : wanted, missing, atRest };
+    this.#bounds.set(name, [...history.slice(Math.max(0, from)), bound]);
+  }
+
+  #pod(type: string, pod: Observed<Pod>): void {
+    const { uid } = pod.metadata;
+    const before = this.#pods.get(uid);
+    if (type === "DELETED") this.#pods.delete(uid);
+    else this.#pods.set(uid, pod);
+    this.#index(type, pod);
+    const leaves = pod.metadata.deletionTimestamp !== undefined || type === "DELETED";
+    if (!leaves || before === undefined || before.metadata.deletionTimestamp !== undefined) return;
+    const isLost = podCondition(pod, "DisruptionTarget") !== undefined && !this.evicted.has(uid);
+    if (isPodReady(before) && !isPodTerminal(before) && !isLost) this.#leaves(pod);
+  }
+
+  /** Somebody ended a pod that works: so many others must work, or have until just now. */
+  #leaves({ metadata }: Observed<Pod>): void {
+    const workload = metadata.labels?.[workloadLabel] ?? "";
+    const isEvicted = this.evicted.has(metadata.uid);
+    const atMs = (timeMs(metadata.deletionTimestamp) ?? 0) - Number(metadata.deletionGracePeriodSeconds ?? 0) * 1000;
+    this.#ended = this.#ended.filter((other) => other.atMs > atMs - unheardMs);
+    const others = [...this.#pods.values()].filter((other) => {
+      if (other.metadata.labels?.[workloadLabel] !== workload || other.metadata.uid === metadata.uid) return false;
+      if (other.metadata.deletionTimestamp !== undefined) return false;
+      const ready = podCondition(other, "Ready");
+      return ready?.status === "True" || (timeMs(ready?.lastTransitionTime) ?? 0) > atMs - unheardMs;
+    }).length;
+    // Rollouts and evictions do not wait for each other, in Kubernetes neither.
+    const unheard = this.#ended.filter((other) => other.workload === workload && other.isEvicted !== isEvicted).length;
+    this.#ended.push({ workload, atMs, isEvicted });
+    this.#clock.schedule(settleMs, () => {
+      const bounds = this.#bounds.get(workload) ?? [];
+      if (bounds.length === 0) return;
+      const fewest = Math.min(...bounds.map(({ wanted, missing }) => wanted - (isEvicted ? 1 : missing)));
+      if (others + unheard < fewest)
+        this.#found(`${metadata.name} was ended while ${others} others of ${workload} worked: ${fewest} must`);
+    });
+  }
+
+  #index(type: string, { metadata, status }: Observed<Pod>): void {
+    const job = metadata.ownerReferences?.find(({ kind }) => kind === "Job");
+    const index = metadata.annotations?.["batch.kubernetes.io/job-completion-index"];
+    if (job === undefined || index === undefined) return;
+    const key = `${job.uid}/${index}`;
+    const nowMs = this.#clock.monotonicMs();
+    const succeededMs = this.#succeeded.get(key);
+    if (type === "ADDED" && succeededMs !== undefined && succeededMs < nowMs - settleMs)
+      this.#found(`Index ${index} of ${job.name} runs again as ${metadata.name}, though it has succeeded`);
+    if (status.phase === "Succeeded" && succeededMs === undefined) this.#succeeded.set(key, nowMs);
+  }
+}
+
+function volumesOf({ mounts }: ContainerConfig): string[] {
+  return mounts.flatMap(({ hostPath }) => /pvc-[^/]*$/.exec(hostPath) ?? []);
+}

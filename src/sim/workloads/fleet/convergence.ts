@@ -1,0 +1,75 @@
+import { isPodReady, isPodTerminal } from "../../../control/pod_state.ts";
+import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
+import { deploymentKind } from "../../../kinds/apps/deployment.ts";
+import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
+import { jobKind } from "../../../kinds/batch/job.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import { replicationControllerKind } from "../../../kinds/core/replication_controller.ts";
+import type { SimulatedNode } from "../../node.ts";
+import { namespace, workloadLabel } from "./objects.ts";
+
+/** What is not yet as the API says that it shall be, on any server; nothing when the fleet is at rest. CronJobs never rest: their Jobs may run. */
+export async function unsettled(nodes: readonly SimulatedNode[], via: SimulatedNode): Promise<string[]> {
+  if (!via.isUp) return [`${via.name} does not serve`];
+  const { client } = via.server;
+  const of = { namespace };
+  const found: string[] = [];
+  const expect = (what: string, status: object, isDone: boolean) => {
+    if (!isDone) found.push(`${what}: ${JSON.stringify(status)}`);
+  };
+  for (const { metadata, status } of (await client.list(nodeKind)).items)
+    expect(
+      `node ${metadata.name}`,
+      status,
+      status.conditions?.some(({ type, status: value }) => type === "Ready" && value === "True") === true,
+    );
+  for (const { metadata, spec, status } of (await client.list(deploymentKind, of)).items) {
+    const { replicas = 0, updatedReplicas = 0, availableReplicas = 0, observedGeneration } = status;
+    const isDone = [replicas, updatedReplicas, availableReplicas].every((count) => count === spec.replicas);
+    expect(`deployment ${metadata.name}`, status, isDone && observedGeneration === metadata.generation);
+  }
+  for (const { metadata, spec, status } of (await client.list(statefulSetKind, of)).items) {
+    const { replicas, updatedReplicas = 0, availableReplicas = 0, observedGeneration } = status;
+    const isDone = [replicas, updatedReplicas, availableReplicas].every((count) => count === spec.replicas);
+    const isCurrent = status.currentRevision === status.updateRevision;
+    expect(`statefulset ${metadata.name}`, status, isDone && isCurrent && observedGeneration === metadata.generation);
+  }
+  for (const { metadata, status } of (await client.list(daemonSetKind, of)).items) {
+    const { desiredNumberScheduled, updatedNumberScheduled = 0, numberAvailable = 0, observedGeneration } = status;
+    const isDone = desiredNumberScheduled === nodes.length && updatedNumberScheduled === desiredNumberScheduled;
+    const isThere = numberAvailable === desiredNumberScheduled && observedGeneration === metadata.generation;
+    expect(`daemonset ${metadata.name}`, status, isDone && isThere);
+  }
+  for (const { metadata, spec, status } of (await client.list(replicationControllerKind, of)).items)
+    expect(
+      `replicationcontroller ${metadata.name}`,
+      status,
+      status.replicas === spec.replicas && (status.availableReplicas ?? 0) === spec.replicas,
+    );
+  for (const { metadata, status } of (await client.list(jobKind, of)).items) {
+    if (metadata.ownerReferences !== undefined) continue;
+    const isOver = status.conditions?.some(({ type }) => type === "Complete" || type === "Failed") === true;
+    expect(`job ${metadata.name}`, status, isOver);
+  }
+  const pods = (await client.list(podKind, of)).items.filter(
+    ({ metadata }) => !metadata.labels?.[workloadLabel]?.startsWith("cronjob"),
+  );
+  const known = new Map(pods.map((pod) => [pod.metadata.uid, pod]));
+  for (const pod of pods)
+    expect(`pod ${pod.metadata.name} of ${pod.spec.nodeName}`, pod.status, isPodReady(pod) || isPodTerminal(pod));
+
+  // What runs is what the API knows, where it says.
+  const running = new Set<string>();
+  for (const { name, engine } of nodes)
+    for (const { config, state } of engine.containers.values()) {
+      const pod = known.get(config.pod.uid);
+      if (state !== "running" || config.pod.name.startsWith("cronjob")) continue;
+      running.add(config.pod.uid);
+      if (pod === undefined) found.push(`the pod ${config.pod.name}, which is gone, still runs on ${name}`);
+      else if (pod.spec.nodeName !== name) found.push(`the pod ${config.pod.name} runs on ${name}`);
+    }
+  for (const [uid, pod] of known)
+    if (isPodReady(pod) && !running.has(uid)) found.push(`the pod ${pod.metadata.name} does not run`);
+  return found;
+}

@@ -1,0 +1,68 @@
+import { sleep } from "../../../env/clock.ts";
+import { describeError } from "../../../env/log.ts";
+import type { SimulatedNode } from "../../node.ts";
+import type { Simulation } from "../../simulation.ts";
+
+/** Breaks one server after the other, never two at a time, so that there is always a majority; and starts those that are down, as systemd does. */
+export class FleetFaults {
+  readonly counts = new Map<string, number>();
+  readonly #sim: Simulation;
+  readonly #nodes: readonly SimulatedNode[];
+  readonly #held = new Set<SimulatedNode>();
+
+  constructor(sim: Simulation, nodes: readonly SimulatedNode[]) {
+    this.#sim = sim;
+    this.#nodes = nodes;
+  }
+
+  /** Resolves after `untilMs` of virtual time, with everything mended. */
+  async run(untilMs: number): Promise<void> {
+    const { clock, trace } = this.#sim;
+    const random = this.#sim.random.fork();
+    while (true) {
+      await sleep(clock, Math.min(random.between(1000, 20_000), Math.max(0, untilMs - clock.monotonicMs())));
+      if (clock.monotonicMs() >= untilMs) return;
+      const node = this.#nodes[random.below(this.#nodes.length)];
+      if (node === undefined) continue;
+      const others = this.#nodes.filter((other) => other !== node).map(({ name }) => name);
+      const { network } = node.harbour;
+      const running = [...node.engine.containers.values()].filter(({ state }) => state === "running");
+      const faults: readonly [string, ...string[]] = ["process killed", "power lost", "cut off", "containers die"];
+      const fault = random.pick(faults);
+      trace.note(`fault: ${node.name}: ${fault}`);
+      this.counts.set(fault, (this.counts.get(fault) ?? 0) + 1);
+      const lastsMs = Math.min(random.between(500, 90_000), untilMs - clock.monotonicMs());
+      switch (fault) {
+        case "process killed":
+        case "power lost":
+          this.#held.add(node);
+          if (fault === "power lost") {
+            node.cutPower();
+            node.engine.restart();
+          } else node.kill();
+          await sleep(clock, lastsMs);
+          this.#held.delete(node);
+          break;
+        case "cut off":
+          network.partition([node.name], others);
+          await sleep(clock, lastsMs);
+          network.heal();
+          break;
+        default:
+          for (const { id } of running) if (random.chance(0.2)) node.engine.kill(id, random.pick([0, 1, 137]));
+      }
+    }
+  }
+
+  async supervise(signal: AbortSignal): Promise<void> {
+    const { clock, trace } = this.#sim;
+    const keep = async (node: SimulatedNode) => {
+      while (!signal.aborted) {
+        if (!node.isRunning && !this.#held.has(node))
+          await node.start().catch((error) => trace.note(`supervisor: ${describeError(error)}`));
+        await sleep(clock, 200, signal);
+      }
+    };
+    await Promise.all(this.#nodes.map(keep));
+  }
+}

@@ -1,0 +1,82 @@
+import { expect, test } from "bun:test";
+import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import { fleet } from "../../fleet.ts";
+import { simulate } from "../../simulation.ts";
+import { Violation } from "../../violation.ts";
+import { Model } from "../node/model.ts";
+import { FleetChecker } from "./checker.ts";
+import { type FleetWorkloadOptions, runFleetWorkload } from "./fleet_workload.ts";
+
+const run = (seed: number, options: FleetWorkloadOptions) => simulate(seed, (sim) => runFleetWorkload(sim, options));
+
+test("three servers keep their promises to a hundred workloads of all kinds, whatever fails", async () => {
+  const { value } = await run(1, { workloads: 100, minutes: 2 });
+  expect(value.changes).toBeGreaterThan(10);
+  expect(value.evictions).toBeGreaterThan(5);
+}, 600_000);
+
+// scripts/test.ts runs more seeds with a hundred workloads.
+for (let seed = 1; seed <= 3; seed++)
+  test(`three servers keep their promises to one workload of each kind, whatever fails, with seed ${seed}`, async () => {
+    const { value } = await run(seed, { workloads: 6, minutes: 0.5 });
+    expect(value.changes + value.evictions).toBeGreaterThan(0);
+  }, 300_000);
+
+test("the servers of a simulation that is over leave the memory", async () => {
+  const clocks: WeakRef<object>[] = [];
+  for (const seed of [1, 2, 3, 4])
+    await simulate(seed, async (sim) => {
+      clocks.push(new WeakRef(sim.clock));
+      await fleet(sim);
+    });
+  await Bun.sleep(1);
+  Bun.gc(true);
+  // Compiled code may still hold one or two.
+  expect(clocks.filter((clock) => clock.deref() === undefined)).not.toEqual([]);
+}, 120_000);
+
+test("who removes pods by force breaks what was promised, which the checks notice", async () => {
+  // Not in every run does somebody hit a workload that has too few pods.
+  let outcome: unknown;
+  for (let seed = 1; !(outcome instanceof Violation) && seed <= 20; seed++)
+    outcome = await run(seed, { workloads: 6, minutes: 0.5, forces: true }).catch((error: Error) => error.cause);
+  expect(outcome).toMatchObject({ kind: "correctness" });
+}, 600_000);
+
+test(
+  "a StatefulSet's pod on a server that is cut off starts nowhere else, until somebody forces it and it lives twice",
+  () =>
+    simulate(5, async (sim) => {
+      const { clock } = sim;
+      const nodes = await fleet(sim);
+      const [first, , last] = nodes;
+      if (first === undefined || last === undefined) throw new Error("there are three");
+      const { client } = first.server;
+      const checker = new FleetChecker(nodes, first, new Model(), clock);
+      const labels = { app: "db" };
+      const spec = { terminationGracePeriodSeconds: 0, containers: [{ name: "db", image: "nginx:1" }] };
+      const set = {
+        metadata: { namespace: "default", name: "db" },
+        spec: { replicas: 3, selector: { matchLabels: labels }, template: { metadata: { labels }, spec } },
+      };
+      await clock.complete(client.create(statefulSetKind, set), 5000);
+      await clock.advance(20_000);
+      const { items } = await clock.complete(client.list(podKind), 5000);
+      const lost = items.find((pod) => pod.spec.nodeName === last.name)?.metadata;
+      if (lost === undefined) throw new Error("the pods are on all servers");
+      const uidNow = async () => (await clock.complete(client.get(podKind, lost), 20_000)).metadata.uid;
+
+      last.harbour.network.partition(["n3"], ["n1", "n2"]);
+      await clock.advance(10_000);
+      await clock.complete(client.delete(podKind, lost), 20_000);
+      await clock.advance(600_000);
+      expect(await uidNow()).toBe(lost.uid);
+      checker.check();
+      await clock.complete(client.delete(podKind, lost, { gracePeriodSeconds: 0 }), 20_000);
+      await clock.advance(20_000);
+      expect(await uidNow()).not.toBe(lost.uid);
+      expect(() => checker.check()).toThrow(`The pod ${lost.name} lives twice`);
+    }),
+  120_000,
+);

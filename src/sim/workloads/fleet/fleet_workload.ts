@@ -1,0 +1,108 @@
+/**
+ * Three whole servers with many workloads of all kinds, users who change them, and faults, all of it from the seed. What must hold stands in
+ * checker.ts; when the faults end everything becomes what the API says.
+ */
+import { sleep } from "../../../env/clock.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import { StatusError } from "../../../kinds/status_error.ts";
+import { fleet } from "../../fleet.ts";
+import type { SimulatedNode } from "../../node.ts";
+import type { Simulation } from "../../simulation.ts";
+import { Violation } from "../../violation.ts";
+import { Model } from "../node/model.ts";
+import { FleetChecker } from "./checker.ts";
+import { unsettled } from "./convergence.ts";
+import { FleetFaults } from "./faults.ts";
+import { namespace, wishesOf } from "./objects.ts";
+import { FleetUser } from "./user.ts";
+
+export interface FleetWorkloadOptions {
+  readonly workloads: number;
+  /** So many of them, the last ones, begin with a single pod, and add nothing to how much users change. */
+  readonly small?: number;
+  /** Virtual minutes of changes and faults; what follows until everything is at rest comes on top. */
+  readonly minutes: number;
+  /** Users remove pods by force: to try whether the checks catch what comes of it. */
+  readonly forces?: boolean;
+}
+
+export interface FleetReport {
+  readonly changes: number;
+  readonly evictions: number;
+  readonly pods: number;
+  readonly faults: Readonly<Record<string, number>>;
+  /** From the end of the faults until everything was as it shall be. */
+  readonly convergedMs: number;
+}
+
+/** A node that was lost counts as such for 40 s, its pods stay for five minutes, and one that died often waits up to five for its next start. */
+const convergeLimitMs = 15 * 60_000;
+
+export async function runFleetWorkload(sim: Simulation, options: FleetWorkloadOptions): Promise<FleetReport> {
+  const { clock, trace } = sim;
+  const nodes = await fleet(sim);
+  const [first] = nodes;
+  if (first === undefined) throw new Error("a fleet has servers");
+  const faults = new FleetFaults(sim, nodes);
+  const checker = new FleetChecker(nodes, first, new Model(), clock);
+  const random = sim.random.fork();
+  const { workloads, small = 0 } = options;
+  const wishes = Array.from({ length: workloads }, (_, at) => wishesOf(random, at, at >= workloads - small)).flat();
+  const user = new FleetUser(sim, nodes, checker, options.forces ?? false);
+  const end = new AbortController();
+  sim.signal.addEventListener("abort", () => end.abort());
+
+  const work = async (): Promise<FleetReport> => {
+    const untilMs = clock.monotonicMs() + options.minutes * 60_000;
+    await Promise.all([faults.run(untilMs), user.run(wishes, 2 * (wishes.length - small), untilMs)]);
+    trace.note("the faults are over");
+    const mendedMs = clock.monotonicMs();
+    await converge(sim, nodes, first);
+    const { items } = await first.client.list(podKind, { namespace });
+    const convergedMs = clock.monotonicMs() - mendedMs;
+    trace.note(`everything is as it shall be after ${convergedMs} ms`);
+    return {
+      changes: user.changes,
+      evictions: user.evictions,
+      pods: items.length,
+      faults: Object.fromEntries([...faults.counts].sort()),
+      convergedMs,
+    };
+  };
+  const never = () => new Promise<never>(() => undefined);
+  const check = async () => {
+    while (!end.signal.aborted) {
+      await sleep(clock, 500, end.signal);
+      checker.check();
+    }
+    return never();
+  };
+  const aside = [check(), faults.supervise(end.signal).then(never)];
+  for (const each of checker.checkers) aside.push(each.run(end.signal).then(never));
+  try {
+    const limitMs = options.minutes * 60_000 + convergeLimitMs + 600_000;
+    return await clock.complete(Promise.race([work(), ...aside]), limitMs, "the fleet's workload");
+  } finally {
+    end.abort();
+  }
+}
+
+async function converge({ clock }: Simulation, nodes: readonly SimulatedNode[], via: SimulatedNode): Promise<void> {
+  const startedMs = clock.monotonicMs();
+  while (true) {
+    let left: string[];
+    try {
+      left = await unsettled(nodes, via);
+    } catch (error) {
+      if (!(error instanceof StatusError)) throw error;
+      left = [`the API does not answer: ${error.message}`];
+    }
+    if (left.length === 0) return;
+    if (clock.monotonicMs() - startedMs > convergeLimitMs)
+      throw new Violation(
+        "liveness",
+        `After ${convergeLimitMs} ms without faults:\n  ${left.slice(0, 20).join("\n  ")}`,
+      );
+    await sleep(clock, 2000);
+  }
+}

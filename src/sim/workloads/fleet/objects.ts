@@ -1,0 +1,132 @@
+/** Workloads of every kind, drawn by chance: what users bring, and how they change it. */
+
+import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
+import { deploymentKind } from "../../../kinds/apps/deployment.ts";
+import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
+import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
+import { jobKind } from "../../../kinds/batch/job.ts";
+import type { PodTemplateSpec } from "../../../kinds/core/pod_spec.ts";
+import { replicationControllerKind } from "../../../kinds/core/replication_controller.ts";
+import type { AnyKind } from "../../../kinds/kind.ts";
+import { podDisruptionBudgetKind } from "../../../kinds/policy/pod_disruption_budget.ts";
+import type { SeededRandom } from "../../random.ts";
+
+export const namespace = "default";
+/** On every pod: the workload that it belongs to. */
+export const workloadLabel = "workload";
+
+export interface Wish {
+  readonly kind: AnyKind;
+  readonly name: string;
+  readonly body: Readonly<Record<string, unknown>>;
+  /** A merge patch; undefined: users leave it alone. */
+  change(): Readonly<Record<string, unknown>> | undefined;
+}
+
+/** First one of each kind, then more of those that people have most. */
+const kinds = [
+  "Deployment",
+  "StatefulSet",
+  "DaemonSet",
+  "Job",
+  "CronJob",
+  "ReplicationController",
+  "Deployment",
+  "StatefulSet",
+  "Job",
+  "Deployment",
+] as const;
+
+/** The workload of that number, and the budget that some have. One that is small begins with one pod; the others with up to three. */
+export function wishesOf(random: SeededRandom, number: number, isSmall: boolean): Wish[] {
+  const drawn = kinds[number % kinds.length] ?? "Deployment";
+  // These two are never small: one is on every node, the other comes again and again.
+  const kind = isSmall && (drawn === "DaemonSet" || drawn === "CronJob") ? "ReplicationController" : drawn;
+  const name = `${kind.toLowerCase()}-${number}`;
+  // Every second StatefulSet keeps data.
+  const wish = wishOf(random, kind, name, number % 10 === 1, isSmall ? 1 : 3);
+  const hasBudget = !isSmall && (kind === "Deployment" || kind === "StatefulSet") && random.chance(0.5);
+  if (!hasBudget) return [wish];
+  const spec = { selector: { matchLabels: { [workloadLabel]: name } }, maxUnavailable: 1 };
+  return [wish, { kind: podDisruptionBudgetKind, name, body: { spec }, change: () => undefined }];
+}
+
+function wishOf(
+  random: SeededRandom,
+  kind: (typeof kinds)[number],
+  name: string,
+  hasData: boolean,
+  most: number,
+): Wish {
+  const labels = { [workloadLabel]: name };
+  const volumeMounts = hasData ? { volumeMounts: [{ name: "data", mountPath: "/data" }] } : {};
+  const container = (image: string) => ({ name: "app", image, ...volumeMounts });
+  const image = () => random.pick(["nginx:1", "nginx:2"]);
+  const template = (): PodTemplateSpec => ({
+    metadata: { labels },
+    spec: { terminationGracePeriodSeconds: random.between(0, 5), containers: [container(image())] },
+  });
+  const changeSet = () =>
+    random.chance(0.5)
+      ? { spec: { template: { spec: { containers: [container(image())] } } } }
+      : { spec: { replicas: random.between(0, 3) } };
+  const selector = { matchLabels: labels };
+  const replicas = random.between(1, most);
+  switch (kind) {
+    case "Deployment": {
+      const maxSurge = random.pick([0, 1, "25%"]);
+      const rollingUpdate = { maxSurge, maxUnavailable: maxSurge === 0 ? 1 : random.pick([0, 1]) };
+      const spec = { replicas, selector, template: template(), strategy: { type: "RollingUpdate", rollingUpdate } };
+      return { kind: deploymentKind, name, body: { spec }, change: changeSet };
+    }
+    case "StatefulSet": {
+      const podManagementPolicy = random.pick(["OrderedReady", "Parallel"]);
+      const claim = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
+      const claims = hasData ? { volumeClaimTemplates: [{ metadata: { name: "data" }, spec: claim }] } : {};
+      const spec = { replicas, selector, serviceName: name, podManagementPolicy, template: template(), ...claims };
+      return { kind: statefulSetKind, name, body: { spec }, change: changeSet };
+    }
+    case "DaemonSet": {
+      const rollingUpdate = random.pick([{ maxUnavailable: 1 }, { maxSurge: 1, maxUnavailable: 0 }]);
+      const spec = { selector, template: template(), updateStrategy: { type: "RollingUpdate", rollingUpdate } };
+      const change = () => ({ spec: { template: { spec: { containers: [container(image())] } } } });
+      return { kind: daemonSetKind, name, body: { spec }, change };
+    }
+    case "ReplicationController": {
+      const spec = { replicas, selector: labels, template: template() };
+      return {
+        kind: replicationControllerKind,
+        name,
+        body: { spec },
+        change: () => ({ spec: { replicas: random.between(0, 3) } }),
+      };
+    }
+    case "Job":
+      return { kind: jobKind, name, body: { spec: jobSpec(random, labels, most) }, change: () => undefined };
+    case "CronJob": {
+      const jobTemplate = { spec: jobSpec(random, labels, most) };
+      const spec = {
+        schedule: "* * * * *",
+        concurrencyPolicy: random.pick(["Allow", "Forbid", "Replace"]),
+        jobTemplate,
+      };
+      return { kind: cronJobKind, name, body: { spec }, change: () => ({ spec: { suspend: random.chance(0.5) } }) };
+    }
+  }
+}
+
+function jobSpec(random: SeededRandom, labels: Readonly<Record<string, string>>, most: number) {
+  const completions = random.between(1, most);
+  // One in ten never succeeds.
+  const command = ["sim", "sleep", String(random.between(100, 20_000)), "exit", random.chance(0.1) ? "1" : "0"];
+  return {
+    completions,
+    parallelism: random.between(1, 2),
+    completionMode: "Indexed",
+    backoffLimit: 3,
+    template: {
+      metadata: { labels },
+      spec: { restartPolicy: "Never", containers: [{ name: "app", image: "nginx:1", command }] },
+    },
+  };
+}

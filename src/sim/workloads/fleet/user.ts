@@ -1,0 +1,100 @@
+import { sleep } from "../../../env/clock.ts";
+import { describeError } from "../../../env/log.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import { podDisruptionBudgetKind } from "../../../kinds/policy/pod_disruption_budget.ts";
+import { StatusError } from "../../../kinds/status_error.ts";
+import type { SimulatedNode } from "../../node.ts";
+import type { Simulation } from "../../simulation.ts";
+import type { FleetChecker } from "./checker.ts";
+import { namespace, type Wish } from "./objects.ts";
+
+/** Brings every wish in the first third of the time, then changes them and evicts pods that have a budget, through any server. */
+export class FleetUser {
+  changes = 0;
+  evictions = 0;
+  readonly #sim: Simulation;
+  readonly #nodes: readonly SimulatedNode[];
+  readonly #checker: FleetChecker;
+  readonly #forces: boolean;
+
+  /** With `forces` pods are not evicted but removed from the API by force, wherever they run, which breaks every promise. */
+  constructor(sim: Simulation, nodes: readonly SimulatedNode[], checker: FleetChecker, forces: boolean) {
+    this.#forces = forces;
+    this.#sim = sim;
+    this.#nodes = nodes;
+    this.#checker = checker;
+  }
+
+  /** `steps`: about so often it changes or evicts something. A server that keeps a creation waiting holds up no change. */
+  async run(wishes: readonly Wish[], steps: number, untilMs: number): Promise<void> {
+    const thirdMs = (untilMs - this.#sim.clock.monotonicMs()) / 3;
+    await Promise.all([
+      this.#bring(wishes, Math.floor(thirdMs / wishes.length)),
+      sleep(this.#sim.clock, thirdMs).then(() => this.#meddle(wishes, Math.floor((2 * thirdMs) / steps), untilMs)),
+    ]);
+  }
+
+  async #bring(wishes: readonly Wish[], pauseMs: number): Promise<void> {
+    const random = this.#sim.random.fork();
+    for (const wish of wishes) {
+      await this.#create(wish);
+      await sleep(this.#sim.clock, random.below(2 * pauseMs));
+    }
+  }
+
+  async #meddle(wishes: readonly Wish[], pauseMs: number, untilMs: number): Promise<void> {
+    const { clock } = this.#sim;
+    const random = this.#sim.random.fork();
+    const budgeted = new Set(wishes.filter(({ kind }) => kind === podDisruptionBudgetKind).map(({ name }) => name));
+    while (clock.monotonicMs() < untilMs) {
+      await sleep(clock, random.below(2 * pauseMs));
+      const pod = random.chance(0.3) ? this.#checker.somePod(random, budgeted) : undefined;
+      const wish = wishes[random.below(wishes.length)];
+      if (pod !== undefined) await this.#evict(pod.metadata);
+      else if (wish !== undefined) await this.#change(wish);
+    }
+  }
+
+  /** Until it is there, however often a server fails to answer. */
+  async #create({ kind, name, body: fields }: Wish): Promise<void> {
+    const body = { apiVersion: kind.apiVersion, kind: kind.kind, metadata: { namespace, name }, ...fields };
+    const call = { verb: "create", resource: kind, namespace, body } as const;
+    for (let code = 0; code !== 200 && code !== 409; await sleep(this.#sim.clock, code === 200 ? 0 : 1000))
+      code = await this.#ask(({ transport }) => transport.send(call));
+  }
+
+  async #change({ kind, name, change }: Wish): Promise<void> {
+    const body = change();
+    if (body === undefined) return;
+    const patchType = "application/merge-patch+json";
+    const call = { verb: "patch", resource: kind, namespace, name, patchType, body } as const;
+    if ((await this.#ask(({ transport }) => transport.send(call))) === 200) this.changes++;
+  }
+
+  async #evict({ name, uid }: { readonly name: string; readonly uid: string }): Promise<void> {
+    const deleteOptions = { preconditions: { uid } };
+    const body = { apiVersion: "policy/v1", kind: "Eviction", metadata: { namespace, name }, deleteOptions };
+    const pod = { resource: podKind, namespace, name };
+    const call = this.#forces
+      ? ({ ...pod, verb: "delete", body: { gracePeriodSeconds: 0 } } as const)
+      : ({ ...pod, verb: "create", subresource: "eviction", body } as const);
+    this.#checker.evicted.add(uid);
+    const code = await this.#ask(({ transport }) => transport.send(call));
+    if (code === 200) this.evictions++;
+    else if (code < 500) this.#checker.evicted.delete(uid);
+  }
+
+  /** The code of the answer: 404, 409 and 429 have their time, what else is refused is nobody's fault but the simulation's. */
+  async #ask(what: (node: SimulatedNode) => Promise<unknown>): Promise<number> {
+    const node = this.#nodes[this.#sim.random.below(this.#nodes.length)];
+    if (node === undefined) throw new Error("a fleet has servers");
+    try {
+      await what(node);
+      return 200;
+    } catch (error) {
+      if (!(error instanceof StatusError) || (error.code < 500 && ![404, 409, 429].includes(error.code))) throw error;
+      this.#sim.trace.note(`${node.name} answers ${error.code}: ${describeError(error)}`);
+      return error.code;
+    }
+  }
+}

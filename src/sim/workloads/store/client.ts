@@ -1,0 +1,82 @@
+/** What a client of a store does in a workload, in virtual time and in real time alike. */
+import type { Store, Operation as StoreOperation, WatchEvent } from "../../../store/store.ts";
+import { StoreError } from "../../../store/store.ts";
+import type { SeededRandom } from "../../random.ts";
+import type { Action, Change, Operation, Outcome, Seen } from "./history.ts";
+
+const keys = ["a", "b", "c", "d", "e"] as const;
+/** Put with a lease, so they may go by themselves. */
+export const leasedKeys = ["x", "y"] as const;
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+const bytes = (text: string) => encoder.encode(text);
+export const textOf = (value: Uint8Array) => decoder.decode(value);
+export const everything = { key: Uint8Array.of(0), end: Uint8Array.of(0) };
+
+/** `known`: when this client last saw each key changed; `fresh`: a value that was never used. */
+export function chooseAction(random: SeededRandom, known: ReadonlyMap<string, number>, fresh: () => string): Action {
+  const key = random.pick(keys);
+  const change = (at: string): Change => ({ key: at, value: fresh() });
+  const dice = random.below(10);
+  if (dice < 3) return { type: "write", changes: [change(key)] };
+  if (dice === 3) return { type: "write", changes: [{ key, value: undefined }] };
+  if (dice === 4) return { type: "write", changes: keys.slice(0, 3).map(change) };
+  if (dice === 5) return { type: "write", changes: [change(random.pick(leasedKeys))] };
+  if (dice < 8) return { type: "compareAndSwap", key, expected: known.get(key) ?? 0, changes: [change(key)] };
+  return { type: "read", keys: dice === 8 ? [key] : [...keys] };
+}
+
+export interface CarryOutOptions {
+  readonly nowMs: () => number;
+  readonly leaseSeconds: () => number;
+}
+
+/** Resolves with undefined when the answer leaves open what happened. */
+export async function carryOut(
+  store: Pick<Store, "range" | "txn" | "leaseGrant">,
+  action: Action,
+  { nowMs, leaseSeconds }: CarryOutOptions,
+): Promise<Outcome | undefined> {
+  try {
+    if (action.type === "read") {
+      const single =
+        action.keys.length === 1 && action.keys[0] !== undefined ? { key: bytes(action.keys[0]) } : everything;
+      const { revision, kvs } = await store.range(single);
+      const seen = new Map(
+        kvs.map((kv): [string, Seen] => [textOf(kv.key), { value: textOf(kv.value), modRevision: kv.modRevision }]),
+      );
+      return { type: "done", returnedMs: nowMs(), revision, seen };
+    }
+    const isLeased = action.changes.some(({ key }) => leasedKeys.some((leased) => leased === key));
+    const lease = isLeased ? (await store.leaseGrant(leaseSeconds())).id : 0n;
+    const success = action.changes.map(
+      ({ key, value }): StoreOperation =>
+        value === undefined
+          ? { type: "deleteRange", key: bytes(key) }
+          : { type: "put", key: bytes(key), value: bytes(value), lease },
+    );
+    const swap = action.type === "compareAndSwap" ? action : undefined;
+    const { revision, succeeded } = await store.txn({
+      compare: swap === undefined ? [] : [{ key: bytes(swap.key), target: "mod", result: "=", operand: swap.expected }],
+      success,
+      failure: [],
+    });
+    return { type: "done", returnedMs: nowMs(), revision, succeeded };
+  } catch (error) {
+    if (!(error instanceof StoreError)) throw error;
+    return error.code === "Unavailable" ? undefined : { type: "refused", returnedMs: nowMs() };
+  }
+}
+
+/** What the client knows after an answer. */
+export function learn(known: Map<string, number>, { action, outcome }: Operation): void {
+  if (outcome?.type !== "done") return;
+  if (action.type === "read") for (const key of action.keys) known.set(key, outcome.seen?.get(key)?.modRevision ?? 0);
+  else if (outcome.succeeded !== false)
+    for (const { key, value } of action.changes) known.set(key, value === undefined ? 0 : outcome.revision);
+}
+
+export function changesOf(events: readonly WatchEvent[]): Change[] {
+  return events.map(({ type, kv }) => ({ key: textOf(kv.key), value: type === "put" ? textOf(kv.value) : undefined }));
+}

@@ -1,0 +1,423 @@
+/** Breaks a store's machines, disks and links in every way that they know, and mends them. */
+import { sleep } from "../../../env/clock.ts";
+import { secondCopyOffset, witnessFilePath } from "../../../store/witness/record_file.ts";
+import type { SimulatedDisk } from "../../devices/disk.ts";
+import type { SeededRandom } from "../../random.ts";
+import type { Simulation } from "../../simulation.ts";
+import { type StoreCluster, StoreMachine, type WitnessMachine } from "../../store_cluster.ts";
+import { broken } from "../../violation.ts";
+
+type Machine = StoreMachine | WitnessMachine;
+
+interface Fault {
+  readonly name: string;
+  /** Begins it and returns what ends it; undefined: it cannot be now, or is over at once. */
+  begin(random: SeededRandom): (() => void) | undefined;
+  /** How long it lasts, in milliseconds. */
+  readonly lasts: readonly [from: number, to: number];
+}
+
+/** What would be too much at this moment for any store to mend. */
+export interface FaultLimits {
+  /** What one member has lost the others have. */
+  readonly mayRot: () => boolean;
+  /** All know where all others are: of several that move at once none would find another. */
+  readonly mayMove: () => boolean;
+}
+
+/** More than there are clients, each of which waits for its answer. */
+const mostUnderWay = 10;
+
+interface OldDisk {
+  readonly machine: StoreMachine;
+  readonly image: SimulatedDisk;
+  readonly appliedIndex: number;
+}
+
+export class StoreFaults {
+  readonly #sim: Simulation;
+  readonly #cluster: StoreCluster;
+  readonly counts = new Map<string, number>();
+  /** Machines whose process shall stay down. */
+  readonly heldDown = new Set<Machine>();
+  /** When a disk has last lost something. */
+  rottedMs = Number.NEGATIVE_INFINITY;
+  readonly #limits: FaultLimits;
+  #moves = 0;
+
+  constructor(sim: Simulation, cluster: StoreCluster, limits: FaultLimits) {
+    this.#sim = sim;
+    this.#cluster = cluster;
+    this.#limits = limits;
+  }
+
+  /** Resolves after `untilMs` of virtual time, with everything mended. */
+  async run(untilMs: number): Promise<void> {
+    const sequences = [this.#ofMachines(), this.#ofMachines(), this.#ofNetwork()];
+    if (this.#cluster.options.reads === "lease") sequences.push(this.#leaderIsAway());
+    if (this.#cluster.hasWitness) sequences.push([this.#oneAfterTheOther()]);
+    const ends = sequences.map((faults) => this.#sequence(untilMs, faults));
+    const random = this.#sim.random.fork();
+    const old = this.#keepImage(untilMs, random);
+    await Promise.all(ends);
+    this.#cluster.network.heal();
+    this.#cluster.network.hostile = { drop: 0, double: 0, reorder: 0 };
+    await this.#goBack(await old, random);
+  }
+
+  /** A machine's disk as it is at some moment: what a snapshot of the machine has. */
+  async #keepImage(untilMs: number, random: SeededRandom): Promise<OldDisk | undefined> {
+    const { clock } = this.#sim;
+    await sleep(clock, random.fraction() * Math.max(0, untilMs - clock.monotonicMs()));
+    const machine = random.pick([undefined, ...this.#cluster.machines]);
+    if (machine === undefined || !machine.isUp || machine.disk.isDown) return undefined;
+    const image = machine.disk.imageAfterPowerCut(() => random.chance(0.5), random);
+    return { machine, image, appliedIndex: machine.store.status().appliedIndex };
+  }
+
+  /**
+   * The snapshot is put back, when all else is well: a member that has forgotten what it acknowledged is a loss, and of three a second one at the same
+   * moment would be too much. Whoever leads has heard it acknowledge more, and must not take it for the same member. Another one may have been away
+   * until then, so that only one disk has the newest.
+   */
+  async #goBack(old: OldDisk | undefined, random: SeededRandom): Promise<void> {
+    if (old === undefined) return;
+    const { machine, image, appliedIndex } = old;
+    if (!(await this.#comesTrue(this.#limits.mayRot))) return;
+    // Something is acknowledged to the leader of now.
+    const { memberId, appliedIndex: before, term } = machine.store.status();
+    if (!(await this.#comesTrue(() => machine.isUp && machine.store.status().appliedIndex > before))) return;
+    if (!this.#limits.mayRot()) return;
+    const name = "a disk goes back in time";
+    this.#sim.trace.note(`fault: ${name}: ${machine.name} to entry ${appliedIndex}`);
+    this.counts.set(name, 1);
+    const lagging = this.#cluster.hasWitness ? undefined : random.pick([undefined, ...this.#cluster.machines]);
+    if (lagging !== undefined && lagging !== machine) await this.#missSomething(lagging, random);
+    // What was under way when the image was made may be in it.
+    const lacksSomething = machine.isUp && machine.store.status().appliedIndex > appliedIndex + mostUnderWay;
+    machine.kill();
+    machine.disk.goBackTo(image);
+    this.heldDown.clear();
+    const isAnother = () => machine.isUp && machine.store.status().memberId !== memberId;
+    if ((await this.#comesTrue(isAnother)) || !lacksSomething) return;
+    const leader = this.#cluster.machines.find(({ isUp, store }) => isUp && store.status().isLeader);
+    if (leader?.store.status().term === term)
+      broken(`${machine.name} has forgotten what it acknowledged, and is still member ${memberId}`);
+  }
+
+  async #missSomething(machine: StoreMachine, random: SeededRandom): Promise<void> {
+    this.heldDown.add(machine);
+    machine.kill();
+    await sleep(this.#sim.clock, random.between(500, 4000));
+  }
+
+  /** Within a time in which all that is well again goes on. */
+  async #comesTrue(condition: () => boolean): Promise<boolean> {
+    const { clock } = this.#sim;
+    for (const endMs = clock.monotonicMs() + 15_000; clock.monotonicMs() < endMs; await sleep(clock, 100))
+      if (condition()) return true;
+    return false;
+  }
+
+  async #sequence(untilMs: number, faults: readonly [Fault, ...Fault[]]): Promise<void> {
+    const { clock, trace } = this.#sim;
+    const random = this.#sim.random.fork();
+    const left = () => Math.max(0, untilMs - clock.monotonicMs());
+    while (true) {
+      await sleep(clock, Math.min(random.between(100, 5000), left()));
+      if (left() === 0) return;
+      const fault = random.pick(faults);
+      trace.note(`fault: ${fault.name}`);
+      const end = fault.begin(random);
+      this.counts.set(fault.name, (this.counts.get(fault.name) ?? 0) + 1);
+      if (end === undefined) continue;
+      await sleep(clock, Math.min(random.between(...fault.lasts), left()));
+      end();
+      trace.note(`fault is over: ${fault.name}`);
+    }
+  }
+
+  #down(name: string, how: (machine: Machine) => void, lasts: Fault["lasts"]): Fault {
+    return {
+      name,
+      lasts,
+      begin: (random) => {
+        const machine = this.#one(random);
+        if (this.heldDown.has(machine)) return undefined;
+        this.heldDown.add(machine);
+        how(machine);
+        return () => this.heldDown.delete(machine);
+      },
+    };
+  }
+
+  #one(random: SeededRandom): Machine {
+    const [first, ...rest] = this.#cluster.all;
+    if (first === undefined) throw new Error("There are no machines");
+    return random.pick([first, ...rest]);
+  }
+
+  #onDisk(name: string, lasts: Fault["lasts"], begin: (machine: Machine, random: SeededRandom) => () => void): Fault {
+    return { name, lasts, begin: (random) => begin(this.#one(random), random) };
+  }
+
+  #ofMachines(): readonly [Fault, ...Fault[]] {
+    return [
+      this.#down("kill", (machine) => machine.kill(), [0, 4000]),
+      this.#down("power cut", (machine) => machine.cutPower(), [0, 8000]),
+      {
+        name: "power cut everywhere",
+        lasts: [0, 2000],
+        begin: () => {
+          for (const machine of this.#cluster.all) machine.cutPower();
+          return () => undefined;
+        },
+      },
+      this.#onDisk("power cut in the middle of a write", [1000, 5000], ({ disk }, random) => {
+        disk.cutPowerAt = disk.operations + random.between(1, 30);
+        return () => {
+          disk.cutPowerAt = undefined;
+        };
+      }),
+      this.#onDisk("sync fails", [500, 3000], ({ disk }) => {
+        disk.failSyncs(1);
+        return () => disk.failSyncs(0);
+      }),
+      this.#onDisk("disk full", [500, 8000], ({ disk }, random) => {
+        disk.capacityBytes = disk.usedBytes() + random.between(0, 50_000);
+        return () => {
+          disk.capacityBytes = Number.POSITIVE_INFINITY;
+        };
+      }),
+      this.#onDisk("slow disk", [500, 8000], ({ disk }, random) => {
+        const usual = disk.syncMs;
+        disk.syncMs = [10, random.between(20, 2000)];
+        return () => {
+          disk.syncMs = usual;
+        };
+      }),
+      {
+        name: "bit rot",
+        lasts: [0, 1000],
+        begin: (random) => {
+          const machine = this.#one(random);
+          if (!this.#limits.mayRot() || this.heldDown.has(machine)) return undefined;
+          this.heldDown.add(machine);
+          machine.kill();
+          this.rottedMs = this.#sim.clock.monotonicMs();
+          void this.#rot(machine, random);
+          return () => this.heldDown.delete(machine);
+        },
+      },
+      {
+        name: "pause",
+        lasts: [100, 6000],
+        begin: (random) => {
+          const machine = this.#one(random);
+          if (!machine.isUp) return undefined;
+          machine.pause();
+          return () => machine.goOn();
+        },
+      },
+      {
+        name: "suspend",
+        lasts: [100, 6000],
+        begin: (random) => {
+          const machine = this.#one(random);
+          if (!machine.isUp) return undefined;
+          machine.suspend();
+          return () => machine.goOn();
+        },
+      },
+      {
+        name: "wrong clock",
+        lasts: [1000, 20_000],
+        begin: (random) => {
+          const { clock } = this.#one(random);
+          // A third of the election time-out is the margin of leases.
+          clock.rate = 0.9 + 0.2 * random.fraction();
+          return undefined;
+        },
+      },
+      {
+        name: "clock jumps",
+        lasts: [0, 0],
+        begin: (random) => {
+          this.#one(random).clock.jump(random.pick([1000, 60_000, 40 * 365 * 86_400_000]) * random.pick([-1, 1]));
+          return undefined;
+        },
+      },
+      {
+        name: "another address",
+        lasts: [0, 4000],
+        begin: (random) => {
+          const machine = this.#one(random);
+          if (this.heldDown.has(machine) || !this.#limits.mayMove()) return undefined;
+          this.heldDown.add(machine);
+          machine.kill();
+          machine.host.addresses = [`198.51.100.${++this.#moves}`];
+          return () => this.heldDown.delete(machine);
+        },
+      },
+      {
+        name: "hand over the lead",
+        lasts: [0, 0],
+        begin: (random) => {
+          const asked = this.#one(random);
+          const to = this.#one(random);
+          if (!(asked instanceof StoreMachine && to instanceof StoreMachine)) return undefined;
+          if (asked.isUp && to.isUp) asked.store.moveLeader(to.store.status().memberId).catch(() => undefined);
+          return undefined;
+        },
+      },
+    ];
+  }
+
+  /** What a lease must not be fooled by: the leader does nothing for a while, or its connections break and it goes on. */
+  #leaderIsAway(): readonly [Fault, ...Fault[]] {
+    const { network, machines, all } = this.#cluster;
+    const leader = () => machines.find((machine) => machine.isUp && machine.store.status().isLeader);
+    const away = (how: (machine: StoreMachine) => void) => () => {
+      const machine = leader();
+      if (machine === undefined) return undefined;
+      how(machine);
+      return () => machine.goOn();
+    };
+    return [
+      { name: "the leader stalls", lasts: [1500, 6000], begin: away((machine) => machine.pause()) },
+      { name: "the leader's machine sleeps", lasts: [1500, 6000], begin: away((machine) => machine.suspend()) },
+      {
+        name: "the leader is cut off, with a word",
+        lasts: [1000, 4000],
+        begin: () => {
+          const alone = leader()?.name;
+          if (alone === undefined) return undefined;
+          network.reset(alone);
+          // What says so to the others is still on its way.
+          const cut = this.#sim.clock.schedule(10, () =>
+            network.partition(
+              [alone],
+              all.flatMap(({ name }) => (name === alone ? [] : [name])),
+            ),
+          );
+          return () => {
+            cut.cancel();
+            network.heal();
+          };
+        },
+      },
+    ];
+  }
+
+  /** What a witness is for: it stands in for one, loses its power, and then that one is back without what it missed, and the other is lost. */
+  #oneAfterTheOther(): Fault {
+    const { heldDown } = this;
+    const { witness } = this.#cluster;
+    return {
+      name: "one after the other",
+      lasts: [3000, 9000],
+      begin: (random) => {
+        const { machines } = this.#cluster;
+        const at = random.below(machines.length);
+        const [one, other] = [machines[at], machines[(at + 1) % machines.length]];
+        if (one === undefined || other === undefined || heldDown.has(one)) return undefined;
+        heldDown.add(one);
+        one.kill();
+        let held = one;
+        const change = this.#sim.clock.schedule(random.between(2000, 5000), () => {
+          if (heldDown.has(other) || (witness !== undefined && heldDown.has(witness))) return;
+          witness?.cutPower();
+          heldDown.delete(one);
+          heldDown.add(other);
+          other.kill();
+          held = other;
+        });
+        return () => {
+          change.cancel();
+          heldDown.delete(held);
+        };
+      },
+    };
+  }
+
+  /** A few bits of what a member that is down has on its disk. */
+  async #rot(machine: Machine, random: SeededRandom): Promise<void> {
+    const { disk } = machine;
+    if (!(machine instanceof StoreMachine)) {
+      if (!(await disk.exists(witnessFilePath("/witness")))) return;
+      // One copy of its record, which mends itself, or both, and then the record is lost.
+      const copies = random.chance(0.5) ? [0, secondCopyOffset] : [random.pick([0, secondCopyOffset])];
+      for (const at of copies) disk.flipBit(witnessFilePath("/witness"), at + random.below(60), random.below(8));
+      return;
+    }
+    const folder = random.chance(0.7) ? "/store/wal" : "/store";
+    const files = (await disk.list(folder).catch(() => [])).filter((name) => /\.wal$|^snapshot$/.test(name));
+    const name = files[random.below(Math.max(1, files.length))];
+    if (name === undefined) return;
+    const { length } = await disk.readFile(`${folder}/${name}`);
+    for (let bits = 0; bits < 3; bits++)
+      disk.flipBit(`${folder}/${name}`, random.below(Math.min(length, 8192)), random.below(8));
+  }
+
+  #ofNetwork(): readonly [Fault, ...Fault[]] {
+    const { network, all, place } = this.#cluster;
+    const names = () => all.map(({ name }) => name);
+    return [
+      {
+        name: "partition",
+        lasts: [500, 10_000],
+        begin: (random) => {
+          const alone = this.#one(random).name;
+          network.partition(
+            [alone],
+            names().filter((name) => name !== alone),
+          );
+          return () => network.heal();
+        },
+      },
+      {
+        name: "partition, one way",
+        lasts: [500, 10_000],
+        begin: (random) => {
+          network.cut(this.#one(random).name, this.#one(random).name);
+          return () => network.heal();
+        },
+      },
+      {
+        // Of use only where there is a witness on it.
+        name: "the register fails",
+        lasts: [500, 10_000],
+        begin: (random) => {
+          place.lost = random.pick([0.1, 0.5, 1]);
+          place.latencyMs = [1, random.between(20, 2000)];
+          return () => {
+            place.lost = 0;
+            place.latencyMs = [1, 20];
+          };
+        },
+      },
+      {
+        name: "slow link",
+        lasts: [500, 10_000],
+        begin: (random) => {
+          network.slow(this.#one(random).name, this.#one(random).name, [1, random.between(10, 800)]);
+          return () => network.heal();
+        },
+      },
+      {
+        name: "hostile link",
+        lasts: [500, 10_000],
+        begin: (random) => {
+          network.hostile = {
+            drop: 0.1 * random.fraction(),
+            double: 0.1 * random.fraction(),
+            reorder: 0.1 * random.fraction(),
+          };
+          return () => {
+            network.hostile = { drop: 0, double: 0, reorder: 0 };
+          };
+        },
+      },
+    ];
+  }
+}

@@ -1,0 +1,311 @@
+import { describe, expect, test } from "bun:test";
+import type { PeerLink } from "../../../env/peer_link.ts";
+import { emptyWitnessRecord, Raft } from "../../../raft/raft.ts";
+import type { Message } from "../../../raft/types.ts";
+import { Mvcc } from "../../../store/mvcc/mvcc.ts";
+import { StateMachine } from "../../../store/mvcc/state_machine.ts";
+import { WatchHub } from "../../../store/mvcc/watch_hub.ts";
+import { decodeFrame, encodeFrame } from "../../../store/replication/peer_message.ts";
+import { TimeWatch } from "../../../store/replication/tick_monitor.ts";
+import { WitnessFile, witnessFilePath } from "../../../store/witness/record_file.ts";
+import { simulate } from "../../simulation.ts";
+import { StoreMachine, type WitnessMachine } from "../../store_cluster.ts";
+import { runStoreWorkload, type StoreWorkloadOptions } from "./store_workload.ts";
+
+const run = (seed: number, options: StoreWorkloadOptions) => simulate(seed, (sim) => runStoreWorkload(sim, options));
+
+/** By hand: SEEDS=1001..3000 bun test src/sim/workloads/store/store_workload.test.ts, or bun run simulate --store --seeds A..B. */
+const [first = 1, last = 200] = (process.env.SEEDS ?? "1..200").split("..").map(Number);
+
+describe("a store of several members under faults", () => {
+  test(`three members, or two and a witness, are one strictly serialisable store, for every seed from ${first} to ${last}`, async () => {
+    let acknowledged = 0;
+    for (let seed = first; seed <= last; seed++) {
+      const witness = seed % 8 === 4 ? "register" : seed % 4 === 0;
+      const reads = seed % 4 === 1 || seed % 16 > 11 ? "lease" : "quorum";
+      const compacts = seed % 3 === 0;
+      const { value } = await run(seed, { members: witness === false ? 3 : 2, witness, reads, compacts, seconds: 12 });
+      acknowledged += value.acknowledged;
+    }
+    // A workload that gets nothing done would find nothing.
+    expect(acknowledged).toBeGreaterThan(100 * (last - first + 1));
+  }, 600_000);
+
+  test("one member, and five, too", async () => {
+    for (let seed = 1; seed <= 10; seed++) {
+      await run(seed, { members: 1, seconds: 12 });
+      await run(seed, { members: 5, seconds: 12 });
+    }
+  }, 120_000);
+
+  test("members that are removed, and join again with nothing, too", async () => {
+    for (let seed = 1; seed <= 40; seed++) {
+      const witness = seed % 4 === 0;
+      await run(seed, { members: witness ? 2 : 3, witness, changes: true, compacts: seed % 2 === 0, seconds: 15 });
+    }
+  }, 300_000);
+
+  test("a seed gives the same trace each time", async () => {
+    const options = { members: 3, seconds: 10 };
+    const [one, other] = [await run(42, options), await run(42, options)];
+    expect(other.hash).toBe(one.hash);
+    expect((await run(43, options)).hash).not.toBe(one.hash);
+  }, 120_000);
+});
+
+/**
+ * What a broken build is caught by; it must be, within some seeds. Only `by` counts: a run may fail for many reasons, also for one of its own.
+ */
+async function caught(by: RegExp, options: StoreWorkloadOptions, seeds = 40): Promise<string> {
+  const others = new Set<string>();
+  for (let seed = 1; seed <= seeds; seed++)
+    try {
+      await run(seed, options);
+    } catch (error) {
+      const [message = ""] = String(error).split("\n");
+      if (by.test(message)) return "caught";
+      others.add(message);
+    }
+  return ["nobody noticed", ...others].join("\n");
+}
+
+/** A member has heard of entries that its leader does not have, or two lead: what was acknowledged is lost, or will be. */
+const diverged = /the leader's log was lost|[Tt]wo leaders/;
+/** A client or a watcher has seen what cannot be. */
+const seenWrong = /was told revision|saw . as|was acknowledged at|was told that revision/;
+
+/** A link on which a process hears, besides what is said to it, what `forge` makes of what it sends and receives. */
+function forging(
+  forge: (message: Message, direction: "sent" | "received") => readonly Message[],
+): (machine: StoreMachine | WitnessMachine) => void {
+  return (machine) => {
+    machine.wrapLink = (link: PeerLink): PeerLink => ({
+      open: async (options, handler) => {
+        const forged = (from: string, frame: Uint8Array, direction: "sent" | "received") => {
+          const decoded = decodeFrame(frame);
+          if (decoded.kind !== "raft") return;
+          for (const message of forge(decoded.message, direction))
+            if (direction === "sent")
+              queueMicrotask(() => handler.received(from, encodeFrame({ kind: "raft", message })));
+            else network.send(from, encodeFrame({ kind: "raft", message }));
+        };
+        const network = await link.open(options, {
+          ...handler,
+          admits: (key) => handler.admits(key),
+          received: (from, frame) => {
+            forged(from, frame, "received");
+            handler.received(from, frame);
+          },
+        });
+        return {
+          get port() {
+            return network.port;
+          },
+          setPeers: (peers) => network.setPeers(peers),
+          send: (to, frame) => {
+            forged(to, frame, "sent");
+            return network.send(to, frame);
+          },
+          queuedBytes: (to) => network.queuedBytes(to),
+          status: () => network.status(),
+          close: () => network.close(),
+        };
+      },
+    });
+  };
+}
+
+/** Replaces a method for as long as `work` runs. */
+async function patched<T extends object, R>(prototype: T, patch: Partial<T>, work: () => Promise<R>): Promise<R> {
+  const before = Object.getOwnPropertyDescriptors(prototype);
+  Object.assign(prototype, patch);
+  try {
+    return await work();
+  } finally {
+    for (const key of Object.keys(patch)) {
+      const descriptor = before[key as keyof T];
+      if (descriptor !== undefined) Object.defineProperty(prototype, key, descriptor);
+    }
+  }
+}
+
+describe("a build that is broken on purpose is caught", () => {
+  const options = { members: 3, seconds: 15 };
+
+  test("one that skips fsync", async () => {
+    const prepare = (machine: StoreMachine | WitnessMachine) => {
+      machine.disk.syncsAreLies = true;
+    };
+    expect(await caught(/is damaged at byte|is missing/, { ...options, prepare })).toBe("caught");
+  }, 120_000);
+
+  test("one that commits without a quorum", async () => {
+    const { advance } = Raft.prototype;
+    const hasty: typeof advance = function (this: Raft) {
+      advance.call(this);
+      if (this.role === "leader") this.log.commit = Math.max(this.log.commit, this.log.stable);
+    };
+    expect(await patched(Raft.prototype, { advance: hasty }, () => caught(seenWrong, options))).toBe("caught");
+  }, 120_000);
+
+  test("one that votes twice in a term", async () => {
+    const prepare = forging((message, direction) =>
+      direction === "received" && (message.type === "requestVote" || message.type === "requestPreVote")
+        ? [
+            {
+              type: message.type === "requestVote" ? "requestVoteResponse" : "requestPreVoteResponse",
+              from: message.to,
+              to: message.from,
+              term: message.term,
+              reject: false,
+              commit: 0,
+              commitTerm: 0,
+            },
+          ]
+        : [],
+    );
+    expect(await caught(diverged, { ...options, prepare }, 80)).toBe("caught");
+  }, 120_000);
+
+  test("one that applies out of order", async () => {
+    const { apply } = StateMachine.prototype;
+    let held: Parameters<typeof apply>[0] | undefined;
+    let count = 0;
+    const outOfOrder: typeof apply = function (this: StateMachine, entry) {
+      const empty = { ...entry, data: new Uint8Array(0) };
+      if (held === undefined && ++count % 50 === 0) {
+        held = entry;
+        return apply.call(this, empty);
+      }
+      const answer = apply.call(this, entry);
+      if (held !== undefined && held.index === entry.index - 1) {
+        const late = held;
+        held = undefined;
+        this.appliedIndex--;
+        apply.call(this, { ...late, index: entry.index });
+      }
+      return answer;
+    };
+    const wrong = /has the alarm CORRUPT|disagree on the state/;
+    expect(await patched(StateMachine.prototype, { apply: outOfOrder }, () => caught(wrong, options))).toBe("caught");
+  }, 120_000);
+
+  test("one that loses an event of a watch", async () => {
+    const { publish } = WatchHub.prototype;
+    let count = 0;
+    const forgetful: typeof publish = function (this: WatchHub, revision, changes) {
+      if (++count % 100 !== 0) publish.call(this, revision, changes);
+    };
+    const wrong = /was told of revision/;
+    expect(await patched(WatchHub.prototype, { publish: forgetful }, () => caught(wrong, options))).toBe("caught");
+  }, 120_000);
+
+  test("one that forgets more of its history than it is told to", async () => {
+    const { compact } = Mvcc.prototype;
+    const greedy: typeof compact = function (this: Mvcc, revision) {
+      compact.call(this, Math.min(revision + 3, this.revision));
+      this.compactRevision = revision;
+    };
+    const wrong = /at revision \d+: .*; it was/;
+    const broken = () => caught(wrong, { ...options, compacts: true });
+    expect(await patched(Mvcc.prototype, { compact: greedy }, broken)).toBe("caught");
+  }, 120_000);
+
+  test("one of whose members remembers another value than it was told", async () => {
+    const turned: Promise<void>[] = [];
+    const turnBit = async ({ store }: StoreMachine) => {
+      const { kvs } = await store.range({ key: Uint8Array.of(0), end: Uint8Array.of(0), serializable: true });
+      // What is read is what is kept, and no copy.
+      for (const { value } of kvs) value.set([(value[0] ?? 0) ^ 1]);
+    };
+    const prepare = (machine: StoreMachine | WitnessMachine) => {
+      if (machine instanceof StoreMachine && machine.name === "n2")
+        machine.clock.schedule(5000, () => machine.isUp && turned.push(turnBit(machine)));
+    };
+    const wrong = /has the alarm CORRUPT about member [1-9]/;
+    expect(await caught(wrong, { ...options, faults: false, prepare })).toBe("caught");
+    expect(turned.length).toBeGreaterThan(0);
+  }, 120_000);
+
+  test("one that reads by a lease which it has slept over", async () => {
+    const slipped = () => false;
+    const stale = () => caught(seenWrong, { ...options, reads: "lease" }, 80);
+    expect(await patched(TimeWatch.prototype, { slipped }, stale)).toBe("caught");
+  }, 120_000);
+
+  test("one whose leases are not respected once the leader's connection has gone", async () => {
+    const { step } = Raft.prototype;
+    const deaf: typeof step = function (this: Raft, message) {
+      step.call(this, message.type === "heartbeat" ? { ...message, lease: false } : message);
+    };
+    const stale = () => caught(seenWrong, { ...options, reads: "lease" }, 200);
+    expect(await patched(Raft.prototype, { step: deaf }, stale)).toBe("caught");
+  }, 120_000);
+
+  const withWitness = { members: 2, witness: true, seconds: 20 };
+
+  test("one whose witness forgets its record when it starts", async () => {
+    const open: typeof WitnessFile.open = WitnessFile.open.bind(WitnessFile);
+    const forgetful: typeof open = async (disk, directory) => {
+      const file = await open(disk, directory);
+      await file.swap((await file.read()).version, emptyWitnessRecord);
+      return file;
+    };
+    expect(await patched(WitnessFile, { open: forgetful }, () => caught(diverged, withWitness, 80))).toBe("caught");
+  }, 120_000);
+
+  test("one whose witness acknowledges without fsync", async () => {
+    const prepare = (machine: StoreMachine | WitnessMachine) => {
+      if (machine instanceof StoreMachine) return;
+      const open = machine.disk.open.bind(machine.disk);
+      machine.disk.open = async (path, options) => {
+        const file = await open(path, options);
+        return path === witnessFilePath("/witness") ? { ...file, sync: async () => undefined } : file;
+      };
+    };
+    expect(await caught(diverged, { ...withWitness, prepare }, 80)).toBe("caught");
+  }, 120_000);
+
+  test("one whose witness votes for whoever asks first in a term", async () => {
+    const votes = new Map<number, bigint>();
+    const grants = forging((message, direction) => {
+      if (direction !== "received" || (message.type !== "requestVote" && message.type !== "requestPreVote")) return [];
+      const { term, from, to, type } = message;
+      if (type === "requestVote" && !votes.has(term)) votes.set(term, from);
+      if (type === "requestVote" && votes.get(term) !== from) return [];
+      const answer = { from: to, to: from, term, reject: false, commit: 0, commitTerm: 0 };
+      return [{ ...answer, type: type === "requestVote" ? "requestVoteResponse" : "requestPreVoteResponse" }];
+    });
+    const prepare = (machine: StoreMachine | WitnessMachine) => {
+      if (machine instanceof StoreMachine) votes.clear();
+      else grants(machine);
+    };
+    // Who asks at its start may get by; then the acknowledged write that is gone is noticed in the history.
+    const lost = new RegExp(`${diverged.source}|was acknowledged at revision`);
+    expect(await caught(lost, { ...withWitness, prepare }, 80)).toBe("caught");
+  }, 120_000);
+
+  test("one whose followers answer reads without asking the leader", async () => {
+    // Not while the cluster is being founded: who joins must learn who the others are.
+    let asked = 0;
+    const impatient = forging((message, direction) =>
+      direction === "sent" && message.type === "readIndex" && ++asked > 20
+        ? [
+            {
+              type: "readIndexResponse",
+              from: message.to,
+              to: message.from,
+              term: message.term,
+              context: message.context,
+              index: 0,
+            },
+          ]
+        : [],
+    );
+    const prepare = (machine: StoreMachine | WitnessMachine) => {
+      if (machine.name === "n1") asked = 0;
+      impatient(machine);
+    };
+    expect(await caught(seenWrong, { ...options, faults: false, prepare })).toBe("caught");
+  }, 120_000);
+});

@@ -1,0 +1,515 @@
+/** Clients and watchers of a store of several members, under faults; then all must agree, and what they saw must be one history. */
+import { sleep } from "../../../env/clock.ts";
+import { StoreError } from "../../../store/store.ts";
+import type { SeededRandom } from "../../random.ts";
+import type { Simulation } from "../../simulation.ts";
+import { StoreCluster, StoreMachine, type WitnessMachine } from "../../store_cluster.ts";
+import { broken, Violation } from "../../violation.ts";
+import { type CarryOutOptions, carryOut, changesOf, chooseAction, everything, learn, leasedKeys } from "./client.ts";
+import { StoreFaults } from "./faults.ts";
+import { checkRefusal, choosePast, expectedPast, KnownHistory, lineOfKey } from "./historical_reads.ts";
+import { type Action, checkHistory, type Operation, type Watched } from "./history.ts";
+
+export interface StoreWorkloadOptions {
+  readonly members: number;
+  /** One more member, that votes and holds no data. */
+  readonly witness?: boolean | "register";
+  readonly reads?: "quorum" | "lease";
+  /** Members are removed, and join again with nothing. */
+  readonly changes?: boolean;
+  /** History is compacted all the time, and read at revisions of the past. */
+  readonly compacts?: boolean;
+  /** Virtual time of load and faults. */
+  readonly seconds: number;
+  readonly faults?: boolean;
+  /** Before a machine starts for the first time: where a test breaks it. */
+  readonly prepare?: (machine: StoreMachine | WitnessMachine) => void;
+}
+
+export interface StoreWorkloadResult {
+  readonly operations: number;
+  readonly acknowledged: number;
+  readonly revision: number;
+  readonly terms: number;
+  readonly watched: number;
+  readonly convergedMs: number;
+  readonly faults: Readonly<Record<string, number>>;
+}
+
+/** Longer than a new leader takes to be found. */
+const keptSeconds = 5;
+/** A client waits no longer; what it asked for may be done nevertheless. */
+const patienceMs = 8000;
+/** So long the leader takes a member that has just died for one that is well (an election time-out), and somewhat longer. */
+const takenForWellMs = 2000;
+/** After the faults all must be one again within this. */
+const convergeMs = 120_000;
+
+/** Throws Violation. */
+export async function runStoreWorkload(sim: Simulation, options: StoreWorkloadOptions): Promise<StoreWorkloadResult> {
+  const workload = new StoreWorkload(sim, options);
+  return workload.run();
+}
+
+class StoreWorkload {
+  readonly #sim: Simulation;
+  readonly #options: StoreWorkloadOptions;
+  readonly #cluster: StoreCluster;
+  readonly #faults: StoreFaults;
+  readonly #operations: Operation[] = [];
+  readonly #watched: Watched[] = [];
+  readonly #known = new KnownHistory();
+  /** The newest revision to which anybody has asked to compact. */
+  #compacted = 0;
+  readonly #leaders = new Map<number, string>();
+  readonly #brokenPromises: string[] = [];
+  /** Whom somebody has tried to remove: it may be done at any time. */
+  readonly #leaving = new Set<StoreMachine>();
+  #nextValue = 1;
+  #isOver = false;
+
+  constructor(sim: Simulation, options: StoreWorkloadOptions) {
+    this.#sim = sim;
+    this.#options = options;
+    const { clock, random, log, trace } = sim;
+    this.#cluster = new StoreCluster({
+      clock,
+      random: random.fork(),
+      log,
+      note: (line) => trace.note(line),
+      store: {
+        compaction: "off",
+        reads: options.reads ?? "quorum",
+        requestTimeoutMs: 5000,
+        snapshotBytes: 20_000,
+        compareStatesMs: 1000,
+      },
+    });
+    this.#faults = new StoreFaults(sim, this.#cluster, {
+      mayRot: () => this.#mayRot(),
+      mayMove: () => this.#areAllWell() && this.#areAllFound(),
+    });
+  }
+
+  async run(): Promise<StoreWorkloadResult> {
+    const { clock, random, signal } = this.#sim;
+    const { members, seconds, faults = true, prepare } = this.#options;
+    await this.#cluster.found(members, prepare);
+    if (this.#options.witness === true) await this.#cluster.addWitness(prepare);
+    if (this.#options.witness === "register") await this.#cluster.addRegister();
+    for (const machine of this.#cluster.all) machine.disk.syncMs = [0.1, 1];
+    for (const machine of this.#cluster.all) {
+      void this.#guard(machine, random.fork());
+      this.#attend(machine);
+    }
+    const clients = Array.from({ length: 4 }, (_, at) => this.#client(`client ${at + 1}`, random.fork()));
+    clients.push(this.#keeper(random.fork()));
+    if (this.#options.compacts) clients.push(this.#compactor(random.fork()), this.#historian(random.fork()));
+    const untilMs = clock.monotonicMs() + seconds * 1000;
+    if (this.#options.changes) void this.#removeMembers(random.fork(), untilMs);
+    let done = false;
+    const load = (faults ? this.#faults.run(untilMs) : sleep(clock, seconds * 1000, signal)).finally(() => {
+      done = true;
+    });
+    // Awaited below, when the clock has come so far.
+    load.catch(() => undefined);
+    const isOver = () => {
+      for (const text of this.#brokenPromises) broken(text);
+      return done;
+    };
+    await clock.runUntil(isOver, seconds * 1000 + 60_000, "the end of the faults");
+    await load;
+    for (const { disk, clock: own } of this.#cluster.all) {
+      disk.capacityBytes = Number.POSITIVE_INFINITY;
+      disk.syncMs = [0.1, 1];
+      disk.failSyncs(0);
+      disk.cutPowerAt = undefined;
+      own.rate = 1;
+    }
+    const convergedMs = await this.#converge().catch((error: unknown) => {
+      this.#checkSoFar();
+      throw error;
+    });
+    this.#isOver = true;
+    await clock.complete(Promise.all(clients), patienceMs + 10_000, "the clients' last words");
+    const revision = await this.#agree();
+    const faultCounts = Object.fromEntries([...this.#faults.counts].sort());
+    return {
+      operations: this.#operations.length,
+      acknowledged: this.#operations.filter(({ outcome }) => outcome?.type === "done").length,
+      revision,
+      terms: this.#leaders.size,
+      watched: this.#watched.reduce((sum, { events }) => sum + events.length, 0),
+      convergedMs,
+      faults: faultCounts,
+    };
+  }
+
+  /** Whether what one member loses the others can give it again, and go on doing so: a removal that is under way may be carried out much later. */
+  #mayRot(): boolean {
+    return this.#cluster.all.length > 2 && this.#leaving.size === 0 && this.#areAllWell() && this.#isEveryWordTwice();
+  }
+
+  /** Everybody has heard of everybody's present address. */
+  #areAllFound(): boolean {
+    const { machines, all } = this.#cluster;
+    return all.every(({ peerAddress }) =>
+      machines.every(({ store }) => store.members().some((member) => member.peerAddresses.includes(peerAddress))),
+    );
+  }
+
+  #areAllWell(): boolean {
+    const { machines, witness, all } = this.#cluster;
+    const isIn = (id: bigint) => machines[0]?.store.members().some((member) => member.id === id) === true;
+    return (
+      machines.every(
+        (machine) =>
+          machine.isUp &&
+          machine.store.members().length === all.length + (this.#options.witness === "register" ? 1 : 0) &&
+          machine.store.members().every(({ role }) => role !== "learner"),
+      ) &&
+      (witness === undefined || (witness.isUp && isIn(witness.witness.memberId)))
+    );
+  }
+
+  /**
+   * Nothing that somebody may have been told is on one disk alone, as it is when the witness has stood in for another member that has
+   * not caught up yet: the loss of that disk would be a second one.
+   */
+  #isEveryWordTwice(): boolean {
+    const { machines, witness, place } = this.#cluster;
+    if (!this.#cluster.hasWitness) return true;
+    const states = machines.map(({ store }) => store.status());
+    const id = machines[0]?.store.members().find(({ role }) => role === "witness")?.id ?? 0n;
+    const record = witness?.witness.record ?? place.recordOf(id);
+    const told = Math.max(record.lastIndex, ...states.map(({ commitIndex }) => commitIndex));
+    return states.every(({ appliedIndex }) => appliedIndex >= told);
+  }
+
+  /** What an operator's service manager does: starts what has ended, and asks for the vote that was lost with the data. */
+  async #guard(machine: StoreMachine | WitnessMachine, random: SeededRandom): Promise<void> {
+    const { clock, signal } = this.#sim;
+    let isStarting = false;
+    while (!signal.aborted) {
+      await sleep(clock, random.between(50, 1000), signal);
+      if (this.#faults.heldDown.has(machine)) continue;
+      if (machine instanceof StoreMachine && (await this.#isRemoved(machine))) {
+        this.#sim.trace.note(`${machine.name} was removed, and is set up anew`);
+        this.#leaving.delete(machine);
+        machine.kill();
+        machine.disk.erase();
+      }
+      if (!machine.isRunning) {
+        // A start that was killed never ends.
+        if (isStarting) continue;
+        isStarting = true;
+        const start = this.#cluster.startAgain(machine).then(
+          () => this.#attend(machine),
+          (error: unknown) => this.#sim.trace.note(`${machine.name} cannot start: ${String(error)}`),
+        );
+        void Promise.race([start, sleep(clock, patienceMs)]).then(() => {
+          isStarting = false;
+        });
+        continue;
+      }
+      if (!machine.isUp || !(machine instanceof StoreMachine)) continue;
+      const { memberId } = machine.store.status();
+      const own = machine.store.members().find(({ id }) => id === memberId);
+      if (own?.role === "learner") machine.store.memberPromote(memberId).catch(() => undefined);
+    }
+  }
+
+  /**
+   * What an operator does with a server that is to go; soon it is wanted again. Not in the moment after another one has lost its data, of which
+   * nobody knows yet: of three that would be two lost at once.
+   */
+  async #removeMembers(random: SeededRandom, untilMs: number): Promise<void> {
+    const { clock, trace } = this.#sim;
+    while (true) {
+      await sleep(clock, random.between(500, 6000));
+      if (clock.monotonicMs() > untilMs) return;
+      const up = this.#cluster.machines.filter(({ isUp }) => isUp);
+      const [via, machine] = [up[random.below(up.length)], up[random.below(up.length)]];
+      if (via === undefined || machine === undefined || this.#leaving.size > 0) continue;
+      if (clock.monotonicMs() - this.#faults.rottedMs < takenForWellMs) continue;
+      this.#leaving.add(machine);
+      const removal = via.store.memberRemove(machine.store.status().memberId).then(
+        () => "done",
+        (error: unknown) => {
+          if (error instanceof StoreError && error.code === "InvalidArgument") this.#leaving.delete(machine);
+          return String(error);
+        },
+      );
+      const late = sleep(clock, patienceMs).then(() => "no answer");
+      trace.note(`${machine.name} is to leave, says ${via.name}: ${await Promise.race([removal, late])}`);
+    }
+  }
+
+  /** As the others say, when they are sure. */
+  async #isRemoved(machine: StoreMachine): Promise<boolean> {
+    if (!this.#leaving.has(machine)) return false;
+    const via = this.#cluster.machines.find((other) => other !== machine && other.isUp);
+    if (via === undefined) return false;
+    const { store } = via;
+    const asked = store.range({ key: new Uint8Array([1]) }).then(
+      () => store.members().every(({ publicKey }) => publicKey !== machine.identity.publicKeySha256),
+      () => false,
+    );
+    return Promise.race([asked, sleep(this.#sim.clock, patienceMs).then(() => false)]);
+  }
+
+  /** A watcher of each life, from the first change on; and who leads. */
+  #attend(machine: StoreMachine | WitnessMachine): void {
+    if (!machine.isUp || !(machine instanceof StoreMachine)) return;
+    const { store } = machine;
+    this.#watch(machine.name, store, 2);
+    store.onLeadership((term) => {
+      if (term === undefined) return;
+      const before = this.#leaders.get(term);
+      const id = `${machine.name} as ${store.status().memberId}`;
+      if (before !== undefined && before !== id) broken(`term ${term} has two leaders: ${before} and ${id}`);
+      this.#leaders.set(term, id);
+    });
+  }
+
+  /** Whoever is told that its next revision is compacted goes on where history begins. */
+  #watch(name: string, store: StoreMachine["store"], from: number): void {
+    const watched: Watched = { watcher: `the watcher at ${name}`, from, events: [] };
+    this.#watched.push(watched);
+    store.watch(
+      { ...everything, startRevision: from },
+      {
+        events: (revision, events) => {
+          const changes = changesOf(events);
+          watched.events.push({ revision, changes });
+          this.#known.learn(revision, changes);
+        },
+        ended: (reason) => {
+          this.#sim.trace.note(`${watched.watcher} ended: ${reason.message}`);
+          if (reason.code !== "Compacted") return;
+          const next = from + watched.events.length;
+          const { compactRevision = 0 } = reason;
+          if (compactRevision <= next || compactRevision > this.#compacted)
+            this.#brokenPromises.push(
+              `${watched.watcher} wanted revision ${next} and was told that ${compactRevision} is the oldest; to ${this.#compacted} it was to be compacted`,
+            );
+          else this.#watch(name, store, compactRevision);
+        },
+      },
+    );
+  }
+
+  /** Somebody who runs. */
+  #anyone(random: SeededRandom): StoreMachine | undefined {
+    const up = this.#cluster.machines.filter(({ isUp }) => isUp);
+    return up[random.below(Math.max(1, up.length))];
+  }
+
+  /** Forgets history, through any member, but nothing that no watcher was told of: nobody could check it then. */
+  async #compactor(random: SeededRandom): Promise<void> {
+    const { clock, trace } = this.#sim;
+    while (!this.#isOver) {
+      await sleep(clock, random.between(100, 3000));
+      const machine = this.#anyone(random);
+      const revision = this.#known.newest - (random.chance(0.3) ? 0 : random.below(80));
+      if (machine === undefined || revision < 2) continue;
+      this.#compacted = Math.max(this.#compacted, revision);
+      const done = machine.store.compact(revision).then(
+        () => "done",
+        (error: unknown) => {
+          if (!(error instanceof StoreError)) throw error;
+          return error.message;
+        },
+      );
+      const late = sleep(clock, patienceMs).then(() => "no answer");
+      trace.note(`compaction to ${revision} at ${machine.name}: ${await Promise.race([done, late])}`);
+    }
+  }
+
+  /** Reads at revisions of the past: what they were, or that they are compacted. */
+  async #historian(random: SeededRandom): Promise<void> {
+    const { clock, trace } = this.#sim;
+    while (!this.#isOver) {
+      await sleep(clock, random.between(0, 300));
+      const machine = this.#anyone(random);
+      if (machine === undefined) continue;
+      const request = choosePast(random, this.#known.newest);
+      const answer = machine.store.range(request).then(
+        ({ kvs }) => kvs.map(lineOfKey).join("; "),
+        (error: unknown) => {
+          checkRefusal(error, request, this.#compacted);
+          return undefined;
+        },
+      );
+      const late = sleep(clock, patienceMs).then(() => undefined);
+      try {
+        const told = await Promise.race([answer, late]);
+        if (told === undefined) continue;
+        const expected = expectedPast(this.#known, request).join("; ");
+        if (told !== expected)
+          broken(
+            `${machine.name} was asked for ${JSON.stringify(request.sort)} at revision ${request.revision}: ${told}; it was ${expected}`,
+          );
+      } catch (error) {
+        if (!(error instanceof Violation)) throw error;
+        trace.note(error.message);
+        this.#brokenPromises.push(error.message);
+      }
+    }
+  }
+
+  async #client(name: string, random: SeededRandom): Promise<void> {
+    const { clock, trace } = this.#sim;
+    /** When this client last saw each key changed: what its compares expect. */
+    const known = new Map<string, number>();
+    while (!this.#isOver) {
+      await sleep(clock, random.between(0, 150));
+      const machine = this.#anyone(random);
+      if (machine === undefined) continue;
+      const action = chooseAction(random, known, () => this.#fresh());
+      const operation: Operation = { client: name, action, invokedMs: clock.monotonicMs(), outcome: undefined };
+      this.#operations.push(operation);
+      const answer = carryOut(machine.store, action, this.#answering(random));
+      const late = sleep(clock, patienceMs).then(() => undefined);
+      operation.outcome = await Promise.race([answer, late]);
+      learn(known, operation);
+      trace.note(`${name} at ${machine.name}: ${JSON.stringify(action)} ${operation.outcome?.type ?? "unknown"}`);
+    }
+  }
+
+  /** Holds a lease: whatever happens, it lives as long as somebody has said it would. */
+  async #keeper(random: SeededRandom): Promise<void> {
+    const { clock, trace } = this.#sim;
+    let held: { readonly id: bigint; untilMs: number } | undefined;
+    while (!this.#isOver) {
+      await sleep(clock, random.between(100, 1500));
+      const machine = this.#anyone(random);
+      if (machine === undefined) continue;
+      const sentMs = clock.monotonicMs();
+      const late = sleep(clock, patienceMs).then(() => undefined);
+      try {
+        // Clocks may run a tenth too fast.
+        const untilMs = sentMs + keptSeconds * 850;
+        if (held === undefined) {
+          const granted = await Promise.race([machine.store.leaseGrant(keptSeconds), late]);
+          if (granted === undefined) continue;
+          held = { id: granted.id, untilMs };
+          trace.note(`the keeper at ${machine.name}: lease ${held.id} is granted`);
+        } else if ((await Promise.race([machine.store.leaseKeepAlive(held.id), late])) !== undefined) {
+          held.untilMs = Math.max(held.untilMs, untilMs);
+          trace.note(`the keeper at ${machine.name}: lease ${held.id} lives`);
+        }
+      } catch (error) {
+        if (!(error instanceof StoreError)) throw error;
+        if (error.code !== "LeaseNotFound" || held === undefined) continue;
+        const atMs = clock.monotonicMs();
+        if (atMs <= held.untilMs)
+          this.#brokenPromises.push(`lease ${held.id} is gone at ${atMs} ms, it was to live until ${held.untilMs} ms`);
+        held = undefined;
+      }
+    }
+  }
+
+  #fresh(): string {
+    return `v${this.#nextValue++}`;
+  }
+
+  #answering(random: SeededRandom): CarryOutOptions {
+    return { nowMs: () => this.#sim.clock.monotonicMs(), leaseSeconds: () => random.between(2, 10) };
+  }
+
+  /** Who cannot go on may have a reason that weighs more: somebody was told what is not so. */
+  #checkSoFar(): void {
+    const { revisions, newest } = this.#known;
+    const isKnown = ({ outcome }: Operation) => outcome?.type !== "done" || outcome.revision <= newest;
+    checkHistory(revisions, this.#operations.filter(isKnown), this.#watched, new Set(leasedKeys));
+  }
+
+  /** All run, all vote, and each takes a write. Returns how long it took. */
+  async #converge(): Promise<number> {
+    const { clock } = this.#sim;
+    const from = clock.monotonicMs();
+    for (const machine of this.#cluster.all) machine.goOn();
+    this.#faults.heldDown.clear();
+    try {
+      await clock.runUntil(() => this.#areAllWell(), convergeMs, "all members to run and to vote");
+      this.#checkPromises();
+      for (const machine of this.#cluster.machines) await this.#lastWord(machine);
+    } catch (error) {
+      if (error instanceof Violation) throw error;
+      throw new Violation("liveness", `${String(error)}; ${this.#describe()}`);
+    }
+    return clock.monotonicMs() - from;
+  }
+
+  /** Leases live as long as they were to. The members compare their states by themselves, under faults too: whoever says that they differ must be wrong. */
+  #checkPromises(): void {
+    for (const text of this.#brokenPromises) broken(text);
+    for (const machine of this.#cluster.machines)
+      for (const { alarm, member } of machine.isUp ? machine.store.alarms() : [])
+        broken(`${machine.name} has the alarm ${alarm} about member ${member || "that nobody can tell"}`);
+  }
+
+  /** The first tries may still meet what the faults have left: a state that is taken over, a leader that is new or was not heard of yet. */
+  async #lastWord(machine: StoreMachine): Promise<void> {
+    const { clock, random } = this.#sim;
+    for (const endMs = clock.monotonicMs() + 3 * patienceMs; clock.monotonicMs() < endMs; await clock.advance(500)) {
+      await clock.runUntil(() => machine.isUp, convergeMs, `${machine.name} to run`);
+      const action: Action = { type: "write", changes: [{ key: "last", value: this.#fresh() }] };
+      const invokedMs = clock.monotonicMs();
+      const operation: Operation = { client: "the last one", action, invokedMs, outcome: undefined };
+      this.#operations.push(operation);
+      const late = sleep(clock, patienceMs).then(() => undefined);
+      operation.outcome = await clock.complete(
+        Promise.race([carryOut(machine.store, action, this.#answering(random)), late]),
+        convergeMs,
+      );
+      if (operation.outcome?.type === "done") return;
+    }
+    throw new Violation("liveness", `${machine.name} takes no write after the faults have ended`);
+  }
+
+  #describe(): string {
+    return this.#cluster.all
+      .map((machine) => {
+        if (!machine.isUp && machine.isRunning) return `${machine.name} starts`;
+        if (!machine.isUp)
+          return `${machine.name} is down${machine.failure === undefined ? "" : ` (${machine.failure.message})`}`;
+        if (!(machine instanceof StoreMachine)) {
+          const { memberId, record } = machine.witness;
+          return `${machine.name} ${memberId} term ${record.term} mark ${record.lastTerm}/${record.lastIndex}`;
+        }
+        const { term, isLeader, appliedIndex, leaderId } = machine.store.status();
+        const members = machine.store.members().map(({ name, role }) => `${name}:${role}`);
+        return `${machine.name} term ${term} applied ${appliedIndex} leader ${isLeader ? "itself" : leaderId} members ${members.join(",")}`;
+      })
+      .join("; ");
+  }
+
+  /** Leases may still end; when all have told all, their states and their histories are the same. */
+  async #agree(): Promise<number> {
+    const { clock } = this.#sim;
+    const { machines } = this.#cluster;
+    await clock.advance(15_000);
+    this.#checkPromises();
+    const revisions = () => machines.map(({ store }) => store.status().revision);
+    await clock.runUntil(() => new Set(revisions()).size === 1, convergeMs, "equal revisions");
+    const [revision = 0] = revisions();
+    const asked = Promise.all(machines.map(({ store }) => store.hashKv(revision)));
+    const hashes = await clock.complete(asked, 10_000, "the hashes of the states");
+    if (new Set(hashes.map(({ hash }) => hash)).size > 1)
+      broken(`members disagree on the state at revision ${revision}: ${hashes.map(({ hash }) => hash).join(", ")}`);
+    const history = this.#known.revisions;
+    if (history.length !== revision - 1)
+      broken(`watchers were told of ${history.length} revisions, there are ${revision - 1}`);
+    checkHistory(history, this.#operations, this.#watched, new Set(leasedKeys));
+    // The last watcher of each machine is alive, and has seen everything.
+    for (const { name } of machines) {
+      const newest = this.#watched.filter(({ watcher }) => watcher.endsWith(name)).at(-1);
+      const told = newest === undefined ? 0 : newest.from + newest.events.length - 1;
+      if (told !== revision)
+        broken(`the watcher at ${name} was told of revisions up to ${told}, there are ${revision}`);
+    }
+    return revision;
+  }
+}

@@ -1,0 +1,188 @@
+import { type Clock, sleep, type Timer } from "../../../env/clock.ts";
+import { describeError, type Log } from "../../../env/log.ts";
+import { type KeyValue, type Store, StoreError, type TxnRequest } from "../../store.ts";
+import { keyOf, ownKeys } from "./client.ts";
+
+export interface ElectionOptions {
+  readonly store: Pick<Store, "txn" | "watch" | "leaseGrant" | "leaseKeepAlive" | "leaseRevoke">;
+  readonly clock: Clock;
+  readonly log: Log;
+  /** For people who look at the key: who leads. */
+  readonly name: string;
+  /** How long a leader that is gone is waited for. */
+  readonly ttlSeconds: number;
+}
+
+const key = keyOf(ownKeys.election);
+const retryMs = 1000;
+/** A leader that cannot renew stops this long before another one may begin. */
+const marginMs = 1000;
+
+/**
+ * Who leads among the servers that share an etcd: the one that made the election's key, as long as the key's lease lives. The key's
+ * create revision is the term: it grows with each leader. Takes part from the first listener on.
+ */
+export class Election {
+  /** Of this server's lead; undefined: it does not lead. */
+  term: number | undefined;
+  /** The newest that is known, whoever led. */
+  lastTerm = 0;
+  readonly #options: ElectionOptions;
+  readonly #listeners = new Set<(term: number | undefined) => void>();
+  readonly #ending = new AbortController();
+  #running: Promise<void> | undefined;
+
+  constructor(options: ElectionOptions) {
+    this.#options = options;
+  }
+
+  onLeadership(listener: (term: number | undefined) => void): () => void {
+    const own = (term: number | undefined) => listener(term);
+    this.#listeners.add(own);
+    own(this.term);
+    if (!this.#ending.signal.aborted) this.#running ??= this.#run(this.#ending.signal);
+    return () => this.#listeners.delete(own);
+  }
+
+  /** Gives the lead up, so that another server need not wait for it. */
+  async close(): Promise<void> {
+    this.#ending.abort();
+    await this.#running;
+  }
+
+  #lead(term: number | undefined): void {
+    if (term === this.term) return;
+    this.term = term;
+    if (term !== undefined) this.lastTerm = Math.max(term, this.lastTerm);
+    this.#options.log.info(
+      term === undefined ? "this server is no longer the leader" : "this server is now the leader",
+      { term },
+    );
+    for (const listener of [...this.#listeners]) listener(term);
+  }
+
+  async #run(signal: AbortSignal): Promise<void> {
+    const { store, clock, log, ttlSeconds } = this.#options;
+    while (!signal.aborted) {
+      try {
+        const askedMs = clock.monotonicMs();
+        const { id } = await store.leaseGrant(ttlSeconds);
+        const lease = new HeldLease(this.#options, id, askedMs, signal);
+        try {
+          while (!lease.lost.aborted) await this.#campaign(id, lease.lost);
+        } finally {
+          this.#lead(undefined);
+          lease.drop();
+          await store.leaseRevoke(id).catch(() => undefined);
+        }
+      } catch (error) {
+        if (signal.aborted) return;
+        log.debug("leader election failed; retrying", { error: describeError(error) });
+        await sleep(clock, retryMs, signal);
+      }
+    }
+  }
+
+  /** Resolves when the lead has changed hands, or `lost` is aborted. */
+  async #campaign(lease: bigint, lost: AbortSignal): Promise<void> {
+    const { store, name } = this.#options;
+    const answer = await store.txn({
+      compare: [{ key, target: "create", result: "=", operand: 0 }],
+      success: [{ type: "put", key, value: keyOf(name), lease }],
+      failure: [{ type: "range", request: { key } }],
+    });
+    const [result] = answer.results;
+    const holder: Pick<KeyValue, "createRevision" | "lease"> | undefined = answer.succeeded
+      ? { createRevision: answer.revision, lease }
+      : result?.type === "range"
+        ? result.kvs[0]
+        : undefined;
+    if (holder === undefined || lost.aborted) return;
+    this.lastTerm = Math.max(holder.createRevision, this.lastTerm);
+    // Ours also when an answer was lost and the key had been made.
+    if (holder.lease === lease) this.#lead(holder.createRevision);
+    await this.#vacancy(answer.revision + 1, lost);
+    this.#lead(undefined);
+  }
+
+  /** Resolves when somebody has changed the key since, or `lost` is aborted. */
+  #vacancy(startRevision: number, lost: AbortSignal): Promise<void> {
+    return new Promise((resolve) => {
+      const done = () => {
+        watch.cancel();
+        lost.removeEventListener("abort", done);
+        resolve();
+      };
+      const watch = this.#options.store.watch({ key, startRevision }, { events: done, ended: done });
+      lost.addEventListener("abort", done);
+      if (lost.aborted) done();
+    });
+  }
+}
+
+/** The compare that a write of `term` carries; it holds as long as the key of that term stands. */
+export function whileTerm(request: TxnRequest, term: number): TxnRequest {
+  const { compare, success, failure } = request;
+  return {
+    compare: [{ key, target: "create", result: "=", operand: term }],
+    success: [{ type: "txn", request: { compare, success, failure } }],
+    failure: [],
+  };
+}
+
+export function voidTerm(term: number): StoreError {
+  return new StoreError(
+    "Unavailable",
+    `Rejected a transaction for term ${term}: that is not the leader's current term`,
+  );
+}
+
+/** Keeps a lease alive. `lost` is aborted when it cannot be trusted any more, and when `signal` is. */
+class HeldLease {
+  readonly lost: AbortSignal;
+  readonly #options: ElectionOptions;
+  readonly #id: bigint;
+  readonly #ending = new AbortController();
+  #deadline: Timer | undefined;
+
+  constructor(options: ElectionOptions, id: bigint, askedMs: number, signal: AbortSignal) {
+    this.#options = options;
+    this.#id = id;
+    this.lost = AbortSignal.any([this.#ending.signal, signal]);
+    this.#renewed(askedMs);
+    void this.#keep();
+  }
+
+  drop(): void {
+    this.#deadline?.cancel();
+    this.#ending.abort();
+  }
+
+  /** etcd has begun the lease's time anew after `askedMs`. */
+  #renewed(askedMs: number): void {
+    const { clock, ttlSeconds } = this.#options;
+    this.#deadline?.cancel();
+    const endsMs = askedMs + ttlSeconds * 1000 - marginMs;
+    this.#deadline = clock.schedule(Math.max(0, endsMs - clock.monotonicMs()), () => this.drop());
+  }
+
+  async #keep(): Promise<void> {
+    const { store, clock, ttlSeconds, log } = this.#options;
+    while (!this.lost.aborted) {
+      await sleep(clock, (ttlSeconds * 1000) / 3, this.lost);
+      if (this.lost.aborted) return;
+      const askedMs = clock.monotonicMs();
+      try {
+        await store.leaseKeepAlive(this.#id);
+        if (!this.lost.aborted) this.#renewed(askedMs);
+      } catch (error) {
+        if (error instanceof StoreError && error.code === "LeaseNotFound") {
+          this.drop();
+          return;
+        }
+        log.debug("cannot renew the leader's lease; retrying", { error: describeError(error) });
+        await sleep(clock, retryMs / 2, this.lost);
+      }
+    }
+  }
+}

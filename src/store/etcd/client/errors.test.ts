@@ -1,0 +1,25 @@
+import { expect, test } from "bun:test";
+import { GrpcCallError, type GrpcCode, grpcCodes } from "../../../protocols/grpc/grpc.ts";
+import { StoreError } from "../../store.ts";
+import { refusalOf } from "../protocol/errors.ts";
+import { failureOf } from "./errors.ts";
+
+const answered = (code: GrpcCode, message: string) => new GrpcCallError(code, message, { sent: true });
+
+test("a change whose outcome is unknown to Wherry's etcd port is not sent again, whether a leader is known there or not", () => {
+  for (const hasLeader of [true, false]) {
+    // What a store says of a proposal that was under way when its leader was lost.
+    const { code, message } = refusalOf(new StoreError("Unavailable", "the leader was lost"), () => hasLeader);
+    const { error, again } = failureOf(answered(code, message), "execute a transaction");
+    expect([error.code, again]).toEqual(["Unavailable", "reads"]);
+  }
+});
+
+test("what etcd refuses before it is put forward is sent again, and so is what was never sent", () => {
+  for (const error of [
+    answered(grpcCodes.unavailable, "etcdserver: not leader"),
+    answered(grpcCodes.resourceExhausted, "etcdserver: too many requests"),
+    new GrpcCallError(grpcCodes.unavailable, "Cannot connect", { sent: false }),
+  ])
+    expect(failureOf(error, "put a key").again).toBe("always");
+});

@@ -1,0 +1,497 @@
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { KeyPair } from "../../../env/pki.ts";
+import { realClock } from "../../../env/real/clock.ts";
+import { realPki } from "../../../env/real/pki/pki.ts";
+import { realRandom } from "../../../env/real/random.ts";
+import { freePort } from "../../../env/real/real.test_support.ts";
+import { openChannel } from "../../../protocols/grpc/channel.ts";
+import type { GrpcChannel, GrpcError } from "../../../protocols/grpc/grpc.ts";
+import { serveGrpc } from "../../../protocols/grpc/server.ts";
+import { silentLog } from "../../log.test_support.ts";
+import {
+  type Operation,
+  type RangeResponse,
+  type Store,
+  StoreError,
+  type TxnRequest,
+  type WatchEvent,
+} from "../../store.ts";
+import { EtcdSupply, putFromElsewhere, RealEtcd, realEffects } from "../etcd.test_support.ts";
+import { methods } from "../protocol/services.ts";
+import { EtcdCompaction } from "./compaction.ts";
+import { type EtcdStoreOptions, openEtcdStore } from "./store.ts";
+import { TcpProxy } from "./tcp_proxy.test_support.ts";
+
+setDefaultTimeout(20_000);
+
+const bytes = (text: string) => new TextEncoder().encode(text);
+const text = (value: Uint8Array) => new TextDecoder().decode(value);
+const all = { key: bytes("k"), end: bytes("l") };
+const put = (key: string, value: string | Uint8Array): Operation => ({
+  type: "put",
+  key: bytes(key),
+  value: typeof value === "string" ? bytes(value) : value,
+});
+const of = (...success: Operation[]): TxnRequest => ({ compare: [], success, failure: [] });
+
+const ends: (() => Promise<void>)[] = [];
+afterEach(async () => {
+  for (const end of ends.splice(0).reverse()) await end();
+});
+
+async function open(endpoint: string, more: Partial<EtcdStoreOptions> = {}): Promise<Store> {
+  const store = await openEtcdStore({
+    ...realEffects,
+    endpoints: [endpoint],
+    name: "test",
+    compaction: "off",
+    ...more,
+  });
+  ends.push(() => store.close());
+  return store;
+}
+
+async function codeOf(work: Promise<unknown>): Promise<string> {
+  try {
+    await work;
+    return "done";
+  } catch (error) {
+    if (error instanceof StoreError) return error.code;
+    throw error;
+  }
+}
+
+/** Resolves when the condition holds; the test's time limits it. */
+async function until(condition: () => boolean): Promise<void> {
+  while (!condition()) await new Promise<void>((resolve) => realClock.schedule(10, resolve));
+}
+
+/** The channel, whose streams' ends are told. */
+function heard(channel: GrpcChannel, ended: (error: GrpcError | undefined) => void): GrpcChannel {
+  return {
+    unary: (path, request, options) => channel.unary(path, request, options),
+    stream: (path, receiver) =>
+      channel.stream(path, {
+        message: (message) => receiver.message(message),
+        ended: (error) => {
+          ended(error);
+          receiver.ended(error);
+        },
+      }),
+    leave: () => channel.leave(),
+    close: () => channel.close(),
+  };
+}
+
+function follow(store: Store, startRevision: number) {
+  const batches: { readonly revision: number; readonly events: readonly WatchEvent[] }[] = [];
+  const reasons: StoreError[] = [];
+  const watch = store.watch(
+    { ...all, startRevision, previous: true },
+    {
+      events: (revision, events) => batches.push({ revision, events }),
+      ended: (reason) => reasons.push(reason),
+    },
+  );
+  return { batches, reasons, watch };
+}
+
+describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)", () => {
+  const supply = new EtcdSupply();
+  afterAll(() => supply.dispose());
+  let etcd: RealEtcd;
+  beforeEach(async () => {
+    etcd = await supply.take();
+    ends.push(() => etcd.dispose());
+  });
+
+  test("a watch over a connection that is cut again and again has no gap and no repetition", async () => {
+    const proxy = await TcpProxy.to(etcd.port);
+    ends.push(() => proxy.close());
+    const writer = await open(etcd.url);
+    const store = await open(proxy.url);
+    const watched = follow(store, 2);
+    const revisions: number[] = [];
+    for (let at = 0; at < 200; at++) {
+      const { revision } = await writer.txn(of(put(`k${at % 7}`, `${at}`), put("k", `${at}`), put("kx", `${at}`)));
+      revisions.push(revision);
+      if (at % 10 === 5) {
+        // Not before it has seen something: each cut is one into a stream that flows.
+        await until(() => (watched.batches.at(-1)?.revision ?? 0) > (revisions[at - 8] ?? 0));
+        proxy.cut();
+      }
+    }
+    const last = revisions.at(-1) ?? 0;
+    await until(() => watched.batches.at(-1)?.revision === last || watched.reasons.length > 0);
+    expect(watched.reasons).toEqual([]);
+    expect(watched.batches.map(({ revision }) => revision)).toEqual(revisions);
+    expect(watched.batches.every(({ events }) => events.length === 3)).toBe(true);
+    const changed = watched.batches.slice(7).flatMap(({ events }) => events);
+    expect(changed.every(({ kv, previous }) => (previous?.modRevision ?? 0) < kv.modRevision)).toBe(true);
+    expect(changed.every(({ previous }) => previous !== undefined)).toBe(true);
+    expect(proxy.count).toBeGreaterThan(15);
+  });
+
+  test("what is read waits for an etcd that is started again; what was acknowledged is there", async () => {
+    let losses = 0;
+    const store = await open(etcd.url, {
+      openChannel: (options) => heard(openChannel(options), () => losses++),
+    });
+    const watched = follow(store, 2);
+    await store.txn(of(put("k1", "1")));
+    await etcd.kill();
+    await until(() => losses > 0);
+    const read = store.range(all);
+    const written = store.txn(of(put("k2", "2")));
+    await etcd.launch();
+    expect((await read).kvs.map((kv) => text(kv.value))).toContain("1");
+    // Surely never sent to the etcd that was gone: it is not in doubt.
+    await written;
+    await until(() => watched.batches.length >= 2);
+    expect(watched.batches.map(({ revision }) => revision)).toEqual([2, 3]);
+  });
+
+  test("an etcd that is missed for a while is told of once, with the reason, and so is its return", async () => {
+    const said: string[] = [];
+    const note = (message: string, fields?: Readonly<Record<string, unknown>>) =>
+      said.push(`${message} ${fields?.reason ?? ""}`);
+    const log = { ...silentLog, warn: note, info: note };
+    const store = await open(etcd.url, { log: { ...log, with: () => log }, requestTimeoutMs: 3500 });
+    said.length = 0;
+    await etcd.kill();
+    expect(await codeOf(store.range(all))).toBe("Unavailable");
+    expect(await codeOf(store.range(all))).toBe("Unavailable");
+    expect(said).toEqual([expect.stringMatching(/^etcd is not responding; .* ECONNREFUSED/)]);
+    await etcd.launch();
+    await store.range(all);
+    expect(said.slice(1)).toEqual([expect.stringMatching(/^etcd is responding again/)]);
+  });
+
+  test("a write whose answer is lost is in doubt, and not done twice; a read is asked again", async () => {
+    const proxy = await TcpProxy.to(etcd.port);
+    ends.push(() => proxy.close());
+    const direct = await open(etcd.url);
+    const store = await open(proxy.url);
+    proxy.losesAnswers = true;
+    const written = codeOf(store.txn(of(put("k1", "1"))));
+    const read = store.range(all);
+    const watched = follow(direct, 2);
+    await until(() => watched.batches.length >= 1);
+    proxy.cut();
+    expect(await written).toBe("Unavailable");
+    proxy.losesAnswers = false;
+    expect((await read).kvs).toHaveLength(1);
+    const [kv] = (await direct.range({ key: bytes("k1") })).kvs;
+    expect(kv?.version).toBe(1);
+  });
+
+  test("a write whose answer is too large to be taken is in doubt, a read and a write that are too large are not", async () => {
+    const maxAnswerBytes = 100_000;
+    const store = await open(etcd.url, { openChannel: (options) => openChannel({ ...options, maxAnswerBytes }) });
+    await store.txn(of(put("k1", new Uint8Array(200_000))));
+    const reads: Operation = { type: "range", request: all };
+    expect(await codeOf(store.txn(of(put("k2", "2"), reads)))).toBe("Unavailable");
+    expect((await store.range({ key: bytes("k2") })).kvs).toHaveLength(1);
+    expect(await codeOf(store.range(all))).toBe("TooLarge");
+    expect(await codeOf(store.txn(of(put("k3", new Uint8Array(3_000_000)))))).toBe("TooLarge");
+    expect((await store.range({ key: bytes("k3") })).kvs).toHaveLength(0);
+  });
+
+  test("events that fill several answers come together, revision by revision", async () => {
+    const store = await open(etcd.url);
+    const large = new Uint8Array(350_000).fill(1);
+    const revisions: number[] = [];
+    for (let at = 0; at < 8; at++)
+      revisions.push((await store.txn(of(...["ka", "kb", "kc", "kd"].map((key) => put(key, large))))).revision);
+    const watched = follow(store, 2);
+    await until(() => watched.batches.length >= 8);
+    expect(watched.batches.map(({ revision }) => revision)).toEqual(revisions);
+    expect(watched.batches.every(({ events }) => events.length === 4)).toBe(true);
+  });
+
+  test("of two servers one leads; the other takes over at once when it stops, with a higher term", async () => {
+    const [first, second] = [await open(etcd.url, { name: "first" }), await open(etcd.url, { name: "second" })];
+    const terms: (number | undefined)[][] = [[], []];
+    first.onLeadership((term) => terms[0]?.push(term));
+    await until(() => terms[0]?.at(-1) !== undefined);
+    second.onLeadership((term) => terms[1]?.push(term));
+    const term = terms[0]?.at(-1) ?? 0;
+    expect([first, second].map((store) => store.status().isLeader)).toEqual([true, false]);
+    await first.txn({ ...of(put("k1", "1")), term });
+    await first.close();
+    expect(terms[0]).toEqual([undefined, term, undefined]);
+    await until(() => terms[1]?.at(-1) !== undefined);
+    const next = terms[1]?.at(-1) ?? 0;
+    expect(next).toBeGreaterThan(term);
+    expect(second.status().term).toBe(next);
+    expect(await codeOf(second.txn({ ...of(put("k1", "2")), term }))).toBe("Unavailable");
+    await second.txn({ ...of(put("k1", "3")), term: next });
+    expect((await second.range({ key: bytes("k1") })).kvs.map((kv) => kv.version)).toEqual([2]);
+  });
+
+  test("a leader that is cut off knows that it leads no longer before another one does, and what it writes is void", async () => {
+    const proxy = await TcpProxy.to(etcd.port);
+    ends.push(() => proxy.close());
+    const leaderTtlSeconds = 2;
+    const first = await open(proxy.url, { leaderTtlSeconds, requestTimeoutMs: 3000 });
+    const second = await open(etcd.url, { leaderTtlSeconds });
+    const seen: string[] = [];
+    let term = 0;
+    first.onLeadership((now) => {
+      seen.push(`first ${now === undefined ? "rests" : "leads"}`);
+      if (now !== undefined) term = now;
+    });
+    await until(() => seen.includes("first leads"));
+    second.onLeadership((now) => seen.push(`second ${now === undefined ? "rests" : "leads"}`));
+    proxy.isHeld = true;
+    await until(() => seen.includes("second leads"));
+    expect(seen).toEqual(["first rests", "first leads", "second rests", "first rests", "second leads"]);
+    expect(await codeOf(second.txn({ ...of(put("k1", "late")), term }))).toBe("Unavailable");
+    expect((await second.range(all)).kvs).toEqual([]);
+  });
+
+  test("a leader whose key is deleted by hand leads anew, in another term", async () => {
+    const store = await open(etcd.url);
+    const terms: (number | undefined)[] = [];
+    store.onLeadership((term) => terms.push(term));
+    await until(() => terms.at(-1) !== undefined);
+    await store.txn(of({ type: "deleteRange", key: bytes("/wherry/leader") }));
+    await until(() => terms.length >= 4);
+    const [, first, , second] = terms;
+    expect(second ?? 0).toBeGreaterThan(first ?? 0);
+    expect(await codeOf(store.txn({ ...of(put("k1", "1")), term: first ?? 0 }))).toBe("Unavailable");
+  });
+
+  test("history is forgotten where somebody leads, a round later, and by one of several", async () => {
+    const [store, other] = [await open(etcd.url), await open(etcd.url)];
+    let leads = true;
+    const make = (of: Store) =>
+      new EtcdCompaction({ store: of, clock: realClock, log: silentLog, everyMs: 3_600_000, leads: () => leads });
+    const [mine, theirs] = [make(store), make(other)];
+    ends.push(async () => {
+      mine.close();
+      theirs.close();
+    });
+    const readAt = (revision: number) => codeOf(store.range({ ...all, revision }));
+    for (let at = 0; at < 5; at++) await store.txn(of(put("k1", `${at}`)));
+    await mine.round();
+    await theirs.round();
+    expect(await readAt(2)).toBe("done");
+    // Nothing was written since: nothing is written now.
+    await mine.round();
+    expect((await store.range(all)).revision).toBe(6);
+    await store.txn(of(put("k1", "5")));
+    await mine.round();
+    expect([await readAt(5), await readAt(6)]).toEqual(["Compacted", "done"]);
+    // The other one sees that this round was done.
+    const { revision } = await store.range(all);
+    await theirs.round();
+    expect((await store.range(all)).revision).toBe(revision);
+    leads = false;
+    await store.txn(of(put("k1", "6")));
+    await mine.round();
+    await mine.round();
+    expect(await readAt(6)).toBe("done");
+  });
+
+  test("a watch that compaction has overtaken while it was away is told so", async () => {
+    const proxy = await TcpProxy.to(etcd.port);
+    ends.push(() => proxy.close());
+    const direct = await open(etcd.url);
+    const store = await open(proxy.url);
+    const watched = follow(store, 2);
+    await direct.txn(of(put("k1", "1")));
+    await until(() => watched.batches.length === 1);
+    proxy.isHeld = true;
+    for (let at = 0; at < 5; at++) await direct.txn(of(put("k1", `${at}`)));
+    await direct.compact(6);
+    proxy.cut();
+    proxy.isHeld = false;
+    await until(() => watched.reasons.length > 0);
+    expect(watched.reasons.map(({ code, compactRevision }) => [code, compactRevision])).toEqual([["Compacted", 6]]);
+    expect(watched.batches).toHaveLength(1);
+  });
+
+  test("what others write is seen, and its revision known", async () => {
+    const store = await open(etcd.url);
+    const watched = follow(store, 2);
+    const revision = await putFromElsewhere(etcd, "k1", "theirs");
+    await until(() => watched.batches.length >= 1);
+    expect(watched.batches.map((batch) => batch.revision)).toEqual([revision]);
+    expect(store.status().revision).toBe(revision);
+  });
+});
+
+describe.skipIf(Bun.which("etcd") === null)("An etcd of three members (needs etcd)", () => {
+  let members: RealEtcd[];
+  beforeEach(async () => {
+    members = await RealEtcd.startCluster(3);
+    ends.push(async () => {
+      for (const member of members) await member.dispose();
+    });
+  });
+  const openAll = (more: Partial<EtcdStoreOptions> = {}) =>
+    open(members[0]?.url ?? "", { endpoints: members.map(({ url }) => url), ...more });
+
+  test("is used through another member when one dies or stands still", async () => {
+    const store = await openAll({ requestTimeoutMs: 2000 });
+    const watched = follow(store, 2);
+    const revisions = [(await store.txn(of(put("k1", "0")))).revision];
+    const [first, second, third] = members;
+    const read = async (): Promise<RangeResponse> => {
+      while (true)
+        try {
+          return await store.range({ key: bytes("k1") });
+        } catch (error) {
+          if (!(error instanceof StoreError && error.code === "Unavailable")) throw error;
+        }
+    };
+    const go = async (value: string) => {
+      let answer: number | undefined;
+      // One that was in doubt is looked for.
+      while (answer === undefined)
+        try {
+          answer = (await store.txn(of(put("k1", value)))).revision;
+        } catch (error) {
+          if (!(error instanceof StoreError && error.code === "Unavailable")) throw error;
+          const [kv] = (await read()).kvs;
+          if (kv !== undefined && text(kv.value) === value) answer = kv.modRevision;
+        }
+      if (!revisions.includes(answer)) revisions.push(answer);
+      await until(() => watched.batches.at(-1)?.revision === answer);
+    };
+    await first?.kill();
+    await go("the first was killed");
+    await first?.launch();
+    second?.signal("SIGSTOP");
+    await read();
+    await go("the second stands still");
+    second?.signal("SIGCONT");
+    await go("it goes on");
+    await third?.kill();
+    await go("the third was killed");
+    expect(watched.reasons).toEqual([]);
+    const seen = watched.batches.map(({ revision }) => revision);
+    expect(seen).toEqual([...new Set(seen)].sort((a, b) => a - b));
+    for (const revision of revisions) expect(seen).toContain(revision);
+  });
+
+  test("ends the watches of a member that has lost the others; they go on when it has them again", async () => {
+    const [first, ...others] = members;
+    const reasons: string[] = [];
+    const store = await open(first?.url ?? "", {
+      openChannel: (options) => heard(openChannel(options), (error) => reasons.push(error?.message ?? "")),
+    });
+    const watched = follow(store, 2);
+    await store.txn(of(put("k1", "1")));
+    await until(() => watched.batches.length === 1);
+    for (const member of others) await member.kill();
+    await until(() => reasons.some((reason) => reason.includes("no leader")));
+    for (const member of others) await member.launch();
+    await store.range(all);
+    const { revision } = await store.txn(of(put("k1", "2")));
+    await until(() => watched.batches.length >= 2);
+    expect(watched.batches.map((batch) => batch.revision)).toEqual([2, revision]);
+    expect(watched.reasons).toEqual([]);
+  });
+});
+
+test.skipIf(Bun.which("etcd") === null)(
+  "an etcd without space refuses writes with NoSpace, and the status says so (needs etcd)",
+  async () => {
+    const etcd = await RealEtcd.start({ flags: ["--quota-backend-bytes", "1000000"] });
+    ends.push(() => etcd.dispose());
+    const store = await open(etcd.url, { statusEveryMs: 50 });
+    let code = "done";
+    // etcd measures now and then.
+    while (code === "done") code = await codeOf(store.txn(of(put("k1", new Uint8Array(200_000)))));
+    expect(code).toBe("NoSpace");
+    await until(() => store.status().alarm === "NOSPACE");
+    expect(store.status().bytesOnDisk).toBeGreaterThan(200_000);
+    // Reads and deletions go on.
+    expect((await store.range(all)).kvs).toHaveLength(1);
+    await store.txn(of({ type: "deleteRange", ...all }));
+  },
+);
+
+test("an etcd that cannot be reached is named, with the reason", async () => {
+  const url = `http://127.0.0.1:${await freePort()}`;
+  await expect(open(url, { startTimeoutMs: 300 })).rejects.toThrow(
+    new RegExp(`Cannot use the etcd at ${url}: Cannot connect: .*ECONNREFUSED`),
+  );
+});
+
+test("an etcd that is too old is refused", async () => {
+  const { request, response, path } = methods.status;
+  const handle = (message: Uint8Array) => {
+    request.decode(message);
+    return response.encode({ version: "3.3.25" });
+  };
+  const server = await serveGrpc({
+    listen: { address: "127.0.0.1", port: 0 },
+    tls: undefined,
+    methods: new Map([[path, { kind: "unary", handle }]]),
+    log: silentLog,
+    clock: realClock,
+  });
+  ends.push(() => server.close(0));
+  await expect(open(`http://127.0.0.1:${server.port}`)).rejects.toThrow(
+    "is version 3.3.25, but 3.4 or later is required",
+  );
+});
+
+describe.skipIf(Bun.which("etcd") === null)("An etcd with TLS (needs etcd)", () => {
+  let directory: string;
+  let etcd: RealEtcd;
+  let authority: KeyPair;
+  let client: KeyPair;
+  const pki = realPki(realClock, realRandom);
+
+  beforeAll(async () => {
+    directory = mkdtempSync(join(tmpdir(), "wherry-etcd-tls-"));
+    authority = await pki.createAuthority("etcd-ca", 30);
+    const common = { validDays: 30, ipAddresses: ["127.0.0.1"] };
+    const server = await pki.issue(authority, { ...common, commonName: "etcd", usages: ["server", "client"] });
+    client = await pki.issue(authority, { ...common, commonName: "wherry", usages: ["client"] });
+    const file = (name: string, content: string) => {
+      const path = join(directory, name);
+      writeFileSync(path, content, { mode: 0o600 });
+      return path;
+    };
+    etcd = await RealEtcd.start({
+      tls: {
+        certificate: file("server.crt", server.certificatePem),
+        key: file("server.key", server.privateKeyPem),
+        clientAuthority: file("ca.crt", authority.certificatePem),
+      },
+    });
+  });
+  afterAll(async () => {
+    await etcd?.dispose();
+    rmSync(directory, { recursive: true, force: true });
+  });
+
+  test("lets in who has a certificate", async () => {
+    const tls = {
+      authority: authority.certificatePem,
+      certificate: client.certificatePem,
+      key: client.privateKeyPem,
+    };
+    const store = await open(etcd.url, { tls });
+    await store.txn(of(put("k1", "1")));
+    expect((await store.range(all)).kvs).toHaveLength(1);
+  });
+
+  test("is not believed when its authority is another one, and that is said at once", async () => {
+    const other = await pki.createAuthority("other-ca", 30);
+    await expect(open(etcd.url, { tls: { authority: other.certificatePem } })).rejects.toThrow(/certificate/);
+  });
+
+  test("refuses who has no certificate", async () => {
+    const tls = { authority: authority.certificatePem };
+    await expect(open(etcd.url, { tls, startTimeoutMs: 1000 })).rejects.toThrow(`Cannot use the etcd at ${etcd.url}`);
+  });
+});

@@ -1,0 +1,57 @@
+import { afterAll, describe, setDefaultTimeout } from "bun:test";
+import { sleep } from "../../../env/clock.ts";
+import { realClock } from "../../../env/real/clock.ts";
+import type { Store } from "../../store.ts";
+import { storeContract } from "../../store_contract.ts";
+import { EtcdSupply, type RealEtcd, realEffects } from "../etcd.test_support.ts";
+import { faceUnderTest } from "../server/server.test_support.ts";
+import { openEtcdStore } from "./store.ts";
+
+setDefaultTimeout(15_000);
+
+const supply = new EtcdSupply();
+afterAll(() => supply.dispose());
+
+const openOn = (etcd: RealEtcd): Promise<Store> =>
+  openEtcdStore({ ...realEffects, endpoints: [etcd.url], name: "test", compaction: "off" });
+
+describe.skipIf(Bun.which("etcd") === null)("on a real server (needs etcd)", () => {
+  storeContract("The store on an etcd", async () => {
+    const etcd = await supply.take();
+    let store = await openOn(etcd);
+    return {
+      store,
+      elapse: (ms) => sleep(realClock, ms),
+      reopen: async () => {
+        await store.close();
+        await etcd.kill("SIGTERM");
+        await etcd.launch();
+        store = await openOn(etcd);
+        return store;
+      },
+      dispose: async () => {
+        await store.close();
+        await etcd.dispose();
+      },
+    };
+  });
+});
+
+/** etcd's services as Wherry serves them, and the client of etcd: what either lacks, the other shows. */
+storeContract("The store on a Wherry's etcd port", async () => {
+  const face = await faceUnderTest();
+  const store = await openEtcdStore({
+    ...realEffects,
+    endpoints: [`http://127.0.0.1:${face.server.port}`],
+    name: "test",
+    compaction: "off",
+  });
+  return {
+    store,
+    elapse: (ms) => sleep(realClock, ms),
+    dispose: async () => {
+      await store.close();
+      await face.close();
+    },
+  };
+});

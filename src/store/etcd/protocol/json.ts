@@ -1,0 +1,127 @@
+/** Messages as JSON, as etcd's gateway has them: proto3's mapping, with the names of the .proto files. */
+import { Buffer } from "node:buffer";
+import { type Field, type FieldType, type Message, protoNameOf } from "../../../protocols/protobuf/schema.ts";
+
+/** A request that is not the message that it should be; the text says which member, and what it must be. */
+export class MalformedJson extends Error {
+  override readonly name = "MalformedJson";
+}
+
+type Members = Readonly<Record<string, unknown>>;
+
+function isMembers(value: unknown): value is Members {
+  return typeof value === "object" && value !== null && !Array.isArray(value) && !(value instanceof Uint8Array);
+}
+
+/** What is its default is left out; 64-bit numbers are strings, bytes base64, enums names. */
+export function toJson(message: Message, value: unknown): Members {
+  const members: Record<string, unknown> = {};
+  if (!isMembers(value)) throw new TypeError(`Cannot write ${typeof value} as ${message.name}`);
+  for (const [member, field] of Object.entries(message.fields)) {
+    const json = fieldToJson(field, value[member]);
+    if (json !== undefined) members[protoNameOf(member, field)] = json;
+  }
+  return members;
+}
+
+function fieldToJson({ of, repeated, inOneof }: Field, value: unknown): unknown {
+  if (value === undefined) return undefined;
+  if (repeated)
+    return Array.isArray(value) && value.length > 0 ? value.map((item) => valueToJson(of, item)) : undefined;
+  return inOneof || !isDefault(of, value) ? valueToJson(of, value) : undefined;
+}
+
+function isDefault(of: FieldType, value: unknown): boolean {
+  if (of.type === "enum") return value === of.names[0];
+  if (value instanceof Uint8Array) return value.length === 0;
+  return value === 0 || value === 0n || value === false || value === "";
+}
+
+function valueToJson(of: FieldType, value: unknown): unknown {
+  if (of.type === "message") return toJson(of.message(), value);
+  if (value instanceof Uint8Array) return Buffer.from(value.buffer, value.byteOffset, value.length).toString("base64");
+  return of.type === "int64" || of.type === "uint64" ? String(value) : value;
+}
+
+/** Takes names as in the .proto files and in lowerCamelCase, enums by name or number, 64-bit numbers with and without quotes. */
+export function fromJson(message: Message, json: unknown, path = ""): Members {
+  if (!isMembers(json)) throw new MalformedJson(`${path || message.name} must be an object`);
+  const value: Record<string, unknown> = {};
+  for (const [name, item] of Object.entries(json)) {
+    const found = fieldsByName(message).get(name);
+    if (found === undefined) throw new MalformedJson(`unknown field "${name}" in ${message.name}`);
+    if (item === null) continue;
+    const at = path === "" ? name : `${path}.${name}`;
+    value[found.member] = fieldFromJson(found.field, item, at);
+  }
+  return value;
+}
+
+const known = new WeakMap<Message, ReadonlyMap<string, { readonly member: string; readonly field: Field }>>();
+
+function fieldsByName(message: Message) {
+  const present = known.get(message);
+  if (present !== undefined) return present;
+  const made = new Map<string, { readonly member: string; readonly field: Field }>();
+  for (const [member, field] of Object.entries(message.fields)) {
+    const name = protoNameOf(member, field);
+    for (const spelling of [name, name.replace(/_([a-z])/g, (_, letter: string) => letter.toUpperCase())])
+      made.set(spelling, { member, field });
+  }
+  known.set(message, made);
+  return made;
+}
+
+function fieldFromJson({ of, repeated }: Field, json: unknown, path: string): unknown {
+  if (!repeated) return valueFromJson(of, json, path);
+  if (!Array.isArray(json)) throw new MalformedJson(`${path} must be a list`);
+  return json.map((item: unknown, at) => valueFromJson(of, item, `${path}[${at}]`));
+}
+
+function valueFromJson(of: FieldType, json: unknown, path: string): unknown {
+  switch (of.type) {
+    case "message":
+      return fromJson(of.message(), json, path);
+    case "bytes":
+      return bytesFromJson(json, path);
+    case "string":
+      if (typeof json === "string") return json;
+      throw new MalformedJson(`${path} must be a string`);
+    case "bool":
+      if (typeof json === "boolean") return json;
+      throw new MalformedJson(`${path} must be true or false`);
+    case "enum": {
+      const name = typeof json === "number" ? of.names[json] : json;
+      if (typeof name === "string" && of.names.includes(name)) return name;
+      throw new MalformedJson(`${path} must be one of ${of.names.join(", ")}, or its number`);
+    }
+    case "uint32":
+      return Number(integerFromJson(json, path, 0n, 0xffff_ffffn));
+    case "int64":
+    case "uint64": {
+      const unsigned = of.type === "uint64";
+      const value = integerFromJson(json, path, unsigned ? 0n : -(2n ** 63n), 2n ** (unsigned ? 64n : 63n) - 1n);
+      if (of.big) return value;
+      // Revisions and counts: beyond this there are none.
+      const limit = BigInt(Number.MAX_SAFE_INTEGER);
+      return Number(value > limit ? limit : value < -limit ? -limit : value);
+    }
+  }
+}
+
+const base64 = /^[A-Za-z0-9+/_-]*={0,2}$/;
+
+function bytesFromJson(json: unknown, path: string): Uint8Array {
+  if (typeof json !== "string" || !base64.test(json)) throw new MalformedJson(`${path} must be base64-encoded bytes`);
+  return Buffer.from(json, "base64");
+}
+
+function integerFromJson(json: unknown, path: string, least: bigint, most: bigint): bigint {
+  if (typeof json === "number" && !Number.isSafeInteger(json))
+    throw new MalformedJson(`${path} must be an integer, quoted if it is larger than 2^53`);
+  if (typeof json !== "number" && !(typeof json === "string" && /^-?\d{1,20}$/.test(json)))
+    throw new MalformedJson(`${path} must be an integer`);
+  const value = BigInt(json);
+  if (value < least || value > most) throw new MalformedJson(`${path} must be from ${least} to ${most}`);
+  return value;
+}

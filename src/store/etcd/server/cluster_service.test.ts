@@ -1,0 +1,212 @@
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { createHash } from "node:crypto";
+import { GrpcError, grpcCodes } from "../../../protocols/grpc/grpc.ts";
+import type { Message } from "../../../protocols/protobuf/schema.ts";
+import type { ClusterStore, Member } from "../../cluster.ts";
+import { StoreError } from "../../store.ts";
+import { type Method, methods } from "../protocol/services.ts";
+import { clusterCalls } from "./cluster_service.ts";
+import { ask, bytes, type FaceUnderTest, faceUnderTest, refusalTo, TestStream } from "./server.test_support.ts";
+
+let face: FaceUnderTest;
+beforeAll(async () => {
+  face = await faceUnderTest();
+  await ask(face, methods.put, { key: bytes("a"), value: bytes("1") });
+});
+afterAll(() => face.close());
+
+/** A store that has these members, and refuses what it is told to refuse. */
+function storeOf(members: readonly Member[], change: Partial<ClusterStore> = {}): ClusterStore {
+  const own = new Map(Object.entries({ members: () => members, ...change }));
+  return new Proxy(face.store, {
+    get(store, key) {
+      if (own.has(String(key))) return own.get(String(key));
+      const member: unknown = Reflect.get(store, key, store);
+      return typeof member === "function" ? member.bind(store) : member;
+    },
+  });
+}
+
+async function askOf<Request, Response>(
+  store: ClusterStore,
+  method: Method<Message<unknown, Request>, Message<Response, never>>,
+  request: Request,
+): Promise<Response> {
+  const call = new Map(clusterCalls(store)).get(method.path);
+  if (call?.kind !== "unary") throw new Error(`${method.path} has one answer`);
+  return method.response.decode(
+    await call.handle(method.request.encode(request), { onCancel: () => undefined, header: () => undefined }),
+  );
+}
+
+const member = (id: bigint, role: Member["role"], clientUrls: string[] = []): Member => ({
+  id,
+  name: `n${id}`,
+  peerAddresses: [`192.0.2.${id}:2380`],
+  clientUrls: [`https://192.0.2.${id}:6443`, ...clientUrls],
+  publicKey: `key ${id}`,
+  role,
+});
+
+describe("Cluster", () => {
+  test("members are listed with the URLs of their etcd ports", async () => {
+    const store = storeOf([member(1n, "voter", ["etcd://192.0.2.1:2379"]), member(2n, "learner")]);
+    expect((await askOf(store, methods.memberList, { linearizable: true })).members).toEqual([
+      {
+        id: 1n,
+        name: "n1",
+        peerUrls: ["https://192.0.2.1:2380"],
+        clientUrls: ["https://192.0.2.1:2379"],
+        isLearner: false,
+      },
+      { id: 2n, name: "n2", peerUrls: ["https://192.0.2.2:2380"], clientUrls: [], isLearner: true },
+    ]);
+  });
+
+  test("a member is not added here, and the answer says how it is", async () => {
+    const refused = await refusalTo(ask(face, methods.memberAdd, { peerUrls: ["https://192.0.2.9:2380"] }));
+    expect(refused?.code).toBe(grpcCodes.failedPrecondition);
+    expect(refused?.text).toContain("wherry token create");
+  });
+
+  test("a member is removed, renamed where it listens, and promoted; what cannot be is refused in etcd's words", async () => {
+    const done: string[] = [];
+    const cannot = () => Promise.reject(new StoreError("InvalidArgument", "it cannot be"));
+    const members = [member(1n, "voter"), member(2n, "learner")];
+    const store = storeOf(members, {
+      memberRemove: async (id) => void done.push(`remove ${id}`),
+      memberPromote: async (id) => void done.push(`promote ${id}`),
+      memberUpdate: async (id, { peerAddresses }) => void done.push(`update ${id} ${peerAddresses}`),
+    });
+    await askOf(store, methods.memberRemove, { id: 1n });
+    await askOf(store, methods.memberPromote, { id: 2n });
+    await askOf(store, methods.memberUpdate, { id: 1n, peerUrls: ["https://192.0.2.7:2380"] });
+    expect(done).toEqual(["remove 1", "promote 2", "update 1 192.0.2.7:2380"]);
+
+    const strict = storeOf(members, { memberRemove: cannot, memberPromote: cannot });
+    const refusals = [
+      [askOf(store, methods.memberRemove, { id: 9n }), grpcCodes.notFound, "etcdserver: member not found"],
+      [askOf(store, methods.memberPromote, { id: 9n }), grpcCodes.notFound, "etcdserver: member not found"],
+      [
+        askOf(store, methods.memberPromote, { id: 1n }),
+        grpcCodes.failedPrecondition,
+        "etcdserver: can only promote a learner member",
+      ],
+      [
+        askOf(strict, methods.memberPromote, { id: 2n }),
+        grpcCodes.failedPrecondition,
+        "etcdserver: can only promote a learner member which is in sync with leader",
+      ],
+      [
+        askOf(strict, methods.memberRemove, { id: 1n }),
+        grpcCodes.failedPrecondition,
+        "etcdserver: re-configuration failed due to not enough started members",
+      ],
+      [
+        askOf(store, methods.memberUpdate, { id: 1n, peerUrls: ["192.0.2.7"] }),
+        grpcCodes.invalidArgument,
+        "etcdserver: given member URLs are invalid",
+      ],
+    ] as const;
+    for (const [work, code, text] of refusals) expect(await refusalTo(work)).toEqual({ code, text });
+  });
+});
+
+describe("Maintenance", () => {
+  test("the status has the store's figures, and what is wrong", async () => {
+    const status = await ask(face, methods.status, {});
+    const own = face.store.status();
+    expect(status).toMatchObject({
+      leader: own.memberId,
+      raftTerm: own.term,
+      raftAppliedIndex: own.appliedIndex,
+      isLearner: false,
+      errors: [],
+    });
+    expect(status.dbSizeInUse).toBe(own.bytesInUse);
+    const ill = storeOf([member(1n, "learner")], {
+      status: () => ({ ...own, memberId: 1n, leaderId: 0n }),
+      alarms: () => [{ alarm: "NOSPACE", member: 1n }],
+    });
+    expect(await askOf(ill, methods.status, {})).toMatchObject({
+      errors: ["memberID:1 alarm:NOSPACE ", "etcdserver: no leader"],
+      isLearner: true,
+    });
+  });
+
+  test("alarms are listed and cleared, by kind and member", async () => {
+    let standing: { alarm: "NOSPACE" | "CORRUPT"; member: bigint }[] = [
+      { alarm: "NOSPACE", member: 1n },
+      { alarm: "CORRUPT", member: 0n },
+    ];
+    const store = storeOf([], {
+      alarms: () => standing,
+      clearAlarm: async ({ alarm, member }) => {
+        standing = standing.filter((other) => other.alarm !== alarm || other.member !== member);
+      },
+    });
+    const all = [
+      { memberId: 1n, alarm: "NOSPACE" as const },
+      { memberId: 0n, alarm: "CORRUPT" as const },
+    ];
+    expect((await askOf(store, methods.alarm, {})).alarms).toEqual(all);
+    expect((await askOf(store, methods.alarm, { alarm: "CORRUPT" })).alarms).toEqual(all.slice(1));
+    const clear = { action: "DEACTIVATE", memberId: 1n, alarm: "NOSPACE" } as const;
+    expect((await askOf(store, methods.alarm, clear)).alarms).toEqual(all.slice(0, 1));
+    expect((await askOf(store, methods.alarm, { ...clear, memberId: 7n })).alarms).toEqual([]);
+    expect(standing).toEqual([{ alarm: "CORRUPT", member: 0n }]);
+    expect(await refusalTo(askOf(store, methods.alarm, { ...clear, action: "ACTIVATE" }))).toMatchObject({
+      code: grpcCodes.unimplemented,
+    });
+  });
+
+  test("hashes are those of the store", async () => {
+    const own = await face.store.hashKv(0);
+    expect(await ask(face, methods.hashKv, {})).toMatchObject({ hash: own.hash, compactRevision: 0 });
+    expect((await ask(face, methods.hash, {})).hash).toBe(own.hash);
+    expect(await refusalTo(ask(face, methods.hashKv, { revision: 10_000 }))).toEqual({
+      code: grpcCodes.outOfRange,
+      text: "etcdserver: mvcc: required revision is a future revision",
+    });
+    expect((await ask(face, methods.defragment, {})).header?.memberId).toBe(face.store.status().memberId);
+  });
+
+  test("a snapshot is the store's backup, whole sectors of it, and their SHA-256", async () => {
+    const stream = new TestStream(face, methods.snapshot);
+    stream.send({});
+    stream.halfClose();
+    const all = Buffer.concat((await stream.rest()).map(({ blob }) => blob));
+    expect(all.length % 512).toBe(32);
+    const [backup, hash] = [all.subarray(0, -32), all.subarray(-32)];
+    expect(createHash("sha256").update(backup).digest().equals(hash)).toBe(true);
+    const pieces: Uint8Array[] = [];
+    for await (const piece of face.store.backup()) pieces.push(piece);
+    const expected = Buffer.concat(pieces);
+    expect(backup.subarray(0, expected.length).equals(expected)).toBe(true);
+    expect(backup.subarray(expected.length).every((byte) => byte === 0)).toBe(true);
+    expect(backup.length - expected.length).toBeLessThan(512);
+  });
+
+  test("the lead goes to who has a vote, and to nobody else", async () => {
+    let to = 0n;
+    const store = storeOf([member(1n, "voter"), member(2n, "learner"), member(3n, "witness")], {
+      moveLeader: async (id) => {
+        to = id;
+      },
+    });
+    await askOf(store, methods.moveLeader, { targetId: 1n });
+    expect(to).toBe(1n);
+    for (const targetId of [2n, 3n, 9n]) {
+      const refused = await askOf(store, methods.moveLeader, { targetId }).catch((error: unknown) => error);
+      expect(refused).toEqual(new GrpcError(grpcCodes.failedPrecondition, "etcdserver: bad leader transferee"));
+    }
+    const silent = storeOf([member(1n, "voter")], {
+      moveLeader: () => Promise.reject(new StoreError("InvalidArgument", "it does not answer")),
+    });
+    const late = "etcdserver: request timed out, leader transfer took too long";
+    expect(await refusalTo(askOf(silent, methods.moveLeader, { targetId: 1n }))).toEqual({
+      code: grpcCodes.unknown,
+      text: late,
+    });
+  });
+});

@@ -1,0 +1,172 @@
+/** etcd's Cluster and Maintenance services on a store. */
+import { createHash } from "node:crypto";
+import { GrpcError, grpcCodes } from "../../../protocols/grpc/grpc.ts";
+import type { Encodable } from "../../../protocols/protobuf/schema.ts";
+import { type ClusterStore, etcdScheme, type Member } from "../../cluster.ts";
+import { StoreError } from "../../store.ts";
+import type * as messages from "../protocol/cluster_messages.ts";
+import { type Refusal, refusal } from "../protocol/errors.ts";
+import { methods } from "../protocol/services.ts";
+import { type Answers, type Call, serverStreamCall, unaryCall } from "./handlers.ts";
+import { headerOf } from "./header.ts";
+
+/** The etcd whose ways the faces follow: clients choose by it what they may ask. */
+export const etcdVersion = "3.4.31";
+
+export function clusterCalls(store: ClusterStore): Call[] {
+  const headerAndMembers = () => ({ header: headerOf(store), members: store.members().map(memberOf) });
+  return [
+    unaryCall(store, methods.memberList, async ({ linearizable }) => {
+      if (linearizable) await store.range({ key: new Uint8Array([0]), countOnly: true });
+      return headerAndMembers();
+    }),
+    unaryCall(store, methods.memberAdd, () => {
+      throw new GrpcError(
+        grpcCodes.failedPrecondition,
+        "wherry: members are identified by key, not by URL. To add a server, create a token (wherry token create) and start the new server with it (wherry up --server URL --token TOKEN)",
+      );
+    }),
+    unaryCall(store, methods.memberRemove, async ({ id }) => {
+      knownMember(store, id);
+      await refusedAs(store.memberRemove(id), "memberNotEnoughStarted");
+      return headerAndMembers();
+    }),
+    unaryCall(store, methods.memberUpdate, async ({ id, peerUrls }) => {
+      knownMember(store, id);
+      await store.memberUpdate(id, { peerAddresses: peerUrls.map(peerAddressOf) });
+      return headerAndMembers();
+    }),
+    unaryCall(store, methods.memberPromote, async ({ id }) => {
+      if (knownMember(store, id).role !== "learner") throw refusal("memberNotLearner");
+      await refusedAs(store.memberPromote(id), "learnerNotReady");
+      return headerAndMembers();
+    }),
+    ...maintenanceCalls(store),
+  ];
+}
+
+function maintenanceCalls(store: ClusterStore): Call[] {
+  return [
+    unaryCall(store, methods.status, () => statusOf(store)),
+    unaryCall(store, methods.alarm, ({ action, memberId, alarm }) => answerAlarm(store, action, memberId, alarm)),
+    // True: what was compacted is given back as it goes, and there is no more to do.
+    unaryCall(store, methods.defragment, () => ({ header: headerOf(store) })),
+    unaryCall(store, methods.hash, async () => {
+      const { hash, revision } = await store.hashKv(0);
+      return { header: headerOf(store, revision), hash };
+    }),
+    unaryCall(store, methods.hashKv, async ({ revision: asked }) => {
+      const { hash, revision, compactRevision } = await store.hashKv(asked);
+      return { header: headerOf(store, revision), hash, compactRevision };
+    }),
+    serverStreamCall(store, methods.snapshot, (_request, answers) => sendBackup(store, answers)),
+    unaryCall(store, methods.moveLeader, async ({ targetId }) => {
+      if (!store.members().some(({ id, role }) => id === targetId && role === "voter"))
+        throw refusal("badLeaderTransferee");
+      await refusedAs(store.moveLeader(targetId), "leaderTransferTimeout");
+      return { header: headerOf(store) };
+    }),
+  ];
+}
+
+function memberOf({ id, name, peerAddresses, clientUrls, role }: Member): Encodable<typeof messages.member> {
+  return {
+    id,
+    name,
+    peerUrls: peerAddresses.map((address) => `https://${address}`),
+    clientUrls: clientUrls
+      .filter((url) => url.startsWith(etcdScheme))
+      .map((url) => `https:${url.slice(etcdScheme.length)}`),
+    isLearner: role === "learner",
+  };
+}
+
+function peerAddressOf(text: string): string {
+  const url = URL.parse(text);
+  if (url === null || url.protocol !== "https:" || url.port === "" || url.pathname !== "/")
+    throw refusal("memberBadUrls");
+  return url.host;
+}
+
+function knownMember(store: ClusterStore, id: bigint): Member {
+  const member = store.members().find((member) => member.id === id);
+  if (member === undefined) throw refusal("memberNotFound");
+  return member;
+}
+
+async function refusedAs(work: Promise<void>, name: Refusal): Promise<void> {
+  try {
+    await work;
+  } catch (error) {
+    if (error instanceof StoreError && error.code === "InvalidArgument") throw refusal(name, error);
+    throw error;
+  }
+}
+
+function statusOf(store: ClusterStore): Encodable<typeof messages.statusResponse> {
+  const status = store.status();
+  const errors = store.alarms().map(({ alarm, member }) => `memberID:${member} alarm:${alarm} `);
+  if (status.leaderId === 0n) errors.push("etcdserver: no leader");
+  return {
+    header: headerOf(store),
+    version: etcdVersion,
+    dbSize: status.bytesOnDisk,
+    leader: status.leaderId,
+    raftIndex: status.commitIndex,
+    raftTerm: status.term,
+    raftAppliedIndex: status.appliedIndex,
+    errors,
+    dbSizeInUse: status.bytesInUse,
+    isLearner: store.members().some(({ id, role }) => id === status.memberId && role === "learner"),
+  };
+}
+
+async function answerAlarm(
+  store: ClusterStore,
+  action: "GET" | "ACTIVATE" | "DEACTIVATE",
+  memberId: bigint,
+  kind: "NONE" | "NOSPACE" | "CORRUPT",
+): Promise<Encodable<typeof messages.alarmResponse>> {
+  const shown = () =>
+    store
+      .alarms()
+      .filter(({ alarm }) => kind === "NONE" || alarm === kind)
+      .map(({ alarm, member }) => ({ alarm, memberId: member }));
+  if (action === "GET") return { header: headerOf(store), alarms: shown() };
+  if (action === "ACTIVATE")
+    throw new GrpcError(
+      grpcCodes.unimplemented,
+      "wherry: alarms cannot be raised manually. The store raises them when its quota is exceeded or its members' data is inconsistent",
+    );
+  const standing = shown().filter((alarm) => alarm.memberId === memberId);
+  for (const { alarm } of standing) await store.clearAlarm({ alarm, member: memberId });
+  return { header: headerOf(store), alarms: standing };
+}
+
+/** What a client's snapshot must end with: etcdctl looks for a size of 512 n + 32. */
+const sectorBytes = 512;
+const pieceBytes = 64 * 1024;
+
+/**
+ * Wherry's own backup, then zeros up to a whole sector, then the SHA-256 of all of that. How much is to come is not known, and
+ * `remainingBytes` stays 0.
+ */
+async function sendBackup(
+  store: ClusterStore,
+  answers: Answers<Encodable<typeof messages.snapshotResponse>>,
+): Promise<void> {
+  const hash = createHash("sha256");
+  let size = 0;
+  const send = async (bytes: Uint8Array) => {
+    size += bytes.length;
+    hash.update(bytes);
+    for (let at = 0; at < bytes.length && !answers.signal.aborted; at += pieceBytes)
+      await answers.send({ header: headerOf(store), blob: bytes.subarray(at, at + pieceBytes) });
+  };
+  for await (const bytes of store.backup()) {
+    await send(bytes);
+    if (answers.signal.aborted) return;
+  }
+  await send(new Uint8Array((sectorBytes - (size % sectorBytes)) % sectorBytes));
+  await answers.send({ header: headerOf(store), blob: hash.digest() });
+}

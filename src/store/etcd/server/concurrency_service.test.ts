@@ -1,0 +1,110 @@
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { realClock } from "../../../env/real/clock.ts";
+import { grpcCodes } from "../../../protocols/grpc/grpc.ts";
+import { methods } from "../protocol/services.ts";
+import { etcdCalls } from "./all_services.ts";
+import { ask, bytes, type FaceUnderTest, faceUnderTest, refusalTo, TestStream, text } from "./server.test_support.ts";
+
+let face: FaceUnderTest;
+beforeAll(async () => {
+  face = await faceUnderTest();
+});
+afterAll(() => face.close());
+
+let names = 0;
+const fresh = () => bytes(`r${++names}`);
+const grant = async () => (await ask(face, methods.leaseGrant, { ttl: 60 })).id;
+const keysUnder = async (name: Uint8Array) => {
+  const [key, rangeEnd] = [`${text(name)}/`, `${text(name)}0`].map(bytes);
+  return (await ask(face, methods.range, { key, rangeEnd })).kvs.map(({ key }) => text(key));
+};
+/** Until so many are in the queue for a name. */
+async function queue(name: Uint8Array, length: number): Promise<void> {
+  while ((await keysUnder(name)).length !== length);
+}
+
+describe("Lock", () => {
+  test("who has the lock, asks again and goes away in the middle of that still has it", async () => {
+    const name = fresh();
+    const lease = await grant();
+    const { key } = await ask(face, methods.lock, { name, lease });
+    const lock = etcdCalls(face.store, realClock).get(methods.lock.path);
+    if (lock?.kind !== "unary") throw new Error("a lock is asked for once");
+    const again = lock.handle(methods.lock.request.encode({ name, lease }), {
+      onCancel: (gone) => gone(),
+      header: () => undefined,
+    });
+    await Promise.allSettled([again]);
+    expect(await keysUnder(name)).toEqual([text(key)]);
+  });
+
+  test("one holds the lock, the next waits until it is let go", async () => {
+    const name = fresh();
+    const [first, second] = [await grant(), await grant()];
+    const { key } = await ask(face, methods.lock, { name, lease: first });
+    expect(text(key)).toBe(`${text(name)}/${first.toString(16)}`);
+    // Who has it has it.
+    expect((await ask(face, methods.lock, { name, lease: first })).key).toEqual(key);
+    let got = false;
+    const waiting = ask(face, methods.lock, { name, lease: second }).then((answer) => {
+      got = true;
+      return answer;
+    });
+    await queue(name, 2);
+    expect(got).toBe(false);
+    await ask(face, methods.unlock, { key });
+    expect(text((await waiting).key)).toBe(`${text(name)}/${second.toString(16)}`);
+  });
+
+  test("who gives up waiting leaves the queue, and a lease that ends lets go", async () => {
+    const name = fresh();
+    const [first, second] = [await grant(), await grant()];
+    await ask(face, methods.lock, { name, lease: first });
+    const request = methods.lock.request.encode({ name, lease: second });
+    const impatient = face.channel.unary(methods.lock.path, request, { timeoutMs: 50 });
+    expect(await refusalTo(impatient)).toMatchObject({ code: grpcCodes.deadlineExceeded });
+    await queue(name, 1);
+    const third = ask(face, methods.lock, { name });
+    await queue(name, 2);
+    await ask(face, methods.leaseRevoke, { id: first });
+    expect(await keysUnder(name)).toEqual([text((await third).key)]);
+  });
+});
+
+describe("Election", () => {
+  test("a leader is elected, speaks, is observed, resigns, and is followed by who waited", async () => {
+    const name = fresh();
+    expect(await refusalTo(ask(face, methods.leader, { name }))).toEqual({
+      code: grpcCodes.unknown,
+      text: "election: no leader",
+    });
+    const observer = new TestStream(face, methods.observe);
+    observer.send({ name });
+    const [first, second] = [await grant(), await grant()];
+    const { leader } = await ask(face, methods.campaign, { name, lease: first, value: bytes("one") });
+    expect(text((await observer.next()).kv?.value)).toBe("one");
+    const waiting = ask(face, methods.campaign, { name, lease: second, value: bytes("two") });
+    await queue(name, 2);
+    const values = Array.from({ length: 20 }, (_, at) => `uno ${at}`);
+    for (const value of [...values, "uno"]) await ask(face, methods.proclaim, { leader, value: bytes(value) });
+    for (const value of [...values, "uno"]) expect(text((await observer.next()).kv?.value)).toBe(value);
+    expect(text((await ask(face, methods.leader, { name })).kv?.value)).toBe("uno");
+    await ask(face, methods.resign, { leader });
+    expect((await waiting).leader?.lease).toBe(second);
+    expect(text((await observer.next()).kv?.value)).toBe("two");
+    expect(await refusalTo(ask(face, methods.proclaim, { leader, value: bytes("x") }))).toEqual({
+      code: grpcCodes.unknown,
+      text: "election: not leader",
+    });
+    observer.cancel();
+  });
+});
+
+test("health: serving while there is a leader; other services are not known", async () => {
+  expect((await ask(face, methods.healthCheck, {})).status).toBe("SERVING");
+  expect(await refusalTo(ask(face, methods.healthCheck, { service: "x" }))).toMatchObject({ code: grpcCodes.notFound });
+  const stream = new TestStream(face, methods.healthWatch);
+  stream.send({});
+  expect((await stream.next()).status).toBe("SERVING");
+  stream.cancel();
+});

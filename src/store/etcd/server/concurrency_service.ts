@@ -1,0 +1,263 @@
+/** etcd's Lock and Election services, and grpc.health.v1, on a store. */
+import { Buffer } from "node:buffer";
+import type { Clock } from "../../../env/clock.ts";
+import { sleep } from "../../../env/clock.ts";
+import { GrpcError, grpcCodes, type UnaryCall } from "../../../protocols/grpc/grpc.ts";
+import type { Encodable } from "../../../protocols/protobuf/schema.ts";
+import type { ClusterStore } from "../../cluster.ts";
+import type { KeyRange, KeyValue, Operation, RangeRequest, StoreError, TxnRequest, WatchEvent } from "../../store.ts";
+import type * as messages from "../protocol/concurrency_messages.ts";
+import { refusal } from "../protocol/errors.ts";
+import { methods } from "../protocol/services.ts";
+import { type Answers, type Call, serverStreamCall, unaryCall } from "./handlers.ts";
+import { headerOf } from "./header.ts";
+
+const noBytes = new Uint8Array(0);
+/** Of a lease that the client has not brought, as etcd. */
+const ownLeaseSeconds = 60;
+
+/**
+ * Who waits for a name has a key under it, with a lease; who has the oldest key has the name. As etcd's recipes do it, so that
+ * clients who do it themselves (etcdctl lock, elect) and those who call these services wait for each other.
+ */
+export function recipeCalls(store: ClusterStore): Call[] {
+  const notLeader = () => new GrpcError(grpcCodes.unknown, "election: not leader");
+  const noLeaderGiven = () => new GrpcError(grpcCodes.unknown, '"leader" field must be provided');
+  return [
+    unaryCall(store, methods.lock, async ({ name, lease }, call) => {
+      const { key } = await acquire(store, name, lease, noBytes, call);
+      return { header: headerOf(store), key };
+    }),
+    unaryCall(store, methods.unlock, async ({ key }) => {
+      if (key.length === 0) throw refusal("emptyKey");
+      const { revision } = await store.txn({ compare: [], success: [{ type: "deleteRange", key }], failure: [] });
+      return { header: headerOf(store, revision) };
+    }),
+    unaryCall(store, methods.campaign, async ({ name, lease, value }, call) => {
+      const held = await acquire(store, name, lease, value, call);
+      return { header: headerOf(store), leader: { name, key: held.key, rev: held.createRevision, lease: held.lease } };
+    }),
+    unaryCall(store, methods.proclaim, async ({ leader, value }) => {
+      if (leader === undefined) throw noLeaderGiven();
+      const { key, rev, lease } = leader;
+      const { succeeded, revision } = await store.txn(ifHeld(key, rev, { type: "put", key, value, lease }));
+      if (!succeeded) throw notLeader();
+      return { header: headerOf(store, revision) };
+    }),
+    unaryCall(store, methods.leader, async ({ name }) => {
+      const { kv, revision } = await oldest(store, prefixOf(name));
+      if (kv === undefined) throw new GrpcError(grpcCodes.unknown, "election: no leader");
+      return { header: headerOf(store, revision), kv };
+    }),
+    serverStreamCall(store, methods.observe, ({ name }, answers) => observe(store, name, answers)),
+    unaryCall(store, methods.resign, async ({ leader }) => {
+      if (leader === undefined) throw noLeaderGiven();
+      const { key, rev } = leader;
+      const { revision } = await store.txn(ifHeld(key, rev, { type: "deleteRange", key }));
+      return { header: headerOf(store, revision) };
+    }),
+  ];
+}
+
+/** Done only while the key is the one of that creation. */
+function ifHeld(key: Uint8Array, createRevision: number, operation: Operation): TxnRequest {
+  if (key.length === 0) throw refusal("emptyKey");
+  const compare = { key, target: "create", result: "=", operand: createRevision } as const;
+  return { compare: [compare], success: [operation], failure: [] };
+}
+
+/** Everything under "NAME/". */
+function prefixOf(name: Uint8Array): Required<KeyRange> {
+  const key = Buffer.concat([name, Buffer.from("/")]);
+  const end = Buffer.from(key);
+  // The last byte is "/", which has a successor.
+  end[end.length - 1] = 0x30;
+  return { key, end };
+}
+
+/** Resolves when the name is held. When the caller goes away first, its place in the queue is given up. */
+async function acquire(
+  store: ClusterStore,
+  name: Uint8Array,
+  givenLease: bigint,
+  value: Uint8Array,
+  call: UnaryCall,
+): Promise<KeyValue> {
+  const ending = new AbortController();
+  call.onCancel(() => ending.abort());
+  const lease = givenLease === 0n ? (await store.leaseGrant(ownLeaseSeconds)).id : givenLease;
+  const prefix = prefixOf(name);
+  const key = Buffer.concat([prefix.key, Buffer.from(lease.toString(16))]);
+  const { own, isHeld } = await enqueue(store, prefix, key, lease, value);
+  // By a call before this one: whatever becomes of this one, that stays.
+  if (isHeld) return own;
+  try {
+    await untilOldest(store, prefix, own, ending.signal);
+    const held = (await store.range({ key })).kvs[0];
+    if (held?.createRevision !== own.createRevision)
+      throw new GrpcError(grpcCodes.unknown, "mutex: session is expired");
+    return held;
+  } catch (error) {
+    await store.txn(ifHeld(key, own.createRevision, { type: "deleteRange", key })).catch(() => undefined);
+    throw error;
+  }
+}
+
+/** `isHeld`: the name was this key's before. */
+async function enqueue(
+  store: ClusterStore,
+  prefix: Required<KeyRange>,
+  key: Uint8Array,
+  lease: bigint,
+  value: Uint8Array,
+): Promise<{ readonly own: KeyValue; readonly isHeld: boolean }> {
+  const compare = { key, target: "create", result: "=", operand: 0 } as const;
+  const put = { type: "put", key, value, lease } as const;
+  const get = { type: "range", request: { key } } as const;
+  const first = { type: "range", request: oldestOf(prefix) } as const;
+  const { results } = await store.txn({ compare: [compare], success: [put, get], failure: [get, first] });
+  const [own, holder] = results.flatMap((result) => (result.type === "range" ? result.kvs : []));
+  if (own === undefined) throw new Error("A key that was just written is missing");
+  const isHeld = holder?.createRevision === own.createRevision;
+  // It waits already, and now with another value.
+  if (Buffer.compare(own.value, value) !== 0) await store.txn(ifHeld(key, own.createRevision, put));
+  return { own, isHeld };
+}
+
+async function untilOldest(
+  store: ClusterStore,
+  prefix: Required<KeyRange>,
+  own: KeyValue,
+  signal: AbortSignal,
+): Promise<void> {
+  while (!signal.aborted) {
+    const { kvs, revision } = await store.range({
+      ...prefix,
+      maxCreateRevision: own.createRevision - 1,
+      sort: { by: "create", order: "descend" },
+      limit: 1,
+      keysOnly: true,
+    });
+    const before = kvs[0];
+    if (before === undefined) return;
+    await untilDeleted(store, before.key, revision, signal);
+  }
+  throw new GrpcError(grpcCodes.cancelled, "context canceled");
+}
+
+/** Since `revision`, or when nobody knows: look again then. */
+function untilDeleted(store: ClusterStore, key: Uint8Array, revision: number, signal: AbortSignal): Promise<void> {
+  return nextChange(store, { key }, revision + 1, signal, { noPut: true });
+}
+
+/**
+ * Resolves at the first change from `startRevision` on that `isIt`, when nobody waits, and when it cannot be told (compacted). Rejects when
+ * the store ends.
+ */
+function nextChange(
+  store: ClusterStore,
+  range: KeyRange,
+  startRevision: number,
+  signal: AbortSignal,
+  filter: { readonly noPut?: boolean; readonly noDelete?: boolean } = {},
+  isIt: (revision: number, event: WatchEvent) => boolean = () => true,
+): Promise<void> {
+  const { promise, resolve, reject } = Promise.withResolvers<void>();
+  let found = false;
+  const watch = store.watch(
+    { ...range, startRevision, filter },
+    {
+      events(revision, events) {
+        for (const event of events) if (!found && isIt(revision, event)) found = true;
+        if (found) resolve();
+      },
+      ended: (reason: StoreError) => (reason.code === "Compacted" ? resolve() : reject(reason)),
+    },
+  );
+  const stop = () => resolve();
+  signal.addEventListener("abort", stop, { once: true });
+  if (signal.aborted) resolve();
+  return promise.finally(() => {
+    watch.cancel();
+    signal.removeEventListener("abort", stop);
+  });
+}
+
+const oldestOf = (prefix: KeyRange): RangeRequest => ({
+  ...prefix,
+  sort: { by: "create", order: "ascend" },
+  limit: 1,
+});
+
+async function oldest(store: ClusterStore, prefix: KeyRange) {
+  const { kvs, revision } = await store.range(oldestOf(prefix));
+  return { kv: kvs[0], revision };
+}
+
+/** Every value that a leader gives itself, in order, and then those of its successor. */
+async function observe(
+  store: ClusterStore,
+  name: Uint8Array,
+  answers: Answers<Encodable<typeof messages.leaderResponse>>,
+): Promise<void> {
+  const prefix = prefixOf(name);
+  while (!answers.signal.aborted) {
+    const { kv, revision } = await oldest(store, prefix);
+    if (kv === undefined) {
+      await nextChange(store, prefix, revision + 1, answers.signal, { noDelete: true });
+      continue;
+    }
+    await answers.send({ header: headerOf(store, revision), kv });
+    await tellWhileItStays(store, kv.key, revision + 1, answers);
+  }
+}
+
+/** Resolves when the key is gone, and when that cannot be told any more. */
+async function tellWhileItStays(
+  store: ClusterStore,
+  key: Uint8Array,
+  startRevision: number,
+  answers: Answers<Encodable<typeof messages.leaderResponse>>,
+): Promise<void> {
+  let sent = Promise.resolve();
+  let unsent = 0;
+  await nextChange(store, { key }, startRevision, answers.signal, {}, (revision, { type, kv }) => {
+    if (type === "delete" || unsent >= mayBeUnsent) return true;
+    unsent++;
+    sent = sent.then(async () => {
+      await answers.send({ header: headerOf(store, revision), kv });
+      unsent--;
+    });
+    return false;
+  });
+  await sent;
+}
+
+/** Values that wait for a slow observer; with more, it is told the newest when it has caught up. */
+const mayBeUnsent = 1000;
+
+/** How soon a watcher of the health hears of a change. */
+const lookAtHealthMs = 1000;
+
+/** Healthy: this member knows a leader, and the state is not known to be wrong. */
+export function healthCalls(store: ClusterStore, clock: Clock): Call[] {
+  const health = () => {
+    const { leaderId, alarm } = store.status();
+    return leaderId !== 0n && alarm !== "CORRUPT" ? ("SERVING" as const) : ("NOT_SERVING" as const);
+  };
+  return [
+    unaryCall(store, methods.healthCheck, ({ service }) => {
+      if (service !== "") throw new GrpcError(grpcCodes.notFound, "unknown service");
+      return { status: health() };
+    }),
+    serverStreamCall(store, methods.healthWatch, async ({ service }, answers) => {
+      let told: string | undefined;
+      while (!answers.signal.aborted) {
+        const status = service === "" ? health() : ("SERVICE_UNKNOWN" as const);
+        if (status !== told) await answers.send({ status });
+        told = status;
+        await sleep(clock, lookAtHealthMs, answers.signal);
+      }
+    }),
+  ];
+}

@@ -1,0 +1,20 @@
+import type { ClusterStore } from "../../cluster.ts";
+
+/** etcd's ResponseHeader. */
+export interface Header {
+  readonly clusterId: bigint;
+  readonly memberId: bigint;
+  readonly revision: number;
+  readonly raftTerm: number;
+}
+
+/** Of an answer as of `revision`; absent: the store's present one. */
+export function headerOf(store: ClusterStore, revision?: number): Header {
+  const status = store.status();
+  return {
+    clusterId: status.clusterId,
+    memberId: status.memberId,
+    revision: revision ?? status.revision,
+    raftTerm: status.term,
+  };
+}

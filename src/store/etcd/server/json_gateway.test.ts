@@ -1,0 +1,221 @@
+import { afterAll, beforeAll, expect, test } from "bun:test";
+import { createServer, type ServerResponse } from "node:http";
+import { connect as connectHttp2, constants } from "node:http2";
+import { connect } from "node:net";
+import { realClock } from "../../../env/real/clock.ts";
+import type { ServerStream } from "../../../protocols/grpc/grpc.ts";
+import { silentLog } from "../../log.test_support.ts";
+import { methods } from "../protocol/services.ts";
+import { jsonGateway } from "./json_gateway.ts";
+import { ask, bytes, type FaceUnderTest, faceUnderTest } from "./server.test_support.ts";
+
+let face: FaceUnderTest;
+beforeAll(async () => {
+  face = await faceUnderTest();
+});
+afterAll(() => face.close());
+
+const url = (path: string) => `http://127.0.0.1:${face.server.port}${path}`;
+const base64 = (text: string) => Buffer.from(text).toString("base64");
+const post = (path: string, body: unknown) =>
+  fetch(url(path), { method: "POST", body: typeof body === "string" ? body : JSON.stringify(body) });
+
+/** The lines of a stream of answers, one by one. */
+class Lines {
+  readonly #reader: ReadableStreamDefaultReader<Uint8Array>;
+  #text = "";
+
+  constructor(response: Response) {
+    if (response.body === null) throw new Error("an answer has a body");
+    this.#reader = response.body.getReader();
+  }
+  async next(): Promise<unknown> {
+    while (!this.#text.includes("\n")) {
+      const { done, value } = await this.#reader.read();
+      if (done) return undefined;
+      this.#text += Buffer.from(value).toString();
+    }
+    const end = this.#text.indexOf("\n");
+    const line = this.#text.slice(0, end);
+    this.#text = this.#text.slice(end + 1);
+    return JSON.parse(line);
+  }
+  cancel(): Promise<void> {
+    return this.#reader.cancel();
+  }
+}
+
+test("a key is put and got, by either spelling of the path", async () => {
+  const [key, value] = [base64("a"), base64("1")];
+  const put = await post("/v3/kv/put", { key, value });
+  expect([put.status, put.headers.get("content-type")]).toEqual([200, "application/json"]);
+  const { header } = await put.json();
+  expect(header.member_id).toBe(String(face.store.status().memberId));
+  const { kvs, count } = await (await post("/v3beta/kv/range", { key })).json();
+  expect([kvs, count]).toEqual([
+    [{ key, create_revision: header.revision, mod_revision: header.revision, version: "1", value }],
+    "1",
+  ]);
+});
+
+test("refusals have etcd's code and text, and the status that belongs to it", async () => {
+  for (const [path, body, status, code, text] of [
+    ["/v3/kv/put", {}, 400, 3, "etcdserver: key is not provided"],
+    [
+      "/v3/kv/range",
+      { key: "YQ==", revision: "1000" },
+      400,
+      11,
+      "etcdserver: mvcc: required revision is a future revision",
+    ],
+    ["/v3/lease/revoke", { ID: "5" }, 404, 5, "etcdserver: requested lease not found"],
+    ["/v3/kv/range", { nothing: 1 }, 400, 3, 'unknown field "nothing" in RangeRequest'],
+  ] as const) {
+    const response = await post(path, body);
+    expect([response.status, await response.json()]).toEqual([status, { error: text, message: text, code }]);
+  }
+  expect((await post("/v3/kv/range", "{")).status).toBe(400);
+  expect((await post("/v3/kv/none", {})).status).toBe(404);
+  expect((await fetch(url("/v3/kv/range"))).status).toBe(405);
+});
+
+test("a body that is too large is refused before it is all read", async () => {
+  const socket = connect(face.server.port, "127.0.0.1");
+  let heard = "";
+  const answered = new Promise<void>((resolve) => {
+    socket.on("data", (chunk) => {
+      heard += chunk.toString();
+      resolve();
+    });
+  });
+  socket.on("error", () => undefined);
+  socket.write("POST /v3/kv/put HTTP/1.1\r\nhost: x\r\ncontent-length: 1000000000\r\n\r\n");
+  const piece = Buffer.alloc(1024 * 1024, "x");
+  for (let pieces = 0; pieces < 4; pieces++) socket.write(piece);
+  await answered;
+  expect(heard).toStartWith("HTTP/1.1 429 ");
+  socket.destroy();
+});
+
+test("a watch is lines, goes on while the client listens, and ends with it", async () => {
+  const lines = new Lines(await post("/v3/watch", { create_request: { key: base64("w") } }));
+  expect(await lines.next()).toMatchObject({ result: { created: true } });
+  await ask(face, methods.put, { key: bytes("w"), value: bytes("1") });
+  expect(await lines.next()).toMatchObject({ result: { events: [{ kv: { value: base64("1") } }] } });
+  await ask(face, methods.deleteRange, { key: bytes("w") });
+  expect(await lines.next()).toMatchObject({ result: { events: [{ type: "DELETE" }] } });
+  await lines.cancel();
+});
+
+test("several requests on one stream, as they come", async () => {
+  const { readable, writable } = new TransformStream<Uint8Array, Uint8Array>();
+  const writer = writable.getWriter();
+  const send = (request: unknown) => writer.write(bytes(`${JSON.stringify(request)}\n`));
+  void send({ create_request: { key: base64("s"), watch_id: 5 } });
+  const lines = new Lines(await fetch(url("/v3/watch"), { method: "POST", body: readable }));
+  expect(await lines.next()).toMatchObject({ result: { watch_id: "5", created: true } });
+  await send({ cancelRequest: { watchId: "5" } });
+  expect(await lines.next()).toMatchObject({ result: { watch_id: "5", canceled: true } });
+  await writer.close();
+  await lines.cancel();
+});
+
+test("a stream with one answer ends, and one that cannot be read says so", async () => {
+  const { id } = await ask(face, methods.leaseGrant, { ttl: 60 });
+  const kept = await post("/v3/lease/keepalive", { ID: String(id) });
+  expect(JSON.parse(await kept.text()).result).toMatchObject({ ID: String(id), TTL: "60" });
+  const bad = await post("/v3/watch", '{"create_request":{"key":5}}');
+  expect([bad.status, (await bad.json()).code]).toEqual([400, 3]);
+  const snapshot = await post("/v3/maintenance/snapshot", "");
+  const blobs = (await snapshot.text())
+    .trim()
+    .split("\n")
+    .map((line) => Buffer.from(JSON.parse(line).result.blob, "base64"));
+  expect(Buffer.concat(blobs).length % 512).toBe(32);
+});
+
+test("health and version are open to GET", async () => {
+  const health = await fetch(url("/health"));
+  expect([health.status, await health.json()]).toEqual([200, { health: "true" }]);
+  expect(await (await fetch(url("/version"))).json()).toEqual({ etcdserver: "3.4.31", etcdcluster: "3.4.0" });
+});
+
+test("who asks by HTTP/2 is told to ask by HTTP/1.1", async () => {
+  const session = connectHttp2(url("/"));
+  const stream = session.request({ ":path": "/version" });
+  const code = await new Promise<number>((resolve) => {
+    stream.on("error", () => undefined);
+    stream.on("close", () => resolve(stream.rstCode));
+  });
+  expect(code).toBe(constants.NGHTTP2_HTTP_1_1_REQUIRED);
+  session.destroy();
+});
+
+test("a store that is gone is not healthy", async () => {
+  const other = await faceUnderTest();
+  await other.store.close();
+  const response = await fetch(`http://127.0.0.1:${other.server.port}/health`);
+  expect([response.status, await response.json()]).toEqual([503, { health: "false" }]);
+  await other.close();
+});
+
+test("who waits for a lock by JSON and goes away leaves the queue", async () => {
+  const { key: held } = await ask(face, methods.lock, { name: bytes("l") });
+  const leaving = new AbortController();
+  const waiting = fetch(url("/v3/lock/lock"), {
+    method: "POST",
+    body: JSON.stringify({ name: base64("l") }),
+    signal: leaving.signal,
+  });
+  const queue = async () => (await ask(face, methods.range, { key: bytes("l/"), rangeEnd: bytes("l0") })).count;
+  const until = async (length: number) => {
+    while ((await queue()) !== length) await new Promise<void>((resolve) => realClock.schedule(1, resolve));
+  };
+  await until(2);
+  leaving.abort();
+  await expect(waiting).rejects.toThrow();
+  await until(1);
+  await ask(face, methods.unlock, { key: held });
+});
+
+test("who waits for a slow client costs no listener a time, and is woken when it reads or goes away", async () => {
+  let stream: ServerStream | undefined;
+  const open = (call: ServerStream) => {
+    stream = call;
+    return { message: () => undefined, halfClosed: () => undefined, cancelled: () => undefined };
+  };
+  const calls = new Map([[methods.snapshot.path, { kind: "stream" as const, open }]]);
+  const gateway = jsonGateway({ store: face.store, calls, log: silentLog });
+  let response: ServerResponse | undefined;
+  const server = createServer((request, answer) => {
+    response = answer;
+    gateway(request, answer);
+  });
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  const address = server.address();
+  const client = connect(typeof address === "object" && address !== null ? address.port : 0, "127.0.0.1");
+  client.pause();
+  client.write("POST /v3/maintenance/snapshot HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n");
+  while (stream === undefined || response === undefined)
+    await new Promise<void>((resolve) => realClock.schedule(1, resolve));
+
+  const message = methods.snapshot.response.encode({ blob: new Uint8Array(1 << 20) });
+  const fill = (stream: ServerStream) => {
+    for (let sent = 0; sent < 32; sent++) stream.send(message);
+  };
+  fill(stream);
+  const listeners = () => ["close", "drain"].map((event) => response?.listenerCount(event) ?? 0);
+  const [before, waits] = [listeners(), Array.from({ length: 30 }, () => stream?.drained())];
+  const most = Math.max(...listeners().map((count, at) => count - (before[at] ?? 0)));
+  expect(most).toBeLessThanOrEqual(1);
+  client.resume();
+  await Promise.all(waits);
+  expect(listeners()).toEqual(before);
+
+  client.pause();
+  fill(stream);
+  const last = stream.drained();
+  client.destroy();
+  await last;
+  server.close();
+});

@@ -1,0 +1,278 @@
+/**
+ * etcd's JSON gateway: its services by POST and JSON over HTTP/1.1, and /health and /version. It calls the same methods as gRPC does, so
+ * that what they may do, and how they refuse it, is in one place.
+ */
+import { Buffer } from "node:buffer";
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { describeError, type Log } from "../../../env/log.ts";
+import {
+  GrpcError,
+  type GrpcMethods,
+  grpcCodes,
+  type ServerStream,
+  type StreamMethod,
+  type UnaryMethod,
+} from "../../../protocols/grpc/grpc.ts";
+import type { ClusterStore } from "../../cluster.ts";
+import { fromJson, MalformedJson, toJson } from "../protocol/json.ts";
+import { type Method, methods } from "../protocol/services.ts";
+import { etcdVersion } from "./cluster_service.ts";
+import { JsonSplitter } from "./json_splitter.ts";
+
+export interface JsonGatewayOptions {
+  readonly store: ClusterStore;
+  readonly calls: GrpcMethods;
+  readonly log: Log;
+}
+
+/** Of one request in JSON: etcd's largest in base64, and some more. */
+const maxRequestBytes = 3 * 1024 * 1024;
+/** So much more is read and thrown away once a request is refused: a connection that is cut takes the answer with it. */
+const mayBeUnreadBytes = 32 * 1024 * 1024;
+/** Beyond it a stream's owner is to wait. */
+const highWaterBytes = 64 * 1024;
+
+/** grpc-gateway's (runtime/errors.go of version 1). */
+const httpStatus: Readonly<Record<number, number>> = {
+  [grpcCodes.ok]: 200,
+  [grpcCodes.cancelled]: 408,
+  [grpcCodes.invalidArgument]: 400,
+  [grpcCodes.deadlineExceeded]: 504,
+  [grpcCodes.notFound]: 404,
+  [grpcCodes.alreadyExists]: 409,
+  [grpcCodes.permissionDenied]: 403,
+  [grpcCodes.unauthenticated]: 401,
+  [grpcCodes.resourceExhausted]: 429,
+  [grpcCodes.failedPrecondition]: 412,
+  [grpcCodes.aborted]: 409,
+  [grpcCodes.outOfRange]: 400,
+  [grpcCodes.unimplemented]: 501,
+  [grpcCodes.unavailable]: 503,
+};
+const statusOf = (code: number) => httpStatus[code] ?? 500;
+
+/** By path; /v3beta is what older clients of the gateway say. */
+function routesOf(calls: GrpcMethods): ReadonlyMap<string, Route> {
+  const routes = new Map<string, Route>();
+  for (const method of Object.values<Method>(methods)) {
+    const call = calls.get(method.path);
+    if (call === undefined) continue;
+    for (const path of method.http)
+      for (const prefix of ["/v3/", "/v3beta/"]) routes.set(path.replace("/v3/", prefix), { method, call });
+  }
+  return routes;
+}
+
+interface Route {
+  readonly method: Method;
+  readonly call: UnaryMethod | StreamMethod;
+}
+
+export function jsonGateway({
+  store,
+  calls,
+  log,
+}: JsonGatewayOptions): (request: IncomingMessage, response: ServerResponse) => void {
+  const routes = routesOf(calls);
+  return (request, response) => {
+    const path = (request.url ?? "/").split("?")[0] ?? "/";
+    // A client that goes away in the middle.
+    request.on("error", () => response.destroy());
+    response.on("error", () => request.destroy());
+    const route = routes.get(path);
+    if (path === "/health") void answerHealth(store, response);
+    else if (path === "/version") sendJson(response, 200, { etcdserver: etcdVersion, etcdcluster: clusterVersion });
+    else if (route === undefined) sendJson(response, 404, { error: "Not Found", message: "Not Found", code: 5 });
+    else if (request.method !== "POST")
+      sendJson(response, 405, { error: "Method Not Allowed", message: "Method Not Allowed", code: 12 });
+    else if (route.call.kind === "unary") void answerOnce(route.method, route.call, request, response, log);
+    else new StreamOverHttp(route.method, route.call, request, response);
+  };
+}
+
+/** "3.4.0": what all members can do. */
+const clusterVersion = `${etcdVersion.split(".").slice(0, 2).join(".")}.0`;
+
+function sendJson(response: ServerResponse, status: number, body: unknown): void {
+  if (response.headersSent || response.destroyed) return;
+  const text = JSON.stringify(body);
+  response.writeHead(status, { "content-type": "application/json", "content-length": Buffer.byteLength(text) });
+  response.end(text);
+}
+
+function sendRefusal(response: ServerResponse, { code, message }: GrpcError): void {
+  sendJson(response, statusOf(code), { error: message, message, code });
+}
+
+/** Healthy: no alarm, and a quorum answers. */
+async function answerHealth(store: ClusterStore, response: ServerResponse): Promise<void> {
+  let healthy = store.alarms().length === 0;
+  try {
+    if (healthy) await store.range({ key: new Uint8Array([0]), countOnly: true });
+  } catch {
+    healthy = false;
+  }
+  sendJson(response, healthy ? 200 : 503, { health: String(healthy) });
+}
+
+/** What a request is refused with that cannot be read. */
+function unreadable(error: unknown): GrpcError {
+  if (error instanceof GrpcError) return error;
+  if (error instanceof MalformedJson || error instanceof SyntaxError)
+    return new GrpcError(grpcCodes.invalidArgument, error.message, { cause: error });
+  return new GrpcError(grpcCodes.internal, error instanceof Error ? error.message : String(error), { cause: error });
+}
+
+function encodeRequest({ request }: Method, text: string): Uint8Array {
+  return request.encode(text.trim() === "" ? {} : fromJson(request, JSON.parse(text)));
+}
+
+/** Resolves with the whole body. Rejects when it is too large. */
+function bodyOf(request: IncomingMessage): Promise<string> {
+  return new Promise((resolve, reject) => {
+    const chunks: Buffer[] = [];
+    let size = 0;
+    request.on("data", (chunk: Buffer) => {
+      size += chunk.length;
+      if (size <= maxRequestBytes) chunks.push(chunk);
+      else reject(tooLarge());
+      if (size > maxRequestBytes + mayBeUnreadBytes) request.destroy();
+    });
+    request.on("end", () => resolve(Buffer.concat(chunks).toString()));
+    request.on("error", reject);
+  });
+}
+
+function tooLarge(): GrpcError {
+  return new GrpcError(grpcCodes.resourceExhausted, `the JSON request is larger than ${maxRequestBytes} bytes`);
+}
+
+async function answerOnce(
+  method: Method,
+  call: UnaryMethod,
+  request: IncomingMessage,
+  response: ServerResponse,
+  log: Log,
+): Promise<void> {
+  try {
+    const asked = encodeRequest(method, await bodyOf(request));
+    const onCancel = (listener: () => void) => {
+      response.on("close", () => {
+        if (!response.writableFinished) listener();
+      });
+    };
+    const answer = await call.handle(asked, { onCancel, header: (name) => metadataOf(request, name) });
+    sendJson(response, 200, toJson(method.response, method.response.decode(answer)));
+  } catch (error) {
+    const refused = unreadable(error);
+    if (refused.code === grpcCodes.internal) log.warn("a JSON request failed", { error: describeError(error) });
+    sendRefusal(response, refused);
+  }
+}
+
+/** grpc-gateway passes on what is named so. */
+function metadataOf(request: IncomingMessage, name: string): string | undefined {
+  const value = request.headers[`grpc-metadata-${name}`];
+  return Array.isArray(value) ? value[0] : value;
+}
+
+/** A call whose answers are lines of JSON: {"result": ...}, and {"error": ...} when it ends badly. */
+class StreamOverHttp implements ServerStream {
+  readonly #method: Method;
+  readonly #request: IncomingMessage;
+  readonly #response: ServerResponse;
+  #over = false;
+  #draining: Promise<void> | undefined;
+
+  constructor(method: Method, call: StreamMethod, request: IncomingMessage, response: ServerResponse) {
+    this.#method = method;
+    this.#request = request;
+    this.#response = response;
+    const receiver = call.open(this);
+    const messages = new JsonSplitter(maxRequestBytes);
+    let asked = false;
+    const take = (text: string) => {
+      asked = true;
+      receiver.message(encodeRequest(method, text));
+    };
+    const attempt = (work: () => void) => {
+      try {
+        if (!this.#over) work();
+      } catch (error) {
+        receiver.cancelled();
+        this.end(unreadable(error));
+      }
+    };
+    let unread = 0;
+    request.on("data", (chunk: Buffer) => {
+      if (this.#over) unread += chunk.length;
+      if (unread > mayBeUnreadBytes) request.destroy();
+      attempt(() => {
+        for (const text of messages.push(chunk)) take(text);
+      });
+    });
+    request.on("end", () =>
+      attempt(() => {
+        messages.end();
+        // Who asks for one thing may ask with nothing.
+        if (!asked && !method.requestStream) take("");
+        receiver.halfClosed();
+      }),
+    );
+    response.on("close", () => {
+      if (!this.#over) receiver.cancelled();
+      this.#over = true;
+    });
+  }
+
+  header(name: string): string | undefined {
+    return metadataOf(this.#request, name);
+  }
+
+  get queuedBytes(): number {
+    return this.#response.writableLength;
+  }
+
+  send(message: Uint8Array): boolean {
+    if (this.#over) return true;
+    this.#begin();
+    const { response } = this.#method;
+    this.#response.write(`${JSON.stringify({ result: toJson(response, response.decode(message)) })}\n`);
+    return this.#response.writableLength < highWaterBytes;
+  }
+
+  drained(): Promise<void> {
+    if (this.#over || this.#response.writableLength < highWaterBytes) return Promise.resolve();
+    // One for all who wait: listeners that are left behind would grow with the stream.
+    this.#draining ??= new Promise((resolve) => {
+      const done = () => {
+        this.#response.off("drain", done).off("close", done);
+        this.#draining = undefined;
+        resolve();
+      };
+      this.#response.on("drain", done).on("close", done);
+    });
+    return this.#draining;
+  }
+
+  end(error?: GrpcError): void {
+    if (this.#over) return;
+    this.#over = true;
+    if (error !== undefined && !this.#response.headersSent) {
+      sendRefusal(this.#response, error);
+      return;
+    }
+    this.#begin();
+    if (error !== undefined) {
+      const { code, message } = error;
+      const status = statusOf(code);
+      this.#response.write(`${JSON.stringify({ error: { grpc_code: code, http_code: status, message } })}\n`);
+    }
+    this.#response.end();
+  }
+
+  #begin(): void {
+    if (this.#response.headersSent) return;
+    this.#response.writeHead(200, { "content-type": "application/json" });
+  }
+}

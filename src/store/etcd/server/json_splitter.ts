@@ -1,0 +1,57 @@
+import { Buffer } from "node:buffer";
+import { MalformedJson } from "../protocol/json.ts";
+
+const [quote, backslash, open, close] = [0x22, 0x5c, 0x7b, 0x7d];
+
+/** Cuts a stream of JSON objects, one after the other with nothing but space between, into their texts. */
+export class JsonSplitter {
+  readonly #maxBytes: number;
+  #chunks: Buffer[] = [];
+  #size = 0;
+  #depth = 0;
+  #inString = false;
+  #escaped = false;
+
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes;
+  }
+
+  /** The objects that are whole now. Throws MalformedJson for one that is too large, and for what is no object. */
+  push(chunk: Buffer): string[] {
+    const whole: string[] = [];
+    let from = 0;
+    for (let at = 0; at < chunk.length; at++) {
+      const byte = chunk[at] ?? 0;
+      if (this.#inString) {
+        if (this.#escaped) this.#escaped = false;
+        else if (byte === backslash) this.#escaped = true;
+        else if (byte === quote) this.#inString = false;
+      } else if (byte === quote && this.#depth > 0) this.#inString = true;
+      else if (byte === open) {
+        if (this.#depth === 0) from = at;
+        this.#depth++;
+      } else if (byte === close && this.#depth > 0) {
+        this.#depth--;
+        if (this.#depth > 0) continue;
+        this.#keep(chunk.subarray(from, at + 1));
+        whole.push(Buffer.concat(this.#chunks).toString());
+        this.#chunks = [];
+        this.#size = 0;
+        from = at + 1;
+      } else if (this.#depth === 0 && byte > 0x20) throw new MalformedJson("the body must consist of JSON objects");
+    }
+    if (this.#depth > 0) this.#keep(chunk.subarray(from));
+    return whole;
+  }
+
+  /** Throws MalformedJson when an object is not whole. */
+  end(): void {
+    if (this.#depth > 0) throw new MalformedJson("the body ends in the middle of an object");
+  }
+
+  #keep(part: Buffer): void {
+    this.#size += part.length;
+    if (this.#size > this.#maxBytes) throw new MalformedJson(`an object is larger than ${this.#maxBytes} bytes`);
+    this.#chunks.push(part);
+  }
+}

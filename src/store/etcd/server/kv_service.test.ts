@@ -1,0 +1,184 @@
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { grpcCodes } from "../../../protocols/grpc/grpc.ts";
+import type { Encodable } from "../../../protocols/protobuf/schema.ts";
+import type * as messages from "../protocol/kv_messages.ts";
+import { methods } from "../protocol/services.ts";
+import { ask, bytes, type FaceUnderTest, faceUnderTest, refusalTo, text } from "./server.test_support.ts";
+
+let face: FaceUnderTest;
+beforeAll(async () => {
+  face = await faceUnderTest({ maxRequestBytes: 4096 });
+});
+afterAll(() => face.close());
+
+let names = 0;
+/** A prefix of its own, so that tests may run in any order. */
+const fresh = () => `t${++names}/`;
+const toTheEnd = new Uint8Array([0]);
+const put = (key: string, value: string, more: Partial<Encodable<typeof messages.putRequest>> = {}) =>
+  ask(face, methods.put, { key: bytes(key), value: bytes(value), ...more });
+const get = (key: string, more: Partial<Encodable<typeof messages.rangeRequest>> = {}) =>
+  ask(face, methods.range, { key: bytes(key), ...more });
+const under = (prefix: string) => ({ rangeEnd: bytes(`${prefix.slice(0, -1)}0`) });
+const keys = (kvs: readonly { readonly key: Uint8Array }[]) => kvs.map(({ key }) => text(key));
+
+describe("KV", () => {
+  test("what is put is got, with its revisions, and a header that says of whom", async () => {
+    const name = fresh();
+    const first = await put(name, "1");
+    const second = await put(name, "2", { prevKv: true });
+    expect(second.header?.revision).toBe((first.header?.revision ?? 0) + 1);
+    expect(text(second.prevKv?.value)).toBe("1");
+    const { clusterId, memberId, term } = face.store.status();
+    const { header, kvs, count, more } = await get(name);
+    expect(header).toEqual({ clusterId, memberId, revision: second.header?.revision ?? 0, raftTerm: term });
+    expect({ count, more }).toEqual({ count: 1, more: false });
+    expect(kvs).toEqual([
+      {
+        key: bytes(name),
+        value: bytes("2"),
+        createRevision: first.header?.revision ?? 0,
+        modRevision: second.header?.revision ?? 0,
+        version: 2,
+        lease: 0n,
+      },
+    ]);
+    expect((await get(name, { serializable: true })).kvs).toHaveLength(1);
+  });
+
+  test("a range: limit, order, old revision, keys only, count only", async () => {
+    const name = fresh();
+    const first = await put(`${name}a`, "3");
+    await put(`${name}b`, "1");
+    await put(`${name}c`, "2");
+    const all = under(name);
+    expect(keys((await get(name, all)).kvs)).toEqual([`${name}a`, `${name}b`, `${name}c`]);
+    const limited = await get(name, { ...all, limit: 2 });
+    expect([keys(limited.kvs), limited.more, limited.count]).toEqual([[`${name}a`, `${name}b`], true, 3]);
+    expect(keys((await get(name, { ...all, sortTarget: "VALUE" })).kvs)).toEqual([`${name}b`, `${name}c`, `${name}a`]);
+    const falling = await get(name, { ...all, sortTarget: "CREATE", sortOrder: "DESCEND" });
+    expect(keys(falling.kvs)).toEqual([`${name}c`, `${name}b`, `${name}a`]);
+    expect(keys((await get(name, { ...all, revision: first.header?.revision })).kvs)).toEqual([`${name}a`]);
+    expect((await get(name, { ...all, keysOnly: true })).kvs.map(({ value }) => value.length)).toEqual([0, 0, 0]);
+    const counted = await get(name, { ...all, countOnly: true });
+    expect([counted.kvs.length, counted.count]).toEqual([0, 3]);
+    expect((await get(`${name}b`, { rangeEnd: toTheEnd })).count).toBeGreaterThanOrEqual(2);
+  });
+
+  test("a deletion says how many, and what was there", async () => {
+    const name = fresh();
+    await put(`${name}a`, "1");
+    await put(`${name}b`, "2");
+    const gone = await ask(face, methods.deleteRange, { key: bytes(name), ...under(name), prevKv: true });
+    expect(gone.deleted).toBe(2);
+    expect(gone.prevKvs.map(({ value }) => text(value))).toEqual(["1", "2"]);
+    expect((await ask(face, methods.deleteRange, { key: bytes(name) })).deleted).toBe(0);
+  });
+
+  test("a transaction takes one branch, nested ones too, and answers each operation", async () => {
+    const name = fresh();
+    await put(name, "1");
+    const answer = await ask(face, methods.txn, {
+      compare: [
+        { key: bytes(name), target: "VALUE", result: "EQUAL", value: bytes("1") },
+        { key: bytes(name), target: "VERSION", result: "GREATER", version: 0 },
+        { key: bytes(name), target: "LEASE", result: "EQUAL", lease: 0n },
+        { key: bytes(name), target: "CREATE", result: "NOT_EQUAL", createRevision: 0 },
+        { key: bytes(name), target: "MOD", result: "LESS", modRevision: 1_000_000 },
+      ],
+      success: [
+        { requestPut: { key: bytes(`${name}x`), value: bytes("2"), prevKv: true } },
+        { requestRange: { key: bytes(`${name}x`) } },
+        { requestTxn: { success: [{ requestDeleteRange: { key: bytes(name), prevKv: true } }] } },
+      ],
+      failure: [{ requestRange: { key: bytes(name) } }],
+    });
+    expect(answer.succeeded).toBe(true);
+    const revision = answer.header?.revision ?? 0;
+    const inner = { clusterId: 0n, memberId: 0n, revision, raftTerm: 0 };
+    const [first, second, third] = answer.responses;
+    expect(first?.responsePut).toEqual({ header: inner, prevKv: undefined });
+    expect(second?.responseRange?.kvs.map(({ value }) => text(value))).toEqual(["2"]);
+    expect(third?.responseTxn?.responses[0]?.responseDeleteRange?.prevKvs.map(({ value }) => text(value))).toEqual([
+      "1",
+    ]);
+    const other = await ask(face, methods.txn, {
+      compare: [{ key: bytes(name), target: "VALUE", result: "EQUAL" }],
+      failure: [{ requestRange: { key: bytes(`${name}x`), countOnly: true } }],
+    });
+    expect(other.succeeded).toBe(false);
+    expect(other.responses[0]?.responseRange?.count).toBe(1);
+  });
+
+  test("what etcd refuses is refused, with its code and its words", async () => {
+    const name = fresh();
+    const key = bytes(name);
+    const { header } = await put(name, "1");
+    const now = header?.revision ?? 0;
+    const ops = (count: number) => Array.from({ length: count }, () => ({ requestRange: { key } }));
+    const nested = (outer: number, inner: number) => ({
+      success: [...ops(outer - 1), { requestTxn: { success: ops(inner) } }],
+    });
+    const invalid = (text: string) => ({ code: grpcCodes.invalidArgument, text });
+    const cases = [
+      [ask(face, methods.put, { value: key }), invalid("etcdserver: key is not provided")],
+      [ask(face, methods.range, {}), invalid("etcdserver: key is not provided")],
+      [ask(face, methods.deleteRange, {}), invalid("etcdserver: key is not provided")],
+      [ask(face, methods.txn, { compare: [{}] }), invalid("etcdserver: key is not provided")],
+      [ask(face, methods.txn, { success: [{}] }), invalid("etcdserver: key not found")],
+      [put(`${name}none`, "", { ignoreValue: true }), invalid("etcdserver: key not found")],
+      [put(name, "x", { ignoreValue: true }), invalid("etcdserver: value is provided")],
+      [put(name, "x", { ignoreLease: true, lease: 5n }), invalid("etcdserver: lease is provided")],
+      [put(name, "x".repeat(5000)), invalid("etcdserver: request is too large")],
+      [ask(face, methods.txn, { success: ops(129) }), invalid("etcdserver: too many operations in txn request")],
+      [ask(face, methods.txn, nested(100, 29)), invalid("etcdserver: too many operations in txn request")],
+      [
+        ask(face, methods.txn, { success: [{ requestPut: { key } }, { requestPut: { key } }] }),
+        invalid("etcdserver: duplicate key given in txn request"),
+      ],
+      [put(name, "x", { lease: 5n }), { code: grpcCodes.notFound, text: "etcdserver: requested lease not found" }],
+      [
+        get(name, { revision: now + 100 }),
+        { code: grpcCodes.outOfRange, text: "etcdserver: mvcc: required revision is a future revision" },
+      ],
+      [
+        ask(face, methods.compact, { revision: 0 }),
+        { code: grpcCodes.outOfRange, text: "etcdserver: mvcc: required revision has been compacted" },
+      ],
+    ] as const;
+    for (const [work, expected] of cases) expect(await refusalTo(work)).toEqual(expected);
+    expect((await ask(face, methods.txn, nested(100, 28))).responses).toHaveLength(100);
+    expect(await refusalTo(face.channel.unary(methods.put.path, new Uint8Array([0x0a, 9])))).toMatchObject({
+      code: grpcCodes.internal,
+    });
+  });
+
+  test("what is compacted cannot be read, and is not compacted twice", async () => {
+    const name = fresh();
+    const { header } = await put(name, "1");
+    const old = header?.revision ?? 0;
+    const { header: later } = await put(name, "2");
+    const revision = later?.revision ?? 0;
+    await ask(face, methods.compact, { revision });
+    const compacted = { code: grpcCodes.outOfRange, text: "etcdserver: mvcc: required revision has been compacted" };
+    expect(await refusalTo(get(name, { revision: old }))).toEqual(compacted);
+    expect(await refusalTo(ask(face, methods.compact, { revision }))).toEqual(compacted);
+    expect(text((await get(name, { revision })).kvs[0]?.value)).toBe("2");
+  });
+});
+
+test("a store over its quota and one that has stopped say so", async () => {
+  const small = await faceUnderTest({ quotaBytes: 20_000 });
+  const value = new Uint8Array(10_000);
+  const write = (key: string) => ask(small, methods.put, { key: bytes(key), value });
+  await write("a");
+  await write("b");
+  while (small.store.alarms().length === 0) await Promise.resolve(small.store.range({ key: bytes("a") }));
+  expect(await refusalTo(write("c"))).toEqual({
+    code: grpcCodes.resourceExhausted,
+    text: "etcdserver: mvcc: database space exceeded",
+  });
+  await small.store.close();
+  expect(await refusalTo(write("d"))).toMatchObject({ code: grpcCodes.unavailable });
+  await small.close();
+});

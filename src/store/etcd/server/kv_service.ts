@@ -1,0 +1,179 @@
+/** etcd's KV service on a store. */
+
+import type { Decoded } from "../../../protocols/protobuf/schema.ts";
+import type { ClusterStore } from "../../cluster.ts";
+import type { Compare, KeyRange, KeyValue, Operation, OperationResult, RangeRequest, TxnRequest } from "../../store.ts";
+import { refusal } from "../protocol/errors.ts";
+import type * as messages from "../protocol/kv_messages.ts";
+import { methods } from "../protocol/services.ts";
+import { type Call, unaryCall } from "./handlers.ts";
+import { headerOf } from "./header.ts";
+
+type RangeInput = Decoded<typeof messages.rangeRequest>;
+type PutInput = Decoded<typeof messages.putRequest>;
+type DeleteInput = Decoded<typeof messages.deleteRangeRequest>;
+
+/** Comparisons, and operations of a branch; of nested transactions what is left of it (etcd's default). */
+const maxOperations = 128;
+
+export function kvCalls(store: ClusterStore): Call[] {
+  return [
+    unaryCall(store, methods.range, async (request) => {
+      const { revision, kvs, more, count } = await store.range(rangeOf(request));
+      return { header: headerOf(store, revision), kvs, more, count };
+    }),
+    unaryCall(store, methods.put, async (request) => {
+      const { revision, results } = await store.txn({ compare: [], success: [putOf(request)], failure: [] });
+      return { header: headerOf(store, revision), prevKv: previousOf(results[0]) };
+    }),
+    unaryCall(store, methods.deleteRange, async (request) => {
+      const { revision, results } = await store.txn({ compare: [], success: [deleteOf(request)], failure: [] });
+      const result = results[0];
+      if (result?.type !== "deleteRange") throw new Error("A delete operation had an unexpected result type");
+      return { header: headerOf(store, revision), deleted: result.deleted, prevKvs: result.previous };
+    }),
+    unaryCall(store, methods.txn, async (request) => {
+      const { revision, succeeded, results } = await store.txn(txnOf(request, maxOperations));
+      const inside = new Responses(revision, results);
+      const responses = results.map((result) => inside.of(result));
+      return { header: headerOf(store, revision), succeeded, responses };
+    }),
+    unaryCall(store, methods.compact, async ({ revision }) => {
+      // Revision 0 is always compacted.
+      if (revision < 1) throw refusal("compacted");
+      await store.compact(revision);
+      return { header: headerOf(store) };
+    }),
+  ];
+}
+
+/** As etcd reads it: no end is the one key. */
+export function keyRangeOf(key: Uint8Array, rangeEnd: Uint8Array): KeyRange {
+  if (key.length === 0) throw refusal("emptyKey");
+  return rangeEnd.length === 0 ? { key } : { key, end: rangeEnd };
+}
+
+const sortTargets = { KEY: "key", VERSION: "version", CREATE: "create", MOD: "mod", VALUE: "value" } as const;
+
+function rangeOf(request: RangeInput): RangeRequest {
+  const range = keyRangeOf(request.key, request.rangeEnd);
+  const { limit, revision, serializable, keysOnly, countOnly, sortOrder, sortTarget } = request;
+  const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = request;
+  const asked = {
+    ...range,
+    revision,
+    limit,
+    keysOnly,
+    countOnly,
+    serializable,
+    minModRevision,
+    maxModRevision,
+    minCreateRevision,
+    maxCreateRevision,
+  };
+  if (sortOrder === "NONE" && sortTarget === "KEY") return asked;
+  // A target without an order is ascending.
+  return {
+    ...asked,
+    sort: { by: sortTargets[sortTarget], order: sortOrder === "DESCEND" ? "descend" : "ascend" },
+  };
+}
+
+function putOf({ key, value, lease, prevKv, ignoreValue, ignoreLease }: PutInput): Operation {
+  if (key.length === 0) throw refusal("emptyKey");
+  if (ignoreValue && value.length > 0) throw refusal("valueProvided");
+  if (ignoreLease && lease !== 0n) throw refusal("leaseProvided");
+  return { type: "put", key, value, lease, previous: prevKv, ignoreValue, ignoreLease };
+}
+
+function deleteOf({ key, rangeEnd, prevKv }: DeleteInput): Operation {
+  return { type: "deleteRange", ...keyRangeOf(key, rangeEnd), previous: prevKv };
+}
+
+const compareResults = { EQUAL: "=", GREATER: ">", LESS: "<", NOT_EQUAL: "!=" } as const;
+const noBytes = new Uint8Array(0);
+
+function compareOf(compare: Decoded<typeof messages.compare>): Compare {
+  const common = { ...keyRangeOf(compare.key, compare.rangeEnd), result: compareResults[compare.result] };
+  switch (compare.target) {
+    case "VERSION":
+      return { ...common, target: "version", operand: compare.version ?? 0 };
+    case "CREATE":
+      return { ...common, target: "create", operand: compare.createRevision ?? 0 };
+    case "MOD":
+      return { ...common, target: "mod", operand: compare.modRevision ?? 0 };
+    case "VALUE":
+      return { ...common, target: "value", operand: compare.value ?? noBytes };
+    case "LEASE":
+      return { ...common, target: "lease", operand: compare.lease ?? 0n };
+  }
+}
+
+function txnOf(request: messages.TxnRequest, mayHave: number): TxnRequest {
+  const most = Math.max(request.compare.length, request.success.length, request.failure.length);
+  if (most > mayHave) throw refusal("tooManyOperations");
+  const operation = (operation: messages.RequestOp) => operationOf(operation, mayHave - most);
+  return {
+    compare: request.compare.map(compareOf),
+    success: request.success.map(operation),
+    failure: request.failure.map(operation),
+  };
+}
+
+function operationOf(operation: messages.RequestOp, mayHave: number): Operation {
+  const { requestRange, requestPut, requestDeleteRange, requestTxn } = operation;
+  if (requestRange !== undefined) return { type: "range", request: rangeOf(requestRange) };
+  if (requestPut !== undefined) return putOf(requestPut);
+  if (requestDeleteRange !== undefined) return deleteOf(requestDeleteRange);
+  if (requestTxn !== undefined) return { type: "txn", request: txnOf(requestTxn, mayHave) };
+  // etcd's word for an empty operation.
+  throw refusal("keyNotFound");
+}
+
+function previousOf(result: OperationResult | undefined): KeyValue | undefined {
+  return result?.type === "put" ? result.previous : undefined;
+}
+
+/**
+ * Inside a transaction, headers have a revision alone, and those of transactions not even that (etcd). It is the one that the operation
+ * saw: the transaction's own from its first change on, else the one before.
+ */
+class Responses {
+  readonly #revision: number;
+  #seen: number;
+
+  constructor(revision: number, results: readonly OperationResult[]) {
+    this.#revision = revision;
+    this.#seen = results.some(hasChanged) ? revision - 1 : revision;
+  }
+
+  of(result: OperationResult): messages.ResponseOpInput {
+    if (hasChanged(result) && result.type !== "txn") this.#seen = this.#revision;
+    const header = { revision: this.#seen };
+    switch (result.type) {
+      case "range":
+        return { responseRange: { header, kvs: result.kvs, more: result.more, count: result.count } };
+      case "put":
+        return { responsePut: { header, prevKv: result.previous } };
+      case "deleteRange":
+        return { responseDeleteRange: { header, deleted: result.deleted, prevKvs: result.previous } };
+      case "txn": {
+        const responses = result.results.map((nested) => this.of(nested));
+        return { responseTxn: { header: {}, succeeded: result.succeeded, responses } };
+      }
+    }
+  }
+}
+
+function hasChanged(result: OperationResult): boolean {
+  switch (result.type) {
+    case "range":
+      return false;
+    case "put":
+      return true;
+    case "deleteRange":
+      return result.deleted > 0;
+    case "txn":
+      return result.results.some(hasChanged);
+  }
+}

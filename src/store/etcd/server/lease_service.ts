@@ -1,0 +1,78 @@
+/** etcd's Lease service on a store. */
+
+import type { ServerStream, StreamReceiver } from "../../../protocols/grpc/grpc.ts";
+import type { ClusterStore } from "../../cluster.ts";
+import { StoreError } from "../../store.ts";
+import { refusal } from "../protocol/errors.ts";
+import { methods } from "../protocol/services.ts";
+import { asRefusal, type Call, unaryCall } from "./handlers.ts";
+import { headerOf } from "./header.ts";
+
+/** A shorter one would not outlive an election (etcd's, at its usual election timeout). */
+const leastTtlSeconds = 2;
+const mostTtlSeconds = 9_000_000_000;
+/** Of one stream, unanswered. */
+const mostKeepAlives = 10_000;
+/** Who asks, and never reads the answers, is let go. */
+const mustNotWaitBytes = 1024 * 1024;
+
+export function leaseCalls(store: ClusterStore): Call[] {
+  return [
+    unaryCall(store, methods.leaseGrant, async ({ ttl, id }) => {
+      if (ttl > mostTtlSeconds) throw refusal("leaseTtlTooLarge");
+      const granted = await store.leaseGrant(Math.max(ttl, leastTtlSeconds), id);
+      return { header: headerOf(store), id: granted.id, ttl: granted.ttlSeconds };
+    }),
+    unaryCall(store, methods.leaseRevoke, async ({ id }) => {
+      await store.leaseRevoke(id);
+      return { header: headerOf(store) };
+    }),
+    unaryCall(store, methods.leaseTimeToLive, async ({ id, keys: wantsKeys }) => {
+      const lease = await unlessGone(store.leaseTimeToLive(id));
+      if (lease === undefined) return { header: headerOf(store), id, ttl: -1 };
+      const { grantedSeconds, remainingSeconds, keys } = lease;
+      const told = { header: headerOf(store), id, ttl: remainingSeconds, grantedTtl: grantedSeconds };
+      return wantsKeys ? { ...told, keys } : told;
+    }),
+    unaryCall(store, methods.leaseLeases, async () => {
+      const ids = await store.leaseList();
+      return { header: headerOf(store), leases: ids.map((id) => ({ id })) };
+    }),
+    [methods.leaseKeepAlive.path, { kind: "stream", open: (call) => keepAlive(store, call) }],
+  ];
+}
+
+/** Answers come in the order of the requests; that of a lease that is gone has no time left. */
+function keepAlive(store: ClusterStore, call: ServerStream): StreamReceiver {
+  const { request, response } = methods.leaseKeepAlive;
+  let answered = Promise.resolve();
+  let waiting = 0;
+  const answer = async (id: bigint, kept: Promise<{ readonly ttlSeconds: number } | undefined>) => {
+    const lease = await kept;
+    waiting--;
+    call.send(response.encode({ header: headerOf(store), id, ttl: lease?.ttlSeconds ?? 0 }));
+  };
+  const end = (error: unknown) => call.end(asRefusal(store, error));
+  return {
+    message(bytes) {
+      const { id } = request.decode(bytes);
+      if (++waiting > mostKeepAlives || call.queuedBytes > mustNotWaitBytes) throw refusal("tooManyRequests");
+      const kept = unlessGone(store.leaseKeepAlive(id));
+      // It may fail before its turn comes.
+      kept.catch(() => undefined);
+      answered = answered.then(() => answer(id, kept));
+      answered.catch(end);
+    },
+    halfClosed: () => void answered.then(() => call.end(), end),
+    cancelled: () => undefined,
+  };
+}
+
+async function unlessGone<T>(asked: Promise<T>): Promise<T | undefined> {
+  try {
+    return await asked;
+  } catch (error) {
+    if (error instanceof StoreError && error.code === "LeaseNotFound") return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,111 @@
+import { expect, test } from "bun:test";
+import {
+  type GrpcError,
+  grpcCodes,
+  type ServerStream,
+  type StreamMethod,
+  type UnaryMethod,
+} from "../../../protocols/grpc/grpc.ts";
+import { VirtualClock } from "../../../sim/clock.ts";
+import { heedingLeader } from "./require_leader.ts";
+
+const noLeader = { code: grpcCodes.unavailable, message: "etcdserver: no leader" };
+
+function setting() {
+  const clock = new VirtualClock();
+  const state = { hasLeader: true, cancelled: 0, looks: 0 };
+  const method: StreamMethod = {
+    kind: "stream",
+    open: (call) => ({
+      message: () => call.end(),
+      halfClosed: () => undefined,
+      cancelled: () => void state.cancelled++,
+    }),
+  };
+  const get: UnaryMethod = { kind: "unary", handle: (request) => request };
+  const hasLeader = () => {
+    state.looks++;
+    return state.hasLeader;
+  };
+  const methods = heedingLeader(
+    new Map<string, StreamMethod | UnaryMethod>([
+      ["/watch", method],
+      ["/get", get],
+    ]),
+    hasLeader,
+    clock,
+  );
+  const open = (hasLeader?: string) => {
+    const ends: (GrpcError | undefined)[] = [];
+    const call: ServerStream = {
+      header: (name) => (name === "hasleader" ? hasLeader : undefined),
+      send: () => true,
+      queuedBytes: 0,
+      drained: () => Promise.resolve(),
+      end: (error) => void ends.push(error),
+    };
+    const watch = methods.get("/watch");
+    if (watch?.kind !== "stream") throw new Error("a stream");
+    return { ends, receiver: watch.open(call) };
+  };
+  return { clock, state, methods, open };
+}
+
+test("a stream that wants a leader ends when there was none for three seconds; others go on", async () => {
+  const { clock, state, open } = setting();
+  const wanting = open("true");
+  const other = open();
+  state.hasLeader = false;
+  await clock.advance(2500);
+  state.hasLeader = true;
+  await clock.advance(1000);
+  state.hasLeader = false;
+  await clock.advance(2000);
+  expect(wanting.ends).toEqual([]);
+  await clock.advance(1000);
+  expect(wanting.ends).toEqual([expect.objectContaining(noLeader)]);
+  expect(other.ends).toEqual([]);
+  expect(state.cancelled).toBe(1);
+});
+
+test("a stream that is opened during an election goes on with the new leader, and ends when there is none after three seconds", async () => {
+  const { clock, state, open } = setting();
+  state.hasLeader = false;
+  const duringElection = open("true");
+  await clock.advance(2500);
+  state.hasLeader = true;
+  await clock.advance(60_000);
+  expect(duringElection.ends).toEqual([]);
+  duringElection.receiver.cancelled();
+  state.hasLeader = false;
+  const cutOff = open("true");
+  await clock.advance(3000);
+  expect(cutOff.ends).toEqual([expect.objectContaining(noLeader)]);
+});
+
+test("a stream that is over is looked after no more", async () => {
+  const { clock, state, open } = setting();
+  const answered = open("true");
+  const cancelled = open("true");
+  answered.receiver.message(new Uint8Array());
+  cancelled.receiver.cancelled();
+  state.looks = 0;
+  await clock.advance(10_000);
+  expect(state.looks).toBe(0);
+  expect(answered.ends).toEqual([undefined]);
+  expect(cancelled.ends).toEqual([]);
+  expect(state.cancelled).toBe(1);
+});
+
+test("a request that wants a leader is refused without one", () => {
+  const { state, methods } = setting();
+  const get = methods.get("/get");
+  if (get?.kind !== "unary") throw new Error("one answer");
+  const ask = (hasLeader: string | undefined) =>
+    get.handle(new Uint8Array(1), { onCancel: () => undefined, header: () => hasLeader });
+  state.hasLeader = false;
+  expect(ask(undefined)).toEqual(new Uint8Array(1));
+  expect(() => ask("true")).toThrow(noLeader.message);
+  state.hasLeader = true;
+  expect(ask("true")).toEqual(new Uint8Array(1));
+});

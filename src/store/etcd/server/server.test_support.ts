@@ -1,0 +1,133 @@
+/** A store of one member behind its etcd face, and a client of it over a real connection in plain text. */
+
+import { realClock } from "../../../env/real/clock.ts";
+import { openChannel } from "../../../protocols/grpc/channel.ts";
+import type { ClientStream, GrpcChannel, GrpcError, GrpcServer } from "../../../protocols/grpc/grpc.ts";
+import type { Message } from "../../../protocols/protobuf/schema.ts";
+import { SimulatedDisk } from "../../../sim/devices/disk.ts";
+import { SeededRandom } from "../../../sim/random.ts";
+import type { ClusterStore } from "../../cluster.ts";
+import { type EmbeddedStoreOptions, openEmbeddedStore } from "../../embedded_store.ts";
+import { silentLog } from "../../log.test_support.ts";
+import type { Method } from "../protocol/services.ts";
+import { startEtcdFace } from "./server.ts";
+
+export const bytes = (text: string) => new TextEncoder().encode(text);
+export const text = (value: Uint8Array | undefined) =>
+  value === undefined ? undefined : new TextDecoder().decode(value);
+
+export interface FaceUnderTest {
+  readonly store: ClusterStore;
+  readonly server: GrpcServer;
+  readonly channel: GrpcChannel;
+  close(): Promise<void>;
+}
+
+export async function faceUnderTest(options: Partial<EmbeddedStoreOptions> = {}): Promise<FaceUnderTest> {
+  const random = new SeededRandom(1);
+  const disk = new SimulatedDisk({ random });
+  const store = await openEmbeddedStore({
+    disk,
+    clock: realClock,
+    random,
+    log: silentLog,
+    directory: "/data",
+    compaction: "off",
+    ...options,
+  });
+  return faceOf(store);
+}
+
+export async function faceOf(store: ClusterStore): Promise<FaceUnderTest> {
+  const common = { clock: realClock, log: silentLog };
+  const server = await startEtcdFace({ store, listen: { address: "127.0.0.1", port: 0 }, tls: undefined, ...common });
+  const channel = openChannel({ endpoints: [`http://127.0.0.1:${server.port}`], ...common });
+  const close = async () => {
+    channel.close();
+    await server.close(0);
+    await store.close();
+  };
+  return { store, server, channel, close };
+}
+
+/** Calls a method with one answer. */
+export async function ask<Request, Response>(
+  { channel }: Pick<FaceUnderTest, "channel">,
+  method: Method<Message<unknown, Request>, Message<Response, never>>,
+  request: Request,
+): Promise<Response> {
+  return method.response.decode(await channel.unary(method.path, method.request.encode(request)));
+}
+
+/** A stream whose answers are read one by one. */
+export class TestStream<Request, Response> {
+  readonly #method: Method<Message<unknown, Request>, Message<Response, never>>;
+  readonly #stream: ClientStream;
+  readonly #answers: Response[] = [];
+  #wake: () => void = () => undefined;
+  /** How it ended; undefined while it goes on. */
+  end: { readonly error: GrpcError | undefined } | undefined;
+
+  constructor(
+    { channel }: Pick<FaceUnderTest, "channel">,
+    method: Method<Message<unknown, Request>, Message<Response, never>>,
+  ) {
+    this.#method = method;
+    this.#stream = channel.stream(method.path, {
+      message: (message) => {
+        this.#answers.push(method.response.decode(message.slice()));
+        this.#wake();
+      },
+      ended: (error) => {
+        this.end = { error };
+        this.#wake();
+      },
+    });
+  }
+
+  send(request: Request): void {
+    this.#stream.send(this.#method.request.encode(request));
+  }
+
+  halfClose(): void {
+    this.#stream.halfClose();
+  }
+
+  cancel(): void {
+    this.#stream.cancel();
+  }
+
+  /** Rejects when the stream ends before. */
+  async next(): Promise<Response> {
+    while (true) {
+      const answer = this.#answers.shift();
+      if (answer !== undefined) return answer;
+      if (this.end !== undefined) throw this.end.error ?? new Error("The stream has ended");
+      await this.#change();
+    }
+  }
+
+  /** Every answer until the end, which must be a good one. */
+  async rest(): Promise<Response[]> {
+    while (this.end === undefined) await this.#change();
+    if (this.end.error !== undefined) throw this.end.error;
+    return this.#answers.splice(0);
+  }
+
+  #change(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#wake = resolve;
+    });
+  }
+}
+
+/** The code and text with which a call was refused. */
+export async function refusalTo(work: Promise<unknown>): Promise<{ code: number; text: string } | undefined> {
+  try {
+    await work;
+    return undefined;
+  } catch (error) {
+    if (!(error instanceof Error) || !("code" in error) || typeof error.code !== "number") throw error;
+    return { code: error.code, text: error.message };
+  }
+}

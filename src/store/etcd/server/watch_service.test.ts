@@ -1,0 +1,354 @@
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { connect } from "node:http2";
+import { realClock } from "../../../env/real/clock.ts";
+import { type GrpcError, grpcCodes, type ServerStream } from "../../../protocols/grpc/grpc.ts";
+import { serveGrpc } from "../../../protocols/grpc/server.ts";
+import type { Decoded, Encodable } from "../../../protocols/protobuf/schema.ts";
+import { VirtualClock } from "../../../sim/clock.ts";
+import { silentLog } from "../../log.test_support.ts";
+import type * as messages from "../protocol/kv_messages.ts";
+import { methods } from "../protocol/services.ts";
+import { ask, bytes, type FaceUnderTest, faceUnderTest, TestStream, text } from "./server.test_support.ts";
+import { watchCalls } from "./watch_service.ts";
+
+let face: FaceUnderTest;
+beforeAll(async () => {
+  face = await faceUnderTest();
+});
+afterAll(() => face.close());
+
+type Answer = Decoded<typeof messages.watchResponse>;
+type Create = Encodable<typeof messages.watchCreateRequest>;
+
+let names = 0;
+const fresh = () => `w${++names}/`;
+const put = async (key: string, value: string) => {
+  const { header } = await ask(face, methods.put, { key: bytes(key), value: bytes(value) });
+  return header?.revision ?? 0;
+};
+const remove = (key: string) => ask(face, methods.deleteRange, { key: bytes(key) });
+const under = (prefix: string) => ({ key: bytes(prefix), rangeEnd: bytes(`${prefix.slice(0, -1)}0`) });
+const told = (answer: Answer) =>
+  answer.events.map(({ type, kv, prevKv }) =>
+    [type, text(kv?.key), text(kv?.value), ...(prevKv === undefined ? [] : [text(prevKv.value)])].join(" "),
+  );
+const open = () => new TestStream(face, methods.watch);
+
+async function events(stream: { next(): Promise<Answer> }, count: number): Promise<string[]> {
+  const all: string[] = [];
+  while (all.length < count) all.push(...told(await stream.next()));
+  return all;
+}
+
+describe("Watch", () => {
+  test("a watch is made, tells what changes, and is cancelled", async () => {
+    const name = fresh();
+    const stream = open();
+    stream.send({ createRequest: { ...under(name) } });
+    const created = await stream.next();
+    expect(created).toMatchObject({ watchId: 0, created: true, canceled: false, events: [] });
+    expect(created.header?.revision).toBe(face.store.status().revision);
+    const revision = await put(`${name}a`, "1");
+    const answer = await stream.next();
+    expect(answer.header?.revision).toBe(revision);
+    expect(told(answer)).toEqual([`PUT ${name}a 1`]);
+    await remove(`${name}a`);
+    const gone = (await stream.next()).events[0];
+    expect(gone?.type).toBe("DELETE");
+    expect(gone?.kv).toEqual({
+      key: bytes(`${name}a`),
+      value: new Uint8Array(),
+      createRevision: 0,
+      modRevision: revision + 1,
+      version: 0,
+      lease: 0n,
+    });
+    stream.send({ cancelRequest: { watchId: 0 } });
+    expect(await stream.next()).toMatchObject({ watchId: 0, canceled: true });
+    await put(`${name}a`, "2");
+    stream.send({ createRequest: { key: bytes("x") } });
+    expect(await stream.next()).toMatchObject({ watchId: 1, created: true });
+    stream.cancel();
+  });
+
+  test("from a revision of the past, with what was before, without what is not wanted", async () => {
+    const name = fresh();
+    const start = await put(name, "1");
+    await put(name, "2");
+    await remove(name);
+    const stream = open();
+    stream.send({ createRequest: { key: bytes(name), startRevision: start + 1, prevKv: true } });
+    stream.send({ createRequest: { key: bytes(name), startRevision: start, filters: ["NOPUT"] } });
+    stream.send({ createRequest: { key: bytes(name), startRevision: start, filters: ["NODELETE"] } });
+    const byWatch = new Map<number, string[]>();
+    while ([...byWatch.values()].flat().length < 5) {
+      const answer = await stream.next();
+      byWatch.set(answer.watchId, [...(byWatch.get(answer.watchId) ?? []), ...told(answer)]);
+    }
+    expect(byWatch.get(0)).toEqual([`PUT ${name} 2 1`, `DELETE ${name}  2`]);
+    expect(byWatch.get(1)).toEqual([`DELETE ${name} `]);
+    expect(byWatch.get(2)).toEqual([`PUT ${name} 1`, `PUT ${name} 2`]);
+    stream.cancel();
+  });
+
+  test("the changes of a transaction come in one answer, and many of the past in few", async () => {
+    const name = fresh();
+    const puts = (from: number) =>
+      Array.from({ length: 50 }, (_, at) => ({ requestPut: { key: bytes(`${name}${from + at}`) } }));
+    const { header } = await ask(face, methods.txn, { success: puts(100) });
+    for (let at = 0; at < 100; at++) await put(`${name}z`, String(at));
+    const stream = open();
+    stream.send({ createRequest: { ...under(name), startRevision: header?.revision } });
+    await stream.next();
+    const answer = await stream.next();
+    expect(answer.events.length).toBe(150);
+    stream.cancel();
+  });
+
+  test("the client may choose the id; one that is taken, and an empty range, are refused", async () => {
+    const stream = open();
+    stream.send({ createRequest: { key: bytes("a"), watchId: 7 } });
+    expect(await stream.next()).toMatchObject({ watchId: 7, created: true });
+    stream.send({ createRequest: { key: bytes("a"), watchId: 7 } });
+    expect(await stream.next()).toMatchObject({
+      watchId: -1,
+      created: true,
+      canceled: true,
+      cancelReason: "mvcc: duplicate watch ID provided on the WatchStream",
+    });
+    stream.send({ createRequest: { key: bytes("b"), rangeEnd: bytes("a") } });
+    expect(await stream.next()).toMatchObject({ watchId: -1, created: true, canceled: true });
+    stream.send({ createRequest: {} });
+    expect(await stream.next()).toMatchObject({ watchId: 0, created: true, canceled: false });
+    stream.cancel();
+  });
+
+  test("progress is told once all watches know what there is", async () => {
+    const name = fresh();
+    const stream = open();
+    stream.send({ progressRequest: {} });
+    expect(await stream.next()).toMatchObject({ watchId: -1, created: false, events: [] });
+    stream.send({ createRequest: { key: bytes(name) } });
+    stream.send({ createRequest: { ...under(name) } });
+    await stream.next();
+    await stream.next();
+    const revision = await put(name, "1");
+    stream.send({ progressRequest: {} });
+    expect([...told(await stream.next()), ...told(await stream.next())]).toEqual([`PUT ${name} 1`, `PUT ${name} 1`]);
+    const progress = await stream.next();
+    expect([progress.watchId, progress.header?.revision]).toEqual([-1, revision]);
+    stream.cancel();
+  });
+
+  test("what is compacted ends the watch, and says from where on it may begin again", async () => {
+    const name = fresh();
+    const old = await put(name, "1");
+    const revision = await put(name, "2");
+    await ask(face, methods.compact, { revision });
+    const stream = open();
+    stream.send({ createRequest: { key: bytes(name), startRevision: old } });
+    expect(await stream.next()).toMatchObject({ created: true, canceled: false });
+    expect(await stream.next()).toMatchObject({ watchId: 0, canceled: true, compactRevision: revision, events: [] });
+    stream.send({ createRequest: { key: bytes(name), startRevision: revision } });
+    expect(await stream.next()).toMatchObject({ created: true });
+    expect(told(await stream.next())).toEqual([`PUT ${name} 2`]);
+    stream.cancel();
+  });
+});
+
+/** The server's side of a stream, whose client is this test: it reads when it is told to. */
+class SlowClient implements ServerStream {
+  queuedBytes = 0;
+  readonly answers: Answer[] = [];
+  ended: { readonly error: GrpcError | undefined } | undefined;
+  #drained: (() => void)[] = [];
+
+  header(): undefined {}
+  send(message: Uint8Array): boolean {
+    this.answers.push(methods.watch.response.decode(message));
+    this.queuedBytes += message.length;
+    return this.queuedBytes < 100_000;
+  }
+  drained(): Promise<void> {
+    return new Promise((resolve) => this.#drained.push(resolve));
+  }
+  end(error?: GrpcError): void {
+    this.ended ??= { error };
+  }
+  read(): void {
+    this.queuedBytes = 0;
+    for (const resolve of this.#drained.splice(0)) resolve();
+  }
+}
+
+function openTo(
+  client: ServerStream,
+  options: { fragmentBytes?: number; progressEveryMs?: number; clock?: VirtualClock } = {},
+) {
+  const [call] = watchCalls({ store: face.store, clock: realClock, ...options });
+  if (call?.[1].kind !== "stream") throw new Error("Watch is a stream");
+  const receiver = call[1].open(client);
+  return {
+    create: (request: Create) => receiver.message(methods.watch.request.encode({ createRequest: request })),
+    progress: () => receiver.message(methods.watch.request.encode({ progressRequest: {} })),
+    end: () => receiver.cancelled(),
+  };
+}
+
+/** All that was under way in the store and the stream has been told. */
+async function settled(): Promise<void> {
+  await face.store.range({ key: bytes("x") });
+  await new Promise<void>((resolve) => realClock.schedule(1, resolve));
+}
+
+describe("a watch's stream", () => {
+  test("a client that does not read holds a bounded amount, and misses nothing once it reads", async () => {
+    const name = fresh();
+    const client = new SlowClient();
+    const stream = openTo(client);
+    stream.create({ ...under(name) });
+    const value = "x".repeat(50_000);
+    let most = 0;
+    for (let at = 0; at < 100; at++) {
+      await put(`${name}${at}`, value);
+      most = Math.max(most, client.queuedBytes);
+    }
+    await settled();
+    expect(most).toBeLessThan(1_700_000);
+    expect(client.answers.flatMap((answer) => answer.events).length).toBeLessThan(40);
+    stream.progress();
+    for (let round = 0; round < 10; round++) {
+      client.read();
+      await settled();
+    }
+    const seen = client.answers.flatMap((answer) => answer.events).map(({ kv }) => text(kv?.key));
+    expect(seen).toEqual(Array.from({ length: 100 }, (_, at) => `${name}${at}`));
+    expect(client.answers.at(-1)).toMatchObject({ watchId: -1 });
+    expect(client.ended).toBeUndefined();
+    stream.end();
+  });
+
+  test("so it is over a real connection, whose client has stopped reading", async () => {
+    const name = fresh();
+    const [call] = watchCalls({ store: face.store, clock: realClock });
+    if (call?.[1].kind !== "stream") throw new Error("Watch is a stream");
+    const { open: openCall } = call[1];
+    let served: ServerStream | undefined;
+    const open = (stream: ServerStream) => {
+      served = stream;
+      return openCall(stream);
+    };
+    const calls = new Map([[methods.watch.path, { kind: "stream", open } as const]]);
+    const listen = { address: "127.0.0.1", port: 0 };
+    const server = await serveGrpc({ listen, tls: undefined, methods: calls, log: silentLog, clock: realClock });
+    const session = connect(`http://127.0.0.1:${server.port}`);
+    const headers = {
+      ":method": "POST",
+      ":path": methods.watch.path,
+      "content-type": "application/grpc",
+      te: "trailers",
+    };
+    const stream = session.request(headers);
+    stream.write(methods.watch.request.encodeFrame({ createRequest: { ...under(name) } }));
+    let heard = Buffer.alloc(0);
+    const seen: string[] = [];
+    stream.on("data", (chunk: Buffer) => {
+      heard = Buffer.concat([heard, chunk]);
+      while (heard.length >= 5 && heard.length >= 5 + heard.readUInt32BE(1)) {
+        const end = 5 + heard.readUInt32BE(1);
+        for (const { kv } of methods.watch.response.decode(heard.subarray(5, end)).events)
+          seen.push(text(kv?.key) ?? "");
+        heard = heard.subarray(end);
+      }
+    });
+    while (served === undefined) await settled();
+    stream.pause();
+    const value = "x".repeat(100_000);
+    let most = 0;
+    for (let at = 0; at < 150; at++) {
+      await put(`${name}${at}`, value);
+      most = Math.max(most, served.queuedBytes);
+    }
+    expect(most).toBeGreaterThan(500_000);
+    expect(most).toBeLessThan(2_000_000);
+    stream.resume();
+    while (seen.length < 150) await settled();
+    expect(seen).toEqual(Array.from({ length: 150 }, (_, at) => `${name}${at}`));
+    session.destroy();
+    await server.close(0);
+  });
+
+  test("a client that asks and asks and never reads is let go", async () => {
+    const client = new SlowClient();
+    const stream = openTo(client);
+    client.queuedBytes = 17 * 1024 * 1024;
+    stream.create({ key: bytes("a") });
+    expect(client.ended?.error?.code).toBe(grpcCodes.resourceExhausted);
+    stream.create({ key: bytes("a") });
+    expect(client.answers).toEqual([]);
+  });
+
+  test("who takes fragments gets them, and all but the last say that more follows", async () => {
+    const name = fresh();
+    const client = new SlowClient();
+    const stream = openTo(client, { fragmentBytes: 1000 });
+    stream.create({ ...under(name), fragment: true });
+    const puts = Array.from({ length: 10 }, (_, at) => ({
+      requestPut: { key: bytes(`${name}${at}`), value: new Uint8Array(300) },
+    }));
+    await ask(face, methods.txn, { success: puts });
+    await settled();
+    const answers = client.answers.slice(1);
+    expect(answers.map(({ events }) => events.length)).toEqual([3, 3, 3, 1]);
+    expect(answers.map(({ fragment }) => fragment)).toEqual([true, true, true, false]);
+    stream.end();
+  });
+
+  test("a watch that wants it hears of the revision when there is nothing new", async () => {
+    const name = fresh();
+    const clock = new VirtualClock();
+    const client = new SlowClient();
+    const stream = openTo(client, { progressEveryMs: 60_000, clock });
+    stream.create({ key: bytes(name), progressNotify: true });
+    stream.create({ key: bytes(name) });
+    await settled();
+    client.answers.length = 0;
+    await clock.advance(60_000);
+    await settled();
+    expect(client.answers).toMatchObject([{ watchId: 0, events: [], created: false }]);
+    await put(name, "1");
+    await settled();
+    client.answers.length = 0;
+    await clock.advance(60_000);
+    await settled();
+    expect(client.answers).toEqual([]);
+    await clock.advance(60_000);
+    await settled();
+    expect(client.answers.map(({ watchId, header }) => [watchId, header?.revision])).toEqual([
+      [0, face.store.status().revision],
+    ]);
+    stream.end();
+  });
+
+  test("the store's end ends the stream", async () => {
+    const other = await faceUnderTest();
+    const stream = new TestStream(other, methods.watch);
+    stream.send({ createRequest: { key: bytes("a") } });
+    await stream.next();
+    await other.store.close();
+    await expect(stream.next()).rejects.toMatchObject({ code: grpcCodes.unavailable });
+    await other.close();
+  });
+});
+
+test("events are told in order under load, whoever writes", async () => {
+  const name = fresh();
+  const stream = open();
+  stream.send({ createRequest: { ...under(name) } });
+  await stream.next();
+  const writes = Array.from({ length: 300 }, (_, at) => put(`${name}${at % 7}`, String(at)));
+  const all = await events(stream, 300);
+  await Promise.all(writes);
+  expect(new Set(all).size).toBe(300);
+  stream.cancel();
+});

@@ -1,0 +1,359 @@
+/**
+ * etcd's Watch service on a store: many watches on one stream.
+ *
+ * - A watch tells each change once, in the order of revisions, all changes of a revision in one answer, unless the client takes
+ *   fragments.
+ * - A client that reads slowly costs no memory: while much waits for it, its watches with news are ended in the store, and begin again
+ *   from where they were once it has read. What is compacted meanwhile ends the watch, as etcd does it.
+ */
+import { Buffer } from "node:buffer";
+import type { Clock, Timer } from "../../../env/clock.ts";
+import type { ServerStream, StreamReceiver } from "../../../protocols/grpc/grpc.ts";
+import type { Decoded } from "../../../protocols/protobuf/schema.ts";
+import type { ClusterStore } from "../../cluster.ts";
+import type { KeyRange, StoreError, Watch, WatchEvent, WatchRequest } from "../../store.ts";
+import { refusal } from "../protocol/errors.ts";
+import type * as messages from "../protocol/kv_messages.ts";
+import { methods } from "../protocol/services.ts";
+import { asRefusal, type Call } from "./handlers.ts";
+import { headerOf } from "./header.ts";
+
+type CreateRequest = Decoded<typeof messages.watchCreateRequest>;
+
+export interface WatchCallsOptions {
+  readonly store: ClusterStore;
+  readonly clock: Clock;
+  /** A watch that wants it, and has no news, is told its revision this often. Default 10 minutes, as etcd. */
+  readonly progressEveryMs?: number;
+  /** Answers that take fragments are cut at this size. Default 2 MiB, as etcd. */
+  readonly fragmentBytes?: number;
+}
+
+/** Revisions that come together are told together, up to this size. */
+const answerBytes = 512 * 1024;
+/** No news are added to what waits for a client while it is more than this. */
+const mayWaitBytes = 1024 * 1024;
+/** Who asks, and never reads the answers, is let go. */
+const mustNotWaitBytes = 16 * 1024 * 1024;
+
+export function watchCalls(options: WatchCallsOptions): Call[] {
+  return [[methods.watch.path, { kind: "stream", open: (call) => new WatchStream(options, call) }]];
+}
+
+/** The changes of one revision as they go into an answer. */
+interface News {
+  readonly revision: number;
+  readonly events: readonly WatchEvent[];
+  readonly bytes: Uint8Array;
+}
+
+interface ClientWatch {
+  readonly id: number;
+  readonly request: WatchRequest;
+  readonly fragment: boolean;
+  readonly progressNotify: boolean;
+  /** The first revision that it has not been told. */
+  next: number;
+  /** Undefined: it waits until the client has read. */
+  watch: Watch | undefined;
+  news: News[];
+  newsBytes: number;
+  /** Told of something since the last look. */
+  busy: boolean;
+  notify: boolean;
+}
+
+class WatchStream implements StreamReceiver {
+  readonly #options: WatchCallsOptions;
+  readonly #store: ClusterStore;
+  readonly #call: ServerStream;
+  readonly #watches = new Map<number, ClientWatch>();
+  #nextId = 0;
+  /** Watches with news that are not sent yet. */
+  readonly #told = new Set<ClientWatch>();
+  #flushPlanned = false;
+  readonly #waiting = new Set<ClientWatch>();
+  #progress: { readonly missing: Set<ClientWatch>; revision: number } | undefined;
+  #timer: Timer | undefined;
+  #over = false;
+
+  constructor(options: WatchCallsOptions, call: ServerStream) {
+    this.#options = options;
+    this.#store = options.store;
+    this.#call = call;
+  }
+
+  message(bytes: Uint8Array): void {
+    if (this.#over) return;
+    try {
+      const { createRequest, cancelRequest, progressRequest } = methods.watch.request.decode(bytes);
+      if (createRequest !== undefined) this.#create(createRequest);
+      else if (cancelRequest !== undefined) this.#cancel(cancelRequest.watchId);
+      else if (progressRequest !== undefined) this.#askForProgress();
+    } catch (error) {
+      this.#end(error);
+    }
+  }
+
+  /** Answers go on. */
+  halfClosed(): void {}
+
+  cancelled(): void {
+    this.#leave();
+  }
+
+  // Requests
+
+  #create(request: CreateRequest): void {
+    const range = watchedRange(request);
+    const id = range === undefined ? "mvcc: watcher range is empty" : this.#newId(request.watchId);
+    if (range === undefined || typeof id === "string") {
+      this.#answer({ watchId: -1, created: true, canceled: true, cancelReason: String(id) });
+      return;
+    }
+    const filter = { noPut: request.filters.includes("NOPUT"), noDelete: request.filters.includes("NODELETE") };
+    const watch: ClientWatch = {
+      id,
+      request: { ...range, previous: request.prevKv, filter },
+      fragment: request.fragment,
+      progressNotify: request.progressNotify,
+      next: request.startRevision > 0 ? request.startRevision : this.#store.status().revision + 1,
+      watch: undefined,
+      news: [],
+      newsBytes: 0,
+      busy: false,
+      notify: false,
+    };
+    this.#watches.set(id, watch);
+    this.#answer({ watchId: id, created: true });
+    this.#begin(watch);
+    if (watch.progressNotify) this.#planLook();
+  }
+
+  /** Why not, as etcd says it, or the id. */
+  #newId(wanted: number): number | string {
+    if (wanted !== 0)
+      return this.#watches.has(wanted) ? "mvcc: duplicate watch ID provided on the WatchStream" : wanted;
+    while (this.#watches.has(this.#nextId)) this.#nextId++;
+    return this.#nextId++;
+  }
+
+  #cancel(id: number): void {
+    const watch = this.#watches.get(id);
+    if (watch === undefined) return;
+    this.#drop(watch);
+    this.#answer({ watchId: id, canceled: true });
+  }
+
+  /** Answered once, when every watch of the stream has been told all that there is now. */
+  #askForProgress(): void {
+    if (this.#watches.size === 0) {
+      this.#answer({ watchId: -1 });
+      return;
+    }
+    this.#progress = { missing: new Set(this.#watches.values()), revision: Number.POSITIVE_INFINITY };
+    for (const { watch } of this.#watches.values()) watch?.requestProgress();
+  }
+
+  // What the store tells
+
+  #begin(watch: ClientWatch): void {
+    watch.watch = this.#store.watch(
+      { ...watch.request, startRevision: watch.next },
+      {
+        events: (revision, events) => this.#hear(watch, revision, events),
+        progress: (revision) => this.#atRevision(watch, revision),
+        ended: (reason) => this.#ended(watch, reason),
+      },
+    );
+    if (watch.notify || this.#progress?.missing.has(watch)) watch.watch.requestProgress();
+  }
+
+  #hear(watch: ClientWatch, revision: number, events: readonly WatchEvent[]): void {
+    if (this.#call.queuedBytes > mayWaitBytes) {
+      this.#pause(watch, revision);
+      return;
+    }
+    const bytes = encodedEvents(events);
+    if (watch.newsBytes + bytes.length > answerBytes) this.#send(watch);
+    watch.next = revision + 1;
+    watch.news.push({ revision, events, bytes });
+    watch.newsBytes += bytes.length;
+    watch.busy = true;
+    this.#told.add(watch);
+    if (this.#flushPlanned) return;
+    this.#flushPlanned = true;
+    queueMicrotask(() => {
+      this.#flushPlanned = false;
+      for (const told of this.#told) this.#send(told);
+    });
+  }
+
+  #atRevision(watch: ClientWatch, revision: number): void {
+    this.#send(watch);
+    watch.next = Math.max(watch.next, revision + 1);
+    if (watch.notify) {
+      watch.notify = false;
+      if (!watch.busy) this.#answer({ watchId: watch.id }, revision);
+    }
+    this.#hasProgress(watch, revision);
+  }
+
+  #hasProgress(watch: ClientWatch, revision: number): void {
+    const progress = this.#progress;
+    if (progress === undefined || !progress.missing.delete(watch)) return;
+    progress.revision = Math.min(progress.revision, revision);
+    if (progress.missing.size > 0) return;
+    this.#progress = undefined;
+    this.#answer({ watchId: -1 }, Number.isFinite(progress.revision) ? progress.revision : undefined);
+  }
+
+  #ended(watch: ClientWatch, reason: StoreError): void {
+    if (reason.code !== "Compacted") {
+      this.#end(reason);
+      return;
+    }
+    this.#send(watch);
+    this.#drop(watch);
+    this.#answer({ watchId: watch.id, canceled: true, compactRevision: reason.compactRevision ?? 0 });
+  }
+
+  // A client that does not read
+
+  #pause(watch: ClientWatch, revision: number): void {
+    watch.next = revision;
+    watch.watch?.cancel();
+    watch.watch = undefined;
+    this.#waiting.add(watch);
+    if (this.#waiting.size > 1) return;
+    void this.#call.drained().then(() => {
+      const waiting = [...this.#waiting];
+      this.#waiting.clear();
+      if (!this.#over) for (const one of waiting) this.#begin(one);
+    });
+  }
+
+  // Answers
+
+  #send(watch: ClientWatch): void {
+    this.#told.delete(watch);
+    const { news } = watch;
+    const last = news[news.length - 1];
+    if (last === undefined) return;
+    watch.news = [];
+    const { newsBytes } = watch;
+    watch.newsBytes = 0;
+    const mayHave = this.#options.fragmentBytes ?? 2 * 1024 * 1024;
+    if (watch.fragment && newsBytes > mayHave) {
+      this.#sendFragments(watch, news, mayHave);
+      return;
+    }
+    const head = this.#head({ watchId: watch.id }, last.revision);
+    this.#call.send(Buffer.concat([head, ...news.map(({ bytes }) => bytes)]));
+  }
+
+  #sendFragments(watch: ClientWatch, news: readonly News[], mayHave: number): void {
+    const revision = news[news.length - 1]?.revision;
+    let parts: Uint8Array[] = [];
+    let size = 0;
+    const send = (fragment: boolean) => {
+      this.#call.send(Buffer.concat([this.#head({ watchId: watch.id, fragment }, revision), ...parts]));
+      parts = [];
+      size = 0;
+    };
+    for (const event of news.flatMap(({ events }) => events)) {
+      const bytes = encodeEvents([event]);
+      if (parts.length > 0 && size + bytes.length > mayHave) send(true);
+      parts.push(bytes);
+      size += bytes.length;
+    }
+    send(false);
+  }
+
+  #head(answer: Parameters<typeof methods.watch.response.encode>[0], revision?: number): Uint8Array {
+    return methods.watch.response.encode({ ...answer, header: headerOf(this.#store, revision) });
+  }
+
+  #answer(answer: Parameters<typeof methods.watch.response.encode>[0], revision?: number): void {
+    if (this.#over) return;
+    if (this.#call.queuedBytes > mustNotWaitBytes) this.#end(refusal("tooManyRequests"));
+    else this.#call.send(this.#head(answer, revision));
+  }
+
+  // Ends
+
+  #drop(watch: ClientWatch): void {
+    this.#watches.delete(watch.id);
+    this.#told.delete(watch);
+    this.#waiting.delete(watch);
+    watch.watch?.cancel();
+    // Nobody waits for it any more.
+    this.#hasProgress(watch, Number.POSITIVE_INFINITY);
+  }
+
+  #end(error: unknown): void {
+    if (this.#over) return;
+    this.#leave();
+    this.#call.end(asRefusal(this.#store, error));
+  }
+
+  #leave(): void {
+    this.#over = true;
+    this.#timer?.cancel();
+    for (const { watch } of this.#watches.values()) watch?.cancel();
+    this.#watches.clear();
+    this.#told.clear();
+    this.#waiting.clear();
+  }
+
+  /** For watches that want to hear when there is nothing new. */
+  #planLook(): void {
+    this.#timer ??= this.#options.clock.schedule(this.#options.progressEveryMs ?? 600_000, () => {
+      this.#timer = undefined;
+      if (this.#over) return;
+      let any = false;
+      for (const watch of this.#watches.values()) {
+        if (!watch.progressNotify) continue;
+        any = true;
+        if (!watch.busy) {
+          watch.notify = true;
+          watch.watch?.requestProgress();
+        }
+        watch.busy = false;
+      }
+      if (any) this.#planLook();
+    });
+  }
+}
+
+/** Undefined: nothing can be in it. No key is every key. */
+function watchedRange({ key, rangeEnd }: CreateRequest): KeyRange | undefined {
+  const from = key.length === 0 ? new Uint8Array([0]) : key.slice();
+  if (rangeEnd.length === 0) return { key: from };
+  const toTheEnd = rangeEnd.length === 1 && rangeEnd[0] === 0;
+  if (!toTheEnd && Buffer.compare(from, rangeEnd) >= 0) return undefined;
+  return { key: from, end: rangeEnd.slice() };
+}
+
+/** Messages that are put together one after the other are one message: these bytes go behind those of the rest of an answer. */
+function encodeEvents(events: readonly WatchEvent[]): Uint8Array {
+  return methods.watch.response.encode({
+    events: events.map(({ type, kv, previous }) => ({
+      type: type === "put" ? "PUT" : "DELETE",
+      kv,
+      prevKv: previous,
+    })),
+  });
+}
+
+/** The store tells all watches of one kind the same list, one after the other: it is encoded once. */
+let lastEvents: readonly WatchEvent[] = [];
+let lastEncoded: Uint8Array = new Uint8Array(0);
+
+function encodedEvents(events: readonly WatchEvent[]): Uint8Array {
+  if (events !== lastEvents) {
+    lastEncoded = encodeEvents(events);
+    lastEvents = events;
+  }
+  return lastEncoded;
+}

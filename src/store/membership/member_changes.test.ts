@@ -1,0 +1,245 @@
+import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
+import type { StoreCluster } from "../../sim/store_cluster.ts";
+import type { StoreError } from "../store.ts";
+import { bytes, get, idOf, membersOf, put } from "./members.test_support.ts";
+
+setDefaultTimeout(60_000);
+
+describe("who is a member of a store", () => {
+  let cluster: StoreCluster | undefined;
+  afterEach(async () => {
+    await cluster?.close();
+    cluster = undefined;
+  });
+
+  test("members that restart know of a promotion that they have applied, and do without who is lost then", async () => {
+    for (let seed = 1; seed <= 5; seed++) {
+      cluster = await membersOf(3, seed);
+      await cluster.until(
+        () => cluster?.machines.every(({ store }) => store.members().every(({ role }) => role === "voter")) ?? false,
+      );
+      await cluster.clock.advance(10);
+      const [first, second, third] = cluster.machines;
+      if (!first || !second || !third) throw new Error("three machines are expected");
+      for (const machine of cluster.machines) machine.cutPower();
+      // The last one that was promoted, and either of the other two.
+      const back = seed % 2 === 0 ? first : second;
+      for (const machine of [back, third]) await cluster.wait(machine.start());
+      await cluster.wait(put(back.store, "a", "1"));
+      await cluster.close();
+    }
+  });
+
+  test("a follower that removes itself hears that it was done", async () => {
+    for (let seed = 1; seed <= 7; seed++) {
+      cluster = await membersOf(3, seed);
+      const leader = cluster.leader();
+      const [gone] = cluster.followers();
+      if (gone === undefined) throw new Error("there are followers");
+      const from = cluster.clock.monotonicMs();
+      await cluster.wait(gone.store.memberRemove(gone.store.status().memberId));
+      expect(cluster.clock.monotonicMs() - from).toBeLessThan(2000);
+      expect(leader.store.members().map(({ name }) => name)).not.toContain(gone.name);
+      await cluster.close();
+    }
+  });
+
+  test("the only member, whose removal was refused, starts again", async () => {
+    cluster = await membersOf(1);
+    const [only] = cluster.machines;
+    if (only === undefined) throw new Error("there is one");
+    const refused = only.store.memberRemove(only.store.status().memberId).catch((error) => error.code);
+    expect(await cluster.wait(refused)).toBe("InvalidArgument");
+    await cluster.wait(put(only.store, "a", "1"));
+    await cluster.wait(put(only.store, "a", "2"));
+    only.kill();
+    await cluster.wait(only.start());
+    expect(await cluster.wait(get(only.store, "a"))).toBe("2");
+  });
+
+  test("who is left alone by a removal starts again", async () => {
+    cluster = await membersOf(2);
+    const leader = cluster.leader();
+    const [other] = cluster.followers();
+    if (other === undefined) throw new Error("there are two");
+    await cluster.wait(leader.store.memberRemove(other.store.status().memberId));
+    other.kill();
+    await cluster.wait(put(leader.store, "a", "1"));
+    await cluster.wait(put(leader.store, "a", "2"));
+    leader.kill();
+    await cluster.wait(leader.start());
+    expect(await cluster.wait(get(leader.store, "a"))).toBe("2");
+  });
+
+  test("a leader of this moment removes the one that led before and is gone", async () => {
+    cluster = await membersOf(3);
+    const gone = cluster.leader();
+    const [next] = cluster.followers();
+    if (next === undefined) throw new Error("there are followers");
+    await cluster.wait(gone.store.moveLeader(next.store.status().memberId));
+    gone.kill();
+    await cluster.wait(next.store.memberRemove(idOf(next.store, gone.name)));
+    expect(next.store.members().length).toBe(2);
+  });
+
+  for (const when of ["by itself", "by another one", "while it was away"])
+    test(`one that was removed ${when} knows it, also when it is started again`, async () => {
+      cluster = await membersOf(3);
+      const leader = cluster.leader();
+      const [gone, other] = cluster.followers();
+      if (gone === undefined || other === undefined) throw new Error("there are two followers");
+      const id = idOf(leader.store, gone.name);
+      expect(gone.store.wasRemoved()).toBe(false);
+      if (when === "while it was away") gone.kill();
+      await cluster.wait((when === "by itself" ? gone : leader).store.memberRemove(id));
+      if (when !== "while it was away") {
+        await cluster.until(() => gone.store.wasRemoved());
+        gone.kill();
+      }
+      await cluster.clock.advance(2000);
+      // One alone may just not have heard of it yet.
+      if (when === "while it was away") {
+        other.kill();
+        await cluster.wait(gone.start());
+        await cluster.clock.advance(20_000);
+        expect(gone.store.wasRemoved()).toBe(false);
+        await cluster.wait(other.start());
+      } else await cluster.wait(gone.start());
+      await cluster.until(() => gone.store.wasRemoved());
+      expect(leader.store.wasRemoved()).toBe(false);
+    });
+
+  for (const [first, snapshotBytes] of [
+    ["the log", 1_000_000],
+    ["a snapshot", 2000],
+  ] as const)
+    test(`one that joins is never taken for removed, though ${first} begins before its own entry`, async () => {
+      cluster = await membersOf(2, 1, { snapshotBytes });
+      const { store } = cluster.leader();
+      for (let at = 0; at < 100; at++) await cluster.wait(put(store, `k${at}`, "x".repeat(20_000)));
+      const newcomer = await cluster.machine();
+      await cluster.wait(cluster.startAgain(newcomer));
+      let lackedItself = false;
+      await cluster.until(() => {
+        expect(newcomer.store.wasRemoved()).toBe(false);
+        const names = newcomer.store.members().map(({ name }) => name);
+        lackedItself ||= names.length > 0 && !names.includes(newcomer.name);
+        return names.includes(newcomer.name);
+      });
+      expect(lackedItself).toBe(true);
+    });
+
+  test("one whose place another has taken with its key was not removed: it joins again", async () => {
+    cluster = await membersOf(3);
+    const old = cluster.leader();
+    const [via] = cluster.followers();
+    if (via === undefined) throw new Error("there are followers");
+    const { publicKeySha256: publicKey } = old.identity;
+    const member = { name: old.name, publicKey, peerAddresses: [old.peerAddress], clientUrls: [] };
+    await cluster.wait(via.store.memberAdd({ ...member, role: "learner" }));
+    await cluster.until(() => {
+      if (old.isUp) expect(old.store.wasRemoved()).toBe(false);
+      return old.failure !== undefined;
+    });
+    expect(old.failure?.message).toContain("it is rejoining the cluster");
+  });
+
+  test("a follower that removes itself is not told that it is none, when the leader that did it has died", async () => {
+    for (let seed = 1; seed <= 10; seed++) {
+      cluster = await membersOf(3, seed);
+      const leader = cluster.leader();
+      const [follower] = cluster.followers();
+      if (follower === undefined) throw new Error("there are followers");
+      const { memberId } = follower.store.status();
+      const removal = follower.store.memberRemove(memberId).then(
+        () => "done",
+        (error: StoreError) => error.code,
+      );
+      await cluster.clock.advance(seed / 4);
+      leader.kill();
+      await cluster.wait(leader.start());
+      // Nobody speaks with it any more: then it may not learn what became of it.
+      expect(["done", "Unavailable"]).toContain(await cluster.wait(removal));
+      await cluster.wait(leader.store.range({ key: bytes("a") }));
+      expect(leader.store.members().map(({ id }) => id)).not.toContain(memberId);
+      await cluster.close();
+    }
+  });
+
+  test("who is no member cannot be removed", async () => {
+    cluster = await membersOf(3);
+    const [follower] = cluster.followers();
+    const refused = follower?.store.memberRemove(77n).catch(String);
+    expect(await cluster.wait(refused ?? Promise.resolve())).toMatch(
+      /^StoreError: Cannot remove member 0*4d: no such member/,
+    );
+  });
+
+  test("a member is removed, and another one takes its place", async () => {
+    cluster = await membersOf(3);
+    const leader = cluster.leader();
+    const [gone] = cluster.followers();
+    if (gone === undefined) throw new Error("there are followers");
+    gone.kill();
+    await cluster.wait(leader.store.memberRemove(idOf(leader.store, gone.name)));
+    expect(leader.store.members().length).toBe(2);
+    const fresh = await cluster.machine();
+    await cluster.join(fresh);
+    await cluster.wait(put(fresh.store, "a", "1"));
+    expect(await cluster.wait(get(leader.store, "a"))).toBe("1");
+  });
+
+  test("a learner that does not answer gets no vote: the only other member could not go on without it", async () => {
+    cluster = await membersOf(1);
+    const { store } = cluster.leader();
+    const fresh = await cluster.machine();
+    const { publicKeySha256: publicKey } = fresh.identity;
+    const role = "learner";
+    const learner = { name: fresh.name, publicKey, peerAddresses: [fresh.peerAddress], clientUrls: [], role } as const;
+    const { id: memberId } = await cluster.wait(store.memberAdd(learner));
+    expect(await cluster.wait(store.memberPromote(memberId)).catch(String)).toContain("it is not responding");
+    await cluster.wait(put(store, "a", "1"));
+
+    await cluster.wait(fresh.start({ clusterId: store.status().clusterId, memberId, members: store.members() }));
+    await cluster.wait(fresh.store.ready);
+    fresh.kill();
+    await cluster.clock.advance(2000);
+    expect(await cluster.wait(store.memberPromote(memberId)).catch(String)).toContain("it is not responding");
+    await cluster.wait(fresh.start());
+    await cluster.wait(store.memberPromote(memberId));
+    await cluster.wait(put(fresh.store, "a", "2"));
+  });
+
+  test("a member that was away learns of a leader that it has never heard of", async () => {
+    cluster = await membersOf(3);
+    const leader = cluster.leader();
+    const [away] = cluster.followers();
+    if (away === undefined) throw new Error("there are followers");
+    away.kill();
+    const fresh = await cluster.machine();
+    await cluster.join(fresh);
+    await cluster.wait(leader.store.moveLeader(fresh.store.status().memberId));
+    await cluster.wait(away.start());
+    await cluster.until(() => away.store.members().length === 4);
+    await cluster.wait(put(away.store, "a", "1"));
+    expect(fresh.store.status().isLeader).toBe(true);
+  });
+
+  test("nobody is removed while of those that stay too few answer, though they are connected", async () => {
+    cluster = await membersOf(3);
+    const leader = cluster.leader();
+    const [silent, gone] = cluster.followers();
+    if (silent === undefined || gone === undefined) throw new Error("there are two followers");
+    silent.pause();
+    await cluster.clock.advance(2000);
+    expect(leader.store.connections().every(({ connected }) => connected)).toBe(true);
+    const removal = () => leader.store.memberRemove(idOf(leader.store, gone.name));
+    expect(await cluster.wait(removal()).catch(String)).toContain(
+      "only 1 of the 2 remaining members can be reached, which is not a quorum",
+    );
+    silent.goOn();
+    await cluster.clock.advance(2000);
+    await cluster.wait(removal());
+    await cluster.wait(put(silent.store, "a", "1"));
+  });
+});

@@ -1,0 +1,243 @@
+/** As crash.test.ts and corruption.test.ts, for what a member of several has on its disk besides: who the others are, its place, a peer's snapshot. */
+import { describe, expect, setDefaultTimeout, test } from "bun:test";
+import type { StoreCluster, StoreMachine } from "../../sim/store_cluster.ts";
+import { holdsStore } from "../recovery/recovery.ts";
+import { StoreError } from "../store.ts";
+import { membersOf } from "./members.test_support.ts";
+import { readMembersFile } from "./members_file.ts";
+
+setDefaultTimeout(300_000);
+
+const directory = "/store";
+const bytes = (text: string) => new TextEncoder().encode(text);
+const everything = { key: Uint8Array.of(0), end: Uint8Array.of(0) };
+
+const put = ({ store }: StoreMachine, key: string, size = 400) =>
+  store.txn({ compare: [], success: [{ type: "put", key: bytes(key), value: bytes("v".repeat(size)) }], failure: [] });
+
+const keys = 50;
+
+/** Writes one key after the other, and again. */
+async function fill(cluster: StoreCluster, through: StoreMachine, count: number, size = 400): Promise<void> {
+  for (let at = 0; at < count; at += 10)
+    await cluster.wait(
+      Promise.all(Array.from({ length: 10 }, (_, more) => put(through, `k${(at + more) % keys}`, size))),
+    );
+}
+
+const clusterOf = (count: number, seed: number, segmentBytes = 8192) =>
+  membersOf(count, seed, { snapshotBytes: 5000, segmentBytes, compaction: "off" });
+
+const roles = ({ store }: StoreMachine) => store.members().map(({ role }) => role);
+
+/** Starts, and is there to its last step: it votes, and has what the others have. False: the power went before. */
+async function comesIn(cluster: StoreCluster, machine: StoreMachine, start: () => Promise<unknown>): Promise<boolean> {
+  let done = false;
+  let failure: unknown;
+  const way = async () => {
+    await start();
+    await machine.store.ready;
+    const { memberId } = machine.store.status();
+    const own = machine.store.members().find(({ id }) => id === memberId);
+    if (own?.role === "learner") await machine.store.memberPromote(memberId);
+    await machine.store.range(everything);
+    await Promise.all(Array.from({ length: 20 }, (_, at) => put(machine, `new${at}`)));
+    done = true;
+  };
+  way().catch((error: unknown) => {
+    if (machine.disk.isDown) return;
+    failure = error;
+    done = true;
+  });
+  await cluster.until(() => done || machine.disk.isDown);
+  machine.disk.cutPowerAt = undefined;
+  if (failure !== undefined) throw failure;
+  return !machine.disk.isDown;
+}
+
+/** The others make room for it, and it starts in that place. */
+async function join(cluster: StoreCluster, machine: StoreMachine): Promise<void> {
+  const { store } = cluster.leader();
+  const { id: memberId } = await store.memberAdd({
+    name: machine.name,
+    publicKey: machine.identity.publicKeySha256,
+    peerAddresses: [machine.peerAddress],
+    clientUrls: [],
+    role: "learner",
+  });
+  await machine.start({ clusterId: store.status().clusterId, memberId, members: store.members() });
+}
+
+/** As a server that was told to join does: it asks for a place unless it holds a store. */
+async function comeBack(cluster: StoreCluster, machine: StoreMachine): Promise<void> {
+  if (machine.disk.isDown) machine.disk.restore();
+  const isThere = await holdsStore(machine.disk, directory);
+  const isIn = await comesIn(cluster, machine, () => (isThere ? machine.start() : join(cluster, machine)));
+  expect(isIn).toBe(true);
+}
+
+/** Three that vote, with the same state, and all that was written; one of them may be lost. */
+async function checkWell(cluster: StoreCluster, machine: StoreMachine): Promise<void> {
+  await cluster.until(() => cluster.machines.every((each) => roles(each).join() === "voter,voter,voter"));
+  const { count, revision } = await cluster.wait(
+    machine.store.range({ key: bytes("k"), end: bytes("l"), countOnly: true }),
+  );
+  expect(count).toBe(keys);
+  await cluster.until(() => cluster.machines.every(({ store }) => store.status().revision >= revision));
+  const hashes = await cluster.wait(Promise.all(cluster.machines.map(({ store }) => store.hashKv(revision))));
+  expect(new Set(hashes.map(({ hash }) => hash)).size).toBe(1);
+  expect(new Set(cluster.machines.map(({ store }) => store.status().clusterId)).size).toBe(1);
+  const gone = cluster.machines.find((each) => each !== machine);
+  gone?.cutPower();
+  await cluster.wait(put(machine, "after"));
+}
+
+/** Tries the power cut at every operation, until there are no more. Returns how many there were. */
+async function atEveryOperation(one: (cut: number) => Promise<boolean>): Promise<number> {
+  for (let cut = 1; cut < 1000; cut++) {
+    try {
+      if (await one(cut)) return cut - 1;
+    } catch (error) {
+      throw new Error(`cut at operation ${cut}: ${error}`, { cause: error });
+    }
+  }
+  throw new Error("It does not end");
+}
+
+describe("A power cut at every operation of a member that", () => {
+  test("joins leaves one that asks again or goes on, and is in the same cluster", async () => {
+    let [empty, begun] = [0, 0];
+    const operations = await atEveryOperation(async (cut) => {
+      const cluster = await clusterOf(2, cut);
+      await fill(cluster, cluster.leader(), keys);
+      const machine = await cluster.machine();
+      machine.disk.cutPowerAt = cut;
+      const isOver = await comesIn(cluster, machine, () => join(cluster, machine));
+      if (!isOver) {
+        machine.disk.restore();
+        if (await holdsStore(machine.disk, directory)) begun++;
+        else empty++;
+        await comeBack(cluster, machine);
+      }
+      await checkWell(cluster, machine);
+      await cluster.close();
+      return isOver;
+    });
+    expect(operations).toBeGreaterThan(30);
+    expect(empty).toBeGreaterThan(3);
+    expect(begun).toBeGreaterThan(20);
+  });
+
+  test("takes over a peer's snapshot leaves it with the old state or the new one, and the transfer goes on", async () => {
+    let partial = 0;
+    const operations = await atEveryOperation(async (cut) => {
+      const cluster = await clusterOf(3, cut, 64 * 1024);
+      await fill(cluster, cluster.leader(), keys, 6000);
+      const [machine] = cluster.followers();
+      if (machine === undefined) throw new Error("there are followers");
+      await cluster.wait(machine.stop());
+      await fill(cluster, cluster.leader(), 4 * keys, 6000);
+      machine.disk.operations = 0;
+      machine.disk.cutPowerAt = cut;
+      const isOver = await comesIn(cluster, machine, () => machine.start());
+      if (!isOver) {
+        machine.disk.restore();
+        if ((await machine.disk.list(directory)).some((name) => name.startsWith("incoming-"))) partial++;
+        await comeBack(cluster, machine);
+      }
+      await checkWell(cluster, machine);
+      await cluster.close();
+      return isOver;
+    });
+    expect(operations).toBeGreaterThan(15);
+    expect(partial).toBeGreaterThan(1);
+  });
+
+  test("is damaged and asks for a new place leaves one that asks again, or has it; it never founds a cluster", async () => {
+    const operations = await atEveryOperation(async (cut) => {
+      const cluster = await clusterOf(3, cut);
+      await fill(cluster, cluster.leader(), keys);
+      const [machine] = cluster.followers();
+      if (machine === undefined) throw new Error("there are followers");
+      await cluster.wait(machine.stop());
+      await damageLog(machine);
+      machine.disk.operations = 0;
+      machine.disk.cutPowerAt = cut;
+      const isOver = await comesIn(cluster, machine, () => machine.start());
+      if (!isOver) expect(await comesIn(cluster, machine, () => machine.start())).toBe(true);
+      await checkWell(cluster, machine);
+      await cluster.close();
+      return isOver;
+    });
+    expect(operations).toBeGreaterThan(20);
+  });
+});
+
+async function damageLog({ disk }: StoreMachine): Promise<void> {
+  const names = (await disk.list(`${directory}/wal`)).sort();
+  for (const name of names) for (const bit of [1, 2, 3]) disk.flipBit(`${directory}/wal/${name}`, 20, bit);
+}
+
+describe("Bit rot in the list of the other members", () => {
+  test("in any bit is found, or gives another list that can be read", async () => {
+    const cluster = await clusterOf(3, 1);
+    const [machine] = cluster.machines;
+    if (machine === undefined) throw new Error("there are machines");
+    const path = `${directory}/members.json`;
+    const { length } = await machine.disk.readFile(path);
+    let unreadable = 0;
+    for (let bit = 0; bit < 8 * length; bit++) {
+      machine.disk.flipBit(path, bit >> 3, bit & 7);
+      if ((await readMembersFile(machine.disk, directory)) === undefined) unreadable++;
+      machine.disk.flipBit(path, bit >> 3, bit & 7);
+    }
+    expect(unreadable).toBeGreaterThan(1000);
+    await cluster.close();
+  });
+
+  test("does not matter to a member that is sound, and a damaged one refuses, waits, or is in the same cluster", async () => {
+    let [refused, waiting, back] = [0, 0, 0];
+    const path = `${directory}/members.json`;
+    for (let offset = 0; ; offset += 23) {
+      const cluster = await clusterOf(3, offset + 1);
+      await fill(cluster, cluster.leader(), keys);
+      const [machine] = cluster.followers();
+      if (machine === undefined) throw new Error("there are followers");
+      const { clusterId } = machine.store.status();
+      await cluster.wait(machine.stop());
+      if (offset >= (await machine.disk.readFile(path)).length) {
+        await cluster.close();
+        break;
+      }
+      machine.disk.flipBit(path, offset, offset % 8);
+      expect(await comesIn(cluster, machine, () => machine.start())).toBe(true);
+      await cluster.wait(machine.stop());
+      // It has been written anew, or would be.
+      machine.disk.flipBit(path, offset, offset % 8);
+      await damageLog(machine);
+      let end: unknown = "waits";
+      machine.start().then(
+        () => {
+          end = "is back";
+        },
+        (error: unknown) => {
+          end = error;
+        },
+      );
+      await cluster.clock.advance(5000);
+      if (end === "is back") {
+        back++;
+        expect(machine.store.status().clusterId).toBe(clusterId);
+        await cluster.wait(machine.store.ready);
+        expect((await cluster.wait(machine.store.range(everything))).count).toBeGreaterThanOrEqual(keys);
+      } else if (end === "waits") waiting++;
+      else {
+        if (!(end instanceof StoreError)) throw end;
+        expect(end.code).toBe("Corrupt");
+        refused++;
+      }
+      await cluster.close();
+    }
+    expect([refused > 0, back > 0, waiting > 0]).toEqual([true, true, true]);
+  });
+});

@@ -1,0 +1,753 @@
+import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { sleep } from "../../env/clock.ts";
+import type { Log } from "../../env/log.ts";
+import type { PeerLink } from "../../env/peer_link.ts";
+import { VirtualClock } from "../../sim/clock.ts";
+import { SeededRandom } from "../../sim/random.ts";
+import { StoreCluster } from "../../sim/store_cluster.ts";
+import { silentLog } from "../log.test_support.ts";
+import { decodeFrame } from "../replication/peer_message.ts";
+import type { StoreError } from "../store.ts";
+import { bytes, get, idOf, membersOf, put } from "./members.test_support.ts";
+
+setDefaultTimeout(60_000);
+
+describe("a store of several members", () => {
+  let cluster: StoreCluster | undefined;
+  afterEach(async () => {
+    await cluster?.close();
+    cluster = undefined;
+  });
+
+  test("three members share what is written through any of them", async () => {
+    cluster = await membersOf(3);
+    const [first, second, third] = cluster.machines;
+    if (!first || !second || !third) throw new Error("three machines are expected");
+    await cluster.wait(put(first.store, "a", "1"));
+    await cluster.wait(put(second.store, "b", "2"));
+    for (const { store } of cluster.machines) {
+      expect(await cluster.wait(get(store, "a"))).toBe("1");
+      expect(await cluster.wait(get(store, "b"))).toBe("2");
+      expect(store.members().map(({ role }) => role)).toEqual(["voter", "voter", "voter"]);
+    }
+  });
+
+  test("the leader is killed: the others go on, and it comes back", async () => {
+    cluster = await membersOf(3);
+    const leader = cluster.leader();
+    await cluster.wait(put(leader.store, "a", "1"));
+    leader.kill();
+    const other = cluster.machines.find(({ isUp }) => isUp);
+    if (other === undefined) throw new Error("two machines are left");
+    await cluster.wait(put(other.store, "a", "2"));
+    await cluster.wait(leader.start());
+    expect(await cluster.wait(get(leader.store, "a"))).toBe("2");
+  });
+
+  test("a leader whose process ends is replaced within a second, one that falls silent within seven", async () => {
+    for (let seed = 1; seed <= 10; seed++)
+      for (const [how, limitMs] of [
+        ["kill", 1000],
+        ["cutPower", 7000],
+      ] as const) {
+        cluster = await membersOf(3, seed);
+        await cluster.clock.advance(2000);
+        const leader = cluster.leader();
+        const other = cluster.followers()[0];
+        if (other === undefined) throw new Error("there are followers");
+        const from = cluster.clock.monotonicMs();
+        leader[how]();
+        await cluster.wait(put(other.store, "a", "2"));
+        expect(cluster.clock.monotonicMs() - from).toBeLessThan(limitMs);
+        await cluster.close();
+      }
+  });
+
+  test("without a quorum requests wait as long as an election may take; later ones are refused at once, until there is a leader", async () => {
+    cluster = await membersOf(3);
+    const { clock } = cluster;
+    const [left, ...others] = cluster.machines;
+    if (left === undefined) throw new Error("there are three");
+    for (const other of others) other.kill();
+    await clock.advance(3000);
+    const waits = put(left.store, "a", "1");
+    await clock.advance(5000);
+    const from = clock.monotonicMs();
+    const { store } = left;
+    for (const request of [() => put(store, "b", "1"), () => get(store, "a"), () => store.leaseKeepAlive(1n)])
+      await expect(cluster.wait<unknown>(request())).rejects.toThrow(
+        /^There has been no leader for \d s, .*: 1 of 3 voting members is reachable, and quorum requires 2. Unreachable: (n\d \(8 s\)(, )?){2}\. .*--recover majority/,
+      );
+    expect(clock.monotonicMs()).toBe(from);
+    expect(await cluster.wait(get(store, "a", true))).toBeUndefined();
+
+    for (const other of others) await cluster.wait(other.start());
+    await cluster.wait(waits);
+    expect(await cluster.wait(get(store, "a"))).toBe("1");
+  });
+
+  test("a request in the very moment in which the leader is lost waits for the next one", async () => {
+    cluster = new StoreCluster({ clock: new VirtualClock(), random: new SeededRandom(1), log: silentLog });
+    let lost: (name: string) => void = () => {};
+    await cluster.found(3, (machine) => {
+      machine.wrapLink = (link) => ({
+        open: (options, handler) =>
+          link.open(options, {
+            admits: (key) => handler.admits(key),
+            received: (from, frame) => handler.received(from, frame),
+            connected: (key) => handler.connected?.(key),
+            disconnected: (key) => {
+              handler.disconnected?.(key);
+              lost(machine.name);
+            },
+          }),
+      });
+    });
+    const leader = cluster.leader();
+    await cluster.wait(put(leader.store, "a", "1"));
+    await cluster.clock.advance(60_000);
+    const [follower] = cluster.followers();
+    if (follower === undefined) throw new Error("there are followers");
+    const asked = new Promise<string | undefined>((resolve, reject) => {
+      lost = (name) => {
+        if (name !== follower.name) return;
+        lost = () => {};
+        get(follower.store, "a").then(resolve, reject);
+      };
+    });
+    leader.kill();
+    expect(await cluster.wait(asked)).toBe("1");
+  });
+
+  test("what a follower had only in its page cache when it was killed is on its disk before it acknowledges that", async () => {
+    for (let seed = 1; seed <= 6; seed++) {
+      cluster = await membersOf(3, seed, { snapshotBytes: 2000 });
+      const leader = cluster.leader();
+      const [follower, away] = cluster.followers();
+      if (follower === undefined || away === undefined) throw new Error("there are followers");
+      // With snapshots that know the members a start has nothing to write by itself.
+      for (let at = 0; at < 100; at++) await cluster.wait(put(leader.store, `k${at}`, "1"));
+      await cluster.clock.advance(500);
+      away.kill();
+      follower.disk.syncMs = [5000, 5000];
+      const written = put(leader.store, "a", "1");
+      await cluster.clock.advance(500);
+      follower.kill();
+      follower.disk.syncMs = [0, 0];
+      await cluster.wait(follower.start());
+      await cluster.wait(written);
+      // Both who had it lose their power, and only one of them comes back.
+      leader.cutPower();
+      follower.cutPower();
+      for (const machine of [follower, away]) await cluster.wait(machine.start());
+      await cluster.wait(follower.store.ready);
+      expect([seed, await cluster.wait(get(follower.store, "a"))]).toEqual([seed, "1"]);
+      await cluster.close();
+    }
+  });
+
+  test("a write that a follower has forwarded survives the death of the leader that had it", async () => {
+    for (let seed = 1; seed <= 10; seed++) {
+      cluster = await membersOf(3, seed);
+      const leader = cluster.leader();
+      const follower = cluster.followers()[0];
+      if (follower === undefined) throw new Error("there are followers");
+      const writes = Array.from({ length: 20 }, (_, at) => put(follower.store, `k${at}`, String(at)));
+      await cluster.clock.advance(seed / 4);
+      leader.kill();
+      await cluster.wait(Promise.all(writes));
+      const { count } = await cluster.wait(follower.store.range({ key: bytes("k"), end: bytes("l"), countOnly: true }));
+      expect(count).toBe(20);
+      // Each exactly once: twenty revisions after the one at which it began.
+      expect(follower.store.status().revision).toBe(21);
+      await cluster.close();
+    }
+  });
+
+  test("more writes at once through a follower than the leader's log has room for are all carried out", async () => {
+    cluster = await membersOf(3, 1, { segmentBytes: 8192 });
+    const [follower] = cluster.followers();
+    if (follower === undefined) throw new Error("there are followers");
+    const { store } = follower;
+    await cluster.wait(Promise.all(Array.from({ length: 40 }, (_, at) => put(store, `k${at}`, "v".repeat(400)))));
+    expect((await cluster.wait(store.range({ key: bytes("k"), end: bytes("l"), countOnly: true }))).count).toBe(40);
+  });
+
+  test("a refusal that the leader sends late does not hit what the follower writes since its restart", async () => {
+    const held: (() => void)[] = [];
+    let isHeld = true;
+    const holding = (link: PeerLink): PeerLink => ({
+      open: async (options, handler) => {
+        const network = await link.open(options, {
+          ...handler,
+          admits: (key) => handler.admits(key),
+          received(from, frame) {
+            if (decodeFrame(frame).kind === "proposals" && !isHeld) for (const send of held.splice(0)) send();
+            handler.received(from, frame);
+          },
+        });
+        return {
+          get port() {
+            return network.port;
+          },
+          setPeers: (peers) => network.setPeers(peers),
+          send(to, frame) {
+            if (!isHeld || decodeFrame(frame).kind !== "proposalRefused") return network.send(to, frame);
+            held.push(() => network.send(to, frame));
+            return true;
+          },
+          queuedBytes: (to) => network.queuedBytes(to),
+          status: () => network.status(),
+          close: () => network.close(),
+        };
+      },
+    });
+    const options = { clock: new VirtualClock(), random: new SeededRandom(1), log: silentLog };
+    cluster = await new StoreCluster({ ...options, store: { segmentBytes: 8192 } }).found(3, (machine) => {
+      machine.wrapLink = holding;
+    });
+    const leader = cluster.leader();
+    const [follower] = cluster.followers();
+    if (follower === undefined) throw new Error("there are followers");
+    const { term } = leader.store.status();
+    leader.disk.capacityBytes = leader.disk.usedBytes();
+    for (let at = 0; at < 40; at++) put(follower.store, "a", "v".repeat(1000)).catch(() => undefined);
+    await cluster.until(() => held.length >= 10);
+    follower.kill();
+    leader.disk.capacityBytes = Number.POSITIVE_INFINITY;
+    await cluster.wait(follower.start());
+    await cluster.wait(follower.store.ready);
+    // Until the leader has made use of the room.
+    await cluster.clock.advance(10_000);
+    await cluster.wait(put(leader.store, "a", "v".repeat(1000)));
+
+    isHeld = false;
+    const { revision } = leader.store.status();
+    await cluster.wait(Promise.all(Array.from({ length: 40 }, (_, at) => put(follower.store, `k${at}`, "1"))));
+    expect(held).toEqual([]);
+    expect(leader.store.status()).toMatchObject({ term, revision: revision + 40 });
+  });
+
+  test("a write that is lost with the connection to the leader is offered again, soon after there is another one", async () => {
+    let isLost = false;
+    const losing = (link: PeerLink): PeerLink => ({
+      open: async (opening, handler) => {
+        const network = await link.open(opening, handler);
+        return {
+          get port() {
+            return network.port;
+          },
+          setPeers: (peers) => network.setPeers(peers),
+          send: (to, frame) => (isLost && decodeFrame(frame).kind === "proposals") || network.send(to, frame),
+          queuedBytes: (to) => network.queuedBytes(to),
+          status: () => network.status(),
+          close: () => network.close(),
+        };
+      },
+    });
+    const options = { clock: new VirtualClock(), random: new SeededRandom(1), log: silentLog };
+    cluster = await new StoreCluster(options).found(3, (machine) => {
+      machine.wrapLink = losing;
+    });
+    const [follower] = cluster.followers();
+    if (follower === undefined) throw new Error("there are followers");
+    const { term } = follower.store.status();
+    isLost = true;
+    const write = put(follower.store, "a", "1");
+    await cluster.clock.advance(5);
+    cluster.network.reset(follower.name);
+    isLost = false;
+    await cluster.wait(write, 1000);
+    expect(follower.store.status()).toMatchObject({ term, revision: 2 });
+  });
+
+  test("a write that reaches its leader a second time when another one leads is carried out once", async () => {
+    let deafKey: string | undefined;
+    let sendAgain: (() => void) | undefined;
+    /** What a follower forwards can be sent again. Who is deaf does not hear what is in the log, only who leads. */
+    const wrapped = (link: PeerLink): PeerLink => ({
+      open: async (opening, handler) => {
+        const network = await link.open(opening, handler);
+        return {
+          get port() {
+            return network.port;
+          },
+          setPeers: (peers) => network.setPeers(peers),
+          send(to, sent) {
+            const frame = decodeFrame(sent);
+            if (frame.kind === "proposals") sendAgain = () => void network.send(to, sent);
+            const message = frame.kind === "raft" ? frame.message : undefined;
+            const hasEntries = message?.type === "appendEntries" && message.entries.length > 0;
+            return (hasEntries && to === deafKey) || network.send(to, sent);
+          },
+          queuedBytes: (to) => network.queuedBytes(to),
+          status: () => network.status(),
+          close: () => network.close(),
+        };
+      },
+    });
+    const options = { clock: new VirtualClock(), random: new SeededRandom(1), log: silentLog };
+    cluster = await new StoreCluster(options).found(3, (machine) => {
+      machine.wrapLink = wrapped;
+    });
+    const before = cluster.leader();
+    const [follower, after] = cluster.followers();
+    if (follower === undefined || after === undefined) throw new Error("there are followers");
+    deafKey = follower.identity.publicKeySha256;
+    const write = put(follower.store, "a", "1");
+    await cluster.until(() => before.store.status().revision === 2);
+    await cluster.wait(before.store.moveLeader(after.store.status().memberId));
+    await cluster.until(() => follower.store.status().leaderId === after.store.status().memberId);
+    sendAgain?.();
+    await cluster.clock.advance(100);
+    deafKey = undefined;
+    await cluster.wait(write);
+    await cluster.wait(put(follower.store, "b", "1"));
+    expect(after.store.status().revision).toBe(3);
+  });
+
+  test("a founder that was killed after it made room, and before it had a snapshot that says so, lets the newcomer in", async () => {
+    cluster = await membersOf(1);
+    const [founder] = cluster.machines;
+    if (founder === undefined) throw new Error("there is one");
+    const newcomer = await cluster.machine();
+    const { clusterId } = founder.store.status();
+    const added = await cluster.wait(
+      founder.store.memberAdd({
+        name: newcomer.name,
+        publicKey: newcomer.identity.publicKeySha256,
+        peerAddresses: [`${newcomer.host.addresses[0]}:2380`],
+        clientUrls: [],
+        role: "learner",
+      }),
+    );
+    const members = founder.store.members();
+    founder.kill();
+    await cluster.wait(founder.start());
+    await cluster.wait(newcomer.start({ clusterId, memberId: added.id, members }));
+    await cluster.wait(newcomer.store.ready);
+    await cluster.wait(newcomer.store.memberPromote(added.id));
+    await cluster.wait(put(newcomer.store, "a", "1"));
+  });
+
+  test("a leader that reads by lease answers at once, and not after it was stopped", async () => {
+    cluster = await membersOf(3, 1, { reads: "lease", requestTimeoutMs: 5000 });
+    await cluster.clock.advance(3000);
+    const { clock } = cluster;
+    const leader = cluster.leader();
+    await cluster.wait(put(leader.store, "a", "1"));
+    const answerAfterMs = async () => {
+      const from = clock.monotonicMs();
+      const value = await cluster?.wait(Promise.race([get(leader.store, "a"), sleep(clock, 500).then(() => "none")]));
+      return [value, Math.round(clock.monotonicMs() - from)];
+    };
+    expect(await answerAfterMs()).toEqual(["1", 0]);
+    for (const how of ["pause", "suspend"] as const) {
+      leader[how]();
+      await clock.advance(800);
+      // A call that comes in before anything else: its lease is not over by its own ticks.
+      const [value, afterMs] = await answerAfterMs();
+      expect([value, afterMs]).toEqual(["none", 500]);
+      leader.goOn();
+      await clock.advance(5000);
+      await cluster.wait(cluster.leader().store.moveLeader(leader.store.status().memberId));
+      await clock.advance(2000);
+      expect(await answerAfterMs()).toEqual(["1", 0]);
+    }
+    const quorum = await membersOf(3);
+    const from = quorum.clock.monotonicMs();
+    await quorum.wait(get(quorum.leader().store, "a"));
+    expect(quorum.clock.monotonicMs() - from).toBeGreaterThan(0);
+    await quorum.close();
+  });
+
+  test("without a quorum nothing is written, and reads that must be fresh fail", async () => {
+    cluster = await membersOf(3, 1, { requestTimeoutMs: 5000 });
+    const leader = cluster.leader();
+    await cluster.wait(put(leader.store, "a", "1"));
+    for (const follower of cluster.followers()) follower.kill();
+    const failed = async (promise: Promise<unknown>) => {
+      const error = await cluster?.wait(
+        promise.then(
+          () => undefined,
+          (cause: unknown) => cause,
+        ),
+      );
+      return error instanceof Error ? error.message : "it went well";
+    };
+    expect(await failed(put(leader.store, "a", "2"))).toContain("unknown");
+    expect(await failed(get(leader.store, "a"))).toContain("try again");
+    expect(await get(leader.store, "a", true)).toBe("1");
+  });
+
+  test("a member that was away for long gets a snapshot, and its watchers miss nothing", async () => {
+    cluster = await membersOf(3, 1, { snapshotBytes: 50_000, compaction: "off" });
+    const leader = cluster.leader();
+    const [away] = cluster.followers();
+    if (away === undefined) throw new Error("there are followers");
+    const seen: number[] = [];
+    away.store.watch(
+      { key: Uint8Array.of(0), end: Uint8Array.of(0), startRevision: 2 },
+      { events: (revision) => seen.push(revision), ended: () => undefined },
+    );
+    const rest = cluster.machines.filter((machine) => machine !== away).map(({ name }) => name);
+    cluster.network.partition([away.name], rest);
+    const value = "x".repeat(1000);
+    for (let at = 0; at < 11_000; at += 100)
+      await cluster.wait(
+        Promise.all(Array.from({ length: 100 }, (_, more) => put(leader.store, `k${(at + more) % 500}`, value))),
+      );
+    cluster.network.heal();
+    const target = leader.store.status().revision;
+    await cluster.until(() => away.store.status().revision === target);
+    expect(seen).toEqual(Array.from({ length: target - 1 }, (_, at) => at + 2));
+    const before = away.store.status();
+    away.cutPower();
+    await cluster.wait(away.start());
+    await cluster.wait(away.store.ready);
+    expect(away.store.status().revision).toBe(before.revision);
+  }, 120_000);
+
+  test("a member that gives its disk back what was deleted while a peer's snapshot comes keeps the newer one", async () => {
+    const errors: string[] = [];
+    const log: Log = { ...silentLog, error: (message) => errors.push(message), with: () => log };
+    const store = { snapshotBytes: 1000, compaction: "off" } as const;
+    cluster = new StoreCluster({ clock: new VirtualClock(), random: new SeededRandom(1), log, store });
+    await cluster.found(3);
+    const leader = cluster.leader();
+    const [away] = cluster.followers();
+    if (away === undefined) throw new Error("there are followers");
+    for (let at = 0; at < 30; at++) await cluster.wait(put(leader.store, `k${at}`, "x".repeat(20_000)));
+    await cluster.clock.advance(1000);
+
+    // Its own small snapshot takes long, and is the first of two.
+    const { disk } = away;
+    const { open } = disk;
+    const slow = Promise.withResolvers<void>();
+    let isMaking = false;
+    disk.open = async (path, options) => {
+      if (path.endsWith("/snapshot.tmp")) {
+        isMaking = true;
+        await slow.promise;
+      }
+      return open.call(disk, path, options);
+    };
+    const all = { type: "deleteRange", key: Uint8Array.of(0), end: Uint8Array.of(0) } as const;
+    const { revision } = await cluster.wait(leader.store.txn({ compare: [], success: [all], failure: [] }));
+    await cluster.wait(put(leader.store, "a", "1"));
+    await cluster.wait(leader.store.compact(revision + 1));
+    await cluster.until(() => isMaking);
+
+    const rest = cluster.machines.filter((machine) => machine !== away).map(({ name }) => name);
+    cluster.network.partition([away.name], rest);
+    for (let at = 0; at < 200; at++) {
+      const written = await cluster.wait(put(leader.store, "a", `${at} ${"x".repeat(1000)}`));
+      await cluster.wait(leader.store.compact(written.revision));
+    }
+    cluster.network.heal();
+    const arrived = async () => (await disk.list("/store")).some((name) => name.startsWith("incoming"));
+    for (let turn = 0; !(await arrived()); turn++) {
+      expect(turn).toBeLessThan(600);
+      await cluster.clock.advance(100);
+    }
+    await cluster.clock.advance(1000);
+    disk.syncMs = [1000, 1000];
+    slow.resolve();
+    await cluster.clock.advance(10_000);
+    away.kill();
+    disk.syncMs = [0, 0];
+    await cluster.wait(away.start());
+    expect(errors).toEqual([]);
+    expect(await cluster.wait(get(away.store, "a"))).toStartWith("199 ");
+  });
+
+  test("a member whose log is damaged is rebuilt by the others, under another number, and its files are kept", async () => {
+    cluster = await membersOf(3);
+    const leader = cluster.leader();
+    const [broken] = cluster.followers();
+    if (broken === undefined) throw new Error("there are followers");
+    for (let at = 0; at < 50; at++) await cluster.wait(put(leader.store, `k${at}`, "x".repeat(100)));
+    const before = broken.store.status().memberId;
+    await cluster.wait(broken.stop());
+    for (const bit of [1, 2, 3]) broken.disk.flipBit("/store/wal/000000000001.wal", 2000, bit);
+    await cluster.wait(put(leader.store, "later", "1"));
+    await cluster.wait(broken.start());
+    await cluster.wait(broken.store.ready);
+    const { memberId } = broken.store.status();
+    expect(memberId).not.toBe(before);
+    expect(
+      leader.store
+        .members()
+        .map(({ role }) => role)
+        .sort(),
+    ).toEqual(["learner", "voter", "voter"]);
+    await cluster.wait(broken.store.memberPromote(memberId));
+    expect(await cluster.wait(get(broken.store, "later"))).toBe("1");
+    expect(await broken.disk.list("/store.damaged-1")).toContain("wal");
+    leader.kill();
+    await cluster.wait(put(broken.store, "after", "2"));
+  });
+
+  test("a member whose disk went back in time is rebuilt under another number, and counts and votes no more under its own", async () => {
+    for (let seed = 1; seed <= 6; seed++) {
+      cluster = await membersOf(3, seed, seed % 2 === 0 ? { snapshotBytes: 2000 } : {});
+      const leader = cluster.leader();
+      const [old, other] = cluster.followers();
+      if (old === undefined || other === undefined) throw new Error("there are followers");
+      for (let at = 0; at < 20; at++) await cluster.wait(put(leader.store, `k${at}`, "x".repeat(100)));
+      const image = old.disk.copy(new SeededRandom(seed));
+      for (let at = 0; at < 40; at++) await cluster.wait(put(leader.store, `k${at}`, "y".repeat(100)));
+      const before = old.store.status().memberId;
+      // The last word is on the leader's disk and on the one that goes back.
+      other.pause();
+      await cluster.wait(put(leader.store, "last", "1"));
+      old.kill();
+      old.disk.goBackTo(image);
+      await cluster.wait(old.start());
+      await cluster.until(() => old.failure !== undefined);
+      expect(old.failure?.message).toMatch("disk has lost writes that it had acknowledged");
+      // Its old number elects nobody who lacks the last word.
+      leader.kill();
+      other.goOn();
+      void old.start();
+      await cluster.clock.advance(20_000);
+      expect([old.isUp, other.store.status().leaderId]).toEqual([false, 0n]);
+
+      await cluster.wait(leader.start());
+      await cluster.until(() => old.isUp);
+      await cluster.wait(old.store.ready);
+      const { memberId } = old.store.status();
+      expect(memberId).not.toBe(before);
+      expect(old.store.members().find(({ id }) => id === memberId)?.role).toBe("learner");
+      await cluster.wait(old.store.memberPromote(memberId));
+      expect(await cluster.wait(get(old.store, "last"))).toBe("1");
+      expect(await cluster.wait(get(old.store, "k39"))).toBe("y".repeat(100));
+      await cluster.close();
+    }
+  });
+
+  test("a leader whose disk is full hands over, and writes go on", async () => {
+    for (let seed = 1; seed <= 4; seed++) {
+      cluster = await membersOf(3, seed, { segmentBytes: 8192 });
+      const full = cluster.leader();
+      full.disk.capacityBytes = full.disk.usedBytes();
+      const [other] = cluster.followers();
+      if (other === undefined) throw new Error("there are followers");
+      const refusals: string[] = [];
+      const note = (error: StoreError) => void refusals.push(error.message);
+      await cluster.wait(
+        Promise.all(Array.from({ length: 40 }, () => put(other.store, "a", "v".repeat(1000)).catch(note))),
+      );
+      expect(refusals[0]).toStartWith(`The disk of member ${full.name} is full`);
+      await cluster.until(() => !full.store.status().isLeader, 5000);
+      await cluster.clock.advance(3000);
+      for (let at = 0; at < 20; at++) await cluster.wait(put(other.store, `k${at}`, "v".repeat(1000)));
+      expect(cluster.leader()).not.toBe(full);
+      full.disk.capacityBytes = Number.POSITIVE_INFINITY;
+      await cluster.clock.advance(5000);
+      expect(await cluster.wait(get(full.store, "k19"))).toBe("v".repeat(1000));
+      await cluster.close();
+    }
+  });
+
+  test("every member says whose disk is full, and when too few have room each refuses writes at once by those names", async () => {
+    cluster = await membersOf(3, 1, { segmentBytes: 8192 });
+    const { clock, machines } = cluster;
+    const leader = cluster.leader();
+    const [one, two] = cluster.followers();
+    if (one === undefined || two === undefined) throw new Error("there are followers");
+    const write = (at: number) => put(leader.store, "a", `${at}`.padEnd(1000)).then(String, String);
+    const full = () => machines.map(({ store }) => [...store.fullDisks().keys()].sort());
+    one.disk.capacityBytes = one.disk.usedBytes();
+    for (let at = 0; at < 40; at++) await cluster.wait(write(at));
+    await clock.advance(500);
+    expect(full()).toEqual(machines.map(() => [one.store.status().memberId]));
+
+    two.disk.capacityBytes = two.disk.usedBytes();
+    const waits = Array.from({ length: 40 }, (_, at) => write(at));
+    const from = clock.monotonicMs();
+    expect((await cluster.wait(Promise.all(waits))).at(-1)).toMatch(/The disks of members .* are full/);
+    expect(clock.monotonicMs() - from).toBeLessThan(3000);
+    const ids = [one, two].map(({ store }) => store.status().memberId).sort();
+    expect(full()).toEqual(machines.map(() => ids));
+    expect(await cluster.wait(write(0))).toMatch(new RegExp(`${one.name} .*${two.name}|${two.name} .*${one.name}`));
+    // Reads need no room.
+    await cluster.wait(get(leader.store, "a"));
+
+    for (const { disk } of [one, two]) disk.capacityBytes = Number.POSITIVE_INFINITY;
+    await clock.advance(3000);
+    expect(full()).toEqual(machines.map(() => []));
+    await cluster.wait(put(leader.store, "a", "1"));
+    for (const { store } of machines) expect(await cluster.wait(get(store, "a"))).toBe("1");
+  });
+
+  test("a follower whose disk is full refuses what it cannot see, at once and by its name, until there is room", async () => {
+    cluster = await membersOf(3, 1, { segmentBytes: 8192 });
+    const { clock } = cluster;
+    const leader = cluster.leader();
+    const [full] = cluster.followers();
+    if (full === undefined) throw new Error("there are followers");
+    full.disk.capacityBytes = full.disk.usedBytes();
+    for (let at = 0; at < 40; at++) await cluster.wait(put(leader.store, "a", `${at}`.padEnd(1000)));
+    const from = clock.monotonicMs();
+    for (const request of [() => put(full.store, "b", "1"), () => get(full.store, "a")])
+      await expect(cluster.wait<unknown>(request())).rejects.toThrow(`The disk of member ${full.name} is full`);
+    expect(clock.monotonicMs()).toBe(from);
+    full.disk.capacityBytes = Number.POSITIVE_INFINITY;
+    await clock.advance(5000);
+    expect(await cluster.wait(get(full.store, "a"))).toBe("39".padEnd(1000));
+  });
+
+  test("a damaged member waits while the others have no leader, and a lone one is refused as before", async () => {
+    cluster = await membersOf(3);
+    const [first, second, third] = cluster.machines;
+    if (!first || !second || !third) throw new Error("three machines are expected");
+    for (let at = 0; at < 50; at++) await cluster.wait(put(first.store, `k${at}`, "x".repeat(100)));
+    for (const machine of cluster.machines) machine.kill();
+    for (const bit of [1, 2, 3]) third.disk.flipBit("/store/wal/000000000001.wal", 2000, bit);
+    const starting = third.start();
+    await cluster.clock.advance(10_000);
+    expect(third.isUp).toBe(false);
+    await cluster.wait(first.start());
+    await cluster.wait(second.start());
+    await cluster.wait(starting);
+    expect(await cluster.wait(get(third.store, "k49"))).toBe("x".repeat(100));
+  });
+
+  test("who comes back with its key and without its data gets another number", async () => {
+    cluster = await membersOf(3);
+    const leader = cluster.leader();
+    const [wiped] = cluster.followers();
+    if (wiped === undefined) throw new Error("there are followers");
+    const before = wiped.store.status().memberId;
+    await cluster.wait(wiped.stop());
+    for (const folder of ["/store", "/store/wal"])
+      for (const name of await wiped.disk.list(folder)) await wiped.disk.remove(`${folder}/${name}`);
+    await cluster.join(wiped);
+    expect(wiped.store.status().memberId).not.toBe(before);
+    expect(leader.store.members().length).toBe(3);
+  });
+
+  test("the lead is handed over on demand, asked of any member", async () => {
+    cluster = await membersOf(3);
+    const [target, asked] = cluster.followers();
+    if (target === undefined || asked === undefined) throw new Error("there are followers");
+    await cluster.wait(asked.store.moveLeader(idOf(asked.store, target.name)));
+    await cluster.until(() => target.store.status().isLeader);
+  });
+
+  test("the lead is not handed to who does not answer, and writes go on", async () => {
+    for (const how of ["kill", "pause"] as const) {
+      cluster = await membersOf(3);
+      const leader = cluster.leader();
+      const [target, asked] = cluster.followers();
+      if (target === undefined || asked === undefined) throw new Error("there are followers");
+      const id = idOf(asked.store, target.name);
+      target[how]();
+      // The first one is asked for before the leader can know, the second one when it does.
+      for (const limitMs of [3500, 1000]) {
+        const beganMs = cluster.clock.monotonicMs();
+        const refused = asked.store.moveLeader(id).then(() => "done", String);
+        await cluster.wait(put(leader.store, "a", "1"));
+        expect(await cluster.wait(refused)).toMatch(/Cannot transfer leadership to member .*: it is not responding/);
+        await cluster.wait(put(leader.store, "a", "2"));
+        expect(cluster.clock.monotonicMs() - beganMs).toBeLessThan(limitMs);
+      }
+      target.goOn();
+      await cluster.close();
+    }
+  });
+
+  test("an alarm is the same everywhere, and cleared through any member; what is still wrong raises it again", async () => {
+    cluster = await membersOf(3, 1, { quotaBytes: 20_000, compaction: "off" });
+    const leader = cluster.leader();
+    const [follower] = cluster.followers();
+    if (follower === undefined) throw new Error("there are followers");
+    const alarms = () =>
+      cluster?.machines.map(({ store }) =>
+        store
+          .alarms()
+          .map(({ alarm }) => alarm)
+          .join(),
+      );
+    for (let at = 0; at < 3; at++) await cluster.wait(put(leader.store, "a", "x".repeat(9000)));
+    await cluster.until(() => alarms()?.join() === "NOSPACE,NOSPACE,NOSPACE");
+    const raised = follower.store.alarms();
+    expect(raised).toEqual([{ alarm: "NOSPACE", member: leader.store.status().memberId }]);
+    const [alarm] = raised;
+    if (alarm === undefined) throw new Error("it was raised");
+    const before = follower.store.status().appliedIndex;
+    await cluster.wait(follower.store.clearAlarm(alarm));
+    await cluster.until(
+      () => follower.store.status().appliedIndex >= before + 2 && alarms()?.join() === "NOSPACE,NOSPACE,NOSPACE",
+    );
+    await cluster.wait(follower.store.compact(follower.store.status().revision));
+    await cluster.until(() => alarms()?.join("") === "");
+    await cluster.wait(follower.store.clearAlarm(alarm));
+    expect(follower.store.alarms()).toEqual([]);
+  });
+
+  test("a leader that was cut off and let a lease end does not end it for its successor, who has kept it alive", async () => {
+    cluster = await membersOf(3);
+    const leader = cluster.leader();
+    const others = cluster.followers();
+    const [other] = others;
+    if (other === undefined) throw new Error("there are followers");
+    const { id } = await cluster.wait(leader.store.leaseGrant(5));
+    await cluster.clock.advance(4500);
+    cluster.network.partition(
+      [leader.name],
+      others.map(({ name }) => name),
+    );
+    // By the old leader's clock the lease is over before it knows that it leads no more.
+    await cluster.until(() => others.some(({ store }) => store.status().isLeader));
+    await cluster.wait(other.store.leaseKeepAlive(id));
+    cluster.network.heal();
+    await cluster.until(() => leader.store.status().term === other.store.status().term);
+    await cluster.clock.advance(2000);
+    expect(await cluster.wait(leader.store.leaseList())).toEqual([id]);
+  });
+
+  test("a leader that was stopped for long does not judge by its own clock whether a lease is over", async () => {
+    for (let seed = 1; seed <= 5; seed++) {
+      cluster = await membersOf(3, seed);
+      const leader = cluster.leader();
+      const [other] = cluster.followers();
+      if (other === undefined) throw new Error("there are followers");
+      const { id } = await cluster.wait(other.store.leaseGrant(5));
+      leader.pause();
+      await cluster.until(
+        () => cluster?.machines.some((each) => each !== leader && each.store.status().isLeader) ?? false,
+      );
+      for (let round = 0; round < 3; round++) {
+        await cluster.wait(other.store.leaseKeepAlive(id));
+        await cluster.clock.advance(2000);
+      }
+      leader.goOn();
+      expect(await cluster.wait(leader.store.leaseKeepAlive(id))).toEqual({ ttlSeconds: 5 });
+      await cluster.close();
+    }
+  });
+
+  test("leases are kept alive through followers, and end when nobody does", async () => {
+    cluster = await membersOf(3);
+    const [follower] = cluster.followers();
+    if (follower === undefined) throw new Error("there are followers");
+    const { id } = await cluster.wait(follower.store.leaseGrant(5));
+    await cluster.wait(
+      follower.store.txn({
+        compare: [],
+        success: [{ type: "put", key: bytes("held"), value: bytes("1"), lease: id }],
+        failure: [],
+      }),
+    );
+    for (let round = 0; round < 4; round++) {
+      await cluster.clock.advance(3000);
+      await cluster.wait(follower.store.leaseKeepAlive(id));
+    }
+    expect(await cluster.wait(get(follower.store, "held"))).toBe("1");
+    expect((await cluster.wait(follower.store.leaseTimeToLive(id))).remainingSeconds).toBeGreaterThanOrEqual(4);
+    await cluster.clock.advance(8000);
+    expect(await cluster.wait(get(follower.store, "held"))).toBeUndefined();
+  });
+});

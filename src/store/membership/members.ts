@@ -1,0 +1,184 @@
+import { type ConfState, noConf } from "../../raft/types.ts";
+import type { ByteReader, ByteWriter } from "../bytes.ts";
+import type { Member } from "../cluster.ts";
+import { StoreError } from "../store.ts";
+import { idText } from "./members_file.ts";
+
+/** What a command does to the members. All but the last change who votes, one step at a time (§4.1). */
+export type MemberChange =
+  | { readonly type: "memberAdd"; readonly member: Member }
+  | { readonly type: "memberPromote"; readonly id: bigint }
+  | { readonly type: "memberRemove"; readonly id: bigint }
+  /** A member has lost its data: it goes, and comes back as a learner under another number, in one step. */
+  | { readonly type: "memberReplace"; readonly id: bigint; readonly member: Member }
+  | { readonly type: "memberUpdate"; readonly member: Omit<Member, "role"> };
+
+const roles = ["voter", "learner", "witness"] as const;
+
+/** The members as the log says: a function of its entries, and so the same on each of them at the same index. */
+export class Members {
+  #members = new Map<bigint, Member>();
+  /** Grows with each change. */
+  changes = 0;
+
+  restore(members: readonly Member[]): void {
+    this.changes++;
+    this.#members = new Map(members.map((member) => [member.id, member]));
+  }
+
+  /** By id, ascending. */
+  list(): Member[] {
+    return [...this.#members.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
+  }
+
+  get(id: bigint): Member | undefined {
+    return this.#members.get(id);
+  }
+
+  /** For who reads it. */
+  nameOf(id: bigint): string {
+    return this.#members.get(id)?.name || idText(id);
+  }
+
+  byPublicKey(publicKey: string): Member | undefined {
+    return publicKey === "" ? undefined : this.list().find((member) => member.publicKey === publicKey);
+  }
+
+  conf(): ConfState {
+    const having = (...wanted: readonly Member["role"][]) =>
+      this.list()
+        .filter(({ role }) => wanted.includes(role))
+        .map(({ id }) => id);
+    return {
+      ...noConf,
+      voters: having("voter", "witness"),
+      learners: having("learner"),
+      witnesses: having("witness"),
+    };
+  }
+
+  /** As they are once `changes` are applied too. */
+  after(changes: readonly MemberChange[]): Members {
+    const members = new Members();
+    members.restore(this.list());
+    for (const change of changes) {
+      try {
+        members.apply(change);
+      } catch (error) {
+        if (!(error instanceof StoreError)) throw error;
+      }
+    }
+    return members;
+  }
+
+  /** Throws InvalidArgument, and changes nothing, for what makes no sense by the time that it is applied. */
+  apply(change: MemberChange): void {
+    this.changes++;
+    switch (change.type) {
+      case "memberAdd":
+        if (this.#members.has(change.member.id) || this.byPublicKey(change.member.publicKey) !== undefined)
+          throw new StoreError("InvalidArgument", `Cannot add member ${change.member.name}: it is already a member`);
+        if (change.member.role === "witness") this.#checkWitness();
+        this.#members.set(change.member.id, change.member);
+        return;
+      case "memberPromote": {
+        const member = this.#known(change.id, "promote");
+        if (member.role !== "learner")
+          throw new StoreError(
+            "InvalidArgument",
+            `Cannot promote member ${this.nameOf(change.id)}: it is a ${member.role}, not a learner`,
+          );
+        this.#members.set(change.id, { ...member, role: "voter" });
+        return;
+      }
+      case "memberRemove": {
+        const member = this.#known(change.id, "remove");
+        if (member.role === "voter" && this.list().filter(({ role }) => role === "voter").length === 1)
+          throw new StoreError(
+            "InvalidArgument",
+            `Cannot remove member ${this.nameOf(change.id)}: it is the last voting member with data`,
+          );
+        this.#members.delete(change.id);
+        return;
+      }
+      case "memberReplace": {
+        const old = this.#known(change.id, "replace");
+        const role = old.role === "witness" ? "witness" : "learner";
+        if (role !== change.member.role)
+          throw new StoreError(
+            "InvalidArgument",
+            `Cannot change member ${this.nameOf(change.id)} from a ${old.role} to a ${change.member.role}: remove it first`,
+          );
+        this.apply({ type: "memberRemove", id: change.id });
+        this.#members.set(change.member.id, change.member);
+        return;
+      }
+      case "memberUpdate": {
+        const { role } = this.#known(change.member.id, "update");
+        this.#members.set(change.member.id, { ...change.member, role });
+        return;
+      }
+    }
+  }
+
+  /** Of two it is one too many; beside a single member with data it would only be one more that must not fail. */
+  #checkWitness(): void {
+    const having = (role: Member["role"]) => this.list().filter((member) => member.role === role).length;
+    if (having("witness") > 0)
+      throw new StoreError("InvalidArgument", "Cannot add a witness: the cluster already has one. Remove it first");
+    if (having("voter") < 2)
+      throw new StoreError(
+        "InvalidArgument",
+        "Cannot add a witness: it requires two voting members with data, and the cluster has only one. Join another server first",
+      );
+  }
+
+  #known(id: bigint, action: string): Member {
+    const member = this.#members.get(id);
+    if (member === undefined)
+      throw new StoreError("InvalidArgument", `Cannot ${action} member ${idText(id)}: no such member`);
+    return member;
+  }
+}
+
+/** A member of data that was written before members had names and keys. */
+export function unknownMember(id: bigint): Member {
+  return { id, name: "", peerAddresses: [], clientUrls: [], publicKey: "", role: "voter" };
+}
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+
+function writeText(writer: ByteWriter, text: string): void {
+  writer.bytes(encoder.encode(text));
+}
+
+function readText(reader: ByteReader): string {
+  return decoder.decode(reader.bytes());
+}
+
+function writeTexts(writer: ByteWriter, texts: readonly string[]): void {
+  writer.varint(texts.length);
+  for (const text of texts) writeText(writer, text);
+}
+
+function readTexts(reader: ByteReader): string[] {
+  return reader.list(() => readText(reader));
+}
+
+export function writeMember(writer: ByteWriter, member: Member): void {
+  writer.u64(member.id);
+  writer.u8(roles.indexOf(member.role));
+  writeText(writer, member.name);
+  writeText(writer, member.publicKey);
+  writeTexts(writer, member.peerAddresses);
+  writeTexts(writer, member.clientUrls);
+}
+
+export function readMember(reader: ByteReader): Member {
+  const id = reader.u64();
+  const role = roles[reader.u8()];
+  if (role === undefined) throw new RangeError(`member ${id} has a role that this release does not support`);
+  const [name, publicKey] = [readText(reader), readText(reader)];
+  return { id, role, name, publicKey, peerAddresses: readTexts(reader), clientUrls: readTexts(reader) };
+}

@@ -1,0 +1,98 @@
+import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { SeededRandom } from "../../sim/random.ts";
+import type { StoreCluster, StoreMachine } from "../../sim/store_cluster.ts";
+import { membersOf } from "../membership/members.test_support.ts";
+import type { Store } from "../store.ts";
+
+setDefaultTimeout(120_000);
+
+const bytes = (text: string) => new TextEncoder().encode(text);
+const text = (value: Uint8Array | undefined) => (value === undefined ? undefined : new TextDecoder().decode(value));
+const put = (store: Store, key: string, value: string) =>
+  store.txn({ compare: [], success: [{ type: "put", key: bytes(key), value: bytes(value) }], failure: [] });
+const get = async (store: Store, key: string) => text((await store.range({ key: bytes(key) })).kvs[0]?.value);
+
+describe("a disk that went back in time loses nothing that was acknowledged", () => {
+  let cluster: StoreCluster | undefined;
+  afterEach(async () => {
+    await cluster?.close();
+    cluster = undefined;
+  });
+
+  /** The last word is on the disk of the leader, which is then as it was before, and on that of one of the two others. */
+  async function lastWordAfter(seed: number, when: "before its election" | "in its term", how: "kill" | "power cut") {
+    cluster = await membersOf(3, seed);
+    const { clock, machines } = cluster;
+    const [old, up, lagging] = [...cluster.followers(), cluster.leader()];
+    if (old === undefined || up === undefined || lagging === undefined) throw new Error("there are three");
+    const image = () => old.disk.copy(new SeededRandom(seed));
+    await cluster.wait(put(old.store, "a", "0"));
+    const before = image();
+    await cluster.wait(old.store.moveLeader(old.store.status().memberId));
+    await cluster.wait(put(old.store, "a", "1"));
+    const within = image();
+    lagging.kill();
+    for (let at = 0; at < 5; at++) await cluster.wait(put(old.store, "last", `${at}`));
+    const fallen = how === "kill" ? [old] : [old, up];
+    for (const machine of fallen) how === "kill" ? machine.kill() : machine.cutPower();
+    old.disk.goBackTo(when === "in its term" ? within : before);
+    // As a service manager does it: whoever has ended is started again.
+    const start = (machine: StoreMachine) => void cluster?.startAgain(machine).catch(() => undefined);
+    const order = new SeededRandom(seed).chance(0.5) ? [old, lagging, up] : [lagging, old, up];
+    for (const machine of order) if (!machine.isRunning) start(machine);
+    const isWhole = () => machines.every(({ isUp }) => isUp) && up.store.status().leaderId !== 0n;
+    for (const endMs = clock.monotonicMs() + 60_000; clock.monotonicMs() < endMs; await clock.advance(200)) {
+      for (const machine of machines) if (!machine.isRunning) start(machine);
+      if (isWhole() && clock.monotonicMs() > endMs - 50_000) break;
+    }
+    expect(isWhole()).toBe(true);
+    for (const { store } of machines) expect(await cluster.wait(get(store, "last"))).toBe("4");
+    expect(up.failure).toBeUndefined();
+    await cluster.wait(put(up.store, "after", "1"));
+    await cluster.close();
+    cluster = undefined;
+  }
+
+  for (const how of ["kill", "power cut"] as const)
+    for (const when of ["before its election", "in its term"] as const)
+      test(`a leader's, as it was ${when}, while another member lags; ${how}`, async () => {
+        for (let seed = 1; seed <= 8; seed++) await lastWordAfter(seed, when, how);
+      });
+
+  test("an old disk that knows two members gets another number among three", async () => {
+    cluster = await membersOf(2);
+    const leader = cluster.leader();
+    const [old] = cluster.followers();
+    if (old === undefined) throw new Error("there are two");
+    const image = old.disk.copy(new SeededRandom(1));
+    await cluster.join(await cluster.machine());
+    await cluster.wait(put(leader.store, "last", "1"));
+    const { memberId } = old.store.status();
+    old.kill();
+    old.disk.goBackTo(image);
+    await cluster.wait(old.start());
+    await cluster.until(() => old.failure !== undefined);
+    void old.start();
+    await cluster.until(() => old.isUp && old.store.status().memberId !== memberId);
+    expect(await cluster.wait(get(old.store, "last"))).toBe("1");
+  });
+
+  test("of two members one whose disk went back is given again what it lacks", async () => {
+    for (const isLeader of [true, false]) {
+      cluster = await membersOf(2);
+      const [old, other] = isLeader ? cluster.machines : cluster.machines.toReversed();
+      if (old === undefined || other === undefined) throw new Error("there are two");
+      const image = old.disk.copy(new SeededRandom(1));
+      await cluster.wait(cluster.leader().store.moveLeader(other.store.status().memberId));
+      if (isLeader) await cluster.wait(other.store.moveLeader(old.store.status().memberId));
+      await cluster.wait(put(old.store, "last", "1"));
+      old.kill();
+      old.disk.goBackTo(image);
+      await cluster.wait(old.start());
+      for (const { store } of [old, other]) expect(await cluster.wait(get(store, "last"))).toBe("1");
+      await cluster.wait(put(old.store, "after", "1"));
+      await cluster.close();
+      cluster = undefined;
+    }
+  });
+});

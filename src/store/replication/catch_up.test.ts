@@ -1,0 +1,65 @@
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { VirtualClock } from "../../sim/clock.ts";
+import { SimulatedDisk } from "../../sim/devices/disk.ts";
+import { SeededRandom } from "../../sim/random.ts";
+import { openEmbeddedStore } from "../embedded_store.ts";
+import { silentLog } from "../log.test_support.ts";
+import { StateMachine } from "../mvcc/state_machine.ts";
+
+setDefaultTimeout(60_000);
+
+const bytes = (text: string) => new TextEncoder().encode(text);
+
+test("a member that has 100 000 entries to apply gives way after each thousand, or each megabyte", async () => {
+  const disk = new SimulatedDisk({ random: new SeededRandom(1) });
+  const clock = new VirtualClock();
+  const open = () =>
+    openEmbeddedStore({
+      disk,
+      clock,
+      random: new SeededRandom(2),
+      log: silentLog,
+      directory: "/data",
+      compaction: "off",
+      snapshotBytes: 1e9,
+    });
+  const store = await open();
+  const put = (at: number, value: Uint8Array) =>
+    store.txn({ compare: [], success: [{ type: "put", key: bytes(`k${at % 100}`), value }], failure: [] });
+  const small = new Uint8Array(1);
+  for (let at = 0; at < 100_000; at += 1000)
+    await clock.complete(Promise.all(Array.from({ length: 1000 }, (_, more) => put(at + more, small))), 1000);
+  const large = new Uint8Array(100_000);
+  await clock.complete(Promise.all(Array.from({ length: 40 }, (_, at) => put(at, large))), 1000);
+  const { revision } = store.status();
+  await store.close();
+
+  const { apply } = StateMachine.prototype;
+  let [entries, size, mostEntries, mostBytes] = [0, 0, 0, 0];
+  StateMachine.prototype.apply = function (this: StateMachine, entry) {
+    entries++;
+    size += entry.data.length;
+    return apply.call(this, entry);
+  };
+  try {
+    const opening = open();
+    let isOver = false;
+    void opening.then(() => {
+      isOver = true;
+    });
+    // It is asked after each turn of the event loop, in between which others would get theirs.
+    const turn = () => {
+      [mostEntries, mostBytes] = [Math.max(mostEntries, entries), Math.max(mostBytes, size)];
+      [entries, size] = [0, 0];
+      return isOver;
+    };
+    await clock.runUntil(turn, 1000);
+    const again = await opening;
+    expect(again.status().revision).toBe(revision);
+    await again.close();
+  } finally {
+    StateMachine.prototype.apply = apply;
+  }
+  expect([mostEntries <= 1000, mostBytes <= 1_100_000]).toEqual([true, true]);
+  expect([mostEntries, mostBytes > 900_000]).toEqual([1000, true]);
+});

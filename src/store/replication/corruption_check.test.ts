@@ -1,0 +1,171 @@
+import { afterAll, afterEach, describe, expect, setDefaultTimeout, spyOn, test } from "bun:test";
+import type { StoreCluster, StoreMachine } from "../../sim/store_cluster.ts";
+import { membersOf } from "../membership/members.test_support.ts";
+import { StateMachine } from "../mvcc/state_machine.ts";
+import { type Store, StoreError } from "../store.ts";
+import { corruptChanges, differing } from "./corruption_check.ts";
+
+setDefaultTimeout(30_000);
+
+const bytes = (text: string) => new TextEncoder().encode(text);
+const put = (store: Store, key: string, value: string) =>
+  store.txn({ compare: [], success: [{ type: "put", key: bytes(key), value: bytes(value) }], failure: [] });
+
+describe("Of hashes", () => {
+  const of = (...hashes: number[]) => new Map(hashes.map((hash, at) => [BigInt(at + 1), hash]));
+
+  test("those that are not most of the members' are wrong; without most of them nobody can tell", () => {
+    expect(differing(of(7, 7, 7), 3)).toEqual([]);
+    expect(differing(of(7, 8, 7), 3)).toEqual([2n]);
+    expect(differing(of(7, 8), 2)).toEqual([0n]);
+    expect(differing(of(7, 8), 3)).toEqual([0n]);
+    expect(differing(of(7, 8, 9), 3)).toEqual([0n]);
+    expect(differing(of(7, 8, 8, 9, 8), 5)).toEqual([1n, 4n]);
+    expect(differing(of(7, 7, 8, 8), 4)).toEqual([0n]);
+    expect(differing(of(7), 3)).toEqual([]);
+  });
+
+  test("an alarm is raised once, named as soon as it can be, and goes when its member is well again", () => {
+    const words = (standing: readonly bigint[], hashes: ReadonlyMap<bigint, number>, members: number) =>
+      corruptChanges(
+        standing.map((member) => ({ alarm: "CORRUPT", member })),
+        hashes,
+        members,
+      ).map(({ raised, member }) => `${raised ? "raise" : "clear"} ${member}`);
+    expect(words([], of(7, 8, 7), 3)).toEqual(["raise 2"]);
+    expect(words([2n], of(7, 8, 7), 3)).toEqual([]);
+    expect(words([2n], of(7, 7, 7), 3)).toEqual(["clear 2"]);
+    expect(words([3n], of(7, 7), 3)).toEqual([]);
+    expect(words([0n], of(7, 7), 3)).toEqual([]);
+    expect(words([0n], of(7, 7, 7), 3)).toEqual(["clear 0"]);
+    expect(words([0n], of(7, 8, 7), 3)).toEqual(["raise 2", "clear 0"]);
+    expect(words([2n], of(7, 8), 3)).toEqual(["raise 0"]);
+  });
+});
+
+describe("the states of members", () => {
+  let cluster: StoreCluster | undefined;
+  afterEach(async () => {
+    await cluster?.close();
+    cluster = undefined;
+  });
+
+  const alarms = () =>
+    cluster?.machines.map(({ store }) =>
+      store
+        .alarms()
+        .map(({ alarm, member }) => `${alarm} ${member}`)
+        .join(),
+    );
+  const hashed = spyOn(StateMachine.prototype, "hashAt");
+  afterAll(() => hashed.mockRestore());
+  /** How many states were hashed from now on. */
+  function hashings(): () => number {
+    const before = hashed.mock.calls.length;
+    return () => hashed.mock.calls.length - before;
+  }
+  const everywhere = (alarm: string) => () => alarms()?.every((text) => text === alarm) ?? false;
+
+  async function refusal(store: Store): Promise<string> {
+    const error: unknown = await cluster?.wait(put(store, "a", "9").catch((thrown: unknown) => thrown));
+    return error instanceof StoreError ? `${error.code}: ${error.message}` : "none";
+  }
+
+  /** A bit of a value turns over in the memory of one member: what it reads from there it hands out as it is. */
+  async function flipBit({ store }: StoreMachine, key: string): Promise<void> {
+    const { kvs } = await store.range({ key: bytes(key), serializable: true });
+    const value = kvs[0]?.value;
+    if (value === undefined) throw new Error(`There is no key ${key}`);
+    value.set([(value[0] ?? 0) ^ 1]);
+  }
+
+  async function three(): Promise<[StoreCluster, StoreMachine, StoreMachine, StoreMachine]> {
+    cluster = await membersOf(3, 1, { compareStatesMs: 10_000 });
+    for (let at = 0; at < 50; at++) await cluster.wait(put(cluster.leader().store, `k${at}`, "1"));
+    const leader = cluster.leader();
+    const [second, third] = cluster.followers();
+    if (second === undefined || third === undefined) throw new Error("there are followers");
+    return [cluster, leader, second, third];
+  }
+
+  test("a member whose memory has rotted is named, nothing is written any more, and all is well when it was replaced", async () => {
+    for (const at of [1, 2]) {
+      const [all, leader, ...followers] = await three();
+      const victim = [leader, ...followers][at - 1];
+      if (victim === undefined) throw new Error("there are three");
+      await flipBit(victim, "k7");
+      const { memberId } = victim.store.status();
+      await all.until(everywhere(`CORRUPT ${memberId}`), 30_000);
+      const text = await refusal(leader.store);
+      expect(text).toStartWith("Corrupt: ");
+      expect(text).toContain(`wherry member remove ${memberId.toString(16)}`);
+      expect(await refusal(victim.store)).toBe(text);
+
+      await all.wait(followers[1]?.store.memberRemove(memberId) ?? Promise.reject(new Error("there are followers")));
+      victim.kill();
+      const fresh = await all.machine();
+      all.machines.splice(all.machines.indexOf(victim), 1);
+      await all.join(fresh);
+      expect(await refusal(all.leader().store)).toBe("none");
+      const { revision } = all.leader().store.status();
+      await all.clock.advance(30_000);
+      expect(alarms()).toEqual(["", "", ""]);
+      const hashes = await all.wait(Promise.all(all.machines.map(({ store }) => store.hashKv(revision))));
+      expect(new Set(hashes.map(({ hash }) => hash)).size).toBe(1);
+      await all.close();
+    }
+  });
+
+  test("a restart is enough when what is on its disk is whole", async () => {
+    const [all, , victim] = await three();
+    await flipBit(victim, "k7");
+    await all.until(everywhere(`CORRUPT ${victim.store.status().memberId}`), 30_000);
+    victim.kill();
+    await all.wait(victim.start());
+    await all.wait(victim.store.ready);
+    await all.until(everywhere(""), 30_000);
+    expect(await refusal(victim.store)).toBe("none");
+  });
+
+  test("of two nobody can tell which one is wrong, and the alarm says so, until the third is back", async () => {
+    const [all, , victim, away] = await three();
+    const { memberId } = victim.store.status();
+    away.kill();
+    all.machines.splice(all.machines.indexOf(away), 1);
+    await flipBit(victim, "k7");
+    await all.until(everywhere("CORRUPT 0"), 30_000);
+    expect(await refusal(victim.store)).toContain("not known which member is wrong");
+    all.machines.push(away);
+    await all.wait(away.start());
+    await all.until(everywhere(`CORRUPT ${memberId}`), 60_000);
+  });
+
+  test("a member that lags, one that compacts later, and one that began from a snapshot are no different", async () => {
+    cluster = await membersOf(2, 1, { compareStatesMs: 300, snapshotBytes: 20_000 });
+    cluster.network.slow("n1", "n2", [1, 400]);
+    const leader = cluster.leader();
+    const compared = hashings();
+    for (let at = 0; at < 400; at++) {
+      await cluster.wait(put(leader.store, `k${at % 7}`, "x".repeat(100)));
+      if (at % 20 === 19) await cluster.wait(leader.store.compact(leader.store.status().revision - 10));
+    }
+    cluster.network.heal();
+    await cluster.join(await cluster.machine());
+    await cluster.wait(put(leader.store, "a", "1"));
+    await cluster.clock.advance(5000);
+    expect(alarms()).toEqual(["", "", ""]);
+    expect(compared()).toBeGreaterThan(5);
+  });
+
+  test("are not compared while nothing is written", async () => {
+    const [all] = await three();
+    const compared = hashings();
+    await all.clock.advance(60_000);
+    const before = compared();
+    await all.clock.advance(60 * 60_000);
+    expect(compared()).toBe(before);
+    await all.wait(put(all.leader().store, "a", "2"));
+    await all.clock.advance(60_000);
+    expect(compared()).toBe(before + 3);
+  });
+});

@@ -1,0 +1,38 @@
+import type { Member, MemberConnection } from "../cluster.ts";
+
+/** Formats a duration for messages, rounded to one unit: "12 min". */
+export function spanText(ms: number): string {
+  const seconds = Math.round(ms / 1000);
+  if (seconds < 120) return `${seconds} s`;
+  if (seconds < 2 * 3600) return `${Math.round(seconds / 60)} min`;
+  return seconds < 48 * 3600 ? `${Math.round(seconds / 3600)} h` : `${Math.round(seconds / 86_400)} days`;
+}
+
+/** Explains a missing leader: which members are unreachable, for how long, and how to recover. */
+export function lostQuorumText(
+  members: readonly Member[],
+  connections: readonly MemberConnection[],
+  self: bigint,
+): string {
+  const voting = members.filter(({ role }) => role !== "learner");
+  const needed = Math.floor(voting.length / 2) + 1;
+  const lost = voting.flatMap(({ id, name, role }) => {
+    const connection = connections.find((other) => other.id === id);
+    if (id === self || connection?.connected === true) return [];
+    const { missing } = connection ?? {};
+    const notes = role === "witness" ? ["witness"] : [];
+    if (missing !== undefined) {
+      const span = spanText(missing.forMs);
+      notes.push(missing.wasThere ? span : `since this server started ${span} ago`);
+    }
+    return [`${name || id.toString(16)}${notes.length === 0 ? "" : ` (${notes.join(", ")})`}`];
+  });
+  lost.sort();
+  const reached = voting.length - lost.length;
+  const counted = `${reached} of ${voting.length} voting members ${reached === 1 ? "is" : "are"} reachable, and quorum requires ${needed}`;
+  if (lost.length === 0) return `${counted}. A leader election is in progress`;
+  return (
+    `${counted}. Unreachable: ${lost.join(", ")}. The cluster recovers automatically when you start them or restore the network. ` +
+    'If they are permanently lost, restart this server with "wherry up --recover majority"'
+  );
+}

@@ -1,0 +1,584 @@
+import type { ConfState, Entry, Message, SnapshotMeta } from "../../raft/types.ts";
+import { ByteReader, ByteWriter } from "../bytes.ts";
+import type { Member } from "../cluster.ts";
+import { readMember, writeMember } from "../membership/members.ts";
+import { StoreError, storeErrorCodes } from "../store.ts";
+
+/**
+ * What members say to each other besides consensus. Calls go to the leader, but for `hashState`; an answer carries the call's number.
+ *
+ *   frame: u8 format version, u8 kind, then by kind
+ */
+export type PeerFrame =
+  | { readonly kind: "raft"; readonly message: Message }
+  /**
+   * To the leader of `term`: append these if you lead in it. So they are in the log under this term or never, and their member can tell
+   * what became of them. Only what was not taken is answered, and that is final for this offer.
+   */
+  | {
+      readonly kind: "proposals";
+      readonly term: number;
+      /** Of the member's run: the numbers of offers begin anew with each. */
+      readonly session: bigint;
+      readonly proposals: readonly ForwardedProposal[];
+    }
+  /** `error` absent: it may be offered again. */
+  | {
+      readonly kind: "proposalRefused";
+      readonly number: number;
+      /** The one that it was sent for: by now it may have been given to another leader. */
+      readonly term: number;
+      readonly error: StoreError | undefined;
+      /** The run that sent it, which may have ended since; undefined: the leader's program is older than this field. */
+      readonly session: bigint | undefined;
+    }
+  /** Which kinds of entries the sender understands (versions.ts); `asks`: and what about the receiver? */
+  | { readonly kind: "version"; readonly version: number; readonly asks: boolean }
+  | { readonly kind: "call"; readonly number: number; readonly call: PeerCall }
+  /** To a witness, which reads no log: who the members are as of the entry `index`. */
+  | { readonly kind: "members"; readonly index: number; readonly members: readonly Member[] }
+  | { readonly kind: "answer"; readonly number: number; readonly answer: PeerAnswer }
+  /** Of the sender's disk: "full" when the next segment of its log has no room, "behind" when what the others write has none either. */
+  | { readonly kind: "disk"; readonly state: "room" | "full" | "behind"; readonly directory: string }
+  /** A snapshot is to be had: `length` bytes for the message that stands for it. */
+  | { readonly kind: "snapshotOffer"; readonly snapshot: SnapshotMeta; readonly term: number; readonly length: number }
+  /** `checksum`: CRC-32 of the bytes, seeded with the low 32 bits of the offset. */
+  | {
+      readonly kind: "snapshotChunk";
+      readonly index: number;
+      readonly offset: number;
+      readonly checksum: number;
+      readonly bytes: Uint8Array;
+    }
+  /** All before `offset` is here and durable; the next chunk is wanted from there. "refused": not wanted, or it was damaged. */
+  | {
+      readonly kind: "snapshotProgress";
+      readonly index: number;
+      readonly offset: number;
+      readonly state: "more" | "done" | "refused";
+    };
+
+export interface ForwardedProposal {
+  /** Of the offer: who offers the same again after a refusal gives it another one. */
+  readonly number: number;
+  /** It changes the members. */
+  readonly change: boolean;
+  readonly data: Uint8Array;
+}
+
+export type PeerCall =
+  | { readonly type: "leaseKeepAlive" | "leaseTimeToLive"; readonly id: bigint }
+  | { readonly type: "moveLeader"; readonly to: bigint }
+  /** By the member of that id: the others let it go, and it would not hear that from the log. */
+  | { readonly type: "leave"; readonly id: bigint }
+  /** To any member: what is the hash of your state? */
+  | { readonly type: "hashState"; readonly revision: number; readonly compactRevision: number }
+  /** The caller, known by its key, has lost its data: it asks for a new place. */
+  | { readonly type: "rejoin"; readonly member: Member }
+  /** The caller, known by its key, says anew what it is called and where it listens. */
+  | { readonly type: "update"; readonly member: Member };
+
+export type PeerAnswer =
+  | { readonly type: "done" }
+  /** Nothing was done: there is another leader, or none, or it is handing over. */
+  | { readonly type: "notLeader" }
+  | { readonly type: "error"; readonly error: StoreError }
+  | {
+      readonly type: "lease";
+      readonly grantedSeconds: number;
+      readonly remainingSeconds: number;
+      readonly keys: readonly Uint8Array[];
+    }
+  | { readonly type: "stateHash"; readonly hash: number; readonly revision: number; readonly compactRevision: number }
+  | {
+      readonly type: "place";
+      readonly clusterId: bigint;
+      readonly memberId: bigint;
+      readonly members: readonly Member[];
+    };
+
+export const peerFormatVersion = 1;
+const frameKinds = [
+  "raft",
+  "proposals",
+  "proposalRefused",
+  "call",
+  "answer",
+  "snapshotOffer",
+  "snapshotChunk",
+  "snapshotProgress",
+  "members",
+  "version",
+  "disk",
+] as const;
+const messageTypes = [
+  "appendEntries",
+  "appendEntriesResponse",
+  "requestVote",
+  "requestPreVote",
+  "requestVoteResponse",
+  "requestPreVoteResponse",
+  "heartbeat",
+  "heartbeatResponse",
+  "installSnapshot",
+  "timeoutNow",
+  "propose",
+  "readIndex",
+  "readIndexResponse",
+  "witnessAppend",
+  "recovery",
+  "recoveryResponse",
+] as const;
+const entryTypes = ["normal", "confChange"] as const;
+const callTypes = [
+  "leaseKeepAlive",
+  "leaseTimeToLive",
+  "moveLeader",
+  "rejoin",
+  "hashState",
+  "update",
+  "leave",
+] as const;
+const answerTypes = ["done", "notLeader", "error", "lease", "place", "stateHash"] as const;
+const diskStates = ["room", "full", "behind"] as const;
+const progressStates = ["more", "done", "refused"] as const;
+
+const scratch = new ByteWriter(64 * 1024);
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+
+/** The bytes are a copy: they may wait in a queue. */
+export function encodeFrame(frame: PeerFrame): Uint8Array {
+  const writer = scratch;
+  writer.reset();
+  writer.u8(peerFormatVersion);
+  writer.u8(frameKinds.indexOf(frame.kind));
+  switch (frame.kind) {
+    case "raft":
+      writeMessage(writer, frame.message);
+      break;
+    case "proposals":
+      writer.varint(frame.term);
+      writer.u64(frame.session);
+      writer.varint(frame.proposals.length);
+      for (const { number, change, data } of frame.proposals) {
+        writer.varint(number);
+        writer.u8(change ? 1 : 0);
+        writer.bytes(data);
+      }
+      break;
+    case "proposalRefused":
+      writer.varint(frame.number);
+      writer.varint(frame.term);
+      writer.u8(frame.error === undefined ? 0 : 1);
+      if (frame.error !== undefined) writeError(writer, frame.error);
+      // At the end, where an older program does not look.
+      if (frame.session !== undefined) writer.u64(frame.session);
+      break;
+    case "version":
+      writer.varint(frame.version);
+      writer.u8(frame.asks ? 1 : 0);
+      break;
+    case "disk":
+      writer.u8(diskStates.indexOf(frame.state));
+      writer.bytes(encoder.encode(frame.directory));
+      break;
+    case "call":
+      writer.varint(frame.number);
+      writeCall(writer, frame.call);
+      break;
+    case "answer":
+      writer.varint(frame.number);
+      writeAnswer(writer, frame.answer);
+      break;
+    case "snapshotOffer":
+      writeSnapshotMeta(writer, frame.snapshot);
+      writer.varint(frame.term);
+      writer.varint(frame.length);
+      break;
+    case "snapshotChunk":
+      writer.varint(frame.index);
+      writer.varint(frame.offset);
+      writer.u32(frame.checksum);
+      writer.bytes(frame.bytes);
+      break;
+    case "snapshotProgress":
+      writer.varint(frame.index);
+      writer.varint(frame.offset);
+      writer.u8(progressStates.indexOf(frame.state));
+      break;
+    case "members":
+      writer.varint(frame.index);
+      writeMembers(writer, frame.members);
+      break;
+  }
+  return writer.take();
+}
+
+/** Throws RangeError on what is no frame of this version. */
+export function decodeFrame(bytes: Uint8Array): PeerFrame {
+  const reader = new ByteReader(bytes);
+  const version = reader.u8();
+  if (version !== peerFormatVersion)
+    throw new RangeError(`a peer uses format version ${version}, but this release uses version ${peerFormatVersion}`);
+  const kind = pick(frameKinds, reader.u8());
+  switch (kind) {
+    case "raft":
+      return { kind, message: readMessage(reader) };
+    case "proposals": {
+      const [term, session] = [reader.varint(), reader.u64()];
+      const proposals = reader.list(() => ({
+        number: reader.varint(),
+        change: reader.u8() !== 0,
+        data: reader.bytes(),
+      }));
+      return { kind, term, session, proposals };
+    }
+    case "proposalRefused": {
+      const [number, term] = [reader.varint(), reader.varint()];
+      const error = reader.u8() === 0 ? undefined : readError(reader);
+      return { kind, number, term, error, session: reader.remaining === 0 ? undefined : reader.u64() };
+    }
+    case "version":
+      return { kind, version: reader.varint(), asks: reader.u8() !== 0 };
+    case "disk":
+      return { kind, state: pick(diskStates, reader.u8()), directory: decoder.decode(reader.bytes()) };
+    case "call":
+      return { kind, number: reader.varint(), call: readCall(reader) };
+    case "answer":
+      return { kind, number: reader.varint(), answer: readAnswer(reader) };
+    case "snapshotOffer":
+      return { kind, snapshot: readSnapshotMeta(reader), term: reader.varint(), length: reader.varint() };
+    case "snapshotChunk":
+      return {
+        kind,
+        index: reader.varint(),
+        offset: reader.varint(),
+        checksum: reader.u32(),
+        bytes: reader.bytes(),
+      };
+    case "snapshotProgress":
+      return { kind, index: reader.varint(), offset: reader.varint(), state: pick(progressStates, reader.u8()) };
+    case "members":
+      return { kind, index: reader.varint(), members: readMembers(reader) };
+  }
+}
+
+function pick<T>(from: readonly T[], at: number): T {
+  const value = from[at];
+  if (value === undefined) throw new RangeError(`${at} is not one of the ${from.length} known kinds`);
+  return value;
+}
+
+function writeMembers(writer: ByteWriter, members: readonly Member[]): void {
+  writer.varint(members.length);
+  for (const member of members) writeMember(writer, member);
+}
+
+function readMembers(reader: ByteReader): Member[] {
+  return reader.list(() => readMember(reader));
+}
+
+function writeIds(writer: ByteWriter, ids: readonly bigint[]): void {
+  writer.varint(ids.length);
+  for (const id of ids) writer.u64(id);
+}
+
+function readIds(reader: ByteReader): bigint[] {
+  return reader.list(() => reader.u64());
+}
+
+function writeConf(writer: ByteWriter, conf: ConfState): void {
+  for (const ids of [conf.voters, conf.votersOutgoing, conf.learners, conf.learnersNext, conf.witnesses])
+    writeIds(writer, ids);
+  writer.u8(conf.autoLeave ? 1 : 0);
+}
+
+function readConf(reader: ByteReader): ConfState {
+  return {
+    voters: readIds(reader),
+    votersOutgoing: readIds(reader),
+    learners: readIds(reader),
+    learnersNext: readIds(reader),
+    witnesses: readIds(reader),
+    autoLeave: reader.u8() !== 0,
+  };
+}
+
+function writeSnapshotMeta(writer: ByteWriter, snapshot: SnapshotMeta): void {
+  writer.varint(snapshot.index);
+  writer.varint(snapshot.term);
+  writeConf(writer, snapshot.conf);
+}
+
+function readSnapshotMeta(reader: ByteReader): SnapshotMeta {
+  return { index: reader.varint(), term: reader.varint(), conf: readConf(reader) };
+}
+
+/** Indexes follow from `first`. */
+function writeEntries(writer: ByteWriter, entries: readonly Entry[]): void {
+  writer.varint(entries.length);
+  for (const { term, type, data } of entries) {
+    writer.varint(term);
+    writer.u8(entryTypes.indexOf(type));
+    writer.bytes(data);
+  }
+}
+
+function readEntries(reader: ByteReader, first: number): Entry[] {
+  const count = reader.varint();
+  const entries: Entry[] = [];
+  for (let at = 0; at < count; at++)
+    entries.push({
+      index: first + at,
+      term: reader.varint(),
+      type: pick(entryTypes, reader.u8()),
+      data: reader.bytes(),
+    });
+  return entries;
+}
+
+function writeMessage(writer: ByteWriter, message: Message): void {
+  writer.u8(messageTypes.indexOf(message.type));
+  writer.u64(message.from);
+  writer.u64(message.to);
+  writer.varint(message.term);
+  switch (message.type) {
+    case "appendEntries":
+      writer.varint(message.prevIndex);
+      writer.varint(message.prevTerm);
+      writer.varint(message.commit);
+      writeEntries(writer, message.entries);
+      break;
+    case "appendEntriesResponse":
+      writer.u8(message.reject ? 1 : 0);
+      writer.varint(message.index);
+      writer.varint(message.hintIndex);
+      writer.varint(message.hintTerm);
+      break;
+    case "requestVote":
+    case "requestPreVote":
+      writer.varint(message.lastIndex);
+      writer.varint(message.lastTerm);
+      writer.u8(message.transfer ? 1 : 0);
+      writer.varint(message.commit);
+      writer.varint(message.commitTerm);
+      break;
+    case "requestVoteResponse":
+    case "requestPreVoteResponse":
+      writer.u8(message.reject ? 1 : 0);
+      writer.varint(message.commit);
+      writer.varint(message.commitTerm);
+      break;
+    case "heartbeat":
+      writer.varint(message.commit);
+      writer.varint(message.context);
+      writer.u8(message.lease ? 1 : 0);
+      break;
+    case "heartbeatResponse":
+    case "readIndex":
+    case "recovery":
+      writer.varint(message.context);
+      break;
+    case "recoveryResponse":
+      writer.varint(message.context);
+      writer.u64(message.vote);
+      for (const place of [message.lastIndex, message.lastTerm, message.commit, message.commitTerm])
+        writer.varint(place);
+      writer.varint(message.match);
+      writer.varint(message.matchTerm);
+      writer.u8(message.pair ? 1 : 0);
+      break;
+    case "installSnapshot":
+      writeSnapshotMeta(writer, message.snapshot);
+      break;
+    case "timeoutNow":
+      break;
+    case "propose":
+      writer.varint(message.entries.length);
+      for (const { type, data } of message.entries) {
+        writer.u8(entryTypes.indexOf(type));
+        writer.bytes(data);
+      }
+      break;
+    case "readIndexResponse":
+      writer.varint(message.context);
+      writer.varint(message.index);
+      break;
+    case "witnessAppend":
+      writer.varint(message.index);
+      break;
+  }
+}
+
+function readMessage(reader: ByteReader): Message {
+  const type = pick(messageTypes, reader.u8());
+  const envelope = { from: reader.u64(), to: reader.u64(), term: reader.varint() };
+  switch (type) {
+    case "appendEntries": {
+      const prevIndex = reader.varint();
+      const head = { prevIndex, prevTerm: reader.varint(), commit: reader.varint() };
+      return { ...envelope, type, ...head, entries: readEntries(reader, prevIndex + 1) };
+    }
+    case "appendEntriesResponse":
+      return {
+        ...envelope,
+        type,
+        reject: reader.u8() !== 0,
+        index: reader.varint(),
+        hintIndex: reader.varint(),
+        hintTerm: reader.varint(),
+      };
+    case "requestVote":
+    case "requestPreVote":
+      return {
+        ...envelope,
+        type,
+        lastIndex: reader.varint(),
+        lastTerm: reader.varint(),
+        transfer: reader.u8() !== 0,
+        commit: reader.varint(),
+        commitTerm: reader.varint(),
+      };
+    case "requestVoteResponse":
+    case "requestPreVoteResponse":
+      return { ...envelope, type, reject: reader.u8() !== 0, commit: reader.varint(), commitTerm: reader.varint() };
+    case "heartbeat":
+      return { ...envelope, type, commit: reader.varint(), context: reader.varint(), lease: reader.u8() !== 0 };
+    case "heartbeatResponse":
+    case "readIndex":
+    case "recovery":
+      return { ...envelope, type, context: reader.varint() };
+    case "recoveryResponse":
+      return {
+        ...envelope,
+        type,
+        context: reader.varint(),
+        vote: reader.u64(),
+        lastIndex: reader.varint(),
+        lastTerm: reader.varint(),
+        commit: reader.varint(),
+        commitTerm: reader.varint(),
+        match: reader.varint(),
+        matchTerm: reader.varint(),
+        pair: reader.u8() !== 0,
+      };
+    case "installSnapshot":
+      return { ...envelope, type, snapshot: readSnapshotMeta(reader) };
+    case "timeoutNow":
+      return { ...envelope, type };
+    case "propose": {
+      const entries = reader.list(() => ({
+        type: pick(entryTypes, reader.u8()),
+        data: reader.bytes(),
+      }));
+      return { ...envelope, type, entries };
+    }
+    case "readIndexResponse":
+      return { ...envelope, type, context: reader.varint(), index: reader.varint() };
+    case "witnessAppend":
+      return { ...envelope, type, index: reader.varint() };
+  }
+}
+
+function writeCall(writer: ByteWriter, call: PeerCall): void {
+  writer.u8(callTypes.indexOf(call.type));
+  switch (call.type) {
+    case "leaseKeepAlive":
+    case "leaseTimeToLive":
+    case "leave":
+      writer.u64(call.id);
+      break;
+    case "moveLeader":
+      writer.u64(call.to);
+      break;
+    case "rejoin":
+    case "update":
+      writeMember(writer, call.member);
+      break;
+    case "hashState":
+      writer.varint(call.revision);
+      writer.varint(call.compactRevision);
+      break;
+  }
+}
+
+function readCall(reader: ByteReader): PeerCall {
+  const type = pick(callTypes, reader.u8());
+  switch (type) {
+    case "leaseKeepAlive":
+    case "leaseTimeToLive":
+      return { type, id: reader.i64() };
+    case "moveLeader":
+      return { type, to: reader.u64() };
+    case "leave":
+      return { type, id: reader.u64() };
+    case "rejoin":
+    case "update":
+      return { type, member: readMember(reader) };
+    case "hashState":
+      return { type, revision: reader.varint(), compactRevision: reader.varint() };
+  }
+}
+
+function writeError(writer: ByteWriter, error: StoreError): void {
+  writer.u8(storeErrorCodes.indexOf(error.code));
+  writer.bytes(encoder.encode(error.message));
+  writer.varint(error.compactRevision ?? 0);
+}
+
+function readError(reader: ByteReader): StoreError {
+  const code = pick(storeErrorCodes, reader.u8());
+  const message = decoder.decode(reader.bytes());
+  const compactRevision = reader.varint();
+  return new StoreError(code, message, compactRevision > 0 ? { compactRevision } : {});
+}
+
+function writeAnswer(writer: ByteWriter, answer: PeerAnswer): void {
+  writer.u8(answerTypes.indexOf(answer.type));
+  switch (answer.type) {
+    case "done":
+    case "notLeader":
+      break;
+    case "error":
+      writeError(writer, answer.error);
+      break;
+    case "lease":
+      writer.varint(answer.grantedSeconds);
+      writer.varint(answer.remainingSeconds);
+      writer.varint(answer.keys.length);
+      for (const key of answer.keys) writer.bytes(key);
+      break;
+    case "place":
+      writer.u64(answer.clusterId);
+      writer.u64(answer.memberId);
+      writeMembers(writer, answer.members);
+      break;
+    case "stateHash":
+      writer.u32(answer.hash);
+      writer.varint(answer.revision);
+      writer.varint(answer.compactRevision);
+      break;
+  }
+}
+
+function readAnswer(reader: ByteReader): PeerAnswer {
+  const type = pick(answerTypes, reader.u8());
+  switch (type) {
+    case "done":
+    case "notLeader":
+      return { type };
+    case "error":
+      return { type, error: readError(reader) };
+    case "lease": {
+      const head = { grantedSeconds: reader.varint(), remainingSeconds: reader.varint() };
+      return { type, ...head, keys: reader.list(() => reader.bytes()) };
+    }
+    case "place": {
+      const head = { clusterId: reader.u64(), memberId: reader.u64() };
+      return { type, ...head, members: readMembers(reader) };
+    }
+    case "stateHash":
+      return { type, hash: reader.u32(), revision: reader.varint(), compactRevision: reader.varint() };
+  }
+}

@@ -1,0 +1,117 @@
+import { expect, test } from "bun:test";
+import type { PeerHandler, PeerNetwork } from "../../env/peer_link.ts";
+import type { Message } from "../../raft/types.ts";
+import { VirtualClock } from "../../sim/clock.ts";
+import type { Member } from "../cluster.ts";
+import { silentLog } from "../log.test_support.ts";
+import { decodeFrame, encodeFrame, type PeerFrame } from "./peer_message.ts";
+import { Peers } from "./peers.ts";
+
+const member = (id: bigint, role: Member["role"]): Member => ({
+  id,
+  name: `m${id}`,
+  peerAddresses: [],
+  clientUrls: [],
+  publicKey: `key ${id}`,
+  role,
+});
+const from = { from: 3n, to: 1n, term: 9 };
+const place = { reject: false, index: 5, hintIndex: 0, hintTerm: 0 };
+const entries = [{ type: "normal" as const, term: 9, index: 6, data: new Uint8Array([1]) }];
+const raft = (message: Message): PeerFrame => ({ kind: "raft", message });
+
+/** What a witness says (raft/witness.ts, witness.ts). */
+const words: readonly PeerFrame[] = [
+  raft({ ...from, type: "requestVoteResponse", reject: false, commit: 0, commitTerm: 0 }),
+  raft({ ...from, type: "requestPreVoteResponse", reject: false, commit: 0, commitTerm: 0 }),
+  raft({ ...from, type: "appendEntriesResponse", ...place }),
+  raft({ ...from, type: "heartbeatResponse", context: 4 }),
+  { kind: "call", number: 1, call: { type: "update", member: member(3n, "witness") } },
+  { kind: "call", number: 2, call: { type: "rejoin", member: member(3n, "witness") } },
+];
+/** What would make a writer of it, a leader, or a reader. */
+const powers: readonly PeerFrame[] = [
+  raft({ ...from, type: "appendEntries", prevIndex: 5, prevTerm: 8, entries, commit: 6 }),
+  // By another number, as one that has joined again.
+  raft({ ...from, from: 77n, type: "appendEntries", prevIndex: 5, prevTerm: 8, entries, commit: 6 }),
+  raft({ ...from, type: "heartbeat", commit: 6, context: 0, lease: false }),
+  raft({ ...from, type: "timeoutNow" }),
+  { kind: "proposals", term: 9, session: 1n, proposals: [{ number: 1, change: false, data: new Uint8Array([1]) }] },
+  { kind: "call", number: 3, call: { type: "leaseTimeToLive", id: 7n } },
+  { kind: "call", number: 4, call: { type: "moveLeader", to: 2n } },
+  { kind: "call", number: 5, call: { type: "hashState", revision: 1, compactRevision: 0 } },
+  { kind: "snapshotProgress", index: 5, offset: 0, state: "more" },
+];
+
+async function peersOf(members: readonly Member[], carriedOut?: Promise<void>) {
+  let handler: PeerHandler | undefined;
+  const sent: PeerFrame[] = [];
+  const network: PeerNetwork = {
+    port: 0,
+    setPeers: () => undefined,
+    send: (_to, frame) => {
+      sent.push(decodeFrame(frame));
+      return true;
+    },
+    queuedBytes: () => 0,
+    status: () => [],
+    close: async () => undefined,
+  };
+  const taken: unknown[] = [];
+  const peers = await Peers.open({
+    clock: new VirtualClock(),
+    log: silentLog,
+    link: {
+      async open(_options, opened) {
+        handler = opened;
+        return network;
+      },
+    },
+    network: { listen: undefined, identity: { certificatePem: "", privateKeyPem: "" }, clusterId: () => 1n },
+    publicKey: "key 1",
+    inbox: {
+      raft: (message) => taken.push(message.type),
+      frame: (_id, { kind }) => taken.push(kind),
+      call: async (_key, { type }) => {
+        taken.push(type);
+        await carriedOut;
+        return { type: "done" };
+      },
+      lost: () => undefined,
+      found: () => undefined,
+    },
+  });
+  peers.setMembers(members);
+  const say = (frame: PeerFrame) => handler?.received("key 3", encodeFrame(frame));
+  return { say, taken, sent, connect: () => handler?.connected?.("key 3") };
+}
+
+const nameOf = (frame: PeerFrame) =>
+  frame.kind === "raft" ? frame.message.type : frame.kind === "call" ? frame.call.type : frame.kind;
+
+test("a witness is heard as one, and neither writes, leads nor reads", async () => {
+  const { say, taken, sent } = await peersOf([member(1n, "voter"), member(2n, "voter"), member(3n, "witness")]);
+  for (const frame of [...words, ...powers]) say(frame);
+  await Promise.resolve();
+  expect(taken).toEqual(words.map(nameOf));
+  expect(sent.filter((frame) => frame.kind === "answer" && frame.number > 2)).toEqual([]);
+});
+
+test("a member with data is heard in all of that", async () => {
+  const { say, taken } = await peersOf([member(1n, "voter"), member(2n, "voter"), member(3n, "voter")]);
+  for (const frame of [...words, ...powers]) say(frame);
+  expect(taken).toEqual([...words, ...powers].map(nameOf));
+});
+
+test("an answer that took longer than the connection is not given to the next one, which may be of a later life", async () => {
+  const { promise, resolve } = Promise.withResolvers<void>();
+  const { say, sent, connect } = await peersOf([member(1n, "voter"), member(3n, "voter")], promise);
+  const call = { type: "hashState", revision: 1, compactRevision: 0 } as const;
+  connect();
+  say({ kind: "call", number: 1, call });
+  connect();
+  say({ kind: "call", number: 2, call });
+  resolve();
+  while (sent.length === 0) await Promise.resolve();
+  expect(sent.map((frame) => frame.kind === "answer" && frame.number)).toEqual([2]);
+});

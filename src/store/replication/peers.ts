@@ -1,0 +1,275 @@
+import type { Clock, Timer } from "../../env/clock.ts";
+import { describeError, type Log } from "../../env/log.ts";
+import type { PeerLink, PeerLinkOptions, PeerNetwork } from "../../env/peer_link.ts";
+import type { Message } from "../../raft/types.ts";
+import type { Member, MemberConnection } from "../cluster.ts";
+import { StoreError } from "../store.ts";
+import { RegisterWitness, registerKey, type WitnessPlace } from "../witness/register.ts";
+import { decodeFrame, encodeFrame, type PeerAnswer, type PeerCall, type PeerFrame } from "./peer_message.ts";
+
+/** What the peers' frames are for. Every call is synchronous. */
+export interface PeerInbox {
+  raft(message: Message): void;
+  frame(from: bigint, frame: Exclude<PeerFrame, { readonly kind: "raft" | "call" | "answer" }>): void;
+  /** A call that this member is to carry out; `publicKey` says who asks, member or not any more. */
+  call(publicKey: string, call: PeerCall): Promise<PeerAnswer>;
+  /** The last connection to a member has gone. */
+  lost(id: bigint): void;
+  /** There is a connection to a member (again). */
+  found(id: bigint): void;
+}
+
+interface Waiting {
+  readonly to: bigint;
+  readonly resolve: (answer: PeerAnswer) => void;
+  readonly reject: (error: StoreError) => void;
+  readonly timer: Timer;
+}
+
+/** A witness answers, says where it is, and asks for a new number; nobody calls it. */
+const witnessReplies: readonly Message["type"][] = [
+  "requestVoteResponse",
+  "requestPreVoteResponse",
+  "appendEntriesResponse",
+  "heartbeatResponse",
+  "recoveryResponse",
+];
+const witnessCalls: readonly PeerCall["type"][] = ["update", "rejoin"];
+
+function isWitnessWord(frame: PeerFrame): boolean {
+  if (frame.kind === "raft") return witnessReplies.includes(frame.message.type);
+  return frame.kind === "call" && witnessCalls.includes(frame.call.type);
+}
+
+const unreachable = (id: bigint) => new StoreError("Unavailable", `Member ${id} cannot be reached: try again`);
+
+/**
+ * The other members, by id. Who a peer is, its key says; which member has which key, the log does. A member that has not read
+ * the log yet goes by what it was told when it joined, and by who calls.
+ */
+export class Peers {
+  readonly #clock: Clock;
+  readonly #log: Log;
+  readonly #inbox: PeerInbox;
+  readonly #network: PeerNetwork;
+  readonly #selfKey: string;
+  readonly #register: RegisterWitness | undefined;
+  /** The number of the witness that lies on the register. */
+  #registerId: bigint | undefined;
+  #isClosed = false;
+  readonly #keys = new Map<bigint, string>();
+  readonly #ids = new Map<string, bigint>();
+  /** The keys of those with a vote. */
+  #voters: ReadonlySet<string> = new Set();
+  /** The keys of witnesses: their machines hold no secret of the cluster, and so may neither write, lead nor read. */
+  #witnesses: ReadonlySet<string> = new Set();
+  readonly #waiting = new Map<number, Waiting>();
+  #nextCall = 1;
+  /** By key, who is not connected: since when on the monotonic clock, and whether it was. */
+  readonly #missing = new Map<string, { readonly sinceMs: number; readonly wasThere: boolean }>();
+  /** How often each peer has connected. */
+  readonly #connected = new Map<string, number>();
+
+  static async open(options: {
+    readonly clock: Clock;
+    readonly log: Log;
+    readonly link: PeerLink;
+    readonly network: PeerLinkOptions;
+    readonly publicKey: string;
+    readonly inbox: PeerInbox;
+    readonly witness?: WitnessPlace | undefined;
+  }): Promise<Peers> {
+    let peers: Peers | undefined;
+    const network = await options.link.open(options.network, {
+      admits: (key) => peers?.knows(key) ?? false,
+      received: (from, frame) => peers?.received(from, frame),
+      connected: (key) => peers?.connected(key),
+      disconnected: (key) => peers?.disconnected(key),
+    });
+    peers = new Peers(options, network);
+    return peers;
+  }
+
+  private constructor(
+    options: {
+      readonly clock: Clock;
+      readonly log: Log;
+      readonly publicKey: string;
+      readonly inbox: PeerInbox;
+      readonly witness?: WitnessPlace | undefined;
+    },
+    network: PeerNetwork,
+  ) {
+    this.#clock = options.clock;
+    this.#log = options.log;
+    this.#inbox = options.inbox;
+    this.#selfKey = options.publicKey;
+    this.#network = network;
+    if (options.witness === undefined) return;
+    const answered = (reply: Message) => {
+      if (!this.#isClosed) this.#inbox.raft(reply);
+    };
+    this.#register = new RegisterWitness({ place: options.witness, log: options.log, answered });
+  }
+
+  get port(): number {
+    return this.#network.port;
+  }
+
+  /** These are the members now. */
+  setMembers(members: readonly Member[]): void {
+    this.#registerId = members.find(({ publicKey }) => publicKey === registerKey)?.id;
+    const nobodys = ["", registerKey, this.#selfKey];
+    const others = members.filter(({ publicKey }) => !nobodys.includes(publicKey));
+    this.#voters = new Set(others.filter(({ role }) => role !== "learner").map(({ publicKey }) => publicKey));
+    this.#witnesses = new Set(others.filter(({ role }) => role === "witness").map(({ publicKey }) => publicKey));
+    this.#keys.clear();
+    this.#ids.clear();
+    for (const { id, publicKey } of others) {
+      this.#keys.set(id, publicKey);
+      this.#ids.set(publicKey, id);
+      if (!this.#connected.has(publicKey) && !this.#missing.has(publicKey))
+        this.#missing.set(publicKey, { sinceMs: this.#clock.monotonicMs(), wasThere: false });
+    }
+    this.#network.setPeers(
+      others.map(({ publicKey, peerAddresses, name }) => ({ publicKey, addresses: peerAddresses, name })),
+    );
+  }
+
+  knows(publicKey: string): boolean {
+    return this.#ids.has(publicKey);
+  }
+
+  send(message: Message): boolean {
+    return this.sendFrame(message.to, { kind: "raft", message });
+  }
+
+  /** False: it is not connected, or too much waits for it; the frame is dropped. */
+  sendFrame(to: bigint, frame: PeerFrame): boolean {
+    if (to === this.#registerId) return frame.kind === "raft" && this.#register?.send(frame.message) === true;
+    const key = this.#keys.get(to);
+    return key !== undefined && this.#network.send(key, encodeFrame(frame));
+  }
+
+  connections(): MemberConnection[] {
+    const status = this.#network.status();
+    const connections = [...this.#keys].map(([id, key]) => {
+      const found = status.find(({ publicKey }) => publicKey === key);
+      const { connected = false, address, roundTripMs } = found ?? {};
+      const since = connected ? undefined : this.#missing.get(key);
+      const missing = since && { forMs: this.#clock.monotonicMs() - since.sinceMs, wasThere: since.wasThere };
+      return { id, connected, address, roundTripMs, missing };
+    });
+    if (this.#registerId === undefined) return connections;
+    const connected = this.#register?.isReached === true;
+    return [...connections, { id: this.#registerId, connected, address: undefined, roundTripMs: undefined }];
+  }
+
+  /** Most of those that vote are there and do not admit this one, nor does anybody else. A few may not have heard of it yet. */
+  get isShutOut(): boolean {
+    const members = this.#network.status().filter(({ publicKey }) => this.#ids.has(publicKey));
+    const refusing = members.filter(({ publicKey, refuses }) => refuses && this.#voters.has(publicKey));
+    return refusing.length > this.#voters.size / 2 && !members.some(({ connected }) => connected);
+  }
+
+  /** Rejects with Unavailable when there is no answer in time: what became of the call is unknown then. */
+  call(to: bigint, call: PeerCall, timeoutMs: number): Promise<PeerAnswer> {
+    const number = this.#nextCall++;
+    const { promise, resolve, reject } = Promise.withResolvers<PeerAnswer>();
+    const timer = this.#clock.schedule(timeoutMs, () => {
+      this.#waiting.delete(number);
+      reject(new StoreError("Unavailable", `Member ${to} did not respond within ${timeoutMs} ms`));
+    });
+    this.#waiting.set(number, { to, resolve, reject, timer });
+    if (!this.sendFrame(to, { kind: "call", number, call })) this.#end(number)?.reject(unreachable(to));
+    return promise;
+  }
+
+  #end(number: number): Waiting | undefined {
+    const waiting = this.#waiting.get(number);
+    this.#waiting.delete(number);
+    waiting?.timer.cancel();
+    return waiting;
+  }
+
+  received(from: string, bytes: Uint8Array): void {
+    let frame: PeerFrame;
+    try {
+      frame = decodeFrame(bytes);
+    } catch (error) {
+      this.#log.warn("ignoring an unreadable message from a peer", { peer: from, error: describeError(error) });
+      return;
+    }
+    if (this.#witnesses.has(from) && !isWitnessWord(frame)) {
+      this.#log.warn("ignoring a message that a witness is not allowed to send", {
+        peer: from,
+        kind: frame.kind === "raft" ? frame.message.type : frame.kind,
+      });
+      return;
+    }
+    if (frame.kind === "call") {
+      void this.#carryOut(from, frame.number, frame.call);
+      return;
+    }
+    if (frame.kind === "raft" && !this.#isItself(from, frame.message.from)) return;
+    const id = this.#ids.get(from);
+    if (id === undefined) return;
+    if (frame.kind === "answer") this.#end(frame.number)?.resolve(frame.answer);
+    else if (frame.kind !== "raft") this.#inbox.frame(id, frame);
+    else this.#inbox.raft(frame.message);
+  }
+
+  /**
+   * Each member speaks for itself. One that is known by its key may have got another number, of which this member has not read yet;
+   * but not one that is somebody else's.
+   */
+  #isItself(key: string, id: bigint): boolean {
+    const known = this.#keys.get(id);
+    if (known !== undefined && known !== key) return false;
+    if (known === undefined) {
+      if (!this.#ids.has(key)) return false;
+      this.#keys.set(id, key);
+    }
+    this.#ids.set(key, id);
+    return true;
+  }
+
+  /**
+   * The answer goes back by the connection that the call came by, or not at all: the peer may have been started again meanwhile, and have made
+   * another call of the same number.
+   */
+  async #carryOut(from: string, number: number, call: PeerCall): Promise<void> {
+    const connection = this.#connected.get(from);
+    let answer: PeerAnswer;
+    try {
+      answer = await this.#inbox.call(from, call);
+    } catch (error) {
+      const cause = error instanceof StoreError ? error : new StoreError("Unavailable", describeError(error));
+      answer = { type: "error", error: cause };
+    }
+    if (this.#connected.get(from) === connection)
+      this.#network.send(from, encodeFrame({ kind: "answer", number, answer }));
+  }
+
+  connected(publicKey: string): void {
+    this.#connected.set(publicKey, (this.#connected.get(publicKey) ?? 0) + 1);
+    this.#missing.delete(publicKey);
+    const id = this.#ids.get(publicKey);
+    if (id !== undefined) this.#inbox.found(id);
+  }
+
+  disconnected(publicKey: string): void {
+    this.#missing.set(publicKey, { sinceMs: this.#clock.monotonicMs(), wasThere: true });
+    const id = this.#ids.get(publicKey);
+    if (id === undefined) return;
+    for (const [number, { to }] of [...this.#waiting]) if (to === id) this.#end(number)?.reject(unreachable(id));
+    this.#inbox.lost(id);
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    for (const number of [...this.#waiting.keys()])
+      this.#end(number)?.reject(new StoreError("Unavailable", "The store is closed"));
+    await this.#network.close();
+  }
+}

@@ -1,0 +1,118 @@
+import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
+import type { StoreCluster, StoreMachine } from "../../sim/store_cluster.ts";
+import { membersOf } from "../membership/members.test_support.ts";
+import type { Store } from "../store.ts";
+
+setDefaultTimeout(60_000);
+
+const bytes = (text: string) => new TextEncoder().encode(text);
+
+/** What is slow costs throughput, not leadership: an election time-out is 1.5 to 3 s. */
+describe("the leader stays the leader", () => {
+  let cluster: StoreCluster | undefined;
+  afterEach(async () => {
+    await cluster?.close();
+    cluster = undefined;
+  });
+
+  const put = (store: Store, key: string) =>
+    store.txn({ compare: [], success: [{ type: "put", key: bytes(key), value: bytes("v") }], failure: [] });
+
+  /** Writes through the leader all the time. Returns how many were acknowledged, and checks that the leadership did not change hands. */
+  async function undisturbed(
+    seed: number,
+    forMs: number,
+    disturb: (cluster: StoreCluster) => () => Promise<void>,
+  ): Promise<number> {
+    cluster = await membersOf(3, seed);
+    await cluster.clock.advance(3000);
+    const leader = cluster.leader();
+    const { term } = leader.store.status();
+    const untilMs = cluster.clock.monotonicMs() + forMs;
+    const step = disturb(cluster);
+    let done = 0;
+    while (cluster.clock.monotonicMs() < untilMs) {
+      await step();
+      await cluster.wait(put(leader.store, `k${done++ % 10}`));
+    }
+    await cluster.clock.advance(5000);
+    expect([seed, cluster.leader().name, leader.store.status().term]).toEqual([seed, leader.name, term]);
+    await cluster.close();
+    return done;
+  }
+
+  /** SIGSTOP, for a second by default, and then a second of peace, again and again. */
+  const stalls =
+    (which: (cluster: StoreCluster) => StoreMachine, forMs = 1000) =>
+    (all: StoreCluster) => {
+      const machine = which(all);
+      return async () => {
+        machine.pause();
+        await all.clock.advance(forMs);
+        machine.goOn();
+        await all.clock.advance(1000);
+      };
+    };
+  const follower = (all: StoreCluster) => {
+    const [first] = all.followers();
+    if (first === undefined) throw new Error("there are followers");
+    return first;
+  };
+
+  test("when its event loop stalls for a second", async () => {
+    for (let seed = 1; seed <= 10; seed++)
+      expect(
+        await undisturbed(
+          seed,
+          20_000,
+          stalls((all) => all.leader()),
+        ),
+      ).toBeGreaterThan(8);
+  });
+
+  test("when a follower's does, for a second or for ten", async () => {
+    for (let seed = 1; seed <= 5; seed++)
+      expect(await undisturbed(seed, 40_000, stalls(follower, 10_000))).toBeGreaterThan(2);
+    for (let seed = 1; seed <= 10; seed++) expect(await undisturbed(seed, 20_000, stalls(follower))).toBeGreaterThan(8);
+  });
+
+  const slowDisk = (which: (cluster: StoreCluster) => readonly StoreMachine[]) => (all: StoreCluster) => {
+    for (const { disk } of which(all)) disk.syncMs = [500, 500];
+    return async () => all.clock.advance(1);
+  };
+
+  test("when its disk takes half a second to sync, or a follower's, or all of them", async () => {
+    for (let seed = 1; seed <= 3; seed++) {
+      expect(
+        await undisturbed(
+          seed,
+          10_000,
+          slowDisk((all) => [all.leader()]),
+        ),
+      ).toBeGreaterThan(12);
+      expect(
+        await undisturbed(
+          seed,
+          3000,
+          slowDisk((all) => [follower(all)]),
+        ),
+      ).toBeGreaterThan(500);
+      expect(
+        await undisturbed(
+          seed,
+          10_000,
+          slowDisk((all) => all.machines),
+        ),
+      ).toBeGreaterThan(8);
+    }
+  });
+
+  test("when a follower's link is slow, or both are", async () => {
+    const slowLink = (all: StoreCluster) => {
+      const leader = all.leader().name;
+      for (const { name } of all.followers()) all.network.slow(leader, name, [300, 600]);
+      return async () => all.clock.advance(1);
+    };
+    for (let seed = 1; seed <= 5; seed++) expect(await undisturbed(seed, 30_000, slowLink)).toBeGreaterThan(20);
+  });
+});

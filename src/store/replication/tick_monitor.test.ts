@@ -1,0 +1,102 @@
+import { describe, expect, test } from "bun:test";
+import { TimeWatch } from "./tick_monitor.ts";
+
+class HandClock {
+  monotonic = 5000;
+  wall = 1_000_000;
+  now = () => this.wall;
+  monotonicMs = () => this.monotonic;
+  schedule = () => ({ cancel: () => undefined });
+  pass(ms: number): void {
+    this.monotonic += ms;
+    this.wall += ms;
+  }
+}
+
+function begin() {
+  const clock = new HandClock();
+  const watch = new TimeWatch(clock, 100);
+  const tick = (afterMs: number) => {
+    clock.pass(afterMs);
+    watch.ticked();
+  };
+  return { clock, watch, tick };
+}
+
+describe("The watch over ticks", () => {
+  test("is content with ticks that come in time, and a little late", () => {
+    const { clock, watch, tick } = begin();
+    for (let count = 0; count < 1000; count++) {
+      tick(100);
+      expect(watch.slipped()).toBe(false);
+    }
+    tick(150);
+    clock.pass(99);
+    expect(watch.slipped()).toBe(false);
+  });
+
+  test("tells before the next tick that time has passed, once", () => {
+    const { clock, watch, tick } = begin();
+    tick(100);
+    clock.pass(250);
+    expect(watch.slipped()).toBe(true);
+    expect(watch.slipped()).toBe(false);
+    tick(0);
+    expect(watch.slipped()).toBe(false);
+  });
+
+  test("adds up what each tick is late", () => {
+    const { watch, tick } = begin();
+    let slips = 0;
+    for (let count = 0; count < 100; count++) {
+      tick(110);
+      if (watch.slipped()) slips++;
+    }
+    expect(slips).toBeGreaterThanOrEqual(4);
+    expect(slips).toBeLessThan(15);
+  });
+
+  test("notices a machine that slept, and clocks that were set", () => {
+    const { clock, watch, tick } = begin();
+    tick(100);
+    clock.wall += 5000;
+    expect(watch.slipped()).toBe(true);
+    clock.wall -= 5000;
+    expect(watch.slipped()).toBe(true);
+    clock.monotonic -= 300;
+    expect(watch.slipped()).toBe(true);
+    expect(watch.slipped()).toBe(false);
+  });
+
+  test("between two moments with n ticks between them no more than n + 2 ticks' time passes unnoticed", () => {
+    let state = 12345;
+    const dice = () => {
+      state = (state * 1103515245 + 12345) % 2 ** 31;
+      return state / 2 ** 31;
+    };
+    for (let run = 0; run < 300; run++) {
+      const { clock, watch, tick } = begin();
+      let ticks = 0;
+      let sinceTick = 0;
+      const late = dice() * 120;
+      let marks: { readonly ticks: number; readonly atMs: number }[] = [];
+      for (let step = 0; step < 400; step++) {
+        if (dice() < 0.5 && sinceTick >= 100) {
+          tick(0);
+          ticks++;
+          sinceTick = 0;
+        } else {
+          const ms = dice() < 0.02 ? late * 3 : Math.min(dice() * 60, 100 + late - sinceTick);
+          clock.pass(Math.max(0, ms));
+          sinceTick += Math.max(0, ms);
+        }
+        if (dice() < 0.4) continue;
+        // What was sent before a slip gives no lease any more.
+        if (watch.slipped()) marks = [];
+        for (const mark of marks)
+          expect(clock.monotonic - mark.atMs).toBeLessThanOrEqual((ticks - mark.ticks + 2) * 100 + 10.001);
+        marks.push({ ticks, atMs: clock.monotonic });
+      }
+    }
+  });
+});

@@ -1,0 +1,154 @@
+import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { VirtualClock } from "../../sim/clock.ts";
+import { SeededRandom } from "../../sim/random.ts";
+import { StoreCluster, type StoreMachine } from "../../sim/store_cluster.ts";
+import type { EmbeddedStoreOptions } from "../embedded_store.ts";
+import { silentLog } from "../log.test_support.ts";
+import { membersOf } from "../membership/members.test_support.ts";
+import { unknownMember } from "../membership/members.ts";
+import { type Store, StoreError } from "../store.ts";
+import { encodeProposal, kindOfProposal } from "./command.ts";
+import { decodeFrame, type PeerFrame } from "./peer_message.ts";
+import { type EntryVersions, ownVersions, PeerVersions } from "./versions.ts";
+
+setDefaultTimeout(30_000);
+
+const bytes = (text: string) => new TextEncoder().encode(text);
+const put = (store: Store, key: string) =>
+  store.txn({ compare: [], success: [{ type: "put", key: bytes(key), value: bytes("1") }], failure: [] });
+
+/** As if compaction were new in version 2. */
+const since = (kind: string) => (kind === "compact" ? 2 : 1);
+const [old, fresh]: EntryVersions[] = [1, 2].map((version) => ({ version, since }));
+
+describe("a kind of entry that is new", () => {
+  let cluster: StoreCluster | undefined;
+  afterEach(async () => {
+    await cluster?.close();
+    cluster = undefined;
+  });
+
+  async function three(): Promise<[StoreCluster, StoreMachine, StoreMachine, StoreMachine]> {
+    if (fresh === undefined) throw new Error("there are two versions");
+    const options: Partial<EmbeddedStoreOptions> = { versions: fresh, compaction: "off" };
+    cluster = await membersOf(3, 1, options);
+    const leader = cluster.leader();
+    const [second, third] = cluster.followers();
+    if (second === undefined || third === undefined) throw new Error("there are followers");
+    for (let at = 0; at < 10; at++) await cluster.wait(put(leader.store, `k${at}`));
+    return [cluster, leader, second, third];
+  }
+
+  async function startAs(all: StoreCluster, machine: StoreMachine, versions: EntryVersions | undefined): Promise<void> {
+    if (versions === undefined) throw new Error("there are two versions");
+    machine.own = { versions };
+    await all.wait(machine.start());
+    await all.wait(machine.store.ready);
+  }
+
+  const compacted = async (all: StoreCluster, { store }: StoreMachine, revision: number) => {
+    const error = await all.wait(
+      store.compact(revision).then(
+        () => undefined,
+        (thrown: unknown) => thrown,
+      ),
+    );
+    return error instanceof StoreError ? `${error.code}: ${error.message}` : "done";
+  };
+
+  test("waits until every member understands it, whoever asks; all else goes on", async () => {
+    const [all, leader, second, third] = await three();
+    expect(await compacted(all, leader, 2)).toBe("done");
+    third.kill();
+    await startAs(all, third, old);
+    const before = leader.store.status().appliedIndex;
+    for (const machine of all.machines) {
+      const text = await compacted(all, machine, 4);
+      expect(text).toStartWith(`Unavailable: Member ${third.name} does not support "compact" yet`);
+      await all.wait(put(machine.store, "a"));
+    }
+    // The three writes, and nothing else.
+    expect(leader.store.status().appliedIndex).toBe(before + 3);
+    third.kill();
+    await startAs(all, third, fresh);
+    expect(await compacted(all, second, 4)).toBe("done");
+  });
+
+  test("waits for a member that is away since before the leader started: it may come back as it was", async () => {
+    const [all, leader, second, third] = await three();
+    third.kill();
+    leader.kill();
+    await all.wait(leader.start());
+    await all.wait(leader.store.ready);
+    await all.clock.advance(5000);
+    await all.wait(leader.store.moveLeader(leader.store.status().memberId));
+    expect(await compacted(all, leader, 2)).toContain(`Member ${third.name} does not support`);
+    await startAs(all, third, fresh);
+    await all.clock.advance(1000);
+    expect(await compacted(all, second, 2)).toBe("done");
+  });
+});
+
+test("a member whose program asks the others when it starts takes part also when theirs do not understand it", async () => {
+  const options = { clock: new VirtualClock(), random: new SeededRandom(1), log: silentLog };
+  const cluster = await new StoreCluster(options).found(3, (machine) => {
+    const plain = machine.wrapLink;
+    machine.wrapLink = (link) => ({
+      open: (network, handler) => {
+        const understands = (frame: Uint8Array) => {
+          const decoded = decodeFrame(frame);
+          return decoded.kind !== "raft" || decoded.message.type !== "recovery";
+        };
+        const received = (from: string, frame: Uint8Array) => {
+          if (understands(frame)) handler.received(from, frame);
+        };
+        return plain(link).open(network, { ...handler, admits: (key) => handler.admits(key), received });
+      },
+    });
+  });
+  for (const machine of [...cluster.followers(), cluster.leader()]) {
+    machine.kill();
+    machine.wrapLink = (link) => link;
+    await cluster.wait(machine.start());
+    // Another one is away: it counts.
+    const [away, last] = cluster.machines.filter((other) => other !== machine);
+    if (away === undefined || last === undefined) throw new Error("there are three");
+    away.kill();
+    await cluster.wait(put(last.store, "a"), 10_000);
+    await cluster.wait(away.start());
+    await cluster.wait(away.store.ready);
+  }
+  await cluster.close();
+});
+
+test("a member is asked again what it understands when its word may have got lost", () => {
+  if (fresh === undefined) throw new Error("there are two versions");
+  const sent: PeerFrame[] = [];
+  const versions = new PeerVersions(fresh, (_, frame) => sent.push(frame) > 0);
+  const members = [1n, 2n].map((id) => ({ ...unknownMember(id), name: `n${id}` }));
+  const entry = encodeProposal({ session: 1n, number: 1, command: { type: "compact", revision: 3 } });
+  versions.found(2n);
+  for (const count of [2, 3]) {
+    expect(() => versions.check(entry, members, 1n)).toThrow("Member n2 does not support");
+    expect(sent).toEqual(Array.from({ length: count }, () => ({ kind: "version", version: 2, asks: true })));
+  }
+  versions.received(2n, { kind: "version", version: 2, asks: true });
+  expect(sent.at(-1)).toEqual({ kind: "version", version: 2, asks: false });
+  versions.check(entry, members, 1n);
+  // It comes back, and may be another program.
+  versions.found(2n);
+  expect(() => versions.check(entry, members, 1n)).toThrow("Member n2 does not support");
+  // A witness reads no entries.
+  versions.check(
+    entry,
+    members.map((member) => ({ ...member, role: "witness" })),
+    1n,
+  );
+});
+
+test("an entry of a kind or form that this program does not know says that a newer one has written it", () => {
+  const entry = encodeProposal({ session: 1n, number: 1, command: { type: "compact", revision: 3 } });
+  expect([kindOfProposal(entry), ownVersions.since("compact")]).toEqual(["compact", 1]);
+  expect(() => kindOfProposal(Uint8Array.of(1, 200))).toThrow("a newer release of Wherry wrote it");
+  expect(() => kindOfProposal(Uint8Array.of(2, 0))).toThrow("format version 2");
+});

@@ -1,0 +1,100 @@
+import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { VirtualClock } from "../../sim/clock.ts";
+import { SimulatedDisk } from "../../sim/devices/disk.ts";
+import { SeededRandom } from "../../sim/random.ts";
+import { openEmbeddedStore } from "../embedded_store.ts";
+import { openEtcdStore } from "../etcd/client/store.ts";
+import { EtcdSupply, realEffects } from "../etcd/etcd.test_support.ts";
+import { silentLog } from "../log.test_support.ts";
+import { membersOf } from "../membership/members.test_support.ts";
+import { StoreError } from "../store.ts";
+import { WitnessKey } from "./key_register.test_support.ts";
+import { witnessPlace } from "./register.ts";
+import { witnessRegisterContract } from "./register_contract.ts";
+
+setDefaultTimeout(15_000);
+
+const supply = new EtcdSupply();
+afterAll(() => supply.dispose());
+
+const openStore = () =>
+  openEmbeddedStore({
+    disk: new SimulatedDisk({ random: new SeededRandom(1) }),
+    clock: new VirtualClock(),
+    random: new SeededRandom(2),
+    log: silentLog,
+    directory: "/store",
+    compaction: "off",
+  });
+
+witnessRegisterContract("A witness's record as a key of another store", async () => {
+  const store = await openStore();
+  return {
+    register: new WitnessKey(store, "/witness/9"),
+    reopen: async () => new WitnessKey(store, "/witness/9"),
+    dispose: () => store.close(),
+  };
+});
+
+describe.skipIf(Bun.which("etcd") === null)("on a real server (needs etcd)", () => {
+  witnessRegisterContract("A witness's record as a key of an etcd", async () => {
+    const etcd = await supply.take();
+    const open = () => openEtcdStore({ ...realEffects, endpoints: [etcd.url], name: "test", compaction: "off" });
+    const stores = [await open()];
+    const registerOn = (store: (typeof stores)[number] | undefined) => {
+      if (store === undefined) throw new Error("no store is open");
+      return new WitnessKey(store, "/witness/9");
+    };
+    return {
+      register: registerOn(stores[0]),
+      reopen: async () => {
+        stores.push(await open());
+        return registerOn(stores.at(-1));
+      },
+      dispose: async () => {
+        for (const store of stores) await store.close();
+        await etcd.dispose();
+      },
+    };
+  });
+});
+
+test("two members with data whose witness is a key of a third store survive the loss of either", async () => {
+  const third = await openStore();
+  const witness = witnessPlace((id) => new WitnessKey(third, `/witness/${id}`));
+  const cluster = await membersOf(2, 1, {}, witness);
+  await cluster.addRegister();
+  await cluster.clock.advance(5000);
+  const [first, second] = cluster.machines;
+  if (first === undefined || second === undefined) throw new Error("there are two members");
+  const put = (machine: typeof first, value: string) => {
+    const success = [
+      { type: "put" as const, key: new TextEncoder().encode("a"), value: new TextEncoder().encode(value) },
+    ];
+    return cluster.wait(machine.store.txn({ compare: [], success, failure: [] }));
+  };
+  await put(first, "1");
+  expect(third.status().revision).toBe(1);
+  first.kill();
+  await cluster.until(() => second.store.status().isLeader);
+  await put(second, "2");
+  expect(third.status().revision).toBeGreaterThan(1);
+  await cluster.wait(first.start());
+  await cluster.wait(first.store.ready);
+  await cluster.clock.advance(5000);
+  second.kill();
+  await cluster.until(() => first.store.status().isLeader);
+  const { kvs } = await cluster.wait(first.store.range({ key: new TextEncoder().encode("a") }));
+  expect(new TextDecoder().decode(kvs[0]?.value)).toBe("2");
+  await cluster.close();
+  await third.close();
+});
+
+test("a key that somebody else has written is no record, and never taken for an empty one", async () => {
+  const store = await openStore();
+  const key = new TextEncoder().encode("/witness/9");
+  await store.txn({ compare: [], success: [{ type: "put", key, value: new TextEncoder().encode("{}") }], failure: [] });
+  const error = await new WitnessKey(store, "/witness/9").read().catch((cause: unknown) => cause);
+  expect(error instanceof StoreError && error.code).toBe("Corrupt");
+  await store.close();
+});

@@ -1,0 +1,45 @@
+import { z } from "zod";
+import { emptyWitnessRecord, type WitnessRecord, type WitnessRegister } from "../../raft/raft.ts";
+import { IdText, idText, readIdText } from "../membership/members_file.ts";
+import { type Store, StoreError } from "../store.ts";
+
+const count = z.int().min(0);
+const RecordText = z.object({ term: count, vote: IdText, lastTerm: count, lastIndex: count });
+
+/**
+ * A witness's record as a key of another store: an etcd, or another cluster's. Its reads are linearisable, and its comparison of a key's
+ * mod revision is the compare and swap; that revision is the version, 0 while the key is not there.
+ */
+export class WitnessKey implements WitnessRegister<number> {
+  readonly #store: Pick<Store, "range" | "txn">;
+  readonly #key: Uint8Array;
+
+  constructor(store: Pick<Store, "range" | "txn">, key: string) {
+    this.#store = store;
+    this.#key = new TextEncoder().encode(key);
+  }
+
+  async read(): Promise<{ readonly record: WitnessRecord; readonly version: number }> {
+    const { kvs } = await this.#store.range({ key: this.#key });
+    const [kv] = kvs;
+    if (kv === undefined) return { record: emptyWitnessRecord, version: 0 };
+    const text = new TextDecoder().decode(kv.value);
+    try {
+      const { vote, ...rest } = RecordText.parse(JSON.parse(text));
+      return { record: { ...rest, vote: readIdText(vote) }, version: kv.modRevision };
+    } catch (cause) {
+      const name = new TextDecoder().decode(this.#key);
+      throw new StoreError("Corrupt", `The key ${name} is no witness's record: ${text.slice(0, 100)}`, { cause });
+    }
+  }
+
+  async swap(expected: number, { vote, ...rest }: WitnessRecord): Promise<boolean> {
+    const value = new TextEncoder().encode(JSON.stringify({ ...rest, vote: idText(vote) }));
+    const { succeeded } = await this.#store.txn({
+      compare: [{ key: this.#key, target: "mod", result: "=", operand: expected }],
+      success: [{ type: "put", key: this.#key, value }],
+      failure: [],
+    });
+    return succeeded;
+  }
+}

@@ -1,0 +1,247 @@
+/** Two members with data and a witness, each a process of its own, on loopback: either of the two may be killed, one after the other. */
+
+import { afterEach, expect, test } from "bun:test";
+import { mkdtempSync, rmSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { z } from "zod";
+import { sleep } from "../../env/clock.ts";
+import { realClock } from "../../env/real/clock.ts";
+import { realDisk } from "../../env/real/fs/disk.ts";
+import { realPeerLink } from "../../env/real/peer/link.ts";
+import { realPki } from "../../env/real/pki/pki.ts";
+import { realRandom } from "../../env/real/random.ts";
+import { freePort, until } from "../../env/real/real.test_support.ts";
+import type { Place } from "../cluster.ts";
+import { startEmbeddedStore } from "../embedded_store.ts";
+import { silentLog } from "../log.test_support.ts";
+import { IdText, MemberText, memberText, readIdText, readMemberText } from "../membership/members_file.ts";
+import type { ClusterOptions } from "../membership/peer_discovery.ts";
+import { witnessFilePath } from "./record_file.ts";
+import { holdsWitness, startWitness } from "./witness.ts";
+
+const PlaceText = z.object({ clusterId: IdText, memberId: IdText, members: z.array(MemberText) });
+const Orders = z.object({
+  name: z.string(),
+  role: z.enum(["store", "witness"]),
+  directory: z.string(),
+  port: z.number(),
+  identity: z.object({ certificatePem: z.string(), privateKeyPem: z.string(), publicKeySha256: z.string() }),
+  /** Keys of this life begin with it. */
+  life: z.number(),
+  place: PlaceText.optional(),
+});
+type Orders = z.infer<typeof Orders>;
+
+const addressOf = (port: number) => `127.0.0.1:${port}`;
+const tell = (word: string, value: unknown = "") => process.stdout.write(`@${word} ${JSON.stringify(value)}\n`);
+
+/** A process of the test: a member that writes without end and says what was acknowledged, or a witness. */
+async function runMember({ name, role, directory, port, identity, life, place: text }: Orders): Promise<void> {
+  // With the test it ends too.
+  const words = createInterface({ input: process.stdin });
+  words.on("close", () => process.exit(0));
+  const place: Place | undefined =
+    text === undefined
+      ? undefined
+      : {
+          clusterId: readIdText(text.clusterId),
+          memberId: readIdText(text.memberId),
+          members: text.members.map(readMemberText),
+        };
+  const effects = { disk: realDisk, clock: realClock, random: realRandom, log: silentLog, directory };
+  const cluster: ClusterOptions = {
+    link: realPeerLink({ clock: realClock, random: realRandom, log: silentLog }),
+    listen: { address: "127.0.0.1", port },
+    identity,
+    publicKey: identity.publicKeySha256,
+    self: { name, peerAddresses: [addressOf(port)], clientUrls: [] },
+  };
+  if (role === "witness") {
+    const isBack = await holdsWitness(realDisk, directory);
+    await startWitness({ ...effects, cluster, ...(place === undefined || isBack ? {} : { place }) });
+    tell("ready");
+    return new Promise(() => undefined);
+  }
+  const store = await startEmbeddedStore({ ...effects, cluster, ...(place === undefined ? {} : { place }) });
+  await store.ready;
+  const { memberId, clusterId } = store.status();
+  while (store.members().some(({ id, role }) => id === memberId && role === "learner"))
+    await store.memberPromote(memberId).catch(() => sleep(realClock, 50));
+  tell("ready");
+  words.on("line", (line) => {
+    const order = z.object({ add: MemberText.optional(), keys: z.boolean().optional() }).parse(JSON.parse(line));
+    void (async () => {
+      if (order.add !== undefined) {
+        const { role, ...member } = readMemberText(order.add);
+        const { id } = await store.memberAdd({ ...member, role: role === "witness" ? "witness" : "learner" });
+        const members = store.members().map(memberText);
+        tell("place", { clusterId: clusterId.toString(16), memberId: id.toString(16), members });
+      } else {
+        const { kvs } = await store.range({ key: Uint8Array.of(0), end: Uint8Array.of(0), keysOnly: true });
+        tell(
+          "keys",
+          kvs.map((kv) => new TextDecoder().decode(kv.key)),
+        );
+      }
+    })();
+  });
+  let next = 0;
+  const client = async (): Promise<never> => {
+    while (true) {
+      const key = `${name}.${life}.${next++}`;
+      const success = [{ type: "put" as const, key: new TextEncoder().encode(key), value: new Uint8Array(100) }];
+      await store.txn({ compare: [], success, failure: [] }).then(
+        () => tell("done", key),
+        () => sleep(realClock, 20),
+      );
+    }
+  };
+  await Promise.race(Array.from({ length: 4 }, client));
+}
+
+const given = process.env.WHERRY_WITNESS_TEST;
+if (given !== undefined) await runMember(Orders.parse(JSON.parse(given)));
+
+class MemberProcess {
+  readonly orders: Orders;
+  readonly acknowledged: Set<string>;
+  /** Since it was started. */
+  count = 0;
+  #child: ReturnType<typeof MemberProcess.spawn> | undefined;
+  #heard: { readonly word: string; readonly resolve: (value: string) => void }[] = [];
+
+  constructor(orders: Omit<Orders, "life">, acknowledged: Set<string>) {
+    this.orders = { ...orders, life: 0 };
+    this.acknowledged = acknowledged;
+  }
+
+  static spawn(orders: Orders) {
+    return Bun.spawn([process.execPath, "test", import.meta.path], {
+      env: { ...process.env, WHERRY_WITNESS_TEST: JSON.stringify(orders) },
+      stdin: "pipe",
+      stdout: "pipe",
+      stderr: "ignore",
+    });
+  }
+
+  async start(life: number, place?: z.infer<typeof PlaceText>): Promise<void> {
+    this.count = 0;
+    this.#child = MemberProcess.spawn({ ...this.orders, life, ...(place === undefined ? {} : { place }) });
+    const ready = this.#hear("ready");
+    void this.#listen(this.#child.stdout);
+    await ready;
+  }
+
+  async #listen(output: ReadableStream<Uint8Array>): Promise<void> {
+    let tail = "";
+    const decoder = new TextDecoder();
+    for await (const chunk of output) {
+      const lines = (tail + decoder.decode(chunk, { stream: true })).split("\n");
+      tail = lines.pop() ?? "";
+      for (const line of lines) {
+        const [, word, value = ""] = /^@(\w+) (.*)$/.exec(line) ?? [];
+        if (word === "done") {
+          this.acknowledged.add(z.string().parse(JSON.parse(value)));
+          this.count++;
+        }
+        const heard = this.#heard.find((each) => each.word === word);
+        if (heard === undefined) continue;
+        this.#heard = this.#heard.filter((each) => each !== heard);
+        heard.resolve(value);
+      }
+    }
+  }
+
+  #hear(word: string): Promise<string> {
+    return new Promise((resolve) => this.#heard.push({ word, resolve }));
+  }
+
+  async ask(word: string, order: unknown): Promise<unknown> {
+    const answer = this.#hear(word);
+    this.#child?.stdin.write(`${JSON.stringify(order)}\n`);
+    this.#child?.stdin.flush();
+    return JSON.parse(await answer);
+  }
+
+  async kill(): Promise<void> {
+    this.#child?.kill("SIGKILL");
+    await this.#child?.exited;
+    this.#child = undefined;
+  }
+}
+
+const cleanup: (() => unknown)[] = [];
+afterEach(async () => {
+  for (const each of cleanup.splice(0).reverse()) await each();
+});
+
+test("SIGKILL of either of two members, one after the other: the rest goes on with the witness, and nothing is lost", async () => {
+  const directory = mkdtempSync(join(tmpdir(), "wherry-witness-"));
+  cleanup.push(() => rmSync(directory, { recursive: true }));
+  const pki = realPki(realClock, realRandom);
+  const acknowledged = new Set<string>();
+  const member = async (name: string, role: Orders["role"]) => {
+    const identity = await pki.createPeerIdentity(name);
+    const at = { name, role, directory: join(directory, name), port: await freePort(), identity };
+    const made = new MemberProcess(at, acknowledged);
+    cleanup.push(() => made.kill());
+    return made;
+  };
+  const [a, b, w] = [await member("a", "store"), await member("b", "store"), await member("w", "witness")];
+  const placeOf = async ({ orders: { name, port, identity, role } }: MemberProcess) =>
+    PlaceText.parse(
+      await a.ask("place", {
+        add: {
+          id: "0",
+          name,
+          publicKey: identity.publicKeySha256,
+          peerAddresses: [addressOf(port)],
+          clientUrls: [],
+          role: role === "witness" ? "witness" : "learner",
+        },
+      }),
+    );
+  const record = () => statSync(witnessFilePath(w.orders.directory)).mtimeMs;
+  /** The leader needs the witness no longer: so the other one keeps up. */
+  const settled = async () => {
+    const [written, counted] = [record(), acknowledged.size];
+    await until(() => acknowledged.size > counted + 300 && Date.now() - record() > 1000, "the witness's rest");
+    expect(record()).toBeGreaterThanOrEqual(written);
+  };
+
+  await a.start(1);
+  await b.start(1, await placeOf(b));
+  await w.start(1, await placeOf(w));
+  await until(() => a.count > 200 && b.count > 200, "writes through both");
+  await settled();
+
+  const untouched = record();
+  await a.kill();
+  const killedAt = Date.now();
+  const before = b.count;
+  await until(() => b.count > before + 200, "writes without a");
+  expect(Date.now() - killedAt).toBeLessThan(8000);
+  expect(record()).toBeGreaterThan(untouched);
+
+  await a.start(2);
+  await until(() => a.count > 100, "writes through a, which is back");
+  await settled();
+  await b.kill();
+  const then = a.count;
+  await until(() => a.count > then + 200, "writes without b");
+
+  // The witness may go too when both are there.
+  await b.start(3);
+  await until(() => b.count > 100, "writes through b, which is back");
+  await settled();
+  await w.kill();
+  const last = b.count;
+  await until(() => b.count > last + 200, "writes without the witness");
+
+  const everything = [...acknowledged];
+  const keys = new Set(z.array(z.string()).parse(await a.ask("keys", { keys: true })));
+  expect(everything.filter((key) => !keys.has(key))).toEqual([]);
+  expect(everything.length).toBeGreaterThan(1000);
+}, 120_000);

@@ -1,0 +1,128 @@
+import { describe, expect, test } from "bun:test";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { Disk } from "../../env/disk.ts";
+import { realDisk } from "../../env/real/fs/disk.ts";
+import type { WitnessRecord } from "../../raft/raft.ts";
+import { SimulatedDisk } from "../../sim/devices/disk.ts";
+import { SeededRandom } from "../../sim/random.ts";
+import { StoreError } from "../store.ts";
+import { secondCopyOffset, WitnessFile, witnessFilePath } from "./record_file.ts";
+import { MemoryRegister } from "./register.test_support.ts";
+import { type RegisterUnderTest, witnessRegisterContract } from "./register_contract.ts";
+
+const identity = { clusterId: 5n, memberId: 9n };
+const at = (term: number, lastIndex: number): WitnessRecord => ({ term, vote: 7n, lastTerm: term, lastIndex });
+
+async function fileOn(disk: Disk, directory: string, dispose: () => void): Promise<RegisterUnderTest<number>> {
+  await disk.makeDirectory(directory);
+  let file = await WitnessFile.create(disk, directory, identity);
+  return {
+    register: file,
+    reopen: async () => {
+      await file.close();
+      file = await WitnessFile.open(disk, directory);
+      return file;
+    },
+    dispose: async () => {
+      await file.close();
+      dispose();
+    },
+  };
+}
+
+witnessRegisterContract("A witness's record on a simulated disk", () =>
+  fileOn(new SimulatedDisk({ random: new SeededRandom(1) }), "/w", () => undefined),
+);
+
+witnessRegisterContract("A witness's record on a real disk", () => {
+  const directory = mkdtempSync(join(tmpdir(), "wherry-witness-"));
+  return fileOn(realDisk, join(directory, "w"), () => rmSync(directory, { recursive: true }));
+});
+
+witnessRegisterContract("A witness's record in memory", async () => {
+  const register = new MemoryRegister();
+  return { register, reopen: async () => register, dispose: async () => undefined };
+});
+
+describe("A witness's record on a disk", () => {
+  const written = async (disk: SimulatedDisk) => {
+    await disk.makeDirectory("/w");
+    const file = await WitnessFile.create(disk, "/w", identity);
+    for (let count = 1; count <= 3; count++) await file.swap((await file.read()).version, at(count, 10 * count));
+    return file;
+  };
+  const codeOf = (promise: Promise<unknown>) =>
+    promise.then(
+      () => "none",
+      (error: unknown) => (error instanceof StoreError ? error.code : String(error)),
+    );
+
+  test("after a power cut at any moment it is what was acknowledged, or what was being written", async () => {
+    for (let seed = 1; seed <= 40; seed++)
+      for (let cut = 1; cut <= 12; cut++) {
+        const disk = new SimulatedDisk({ random: new SeededRandom(seed) });
+        const file = await written(disk);
+        let acknowledged = 3;
+        disk.cutPowerAt = disk.operations + cut;
+        try {
+          for (let next = 4; next <= 9; next++)
+            if (await file.swap((await file.read()).version, at(next, 10 * next))) acknowledged = next;
+        } catch {
+          // The power is cut.
+        }
+        disk.restore();
+        const after = await WitnessFile.open(disk, "/w");
+        expect([acknowledged, acknowledged + 1]).toContain(after.record.term);
+        // And it stays that, whatever happens next.
+        disk.cutPower();
+        disk.restore();
+        expect((await WitnessFile.open(disk, "/w")).record).toEqual(after.record);
+      }
+  });
+
+  test("any bit of one copy may turn, and none of both", async () => {
+    for (let byte = 0; byte < 65; byte++)
+      for (const copy of [0, secondCopyOffset]) {
+        const disk = new SimulatedDisk({ random: new SeededRandom(byte) });
+        await (await written(disk)).close();
+        disk.flipBit(witnessFilePath("/w"), copy + byte, byte % 8);
+        const repaired = await WitnessFile.open(disk, "/w");
+        expect(repaired.record).toEqual(at(3, 30));
+        expect(repaired.repaired).toBe(true);
+        await repaired.close();
+        // It is whole again: the other copy may turn now.
+        disk.flipBit(witnessFilePath("/w"), secondCopyOffset - copy + byte, byte % 8);
+        expect((await WitnessFile.open(disk, "/w")).record).toEqual(at(3, 30));
+        for (const each of [0, secondCopyOffset]) disk.flipBit(witnessFilePath("/w"), each + byte, byte % 8);
+        expect(await codeOf(WitnessFile.open(disk, "/w"))).toBe("Corrupt");
+      }
+  });
+
+  test("no record is one that is lost", async () => {
+    const disk = new SimulatedDisk({ random: new SeededRandom(1) });
+    await disk.makeDirectory("/w");
+    expect(await codeOf(WitnessFile.open(disk, "/w"))).toBe("Corrupt");
+  });
+
+  test("after a failed sync nothing is said any more", async () => {
+    const disk = new SimulatedDisk({ random: new SeededRandom(1) });
+    const file = await written(disk);
+    const { version } = await file.read();
+    disk.failSyncs(1);
+    expect(await codeOf(file.swap(version, at(4, 40)))).toBe("Unavailable");
+    expect(await codeOf(file.swap(version, at(4, 40)))).toBe("Unavailable");
+    expect(await codeOf(file.read())).toBe("Unavailable");
+  });
+
+  test("an update is two small writes and one sync, and nothing grows", async () => {
+    const disk = new SimulatedDisk({ random: new SeededRandom(1) });
+    const file = await written(disk);
+    const [writtenBefore, syncsBefore, usedBefore] = [disk.bytesWritten, disk.syncs, disk.usedBytes()];
+    await file.swap((await file.read()).version, at(4, 40));
+    expect(disk.bytesWritten - writtenBefore).toBe(130);
+    expect(disk.syncs - syncsBefore).toBe(1);
+    expect(disk.usedBytes()).toBe(usedBefore);
+  });
+});

@@ -1,0 +1,183 @@
+import { type Disk, DiskError, type DiskFile } from "../../env/disk.ts";
+import { emptyWitnessRecord, type WitnessRecord, type WitnessRegister } from "../../raft/raft.ts";
+import { ByteReader, ByteWriter } from "../bytes.ts";
+import { crc32 } from "../checksum.ts";
+import { StoreError } from "../store.ts";
+
+/*
+ * The record lies twice in a file of its own, in two blocks, and is overwritten in place: nothing is allocated, renamed or grown, so
+ * that an update is two small writes and one fdatasync.
+ *
+ *   0     u32  magic
+ *   4     u8   format version
+ *   5     u64  cluster
+ *   13    u64  member: whose record this is
+ *   21    u64  sequence number, one more with each update
+ *   29    u64  term
+ *   37    u64  vote
+ *   45    u64  mark: term
+ *   53    u64  mark: index
+ *   61    u32  CRC-32 of bytes 0 to 61
+ *   4096  the same again
+ *
+ * A device writes 512-byte sectors whole or not at all (format.ts). So after a power cut each copy is the old one or the new one,
+ * and what was acknowledged is in both: a copy that is broken is rot, and the other one counts. Both broken: the record is lost.
+ */
+const magic = 0x5457_4857;
+const formatVersion = 1;
+const copyBytes = 65;
+export const secondCopyOffset = 4096;
+const witnessFileBytes = 2 * secondCopyOffset;
+
+/** Who the record speaks for. */
+export interface WitnessIdentity {
+  readonly clusterId: bigint;
+  readonly memberId: bigint;
+}
+
+interface Copy extends WitnessIdentity {
+  readonly sequence: number;
+  readonly record: WitnessRecord;
+}
+
+export const witnessFilePath = (directory: string) => `${directory}/record`;
+
+function encodeCopy({ clusterId, memberId, sequence, record }: Copy): Uint8Array {
+  const writer = new ByteWriter(copyBytes);
+  writer.u32(magic);
+  writer.u8(formatVersion);
+  writer.u64(clusterId);
+  writer.u64(memberId);
+  writer.u64(BigInt(sequence));
+  writer.u64(BigInt(record.term));
+  writer.u64(record.vote);
+  writer.u64(BigInt(record.lastTerm));
+  writer.u64(BigInt(record.lastIndex));
+  writer.u32(crc32(writer.view()));
+  return writer.take();
+}
+
+/** undefined: it is broken. */
+function decodeCopy(bytes: Uint8Array): Copy | undefined {
+  if (bytes.length < copyBytes) return undefined;
+  const reader = new ByteReader(bytes);
+  const [kind, version] = [reader.u32(), reader.u8()];
+  const [clusterId, memberId] = [reader.u64(), reader.u64()];
+  const [sequence, term] = [Number(reader.u64()), Number(reader.u64())];
+  const vote = reader.u64();
+  const [lastTerm, lastIndex] = [Number(reader.u64()), Number(reader.u64())];
+  if (reader.u32() !== crc32(bytes.subarray(0, copyBytes - 4)) || kind !== magic) return undefined;
+  if (version !== formatVersion)
+    throw new StoreError(
+      "InvalidArgument",
+      `The witness's record has format version ${version}, but this release writes version ${formatVersion}: run the release that wrote it`,
+    );
+  return { clusterId, memberId, sequence, record: { term, vote, lastTerm, lastIndex } };
+}
+
+function encodeBoth(copy: Copy): Uint8Array {
+  const bytes = new Uint8Array(witnessFileBytes);
+  const one = encodeCopy(copy);
+  bytes.set(one, 0);
+  bytes.set(one, secondCopyOffset);
+  return bytes;
+}
+
+/**
+ * The record on a disk that nobody else writes to, as a register. Once a write or a sync has failed nobody knows what is on the medium:
+ * from then on every call rejects, until the file is opened anew.
+ */
+export class WitnessFile implements WitnessRegister<number> {
+  readonly identity: WitnessIdentity;
+  /** One of the two copies was broken when it was opened, and has been written anew. */
+  readonly repaired: boolean;
+  readonly #file: DiskFile;
+  #copy: Copy;
+  #work: Promise<unknown> = Promise.resolve();
+  #failure: unknown;
+
+  private constructor(file: DiskFile, copy: Copy, repaired: boolean) {
+    this.#file = file;
+    this.#copy = copy;
+    this.repaired = repaired;
+    this.identity = { clusterId: copy.clusterId, memberId: copy.memberId };
+  }
+
+  /** An empty record for a new number, in place of what was there. */
+  static async create(disk: Disk, directory: string, identity: WitnessIdentity): Promise<WitnessFile> {
+    const copy: Copy = { ...identity, sequence: 0, record: emptyWitnessRecord };
+    await disk.writeFileAtomic(witnessFilePath(directory), encodeBoth(copy));
+    return WitnessFile.open(disk, directory);
+  }
+
+  /** Rejects with Corrupt when there is no record that can be trusted: whoever had it must come back under another number. */
+  static async open(disk: Disk, directory: string): Promise<WitnessFile> {
+    const path = witnessFilePath(directory);
+    const lost = (why: string, cause?: unknown) =>
+      new StoreError("Corrupt", `The witness's record ${path} is lost: ${why}`, { cause });
+    let file: DiskFile;
+    try {
+      file = await disk.open(path);
+    } catch (error) {
+      if (error instanceof DiskError && error.code === "ENOENT") throw lost("there is no such file", error);
+      throw error;
+    }
+    try {
+      const copies: (Copy | undefined)[] = [];
+      for (const offset of [0, secondCopyOffset]) copies.push(decodeCopy(await file.read(offset, copyBytes)));
+      const [newest] = copies.flatMap((copy) => copy ?? []).sort((a, b) => b.sequence - a.sequence);
+      if (newest === undefined) throw lost("both copies are corrupt");
+      const opened = new WitnessFile(file, newest, copies.includes(undefined));
+      // What the life before has written may not have been synced, and a copy may be missing.
+      await opened.#write(newest);
+      return opened;
+    } catch (error) {
+      await file.close();
+      throw error;
+    }
+  }
+
+  /** The newest one that is durable. */
+  get record(): WitnessRecord {
+    return this.#copy.record;
+  }
+
+  read(): Promise<{ readonly record: WitnessRecord; readonly version: number }> {
+    return this.#inTurn(async () => ({ record: this.#copy.record, version: this.#copy.sequence }));
+  }
+
+  swap(expected: number, record: WitnessRecord): Promise<boolean> {
+    return this.#inTurn(async () => {
+      if (this.#copy.sequence !== expected) return false;
+      await this.#write({ ...this.identity, sequence: expected + 1, record });
+      return true;
+    });
+  }
+
+  #inTurn<T>(step: () => Promise<T>): Promise<T> {
+    const turn = this.#work.then(() => {
+      if (this.#failure !== undefined) throw this.#failure;
+      return step();
+    });
+    this.#work = turn.catch(() => undefined);
+    return turn;
+  }
+
+  async #write(copy: Copy): Promise<void> {
+    try {
+      const bytes = encodeCopy(copy);
+      await this.#file.write(0, bytes);
+      await this.#file.write(secondCopyOffset, bytes);
+      await this.#file.sync();
+    } catch (cause) {
+      this.#failure = new StoreError("Unavailable", "The witness's record cannot be written", { cause });
+      throw this.#failure;
+    }
+    this.#copy = copy;
+  }
+
+  async close(): Promise<void> {
+    await this.#work;
+    await this.#file.close();
+  }
+}

@@ -1,0 +1,18 @@
+import { emptyWitnessRecord, type WitnessRecord, type WitnessRegister } from "../../raft/raft.ts";
+
+/** A place with compare and swap that all members of a test share. */
+export class MemoryRegister implements WitnessRegister<number> {
+  record: WitnessRecord = emptyWitnessRecord;
+  #version = 0;
+
+  async read() {
+    return { record: this.record, version: this.#version };
+  }
+
+  async swap(expected: number, record: WitnessRecord): Promise<boolean> {
+    if (expected !== this.#version) return false;
+    this.#version++;
+    this.record = record;
+    return true;
+  }
+}

@@ -1,0 +1,81 @@
+import { afterEach, describe, expect, test } from "bun:test";
+import { emptyWitnessRecord, stepWitnessOn, type WitnessRecord, type WitnessRegister } from "../../raft/raft.ts";
+import type { Message } from "../../raft/types.ts";
+
+export interface RegisterUnderTest<Version> {
+  /** Empty. */
+  readonly register: WitnessRegister<Version>;
+  /** As another process sees it, or this one after a restart. */
+  reopen(): Promise<WitnessRegister<Version>>;
+  dispose(): Promise<void>;
+}
+
+/** What every place for a witness's record must do. */
+export function witnessRegisterContract<Version>(name: string, open: () => Promise<RegisterUnderTest<Version>>): void {
+  describe(name, () => {
+    let opened: RegisterUnderTest<Version> | undefined;
+    const begin = async () => {
+      opened = await open();
+      return opened;
+    };
+    afterEach(async () => {
+      await opened?.dispose();
+      opened = undefined;
+    });
+    const record = (term: number, lastIndex: number): WitnessRecord => ({ term, vote: 7n, lastTerm: term, lastIndex });
+
+    test("begins empty, and keeps what is swapped in", async () => {
+      const { register, reopen } = await begin();
+      const empty = await register.read();
+      expect(empty.record).toEqual(emptyWitnessRecord);
+      expect(await register.swap(empty.version, record(3, 2 ** 40))).toBe(true);
+      expect((await register.read()).record).toEqual(record(3, 2 ** 40));
+      expect((await (await reopen()).read()).record).toEqual(record(3, 2 ** 40));
+    });
+
+    test("swaps nothing for who has read an older state", async () => {
+      const { register } = await begin();
+      const { version } = await register.read();
+      expect(await register.swap(version, record(1, 1))).toBe(true);
+      expect(await register.swap(version, record(2, 2))).toBe(false);
+      // Not even when the record is the same again: it is the state that is compared.
+      const second = await register.read();
+      expect(await register.swap(second.version, emptyWitnessRecord)).toBe(true);
+      expect(await register.swap(second.version, record(9, 9))).toBe(false);
+      expect((await register.read()).record).toEqual(emptyWitnessRecord);
+    });
+
+    test("of two who swap at once one wins", async () => {
+      const { register } = await begin();
+      for (let round = 1; round <= 20; round++) {
+        const { version } = await register.read();
+        const won = await Promise.all([
+          register.swap(version, record(round, 1)),
+          register.swap(version, record(round, 2)),
+        ]);
+        expect(won.filter((each) => each).length).toBe(1);
+        expect((await register.read()).record.lastIndex).toBe(won[0] === true ? 1 : 2);
+      }
+    });
+
+    test("lets two members take the witness's part", async () => {
+      const { register } = await begin();
+      const vote = (from: bigint, lastIndex: number): Message => ({
+        type: "requestVote",
+        from,
+        to: 9n,
+        term: 5,
+        lastTerm: 4,
+        lastIndex,
+        transfer: false,
+        commit: 0,
+        commitTerm: 0,
+      });
+      const answers = await Promise.all([
+        stepWitnessOn(register, 9n, vote(1n, 8)),
+        stepWitnessOn(register, 9n, vote(2n, 8)),
+      ]);
+      expect(answers.filter((answer) => answer?.type === "requestVoteResponse" && !answer.reject).length).toBe(1);
+    });
+  });
+}

@@ -1,0 +1,306 @@
+import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
+import type { StoreCluster, StoreMachine, WitnessMachine } from "../../sim/store_cluster.ts";
+import { membersOf } from "../membership/members.test_support.ts";
+import { type Store, StoreError } from "../store.ts";
+import { secondCopyOffset, witnessFilePath } from "./record_file.ts";
+
+setDefaultTimeout(60_000);
+
+const bytes = (text: string) => new TextEncoder().encode(text);
+const text = (value: Uint8Array | undefined) => (value === undefined ? undefined : new TextDecoder().decode(value));
+const put = (store: Store, key: string, value: string) =>
+  store.txn({ compare: [], success: [{ type: "put", key: bytes(key), value: bytes(value) }], failure: [] });
+const get = async (store: Store, key: string) => text((await store.range({ key: bytes(key) })).kvs[0]?.value);
+
+interface Trio {
+  readonly cluster: StoreCluster;
+  readonly leader: StoreMachine;
+  readonly follower: StoreMachine;
+  readonly witness: WitnessMachine;
+}
+
+describe("two members with data and a witness", () => {
+  let cluster: StoreCluster | undefined;
+  afterEach(async () => {
+    await cluster?.close();
+    cluster = undefined;
+  });
+
+  async function trio(seed = 1): Promise<Trio> {
+    cluster = await membersOf(2, seed, { requestTimeoutMs: 5000 });
+    const witness = await cluster.addWitness();
+    const { clock } = cluster;
+    await cluster.until(() => witness.witness.connections().filter(({ connected }) => connected).length === 2);
+    // It is known to be there, and has said so.
+    await clock.advance(3000);
+    const leader = cluster.leader();
+    const [follower] = cluster.followers();
+    if (follower === undefined) throw new Error("there are two members");
+    return { cluster, leader, follower, witness };
+  }
+
+  const refused = (cluster: StoreCluster, promise: Promise<unknown>) =>
+    cluster.wait(
+      promise.then(
+        () => "it went well",
+        (error: unknown) => (error instanceof StoreError ? error.code : String(error)),
+      ),
+    );
+
+  test("while both are well the witness writes nothing, however much is written to them", async () => {
+    const { cluster, leader, follower, witness } = await trio();
+    const before = [witness.disk.operations, witness.disk.bytesWritten];
+    for (let count = 0; count < 200; count++)
+      await cluster.wait(put(count % 2 ? leader.store : follower.store, "a", "1"));
+    await cluster.clock.advance(60_000);
+    expect([witness.disk.operations, witness.disk.bytesWritten]).toEqual(before);
+    expect(witness.witness.record).toMatchObject({ lastTerm: 0, lastIndex: 0 });
+    expect(
+      leader.store
+        .members()
+        .map(({ role }) => role)
+        .sort(),
+    ).toEqual(["voter", "voter", "witness"]);
+  });
+
+  for (const [how, limitMs] of [
+    ["kill", 1500],
+    ["cutPower", 8000],
+  ] as const)
+    test(`the leader is lost (${how}): the other one goes on with the witness`, async () => {
+      for (let seed = 1; seed <= 10; seed++) {
+        const { cluster, leader, follower } = await trio(seed);
+        await cluster.wait(put(leader.store, "a", "1"));
+        const from = cluster.clock.monotonicMs();
+        leader[how]();
+        const answer = async (): Promise<void> => {
+          try {
+            await cluster.wait(put(follower.store, "a", "2"));
+          } catch {
+            await answer();
+          }
+        };
+        await answer();
+        expect(cluster.clock.monotonicMs() - from).toBeLessThan(limitMs);
+        expect(await cluster.wait(get(follower.store, "a"))).toBe("2");
+        await cluster.close();
+      }
+    });
+
+  test("the follower is lost, or the witness: the leader goes on", async () => {
+    const { cluster, leader, follower, witness } = await trio();
+    follower.kill();
+    await cluster.wait(put(leader.store, "a", "1"));
+    expect(witness.witness.record.lastIndex).toBeGreaterThan(0);
+    await cluster.wait(follower.start());
+    await cluster.until(() => follower.store.status().revision === leader.store.status().revision);
+    await cluster.clock.advance(5000);
+    witness.kill();
+    await cluster.wait(put(leader.store, "a", "2"));
+    expect(await cluster.wait(get(follower.store, "a"))).toBe("2");
+  });
+
+  test("a member that lacks what the other one and the witness have acknowledged is not elected, and loses nothing", async () => {
+    for (let seed = 1; seed <= 10; seed++) {
+      const { cluster, leader: first, follower: second, witness } = await trio(seed);
+      await cluster.wait(put(first.store, "a", "1"));
+      first.kill();
+      await cluster.until(() => second.store.status().isLeader);
+      for (let count = 2; count <= 20; count++) await cluster.wait(put(second.store, "a", String(count)));
+      // The witness has a power cut in between, which it must survive.
+      witness.cutPower();
+      await cluster.wait(witness.start());
+      second.kill();
+      await cluster.wait(first.start());
+      await cluster.until(() => first.store.connections().some(({ connected }) => connected));
+      // Alone with the witness it would be a quorum, if it had the data.
+      await cluster.clock.advance(30_000);
+      expect(first.store.status().isLeader).toBe(false);
+      expect(await refused(cluster, put(first.store, "a", "lost"))).toBe("Unavailable");
+      await cluster.wait(second.start());
+      await cluster.wait(second.store.ready);
+      expect(await cluster.wait(get(first.store, "a"))).toBe("20");
+      await cluster.wait(put(first.store, "a", "21"));
+      // Both have it all now: either may go.
+      await cluster.clock.advance(5000);
+      second.kill();
+      await cluster.until(() => first.store.status().isLeader);
+      expect(await cluster.wait(get(first.store, "a"))).toBe("21");
+      await cluster.close();
+    }
+  });
+
+  test("a witness whose record is lost comes back under a new number, when both members have everything", async () => {
+    const { cluster, leader, follower, witness } = await trio();
+    const before = witness.witness.memberId;
+    follower.kill();
+    await cluster.wait(put(leader.store, "a", "1"));
+    witness.kill();
+    for (const copy of [0, secondCopyOffset]) witness.disk.flipBit(witnessFilePath("/witness"), copy + 30, 1);
+    const back = witness.start();
+    back.catch(() => undefined);
+    await cluster.clock.advance(20_000);
+    // One member alone cannot say what the witness has promised.
+    expect(witness.isUp).toBe(false);
+    await cluster.wait(follower.start());
+    await cluster.wait(back);
+    expect(witness.witness.memberId).not.toBe(before);
+    expect(witness.witness.record.lastIndex).toBe(0);
+    await cluster.clock.advance(5000);
+    const lost = cluster.leader();
+    lost.kill();
+    const left = lost === leader ? follower : leader;
+    await cluster.until(() => left.store.status().isLeader);
+    expect(await cluster.wait(get(left.store, "a"))).toBe("1");
+  });
+
+  test("a witness is told of the members, finds them again, and tells them of its new address", async () => {
+    const { cluster, leader, follower, witness } = await trio();
+    const third = await cluster.machine();
+    await cluster.join(third);
+    await cluster.until(() => witness.witness.members().length === 4);
+    witness.kill();
+    witness.host.addresses = ["192.0.2.200"];
+    await cluster.wait(witness.start());
+    await cluster.until(() =>
+      leader.store.members().some(({ peerAddresses }) => peerAddresses.includes("192.0.2.200:2380")),
+    );
+    await cluster.wait(leader.store.memberRemove(third.store.status().memberId));
+    await cluster.until(() => witness.witness.members().length === 3);
+    follower.kill();
+    await cluster.wait(put(leader.store, "a", "1"));
+  });
+
+  test("it does not take the word of a newcomer that knows nothing yet for its removal", async () => {
+    const { cluster, leader, follower, witness } = await trio();
+    const newcomer = await cluster.machine();
+    const { clusterId } = leader.store.status();
+    const { id: memberId } = await cluster.wait(
+      leader.store.memberAdd({
+        name: newcomer.name,
+        publicKey: newcomer.identity.publicKeySha256,
+        peerAddresses: [newcomer.peerAddress],
+        clientUrls: [],
+        role: "learner",
+      }),
+    );
+    const members = leader.store.members();
+    await cluster.until(() => witness.witness.members().length === 4);
+    for (const machine of [leader, follower, witness]) machine.kill();
+    await cluster.wait(newcomer.start({ clusterId, memberId, members }));
+    await cluster.wait(witness.start());
+    await cluster.until(() => newcomer.store.connections().some(({ connected }) => connected));
+    await cluster.clock.advance(1000);
+    expect(witness.failure).toBeUndefined();
+    expect(witness.isUp).toBe(true);
+  });
+
+  test("one that is removed stops, and the members go on as two", async () => {
+    const { cluster, leader, follower, witness } = await trio();
+    await cluster.wait(leader.store.memberRemove(witness.witness.memberId));
+    await cluster.until(() => witness.failure !== undefined);
+    expect(witness.failure?.message).toContain("was removed from the cluster");
+    await cluster.wait(put(leader.store, "a", "1"));
+    follower.kill();
+    expect(await refused(cluster, put(leader.store, "a", "2"))).toBe("Unavailable");
+  });
+
+  test("a leader that is removed while only it has the newest data leaves when the other one has it too", async () => {
+    const { cluster, leader, follower } = await trio();
+    follower.disk.syncMs = [60_000, 60_000];
+    await cluster.wait(put(leader.store, "a", "1"));
+    const { memberId } = leader.store.status();
+    const removed = leader.store.memberRemove(memberId).catch(() => undefined);
+    await cluster.clock.advance(1000);
+    follower.cutPower();
+    follower.disk.syncMs = [0, 0];
+    await cluster.wait(Promise.all([removed, follower.start()]));
+    await cluster.until(() => follower.store.members().every(({ id }) => id !== memberId));
+    leader.kill();
+    await cluster.until(() => follower.store.status().isLeader);
+    expect(await cluster.wait(get(follower.store, "a"))).toBe("1");
+  });
+
+  test("there is at most one, not beside a single member, and none becomes a member with data", async () => {
+    cluster = await membersOf(1);
+    const add = (publicKey: string, role: "witness" | "learner") => {
+      const [machine] = cluster?.machines ?? [];
+      if (machine === undefined || cluster === undefined) throw new Error("there is one");
+      const member = { name: publicKey, publicKey, peerAddresses: ["192.0.2.66:2380"], clientUrls: [], role };
+      return refused(cluster, machine.store.memberAdd(member));
+    };
+    expect(await add("k1", "witness")).toBe("InvalidArgument");
+    await cluster.close();
+    const { cluster: three, witness } = await trio();
+    expect(await add("k2", "witness")).toBe("InvalidArgument");
+    expect(await add(witness.identity.publicKeySha256, "learner")).toBe("InvalidArgument");
+    expect(await add(three.machines[1]?.identity.publicKeySha256 ?? "", "witness")).toBe("InvalidArgument");
+  });
+
+  test("one whose place another takes with its key is removed before the other one is added", async () => {
+    const { cluster, leader, follower, witness } = await trio();
+    const before = witness.witness.memberId;
+    const { publicKeySha256: publicKey } = witness.identity;
+    const asked = {
+      name: "w",
+      publicKey,
+      peerAddresses: [witness.peerAddress],
+      clientUrls: [],
+      role: "witness" as const,
+    };
+    follower.kill();
+    expect(await refused(cluster, leader.store.memberAdd(asked))).toBe("Unavailable");
+    await cluster.wait(follower.start());
+    await cluster.wait(follower.store.ready);
+    await cluster.clock.advance(3000);
+    const { id } = await cluster.wait(cluster.leader().store.memberAdd(asked));
+    expect(id).not.toBe(before);
+    const witnesses = leader.store.members().filter(({ role }) => role === "witness");
+    expect(witnesses.map((member) => member.id)).toEqual([id]);
+    // The one with the old number hears that it is not meant any more, and asks for its place again when it is started anew.
+    await cluster.until(() => witness.failure !== undefined);
+    await cluster.until(() => {
+      if (!witness.isRunning) witness.start().catch(() => undefined);
+      return witness.isUp && leader.store.members().some((member) => member.id === witness.witness.memberId);
+    });
+    expect(witness.witness.memberId).not.toBe(before);
+  });
+});
+
+describe("two members with data and a witness on a register", () => {
+  let cluster: StoreCluster | undefined;
+  afterEach(async () => {
+    await cluster?.close();
+    cluster = undefined;
+  });
+
+  test("either of the two may be lost; while both are well nothing is swapped", async () => {
+    for (let seed = 1; seed <= 10; seed++) {
+      cluster = await membersOf(2, seed, { requestTimeoutMs: 5000 });
+      await cluster.addRegister();
+      await cluster.clock.advance(5000);
+      const [leader, other] = [cluster.leader(), cluster.followers()[0]];
+      if (other === undefined) throw new Error("there are two members");
+      for (let count = 0; count < 20; count++) await cluster.wait(put(leader.store, "a", String(count)));
+      await cluster.clock.advance(20_000);
+      expect(cluster.place.swaps).toBe(0);
+      leader.kill();
+      await cluster.until(() => other.store.status().isLeader);
+      await cluster.wait(put(other.store, "a", "without the first"));
+      expect(cluster.place.swaps).toBeGreaterThan(0);
+      // The register remembers what the first one lacks.
+      other.kill();
+      await cluster.wait(leader.start());
+      await cluster.clock.advance(20_000);
+      expect(leader.store.status().isLeader).toBe(false);
+      await cluster.wait(other.start());
+      await cluster.wait(other.store.ready);
+      await cluster.clock.advance(5000);
+      other.kill();
+      await cluster.until(() => leader.store.status().isLeader);
+      expect(await cluster.wait(get(leader.store, "a"))).toBe("without the first");
+      expect(leader.store.connections().some(({ connected }) => connected)).toBe(true);
+      await cluster.close();
+    }
+  });
+});
