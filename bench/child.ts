@@ -46,9 +46,9 @@ export class Child {
     if (child.exitCode !== null || child.signalCode !== null) return;
     const gone = new Promise<void>((resolve) => child.once("exit", () => resolve()));
     child.stdin?.end();
-    const patience = setTimeout(() => child.kill("SIGKILL"), 5000);
+    const killTimer = setTimeout(() => child.kill("SIGKILL"), 5000);
     await gone;
-    clearTimeout(patience);
+    clearTimeout(killTimer);
   }
 }
 

@@ -33,7 +33,7 @@ export interface ForwarderOptions {
  * A server that said nothing for so long is asked again, or the next one with it: a datagram may be lost. Then twice as long. Resolvers in pods wait five
  * seconds for a lost one.
  */
-const patienceMs = 400;
+const retryDelayMs = 400;
 /** What a satellite takes, twice. Clients ask again after 5 s: before that they know. */
 const giveUpMs = 3000;
 /** While the machine is cut off, clients are told so soon. An answer that comes later still ends that. */
@@ -128,7 +128,7 @@ export class Forwarder {
     });
     const soon = this.#isCutOff ? clock.schedule(cutOffMs, () => resolve(refusal)) : undefined;
     for (let count = this.#isCutOff ? order.length : 1; count > 0; count--) askNext();
-    if (!done.signal.aborted) askAgain(patienceMs);
+    if (!done.signal.aborted) askAgain(retryDelayMs);
     return promise;
   }
 

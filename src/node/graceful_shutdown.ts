@@ -32,7 +32,7 @@ const criticalPriority = 2_000_000_000;
 const message = "Pod was terminated in response to imminent node shutdown.";
 const lookMs = 200;
 /** So long after the pods' end the machine should be off; if it is not, somebody thought better of it. */
-const patienceMs = 60_000;
+const powerOffTimeoutMs = 60_000;
 
 const isOver = ({ status }: Observed<Pod>) => status.phase === "Succeeded" || status.phase === "Failed";
 
@@ -63,7 +63,7 @@ export class GracefulShutdown {
       } finally {
         ending.release();
       }
-      await sleep(clock, patienceMs, signal);
+      await sleep(clock, powerOffTimeoutMs, signal);
       if (signal.aborted) return;
       log.warn("the machine did not shut down after all: the node takes pods again");
       this.#set(false);

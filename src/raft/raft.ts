@@ -1318,9 +1318,9 @@ export class Raft {
     else this.#send(from, { type: "readIndexResponse", context, index });
   }
 
-  /** Reads that were asked at least `patience` ticks ago are asked again (§6.4). */
-  #askAgain(patience: number): void {
-    this.#asked.askAgain(this.#now, patience);
+  /** Reads that were asked at least `retryTicks` ticks ago are asked again (§6.4). */
+  #askAgain(retryTicks: number): void {
+    this.#asked.askAgain(this.#now, retryTicks);
     if (this.#asked.isDue) this.#askWanted = true;
   }
 

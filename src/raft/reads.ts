@@ -53,10 +53,10 @@ export class AskedReads {
     return this.#reads.some(({ askedAt }) => askedAt === undefined);
   }
 
-  /** All but those asked within the last `patience` ticks are due again: questions and answers may be lost (§6.4). */
-  askAgain(now: number, patience: number): void {
+  /** All but those asked within the last `retryTicks` ticks are due again: questions and answers may be lost (§6.4). */
+  askAgain(now: number, retryTicks: number): void {
     for (const read of this.#reads)
-      if (read.askedAt !== undefined && now - read.askedAt >= patience) read.askedAt = undefined;
+      if (read.askedAt !== undefined && now - read.askedAt >= retryTicks) read.askedAt = undefined;
   }
 
   /** The context of the read that this answers (§6.4). undefined: an old answer. */

@@ -8,7 +8,7 @@ import { eventually } from "../e2e/support/command.ts";
 import { executable } from "../e2e/support/node_under_test.ts";
 import type { Machine } from "./virtual_machine.ts";
 
-/** Asks an emulated server until it is so: with its patience, and with pauses in which it gets on. */
+/** Polls an emulated server until the condition holds, with a long timeout and with pauses that let it make progress. */
 export function until<T>(what: string, condition: () => Promise<T | undefined | false>): Promise<T> {
   const unhurried = async () => {
     await delay(2000);

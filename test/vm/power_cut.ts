@@ -27,7 +27,7 @@ if (values.help || !(cuts > 0)) {
   process.exit(values.help ? 0 : 2);
 }
 
-const patienceMs = 600_000;
+const writesTimeoutMs = 600_000;
 const { release, directory } = values;
 const machine = await Machine.start({ release, ...(directory === undefined ? {} : { directory }) });
 const page = async () => {
@@ -52,7 +52,7 @@ try {
     const wanted = before + 5 + Math.floor(Math.random() * 20);
     const create = `wherry create configmap "cut-${cut}-$i" --from-literal=n=$i >/dev/null && echo "cut-${cut}-$i"`;
     machine.follow(`i=0; while true; do i=$((i + 1)); ${create}; done`, (name) => acknowledged.push(name));
-    await eventually("writes", () => acknowledged.length >= wanted, patienceMs);
+    await eventually("writes", () => acknowledged.length >= wanted, writesTimeoutMs);
     await machine.cut();
     const dark = performance.now();
     await machine.boot();

@@ -158,7 +158,7 @@ async function checkOwners(cli: Cli, manifests: readonly Manifest[], project: st
 }
 
 /** How long a service may take to become what others wait for; and after how long a person wants to know why it takes so long. */
-const [patienceMs, curiousMs] = [5 * 60_000, 20_000];
+const [dependencyTimeoutMs, curiousMs] = [5 * 60_000, 20_000];
 
 /** As `docker compose up` does: what depends on another service is made when that one is as it says. What is late may still come; what has failed does not. */
 async function awaitNeeds(
@@ -180,7 +180,7 @@ async function awaitNeeds(
     const hint = cli.env.clock.schedule(curiousMs, () => {
       if (told) void cli.warn(`still waiting; what keeps it: wherry why ${name} -n ${namespace}`);
     });
-    const isMet = await untilObject(cli, { kind, namespace, name }, patienceMs, async (present) => {
+    const isMet = await untilObject(cli, { kind, namespace, name }, dependencyTimeoutMs, async (present) => {
       const status = isRecord(present?.status) ? present.status : {};
       // A Job or a DaemonSet in its place is not waited for.
       if (present === undefined) return true;
@@ -219,7 +219,7 @@ async function removeSpentJob(cli: Cli, manifest: Manifest, isStale: boolean): P
 
 async function removeJob(cli: Cli, manifest: Manifest): Promise<void> {
   const uid = await deleteObject(cli, manifest, { grace: -1, cascade: "foreground", dryRun: "none" });
-  await gone(cli, manifest, uid, patienceMs);
+  await gone(cli, manifest, uid, dependencyTimeoutMs);
 }
 
 /** A Job cannot be changed: one that is to be another is made anew, as compose does. Resolves to whether it was taken away. */

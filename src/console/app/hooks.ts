@@ -22,7 +22,7 @@ export interface Polled<T> {
 }
 
 /** A server whose cable is out refuses nothing: it is silent. */
-const patienceMs = 15_000;
+const requestTimeoutMs = 15_000;
 const afterFailureMs = 5000;
 
 /** What cannot be watched, asked for again and again while somebody looks. */
@@ -39,7 +39,7 @@ export function usePolled<T>(path: string | undefined, everyMs: number, accept?:
     let timer: ReturnType<typeof setTimeout> | undefined;
     const ask = async () => {
       asking = new AbortController();
-      timer = setTimeout(() => asking?.abort(), patienceMs);
+      timer = setTimeout(() => asking?.abort(), requestTimeoutMs);
       let pauseMs = everyMs;
       try {
         const value = await read<T>(path, { signal: asking.signal, ...(accept === undefined ? {} : { accept }) });

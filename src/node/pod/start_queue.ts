@@ -5,7 +5,7 @@
 import type { Clock } from "../../env/clock.ts";
 
 /** A start that hangs (a mount of a server that is away) must not stand in the way of others. */
-const patienceMs = 10_000;
+const slotTimeoutMs = 10_000;
 
 export class StartTurns {
   readonly #clock: Clock;
@@ -38,11 +38,11 @@ export class StartTurns {
       // After a moment: whoever has done this step may have another one, and comes before those that wait.
       else this.#clock.schedule(0, () => this.#handOn());
     };
-    const patience = this.#clock.schedule(patienceMs, leave);
+    const slotTimer = this.#clock.schedule(slotTimeoutMs, leave);
     try {
       return await step();
     } finally {
-      patience.cancel();
+      slotTimer.cancel();
       leave();
     }
   }

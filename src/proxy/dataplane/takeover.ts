@@ -4,7 +4,7 @@ import { connectControl } from "./control/client.ts";
 import type { ProxyDirectory } from "./directory.ts";
 
 /** A responsive proxy hands over immediately. */
-const patienceMs = 3000;
+const handoverTimeoutMs = 3000;
 const pollMs = 20;
 
 /**
@@ -25,12 +25,12 @@ export async function succeed(copy: ProxyDirectory, { clock, log }: { readonly c
       () => running.closed.then(() => true),
       () => false,
     );
-    if (await Promise.race([retired, sleep(clock, patienceMs).then(() => false)])) return;
+    if (await Promise.race([retired, sleep(clock, handoverTimeoutMs).then(() => false)])) return;
   }
   running?.close();
   const isThere = () => copy.holder() === pid;
   if (isThere()) process.kill(pid, "SIGTERM");
-  const giveUpMs = clock.monotonicMs() + patienceMs;
+  const giveUpMs = clock.monotonicMs() + handoverTimeoutMs;
   while (isThere() && clock.monotonicMs() < giveUpMs) await sleep(clock, pollMs);
   if (isThere()) process.kill(pid, "SIGKILL");
 }

@@ -5,7 +5,7 @@ import { type Founder, type Survival, surviveAlone } from "../../store/recovery/
 import { findDamage, holdsStore } from "../../store/recovery/recovery.ts";
 
 /** Others that were started at the same moment are there by then. */
-const patienceMs = 30_000;
+const peerWaitMs = 30_000;
 
 export interface MajorityOptions {
   readonly dataDir: string;
@@ -40,10 +40,10 @@ export async function startWithMajority(
   const isDamaged = (await holdsStore(disk, directory)) && (await findDamage(disk, directory)).length > 0;
   if (!isDamaged) {
     const store = await startEmbeddedStore(options);
-    log.warn("--recover majority: waiting 30 seconds for the other servers to respond", { waitsMs: patienceMs });
+    log.warn("--recover majority: waiting 30 seconds for the other servers to respond", { waitsMs: peerWaitMs });
     const isThere = store.ready.then(() => true);
     isThere.catch(() => undefined);
-    const isWell = await Promise.race([isThere, sleep(clock, patienceMs, ending).then(() => false)]);
+    const isWell = await Promise.race([isThere, sleep(clock, peerWaitMs, ending).then(() => false)]);
     if (ending.aborted) return store;
     if (isWell) {
       log.info("the cluster has quorum; nothing to recover");

@@ -2,7 +2,7 @@ import { abortAfter, type Clock } from "../../env/clock.ts";
 import type { Dialer } from "../../node/host.ts";
 
 /** On a network that carries pods' traffic an answer takes a few milliseconds. */
-const patienceMs = 500;
+const probeTimeoutMs = 500;
 
 /**
  * Whether a machine does not answer at all: it has lost its power or its network. One whose `wherry up` has ended, or begins anew, refuses the
@@ -13,7 +13,7 @@ export async function isMachineSilent(
   address: string,
   port: number,
 ): Promise<boolean> {
-  const limit = abortAfter(clock, patienceMs);
+  const limit = abortAfter(clock, probeTimeoutMs);
   try {
     (await dialer.connect(address, port, limit.signal)).close();
     return false;

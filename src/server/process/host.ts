@@ -211,11 +211,11 @@ async function holdsSocket(pid: string, name: string): Promise<boolean> {
 }
 
 /** What the holder of the lock says of itself; "" when it says nothing in time. */
-function greetingOf(name: string, patienceMs: number): Promise<string> {
+function greetingOf(name: string, timeoutMs: number): Promise<string> {
   return new Promise((resolve) => {
     let text = "";
     const socket = connect({ path: name });
-    socket.setTimeout(patienceMs, () => socket.destroy());
+    socket.setTimeout(timeoutMs, () => socket.destroy());
     socket.on("data", (chunk) => {
       text += chunk.toString();
     });

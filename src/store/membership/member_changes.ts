@@ -10,7 +10,7 @@ import { registerKey } from "../witness/register.ts";
 /** How far behind a learner may be when it gets its vote, in entries. */
 const mayLagEntries = 1000;
 /** Somewhat more than an election time-out: a witness is asked once in that time. */
-const patienceWithAnswersMs = 2000;
+const responseTimeoutMs = 2000;
 
 export interface MemberChangesOptions {
   readonly replica: Replica;
@@ -109,7 +109,7 @@ export class MemberChanges {
    */
   async #proposeOnceHeard(command: Command, mayChange: () => boolean): Promise<void> {
     const { clock } = this.#options;
-    const deadlineMs = clock.monotonicMs() + patienceWithAnswersMs;
+    const deadlineMs = clock.monotonicMs() + responseTimeoutMs;
     while (true) {
       try {
         await this.#replica.propose(command);

@@ -11,7 +11,7 @@ export interface CompactionPolicy {
 export const defaultCompaction: CompactionPolicy = { maxAgeMs: 300_000, maxRevisions: 10_000 };
 
 /** Less than a hundredth of `maxRevisions` waits for so many times `maxAgeMs` since the last compaction. */
-const patience = 12;
+const smallBacklogAgeFactor = 12;
 
 /**
  * Says when history may go. It has no timer: it is asked when something was written anyway, so that an idle store writes
@@ -54,7 +54,7 @@ export class AutoCompaction {
     if (target <= compactRevision || target > revision) return undefined;
     const now = this.#clock.monotonicMs();
     // A record and a sync to forget a few revisions would be most of what an idle cluster writes.
-    if (target - compactRevision < maxRevisions / 100 && now - this.#dueAtMs < maxAgeMs * patience) return undefined;
+    if (target - compactRevision < maxRevisions / 100 && now - this.#dueAtMs < maxAgeMs * smallBacklogAgeFactor) return undefined;
     this.#dueAtMs = now;
     return target;
   }

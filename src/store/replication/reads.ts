@@ -51,13 +51,13 @@ export class Reads {
       if (read.askedAt === undefined && this.#ask(read.context)) read.askedAt = tick;
   }
 
-  /** Asks again what has had no answer for `patience` ticks, and gives up what has waited too long. */
-  tick(tick: number, patience: number, nowMs: number): void {
+  /** Asks again what has had no answer for `retryTicks` ticks, and gives up what has waited too long. */
+  tick(tick: number, retryTicks: number, nowMs: number): void {
     for (const read of this.#asked.list()) {
       if (read.deadlineMs <= nowMs) {
         this.#asked.delete(read.context);
         read.reject(new StoreError("Unavailable", "There is no leader, or the leader is unreachable: try again"));
-      } else if (read.askedAt === undefined || tick - read.askedAt >= patience) {
+      } else if (read.askedAt === undefined || tick - read.askedAt >= retryTicks) {
         if (this.#ask(read.context)) read.askedAt = tick;
       }
     }

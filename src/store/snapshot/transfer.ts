@@ -50,7 +50,7 @@ interface Incoming {
 const chunkBytes = 128 * 1024;
 /** How far the sender is ahead of the receiver. */
 const windowBytes = 4 * chunkBytes;
-const patienceTicks = 50;
+const resendTicks = 50;
 const incomingPrefix = "incoming-";
 
 /**
@@ -112,9 +112,9 @@ export class SnapshotExchange {
   /** Time passes: what has not gone on for long is given up, for a frame may have got lost. */
   tick(): void {
     for (const [to, outgoing] of this.#outgoing) {
-      if (++outgoing.silentTicks % patienceTicks !== 0) continue;
+      if (++outgoing.silentTicks % resendTicks !== 0) continue;
       // Once all was sent the other side reads it back, which takes its time; unless its word got lost, and then it says it again.
-      const mayWait = outgoing.next === outgoing.length && outgoing.silentTicks < 10 * patienceTicks;
+      const mayWait = outgoing.next === outgoing.length && outgoing.silentTicks < 10 * resendTicks;
       if (mayWait && this.#sendOffer(outgoing.message, outgoing.length)) outgoing.offeredAgain = true;
       else void this.#inTurn(() => this.#failed(to));
     }

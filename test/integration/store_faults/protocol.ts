@@ -9,7 +9,7 @@ import type { Member, NewMember, Place, StateHash } from "../../../src/store/clu
 import type { Alarm } from "../../../src/store/mvcc/alarms.ts";
 import type { RangeRequest, RangeResponse, StoreStatus, TxnRequest, TxnResponse } from "../../../src/store/store.ts";
 
-/** The store's own patience with a request. */
+/** The store's own request timeout. */
 export const requestTimeoutMs = 5000;
 
 /** What a test spoils on purpose, to see it caught. */

@@ -40,7 +40,7 @@ export interface FaultRunResult extends StoreWorkloadResult {
 }
 
 /** A client waits no longer; what it asked for may be done nevertheless. */
-const patienceMs = 8000;
+const clientTimeoutMs = 8000;
 const convergeMs = 60_000;
 const clients = 6;
 /** What was told of fewer would say little. */
@@ -235,7 +235,7 @@ class FaultRun {
       if (!member.isUp || member.isStopped) continue;
       const report = await this.#report(member);
       const own = report?.members.find(({ id }) => id === report.status.memberId);
-      if (own?.role === "learner") await this.#patiently(member.call("memberPromote", own.id).catch(() => undefined));
+      if (own?.role === "learner") await this.#withTimeout(member.call("memberPromote", own.id).catch(() => undefined));
     }
   }
 
@@ -266,7 +266,7 @@ class FaultRun {
     const how = { nowMs: () => performance.now(), leaseSeconds: () => random.between(2, 4) };
     this.#underWay++;
     const carriedOut = carryOut(member, operation.action, how).finally(() => this.#underWay--);
-    operation.outcome = await this.#patiently(carriedOut);
+    operation.outcome = await this.#withTimeout(carriedOut);
   }
 
   #pause(delayMs: number): Promise<void> {
@@ -274,9 +274,9 @@ class FaultRun {
   }
 
   /** undefined: nobody waited that long. */
-  async #patiently<T>(answer: Promise<T>): Promise<T | undefined> {
+  async #withTimeout<T>(answer: Promise<T>): Promise<T | undefined> {
     const timer = new AbortController();
-    const late = sleep(patienceMs, undefined, { signal: timer.signal }).catch(() => undefined);
+    const late = sleep(clientTimeoutMs, undefined, { signal: timer.signal }).catch(() => undefined);
     try {
       return await Promise.race([answer, late]);
     } finally {
@@ -285,7 +285,7 @@ class FaultRun {
   }
 
   #report(member: MemberProcess): Promise<Report | undefined> {
-    return this.#patiently(member.call("report", undefined).catch(() => undefined));
+    return this.#withTimeout(member.call("report", undefined).catch(() => undefined));
   }
 
   async #faults([first, ...others]: readonly RealFault[], untilMs: number): Promise<void> {

@@ -6,7 +6,7 @@ import type { CoreEvent } from "../../core.ts";
 const waitingEvents = 500;
 const waitingBytes = 4 << 20;
 /** Who takes nothing for so long, although something waits, is given up. */
-const patienceMs = 30_000;
+const stallTimeoutMs = 30_000;
 
 export interface InboxOptions {
   readonly clock: Clock;
@@ -32,7 +32,7 @@ export class Inbox {
   #wake: (() => void) | undefined;
   readonly #options: InboxOptions;
   readonly #timer: Timer | undefined;
-  #patience: Timer | undefined;
+  #stallTimer: Timer | undefined;
   readonly #finish = () => this.#end();
 
   constructor(options: InboxOptions) {
@@ -58,7 +58,7 @@ export class Inbox {
   }
 
   #waitForClient(): void {
-    this.#patience ??= this.#options.clock.schedule(patienceMs, () => {
+    this.#stallTimer ??= this.#options.clock.schedule(stallTimeoutMs, () => {
       this.finish();
       this.#options.dropped();
     });
@@ -85,8 +85,8 @@ export class Inbox {
   async next(): Promise<CoreEvent | undefined> {
     for (;;) {
       if (this.#ended) return undefined;
-      this.#patience?.cancel();
-      this.#patience = undefined;
+      this.#stallTimer?.cancel();
+      this.#stallTimer = undefined;
       const first = this.#events.shift();
       if (first) {
         this.#bytes -= first.size;
@@ -122,7 +122,7 @@ export class Inbox {
     this.#ended = true;
     this.#events = [];
     this.#timer?.cancel();
-    this.#patience?.cancel();
+    this.#stallTimer?.cancel();
     this.#options.signal.removeEventListener("abort", this.#finish);
     this.#options.release();
     this.#wake?.();

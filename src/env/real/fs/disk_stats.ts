@@ -12,7 +12,7 @@ interface FileSystemFigures {
 
 /** A file system that hangs (a server that is away) holds one thread, not one more with each question. */
 const asked = new Map<string, Promise<FileSystemFigures | undefined>>();
-const patienceMs = 1000;
+const statfsTimeoutMs = 1000;
 
 function fileSystem(path: string): Promise<FileSystemFigures | undefined> {
   const known = asked.get(path);
@@ -36,7 +36,7 @@ function fileSystem(path: string): Promise<FileSystemFigures | undefined> {
 function inTime<T>(answer: Promise<T>): Promise<T | undefined> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<undefined>((resolve) => {
-    timer = setTimeout(() => resolve(undefined), patienceMs);
+    timer = setTimeout(() => resolve(undefined), statfsTimeoutMs);
   });
   return Promise.race([answer, late]).finally(() => clearTimeout(timer));
 }

@@ -59,7 +59,7 @@ function dockerFacts(host: string): Promise<MachineFacts["docker"]> {
       : { host: at.hostname, port: at.port === "" ? 2375 : at.port };
   return new Promise((resolve) => {
     const fail = (error: Error) => resolve({ problem: `${host}: ${error.message}` });
-    const asked = request({ ...where, path: "/info", timeout: patienceMs }, (response) => {
+    const asked = request({ ...where, path: "/info", timeout: dockerTimeoutMs }, (response) => {
       let body = "";
       response.setEncoding("utf8");
       response.on("data", (chunk: string) => {
@@ -82,13 +82,13 @@ function dockerFacts(host: string): Promise<MachineFacts["docker"]> {
         }
       });
     });
-    asked.on("timeout", () => asked.destroy(new Error(`no response within ${patienceMs / 1000} s`)));
+    asked.on("timeout", () => asked.destroy(new Error(`no response within ${dockerTimeoutMs / 1000} s`)));
     asked.on("error", fail);
     asked.end();
   });
 }
 
-const patienceMs = 5000;
+const dockerTimeoutMs = 5000;
 
 async function diskFacts(paths: readonly string[]): Promise<DiskFacts[]> {
   const found: DiskFacts[] = [];

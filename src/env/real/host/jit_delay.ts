@@ -3,7 +3,7 @@ import type { Clock } from "../../clock.ts";
 /** Startup, including pods, takes a fraction of a second, or longer on a slow host. */
 const startMs = 3000;
 /** So many times as often as usual must code run before it is compiled: hardly anything of a start does. */
-const patience = 20;
+const jitThresholdFactor = 20;
 
 /**
  * What runs at a start runs a few times: compiling it takes longer than it saves, and memory. So the compiler waits, for the first
@@ -11,6 +11,6 @@ const patience = 20;
  */
 export function compileLaterAtStart(clock: Clock): void {
   if (typeof Bun === "undefined") return;
-  Bun.unsafe.setJITPolicy(patience);
+  Bun.unsafe.setJITPolicy(jitThresholdFactor);
   clock.schedule(startMs, () => Bun.unsafe.setJITPolicy(1));
 }

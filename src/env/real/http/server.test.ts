@@ -416,7 +416,7 @@ test("closing lets a running request end within the grace", async () => {
 });
 
 test("who connects and says nothing, or half of a request, is let go; who waits for an answer is not", async () => {
-  const patience = { firstRequestMs: 40, idleMs: 40, sweepMs: 10 };
+  const timeouts = { firstRequestMs: 40, idleMs: 40, sweepMs: 10 };
   let release = () => {};
   const handler: HttpHandler = {
     fetch: async (request) => {
@@ -429,7 +429,7 @@ test("who connects and says nothing, or half of a request, is let go; who waits 
     upgrade: refuse,
   };
   const tls = { ...server, clientCaPem: authority.certificatePem };
-  listening = await realHttpServer(silent, patience).listen({ address: "127.0.0.1", port: 0, tls }, handler);
+  listening = await realHttpServer(silent, timeouts).listen({ address: "127.0.0.1", port: 0, tls }, handler);
   const { port } = listening;
   const connection = (sent: string) => {
     const socket = connectTls({ host: "127.0.0.1", port, ca: authority.certificatePem, ALPNProtocols: ["http/1.1"] });
@@ -460,7 +460,7 @@ test("who connects and says nothing, or half of a request, is let go; who waits 
   const answered = new Promise((resolve) => stream.once("response", (headers) => resolve(headers[":status"])));
   stream.resume();
   stream.end();
-  realClock.schedule(4 * (patience.firstRequestMs + patience.sweepMs), () => release());
+  realClock.schedule(4 * (timeouts.firstRequestMs + timeouts.sweepMs), () => release());
   expect(await answered).toBe(200);
   await closed;
   expect([errors, toldToGo]).toEqual([[], true]);

@@ -28,7 +28,7 @@ const keepAliveMs = 30_000;
  * HTTP/1.1 and HTTP/2 on one port by node:tls, which on Bun, Deno and Node alike gives client certificates, raw
  * upgrades and a certificate that is renewed without closing connections.
  */
-export function realHttpServer(log: Log, silence = patience): HttpServer {
+export function realHttpServer(log: Log, silence = defaultTimeouts): HttpServer {
   return {
     listen: (options, handler) => listen(options, handler, log, silence),
     ipv6Addresses: () => stableIpv6Addresses(realKernelFiles.read("/proc/net/if_inet6") ?? ""),
@@ -36,7 +36,7 @@ export function realHttpServer(log: Log, silence = patience): HttpServer {
 }
 
 /** Milliseconds that a connection may be silent. */
-interface Patience {
+interface ConnectionTimeouts {
   /** Until its first request has come whole. */
   readonly firstRequestMs: number;
   /** Between two requests. */
@@ -46,11 +46,11 @@ interface Patience {
 }
 
 /** As kube-apiserver has it. */
-const patience: Patience = { firstRequestMs: 32_000, idleMs: 90_000, sweepMs: 5000 };
+const defaultTimeouts: ConnectionTimeouts = { firstRequestMs: 32_000, idleMs: 90_000, sweepMs: 5000 };
 /** Of a request's first line and headers together; Go's limit. */
 const maxHeaderBytes = 1 << 20;
 
-async function listen(options: ListenOptions, handler: HttpHandler, log: Log, silence: Patience): Promise<Listening> {
+async function listen(options: ListenOptions, handler: HttpHandler, log: Log, silence: ConnectionTimeouts): Promise<Listening> {
   const http1 = createServer({ keepAliveTimeout: silence.idleMs, maxHeaderSize: maxHeaderBytes });
   const secure =
     options.tls &&

@@ -39,7 +39,7 @@ export interface StoreWorkloadResult {
 /** Longer than a new leader takes to be found. */
 const keptSeconds = 5;
 /** A client waits no longer; what it asked for may be done nevertheless. */
-const patienceMs = 8000;
+const clientTimeoutMs = 8000;
 /** So long the leader takes a member that has just died for one that is well (an election time-out), and somewhat longer. */
 const takenForWellMs = 2000;
 /** After the faults all must be one again within this. */
@@ -131,7 +131,7 @@ class StoreWorkload {
       throw error;
     });
     this.#isOver = true;
-    await clock.complete(Promise.all(clients), patienceMs + 10_000, "the clients' last words");
+    await clock.complete(Promise.all(clients), clientTimeoutMs + 10_000, "the clients' last words");
     const revision = await this.#agree();
     const faultCounts = Object.fromEntries([...this.#faults.counts].sort());
     return {
@@ -207,7 +207,7 @@ class StoreWorkload {
           () => this.#attend(machine),
           (error: unknown) => this.#sim.trace.note(`${machine.name} cannot start: ${String(error)}`),
         );
-        void Promise.race([start, sleep(clock, patienceMs)]).then(() => {
+        void Promise.race([start, sleep(clock, clientTimeoutMs)]).then(() => {
           isStarting = false;
         });
         continue;
@@ -240,7 +240,7 @@ class StoreWorkload {
           return String(error);
         },
       );
-      const late = sleep(clock, patienceMs).then(() => "no answer");
+      const late = sleep(clock, clientTimeoutMs).then(() => "no answer");
       trace.note(`${machine.name} is to leave, says ${via.name}: ${await Promise.race([removal, late])}`);
     }
   }
@@ -255,7 +255,7 @@ class StoreWorkload {
       () => store.members().every(({ publicKey }) => publicKey !== machine.identity.publicKeySha256),
       () => false,
     );
-    return Promise.race([asked, sleep(this.#sim.clock, patienceMs).then(() => false)]);
+    return Promise.race([asked, sleep(this.#sim.clock, clientTimeoutMs).then(() => false)]);
   }
 
   /** A watcher of each life, from the first change on; and who leads. */
@@ -321,7 +321,7 @@ class StoreWorkload {
           return error.message;
         },
       );
-      const late = sleep(clock, patienceMs).then(() => "no answer");
+      const late = sleep(clock, clientTimeoutMs).then(() => "no answer");
       trace.note(`compaction to ${revision} at ${machine.name}: ${await Promise.race([done, late])}`);
     }
   }
@@ -341,7 +341,7 @@ class StoreWorkload {
           return undefined;
         },
       );
-      const late = sleep(clock, patienceMs).then(() => undefined);
+      const late = sleep(clock, clientTimeoutMs).then(() => undefined);
       try {
         const told = await Promise.race([answer, late]);
         if (told === undefined) continue;
@@ -370,7 +370,7 @@ class StoreWorkload {
       const operation: Operation = { client: name, action, invokedMs: clock.monotonicMs(), outcome: undefined };
       this.#operations.push(operation);
       const answer = carryOut(machine.store, action, this.#answering(random));
-      const late = sleep(clock, patienceMs).then(() => undefined);
+      const late = sleep(clock, clientTimeoutMs).then(() => undefined);
       operation.outcome = await Promise.race([answer, late]);
       learn(known, operation);
       trace.note(`${name} at ${machine.name}: ${JSON.stringify(action)} ${operation.outcome?.type ?? "unknown"}`);
@@ -386,7 +386,7 @@ class StoreWorkload {
       const machine = this.#anyone(random);
       if (machine === undefined) continue;
       const sentMs = clock.monotonicMs();
-      const late = sleep(clock, patienceMs).then(() => undefined);
+      const late = sleep(clock, clientTimeoutMs).then(() => undefined);
       try {
         // Clocks may run a tenth too fast.
         const untilMs = sentMs + keptSeconds * 850;
@@ -453,13 +453,13 @@ class StoreWorkload {
   /** The first tries may still meet what the faults have left: a state that is taken over, a leader that is new or was not heard of yet. */
   async #lastWord(machine: StoreMachine): Promise<void> {
     const { clock, random } = this.#sim;
-    for (const endMs = clock.monotonicMs() + 3 * patienceMs; clock.monotonicMs() < endMs; await clock.advance(500)) {
+    for (const endMs = clock.monotonicMs() + 3 * clientTimeoutMs; clock.monotonicMs() < endMs; await clock.advance(500)) {
       await clock.runUntil(() => machine.isUp, convergeMs, `${machine.name} to run`);
       const action: Action = { type: "write", changes: [{ key: "last", value: this.#fresh() }] };
       const invokedMs = clock.monotonicMs();
       const operation: Operation = { client: "the last one", action, invokedMs, outcome: undefined };
       this.#operations.push(operation);
-      const late = sleep(clock, patienceMs).then(() => undefined);
+      const late = sleep(clock, clientTimeoutMs).then(() => undefined);
       operation.outcome = await clock.complete(
         Promise.race([carryOut(machine.store, action, this.#answering(random)), late]),
         convergeMs,

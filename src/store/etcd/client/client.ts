@@ -51,7 +51,7 @@ const attemptMs = 3000;
 /** A member is not left more often than this. */
 const leaveEveryMs = 1000;
 /** So long etcd may be missed before that is said. */
-const patienceMs = 3000;
+const outageWarningMs = 3000;
 
 /** Calls of etcd's methods: tried again within their time where that is safe, failures as StoreError. */
 export class EtcdClient {
@@ -97,7 +97,7 @@ export class EtcdClient {
   /** Tries `work` until it succeeds, fails for good, or the time is over. */
   async again<T>(options: CallOptions, work: (leftMs: number) => Promise<T>): Promise<T> {
     const { clock, random, requestTimeoutMs, hasSeveralEndpoints } = this.#options;
-    const attemptPatienceMs = hasSeveralEndpoints && options.repeatable ? attemptMs : Number.POSITIVE_INFINITY;
+    const attemptTimeoutMs = hasSeveralEndpoints && options.repeatable ? attemptMs : Number.POSITIVE_INFINITY;
     const { what, repeatable, timeoutMs = requestTimeoutMs, isHopeless = () => false } = options;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     let leftMs = timeoutMs;
@@ -105,7 +105,7 @@ export class EtcdClient {
     for (let waitMs = firstWaitMs; ; waitMs = Math.min(longestWaitMs, waitMs * 2)) {
       this.checkOpen();
       try {
-        const answer = await work(Math.min(leftMs, attemptPatienceMs));
+        const answer = await work(Math.min(leftMs, attemptTimeoutMs));
         this.#noteAnswer();
         return answer;
       } catch (cause) {
@@ -137,7 +137,7 @@ export class EtcdClient {
     const now = clock.monotonicMs();
     this.#missedSinceMs ??= now;
     // Before it has ever answered, who opens the store says so.
-    if (this.#isMissed || this.clusterId === 0n || now - this.#missedSinceMs < patienceMs) return;
+    if (this.#isMissed || this.clusterId === 0n || now - this.#missedSinceMs < outageWarningMs) return;
     this.#isMissed = true;
     log.warn("etcd is not responding; requests wait for it and fail if they time out", { reason: error.message });
   }

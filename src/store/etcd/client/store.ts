@@ -46,7 +46,7 @@ export interface EtcdStoreOptions {
 }
 
 /** An etcd that takes longer at the start is worth a line of the log. */
-const patienceMs = 2000;
+const slowStartWarningMs = 2000;
 
 /**
  * A Store that is an etcd v3 cluster of somebody else's. Resolves when etcd answers and has a quorum. Rejects with StoreError
@@ -128,7 +128,7 @@ class EtcdStore implements Store {
     // A certificate that is not trusted will not be later either.
     const isHopeless = ({ message }: StoreError) => /certificate|unknown ca/i.test(message);
     const call = { what: `use the etcd at ${where}`, repeatable: true, timeoutMs: startTimeoutMs, isHopeless };
-    const waiting = clock.schedule(patienceMs, () => log.warn("the store is waiting for etcd", { etcd: where }));
+    const waiting = clock.schedule(slowStartWarningMs, () => log.warn("the store is waiting for etcd", { etcd: where }));
     const { version } = await this.#client.call(methods.status, {}, call).finally(() => waiting.cancel());
     if (!isKnownVersion(version))
       throw new StoreError(

@@ -12,7 +12,7 @@ import { refusal } from "../protocol/errors.ts";
 /** Clients that want no member which is cut off send it with the value "true" (etcd: `clientv3.WithRequireLeader`). */
 const leaderHeader = "hasleader";
 /**
- * A member that has known no leader at so many looks in a row, one a second, ends such streams, as etcd does. It has the same patience with a
+ * A member that has known no leader at so many looks in a row, one a second, ends such streams, as etcd does. It has the same timeout for a
  * new one, where etcd refuses it at once: a watch whose member was killed comes to another one in the very moment of the election, and etcd's
  * client takes that refusal for the end of the watch.
  */
