@@ -35,7 +35,7 @@ export interface Outcome {
 export const nowMs = Date.parse("2026-11-23T12:00:00Z");
 
 /** Time that passes only when somebody waits for it. */
-function slowedClock(): Clock {
+function instantClock(): Clock {
   let passedMs = 0;
   return {
     now: () => nowMs + passedMs,
@@ -154,7 +154,7 @@ export async function wherry(argv: readonly string[], situation: Situation = {})
       return Response.json(notFound({ group: "", plural: resource }, name).toStatus(), { status: 404 });
     },
   };
-  const clock = slowedClock();
+  const clock = instantClock();
   const code = await runCommandLine(argv, {
     clock,
     disk: memoryDisk({ "/home/me/config": kubeconfig, ...files }, saved),

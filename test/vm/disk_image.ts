@@ -29,7 +29,7 @@ iface eth0 inet static
   metric 1000
 source /etc/network/interfaces.d/*
 `;
-const patienceMs = 3_600_000;
+const buildTimeoutMs = 3_600_000;
 
 export interface SystemOptions {
   /** Of Debian: bullseye, bookworm, trixie, forky, sid. */
@@ -99,7 +99,7 @@ async function install(
   const bootstrap = ["--variant=minbase", `--include=${packages.join(",")}`, release, root, mirror];
   // How a release is installed changes slowly: this debootstrap may be older than it.
   if (!existsSync(`/usr/share/debootstrap/scripts/${release}`)) bootstrap.push("sid");
-  await must("debootstrap", bootstrap, { timeoutMs: patienceMs });
+  await must("debootstrap", bootstrap, { timeoutMs: buildTimeoutMs });
   for (const unit of disabled) await must("chroot", [root, "systemctl", "disable", unit]);
   const files = filesOf(folder);
   await must("ssh-keygen", ["-q", "-t", "ed25519", "-N", "", "-f", files.key]);
@@ -113,6 +113,6 @@ async function install(
   await must("cp", [newest("vmlinuz-"), files.kernel]);
   await must("cp", [newest("initrd.img-"), files.initrd]);
   rmSync(join(root, "var/cache/apt"), { recursive: true });
-  await must("mke2fs", ["-q", "-t", "ext4", "-d", root, files.disk, "6G"], { timeoutMs: patienceMs });
+  await must("mke2fs", ["-q", "-t", "ext4", "-d", root, files.disk, "6G"], { timeoutMs: buildTimeoutMs });
   rmSync(root, { recursive: true });
 }
