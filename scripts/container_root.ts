@@ -6,7 +6,7 @@
 import { execFileSync } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, realpathSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { installMissing, nodePrograms } from "./docker.ts";
+import { installMissing, nodeDependencies } from "./docker.ts";
 
 const root = join(import.meta.dirname, "..");
 const target = join(root, "dist", "root");
@@ -42,7 +42,7 @@ function libraries(path: string): string[] {
   return [...output.matchAll(/(?:=> )?(\/\S+) \(0x/g)].map((match) => match[1] ?? "");
 }
 
-installMissing({ ...nodePrograms, conntrack: "conntrack" }, console.error);
+installMissing({ ...nodeDependencies, conntrack: "conntrack" }, console.error);
 const executable = join(root, "dist", "wherry");
 if (!existsSync(executable)) throw new Error(`Cannot find ${executable}: run ./scripts/build.sh first`);
 rmSync(target, { recursive: true, force: true });

@@ -10,7 +10,7 @@ import { createInterface } from "node:readline/promises";
 import { setTimeout as delay } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import Docker from "dockerode";
-import { engineAnswers, ensureEngine, installMissing, nodePrograms } from "./docker.ts";
+import { ensureDocker, installMissing, isDockerRunning, nodeDependencies } from "./docker.ts";
 import { loadTestImages } from "./test_images.ts";
 
 const root = join(import.meta.dirname, "..");
@@ -119,13 +119,13 @@ async function terminate({ pid, startedAt: start }: Started, seconds: number): P
 
 async function prepareMachine(state: State): Promise<State> {
   if (process.getuid?.() !== 0) throw new Error("the demonstration must be run as root: it makes bridges and rules");
-  if (!(await engineAnswers()) && !process.env.DOCKER_HOST) {
+  if (!(await isDockerRunning()) && !process.env.DOCKER_HOST) {
     say("No Docker Engine answers at /var/run/docker.sock: the distribution's docker.io is taken (and started here).");
     if (!(await agreed("Install and start it?")))
       throw new Error("nothing was done: Wherry runs containers on a Docker Engine");
   }
-  installMissing({ ...nodePrograms, curl: "curl" }, say);
-  const engine = await ensureEngine(say);
+  installMissing({ ...nodeDependencies, curl: "curl" }, say);
+  const engine = await ensureDocker(say);
   if (!engine.startedHere || engine.pid === undefined) return state;
   const next = { ...state, engine: { pid: engine.pid, startedAt: startedAt(engine.pid) ?? "" } };
   writeState(next);
@@ -236,7 +236,7 @@ async function down(): Promise<void> {
     process.stdout.write((stdout + stderr).replace(/^(?=.)/gm, "# "));
     if (status !== 0) throw new Error(`wherry uninstall ended with ${status}; what is left is in ${directory}`);
   }
-  if (state.madeImages === true && (await engineAnswers())) {
+  if (state.madeImages === true && (await isDockerRunning())) {
     const docker = new Docker();
     for (const { Id } of await docker.listImages({ filters: { label: ["wherry.test-image"] } }))
       await docker.getImage(Id).remove({ force: true });

@@ -7,7 +7,7 @@ import { existsSync, mkdirSync, openSync } from "node:fs";
 import { request } from "node:http";
 import { setTimeout as delay } from "node:timers/promises";
 
-export interface Engine {
+export interface DockerDaemon {
   /** True when this call started it; then `stop` ends it, else `stop` does nothing. */
   readonly startedHere: boolean;
   readonly pid: number | undefined;
@@ -15,10 +15,10 @@ export interface Engine {
 }
 
 /** Where `wherry up` and Docker's own tools look too. */
-export const engineAddress = process.env.DOCKER_HOST || "unix:///var/run/docker.sock";
+export const dockerHost = process.env.DOCKER_HOST || "unix:///var/run/docker.sock";
 
-export function engineAnswers(): Promise<boolean> {
-  const { protocol, pathname, hostname, port } = new URL(engineAddress);
+export function isDockerRunning(): Promise<boolean> {
+  const { protocol, pathname, hostname, port } = new URL(dockerHost);
   const to = protocol === "unix:" ? { socketPath: pathname } : { host: hostname, port: port || 2375 };
   return new Promise((resolve) => {
     const ping = request({ ...to, path: "/_ping", timeout: 3000 }, (response) => {
@@ -57,23 +57,23 @@ export function installMissing(programs: Readonly<Record<string, string>>, say: 
 }
 
 /** What a node needs beside Docker: addresses, rules, namespaces. */
-export const nodePrograms: Readonly<Record<string, string>> = {
+export const nodeDependencies: Readonly<Record<string, string>> = {
   ip: "iproute2",
   nft: "nftables",
   nsenter: "util-linux",
   iptables: "iptables",
 };
 
-export async function ensureEngine(say: (line: string) => void): Promise<Engine> {
-  if (await engineAnswers()) return { startedHere: false, pid: undefined, stop: async () => undefined };
+export async function ensureDocker(say: (line: string) => void): Promise<DockerDaemon> {
+  if (await isDockerRunning()) return { startedHere: false, pid: undefined, stop: async () => undefined };
   if (process.env.DOCKER_HOST)
     throw new Error(
-      `No Docker Engine answers at DOCKER_HOST (${engineAddress}): start it, or unset DOCKER_HOST to take this machine's own`,
+      `No Docker Engine answers at DOCKER_HOST (${dockerHost}): start it, or unset DOCKER_HOST to take this machine's own`,
     );
-  installMissing({ dockerd: "docker.io", containerd: "containerd", ...nodePrograms }, say);
+  installMissing({ dockerd: "docker.io", containerd: "containerd", ...nodeDependencies }, say);
   if (existsSync("/run/systemd/system")) spawnSync("systemctl", ["start", "docker"]);
   for (let tries = 0; tries < 20; tries++) {
-    if (await engineAnswers()) return { startedHere: false, pid: undefined, stop: async () => undefined };
+    if (await isDockerRunning()) return { startedHere: false, pid: undefined, stop: async () => undefined };
     if (!existsSync("/run/systemd/system")) break;
     await delay(250);
   }
@@ -85,7 +85,7 @@ export async function ensureEngine(say: (line: string) => void): Promise<Engine>
   const gone = new Promise<void>((resolve) => child.once("exit", () => resolve()));
   for (let tries = 0; tries < 240; tries++) {
     if (child.exitCode !== null) break;
-    if (await engineAnswers())
+    if (await isDockerRunning())
       return {
         startedHere: true,
         pid: child.pid,

@@ -1,7 +1,7 @@
 /** The test runner behind `./scripts/test.sh`. See `usage` below. */
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
-import { ensureEngine, installMissing, nodePrograms } from "./docker.ts";
+import { ensureDocker, installMissing, nodeDependencies } from "./docker.ts";
 import { type Result, run, runTasks } from "./test_runner/processes.ts";
 import { counts, type Outcome, stepOutcome, suiteOutcome, summary, total } from "./test_runner/tally.ts";
 import { findTestFiles, type TestFile, type TestKind, unprivilegedTests } from "./test_runner/test_files.ts";
@@ -152,7 +152,7 @@ async function endToEnd(): Promise<void> {
 }
 
 const testPrograms = {
-  ...nodePrograms,
+  ...nodeDependencies,
   conntrack: "conntrack",
   curl: "curl",
   etcd: "etcd-server",
@@ -165,7 +165,7 @@ const testPrograms = {
 };
 
 async function privilegedTests(): Promise<void> {
-  const engine = await ensureEngine(log);
+  const engine = await ensureDocker(log);
   try {
     installMissing(testPrograms, log);
     await step("test images", [bun, "scripts/test_images.ts"]);

@@ -23,7 +23,7 @@ function run(command: string, ...args: string[]): string {
 }
 
 /** Every folder above the paths is added once, before them; paths are sorted, so that the same files give the same bytes. */
-export function withFolders(entries: readonly TarEntry[]): TarEntry[] {
+export function withParentDirectories(entries: readonly TarEntry[]): TarEntry[] {
   const all = new Map<string, TarEntry>();
   for (const entry of entries) {
     const parts = entry.path.split("/");
@@ -98,7 +98,7 @@ export function busyboxLayer(scratch: string): TarEntry[] {
     path = [join(root, "bin/busybox"), join(root, "usr/bin/busybox")].find(existsSync) ?? path;
   }
   const applets = run(path, "--list").trim().split("\n");
-  return withFolders([
+  return withParentDirectories([
     ...base,
     { path: "bin/busybox", type: "file", mode: 0o755, content: readFileSync(path) },
     ...applets
@@ -170,7 +170,7 @@ const nginxPage = (tag: string) => `<!DOCTYPE html>
 
 function nginxLayer(tag: string, scratch: string): TarEntry[] {
   const { path, root } = program("/usr/sbin/nginx", "nginx", scratch);
-  return withFolders([
+  return withParentDirectories([
     ...base,
     { path: "usr/sbin/nginx", type: "file", mode: 0o755, content: readFileSync(path) },
     ...libraries(path, root),
@@ -254,7 +254,7 @@ export async function buildProgramImage(tag: string, path: string, docker: Docke
   await load(
     docker,
     { tags: [tag], architecture, entrypoint: ["/bin/program"] },
-    withFolders([...base, program, ...libraries(path, "/")]),
+    withParentDirectories([...base, program, ...libraries(path, "/")]),
   );
 }
 

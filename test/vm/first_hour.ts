@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { parseArgs } from "node:util";
 import { writePackages } from "../../packaging/packages.ts";
-import { ensureEngine } from "../../scripts/docker.ts";
+import { ensureDocker } from "../../scripts/docker.ts";
 import { loadTestImages } from "../../scripts/test_images.ts";
 import { must } from "../e2e/support/command.ts";
 import { loadDatabaseImages } from "../e2e/support/database_images.ts";
@@ -54,7 +54,7 @@ volumes:
 /** What the operator brings along, as on a USB stick; resolves to the archive's name. */
 async function bringAlong(machine: Machine): Promise<string> {
   const scratch = mkdtempSync(join(tmpdir(), "wherry-first-hour-"));
-  const engine = await ensureEngine(console.error);
+  const engine = await ensureDocker(console.error);
   try {
     await loadTestImages();
     await loadDatabaseImages();

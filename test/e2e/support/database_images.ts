@@ -14,7 +14,7 @@ import {
   program,
   text,
   unpack,
-  withFolders,
+  withParentDirectories,
 } from "../../../scripts/test_images.ts";
 import type { ImageConfig, TarEntry } from "../../../src/node/docker/image_archive.ts";
 
@@ -70,13 +70,13 @@ function postgresLayer(scratch: string): TarEntry[] {
     text("etc/passwd", "root:x:0:0:root:/root:/bin/sh\npostgres:x:999:999::/tmp:/bin/sh\n"),
     { path: "bin/start-database", type: "file", mode: 0o755, content: new TextEncoder().encode(start) },
   ];
-  return withFolders(entries);
+  return withParentDirectories(entries);
 }
 
 function redisLayer(scratch: string): TarEntry[] {
   const { path, root } = program("/usr/bin/redis-server", "redis-server", scratch);
   const server: TarEntry = { path: "bin/redis-server", type: "file", mode: 0o755, content: readFileSync(path) };
-  return withFolders([...base, server, ...libraries(path, root)]);
+  return withParentDirectories([...base, server, ...libraries(path, root)]);
 }
 
 /** Puts both images into the Engine. */
