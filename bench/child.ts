@@ -32,7 +32,7 @@ export class Child {
   }
 
   /** The answer is of the shape that the child's script says. */
-  ask<Answer>(question: unknown, read: (answer: unknown) => Answer): Promise<Answer> {
+  request<Answer>(question: unknown, read: (answer: unknown) => Answer): Promise<Answer> {
     const answered = new Promise<unknown>((resolve, reject) => {
       this.#answers.push({ resolve, reject });
     });
@@ -57,7 +57,7 @@ function isFailure(answer: unknown): answer is { readonly error: string } {
 }
 
 /** In the child: answers questions until there are no more. */
-export async function answerQuestions(answer: (question: unknown) => Promise<unknown>): Promise<void> {
+export async function serveCommands(answer: (question: unknown) => Promise<unknown>): Promise<void> {
   for await (const line of createInterface({ input: process.stdin })) {
     let answered: unknown;
     try {

@@ -14,7 +14,7 @@ import { proxyState } from "../src/proxy/state.test_support.ts";
 import type { ProxyState } from "../src/proxy/state.ts";
 import { BenchNamespaces, numberOption } from "./namespaces.ts";
 import { runBenchProxy } from "./proxy_process.ts";
-import { type Figure, median, print, processorSeconds, proportionalSetSize } from "./stats.ts";
+import { cpuSeconds, type Measurement, median, print, proportionalSetSize } from "./stats.ts";
 
 const [role, ...words] = process.argv.slice(2);
 const domain = "cluster.local";
@@ -134,7 +134,7 @@ async function main(): Promise<void> {
     const results = new Map(targets.map(({ name }) => [name, { rate: [], late: [], cost: [] } as Results]));
     for (let round = 0; round < runs; round++)
       for (const { name, address, port, pid } of targets) {
-        const before = processorSeconds(pid);
+        const before = cpuSeconds(pid);
         const args = ["load", address, String(port), String(seconds)];
         const said = namespaces.ran([...self, ...args]);
         const [rate = Number.NaN, late = Number.NaN] = said.split(" ").map(Number);
@@ -142,9 +142,9 @@ async function main(): Promise<void> {
         const result = results.get(name);
         result?.rate.push(rate);
         result?.late.push(late);
-        result?.cost.push(((processorSeconds(pid) - before) / (rate * (seconds + 0.3))) * 1e6);
+        result?.cost.push(((cpuSeconds(pid) - before) / (rate * (seconds + 0.3))) * 1e6);
       }
-    const figures: Figure[] = [];
+    const figures: Measurement[] = [];
     const peer = results.get("CoreDNS");
     const beside = (ours: number, theirs: number | undefined) =>
       theirs === undefined ? {} : { against: `${(ours / theirs).toFixed(2)} × CoreDNS` };

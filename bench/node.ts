@@ -6,11 +6,11 @@ import { eventually } from "../test/e2e/support/command.ts";
 import { executable, NodeUnderTest } from "../test/e2e/support/node_under_test.ts";
 import {
   bytesWritten,
-  type Figure,
+  cpuSeconds,
+  type Measurement,
   median,
   print,
   processesOf,
-  processorSeconds,
   proportionalSetSize,
 } from "./stats.ts";
 
@@ -60,11 +60,11 @@ export async function benchIdle(minutes: number, pods: number, json: boolean): P
     await sleepingPods(node, pods);
     await delay(settlingMs);
     const pids = processesOf(executable, node.directory);
-    const used = () => pids.reduce((sum, pid) => sum + processorSeconds(pid), 0);
+    const used = () => pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0);
     const written = () => pids.reduce((sum, pid) => sum + bytesWritten(pid), 0);
     const [usedBefore, writtenBefore] = [used(), written()];
     await delay(minutes * 60_000);
-    const figures: Figure[] = [
+    const figures: Measurement[] = [
       {
         name: `memory with ${pods} pods (sum of PSS)`,
         value: pids.reduce((sum, pid) => sum + proportionalSetSize(pid), 0) / 1e6,

@@ -52,14 +52,14 @@ export function anonymousMemory(pid: number): number {
 }
 
 /** Processor seconds used so far (Linux counts in hundredths of a second). */
-export function processorSeconds(pid: number): number {
+export function cpuSeconds(pid: number): number {
   const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
   return (Number(fields[11]) + Number(fields[12])) / 100;
 }
 
 /** Seconds of all cores together that were spent on anything, since the machine started. */
-export function machineSeconds(): number {
+export function hostCpuSeconds(): number {
   const [, ...fields] = (readFileSync("/proc/stat", "utf8").split("\n")[0] ?? "").trim().split(/\s+/);
   const spent = fields.slice(0, 8).reduce((sum, field) => sum + Number(field), 0);
   // Of which idle, and waiting for a device.
@@ -71,7 +71,7 @@ export function bytesWritten(pid: number): number {
   return Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, "utf8"))?.[1] ?? 0);
 }
 
-export interface Figure {
+export interface Measurement {
   readonly name: string;
   readonly value: number;
   readonly unit: string;
@@ -79,7 +79,7 @@ export interface Figure {
   readonly against?: string;
 }
 
-export function print(title: string, figures: readonly Figure[], json: boolean): void {
+export function print(title: string, figures: readonly Measurement[], json: boolean): void {
   if (json) {
     console.log(JSON.stringify({ bench: title, figures }));
     return;

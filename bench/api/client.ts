@@ -1,8 +1,8 @@
 /** A process of clients that load the API: `bun client.ts SERVER`, by questions on stdin. */
 import { z } from "zod";
-import { answerQuestions } from "../child.ts";
+import { serveCommands } from "../child.ts";
 import { Histogram } from "../histogram.ts";
-import { type ClientAnswer, ClientQuestion, type OperationName } from "./commands.ts";
+import { ClientCommand, type ClientResult, type OperationName } from "./commands.ts";
 import { ApiConnection } from "./connection.ts";
 
 const Server = z.object({ port: z.int(), authority: z.string(), token: z.string() });
@@ -33,34 +33,34 @@ async function connect(clients: number): Promise<readonly ApiConnection[]> {
 function operationOf(name: OperationName, namespace: string) {
   const path = pathOf(namespace);
   const patch = (connection: ApiConnection, object: string) =>
-    connection.ask("PATCH", `${path}/${object}`, "application/merge-patch+json", `{"data":{"k":"${made++}"}}`);
+    connection.request("PATCH", `${path}/${object}`, "application/merge-patch+json", `{"data":{"k":"${made++}"}}`);
   return async (connection: ApiConnection, client: number): Promise<void> => {
-    if (name === "get") await connection.ask("GET", `${path}/c-0`);
-    else if (name === "list") await connection.ask("GET", path);
-    else if (name === "create") await connection.ask("POST", path, json, configMap(`made-${made++}`));
+    if (name === "get") await connection.request("GET", `${path}/c-0`);
+    else if (name === "list") await connection.request("GET", path);
+    else if (name === "create") await connection.request("POST", path, json, configMap(`made-${made++}`));
     else if (name === "patch") await patch(connection, `c-${client}`);
     else {
       const object = `churned-${made++}`;
-      await connection.ask("POST", path, json, configMap(object));
+      await connection.request("POST", path, json, configMap(object));
       await patch(connection, object);
-      await connection.ask("GET", `${path}/${object}`);
-      await connection.ask("DELETE", `${path}/${object}`);
+      await connection.request("GET", `${path}/${object}`);
+      await connection.request("DELETE", `${path}/${object}`);
     }
   };
 }
 
-async function measured(load: (times: Histogram) => Promise<number>): Promise<ClientAnswer> {
+async function measured(load: (times: Histogram) => Promise<number>): Promise<ClientResult> {
   const times = new Histogram();
   const before = process.cpuUsage();
   const from = performance.now();
   const done = await load(times);
   const { user, system } = process.cpuUsage(before);
   const seconds = (performance.now() - from) / 1000;
-  return { done, seconds, times: times.toJSON(), processorSeconds: (user + system) / 1e6 };
+  return { done, seconds, times: times.toJSON(), cpuSeconds: (user + system) / 1e6 };
 }
 
 /** Watchers of one object, spread over the connections. */
-class Audience {
+class WatcherGroup {
   readonly #path = `${pathOf("default")}/watched`;
   readonly #watchers: number;
   #seen = 0;
@@ -70,9 +70,9 @@ class Audience {
     this.#watchers = watchers;
   }
 
-  static async gather(watchers: number): Promise<Audience> {
+  static async gather(watchers: number): Promise<WatcherGroup> {
     const clients = await connect(64);
-    const audience = new Audience(watchers);
+    const audience = new WatcherGroup(watchers);
     for (let at = 0; at < watchers; at++)
       clients[at % clients.length]?.watch(
         `${pathOf("default")}?watch=true&fieldSelector=metadata.name%3Dwatched`,
@@ -80,7 +80,7 @@ class Audience {
           if (++audience.#seen % watchers === 0) audience.#all();
         },
       );
-    await audience.#hears(() => clients[0]?.ask("POST", pathOf("default"), json, configMap("watched")));
+    await audience.#hears(() => clients[0]?.request("POST", pathOf("default"), json, configMap("watched")));
     return audience;
   }
 
@@ -99,7 +99,7 @@ class Audience {
     let changes = 0;
     for (let now = from; now - from < seconds * 1000; changes++) {
       const body = `{"data":{"k":"${made++}"}}`;
-      await this.#hears(() => client?.ask("PATCH", this.#path, "application/merge-patch+json", body));
+      await this.#hears(() => client?.request("PATCH", this.#path, "application/merge-patch+json", body));
       const after = performance.now();
       times.add(after - now);
       now = after;
@@ -108,28 +108,28 @@ class Audience {
   }
 }
 
-let audience: Audience | undefined;
+let audience: WatcherGroup | undefined;
 
-await answerQuestions(async (text) => {
-  const question = ClientQuestion.parse(text);
+await serveCommands(async (text) => {
+  const question = ClientCommand.parse(text);
   if (question.ask === "watch") {
-    audience ??= await Audience.gather(question.watchers);
+    audience ??= await WatcherGroup.gather(question.watchers);
     const gathered = audience;
     return measured((times) => gathered.load(times, question.seconds));
   }
   if (question.ask === "fetch") {
     const [connection] = await connect(1);
-    return { size: await connection?.ask("GET", question.path) };
+    return { size: await connection?.request("GET", question.path) };
   }
   if (question.ask === "fill") {
     const { namespace, size } = question;
     const clients = await connect(64);
     if (namespace !== "default")
-      await clients[0]?.ask("POST", "/api/v1/namespaces", json, JSON.stringify({ metadata: { name: namespace } }));
+      await clients[0]?.request("POST", "/api/v1/namespaces", json, JSON.stringify({ metadata: { name: namespace } }));
     let next = 0;
     await Promise.all(
       clients.map(async (client) => {
-        while (next < size) await client.ask("POST", pathOf(namespace), json, configMap(`c-${next++}`));
+        while (next < size) await client.request("POST", pathOf(namespace), json, configMap(`c-${next++}`));
       }),
     );
     return {};

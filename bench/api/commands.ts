@@ -4,7 +4,7 @@ import { z } from "zod";
 const operationNames = ["get", "create", "patch", "list", "churn"] as const;
 export type OperationName = (typeof operationNames)[number];
 
-export const ClientQuestion = z.discriminatedUnion("ask", [
+export const ClientCommand = z.discriminatedUnion("ask", [
   /** So many clients do one thing after the other each. */
   z.object({
     ask: z.literal("load"),
@@ -19,13 +19,13 @@ export const ClientQuestion = z.discriminatedUnion("ask", [
   z.object({ ask: z.literal("watch"), watchers: z.int().positive(), seconds: z.number().positive() }),
   z.object({ ask: z.literal("fetch"), path: z.string() }),
 ]);
-export type ClientQuestion = z.infer<typeof ClientQuestion>;
+export type ClientCommand = z.infer<typeof ClientCommand>;
 
-export const ClientAnswer = z.object({
+export const ClientResult = z.object({
   done: z.number(),
   seconds: z.number(),
   times: z.array(z.number()),
   /** Of this process. */
-  processorSeconds: z.number(),
+  cpuSeconds: z.number(),
 });
-export type ClientAnswer = z.infer<typeof ClientAnswer>;
+export type ClientResult = z.infer<typeof ClientResult>;

@@ -1,9 +1,9 @@
 /** A connection to the API as client-go has it, HTTP/2 over TLS, and no more of it than a load needs: the machine is the server's. */
 import { connect } from "node:tls";
-import { encodeHeaders } from "../../src/protocols/http2/hpack.ts";
-import { Http2Connection, type StreamOwner } from "../../src/protocols/http2/connection.ts";
-import { afterTurn, SocketBytes } from "../../src/protocols/http2/socket_duplex.ts";
 import { realClock } from "../../src/env/real/clock.ts";
+import { Http2Connection, type StreamOwner } from "../../src/protocols/http2/connection.ts";
+import { encodeHeaders } from "../../src/protocols/http2/hpack.ts";
+import { afterTurn, SocketBytes } from "../../src/protocols/http2/socket_duplex.ts";
 
 export interface Server {
   readonly port: number;
@@ -51,7 +51,7 @@ export class ApiConnection {
   }
 
   /** Resolves with the size of the answer. Rejects with what was said when the status is not 200 or 201. */
-  ask(method: string, path: string, type?: string, body?: string): Promise<number> {
+  request(method: string, path: string, type?: string, body?: string): Promise<number> {
     return new Promise((resolve, reject) => {
       const chunks: Uint8Array[] = [];
       let size = 0;

@@ -7,8 +7,8 @@ import { parseArgs } from "node:util";
 import { freePort } from "../../src/env/real/real.test_support.ts";
 import { Child } from "../child.ts";
 import { Histogram } from "../histogram.ts";
-import { anonymousMemory, type Figure, median, print, processorSeconds } from "../stats.ts";
-import { ClientAnswer, type ClientQuestion } from "./commands.ts";
+import { anonymousMemory, cpuSeconds, type Measurement, median, print } from "../stats.ts";
+import { type ClientCommand, ClientResult } from "./commands.ts";
 import { type ServerUnderLoad, startKubernetes } from "./kubernetes.ts";
 
 const usage = `Figures of the API: a node without kubelet and proxy, its store on the real disk, answers 64 clients over HTTP/2 and TLS, as client-go
@@ -41,7 +41,7 @@ const clients = 64;
 const own = join(import.meta.dirname, "..", "..");
 const kubernetes = "kubernetes";
 
-type Load = Extract<ClientQuestion, { ask: "load" | "watch" }>;
+type Load = Extract<ClientCommand, { ask: "load" | "watch" }>;
 const load = (operation: "get" | "create" | "patch" | "list" | "churn", namespace: string, more = {}): Load => ({
   ask: "load",
   operation,
@@ -105,21 +105,21 @@ async function startNode(what: string) {
   const startClient = () =>
     new Child("the clients", join(import.meta.dirname, "client.ts"), { port, authority, token });
   const total = (of: (pid: number) => number) => pids.reduce((sum, pid) => sum + of(pid), 0);
-  const used = () => total(processorSeconds);
+  const used = () => total(cpuSeconds);
   return {
     startClient,
     memory: () => total(anonymousMemory) / 1e6,
     /** By name: a rate, processor time in µs, p50 and p99 in ms. */
     async measure(client: Child, question: Load): Promise<Record<string, number>> {
       const before = used();
-      const { done, seconds, times, processorSeconds } = await client.ask(question, (text) => ClientAnswer.parse(text));
+      const { done, seconds, times, cpuSeconds } = await client.request(question, (text) => ClientResult.parse(text));
       const spread = new Histogram(times);
       return {
         "a second": done / seconds,
         p50: spread.quantile(0.5),
         p99: spread.quantile(0.99),
         processor: ((used() - before) / done) * 1e6,
-        "processor of the clients": (processorSeconds / done) * 1e6,
+        "processor of the clients": (cpuSeconds / done) * 1e6,
       };
     },
     stop,
@@ -128,9 +128,9 @@ async function startNode(what: string) {
 type Node = Awaited<ReturnType<typeof startNode>>;
 
 const fill = (client: Child, namespace: string, size: number) =>
-  client.ask({ ask: "fill", namespace, size } satisfies ClientQuestion, () => undefined);
+  client.request({ ask: "fill", namespace, size } satisfies ClientCommand, () => undefined);
 
-function inProcessFigures(checkout: string): Promise<Record<string, number>> {
+function measureInProcess(checkout: string): Promise<Record<string, number>> {
   return new Promise((resolve, reject) => {
     const child = spawn(process.execPath, [join(import.meta.dirname, "in_process.ts"), checkout], {
       stdio: ["ignore", "pipe", "inherit"],
@@ -154,7 +154,7 @@ async function compare(checkouts: readonly string[], rounds: number): Promise<vo
   for (let round = 0; round < rounds && !options["no-in-process"]; round++)
     for (const [index, checkout] of checkouts.entries())
       if (checkout !== kubernetes)
-        for (const [name, value] of Object.entries(await inProcessFigures(checkout)))
+        for (const [name, value] of Object.entries(await measureInProcess(checkout)))
           note(index, `${name}, in process`, value);
 
   const sides: { readonly node: Node; readonly client: Child }[] = [];
@@ -165,7 +165,7 @@ async function compare(checkouts: readonly string[], rounds: number): Promise<vo
     note(index, "memory (anonymous) after the start", node.memory());
     await fill(client, "default", 1000);
     for (const path of ["/openapi/v3", "/openapi/v3/api/v1", "/openapi/v3/apis/apps/v1", "/openapi/v2"])
-      await client.ask({ ask: "fetch", path } satisfies ClientQuestion, () => undefined);
+      await client.request({ ask: "fetch", path } satisfies ClientCommand, () => undefined);
     note(index, "memory with 1,000 objects more, right after OpenAPI", node.memory());
     // Bun gives pages back when it has had nothing to do for some seconds.
     await new Promise((resolve) => setTimeout(resolve, quietMs));
@@ -187,7 +187,7 @@ async function compare(checkouts: readonly string[], rounds: number): Promise<vo
   }
 
   const [mine = new Map<string, number[]>(), other] = measured;
-  const figures: Figure[] = [...mine].map(([name, values]) => ({
+  const figures: Measurement[] = [...mine].map(([name, values]) => ({
     name,
     value: median(values),
     unit: unitOf(name),
@@ -200,7 +200,7 @@ async function soak(minutes: number): Promise<void> {
   const node = await startNode(own);
   const client = node.startClient();
   await fill(client, "default", 1000);
-  const figures: Figure[] = [];
+  const figures: Measurement[] = [];
   for (let half = 1; half <= minutes * 2; half++) {
     const { "a second": rate = 0, p99 = 0 } = await node.measure(client, load("churn", "default", { seconds: 30 }));
     const name = `after ${half / 2} minutes, ${Math.round(rate * 4)} requests a second, memory`;

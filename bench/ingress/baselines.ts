@@ -1,19 +1,19 @@
 /** How others are told to do what Wherry does: TLS, HTTP/1.1 and HTTP/2, one thread, kept connections to the back end. */
-export interface PeerPlace {
+export interface BaselineSetup {
   /** A folder of its own, with tls.crt, tls.key and, for HAProxy, both in tls.pem. */
   readonly folder: string;
   readonly port: number;
   readonly backendPort: number;
 }
 
-export interface Peer {
+export interface Baseline {
   readonly name: string;
   readonly program: string;
-  config(place: PeerPlace): string;
-  command(configPath: string, place: PeerPlace): readonly string[];
+  config(place: BaselineSetup): string;
+  command(configPath: string, place: BaselineSetup): readonly string[];
 }
 
-const haproxy: Peer = {
+const haproxy: Baseline = {
   name: "HAProxy",
   program: "haproxy",
   config: ({ folder, port, backendPort }) => `
@@ -38,7 +38,7 @@ backend app
   command: (configPath) => ["-f", configPath, "-db"],
 };
 
-const nginx: Peer = {
+const nginx: Baseline = {
   name: "nginx",
   program: "nginx",
   config: ({ folder, port, backendPort }) => `
@@ -75,4 +75,4 @@ http {
   command: (configPath, { folder }) => ["-c", configPath, "-p", folder],
 };
 
-export const peers: readonly Peer[] = [haproxy, nginx];
+export const baselines: readonly Baseline[] = [haproxy, nginx];

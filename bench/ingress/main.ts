@@ -17,8 +17,8 @@ import { selfSigned } from "../../src/proxy/dataplane/http/tls/self_signed.ts";
 import { proxyState } from "../../src/proxy/state.test_support.ts";
 import type { ProxyState } from "../../src/proxy/state.ts";
 import { runBenchProxy } from "../proxy_process.ts";
-import { type Figure, median, print, processorSeconds, proportionalSetSize } from "../stats.ts";
-import { peers } from "./baselines.ts";
+import { cpuSeconds, type Measurement, median, print, proportionalSetSize } from "../stats.ts";
+import { baselines } from "./baselines.ts";
 
 const host = "shop.example";
 const page = "x".repeat(1024);
@@ -65,7 +65,7 @@ function measure(load: Load, port: number, pid: number, seconds: number, folder:
   const logPath = join(folder, "requests.log");
   rmSync(logPath, { force: true });
   const amount = load.requests === undefined ? ["-D", String(seconds)] : ["-n", String(load.requests)];
-  const before = processorSeconds(pid);
+  const before = cpuSeconds(pid);
   const { stdout, stderr } = spawnSync(
     "h2load",
     [
@@ -77,7 +77,7 @@ function measure(load: Load, port: number, pid: number, seconds: number, folder:
     ],
     { encoding: "utf8", maxBuffer: 1 << 26, timeout: (seconds + 60) * 1000 },
   );
-  const used = processorSeconds(pid) - before;
+  const used = cpuSeconds(pid) - before;
   const done = Number(/requests: \d+ total, \d+ started, \d+ done, (\d+) succeeded/.exec(stdout)?.[1]);
   const failed = Number(/(\d+) failed/.exec(stdout)?.[1]);
   if (!(done > 0) || failed > 0) throw new Error(`h2load on port ${port}: ${stdout}${stderr}`);
@@ -137,7 +137,7 @@ async function main(): Promise<void> {
   try {
     start(self[0], [self[1], "backend", String(backendPort)]);
     const targets: { name: string; port: number; pid: number }[] = [];
-    for (const peer of peers.filter(({ program }) => values.against.split(",").includes(program))) {
+    for (const peer of baselines.filter(({ program }) => values.against.split(",").includes(program))) {
       if (spawnSync(peer.program, ["-v"]).status !== 0) {
         console.log(`bench ingress: no ${peer.name} here (apt-get install ${peer.program}): its figures are left out`);
         continue;
@@ -166,7 +166,7 @@ async function main(): Promise<void> {
     targets.push({ name: "Wherry", port, pid: proxyPid });
     await new Promise<void>((resolve) => realClock.schedule(500, resolve));
 
-    const figures: Figure[] = [];
+    const figures: Measurement[] = [];
     for (const load of loads.filter(({ name }) => name.includes(values.only))) {
       const outcomes = new Map<string, Outcome[]>(targets.map(({ name }) => [name, []]));
       // Not counted: a runtime compiles what it does often.

@@ -8,10 +8,10 @@ import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { realClock } from "../../src/env/real/clock.ts";
 import { BenchNamespaces, builtExecutable, numberOption } from "../namespaces.ts";
-import { anonymousSize, type Figure, median, print, processorSeconds, proportionalSetSize } from "../stats.ts";
+import { anonymousSize, cpuSeconds, type Measurement, median, print, proportionalSetSize } from "../stats.ts";
 import { backend, type LoadKind, load, serveBackend } from "./load.ts";
-import { runRival } from "./proxies.ts";
-import { called, servicePorts } from "./services.ts";
+import { runProxy } from "./proxies.ts";
+import { servicePorts, targetServices } from "./services.ts";
 
 const [role, ...words] = process.argv.slice(2);
 const self = [process.execPath, import.meta.filename];
@@ -88,7 +88,7 @@ async function main(): Promise<void> {
   for (const others of [0, ...(withKubeProxy ? [manyServices] : [])]) {
     const nodes: BenchNamespaces[] = [];
     try {
-      const figures: Figure[] = [];
+      const figures: Measurement[] = [];
       const rival = async (name: string, command: readonly string[]) => {
         const node = await makeNode(name.slice(0, 1));
         nodes.push(node);
@@ -108,13 +108,13 @@ async function main(): Promise<void> {
       };
       const wherry = await rival("wherry", [builtExecutable, "data-plane"]);
       const targets: Target[] = [
-        { name: "Wherry, kernel", ...wherry, address: called.kernel, ports: servicePorts, pid: 0 },
-        { name: "Wherry, user space", ...wherry, address: called.relayed, ports: servicePorts },
+        { name: "Wherry, kernel", ...wherry, address: targetServices.kernel, ports: servicePorts, pid: 0 },
+        { name: "Wherry, user space", ...wherry, address: targetServices.relayed, ports: servicePorts },
         { name: "no proxy", ...wherry, ...backend, pid: 0 },
       ];
       if (withKubeProxy) {
         const { node } = await rival("kube-proxy", [kubeProxy]);
-        targets.unshift({ name: "kube-proxy", node, address: called.kernel, ports: servicePorts, pid: 0 });
+        targets.unshift({ name: "kube-proxy", node, address: targetServices.kernel, ports: servicePorts, pid: 0 });
       }
       if (others === 0 && against.includes("haproxy")) {
         const haproxy = await startHaproxy(wherry.node);
@@ -145,18 +145,18 @@ async function main(): Promise<void> {
   }
 }
 
-function measure(chosen: typeof loads, targets: readonly Target[], runs: number, seconds: number): Figure[] {
-  const figures: Figure[] = [];
+function measure(chosen: typeof loads, targets: readonly Target[], runs: number, seconds: number): Measurement[] {
+  const figures: Measurement[] = [];
   for (const { kind, name, port, streams, unit } of chosen) {
     const results = new Map<string, { rate: number[]; late: number[]; cost: number[] }>();
     for (let round = 0; round < runs; round++)
       for (const { name: target, node, address, ports, pid } of targets) {
         const number = ports[port];
         if (number === undefined) continue;
-        const before = pid > 0 ? processorSeconds(pid) : 0;
+        const before = pid > 0 ? cpuSeconds(pid) : 0;
         const said = node.ran([...self, "load", kind, address, String(number), String(streams), String(seconds)], "c");
         const [rate = Number.NaN, late = Number.NaN] = said.split(" ").map(Number);
-        const used = pid > 0 ? processorSeconds(pid) - before : 0;
+        const used = pid > 0 ? cpuSeconds(pid) - before : 0;
         const result = results.get(target) ?? { rate: [], late: [], cost: [] };
         results.set(target, result);
         result.rate.push(rate);
@@ -210,5 +210,5 @@ else if (role === "load") {
   await load(kind, address, Number(port), Number(streams), Number(seconds));
 } else if (role === "rival") {
   const [which = "", directory = "", others, rounds, ...command] = words;
-  await runRival(which, directory, Number(others), Number(rounds), command);
+  await runProxy(which, directory, Number(others), Number(rounds), command);
 } else await main();

@@ -17,7 +17,7 @@ import { FakeApi } from "../../src/sim/fake_api.ts";
 import { median, proportionalSetSize } from "../stats.ts";
 import { serveApi } from "./fake_api.ts";
 import { backend } from "./load.ts";
-import { benchObjects, called, nodeName, slice } from "./services.ts";
+import { benchObjects, nodeName, slice, targetServices } from "./services.ts";
 
 const silent: Log = { debug() {}, info() {}, warn: console.error, error: console.error, with: () => silent };
 const sleep = (ms: number) => new Promise<void>((resolve) => realClock.schedule(ms, resolve));
@@ -94,7 +94,7 @@ async function startKubeProxy(directory: string, others: number, executable: str
   process.on("exit", () => void child.kill("SIGKILL"));
   process.on("SIGTERM", () => process.exit(0));
   const giveUpMs = realClock.monotonicMs() + 120_000;
-  while (!(await answers(called.kernel))) {
+  while (!(await answers(targetServices.kernel))) {
     if (realClock.monotonicMs() > giveUpMs || child.exitCode !== null)
       throw new Error(`kube-proxy does not serve: ${said}`);
     await sleep(100);
@@ -135,12 +135,12 @@ async function measure({ replace, pids, memoryOf }: Rival, rounds: number): Prom
   const times: number[] = [];
   for (let n = 0; n < rounds; n++) {
     await replace(slice("changing", []));
-    while (await answers(called.changing)) await sleep(10);
+    while (await answers(targetServices.changing)) await sleep(10);
     // kube-proxy does nothing for a second after a change.
     await sleep(1500);
     const fromMs = realClock.monotonicMs();
     await replace(slice("changing", [backend.address]));
-    while (!(await answers(called.changing))) await sleep(2);
+    while (!(await answers(targetServices.changing))) await sleep(2);
     times.push(realClock.monotonicMs() - fromMs);
   }
   const spent = () => pids.reduce((sum, pid) => sum + processorMs(pid), 0);
@@ -154,7 +154,7 @@ async function measure({ replace, pids, memoryOf }: Rival, rounds: number): Prom
 }
 
 /** `which`: "wherry" or "kube-proxy". `command` starts the proxy. Without rounds it only serves. */
-export async function runRival(
+export async function runProxy(
   which: string,
   directory: string,
   others: number,

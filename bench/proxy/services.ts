@@ -4,7 +4,7 @@ import type { EndpointSlice } from "../../src/kinds/discovery/endpoint_slice.ts"
 import { backend } from "./load.ts";
 
 export const nodeName = "bench";
-export const called = { kernel: "10.43.0.9", relayed: "10.43.0.10", changing: "10.43.0.11" } as const;
+export const targetServices = { kernel: "10.43.0.9", relayed: "10.43.0.10", changing: "10.43.0.11" } as const;
 export const servicePorts = { reply: 80, bulk: 81, udp: 53 } as const;
 const endpointsEach = 4;
 
@@ -16,7 +16,7 @@ export interface BenchObjects {
 export function benchObjects(others: number): BenchObjects {
   const services: Service[] = [];
   const slices: EndpointSlice[] = [];
-  for (const [name, address] of Object.entries(called)) {
+  for (const [name, address] of Object.entries(targetServices)) {
     services.push(service(name, address, name === "relayed" ? { "wherry.io/retry-refused": "true" } : undefined));
     slices.push(slice(name, name === "changing" ? [] : [backend.address]));
   }

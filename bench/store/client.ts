@@ -1,8 +1,8 @@
 /** A process of clients that load a store through gRPC, by questions on stdin. */
 import { z } from "zod";
-import { answerQuestions } from "../child.ts";
-import { channelTarget } from "./grpc_target.ts";
-import { Loader, LoadQuestion } from "./loader.ts";
+import { serveCommands } from "../child.ts";
+import { grpcTarget } from "./grpc_target.ts";
+import { LoadCommand, Loader } from "./loader.ts";
 
 const Target = z.object({
   target: z
@@ -16,10 +16,10 @@ const Target = z.object({
 let where: z.infer<typeof Target>["target"];
 const loader = new Loader(async (connections) => {
   if (where === undefined) throw new Error("nobody has said what to load");
-  return channelTarget(where, connections);
+  return grpcTarget(where, connections);
 });
-await answerQuestions((question) => {
+await serveCommands((question) => {
   where = Target.parse(question).target ?? where;
-  return loader.answer(LoadQuestion.parse(question));
+  return loader.answer(LoadCommand.parse(question));
 });
 process.exit(0);

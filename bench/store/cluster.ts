@@ -7,8 +7,8 @@ import { realPki } from "../../src/env/real/pki/pki.ts";
 import { realRandom } from "../../src/env/real/random.ts";
 import { freePort } from "../../src/env/real/real.test_support.ts";
 import { Child } from "../child.ts";
-import { channelTarget, type EndpointOptions } from "./grpc_target.ts";
-import { PlaceText } from "./member_setup.ts";
+import { type EndpointOptions, grpcTarget } from "./grpc_target.ts";
+import { MemberSlotJson } from "./member_setup.ts";
 
 export interface BenchCluster extends EndpointOptions {
   readonly name: "wherry" | "etcd";
@@ -24,7 +24,7 @@ export interface Credentials {
   readonly authority: string;
   readonly certificate: string;
   readonly key: string;
-  readonly authorityFile: string;
+  readonly caFile: string;
   readonly certificateFile: string;
   readonly keyFile: string;
 }
@@ -50,7 +50,7 @@ export async function makeCredentials(directory: string): Promise<Credentials> {
     authority: authority.certificatePem,
     certificate: certificatePem,
     key: privateKeyPem,
-    authorityFile: write("authority.pem", authority.certificatePem),
+    caFile: write("authority.pem", authority.certificatePem),
     certificateFile: write("bench.pem", certificatePem),
     keyFile: write("bench-key.pem", privateKeyPem),
   };
@@ -79,9 +79,9 @@ export async function startWherry(count: number, directory: string, credentials:
       const name = `wherry-${at}`;
       const identity = await pki.createPeerIdentity(name);
       const [peerPort, port] = [await freePort(), await freePort()];
-      const place = await members[0]?.ask(
+      const place = await members[0]?.request(
         { ask: "admit", name, publicKey: identity.publicKeySha256, peerPort },
-        PlaceText.parse,
+        MemberSlotJson.parse,
       );
       const member = new Child(name, program, {
         name,
@@ -92,8 +92,9 @@ export async function startWherry(count: number, directory: string, credentials:
         face: { port, tls: { certificate, key, clientAuthority: authority } },
       });
       members.push(member);
-      await member.ask({ ask: "ready" }, nothing);
-      if (place !== undefined) await eventually(`${name} to be a voter`, () => member.ask({ ask: "promote" }, nothing));
+      await member.request({ ask: "ready" }, nothing);
+      if (place !== undefined)
+        await eventually(`${name} to be a voter`, () => member.request({ ask: "promote" }, nothing));
       endpoints.push(`https://127.0.0.1:${port}`);
     }
   } catch (error) {
@@ -109,7 +110,7 @@ export async function startWherry(count: number, directory: string, credentials:
  * loads, as a Kubernetes API server does it every five minutes, and etcd gives no room back for that.
  */
 export async function startEtcd(count: number, directory: string, credentials: Credentials): Promise<BenchCluster> {
-  const { authority, certificate, key, authorityFile, certificateFile, keyFile } = credentials;
+  const { authority, certificate, key, caFile, certificateFile, keyFile } = credentials;
   const places = await Promise.all(
     Array.from({ length: count }, async (_, at) => ({
       name: `etcd-${at + 1}`,
@@ -131,11 +132,11 @@ export async function startEtcd(count: number, directory: string, credentials: C
       "initial-cluster": cluster,
       "initial-cluster-state": "new",
       "quota-backend-bytes": String(8 * 2 ** 30),
-      "trusted-ca-file": authorityFile,
+      "trusted-ca-file": caFile,
       "cert-file": certificateFile,
       "key-file": keyFile,
       "client-cert-auth": "true",
-      "peer-trusted-ca-file": authorityFile,
+      "peer-trusted-ca-file": caFile,
       "peer-cert-file": certificateFile,
       "peer-key-file": keyFile,
       "peer-client-cert-auth": "true",
@@ -166,7 +167,7 @@ export async function startEtcd(count: number, directory: string, credentials: C
   const tls = { authority, certificate, key };
   const pids = processes.map(({ pid }) => pid ?? 0);
   try {
-    await eventually("etcd to answer", async () => (await channelTarget({ endpoints, tls }, count)).close());
+    await eventually("etcd to answer", async () => (await grpcTarget({ endpoints, tls }, count)).close());
   } catch (error) {
     await end();
     throw new Error(`etcd does not answer: ${log}`, { cause: error });

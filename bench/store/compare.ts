@@ -8,12 +8,12 @@ import { join } from "node:path";
 import { methods } from "../../src/store/etcd/protocol/services.ts";
 import { Child } from "../child.ts";
 import { Histogram } from "../histogram.ts";
-import { machineSeconds, median, processorSeconds } from "../stats.ts";
+import { cpuSeconds, hostCpuSeconds, median } from "../stats.ts";
 import { type BenchCluster, type Credentials, makeCredentials, startEtcd, startWherry } from "./cluster.ts";
 import { deviceCounter } from "./device.ts";
-import { channelTarget, openBenchChannel } from "./grpc_target.ts";
+import { grpcTarget, openBenchChannel } from "./grpc_target.ts";
 import { fillKeys, keyOf, type OperationName } from "./load.ts";
-import { LoadAnswer } from "./loader.ts";
+import { LoadReport } from "./loader.ts";
 import { type MemberMemory, memoryOf } from "./member_memory.ts";
 
 export interface CompareOptions {
@@ -193,7 +193,7 @@ class Bench {
         (side === this.#wherry ? wherry : etcd).push(measured);
       }
     for (const { loaders, cluster } of this.#sides) {
-      await Promise.all(loaders.map((loader) => loader.ask({ ask: "drop" }, nothing)));
+      await Promise.all(loaders.map((loader) => loader.request({ ask: "drop" }, nothing)));
       await compact(cluster);
     }
     const ratio = (of: (measured: Measured) => number) =>
@@ -225,7 +225,7 @@ class Bench {
     const connections = Math.min(each, Math.max(Math.ceil(each / clientsAConnection), endpoints.length));
     await Promise.all(
       loaders.slice(0, processes).map((loader, process) =>
-        loader.ask(
+        loader.request(
           {
             ask: "prepare",
             target: { endpoints, tls: cluster.tls },
@@ -266,19 +266,19 @@ async function measure(
   seconds: number,
   written: () => number,
 ): Promise<Measured> {
-  const used = () => pids.reduce((sum, pid) => sum + processorSeconds(pid), 0);
-  const [usedBefore, machineBefore, writtenBefore, from] = [used(), machineSeconds(), written(), performance.now()];
+  const used = () => pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0);
+  const [usedBefore, machineBefore, writtenBefore, from] = [used(), hostCpuSeconds(), written(), performance.now()];
   const results = await Promise.all(
-    loaders.map((loader) => loader.ask({ ask: "run", seconds }, (answer) => LoadAnswer.parse(answer))),
+    loaders.map((loader) => loader.request({ ask: "run", seconds }, (answer) => LoadReport.parse(answer))),
   );
   const tookSeconds = (performance.now() - from) / 1000;
   const serverSeconds = used() - usedBefore;
-  const machine = machineSeconds() - machineBefore;
+  const machine = hostCpuSeconds() - machineBefore;
   const writtenBytes = written() - writtenBefore;
   const times = new Histogram();
   for (const result of results) times.merge(new Histogram(result.times));
   const done = results.reduce((sum, result) => sum + result.done, 0);
-  const clientSeconds = results.reduce((sum, result) => sum + result.processorSeconds, 0);
+  const clientSeconds = results.reduce((sum, result) => sum + result.cpuSeconds, 0);
   return {
     perSecond: results.reduce((sum, result) => sum + result.done / result.seconds, 0),
     p50Ms: times.quantile(0.5),
@@ -306,13 +306,13 @@ async function* runInProcess(
     const written = deviceCounter(directory);
     for (const operation of options.operations)
       for (const clients of options.clients) {
-        await member.ask(
+        await member.request(
           { ask: "prepare", operation, clients, connections: 1, process: 0, processes: 1, keys: options.keys },
           nothing,
         );
         await measure(cluster, [member], options.warmUpSeconds, written);
         const inProcess = await measure(cluster, [member], Math.min(1, options.seconds), written);
-        await member.ask({ ask: "drop" }, nothing);
+        await member.request({ ask: "drop" }, nothing);
         await compact(cluster);
         yield { members: count, operation, clients, inProcess };
       }
@@ -323,7 +323,7 @@ async function* runInProcess(
 
 /** Each key is there once. */
 async function fill(cluster: BenchCluster, keys: number): Promise<void> {
-  const target = await channelTarget(cluster, 4);
+  const target = await grpcTarget(cluster, 4);
   await fillKeys(target, keys);
   target.close();
 }

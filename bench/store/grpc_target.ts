@@ -20,7 +20,7 @@ export function openBenchChannel(endpoints: readonly string[], tls: EndpointOpti
 }
 
 /** Through gRPC, by the client that Wherry itself uses for an external etcd. */
-export async function channelTarget({ endpoints, tls }: EndpointOptions, connections: number): Promise<Target> {
+export async function grpcTarget({ endpoints, tls }: EndpointOptions, connections: number): Promise<Target> {
   const channels = Array.from({ length: connections }, (_, at) =>
     openBenchChannel([endpoints[at % endpoints.length] ?? ""], tls),
   );

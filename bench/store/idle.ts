@@ -3,9 +3,9 @@ import { spawn } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { bytesWritten, type Figure, print, processorSeconds } from "../stats.ts";
+import { bytesWritten, cpuSeconds, type Measurement, print } from "../stats.ts";
 import { type BenchCluster, makeCredentials, startEtcd, startWherry } from "./cluster.ts";
-import { channelTarget } from "./grpc_target.ts";
+import { grpcTarget } from "./grpc_target.ts";
 import { fillKeys } from "./load.ts";
 import { memoryOf } from "./member_memory.ts";
 
@@ -22,7 +22,7 @@ export async function benchIdle(counts: readonly number[], minutes: number, json
       for (const start of [startWherry, startEtcd]) {
         const cluster = await start(count, mkdtempSync(join(directory, `${count}-`)), credentials);
         clusters.push(cluster);
-        const target = await channelTarget(cluster, 1);
+        const target = await grpcTarget(cluster, 1);
         await fillKeys(target, keys);
         target.close();
       }
@@ -35,13 +35,13 @@ export async function benchIdle(counts: readonly number[], minutes: number, json
   }
 }
 
-async function watchIdle({ name, pids }: BenchCluster, minutes: number): Promise<Figure[]> {
+async function watchIdle({ name, pids }: BenchCluster, minutes: number): Promise<Measurement[]> {
   const sum = (of: (pid: number) => number) => pids.reduce((total, pid) => total + of(pid), 0);
   const seconds = minutes * 60;
-  const [processorBefore, writtenBefore] = [sum(processorSeconds), sum(bytesWritten)];
+  const [processorBefore, writtenBefore] = [sum(cpuSeconds), sum(bytesWritten)];
   const [syncs] = await Promise.all([countSyncs(pids, seconds), Bun.sleep(seconds * 1000)]);
   const perDay = (86_400 / seconds) * (sum(bytesWritten) - writtenBefore);
-  const processor = (sum(processorSeconds) - processorBefore) / seconds / pids.length;
+  const processor = (sum(cpuSeconds) - processorBefore) / seconds / pids.length;
   const { resident, anonymous } = memoryOf(pids);
   const label = (what: string) => `${name}, ${pids.length === 1 ? "alone" : `${pids.length} members`}: ${what}`;
   return [

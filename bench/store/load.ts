@@ -29,7 +29,7 @@ export interface LoadResult {
   readonly seconds: number;
   readonly times: readonly number[];
   /** Of the process that made the load. */
-  readonly processorSeconds: number;
+  readonly cpuSeconds: number;
 }
 
 /** What a client of a store does. `client` counts from 0, `turn` from 0 for each client. Rejects when it goes wrong. */
@@ -68,7 +68,7 @@ export function endOfPrefix(prefix: Uint8Array): Uint8Array {
 }
 
 /** Runs for `seconds`; rejects with the first thing that went wrong. */
-export type Load = (seconds: number) => Promise<Omit<LoadResult, "processorSeconds">>;
+export type Load = (seconds: number) => Promise<Omit<LoadResult, "cpuSeconds">>;
 
 /** Connects, and opens what the load needs. */
 export async function prepareLoad(target: Target, request: LoadRequest): Promise<Load> {

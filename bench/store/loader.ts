@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { type Load, type LoadResult, operationNames, prepareLoad, type Target } from "./load.ts";
 
-export const LoadQuestion = z.discriminatedUnion("ask", [
+export const LoadCommand = z.discriminatedUnion("ask", [
   z.object({
     ask: z.literal("prepare"),
     operation: z.enum(operationNames),
@@ -16,14 +16,14 @@ export const LoadQuestion = z.discriminatedUnion("ask", [
   z.object({ ask: z.literal("drop") }),
 ]);
 
-export const LoadAnswer = z.object({
+export const LoadReport = z.object({
   done: z.number(),
   seconds: z.number(),
   times: z.array(z.number()),
-  processorSeconds: z.number(),
+  cpuSeconds: z.number(),
 });
 
-/** Answers `LoadQuestion`s. */
+/** Answers `LoadCommand`s. */
 export class Loader {
   readonly #open: (connections: number) => Promise<Target>;
   #target: Target | undefined;
@@ -33,7 +33,7 @@ export class Loader {
     this.#open = open;
   }
 
-  async answer(question: z.infer<typeof LoadQuestion>): Promise<unknown> {
+  async answer(question: z.infer<typeof LoadCommand>): Promise<unknown> {
     switch (question.ask) {
       case "prepare":
         this.#target?.close();
@@ -45,7 +45,7 @@ export class Loader {
         const before = process.cpuUsage();
         const result = await this.#load(question.seconds);
         const { user, system } = process.cpuUsage(before);
-        return { ...result, processorSeconds: (user + system) / 1e6 } satisfies LoadResult;
+        return { ...result, cpuSeconds: (user + system) / 1e6 } satisfies LoadResult;
       }
       case "drop":
         this.#target?.close();

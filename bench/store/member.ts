@@ -13,13 +13,13 @@ import type { Place } from "../../src/store/cluster.ts";
 import { openEmbeddedStore } from "../../src/store/embedded_store.ts";
 import { startEtcdFace } from "../../src/store/etcd/server/server.ts";
 import { idText, memberText, readIdText, readMemberText } from "../../src/store/membership/members_file.ts";
-import { answerQuestions } from "../child.ts";
-import { Loader, LoadQuestion } from "./loader.ts";
-import { MemberSetup, type PlaceText } from "./member_setup.ts";
+import { serveCommands } from "../child.ts";
+import { LoadCommand, Loader } from "./loader.ts";
+import { MemberSetup, type MemberSlotJson } from "./member_setup.ts";
 import { storeTarget } from "./store_target.ts";
 
 const Question = z.union([
-  LoadQuestion,
+  LoadCommand,
   z.object({ ask: z.literal("ready") }),
   z.object({ ask: z.literal("admit"), name: z.string(), publicKey: z.string(), peerPort: z.int() }),
   z.object({ ask: z.literal("promote") }),
@@ -32,7 +32,7 @@ const log = createLog({
   clock: realClock,
   write: (line) => void process.stderr.write(`${line}\n`),
 });
-const readPlace = ({ clusterId, memberId, members }: z.infer<typeof PlaceText>): Place => ({
+const parseMemberSlot = ({ clusterId, memberId, members }: z.infer<typeof MemberSlotJson>): Place => ({
   clusterId: readIdText(clusterId),
   memberId: readIdText(memberId),
   members: members.map(readMemberText),
@@ -50,7 +50,7 @@ const store = await openEmbeddedStore({
     publicKey: setup.identity.publicKeySha256,
     self: { name: setup.name, peerAddresses: [`127.0.0.1:${setup.peerPort}`], clientUrls: [] },
   },
-  ...(setup.place === undefined ? {} : { place: readPlace(setup.place) }),
+  ...(setup.place === undefined ? {} : { place: parseMemberSlot(setup.place) }),
 });
 const server =
   setup.face === undefined
@@ -64,7 +64,7 @@ const server =
       });
 giveBackAtRest(realClock);
 const loader = new Loader(async () => storeTarget(store));
-await answerQuestions(async (text) => {
+await serveCommands(async (text) => {
   const question = Question.parse(text);
   switch (question.ask) {
     case "ready":

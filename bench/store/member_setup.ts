@@ -3,14 +3,14 @@ import { z } from "zod";
 import { IdText, MemberText } from "../../src/store/membership/members_file.ts";
 
 /** A `Place` in JSON. */
-export const PlaceText = z.object({ clusterId: IdText, memberId: IdText, members: z.array(MemberText) });
+export const MemberSlotJson = z.object({ clusterId: IdText, memberId: IdText, members: z.array(MemberText) });
 
 export const MemberSetup = z.object({
   name: z.string(),
   directory: z.string(),
   identity: z.object({ certificatePem: z.string(), privateKeyPem: z.string(), publicKeySha256: z.string() }),
   peerPort: z.int(),
-  place: PlaceText.optional(),
+  place: MemberSlotJson.optional(),
   /** Where and how it serves gRPC. */
   face: z
     .object({ port: z.int(), tls: z.object({ certificate: z.string(), key: z.string(), clientAuthority: z.string() }) })

@@ -7,9 +7,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { freePort } from "../../src/env/real/real.test_support.ts";
 import { NodeUnderTest } from "../../test/e2e/support/node_under_test.ts";
-import { type Figure, print } from "../stats.ts";
+import { type Measurement, print } from "../stats.ts";
 import { makeCredentials, startEtcd } from "./cluster.ts";
-import { channelTarget, type EndpointOptions } from "./grpc_target.ts";
+import { type EndpointOptions, grpcTarget } from "./grpc_target.ts";
 import { fillKeys } from "./load.ts";
 import { type MemberMemory, memoryOf } from "./member_memory.ts";
 
@@ -23,7 +23,7 @@ export async function benchServers(counts: readonly number[], json: boolean): Pr
   for (const count of counts) {
     const embedded = await weighEmbedded(count);
     const external = await weighExternal(count);
-    const figures = (["resident", "anonymous"] as const).flatMap((of): Figure[] => {
+    const figures = (["resident", "anonymous"] as const).flatMap((of): Measurement[] => {
       const megabytes = (name: string, memory: number) => ({ name: `${of}: ${name}`, value: memory / 1e6, unit: "MB" });
       return [
         megabytes("a server with its store", embedded[of]),
@@ -56,9 +56,9 @@ async function weighExternal(count: number): Promise<{ readonly servers: MemberM
     const credentials = await makeCredentials(directory);
     const etcd = await startEtcd(count, directory, credentials);
     try {
-      const { authorityFile, certificateFile, keyFile } = credentials;
+      const { caFile, certificateFile, keyFile } = credentials;
       const certificates = ["--datastore-certfile", certificateFile, "--datastore-keyfile", keyFile];
-      const datastore = ["--datastore-endpoint", etcd.endpoints.join(","), "--datastore-cafile", authorityFile];
+      const datastore = ["--datastore-endpoint", etcd.endpoints.join(","), "--datastore-cafile", caFile];
       return await withServers(count, [...datastore, ...certificates], async (servers) => {
         await fill(etcd);
         return { servers: memoryOf(servers.map(({ pid }) => pid)), etcd: memoryOf(etcd.pids) };
@@ -101,7 +101,7 @@ async function withServers<Result>(
 
 /** Keys written once, then rest. */
 async function fill(endpoints: EndpointOptions): Promise<void> {
-  const target = await channelTarget(endpoints, 1);
+  const target = await grpcTarget(endpoints, 1);
   try {
     // Not below /registry: the servers would read them as objects.
     await fillKeys(target, keys, (at) => encoder.encode(`/bench/key-${String(at).padStart(8, "0")}`));
