@@ -10,9 +10,9 @@ import { gzipSync } from "node:zlib";
 import type { Browser, BrowserContext } from "playwright-core";
 import { installMissing } from "../scripts/docker.ts";
 import { bundleConsole } from "../src/server/process/bundled_console.ts";
-import { browserMachine, browserOn } from "../test/e2e/support/browser_host.ts";
+import { browserHost, browserOn } from "../test/e2e/support/browser_host.ts";
 import { eventually } from "../test/e2e/support/command.ts";
-import { EngineInNamespace, Wharf } from "../test/e2e/support/docker_in_namespace.ts";
+import { DockerInNamespace, TestNetwork } from "../test/e2e/support/docker_in_namespace.ts";
 
 const { values } = parseArgs({
   options: { minutes: { type: "string", default: "60" }, "no-phone": { type: "boolean" } },
@@ -157,14 +157,14 @@ let ending: Promise<void> | undefined;
 const end = () => (ending ??= cleanup.disposeAsync());
 await using _ = { [Symbol.asyncDispose]: end };
 for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => void end().finally(() => process.exit(130)));
-const wharf = cleanup.adopt(await Wharf.create("wherry-b-wharf"), (made) => made.destroy());
-const server = cleanup.adopt(await EngineInNamespace.create("wherry-b1", { address: "192.0.2.11", wharf }), (made) =>
+const wharf = cleanup.adopt(await TestNetwork.create("wherry-b-wharf"), (made) => made.destroy());
+const server = cleanup.adopt(await DockerInNamespace.create("wherry-b1", { address: "192.0.2.11", wharf }), (made) =>
   made.destroy(),
 );
 await server.startEngine();
 await server.importImage("busybox:1.36");
 await server.startNode();
-const machine = cleanup.adopt(await browserMachine("wherry-b-browser", wharf), (made) => made.destroy());
+const machine = cleanup.adopt(await browserHost("wherry-b-browser", wharf), (made) => made.destroy());
 const browser = cleanup.adopt(await browserOn(machine.name), (made) => made.close());
 const context = await browser.newContext({ ignoreHTTPSErrors: true, viewport: { width: 1280, height: 900 } });
 const entrance = await context.newPage();

@@ -30,7 +30,7 @@ export function classify(path: string, source: string): TestFile {
     path,
     kind,
     hasProperties: /from "fast-check"/.test(source),
-    isIsolated: /\bEngineInNamespace\b/.test(source) && !/\bNodeUnderTest\b/.test(source),
+    isIsolated: /\bDockerInNamespace\b/.test(source) && !/\bNodeUnderTest\b/.test(source),
   };
 }
 

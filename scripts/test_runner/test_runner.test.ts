@@ -63,7 +63,7 @@ test("test files are found in any directory except generated ones", () => {
 
 test("an end-to-end file that may use the host's network is not isolated", () => {
   const isIsolated = (source: string) => classify("e2e/a.test.ts", source).isIsolated;
-  expect(["EngineInNamespace", "EngineInNamespace NodeUnderTest", ""].map(isIsolated)).toEqual([true, false, false]);
+  expect(["DockerInNamespace", "DockerInNamespace NodeUnderTest", ""].map(isIsolated)).toEqual([true, false, false]);
 });
 
 test("property tests have a fixed seed", () => {

@@ -7,14 +7,14 @@ import { join } from "node:path";
 import { type Release, stockTool } from "../../scripts/stock_kubectl.ts";
 import { eventually } from "./support/command.ts";
 import { loadDatabaseImages } from "./support/database_images.ts";
-import { EngineInNamespace, Wharf } from "./support/docker_in_namespace.ts";
+import { DockerInNamespace, TestNetwork } from "./support/docker_in_namespace.ts";
 import { programImage } from "./support/program_image.ts";
 
 setDefaultTimeout(400_000);
 
 const chart = join(import.meta.dirname, "..", "fixtures", "shop");
-let wharf: Wharf;
-const machines: EngineInNamespace[] = [];
+let wharf: TestNetwork;
+const machines: DockerInNamespace[] = [];
 const first = () => {
   const [machine] = machines;
   if (machine === undefined) throw new Error("there is no machine");
@@ -68,9 +68,9 @@ const order = async (what: string) => {
 
 beforeAll(async () => {
   await Promise.all([loadDatabaseImages(), programImage("shop_program")]);
-  wharf = await Wharf.create("wherry-shop");
+  wharf = await TestNetwork.create("wherry-shop");
   for (const number of [1, 2, 3])
-    machines.push(await EngineInNamespace.create(`wherry-s${number}`, { address: `192.0.2.1${number}`, wharf }));
+    machines.push(await DockerInNamespace.create(`wherry-s${number}`, { address: `192.0.2.1${number}`, wharf }));
   await Promise.all(machines.map((machine) => machine.startEngine()));
   for (const machine of machines)
     for (const image of ["busybox:latest", "postgres:test", "redis:test", "wherry-shop-program:latest"])

@@ -1,14 +1,14 @@
 /** A program on Node that uses @kubernetes/client-node as its documents say: list, watch, informer, server-side apply, exec. */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
-import { EngineInNamespace } from "./support/docker_in_namespace.ts";
+import { DockerInNamespace } from "./support/docker_in_namespace.ts";
 
 setDefaultTimeout(120_000);
 
-let machine: EngineInNamespace;
+let machine: DockerInNamespace;
 
 beforeAll(async () => {
-  machine = await EngineInNamespace.create("client-node");
+  machine = await DockerInNamespace.create("client-node");
   await machine.startEngine();
   await machine.importImage("busybox:latest");
   await machine.startNode();

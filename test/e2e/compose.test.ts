@@ -4,8 +4,8 @@ import { cp } from "node:fs/promises";
 import { join } from "node:path";
 import { capture } from "./support/command.ts";
 import { loadDatabaseImages } from "./support/database_images.ts";
-import { EngineInNamespace } from "./support/docker_in_namespace.ts";
-import { Operator } from "./support/user_shell.ts";
+import { DockerInNamespace } from "./support/docker_in_namespace.ts";
+import { UserShell } from "./support/user_shell.ts";
 
 setDefaultTimeout(900_000);
 
@@ -19,19 +19,19 @@ const applying = {
 type Project = keyof typeof applying;
 const projects = Object.keys(applying) as Project[];
 
-let machine: EngineInNamespace;
-let operator: Operator;
-const inFolder = (project: Project) => ({ cwd: join(machine.directory, "projects", project) });
+let machine: DockerInNamespace;
+let operator: UserShell;
+const inProject = (project: Project) => ({ cwd: join(machine.directory, "projects", project) });
 const page = (port: number, path = "") => `curl -fsS --max-time 5 http://192.0.2.10:${port}/${path}`;
 const changesIn = (out: string) => out.split("\n").filter((line) => / (created|configured)$/.test(line));
 const podsOf = (words: string) => operator.run(`wherry get pods ${words} -o name`);
 
 beforeAll(async () => {
   if ((await capture("docker", ["image", "inspect", "postgres:test"])).code !== 0) await loadDatabaseImages();
-  machine = await EngineInNamespace.create("wherry-compose");
+  machine = await DockerInNamespace.create("wherry-compose");
   await machine.startEngine();
   for (const image of ["nginx:1.27", "busybox:1.36", "postgres:test"]) await machine.importImage(image);
-  operator = await Operator.at(machine);
+  operator = await UserShell.at(machine);
   await operator.startNode();
   await cp(join(import.meta.dirname, "..", "fixtures", "compose"), join(machine.directory, "projects"), {
     recursive: true,
@@ -42,7 +42,7 @@ beforeAll(async () => {
 afterAll(() => machine?.destroy(), 400_000);
 
 test("five projects are applied, and what has no meaning is named", async () => {
-  const results = await Promise.all(projects.map((project) => operator.try(applying[project], inFolder(project))));
+  const results = await Promise.all(projects.map((project) => operator.try(applying[project], inProject(project))));
   for (const result of results) expect(result).toMatchObject({ code: 0 });
   expect(results[1]?.stdout).toMatch(/db created\njob.batch\/migrate created\ndeployment.apps\/web created\n$/);
   expect(results[2]?.stderr).toContain("note: services.my_api.deploy.update_config has no meaning here: ");
@@ -69,7 +69,7 @@ test("files are laid over each other, variables come as they were written, and a
     expect(variables).toContain(one);
   expect(variables.filter((one) => one.startsWith("APP_"))).toEqual([]);
   expect(await podsOf("-n layers")).not.toContain("tools");
-  const out = await operator.run(`${applying.layers} --profile tools`, inFolder("layers"));
+  const out = await operator.run(`${applying.layers} --profile tools`, inProject("layers"));
   expect(changesIn(out).join()).toMatch(/^([\w.]+\/tools(-published)? created,?){3}$/);
   await operator.until(page(8085), "HOSTNAME=tools-");
 });
@@ -78,21 +78,21 @@ test("applied again nothing changes, and no pod is made anew", async () => {
   await operator.until(page(8086), "built with one");
   const before = await podsOf("-A");
   for (const project of projects)
-    expect(changesIn(await operator.run(applying[project], inFolder(project)))).toEqual([]);
+    expect(changesIn(await operator.run(applying[project], inProject(project)))).toEqual([]);
   expect(await podsOf("-A")).toBe(before);
 });
 
 test("what changed changes, and nothing else: a file, a variable, an image that is built", async () => {
   const others = () => podsOf("-A -l 'app.kubernetes.io/name in (db,migrate,front,my-api,tools)'");
   const before = await others();
-  const site = await operator.run(`sed -i s/first/second/ nginx.conf; ${applying.site}`, inFolder("site"));
+  const site = await operator.run(`sed -i s/first/second/ nginx.conf; ${applying.site}`, inProject("site"));
   expect(changesIn(site)).toEqual([
     expect.stringMatching(/^configmap.* configured$/),
     "deployment.apps/web configured",
   ]);
-  const layers = await operator.run(`GREETING=night ${applying.layers} --profile tools`, inFolder("layers"));
+  const layers = await operator.run(`GREETING=night ${applying.layers} --profile tools`, inProject("layers"));
   expect(changesIn(layers)).toEqual(["deployment.apps/app configured"]);
-  await operator.run(`WORD=two ${applying.built}`, inFolder("built"));
+  await operator.run(`WORD=two ${applying.built}`, inProject("built"));
   await operator.until(page(8081, "edition"), "second");
   await operator.until(page(8084), "GREETING=night");
   await operator.until(page(8086), "built with two");
@@ -100,11 +100,11 @@ test("what changed changes, and nothing else: a file, a variable, an image that 
 });
 
 test("a migration that fails leaves the shop as it was, and is told at once", async () => {
-  const { code, stdout, stderr } = await operator.try(`MIGRATION=nonsense ${applying.shop}`, inFolder("shop"));
+  const { code, stdout, stderr } = await operator.try(`MIGRATION=nonsense ${applying.shop}`, inProject("shop"));
   expect([code, stderr]).toEqual([1, expect.stringContaining("migrate has failed: wherry why migrate -n shop")]);
   expect(stdout).not.toContain("deployment.apps/web");
   expect(await operator.run("wherry why migrate -n shop || true")).toContain('syntax error at or near "nonsense"');
-  await operator.run(`MIGRATION="insert into goods values ('sail')" ${applying.shop}`, inFolder("shop"));
+  await operator.run(`MIGRATION="insert into goods values ('sail')" ${applying.shop}`, inProject("shop"));
   expect(await operator.run(page(8082, "cgi-bin/goods"))).toBe("oar\nsail\n");
 });
 
@@ -113,12 +113,12 @@ const left = (project: Project) =>
 
 test("delete asks about volumes: after a no the data are there again, after a yes they are gone", async () => {
   const deleting = "wherry delete -n shop -f compose.yaml";
-  const { stdout } = await operator.answering(deleting, "no\n", inFolder("shop"));
+  const { stdout } = await operator.answering(deleting, "no\n", inProject("shop"));
   expect(stdout).toContain("Delete the volumes too, with all that is in them (data)? (yes/no)");
   await operator.until(left("shop"), /^persistentvolumeclaim\/data\n$/);
-  await operator.run(applying.shop, inFolder("shop"));
+  await operator.run(applying.shop, inProject("shop"));
   await operator.until(page(8082, "cgi-bin/goods"), "oar\nsail\n");
-  expect(await operator.answering(deleting, "yes\n", inFolder("shop"))).toMatchObject({ code: 0 });
+  expect(await operator.answering(deleting, "yes\n", inProject("shop"))).toMatchObject({ code: 0 });
   await operator.until(left("shop"), /^$/);
   await operator.until("ls data/storage", /^$/);
 });
@@ -136,15 +136,15 @@ test("data under an image's VOLUME starts with the image's files, survives a cha
 
 test("delete removes all that a project made, of every profile, and nothing else", async () => {
   await operator.run("wherry create configmap by-hand -n site");
-  for (const project of projects) await operator.run(`wherry delete -n ${project} -f compose.yaml`, inFolder(project));
+  for (const project of projects) await operator.run(`wherry delete -n ${project} -f compose.yaml`, inProject(project));
   for (const project of projects)
     await operator.until(left(project), project === "site" ? /^configmap\/by-hand\n$/ : /^$/);
   await operator.until("docker ps --quiet", /^$/);
-  expect(await operator.run("cat html/index.html", inFolder("site"))).toBe("Ahoy from a folder\n");
+  expect(await operator.run("cat html/index.html", inProject("site"))).toBe("Ahoy from a folder\n");
 });
 
 test("uninstall leaves no container, link, rule or file of the node; what was in volumes stays", async () => {
-  await operator.run(`${applying.shop}; wherry rollout status deployment/web -n shop`, inFolder("shop"));
+  await operator.run(`${applying.shop}; wherry rollout status deployment/web -n shop`, inProject("shop"));
   await machine.stopNode("SIGTERM");
   expect((await operator.answering("wherry uninstall --data-dir data", "no\n")).stdout).toContain(
     "Nothing was removed",

@@ -11,10 +11,10 @@ import { realClock } from "../../src/env/real/clock.ts";
 import { realPki } from "../../src/env/real/pki/pki.ts";
 import { realRandom } from "../../src/env/real/random.ts";
 import type { Course } from "../../src/kinds/metrics/outlook.ts";
-import { type BrowserMachine, browserMachine, browserOn } from "./support/browser_host.ts";
+import { type BrowserHost, browserHost, browserOn } from "./support/browser_host.ts";
 import { eventually } from "./support/command.ts";
 import { boat, consoleObjects, markup, markupName } from "./support/console_objects.ts";
-import { EngineInNamespace, Wharf } from "./support/docker_in_namespace.ts";
+import { DockerInNamespace, TestNetwork } from "./support/docker_in_namespace.ts";
 import { stockKubectl } from "./support/node_under_test.ts";
 
 setDefaultTimeout(600_000);
@@ -71,12 +71,12 @@ const test = (name: string, steps: () => Promise<void>) =>
   testWith.skipIf(installed === null)(`${name} (needs chromium)`, () => told(steps));
 
 const home = "https://192.0.2.11:6443/console/";
-const servers: EngineInNamespace[] = [];
-let first: EngineInNamespace;
+const servers: DockerInNamespace[] = [];
+let first: DockerInNamespace;
 let firstFlags: readonly string[];
-let wharf: Wharf;
+let wharf: TestNetwork;
 let issuer: ChildProcess;
-let machine: BrowserMachine;
+let machine: BrowserHost;
 let browser: Browser;
 let page: Page;
 
@@ -115,10 +115,10 @@ async function signedIn(token: string): Promise<Page> {
 
 beforeAll(async () => {
   if (installed === null) return;
-  wharf = await Wharf.create("wherry-c-wharf");
+  wharf = await TestNetwork.create("wherry-c-wharf");
   for (const number of [1, 2, 3])
-    servers.push(await EngineInNamespace.create(`wherry-c${number}`, { address: `192.0.2.1${number}`, wharf }));
-  [first] = servers as [EngineInNamespace];
+    servers.push(await DockerInNamespace.create(`wherry-c${number}`, { address: `192.0.2.1${number}`, wharf }));
+  [first] = servers as [DockerInNamespace];
   const program = [process.execPath, join(import.meta.dirname, "programs", "oidc_issuer.ts"), "9443", first.directory];
   issuer = spawn("nsenter", [`--net=/var/run/netns/${first.name}`, ...program], { stdio: "inherit" });
   await Promise.all(servers.map((server) => server.startEngine()));
@@ -137,7 +137,7 @@ beforeAll(async () => {
   await apply(...consoleObjects(first.name));
   for (const app of ["deployment/web", "statefulset/shop"])
     await until(app, async () => (await field(app, ".status.readyReplicas")) === "1");
-  machine = await browserMachine("wherry-c-browser", wharf);
+  machine = await browserHost("wherry-c-browser", wharf);
   browser = await browserOn(machine.name);
   page = await newPage();
   await told(async () => {

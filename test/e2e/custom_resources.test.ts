@@ -3,12 +3,12 @@ import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "
 import { join } from "node:path";
 import { type Release, stockTool } from "../../scripts/stock_kubectl.ts";
 import { eventually } from "./support/command.ts";
-import { EngineInNamespace } from "./support/docker_in_namespace.ts";
+import { DockerInNamespace } from "./support/docker_in_namespace.ts";
 
 setDefaultTimeout(60_000);
 
 const definition = join(import.meta.dirname, "..", "fixtures", "wherries.yaml");
-let machine: EngineInNamespace;
+let machine: DockerInNamespace;
 
 const start = async () => {
   await machine.startNode({ withoutReady: true, flags: ["--disable", "kubelet,proxy"] });
@@ -16,7 +16,7 @@ const start = async () => {
 };
 
 beforeAll(async () => {
-  machine = await EngineInNamespace.create("wherry-custom");
+  machine = await DockerInNamespace.create("wherry-custom");
   await start();
 }, 400_000);
 

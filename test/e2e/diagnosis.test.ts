@@ -8,30 +8,30 @@ import { realClock } from "../../src/env/real/clock.ts";
 import { realPki } from "../../src/env/real/pki/pki.ts";
 import { realRandom } from "../../src/env/real/random.ts";
 import { must } from "./support/command.ts";
-import { EngineInNamespace, Wharf } from "./support/docker_in_namespace.ts";
+import { DockerInNamespace, TestNetwork } from "./support/docker_in_namespace.ts";
 import { executable } from "./support/node_under_test.ts";
-import { ServersBeside } from "./support/sshd_and_registry.ts";
-import { Operator } from "./support/user_shell.ts";
+import { SshdAndRegistry } from "./support/sshd_and_registry.ts";
+import { UserShell } from "./support/user_shell.ts";
 
 setDefaultTimeout(900_000);
 
-let wharf: Wharf;
-let beside: ServersBeside;
-let first: EngineInNamespace;
-let second: EngineInNamespace;
-let third: EngineInNamespace;
-let operator: Operator;
+let wharf: TestNetwork;
+let beside: SshdAndRegistry;
+let first: DockerInNamespace;
+let second: DockerInNamespace;
+let third: DockerInNamespace;
+let operator: UserShell;
 let joining: string[];
 
 const show = (text: string) => process.env.WHERRY_SHOW && console.log(text);
 const broken = join(import.meta.dirname, "..", "fixtures", "broken_applications.yaml");
 
 beforeAll(async () => {
-  wharf = await Wharf.create("wherry-dock");
-  beside = await ServersBeside.create();
-  first = await EngineInNamespace.create("wherry-d1", { address: "192.0.2.11", wharf });
-  second = await EngineInNamespace.create("wherry-d2", { address: "192.0.2.12", wharf });
-  third = await EngineInNamespace.create("wherry-d3", { address: "192.0.2.13", wharf });
+  wharf = await TestNetwork.create("wherry-dock");
+  beside = await SshdAndRegistry.create();
+  first = await DockerInNamespace.create("wherry-d1", { address: "192.0.2.11", wharf });
+  second = await DockerInNamespace.create("wherry-d2", { address: "192.0.2.12", wharf });
+  third = await DockerInNamespace.create("wherry-d3", { address: "192.0.2.13", wharf });
   // A disk that can be filled.
   await must("mount", [
     "-t",
@@ -42,11 +42,11 @@ beforeAll(async () => {
     join(first.directory, "data"),
   ]);
   await Promise.all([first.startEngine(), second.startEngine()]);
-  operator = await Operator.at(first);
+  operator = await UserShell.at(first);
   await Promise.all([first.importImage("busybox:1.36"), second.importImage("busybox:1.36"), operator.startNode()]);
   await beside.registry(operator, 5000);
   joining = ["--server", "https://192.0.2.11:6443", "--token", (await operator.run("wherry token create")).trim()];
-  await (await Operator.at(second)).startNode(joining);
+  await (await UserShell.at(second)).startNode(joining);
   await operator.run(`wherry apply -f ${broken}`);
 }, 900_000);
 
@@ -97,7 +97,7 @@ describe("doctor finds", () => {
     await found("the cluster is not backed up");
     await found("the cluster has an even number of voting members \\(2\\)");
     const witness = [executable, "witness", "--data-dir", join(third.directory, "data"), ...joining];
-    await beside.listening(await Operator.at(third), 2380, witness);
+    await beside.listening(await UserShell.at(third), 2380, witness);
     await operator.until("wherry doctor", /^(?![\s\S]*even\s+number\s+of\s+voting)[\s\S]*Checked the cluster/);
   });
 

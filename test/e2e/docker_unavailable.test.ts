@@ -4,14 +4,14 @@
  */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { eventually } from "./support/command.ts";
-import { EngineInNamespace } from "./support/docker_in_namespace.ts";
+import { DockerInNamespace } from "./support/docker_in_namespace.ts";
 
 setDefaultTimeout(120_000);
 
-let machine: EngineInNamespace;
+let machine: DockerInNamespace;
 
 beforeAll(async () => {
-  machine = await EngineInNamespace.create("wherry-away");
+  machine = await DockerInNamespace.create("wherry-away");
 }, 400_000);
 
 afterAll(async () => {

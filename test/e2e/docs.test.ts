@@ -9,9 +9,9 @@ import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdir, readFile, writeFile } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { installMissing } from "../../scripts/docker.ts";
-import { EngineInNamespace } from "./support/docker_in_namespace.ts";
+import { DockerInNamespace } from "./support/docker_in_namespace.ts";
 import { root } from "./support/node_under_test.ts";
-import { Operator } from "./support/user_shell.ts";
+import { UserShell } from "./support/user_shell.ts";
 
 setDefaultTimeout(900_000);
 
@@ -47,15 +47,15 @@ function commandOf(text: string): Step {
   return lines.length === 0 ? { run } : { run, prints: new RegExp(`^${patterns.join("$[\\s\\S]*^")}$`, "m") };
 }
 
-let machine: EngineInNamespace;
-let operator: Operator;
+let machine: DockerInNamespace;
+let operator: UserShell;
 
 beforeAll(async () => {
   installMissing({ openssl: "openssl", curl: "curl" }, console.error);
-  machine = await EngineInNamespace.create("wherry-pages");
+  machine = await DockerInNamespace.create("wherry-pages");
   await machine.startEngine();
   for (const image of ["nginx:1.27", "busybox:1.36"]) await machine.importImage(image);
-  operator = await Operator.at(machine);
+  operator = await UserShell.at(machine);
   await operator.startNode();
 }, 900_000);
 

@@ -2,17 +2,17 @@
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
 import { type Release, stockTool } from "../../scripts/stock_kubectl.ts";
-import { EngineInNamespace } from "./support/docker_in_namespace.ts";
+import { DockerInNamespace } from "./support/docker_in_namespace.ts";
 
 setDefaultTimeout(180_000);
 
 const chart = join(import.meta.dirname, "..", "fixtures", "ferry");
 /** Its workloads have images that are not there. */
 const popular = join(import.meta.dirname, "..", "fixtures", "harbour");
-let machine: EngineInNamespace;
+let machine: DockerInNamespace;
 
 beforeAll(async () => {
-  machine = await EngineInNamespace.create("helm");
+  machine = await DockerInNamespace.create("helm");
   await machine.startEngine();
   for (const image of ["busybox:latest", "nginx:latest"]) await machine.importImage(image);
   await machine.startNode();

@@ -1,30 +1,30 @@
 /** How images come to nodes: from a laptop by a real sshd, from each other, and from real registries. Two servers and the laptop, each with an Engine. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { EngineInNamespace, Wharf } from "./support/docker_in_namespace.ts";
-import { registryLogin, ServersBeside } from "./support/sshd_and_registry.ts";
-import { Operator } from "./support/user_shell.ts";
+import { DockerInNamespace, TestNetwork } from "./support/docker_in_namespace.ts";
+import { registryLogin, SshdAndRegistry } from "./support/sshd_and_registry.ts";
+import { UserShell } from "./support/user_shell.ts";
 
 setDefaultTimeout(900_000);
 
-let wharf: Wharf;
-let beside: ServersBeside;
-const machines: EngineInNamespace[] = [];
-let first: Operator;
-let second: Operator;
-let laptop: Operator;
+let wharf: TestNetwork;
+let beside: SshdAndRegistry;
+const machines: DockerInNamespace[] = [];
+let first: UserShell;
+let second: UserShell;
+let laptop: UserShell;
 let secondRegistry: { log(): Promise<string> };
 const [open, closed] = ["127.0.0.1:5000", "127.0.0.1:5001"];
 
-async function operatorOf(name: string, address: string, more = {}): Promise<Operator> {
-  const machine = await EngineInNamespace.create(name, { address, wharf });
+async function operatorOf(name: string, address: string, more = {}): Promise<UserShell> {
+  const machine = await DockerInNamespace.create(name, { address, wharf });
   machines.push(machine);
   await machine.startEngine();
-  return Operator.at(machine, more);
+  return UserShell.at(machine, more);
 }
 
 beforeAll(async () => {
-  wharf = await Wharf.create("wherry-quay");
-  beside = await ServersBeside.create();
+  wharf = await TestNetwork.create("wherry-quay");
+  beside = await SshdAndRegistry.create();
   [first, second, laptop] = await Promise.all([
     operatorOf("wherry-i1", "192.0.2.11"),
     operatorOf("wherry-i2", "192.0.2.12"),
@@ -53,7 +53,7 @@ const build = (image: string, words: string, base = "busybox:1.36") =>
   );
 
 /** A pod that says which edition it has, and ends. */
-function start(name: string, on: Operator, image: string, imagePullPolicy = "IfNotPresent", more = {}) {
+function start(name: string, on: UserShell, image: string, imagePullPolicy = "IfNotPresent", more = {}) {
   const containers = [{ name: "main", image, imagePullPolicy, command: ["cat", "/edition"] }];
   const spec = { nodeName: on.machine.name, restartPolicy: "Never", containers, ...more };
   const input = JSON.stringify({ apiVersion: "v1", kind: "Pod", metadata: { name }, spec });

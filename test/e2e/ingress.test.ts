@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { capture, eventually, must } from "./support/command.ts";
-import { EngineInNamespace, Wharf } from "./support/docker_in_namespace.ts";
+import { DockerInNamespace, TestNetwork } from "./support/docker_in_namespace.ts";
 import { root } from "./support/node_under_test.ts";
 
 setDefaultTimeout(400_000);
@@ -20,12 +20,12 @@ const addresses = ["192.0.2.11", "192.0.2.12", "192.0.2.13"];
 const pooled = { local: "192.0.2.100", cluster: "192.0.2.101" };
 const flags = ["--load-balancer-pool", "192.0.2.100-192.0.2.103"];
 
-let wharf: Wharf;
+let wharf: TestNetwork;
 let folder: string;
-const machines: EngineInNamespace[] = [];
+const machines: DockerInNamespace[] = [];
 const children: ChildProcess[] = [];
 
-function machine(at: number): EngineInNamespace {
+function machine(at: number): DockerInNamespace {
   const found = machines[at];
   if (found === undefined) throw new Error(`machine ${at} is not there`);
   return found;
@@ -161,12 +161,12 @@ const guestGets = async (url: string) => {
   const { stdout, stderr } = await machine(0).kubectl(["exec", "guest", "--", ...wget]);
   return stdout + stderr;
 };
-const proxyPid = async ({ directory }: EngineInNamespace) =>
+const proxyPid = async ({ directory }: DockerInNamespace) =>
   Number.parseInt(await readFile(join(directory, "data/proxy/proxy.pid"), "utf8"), 10);
 const isRunning = async (pid: number) =>
   /^State:\s+[^Z\s]/m.test(await readFile(`/proc/${pid}/status`, "utf8").catch(() => ""));
 
-async function start(one: EngineInNamespace, more: readonly string[] = [], program?: readonly string[]) {
+async function start(one: DockerInNamespace, more: readonly string[] = [], program?: readonly string[]) {
   await one.startNode({ flags: [...flags, ...more], withoutReady: true, ...(program ? { program } : {}) });
   await comes(/^ok$/, async () => (await one.kubectl(["get", "--raw", "/readyz"])).stdout);
 }
@@ -180,10 +180,10 @@ beforeAll(async () => {
     const subject = ["-subj", `/CN=${name}`, "-addext", `subjectAltName=DNS:${name}.example.com`];
     await must("openssl", ["req", "-x509", ...key, ...subject, "-out", `${name}.crt`], { cwd: folder });
   }
-  wharf = await Wharf.create("wherry-way");
+  wharf = await TestNetwork.create("wherry-way");
   await wharf.inside("ip", "address", "add", `${client}/24`, "dev", "wharf0");
   for (const [at, address] of addresses.entries())
-    machines.push(await EngineInNamespace.create(`wherry-way${at + 1}`, { address, wharf }));
+    machines.push(await DockerInNamespace.create(`wherry-way${at + 1}`, { address, wharf }));
   await Promise.all(machines.map((one) => one.startEngine()));
   for (const one of machines) for (const image of ["nginx:1.27", "busybox:1.36"]) await one.importImage(image);
   const serve = `Bun.serve({ hostname: "0.0.0.0", port: 80, fetch: () => new Response("the machine's own") })`;
@@ -342,7 +342,7 @@ describe("the way in", () => {
   });
 
   test("when the node is lost that answers for an address, another one does, and leads to the pods that are left", async () => {
-    const hasIt = async (one: EngineInNamespace) => (await one.inside("ip", "address")).includes(`${pooled.cluster}/`);
+    const hasIt = async (one: DockerInNamespace) => (await one.inside("ip", "address")).includes(`${pooled.cluster}/`);
     const holder = await eventually("one node with the address", async () => {
       const have = await Promise.all(machines.map(hasIt));
       return have.filter(Boolean).length === 1 && machine(have.indexOf(true));

@@ -8,14 +8,14 @@ import { join } from "node:path";
 import { type Release, stockTool } from "../../scripts/stock_kubectl.ts";
 import type { CommandResult } from "./support/command.ts";
 import { eventually } from "./support/command.ts";
-import { EngineInNamespace } from "./support/docker_in_namespace.ts";
+import { DockerInNamespace } from "./support/docker_in_namespace.ts";
 
 setDefaultTimeout(120_000);
 
-let machine: EngineInNamespace;
+let machine: DockerInNamespace;
 
 beforeAll(async () => {
-  machine = await EngineInNamespace.create("kubectl");
+  machine = await DockerInNamespace.create("kubectl");
   await machine.startEngine();
   for (const image of ["busybox:latest", "nginx:latest"]) await machine.importImage(image);
   await machine.startNode();

@@ -1,18 +1,18 @@
 /** What a program finds in its pod on a real Engine, and what its status and logs say of it: each as under Kubernetes' kubelet. */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
-import { EngineInNamespace } from "./support/docker_in_namespace.ts";
-import { Operator } from "./support/user_shell.ts";
+import { DockerInNamespace } from "./support/docker_in_namespace.ts";
+import { UserShell } from "./support/user_shell.ts";
 
 setDefaultTimeout(400_000);
 
-let machine: EngineInNamespace;
-let operator: Operator;
+let machine: DockerInNamespace;
+let operator: UserShell;
 
 beforeAll(async () => {
-  machine = await EngineInNamespace.create("wherry-details");
+  machine = await DockerInNamespace.create("wherry-details");
   await machine.startEngine();
   await machine.importImage("busybox:1.36");
-  operator = await Operator.at(machine);
+  operator = await UserShell.at(machine);
   await operator.startNode();
   await operator.until("kubectl get serviceaccount default", "default");
 });

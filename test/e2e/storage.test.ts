@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { eventually, must } from "./support/command.ts";
-import { EngineInNamespace } from "./support/docker_in_namespace.ts";
+import { DockerInNamespace } from "./support/docker_in_namespace.ts";
 
 setDefaultTimeout(180_000);
 
@@ -31,7 +31,7 @@ spec:
     spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
 `;
 
-let machine: EngineInNamespace;
+let machine: DockerInNamespace;
 const kubectl = async (...args: string[]) => {
   const { code, stdout, stderr } = await machine.kubectl(args);
   if (code !== 0) throw new Error(`kubectl ${args.join(" ")}: ${stderr}`);
@@ -41,7 +41,7 @@ const starts = async () =>
   (await machine.kubectl(["exec", "db-0", "--", "cat", "/data/log"])).stdout.split("\n").length - 1;
 
 beforeAll(async () => {
-  machine = await EngineInNamespace.create("wherry-storage");
+  machine = await DockerInNamespace.create("wherry-storage");
   await machine.startEngine();
   await machine.importImage("busybox:latest");
   await machine.startNode();

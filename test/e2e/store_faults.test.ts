@@ -1,13 +1,13 @@
 /** Members of the store as real processes, killed, stopped and cut off under load; `bun run faults --minutes M` runs it for longer. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { Violation } from "../../src/sim/violation.ts";
-import type { Breakage } from "../integration/store_faults/protocol.ts";
+import type { InjectedBug } from "../integration/store_faults/protocol.ts";
 import { runFaults } from "../integration/store_faults/workload.ts";
 
 setDefaultTimeout(400_000);
 
 /** What the first run that is caught is caught by. */
-async function caught(breaks: Breakage, seconds: number, only: readonly string[]): Promise<string> {
+async function caught(breaks: InjectedBug, seconds: number, only: readonly string[]): Promise<string> {
   for (let seed = 1; seed <= 6; seed++)
     try {
       await runFaults({ seed, seconds, breaks, only });

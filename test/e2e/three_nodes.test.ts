@@ -4,19 +4,19 @@
  */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { capture, eventually } from "./support/command.ts";
-import { EngineInNamespace, Wharf } from "./support/docker_in_namespace.ts";
+import { DockerInNamespace, TestNetwork } from "./support/docker_in_namespace.ts";
 
 setDefaultTimeout(180_000);
 
-let wharf: Wharf;
-const machines: EngineInNamespace[] = [];
+let wharf: TestNetwork;
+const machines: DockerInNamespace[] = [];
 const [first, second, third] = [0, 1, 2].map((at) => () => {
   const machine = machines[at];
   if (machine === undefined) throw new Error(`machine ${at} is not there`);
   return machine;
-}) as [() => EngineInNamespace, () => EngineInNamespace, () => EngineInNamespace];
+}) as [() => DockerInNamespace, () => DockerInNamespace, () => DockerInNamespace];
 
-const must = async (machine: EngineInNamespace, ...args: string[]): Promise<string> => {
+const must = async (machine: DockerInNamespace, ...args: string[]): Promise<string> => {
   const { code, stdout, stderr } = await machine.kubectl(args);
   if (code !== 0)
     throw new Error(`kubectl ${args.join(" ")} on ${machine.name} ended with ${code}: ${stderr}${stdout}`);
@@ -24,9 +24,9 @@ const must = async (machine: EngineInNamespace, ...args: string[]): Promise<stri
 };
 
 beforeAll(async () => {
-  wharf = await Wharf.create("wherry-wharf");
+  wharf = await TestNetwork.create("wherry-wharf");
   for (const number of [1, 2, 3])
-    machines.push(await EngineInNamespace.create(`wherry-n${number}`, { address: `192.0.2.1${number}`, wharf }));
+    machines.push(await DockerInNamespace.create(`wherry-n${number}`, { address: `192.0.2.1${number}`, wharf }));
   await Promise.all(machines.map((machine) => machine.startEngine()));
   for (const machine of machines)
     for (const image of ["nginx:latest", "busybox:latest"]) await machine.importImage(image);
@@ -57,7 +57,7 @@ describe("three servers", () => {
     const { stdout: token } = await first().wherry("token", "create");
     const wrong = `${token.trim().slice(0, -1)}${token.trim().endsWith("a") ? "b" : "a"}`;
     const other = token.trim().replace(/^w1\.[0-9a-f]{64}/, `w1.${"0".repeat(64)}`);
-    const stranger = await EngineInNamespace.create("wherry-n4", { address: "192.0.2.14", wharf });
+    const stranger = await DockerInNamespace.create("wherry-n4", { address: "192.0.2.14", wharf });
     try {
       const join = (value: string) =>
         stranger.wherry(
@@ -131,7 +131,7 @@ describe("three servers", () => {
 
   test("pods, Services and kubelets are reached through the API of any server", async () => {
     const pods = (await must(first(), "get", "pods", "-l", "app=web", "-o", "name")).trim().split("\n");
-    const raw = (machine: EngineInNamespace, path: string) => must(machine, "get", "--raw", `/api/v1/${path}`);
+    const raw = (machine: DockerInNamespace, path: string) => must(machine, "get", "--raw", `/api/v1/${path}`);
     for (const machine of machines) {
       for (const pod of pods)
         expect(await raw(machine, `namespaces/default/pods/${pod.slice("pod/".length)}/proxy/`)).toContain("Welcome");

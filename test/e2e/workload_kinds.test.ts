@@ -4,15 +4,15 @@ import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { type Release, stockTool } from "../../scripts/stock_kubectl.ts";
 import { eventually } from "./support/command.ts";
-import { EngineInNamespace } from "./support/docker_in_namespace.ts";
+import { DockerInNamespace } from "./support/docker_in_namespace.ts";
 
 setDefaultTimeout(120_000);
 
 const examples = join(import.meta.dirname, "..", "..", "src", "kinds", "examples");
-let machine: EngineInNamespace;
+let machine: DockerInNamespace;
 
 beforeAll(async () => {
-  machine = await EngineInNamespace.create("kinds");
+  machine = await DockerInNamespace.create("kinds");
   await machine.startNode({ withoutReady: true, flags: ["--disable", "kubelet,proxy"] });
   await eventually("the API", async () => (await machine.kubectl(["get", "ns", "default"])).code === 0, 60_000);
 }, 200_000);

@@ -31,7 +31,7 @@ source /etc/network/interfaces.d/*
 `;
 const buildTimeoutMs = 3_600_000;
 
-export interface SystemOptions {
+export interface DiskImageOptions {
   /** Of Debian: bullseye, bookworm, trixie, forky, sid. */
   readonly release: string;
   /** Beside what every machine has. */
@@ -45,7 +45,7 @@ export interface SystemOptions {
 }
 
 /** Files of a system: all of them are only read. */
-export interface System {
+export interface DiskImage {
   readonly disk: string;
   readonly kernel: string;
   readonly initrd: string;
@@ -53,12 +53,12 @@ export interface System {
   readonly key: string;
 }
 
-function filesOf(folder: string): System {
+function filesOf(folder: string): DiskImage {
   const at = (name: string) => join(folder, name);
   return { disk: at("disk.img"), kernel: at("vmlinuz"), initrd: at("initrd.img"), key: at("key") };
 }
 
-export async function system(options: SystemOptions): Promise<System> {
+export async function ensureDiskImage(options: DiskImageOptions): Promise<DiskImage> {
   const { release, packages = [], disabled = [], kernel = "linux-image-cloud-amd64" } = options;
   // From Debian 13 on docker.io only recommends the command.
   const command = ["bullseye", "bookworm"].includes(release) ? [] : ["docker-cli"];

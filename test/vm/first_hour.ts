@@ -10,7 +10,7 @@ import { must } from "../e2e/support/command.ts";
 import { loadDatabaseImages } from "../e2e/support/database_images.ts";
 import { executable } from "../e2e/support/node_under_test.ts";
 import { until, untilReady } from "./node_on_vm.ts";
-import { Machine } from "./virtual_machine.ts";
+import { VirtualMachine } from "./virtual_machine.ts";
 
 const usage = `Usage: bun run first-hour [--release NAME]
 
@@ -52,7 +52,7 @@ volumes:
 `;
 
 /** What the operator brings along, as on a USB stick; resolves to the archive's name. */
-async function bringAlong(machine: Machine): Promise<string> {
+async function bringAlong(machine: VirtualMachine): Promise<string> {
   const scratch = mkdtempSync(join(tmpdir(), "wherry-first-hour-"));
   const engine = await ensureDocker(console.error);
   try {
@@ -80,7 +80,7 @@ const traces = [
   "pgrep -a -x wherry",
 ].join("; ");
 
-const machine = await Machine.start({ release: values.release });
+const machine = await VirtualMachine.start({ release: values.release });
 try {
   const archive = await bringAlong(machine);
   const type = async (command: string) => console.log(`$ ${command}\n${await machine.run(`(${command}) 2>&1`)}`);

@@ -6,7 +6,7 @@ import { systemdUnit } from "../../packaging/systemd_unit.ts";
 import { loadTestImages } from "../../scripts/test_images.ts";
 import { eventually } from "../e2e/support/command.ts";
 import { executable } from "../e2e/support/node_under_test.ts";
-import type { Machine } from "./virtual_machine.ts";
+import type { VirtualMachine } from "./virtual_machine.ts";
 
 /** Polls an emulated server until the condition holds, with a long timeout and with pauses that let it make progress. */
 export function until<T>(what: string, condition: () => Promise<T | undefined | false>): Promise<T> {
@@ -17,12 +17,15 @@ export function until<T>(what: string, condition: () => Promise<T | undefined | 
   return eventually(what, unhurried, 900_000);
 }
 
-export function untilReady(machine: Machine): Promise<string> {
+export function untilReady(machine: VirtualMachine): Promise<string> {
   return until("the node", () => machine.run("wherry get --raw /readyz"));
 }
 
 /** Executable, unit and test images; resolves when the node runs. `settings` are variables of its environment, such as WHERRY_POD_NETWORK. */
-export async function installNode(machine: Machine, settings: Readonly<Record<string, string>> = {}): Promise<void> {
+export async function installNode(
+  machine: VirtualMachine,
+  settings: Readonly<Record<string, string>> = {},
+): Promise<void> {
   await machine.put("/usr/local/bin/wherry", readFileSync(executable), "755");
   await machine.put("/etc/systemd/system/wherry.service", systemdUnit());
   const lines = Object.entries(settings).map(([name, value]) => `Environment=${name}=${value}\n`);

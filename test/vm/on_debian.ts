@@ -1,12 +1,12 @@
 /** What only a distribution's own kernel and systemd can show: `bun run on-debian [--release NAME] [CHECK...]`; needs dist/wherry. */
 import { parseArgs } from "node:util";
 import { describeError } from "../../src/env/log.ts";
-import { emptyScene, furnish } from "./checks/context.ts";
-import { machineChecks } from "./checks/host_checks.ts";
+import { createContext, installAndDeploy } from "./checks/context.ts";
+import { hostChecks } from "./checks/host_checks.ts";
 import { podChecks } from "./checks/pod_checks.ts";
 import { secondServer } from "./checks/second_server.ts";
 
-const checks = [...podChecks, ...machineChecks, secondServer];
+const checks = [...podChecks, ...hostChecks, secondServer];
 const usage = `Usage: bun run on-debian [--release NAME] [CHECK...]
 
 Emulates a Debian server, installs dist/wherry there, and tries what tests in network namespaces cannot. Half an hour. Wants qemu-system-x86,
@@ -14,7 +14,7 @@ qemu-utils, debootstrap and openssh-client, and root.
   --release NAME    of Debian: bullseye, bookworm, trixie (trixie)
 
 CHECK, all unless told:
-${checks.map(({ name, says }) => `  ${name.padEnd(10)}  ${says}`).join("\n")}`;
+${checks.map(({ name, description: says }) => `  ${name.padEnd(10)}  ${says}`).join("\n")}`;
 
 const { values, positionals: names } = parseArgs({
   allowPositionals: true,
@@ -30,13 +30,13 @@ if (values.help || unknown !== undefined) {
 }
 
 const wanted = checks.filter(({ name }) => names.length === 0 || names.includes(name));
-const scene = await emptyScene({ release: values.release });
+const scene = await createContext({ release: values.release });
 let failed = 0;
 try {
-  await furnish(scene);
+  await installAndDeploy(scene);
   const facts = "{.osImage}, Linux {.kernelVersion}, {.containerRuntimeVersion}".replaceAll("{", "{.status.nodeInfo");
   console.log(await scene.machine.run(`wherry get node boat -o jsonpath='${facts}, '; nft --version`));
-  for (const { name, says, run } of wanted)
+  for (const { name, description: says, run } of wanted)
     try {
       await run(scene);
       console.log(`ok    ${name}: ${says}`);

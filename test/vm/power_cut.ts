@@ -2,7 +2,7 @@
 import { parseArgs } from "node:util";
 import { eventually } from "../e2e/support/command.ts";
 import { installNode, until, untilReady } from "./node_on_vm.ts";
-import { Machine } from "./virtual_machine.ts";
+import { VirtualMachine } from "./virtual_machine.ts";
 
 const usage = `Usage: bun run power-cut [--cuts N] [--release NAME] [--directory DIR]
 
@@ -29,7 +29,7 @@ if (values.help || !(cuts > 0)) {
 
 const writesTimeoutMs = 600_000;
 const { release, directory } = values;
-const machine = await Machine.start({ release, ...(directory === undefined ? {} : { directory }) });
+const machine = await VirtualMachine.start({ release, ...(directory === undefined ? {} : { directory }) });
 const page = async () => {
   const address = await machine.run("wherry get service web --template={{.spec.clusterIP}}");
   return (await machine.run(`curl -sS --max-time 5 http://${address.trim()}:8080/`)).includes("nginx");

@@ -9,9 +9,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { freePort } from "../../src/env/real/real.test_support.ts";
 import { capture, eventually, must } from "../e2e/support/command.ts";
-import { type System, type SystemOptions, system } from "./disk_image.ts";
+import { type DiskImage, type DiskImageOptions, ensureDiskImage } from "./disk_image.ts";
 
-export interface MachineOptions extends SystemOptions {
+export interface VirtualMachineOptions extends DiskImageOptions {
   /** Its host name ("boat"). */
   readonly name?: string;
   /** 1024, as a small server has. */
@@ -35,23 +35,23 @@ const hasKvm = existsSync("/dev/kvm") && !existsSync("/sys/module/kvm_pvm");
 /** Of two emulated processors one may run code that the other has just patched, which ends the kernel now and then. */
 const processors = hasKvm ? ["-accel", "kvm", "-smp", "2"] : ["-accel", "tcg,tb-size=512", "-smp", "1"];
 
-export class Machine {
-  readonly #system: System;
-  readonly #options: MachineOptions;
+export class VirtualMachine {
+  readonly #system: DiskImage;
+  readonly #options: VirtualMachineOptions;
   /** Its disks, and what it says on its serial line. */
   readonly #directory = mkdtempSync(join(tmpdir(), "wherry-machine-"));
   readonly #port: number;
   #process: ChildProcess | undefined;
 
-  private constructor(system: System, options: MachineOptions, port: number) {
+  private constructor(system: DiskImage, options: VirtualMachineOptions, port: number) {
     this.#system = system;
     this.#options = options;
     this.#port = port;
   }
 
   /** A new one, as after the installation of Debian, and running. */
-  static async start(options: MachineOptions): Promise<Machine> {
-    const machine = new Machine(await system(options), options, await freePort());
+  static async start(options: VirtualMachineOptions): Promise<VirtualMachine> {
+    const machine = new VirtualMachine(await ensureDiskImage(options), options, await freePort());
     const image = (...args: string[]) => must("qemu-img", ["create", "-q", "-f", "qcow2", ...args]);
     await image("-b", machine.#system.disk, "-F", "raw", machine.#disk(0));
     for (const [index, size] of (options.disks ?? []).entries()) await image(machine.#disk(index + 1), `${size}G`);

@@ -7,15 +7,15 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Browser, chromium } from "playwright-core";
 import { capture, must } from "./command.ts";
-import type { Wharf } from "./docker_in_namespace.ts";
+import type { TestNetwork } from "./docker_in_namespace.ts";
 
-export interface BrowserMachine {
+export interface BrowserHost {
   readonly name: string;
   inside(...command: string[]): Promise<string>;
   destroy(): Promise<void>;
 }
 
-export async function browserMachine(name: string, wharf: Wharf): Promise<BrowserMachine> {
+export async function browserHost(name: string, wharf: TestNetwork): Promise<BrowserHost> {
   const inside = (...command: string[]) => must("nsenter", [`--net=/var/run/netns/${name}`, ...command]);
   const destroy = async () => void (await capture("ip", ["netns", "del", name]));
   await destroy();

@@ -57,7 +57,7 @@ export async function must(command: string, args: readonly string[], options: Co
 }
 
 /** Nodes in tests evict nobody for the disk of the machine that they are tried on: how full that is does not matter here. */
-export const onAnyDisk: readonly string[] = ["--eviction-hard", "memory.available<100Mi"];
+export const noDiskEviction: readonly string[] = ["--eviction-hard", "memory.available<100Mi"];
 
 /** Asks until `condition` gives something other than undefined and false; rejects with the last reason it threw. */
 export async function eventually<T>(

@@ -8,28 +8,28 @@ import { createWriteStream } from "node:fs";
 import { mkdir, mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type CommandOptions, type CommandResult, capture, eventually, must, onAnyDisk } from "./command.ts";
+import { type CommandOptions, type CommandResult, capture, eventually, must, noDiskEviction } from "./command.ts";
 import { executable, stockKubectl } from "./node_under_test.ts";
 
 export interface NamespaceOptions {
   /** Default: 192.0.2.10, on a network without anybody else. */
   readonly address?: string;
   /** The network that it shares with others. */
-  readonly wharf?: Wharf;
+  readonly wharf?: TestNetwork;
 }
 
 /** A switch for machines of a test: a bridge in a namespace of its own, from which nothing leads out. */
-export class Wharf {
+export class TestNetwork {
   readonly name: string;
 
   private constructor(name: string) {
     this.name = name;
   }
 
-  static async create(name: string): Promise<Wharf> {
+  static async create(name: string): Promise<TestNetwork> {
     await capture("ip", ["netns", "del", name]);
     await must("ip", ["netns", "add", name]);
-    const wharf = new Wharf(name);
+    const wharf = new TestNetwork(name);
     await wharf.inside("ip", "link", "add", "wharf0", "type", "bridge");
     await wharf.inside("ip", "link", "set", "wharf0", "up");
     return wharf;
@@ -49,7 +49,7 @@ export class Wharf {
   }
 }
 
-export class EngineInNamespace {
+export class DockerInNamespace {
   readonly name: string;
   readonly directory: string;
   #engine: ChildProcess | undefined;
@@ -63,10 +63,10 @@ export class EngineInNamespace {
     this.directory = directory;
   }
 
-  static async create(name: string, options: NamespaceOptions = {}): Promise<EngineInNamespace> {
+  static async create(name: string, options: NamespaceOptions = {}): Promise<DockerInNamespace> {
     const { address = "192.0.2.10", wharf } = options;
     const directory = await mkdtemp(join(tmpdir(), `${name}-`));
-    const machine = new EngineInNamespace(name, directory);
+    const machine = new DockerInNamespace(name, directory);
     await capture("ip", ["netns", "del", name]);
     await must("ip", ["netns", "add", name]);
     await machine.inside("ip", "link", "set", "lo", "up");
@@ -141,7 +141,7 @@ export class EngineInNamespace {
     } = {},
   ): Promise<void> {
     const data = ["--data-dir", join(this.directory, "data"), "--docker-host", `unix://${this.socket}`];
-    const flags = ["--node-name", this.name, ...data, ...onAnyDisk, ...(options.flags ?? [])];
+    const flags = ["--node-name", this.name, ...data, ...noDiskEviction, ...(options.flags ?? [])];
     const node = spawn("nsenter", this.#enter(...(options.program ?? [executable]), "up", ...flags), {
       stdio: ["ignore", "pipe", "pipe"],
     });

@@ -8,11 +8,11 @@ import { join } from "node:path";
 import { installMissing } from "../../../scripts/docker.ts";
 import { program } from "../../../scripts/test_images.ts";
 import { must } from "./command.ts";
-import type { Operator } from "./user_shell.ts";
+import type { UserShell } from "./user_shell.ts";
 
 export const registryLogin = { user: "skipper", password: "made-for-the-test" } as const;
 
-export class ServersBeside {
+export class SshdAndRegistry {
   readonly #folder: string;
   readonly #running: ChildProcess[] = [];
   readonly #programs = new Map<string, ReturnType<typeof program>>();
@@ -21,12 +21,12 @@ export class ServersBeside {
     this.#folder = folder;
   }
 
-  static async create(): Promise<ServersBeside> {
-    return new ServersBeside(await mkdtemp(join(tmpdir(), "wherry-beside-")));
+  static async create(): Promise<SshdAndRegistry> {
+    return new SshdAndRegistry(await mkdtemp(join(tmpdir(), "wherry-beside-")));
   }
 
   /** At 127.0.0.1, the one address at which Docker wants no TLS. All of one port have the same images; with `isPrivate`, for `registryLogin` alone. */
-  async registry(at: Operator, port: number, isPrivate = false): Promise<{ log(): Promise<string> }> {
+  async registry(at: UserShell, port: number, isPrivate = false): Promise<{ log(): Promise<string> }> {
     const own = join(this.#folder, `${at.machine.name}-${port}`);
     const hash = await Bun.password.hash(registryLogin.password, { algorithm: "bcrypt", cost: 4 });
     await writeFile(`${own}.users`, `${registryLogin.user}:${hash}\n`);
@@ -43,7 +43,7 @@ export class ServersBeside {
   }
 
   /** From now on `ssh skipper@ADDRESS` of `from` leads to the shell of each of `servers`, with keys and settings of the test alone. */
-  async ssh(from: Operator, servers: readonly Operator[]): Promise<void> {
+  async ssh(from: UserShell, servers: readonly UserShell[]): Promise<void> {
     installMissing({ ssh: "openssh-client" }, console.error);
     const { path, root } = this.#program("/usr/sbin/sshd", "openssh-server");
     const file = (name: string) => join(this.#folder, name);
@@ -78,7 +78,7 @@ export class ServersBeside {
   }
 
   /** Any program; resolves when it listens. */
-  async listening(at: Operator, port: number, words: readonly string[]): Promise<void> {
+  async listening(at: UserShell, port: number, words: readonly string[]): Promise<void> {
     const { name } = at.machine;
     const path = join(this.#folder, `${name}-${port}.log`);
     const log = openSync(path, "a");

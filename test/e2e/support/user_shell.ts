@@ -2,26 +2,26 @@
 import { mkdir, symlink } from "node:fs/promises";
 import { join } from "node:path";
 import { type CommandOptions, type CommandResult, eventually } from "./command.ts";
-import type { EngineInNamespace } from "./docker_in_namespace.ts";
+import type { DockerInNamespace } from "./docker_in_namespace.ts";
 import { executable, stockKubectl } from "./node_under_test.ts";
 
-export class Operator {
-  readonly machine: EngineInNamespace;
+export class UserShell {
+  readonly machine: DockerInNamespace;
   readonly environment: Readonly<Record<string, string>>;
 
-  private constructor(machine: EngineInNamespace, environment: Readonly<Record<string, string>>) {
+  private constructor(machine: DockerInNamespace, environment: Readonly<Record<string, string>>) {
     this.machine = machine;
     this.environment = environment;
   }
 
   /** `more`: variables of his shell. */
-  static async at(machine: EngineInNamespace, more: Readonly<Record<string, string>> = {}): Promise<Operator> {
+  static async at(machine: DockerInNamespace, more: Readonly<Record<string, string>> = {}): Promise<UserShell> {
     const bin = join(machine.directory, "bin");
     await mkdir(bin);
     await symlink(executable, join(bin, "wherry"));
     await symlink(await stockKubectl(), join(bin, "kubectl"));
     const own = { PATH: `${bin}:${process.env.PATH}`, DOCKER_HOST: `unix://${machine.socket}` };
-    return new Operator(machine, { ...own, NO_PROXY: "*", no_proxy: "*", ...more });
+    return new UserShell(machine, { ...own, NO_PROXY: "*", no_proxy: "*", ...more });
   }
 
   /** Resolves when it is ready, however busy the machine is. */
@@ -38,8 +38,8 @@ export class Operator {
     await eventually(`the node ${machine.name}`, isReady, 300_000);
   }
 
-  with(more: Readonly<Record<string, string>>): Operator {
-    return new Operator(this.machine, { ...this.environment, ...more });
+  with(more: Readonly<Record<string, string>>): UserShell {
+    return new UserShell(this.machine, { ...this.environment, ...more });
   }
 
   /** Lines of bash; the first that fails ends them. */

@@ -40,8 +40,8 @@ export function faultsOf(
     await member.cable("down");
     return () => member.cable("up");
   };
-  const deaf = async (...pairs: (readonly [MemberProcess, MemberProcess])[]) => {
-    for (const [to, from] of pairs) await to.deafTo(from);
+  const block = async (...pairs: (readonly [MemberProcess, MemberProcess])[]) => {
+    for (const [to, from] of pairs) await to.dropPacketsFrom(from);
     return async () => {
       for (const [to] of pairs) await to.hearAll();
     };
@@ -83,7 +83,7 @@ export function faultsOf(
         lasts: [500, 6000],
         begin: async (random) => {
           const [a, b] = [one(random), one(random)];
-          return a === b ? undefined : deaf([a, b], [b, a]);
+          return a === b ? undefined : block([a, b], [b, a]);
         },
       },
       {
@@ -91,7 +91,7 @@ export function faultsOf(
         lasts: [500, 6000],
         begin: async (random) => {
           const [a, b] = [one(random), one(random)];
-          return a === b ? undefined : deaf([a, b]);
+          return a === b ? undefined : block([a, b]);
         },
       },
       {

@@ -9,14 +9,14 @@ import type { Change } from "../../../src/sim/workloads/store/history.ts";
 import type { Place } from "../../../src/store/cluster.ts";
 import { type Store, StoreError, storeErrorCodes } from "../../../src/store/store.ts";
 import { capture, must } from "../../e2e/support/command.ts";
-import type { Wharf } from "../../e2e/support/docker_in_namespace.ts";
+import type { TestNetwork } from "../../e2e/support/docker_in_namespace.ts";
 import {
-  type AnswerOf,
-  type Breakage,
   type CallName,
   calls,
   fromMember,
+  type InjectedBug,
   type RequestOf,
+  type ResponseOf,
   type Start,
 } from "./protocol.ts";
 
@@ -28,13 +28,13 @@ export interface MemberProcessOptions {
   readonly directory: string;
   readonly identity: PeerIdentity;
   readonly role: "data" | "witness";
-  readonly wharf: Wharf;
-  readonly breaks: Breakage | undefined;
-  readonly onLife: () => LifeListener;
+  readonly wharf: TestNetwork;
+  readonly breaks: InjectedBug | undefined;
+  readonly onLife: () => ProcessListener;
 }
 
 /** What is told of one life of the process. */
-export interface LifeListener {
+export interface ProcessListener {
   events(revision: number, changes: readonly Change[]): void;
   leads(term: number, memberId: bigint): void;
 }
@@ -117,7 +117,7 @@ export class MemberProcess implements Pick<Store, "range" | "txn" | "leaseGrant"
     child.send({ start });
   }
 
-  #received(life: LifeListener, message: unknown): void {
+  #received(life: ProcessListener, message: unknown): void {
     const said = fromMember.parse(message);
     switch (said.type) {
       case "open":
@@ -153,7 +153,7 @@ export class MemberProcess implements Pick<Store, "range" | "txn" | "leaseGrant"
     for (const { reject } of pending) reject(new StoreError("Unavailable", `${this.name} has ended`));
   }
 
-  call<Name extends CallName>(name: Name, request: RequestOf<Name>): Promise<AnswerOf<Name>>;
+  call<Name extends CallName>(name: Name, request: RequestOf<Name>): Promise<ResponseOf<Name>>;
   call(name: CallName, request: unknown): Promise<unknown> {
     const child = this.#child;
     // The channel may close before the end of the process is known.
@@ -194,7 +194,7 @@ export class MemberProcess implements Pick<Store, "range" | "txn" | "leaseGrant"
   }
 
   /** Nothing that `other` sends arrives here any more. */
-  async deafTo(other: MemberProcess): Promise<void> {
+  async dropPacketsFrom(other: MemberProcess): Promise<void> {
     await this.#inside("nft", `add rule inet cut in ip saddr ${other.address} drop`);
   }
 

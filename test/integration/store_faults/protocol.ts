@@ -13,7 +13,7 @@ import type { RangeRequest, RangeResponse, StoreStatus, TxnRequest, TxnResponse 
 export const requestTimeoutMs = 5000;
 
 /** What a test spoils on purpose, to see it caught. */
-export type Breakage = "stale reads" | "lost events";
+export type InjectedBug = "stale reads" | "lost events";
 
 /** The first message to the process. */
 export interface Start {
@@ -27,7 +27,7 @@ export interface Start {
   };
   readonly place: Place | undefined;
   readonly role: "data" | "witness";
-  readonly breaks: Breakage | undefined;
+  readonly breaks: InjectedBug | undefined;
 }
 
 export interface Report {
@@ -52,7 +52,7 @@ export const calls = {
 export type Calls = typeof calls;
 export type CallName = keyof Calls;
 export type RequestOf<Name extends CallName> = z.infer<Calls[Name]["request"]>;
-export type AnswerOf<Name extends CallName> = z.infer<Calls[Name]["answer"]>;
+export type ResponseOf<Name extends CallName> = z.infer<Calls[Name]["answer"]>;
 
 export const toMember = z.union([
   z.object({ start: z.custom<Start>() }),

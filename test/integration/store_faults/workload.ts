@@ -16,10 +16,10 @@ import { carryOut, chooseAction, learn, leasedKeys } from "../../../src/sim/work
 import { type Action, checkHistory, type Operation, type Watched } from "../../../src/sim/workloads/store/history.ts";
 import type { StoreWorkloadResult } from "../../../src/sim/workloads/store/store_workload.ts";
 import { eventually } from "../../e2e/support/command.ts";
-import { Wharf } from "../../e2e/support/docker_in_namespace.ts";
+import { TestNetwork } from "../../e2e/support/docker_in_namespace.ts";
 import { faultsOf, leaderKilled, type RealFault } from "./faults.ts";
 import { MemberProcess } from "./member_process.ts";
-import type { Breakage, Report } from "./protocol.ts";
+import type { InjectedBug, Report } from "./protocol.ts";
 
 export interface FaultRunOptions {
   readonly seed: number;
@@ -28,7 +28,7 @@ export interface FaultRunOptions {
   readonly members?: number;
   /** One more, that votes and holds no data. */
   readonly witness?: boolean;
-  readonly breaks?: Breakage;
+  readonly breaks?: InjectedBug;
   /** Faults by their names; default: all. */
   readonly only?: readonly string[];
   readonly note?: (line: string) => void;
@@ -52,7 +52,7 @@ export async function runFaults(options: FaultRunOptions): Promise<FaultRunResul
   const directory = mkdtempSync(join(tmpdir(), "wherry-faults-"));
   // Short, for they name interfaces too; several runs at a time do not meet.
   const machine = `wf${process.pid}-`;
-  const wharf = await Wharf.create(`${machine}w`);
+  const wharf = await TestNetwork.create(`${machine}w`);
   const run = new FaultRun(options);
   try {
     await run.found(wharf, machine, directory);
@@ -84,14 +84,14 @@ class FaultRun {
   #failure: unknown;
   #nextValue = 1;
   /** Operations, those included that nobody waits for any more. */
-  #underWay = 0;
+  #inFlight = 0;
 
   constructor(options: FaultRunOptions) {
     this.#options = options;
     this.#random = new SeededRandom(options.seed);
   }
 
-  async found(wharf: Wharf, machine: string, directory: string): Promise<void> {
+  async found(wharf: TestNetwork, machine: string, directory: string): Promise<void> {
     const count = this.#options.members ?? 3;
     for (let at = 1; at <= count + (this.#options.witness === true ? 1 : 0); at++) {
       const role = at > count ? "witness" : "data";
@@ -397,7 +397,7 @@ class FaultRun {
       async () => {
         const [only = 0, ...others] = new Set((await reports()).map(({ status }) => status.revision));
         const leases = await first.call("leaseList", undefined);
-        const isQuiet = this.#underWay === 0 && leases.length === 0;
+        const isQuiet = this.#inFlight === 0 && leases.length === 0;
         return isQuiet && others.length === 0 && lasts().every((last) => last === only) ? only : undefined;
       },
       convergeMs,
@@ -406,7 +406,7 @@ class FaultRun {
       const revisions = (await reports()).map(({ status }) => status.revision);
       throw new Violation(
         "liveness",
-        `${String(error)}: revisions ${revisions.join(", ")}, told up to ${lasts().join(", ")}, calls ${this.#underWay}`,
+        `${String(error)}: revisions ${revisions.join(", ")}, told up to ${lasts().join(", ")}, calls ${this.#inFlight}`,
       );
     });
     for (const { alarm, member } of (await reports()).flatMap(({ alarms }) => alarms))

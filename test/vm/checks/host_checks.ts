@@ -1,28 +1,29 @@
 /** The machine changes while Wherry runs. */
 import { untilReady } from "../node_on_vm.ts";
-import { apply, type Check, lanAddress, pod, untilSays, untilServed } from "./check.ts";
+import { apply, type Check, lanAddress, pod, untilOutputMatches, untilServed } from "./check.ts";
 
 const mustBeWell = "wherry status";
 
-export const machineChecks: readonly Check[] = [
+export const hostChecks: readonly Check[] = [
   {
     name: "flush",
-    says: "after Debian's stock nftables.conf is loaded, which flushes all rules, pods are served and masqueraded again",
+    description:
+      "after Debian's stock nftables.conf is loaded, which flushes all rules, pods are served and masqueraded again",
     async run({ machine }) {
       await machine.run("systemctl restart nftables");
-      await untilSays(machine, "nft list table ip wherry_pods", /masquerade/);
+      await untilOutputMatches(machine, "nft list table ip wherry_pods", /masquerade/);
       await untilServed(machine);
-      await untilSays(machine, mustBeWell, /Ready/);
+      await untilOutputMatches(machine, mustBeWell, /Ready/);
     },
   },
   {
     name: "ufw",
-    says: "behind ufw, which denies what comes in and what is routed, pods reach names, Services and the API",
+    description: "behind ufw, which denies what comes in and what is routed, pods reach names, Services and the API",
     async run({ machine }) {
       await machine.run("ufw allow ssh && ufw --force enable");
       try {
         await untilServed(machine);
-        await untilSays(machine, mustBeWell, /Ready/);
+        await untilOutputMatches(machine, mustBeWell, /Ready/);
       } finally {
         await machine.run("ufw disable");
       }
@@ -30,7 +31,8 @@ export const machineChecks: readonly Check[] = [
   },
   {
     name: "firewalld",
-    says: "so they do behind firewalld, and after its reload; pods reach each other, and a neighbour reaches a node port",
+    description:
+      "so they do behind firewalld, and after its reload; pods reach each other, and a neighbour reaches a node port",
     async run({ machine }) {
       const neighbour = "ip netns exec neighbour";
       await machine.run(
@@ -46,12 +48,20 @@ export const machineChecks: readonly Check[] = [
       try {
         for (const change of ["systemctl start firewalld", "firewall-cmd --reload"]) {
           await machine.run(change);
-          await untilSays(machine, `wherry exec asker -- timeout 30 wget -qO- http://${web}`, /Welcome to nginx/);
+          await untilOutputMatches(
+            machine,
+            `wherry exec asker -- timeout 30 wget -qO- http://${web}`,
+            /Welcome to nginx/,
+          );
           await untilServed(machine);
-          await untilSays(machine, `${neighbour} curl -sS -m 30 http://198.51.100.1:${port}`, /Welcome to nginx/);
+          await untilOutputMatches(
+            machine,
+            `${neighbour} curl -sS -m 30 http://198.51.100.1:${port}`,
+            /Welcome to nginx/,
+          );
           // It is closed: what is not Wherry's to open stays so.
-          await untilSays(machine, `${neighbour} curl -sk -m 30 https://198.51.100.1:6443; echo $?`, /^7$/m);
-          await untilSays(machine, mustBeWell, /Ready/);
+          await untilOutputMatches(machine, `${neighbour} curl -sk -m 30 https://198.51.100.1:6443; echo $?`, /^7$/m);
+          await untilOutputMatches(machine, mustBeWell, /Ready/);
         }
       } finally {
         await machine.run("systemctl stop firewalld; ip netns del neighbour; wherry delete service open");
@@ -60,7 +70,7 @@ export const machineChecks: readonly Check[] = [
   },
   {
     name: "legacy",
-    says: "so they do where iptables' older tables close INPUT",
+    description: "so they do where iptables' older tables close INPUT",
     async run({ machine }) {
       const accepted = ["-i lo", "-p tcp --dport 22", "-m conntrack --ctstate ESTABLISHED,RELATED"];
       const rules = accepted.map((what) => `iptables-legacy -A INPUT ${what} -j ACCEPT`);
@@ -74,32 +84,33 @@ export const machineChecks: readonly Check[] = [
   },
   {
     name: "address",
-    says: "Node and the Service kubernetes follow the machine to another address",
+    description: "Node and the Service kubernetes follow the machine to another address",
     async run({ machine }) {
       const addresses = "{.items[0].status.addresses[0].address} {.items[1].subsets[0].addresses[0].ip}";
       for (const address of [lanAddress(21), lanAddress(11)]) {
         const change = `ip address flush dev eth1 && ip address add ${address}/24 dev eth1`;
         await machine.run(`${change} && ip route replace default dev eth1`);
         const asked = `wherry get node/boat endpoints/kubernetes -o jsonpath='${addresses}'`;
-        await untilSays(machine, asked, new RegExp(`^${address} ${address}$`));
+        await untilOutputMatches(machine, asked, new RegExp(`^${address} ${address}$`));
         await untilServed(machine);
       }
     },
   },
   {
     name: "shutdown",
-    says: "logind waits for a pod that needs longer to end than it would grant, and all comes back with the machine",
+    description:
+      "logind waits for a pod that needs longer to end than it would grant, and all comes back with the machine",
     async run({ machine }) {
       const script = "trap 'sleep 20; echo in order >/root/ended; sync; exit' TERM; echo waits; sleep 86400 & wait";
       const volumes = [{ name: "root", hostPath: { path: "/root" } }];
       const container = { command: ["sh", "-c", script], volumeMounts: [{ name: "root", mountPath: "/root" }] };
       await apply(machine, pod("slow", { terminationGracePeriodSeconds: 100, volumes }, container));
-      await untilSays(machine, "wherry logs slow", /waits/);
-      await untilSays(machine, "systemd-inhibit --list", /wherry/);
+      await untilOutputMatches(machine, "wherry logs slow", /waits/);
+      await untilOutputMatches(machine, "systemd-inhibit --list", /wherry/);
       await machine.reboot();
       await untilReady(machine);
-      await untilSays(machine, "cat /root/ended", /in order/);
-      await untilSays(machine, "wherry get pod slow -o jsonpath={.status.reason}", /Terminated/);
+      await untilOutputMatches(machine, "cat /root/ended", /in order/);
+      await untilOutputMatches(machine, "wherry get pod slow -o jsonpath={.status.reason}", /Terminated/);
       await machine.run("wherry delete pods slow asker");
       await apply(machine, pod("asker"));
       await untilServed(machine);

@@ -1,5 +1,5 @@
 /** What pods need of a distribution's kernel: AppArmor, cgroups v2, NFS, project quotas. */
-import { apply, type Check, lanAddress, pod, untilSays } from "./check.ts";
+import { apply, type Check, lanAddress, pod, untilOutputMatches } from "./check.ts";
 
 const mounting = (source: object) =>
   [{ volumes: [{ name: "data", ...source }] }, { volumeMounts: [{ name: "data", mountPath: "/data" }] }] as const;
@@ -7,7 +7,7 @@ const mounting = (source: object) =>
 export const podChecks: readonly Check[] = [
   {
     name: "apparmor",
-    says: "a pod is confined by the AppArmor profile that it names",
+    description: "a pod is confined by the AppArmor profile that it names",
     async run({ machine }) {
       const profile =
         "profile no-tmp flags=(attach_disconnected) { file, signal, capability, network, deny /tmp/** w, }";
@@ -15,39 +15,44 @@ export const podChecks: readonly Check[] = [
       const securityContext = { appArmorProfile: { type: "Localhost", localhostProfile: "no-tmp" } };
       await apply(machine, pod("confined", { securityContext }));
       const tried = "cat /proc/1/attr/current; touch /tmp/file 2>&1; true";
-      await untilSays(machine, `wherry exec confined -- sh -c '${tried}'`, /no-tmp \(enforce\)\n.*Permission denied/);
+      await untilOutputMatches(
+        machine,
+        `wherry exec confined -- sh -c '${tried}'`,
+        /no-tmp \(enforce\)\n.*Permission denied/,
+      );
       await machine.run("wherry delete pod confined --wait=false");
     },
   },
   {
     name: "limits",
-    says: "the memory of a pod as a whole is bounded under cgroups v2, and top knows what pods use",
+    description: "the memory of a pod as a whole is bounded under cgroups v2, and top knows what pods use",
     async run({ machine }) {
       const spec = { restartPolicy: "Never", resources: { limits: { memory: "32Mi" } } };
       const command = ["dd", "if=/dev/zero", "of=/dev/null", "bs=100M", "count=1"];
       await apply(machine, pod("greedy", spec, { command }));
       const reason = "{.status.containerStatuses[0].state.terminated.reason}";
-      await untilSays(machine, `wherry get pod greedy -o jsonpath=${reason}`, /OOMKilled/);
-      await untilSays(machine, "wherry top pods -l app=web", /web-\S+ +\d+m +[1-9]\d*Mi/);
+      await untilOutputMatches(machine, `wherry get pod greedy -o jsonpath=${reason}`, /OOMKilled/);
+      await untilOutputMatches(machine, "wherry top pods -l app=web", /web-\S+ +\d+m +[1-9]\d*Mi/);
       await machine.run("wherry delete pod greedy --wait=false");
     },
   },
   {
     name: "nfs",
-    says: "a pod writes to a volume of a real NFS server, which is unmounted after it",
+    description: "a pod writes to a volume of a real NFS server, which is unmounted after it",
     async run({ machine }) {
       const exported = `exportfs -o rw,no_root_squash,no_subtree_check ${lanAddress(0)}/24:/srv/shared`;
       await machine.run(`mkdir -p /srv/shared && systemctl start nfs-server && ${exported}`);
       await apply(machine, pod("sharing", ...mounting({ nfs: { server: lanAddress(11), path: "/srv/shared" } })));
       const written = "wherry exec sharing -- sh -c 'echo ahoy >/data/word; grep /data /proc/mounts'";
-      await untilSays(machine, `${written} && cat /srv/shared/word`, / nfs4? .*\nahoy/);
+      await untilOutputMatches(machine, `${written} && cat /srv/shared/word`, / nfs4? .*\nahoy/);
       await machine.run("wherry delete pod sharing");
-      await untilSays(machine, "grep -c :/srv/shared /proc/mounts; cat /srv/shared/word", /^0\nahoy/);
+      await untilOutputMatches(machine, "grep -c :/srv/shared /proc/mounts; cat /srv/shared/word", /^0\nahoy/);
     },
   },
   {
     name: "quota",
-    says: "a claim gets no more than it asked for where the file system has project quotas, and more when it asks again",
+    description:
+      "a claim gets no more than it asked for where the file system has project quotas, and more when it asks again",
     async run({ machine }) {
       await machine.run("mkfs.ext4 -q -O quota,project /dev/vdb && mkdir /mnt/bounded");
       await machine.run("mount -o prjquota /dev/vdb /mnt/bounded");
@@ -63,9 +68,9 @@ export const podChecks: readonly Check[] = [
       const filling = pod("filling", ...mounting({ persistentVolumeClaim: { claimName: "bounded" } }));
       await apply(machine, bounded, claim("4Mi"), filling);
       const fill = "wherry exec filling -- sh -c 'dd if=/dev/zero of=/data/file bs=1M count=8 2>&1; true'";
-      await untilSays(machine, fill, /quota exceeded/);
+      await untilOutputMatches(machine, fill, /quota exceeded/);
       await apply(machine, claim("16Mi"));
-      await untilSays(machine, fill, /8\+0 records out/);
+      await untilOutputMatches(machine, fill, /8\+0 records out/);
       await machine.run("wherry delete pod/filling pvc/bounded --wait=false");
     },
   },

@@ -1,15 +1,16 @@
 /** Two servers whose pods speak through WireGuard. */
 
 import { installNode } from "../node_on_vm.ts";
-import { Machine } from "../virtual_machine.ts";
-import { apply, type Check, lanAddress, pod, untilSays, untilServed } from "./check.ts";
+import { VirtualMachine } from "../virtual_machine.ts";
+import { apply, type Check, lanAddress, pod, untilOutputMatches, untilServed } from "./check.ts";
 
 export const secondServer: Check = {
   name: "wireguard",
-  says: "a second server joins; its pods reach the first one's through WireGuard, also after the link was down, and behind firewalld",
+  description:
+    "a second server joins; its pods reach the first one's through WireGuard, also after the link was down, and behind firewalld",
   async run({ machine, options }) {
     const lan = { ...options.lan, address: `${lanAddress(12)}/24` };
-    const other = await Machine.start({ ...options, name: "skiff", disks: [], lan });
+    const other = await VirtualMachine.start({ ...options, name: "skiff", disks: [], lan });
     try {
       await installNode(other, {
         WHERRY_SERVER: `https://${lanAddress(11)}:6443`,
@@ -18,15 +19,15 @@ export const secondServer: Check = {
       });
       await apply(machine, pod("far", { nodeName: "skiff" }));
       await untilServed(other, "far");
-      await untilSays(other, "wg show all transfer", /\t[1-9]\d*\t[1-9]\d*\n/);
+      await untilOutputMatches(other, "wg show all transfer", /\t[1-9]\d*\t[1-9]\d*\n/);
       const link = /\bdev (\S+)/.exec(await other.run("ip route get 10.42.0.2"))?.[1];
-      await untilSays(other, `ip -details link show ${link}`, /wireguard/);
+      await untilOutputMatches(other, `ip -details link show ${link}`, /wireguard/);
       await other.run(`ip link set ${link} down && ifdown eth1 && ifup eth1`);
       await untilServed(other, "far");
       const ports = "firewall-cmd --add-port=6443/tcp --add-port=2380/tcp";
       // What was let through once is remembered by the kernel.
       await machine.run(`systemctl start firewalld && ${ports} && conntrack -D -p udp; true`);
-      await untilSays(machine, "firewall-cmd --list-rich-rules", new RegExp(lanAddress(12)));
+      await untilOutputMatches(machine, "firewall-cmd --list-rich-rules", new RegExp(lanAddress(12)));
       await untilServed(other, "far");
       await machine.run("systemctl stop firewalld && wherry member remove skiff");
     } finally {
