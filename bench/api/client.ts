@@ -1,11 +1,11 @@
-/** A process of clients that load the API: `bun client.ts SERVER`, by questions on stdin. */
+/** The load generator of the API benchmark: `bun client.ts SERVER`. It reads commands from standard input. */
 import { z } from "zod";
 import { serveCommands } from "../child.ts";
 import { Histogram } from "../histogram.ts";
 import { ClientCommand, type ClientResult, type OperationName } from "./commands.ts";
 import { ApiConnection } from "./connection.ts";
 
-const Server = z.object({ port: z.int(), authority: z.string(), token: z.string() });
+const Server = z.object({ port: z.int(), ca: z.string(), token: z.string() });
 const json = "application/json";
 const server = Server.parse(JSON.parse(process.argv[2] ?? ""));
 let connections: ApiConnection[] = [];
@@ -59,28 +59,35 @@ async function measured(load: (times: Histogram) => Promise<number>): Promise<Cl
   return { done, seconds, times: times.toJSON(), cpuSeconds: (user + system) / 1e6 };
 }
 
+const watchersPerConnection = 125;
+
 /** Watchers of one object, spread over the connections. */
 class WatcherGroup {
   readonly #path = `${pathOf("default")}/watched`;
   readonly #watchers: number;
   #seen = 0;
   #all = () => {};
+  readonly #failure = Promise.withResolvers<never>();
 
   private constructor(watchers: number) {
     this.#watchers = watchers;
   }
 
   static async gather(watchers: number): Promise<WatcherGroup> {
-    const clients = await connect(64);
     const audience = new WatcherGroup(watchers);
-    for (let at = 0; at < watchers; at++)
-      clients[at % clients.length]?.watch(
-        `${pathOf("default")}?watch=true&fieldSelector=metadata.name%3Dwatched`,
-        () => {
-          if (++audience.#seen % watchers === 0) audience.#all();
-        },
-      );
-    await audience.#hears(() => clients[0]?.request("POST", pathOf("default"), json, configMap("watched")));
+    const path = `${pathOf("default")}?watch=true&fieldSelector=metadata.name%3Dwatched`;
+    const count = () => {
+      if (++audience.#seen % watchers === 0) audience.#all();
+    };
+    // Like client-go, open another connection at the server's stream limit. Writes use other connections.
+    let connection: ApiConnection | undefined;
+    for (let at = 0; at < watchers; at++) {
+      if (connection?.canOpenStream !== true || at % watchersPerConnection === 0)
+        connection = await ApiConnection.open(server);
+      connection.watch(path, count, audience.#failure.reject);
+    }
+    const [writer] = await connect(1);
+    await audience.#hears(() => writer?.request("POST", pathOf("default"), json, configMap("watched")));
     return audience;
   }
 
@@ -90,7 +97,7 @@ class WatcherGroup {
       this.#all = resolve;
     });
     await change();
-    await everybody;
+    await Promise.race([everybody, this.#failure.promise]);
   }
 
   async load(times: Histogram, seconds: number): Promise<number> {

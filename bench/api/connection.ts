@@ -1,4 +1,4 @@
-/** A connection to the API as client-go has it, HTTP/2 over TLS, and no more of it than a load needs: the machine is the server's. */
+/** A minimal API client over HTTP/2 and TLS, so that the load generator leaves most of the CPU to the server. */
 import { connect } from "node:tls";
 import { realClock } from "../../src/env/real/clock.ts";
 import { Http2Connection, type StreamOwner } from "../../src/protocols/http2/connection.ts";
@@ -7,7 +7,7 @@ import { afterTurn, SocketBytes } from "../../src/protocols/http2/socket_duplex.
 
 export interface Server {
   readonly port: number;
-  readonly authority: string;
+  readonly ca: string;
   readonly token: string;
 }
 
@@ -24,33 +24,42 @@ export class ApiConnection {
 
   static open(server: Server): Promise<ApiConnection> {
     return new Promise((resolve, reject) => {
-      const { port, authority } = server;
-      const socket = connect({ host: "127.0.0.1", port, ca: authority, ALPNProtocols: ["h2"] }, () => {
+      const { port, ca } = server;
+      const socket = connect({ host: "127.0.0.1", port, ca, ALPNProtocols: ["h2"] }, () => {
         const bytes = new SocketBytes(socket, realClock);
         const http2 = new Http2Connection(
           bytes,
           { role: "client", defer: afterTurn, monotonicMs: realClock.monotonicMs },
           {
             opened: () => {
-              throw new Error("a server opens no streams");
+              throw new Error("the server unexpectedly opened a stream");
             },
-            changed: () => undefined,
-            ended: () => undefined,
+            // The server's stream limit is known only after its first SETTINGS frame.
+            changed: () => resolve(connection),
+            ended: (reason) => reject(new Error(`the HTTP/2 connection failed: ${reason}`)),
           },
         );
+        const connection = new ApiConnection(http2, server);
         bytes.feed(http2);
-        resolve(new ApiConnection(http2, server));
       });
       socket.once("error", reject);
     });
   }
 
-  /** False: the server has said good-bye, as it does to who was silent for long. */
+  /** False after GOAWAY, which servers send to idle clients. */
   get isOpen(): boolean {
     return this.#http2.takesStreams;
   }
 
-  /** Resolves with the size of the answer. Rejects with what was said when the status is not 200 or 201. */
+  /**
+   * False at the server's limit of concurrent streams. kube-apiserver allows 100, and resets further streams with
+   * PROTOCOL_ERROR.
+   */
+  get canOpenStream(): boolean {
+    return this.#http2.hasRoom;
+  }
+
+  /** Resolves with the size of the response. Rejects if the status is not 200 or 201. */
   request(method: string, path: string, type?: string, body?: string): Promise<number> {
     return new Promise((resolve, reject) => {
       const chunks: Uint8Array[] = [];
@@ -58,8 +67,7 @@ export class ApiConnection {
       let status = "";
       const finish = () => {
         if (status === "200" || status === "201") resolve(size);
-        else
-          reject(new Error(`${method} ${path} was answered with ${status}: ${decoder.decode(Buffer.concat(chunks))}`));
+        else reject(new Error(`${method} ${path} returned ${status}: ${decoder.decode(Buffer.concat(chunks))}`));
       };
       const stream = this.#open(method, path, type, {
         headers: (headers, isEnd) => {
@@ -79,21 +87,24 @@ export class ApiConnection {
     });
   }
 
-  /** Calls `event` for each line. */
-  watch(path: string, event: () => void): void {
+  /** Calls `event` for each line, and `failed` if the watch is rejected or reset. */
+  watch(path: string, event: () => void, failed: (error: Error) => void): void {
     const stream = this.#open("GET", path, undefined, {
-      headers: () => undefined,
+      headers: (headers) => {
+        const status = headers[headers.indexOf(":status") + 1];
+        if (status !== "200") failed(new Error(`GET ${path} returned ${status}`));
+      },
       data: (bytes, from, to) => {
         for (let at = bytes.indexOf(0x0a, from); at >= 0 && at < to; at = bytes.indexOf(0x0a, at + 1)) event();
       },
-      closed: () => undefined,
+      closed: (_, reason) => failed(new Error(`GET ${path}: ${reason}`)),
       writable: () => undefined,
     });
     this.#http2.finish(stream, "end");
   }
 
   close(): void {
-    this.#http2.end(0, "the load is over");
+    this.#http2.end(0, "benchmark finished");
   }
 
   #open(method: string, path: string, type: string | undefined, owner: StreamOwner) {

@@ -1,28 +1,31 @@
-/** Figures of the API. `--help` says what there is. */
+/** The API server benchmark: `bun run bench api --help`. */
 import { spawn } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { freePort } from "../../src/env/real/real.test_support.ts";
 import { Child } from "../child.ts";
 import { Histogram } from "../histogram.ts";
+import { ServerProcesses } from "../server_processes.ts";
 import { anonymousMemory, cpuSeconds, type Measurement, median, print } from "../stats.ts";
 import { type ClientCommand, ClientResult } from "./commands.ts";
 import { type ServerUnderLoad, startKubernetes } from "./kubernetes.ts";
 
-const usage = `Figures of the API: a node without kubelet and proxy, its store on the real disk, answers 64 clients over HTTP/2 and TLS, as client-go
-speaks it, from a process of their own; the same handler with a store of its own is asked within one process, without a socket.
+const usage = `Usage: bun run bench api [OPTIONS]
+       bun run bench watch [OPTIONS]
 
-bun run bench api [OPTIONS]           about three minutes
-  --rounds 5                          of a second for each load
-  --operations get,create,...         of: get, create, patch, list of 100, list of 5000, event to 1000 watchers
-  --no-in-process
-  --against kubernetes                the real API server with its etcd, in the same run, round by round in turn
-  --against CHECKOUT                  the same with other sources of Wherry
-  --json
-bun run bench watch [OPTIONS]         the watchers alone
-bun run bench api --minutes 10        one node under load for so long, weighed each half minute: memory must not grow`;
+Measures a server without kubelet and proxy, with its store on the real disk. 64 clients in a separate process use
+HTTP/2 over TLS, as client-go does. The same handler is also measured in process, without a socket. This takes about
+three minutes. "bench watch" runs only the watcher load.
+
+Options:
+  --rounds N            One-second rounds for each load (default: 5)
+  --operations LIST     Any of: get, create, patch, list of 100, list of 5000, event to 1000 watchers (default: all)
+  --no-in-process       Skip the in-process measurements
+  --against kubernetes  Alternate rounds with kube-apiserver and etcd, from $KUBERNETES_BIN or the PATH
+  --against CHECKOUT    Alternate rounds with another checkout of Wherry
+  --minutes M           Instead, load one server for M minutes and print its memory every 30 seconds
+  --json                Print JSON`;
 
 const { values: options } = parseArgs({
   options: {
@@ -63,34 +66,29 @@ const loads: Readonly<Record<string, Load>> = {
 const asked = options.operations?.split(",") ?? Object.keys(loads);
 const unknown = asked.find((name) => !Object.hasOwn(loads, name));
 if (options.help || unknown !== undefined) {
-  if (unknown !== undefined) console.error(`bench api: no operation "${unknown}"`);
+  if (unknown !== undefined) console.error(`bench api: unknown operation "${unknown}"`);
   console.log(usage);
   process.exit(unknown === undefined ? 0 : 2);
 }
 
 async function startWherry(checkout: string): Promise<ServerUnderLoad> {
-  const directory = mkdtempSync(join(tmpdir(), "wherry-bench-api-"));
+  const servers = new ServerProcesses("wherry-bench-api-");
+  const { directory } = servers;
   const port = await freePort();
   const flags = ["--data-dir", directory, "--https-listen-port", String(port), "--bind-address", "127.0.0.1"];
   const alone = ["--node-ip", "192.0.2.7", "--log-level", "warn", "--disable", "kubelet,proxy,controllers,scheduler"];
-  const node = spawn(process.execPath, [join(checkout, "src", "main.ts"), "up", ...flags, ...alone], {
-    stdio: ["ignore", "pipe", "inherit"],
-  });
+  const command = [process.execPath, join(checkout, "src", "main.ts"), "up", ...flags, ...alone];
+  const node = servers.start(command, ["ignore", "pipe", "inherit"]);
   await new Promise<void>((resolve, reject) => {
-    node.stdout.once("data", () => resolve());
-    node.once("exit", (code) => reject(new Error(`the node of ${checkout} ended with ${code}`)));
+    node.stdout?.once("data", () => resolve());
+    node.once("exit", (code) => reject(new Error(`the server from ${checkout} exited with code ${code}`)));
   });
   return {
     port,
-    authority: readFileSync(join(directory, "pki", "ca.crt"), "utf8"),
+    ca: readFileSync(join(directory, "pki", "ca.crt"), "utf8"),
     token: readFileSync(join(directory, "pki", "admin.token"), "utf8").trim(),
-    pids: [node.pid ?? 0],
-    async stop() {
-      const gone = new Promise((resolve) => node.once("exit", resolve));
-      node.kill("SIGTERM");
-      await gone;
-      rmSync(directory, { recursive: true, force: true });
-    },
+    pids: servers.pids,
+    stop: () => servers.kill(),
   };
 }
 
@@ -98,12 +96,12 @@ async function startWherry(checkout: string): Promise<ServerUnderLoad> {
 async function startNode(what: string) {
   const server = what === kubernetes ? await startKubernetes() : await startWherry(what);
   if (server === undefined) {
-    console.error("no kube-apiserver and etcd on the PATH or in KUBERNETES_BIN: nothing to measure against");
+    console.error("error: kube-apiserver and etcd were not found; add them to the PATH or set KUBERNETES_BIN");
     process.exit(1);
   }
-  const { port, authority, token, pids, stop } = server;
+  const { port, ca, token, pids, stop } = server;
   const startClient = () =>
-    new Child("the clients", join(import.meta.dirname, "client.ts"), { port, authority, token });
+    new Child("the client process", join(import.meta.dirname, "client.ts"), { port, ca, token });
   const total = (of: (pid: number) => number) => pids.reduce((sum, pid) => sum + of(pid), 0);
   const used = () => total(cpuSeconds);
   return {
@@ -115,11 +113,11 @@ async function startNode(what: string) {
       const { done, seconds, times, cpuSeconds } = await client.request(question, (text) => ClientResult.parse(text));
       const spread = new Histogram(times);
       return {
-        "a second": done / seconds,
+        rate: done / seconds,
         p50: spread.quantile(0.5),
         p99: spread.quantile(0.99),
-        processor: ((used() - before) / done) * 1e6,
-        "processor of the clients": (cpuSeconds / done) * 1e6,
+        CPU: ((used() - before) / done) * 1e6,
+        "client CPU": (cpuSeconds / done) * 1e6,
       };
     },
     stop,
@@ -140,7 +138,9 @@ function measureInProcess(checkout: string): Promise<Record<string, number>> {
       text += chunk.toString();
     });
     child.once("close", (code) =>
-      code === 0 ? resolve(JSON.parse(text)) : reject(new Error(`in process, ${checkout} ended with ${code}`)),
+      code === 0
+        ? resolve(JSON.parse(text))
+        : reject(new Error(`the in-process benchmark of ${checkout} exited with code ${code}`)),
     );
   });
 }
@@ -162,11 +162,11 @@ async function compare(checkouts: readonly string[], rounds: number): Promise<vo
     const node = await startNode(checkout);
     const client = node.startClient();
     sides.push({ node, client });
-    note(index, "memory (anonymous) after the start", node.memory());
+    note(index, "memory (anonymous) after startup", node.memory());
     await fill(client, "default", 1000);
     for (const path of ["/openapi/v3", "/openapi/v3/api/v1", "/openapi/v3/apis/apps/v1", "/openapi/v2"])
       await client.request({ ask: "fetch", path } satisfies ClientCommand, () => undefined);
-    note(index, "memory with 1,000 objects more, right after OpenAPI", node.memory());
+    note(index, "memory after adding 1,000 objects and serving OpenAPI", node.memory());
     // Bun gives pages back when it has had nothing to do for some seconds.
     await new Promise((resolve) => setTimeout(resolve, quietMs));
     note(index, `memory ${quietMs / 1000} s later`, node.memory());
@@ -183,7 +183,7 @@ async function compare(checkouts: readonly string[], rounds: number): Promise<vo
   }
   for (const { node, client } of sides) {
     await client.end();
-    await node.stop();
+    node.stop();
   }
 
   const [mine = new Map<string, number[]>(), other] = measured;
@@ -202,14 +202,14 @@ async function soak(minutes: number): Promise<void> {
   await fill(client, "default", 1000);
   const figures: Measurement[] = [];
   for (let half = 1; half <= minutes * 2; half++) {
-    const { "a second": rate = 0, p99 = 0 } = await node.measure(client, load("churn", "default", { seconds: 30 }));
-    const name = `after ${half / 2} minutes, ${Math.round(rate * 4)} requests a second, memory`;
+    const { rate = 0, p99 = 0 } = await node.measure(client, load("churn", "default", { seconds: 30 }));
+    const name = `after ${half / 2} minutes, ${Math.round(rate * 4)} requests/s, memory`;
     figures.push({ name, value: node.memory(), unit: "MB", against: `p99 of four requests ${short(p99)} ms` });
     if (!options.json) print("api under load", figures.slice(-1), false);
   }
   if (options.json) print("api under load", figures, true);
   await client.end();
-  await node.stop();
+  node.stop();
 }
 
 const short = (value: number) => value.toFixed(value < 10 ? 2 : 0);
@@ -217,7 +217,7 @@ const short = (value: number) => value.toFixed(value < 10 ? 2 : 0);
 function unitOf(name: string): string {
   if (name.startsWith("memory")) return "MB";
   if (/ p(50|99)\b/.test(name)) return "ms";
-  return name.includes("processor") ? "µs" : "/s";
+  return name.includes("CPU") ? "µs" : "/s";
 }
 
 if (options.minutes !== undefined) await soak(Number(options.minutes));
