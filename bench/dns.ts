@@ -8,7 +8,7 @@ import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { encode, type Packet, RECURSION_DESIRED } from "dns-packet";
-import type { NamedService } from "../src/dns/cluster_names.ts";
+import type { NamedService } from "../src/dns/cluster_records.ts";
 import { realClock } from "../src/env/real/clock.ts";
 import { proxyState } from "../src/proxy/state.test_support.ts";
 import type { ProxyState } from "../src/proxy/state.ts";

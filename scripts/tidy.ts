@@ -63,7 +63,7 @@ const everyRoom = [
 const realEffects = [
   /^src\/env\/real\//,
   /^src\/node\/(docker|network)\/real\//,
-  /^src\/policy\/kernel_policies\.ts$/,
+  /^src\/policy\/real\//,
   /^src\/proxy\/dataplane\//,
 ];
 /** Where real effects are made and handed in. */

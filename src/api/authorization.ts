@@ -1,6 +1,6 @@
+import { StatusError } from "../kinds/meta/status_error.ts";
 import type { PolicyRule } from "../kinds/rbac/policy_rule.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
-import { StatusError } from "../kinds/status_error.ts";
 import type { Identity } from "./core.ts";
 
 /** What somebody wants to do to a resource, in the words of RBAC. */

@@ -1,5 +1,5 @@
 /**
- * Every served kind goes through the API with its example: src/kinds/examples/PLURAL.VERSION[.GROUP].yaml. The last document is the
+ * Every served kind goes through the API with its example: src/kinds/examples/GROUP/PLURAL.VERSION[.GROUP].yaml. The last document is the
  * example, with a status where the kind has one; what must be there before it stands before it. A kind without an example fails.
  */
 import { describe, expect, test } from "bun:test";
@@ -17,10 +17,11 @@ import { type Fields, isFields } from "./registry/object.ts";
 const folder = join(import.meta.dirname, "../kinds/examples");
 const nameOf = ({ plural, version, group }: AnyKind) =>
   [plural, version, group].filter((part) => part !== "").join(".");
+const pathOf = (kind: AnyKind) => `${kind.group.split(".")[0] || "core"}/${nameOf(kind)}.yaml`;
 
 function documentsOf(kind: AnyKind): Fields[] {
-  const file = join(folder, `${nameOf(kind)}.yaml`);
-  if (!existsSync(file)) throw new Error(`${kind.kind} has no example: write src/kinds/examples/${nameOf(kind)}.yaml`);
+  const file = join(folder, pathOf(kind));
+  if (!existsSync(file)) throw new Error(`${kind.kind} has no example: write src/kinds/examples/${pathOf(kind)}`);
   return parseAllDocuments(readFileSync(file, "utf8")).map((document) => {
     const object: unknown = document.toJS();
     if (!isFields(object)) throw new Error(`${file}: a document is no object`);
@@ -168,6 +169,10 @@ describe("create, read, list, watch, patch, apply, status and delete:", () => {
 });
 
 test("no example is of a kind that is not served", () => {
-  const served = new Set(allKinds.map((kind) => `${nameOf(kind)}.yaml`));
-  expect(readdirSync(folder).filter((file) => !served.has(file))).toEqual([]);
+  const served = new Set(allKinds.map(pathOf));
+  expect(
+    readdirSync(folder, { recursive: true, encoding: "utf8" })
+      .filter((path) => path.endsWith(".yaml"))
+      .filter((file) => !served.has(file)),
+  ).toEqual([]);
 });

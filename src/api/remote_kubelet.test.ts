@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { type WebSocketClientConnection, WebSocketRefused } from "../env/http.ts";
-import { StatusError } from "../kinds/status_error.ts";
+import { StatusError } from "../kinds/meta/status_error.ts";
 import { remoteKubelet } from "./remote_kubelet.ts";
 
 const pod = { namespace: "default", name: "web", uid: "u" };

@@ -6,8 +6,8 @@ import {
   WebSocketRefused,
 } from "../env/http.ts";
 import { describeError } from "../env/log.ts";
-import { readStatus } from "../kinds/read_status.ts";
-import { StatusError } from "../kinds/status_error.ts";
+import { readStatus } from "../kinds/meta/read_status.ts";
+import { StatusError } from "../kinds/meta/status_error.ts";
 import { isRecord } from "./http/codec/json_value.ts";
 import type { AttachRequest, ByteStream, ContainerStream, ExecRequest, KubeletLink, PodRef } from "./kubelet_link.ts";
 

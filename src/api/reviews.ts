@@ -10,9 +10,9 @@ import {
   type SubjectAccessReviewStatus,
   subjectAccessReviewKind,
 } from "../kinds/authorization/subject_access_review.ts";
-import { checkObject } from "../kinds/check.ts";
 import type { AnyKind } from "../kinds/kind.ts";
-import { badRequest, type FieldError, invalid, invalidValue } from "../kinds/status_error.ts";
+import { checkObject } from "../kinds/machinery/check.ts";
+import { badRequest, type FieldError, invalid, invalidValue } from "../kinds/meta/status_error.ts";
 import { type BearerTokens, InvalidToken } from "./authentication/bearer_tokens.ts";
 import type { Attributes, Authorizer } from "./authorization.ts";
 import type { Identity } from "./core.ts";

@@ -1,5 +1,5 @@
-import { checkMessage } from "../kinds/check.ts";
 import { Service } from "../kinds/core/service.ts";
+import { checkMessage } from "../kinds/machinery/check.ts";
 import { objectKey } from "./registry/storage/keys.ts";
 import type { ObjectStorage } from "./registry/storage/object_storage.ts";
 

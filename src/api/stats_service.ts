@@ -1,4 +1,4 @@
-import type { Course, CourseWish, Outlook } from "../kinds/metrics/outlook.ts";
+import type { Course, CourseWish, Outlook } from "../kinds/metrics/forecast.ts";
 
 /** What the nodes noted in the last day, as server/console/ gathers it. */
 export interface DiaryDesk {

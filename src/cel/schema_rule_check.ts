@@ -4,7 +4,7 @@ import {
   invalidValue,
   notSupportedValue,
   requiredValue,
-} from "../kinds/status_error.ts";
+} from "../kinds/meta/status_error.ts";
 import { exactly, times } from "./cost.ts";
 import type { Program } from "./environment.ts";
 import { compileAll } from "./schema_rules.ts";

@@ -1,6 +1,12 @@
-import { sameValue } from "../kinds/equality.ts";
+import { sameValue } from "../kinds/machinery/equality.ts";
+import {
+  duplicateValue,
+  type FieldError,
+  forbiddenValue,
+  invalidValue,
+  requiredValue,
+} from "../kinds/meta/status_error.ts";
 import { stringifyJson } from "../lib/json/text.ts";
-import { duplicateValue, type FieldError, forbiddenValue, invalidValue, requiredValue } from "../kinds/status_error.ts";
 import { Environment, maxRequestCost, type Program } from "./environment.ts";
 import { fromJson } from "./json.ts";
 import { itemsOf, type RuleSchema, type SchemaRule, type SchemaType, schemaType, valuesOf } from "./schema_type.ts";

@@ -1,4 +1,4 @@
-import { goDuration } from "../kinds/timestamp.ts";
+import { goDuration } from "../kinds/meta/timestamp.ts";
 import { CelError, Duration, maxInt, minInt, Timestamp } from "./values.ts";
 
 const second = 1_000_000_000n;

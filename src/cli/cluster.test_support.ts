@@ -3,7 +3,7 @@ import type { Clock } from "../env/clock.ts";
 import { type Disk, DiskError } from "../env/disk.ts";
 import type { ClientTls, HttpClient, WebSocketClientConnection } from "../env/http.ts";
 import type { Terminal } from "../env/terminal.ts";
-import { notFound } from "../kinds/status_error.ts";
+import { notFound } from "../kinds/meta/status_error.ts";
 import { SimulatedPki } from "../sim/devices/pki.ts";
 import { SeededRandom } from "../sim/random.ts";
 import type { CliEnv } from "./cli.ts";

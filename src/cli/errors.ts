@@ -1,5 +1,5 @@
 import { describeError } from "../env/log.ts";
-import { StatusError } from "../kinds/status_error.ts";
+import { StatusError } from "../kinds/meta/status_error.ts";
 
 /** Incorrect usage: exit code 2. The message gives the invalid value, the reason and the next step. */
 export class UsageError extends Error {

@@ -3,7 +3,7 @@ import type { Log } from "../env/log.ts";
 import { configMapKind } from "../kinds/core/config_map.ts";
 import { eventKind } from "../kinds/core/event.ts";
 import { editable } from "../kinds/kind.ts";
-import { StatusError } from "../kinds/status_error.ts";
+import { StatusError } from "../kinds/meta/status_error.ts";
 import { FakeApi } from "../sim/fake_api.ts";
 import { type Simulation, simulate } from "../sim/simulation.ts";
 import { Client } from "./client.ts";

@@ -1,9 +1,9 @@
 import { TokenRequest, type TokenRequestStatus } from "../kinds/authentication/token_request.ts";
 import type { Scale } from "../kinds/autoscaling/scale.ts";
-import { checkMessage } from "../kinds/check.ts";
 import { serviceAccountKind } from "../kinds/core/service_account.ts";
 import type { Kind, KubeObject, Observed } from "../kinds/kind.ts";
-import type { DeleteOptions } from "../kinds/meta.ts";
+import { checkMessage } from "../kinds/machinery/check.ts";
+import type { DeleteOptions } from "../kinds/meta/meta.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 import { anyObserved } from "./object.ts";
 import type { PatchType, Transport } from "./transport.ts";

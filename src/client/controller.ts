@@ -1,6 +1,6 @@
 import type { Clock } from "../env/clock.ts";
 import { describeError, type Log } from "../env/log.ts";
-import { isConflict, isNamespaceTerminating, isNotFound } from "../kinds/status_error.ts";
+import { isConflict, isNamespaceTerminating, isNotFound } from "../kinds/meta/status_error.ts";
 import type { ControllerMeters } from "./controller_meters.ts";
 import type { WorkQueue } from "./workqueue.ts";
 

@@ -3,7 +3,7 @@ import { describeError, type Log } from "../env/log.ts";
 import { eventKind } from "../kinds/core/event.ts";
 import type { Event } from "../kinds/core/event_versions.ts";
 import type { ObjectReference } from "../kinds/core/reference.ts";
-import { isNotFound } from "../kinds/status_error.ts";
+import { isNotFound } from "../kinds/meta/status_error.ts";
 import type { Client, ObjectName } from "./client.ts";
 
 export interface EventOptions {

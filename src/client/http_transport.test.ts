@@ -15,8 +15,8 @@ import { realHttpServer } from "../env/real/http/server.ts";
 import { realPki } from "../env/real/pki/pki.ts";
 import { realRandom } from "../env/real/random.ts";
 import { allKinds } from "../kinds/all.ts";
+import { StatusError } from "../kinds/meta/status_error.ts";
 import { KindRegistry } from "../kinds/registry.ts";
-import { StatusError } from "../kinds/status_error.ts";
 import { httpTransport } from "./http_transport.ts";
 import type { Transport, TransportEvent } from "./transport.ts";
 

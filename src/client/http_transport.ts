@@ -1,5 +1,5 @@
 import type { HttpClient } from "../env/http.ts";
-import { StatusError } from "../kinds/status_error.ts";
+import { StatusError } from "../kinds/meta/status_error.ts";
 import type { ApiCall, ResourceRef, Transport, TransportEvent, WatchCall } from "./transport.ts";
 
 export interface HttpTransportOptions {

@@ -2,7 +2,7 @@ import { type Clock, sleep } from "../env/clock.ts";
 import { describeError, type Log } from "../env/log.ts";
 import type { Random } from "../env/random.ts";
 import type { Kind, KubeObject, Observed } from "../kinds/kind.ts";
-import { StatusError } from "../kinds/status_error.ts";
+import { StatusError } from "../kinds/meta/status_error.ts";
 import type { Client, SelectOptions } from "./client.ts";
 import { type AnyObserved, anyObserved, keyOf } from "./object.ts";
 

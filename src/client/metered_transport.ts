@@ -1,8 +1,8 @@
 /** Metrics for the API requests of this process's components, counted as client-go counts them. */
 import type { Clock } from "../env/clock.ts";
-import type { Family } from "../lib/prometheus_text.ts";
+import { StatusError } from "../kinds/meta/status_error.ts";
 import { Counter, Histogram } from "../lib/prometheus_metrics.ts";
-import { StatusError } from "../kinds/status_error.ts";
+import type { Family } from "../lib/prometheus_text.ts";
 import type { ApiCall, Transport } from "./transport.ts";
 
 const methods = {

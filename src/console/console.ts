@@ -2,9 +2,9 @@
 import { z } from "zod";
 import type { HttpHandler, Peer } from "../env/http.ts";
 import type { AppFiles } from "./app_files.ts";
+import type { SealOptions } from "./encrypted_cookie.ts";
 import { callbackPath, type Issuer, OidcSignIn } from "./oidc_sign_in.ts";
 import { page, pageHeaders } from "./page.ts";
-import type { SealOptions } from "./sealed_cookie.ts";
 import { ServedFiles, textAnswer } from "./served_files.ts";
 import { fitsBrowsers, type SessionCookie, sessionCookie } from "./session_cookie.ts";
 import { SignInCodes } from "./sign_in_codes.ts";

@@ -6,7 +6,7 @@ import { createHash } from "node:crypto";
 import { z } from "zod";
 import type { ClientInit, HttpClient } from "../env/http.ts";
 import { describeError, type Log } from "../env/log.ts";
-import { SealedCookie, type SealOptions } from "./sealed_cookie.ts";
+import { SealedCookie, type SealOptions } from "./encrypted_cookie.ts";
 import { fitsBrowsers, type SessionCookie } from "./session_cookie.ts";
 
 export interface Issuer {

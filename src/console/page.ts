@@ -1,4 +1,4 @@
-import { words } from "./app/words.ts";
+import { words } from "./app/strings.ts";
 
 /**
  * Reloads the page if a script fails to load, for example after a network change. The page would stay empty otherwise.

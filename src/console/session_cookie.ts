@@ -1,6 +1,6 @@
 /** The session of a signed-in user. */
 import { z } from "zod";
-import { SealedCookie, type SealOptions } from "./sealed_cookie.ts";
+import { SealedCookie, type SealOptions } from "./encrypted_cookie.ts";
 
 const Session = z.object({ token: z.string() });
 

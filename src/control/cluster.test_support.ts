@@ -8,13 +8,13 @@ import type { Deployment } from "../kinds/apps/deployment.ts";
 import type { StatefulSet } from "../kinds/apps/stateful_set.ts";
 import { podKind } from "../kinds/core/pod.ts";
 import { editable } from "../kinds/kind.ts";
-import { isConflict, isNotFound, StatusError } from "../kinds/status_error.ts";
+import { isConflict, isNotFound, StatusError } from "../kinds/meta/status_error.ts";
 import type { VirtualClock } from "../sim/clock.ts";
 import { FakeApi } from "../sim/fake_api.ts";
 import type { Simulation } from "../sim/simulation.ts";
 import type { ControlContext, StartController } from "./context.ts";
 import { isPodReady, type ObservedPod } from "./pod_state.ts";
-import { targetNode } from "./workloads/daemon_set_nodes.ts";
+import { targetNode } from "./workloads/daemon_set/nodes.ts";
 
 export interface TestCluster extends ControlContext {
   readonly api: FakeApi;

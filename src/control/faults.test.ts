@@ -8,9 +8,9 @@ import { simulate } from "../sim/simulation.ts";
 import { deploymentOf, disturb, playNode, testCluster } from "./cluster.test_support.ts";
 import { isPodActive, isPodReady } from "./pod_state.ts";
 import { runEndpointSliceController } from "./services/endpoint_slice.ts";
-import { runDeploymentController } from "./workloads/deployment.ts";
-import { fenceposts } from "./workloads/deployment_rollout.ts";
-import { runReplicaSetController } from "./workloads/replica_set.ts";
+import { runDeploymentController } from "./workloads/deployment/controller.ts";
+import { fenceposts } from "./workloads/deployment/rollout.ts";
+import { runReplicaSetController } from "./workloads/replica_set/controller.ts";
 
 const web = { namespace: "default", name: "web" };
 

@@ -2,8 +2,8 @@ import type { Client } from "../client/client.ts";
 import type { Informer } from "../client/informer.ts";
 import { type AnyObserved, anyObserved } from "../client/object.ts";
 import type { Kind, KubeObject, Observed } from "../kinds/kind.ts";
-import { matchesLabels, requirementsOf } from "../kinds/label_selector.ts";
-import type { LabelSelector, OwnerReference } from "../kinds/meta.ts";
+import { matchesLabels, requirementsOf } from "../kinds/meta/label_selector.ts";
+import type { LabelSelector, OwnerReference } from "../kinds/meta/meta.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 
 /** The one owner that manages the object. */

@@ -3,14 +3,14 @@ import type { EventRecorder } from "../client/events.ts";
 import { type AnyObserved, keyOf } from "../client/object.ts";
 import { describeError } from "../env/log.ts";
 import { nameSuffix, type Random } from "../env/random.ts";
+import type { PodTemplateSpec } from "../kinds/core/pod/spec.ts";
 import { type Pod, podKind } from "../kinds/core/pod.ts";
-import type { PodTemplateSpec } from "../kinds/core/pod_spec.ts";
 import { editable } from "../kinds/kind.ts";
+import { isNotFound, StatusError } from "../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
-import { isNotFound, StatusError } from "../kinds/status_error.ts";
 import type { ControlContext } from "./context.ts";
+import type { Pending } from "./expectations.ts";
 import { controllerReference } from "./ownership.ts";
-import type { Pending } from "./pending.ts";
 import type { ObservedPod } from "./pod_state.ts";
 
 /** The API server truncates generated names to this length. */

@@ -1,7 +1,7 @@
 import type { Pod, PodCondition } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
+import { timeMs } from "../kinds/meta/timestamp.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
-import { timeMs } from "../kinds/timestamp.ts";
 
 export type ObservedPod = Observed<Pod>;
 

@@ -1,11 +1,11 @@
 import type { Lease } from "../kinds/coordination/lease.ts";
 import type { Node } from "../kinds/core/node.ts";
 import type { PersistentVolumeClaim } from "../kinds/core/persistent_volume_claim.ts";
+import { podSummary } from "../kinds/core/pod/columns.ts";
 import type { Pod } from "../kinds/core/pod.ts";
-import { podSummary } from "../kinds/core/pod_columns.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { Observed } from "../kinds/kind.ts";
-import { timeMs } from "../kinds/timestamp.ts";
+import { timeMs } from "../kinds/meta/timestamp.ts";
 import { type CertificateView, certificateFindings } from "./certificate_findings.ts";
 import { command, quoted } from "./command_text.ts";
 import type { Finding } from "./finding.ts";

@@ -1,6 +1,6 @@
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
-import { addQuantities, formatQuantity, parseQuantity } from "../kinds/quantity.ts";
+import { addQuantities, formatQuantity, parseQuantity } from "../kinds/machinery/quantity.ts";
 import { command, target } from "./command_text.ts";
 import type { Cause, Remedy } from "./diagnosis.ts";
 import { endingText } from "./exit_code.ts";

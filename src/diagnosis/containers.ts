@@ -1,7 +1,7 @@
+import { podSummary } from "../kinds/core/pod/columns.ts";
 import type { Pod } from "../kinds/core/pod.ts";
-import { podSummary } from "../kinds/core/pod_columns.ts";
 import type { Observed } from "../kinds/kind.ts";
-import { integerValue, milliValue, parseQuantity } from "../kinds/quantity.ts";
+import { integerValue, milliValue, parseQuantity } from "../kinds/machinery/quantity.ts";
 import { endingText } from "./exit_code.ts";
 import type { Observation } from "./observation.ts";
 import { lastEnding, statusesOf } from "./pod_view.ts";

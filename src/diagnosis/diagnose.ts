@@ -5,13 +5,13 @@ import { command } from "./command_text.ts";
 import { containerCauses } from "./container_causes.ts";
 import { containerLines, podLine } from "./containers.ts";
 import type { Cause, Diagnosis } from "./diagnosis.ts";
+import { pastLogLines } from "./event_history.ts";
 import { nodeCauses } from "./node_causes.ts";
 import type { Observation } from "./observation.ts";
-import { pastLogLines } from "./past.ts";
-import { creationCauses, placementCauses } from "./placement_causes.ts";
 import { inTrouble, isDone, isReady } from "./pod_view.ts";
+import { creationCauses, placementCauses } from "./scheduling_causes.ts";
 import { serviceCauses } from "./service_causes.ts";
-import { timelineOf } from "./story.ts";
+import { timelineOf } from "./timeline.ts";
 
 /**
  * Diagnoses an application, a pod or a node from API objects. Pure, so the CLI and the console show the same result.

@@ -1,8 +1,8 @@
 import type { Event } from "../kinds/core/event_versions.ts";
 import type { Node } from "../kinds/core/node.ts";
 import type { PersistentVolumeClaim } from "../kinds/core/persistent_volume_claim.ts";
+import type { PodSpec } from "../kinds/core/pod/spec.ts";
 import type { Pod } from "../kinds/core/pod.ts";
-import type { PodSpec } from "../kinds/core/pod_spec.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";

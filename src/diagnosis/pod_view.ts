@@ -1,8 +1,8 @@
 import type { Event } from "../kinds/core/event_versions.ts";
 import type { ContainerStatus, Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
+import { timeMs } from "../kinds/meta/timestamp.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
-import { timeMs } from "../kinds/timestamp.ts";
 import type { Ending } from "./exit_code.ts";
 import type { Observation } from "./observation.ts";
 

@@ -1,4 +1,4 @@
-import type { Container } from "../kinds/core/container.ts";
+import type { Container } from "../kinds/core/pod/container.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";

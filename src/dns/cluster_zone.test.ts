@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { RecordType } from "dns-packet";
-import type { ClusterNames } from "./cluster_names.ts";
+import type { ClusterNames } from "./cluster_records.ts";
 import { ClusterZone } from "./cluster_zone.ts";
 import { queryOf, shown } from "./dns.test_support.ts";
 import { readQuery, writeReply } from "./message.ts";

@@ -1,5 +1,5 @@
 import { ipFamily, parseCidr, parseIp } from "../lib/ip.ts";
-import type { ClusterNames, NamedPort, NamedService } from "./cluster_names.ts";
+import type { ClusterNames, NamedPort, NamedService } from "./cluster_records.ts";
 import { isInZone } from "./domain_name.ts";
 import { type Reply, type ResourceRecord, recordType, responseCode, typeCode } from "./message.ts";
 import { addressOfReverse } from "./reverse_name.ts";

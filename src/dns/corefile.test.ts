@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { hostServers } from "./cluster_names.ts";
+import { hostServers } from "./cluster_records.ts";
 import { hostsFileNames, noNames, overrideNames, serverNames } from "./corefile.ts";
 
 test("hosts, zones and single names that people write for CoreDNS are understood, and the rest is named", () => {

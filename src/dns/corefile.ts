@@ -1,9 +1,9 @@
 /** Reads the parts of a CoreDNS configuration that define names: `hosts`, `forward`, `rewrite` and `template`. Pure. */
 import { ipFamily } from "../lib/ip.ts";
-import { type ForwardedZone, type HostEntry, hostServers, type NameAlias, type RuleBlock } from "./cluster_names.ts";
+import { type ForwardedZone, type HostEntry, hostServers, type NameAlias, type RuleBlock } from "./cluster_records.ts";
 import { type Directive, DirectiveError, parseDirectives, zoneOf } from "./directives.ts";
 import { isValidName, unqualified } from "./domain_name.ts";
-import { forwardedServer } from "./forwarded_server.ts";
+import { forwardedServer } from "./upstream_address.ts";
 
 export interface IgnoredLine {
   readonly line: string;

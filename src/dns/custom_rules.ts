@@ -1,5 +1,5 @@
 /** Applies the `rewrite` and `template` rules of a Corefile to queries, in CoreDNS's order. */
-import type { NameAlias, RuleBlock } from "./cluster_names.ts";
+import type { NameAlias, RuleBlock } from "./cluster_records.ts";
 import { type Directive, DirectiveError } from "./directives.ts";
 import { closestZone, isValidName, qualified, unqualified } from "./domain_name.ts";
 import { type Reply, type ResourceRecord, responseCode } from "./message.ts";

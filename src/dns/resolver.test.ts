@@ -3,7 +3,7 @@ import { type Answer, decode, encode, type RecordType } from "dns-packet";
 import { constant, assert as holds, oneof, property, uint8Array } from "fast-check";
 import { VirtualClock } from "../sim/clock.ts";
 import { SeededRandom } from "../sim/random.ts";
-import type { ClusterNames, NamedService } from "./cluster_names.ts";
+import type { ClusterNames, NamedService } from "./cluster_records.ts";
 import { queryOf, shown } from "./dns.test_support.ts";
 import { Forwarder } from "./forwarder.ts";
 import { Resolver } from "./resolver.ts";

@@ -1,5 +1,5 @@
 import type { Clock } from "../env/clock.ts";
-import { type ClusterNames, hostServers } from "./cluster_names.ts";
+import { type ClusterNames, hostServers } from "./cluster_records.ts";
 import { ClusterZone, type ZoneAnswer } from "./cluster_zone.ts";
 import { CustomRules, type RuleResult } from "./custom_rules.ts";
 import { unqualified } from "./domain_name.ts";
@@ -15,7 +15,7 @@ import {
   writeRefusal,
   writeReply,
 } from "./message.ts";
-import { QuickAnswers } from "./quick_answers.ts";
+import { QuickAnswers } from "./packet_cache.ts";
 import { ReplyCache } from "./reply_cache.ts";
 import { StaticZone } from "./static_zone.ts";
 import { decodeUpstreamReply, type UpstreamReply, writeForwarded } from "./upstream_reply.ts";

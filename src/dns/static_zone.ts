@@ -1,4 +1,4 @@
-import type { ClusterNames, ForwardedZone } from "./cluster_names.ts";
+import type { ClusterNames, ForwardedZone } from "./cluster_records.ts";
 import { isInZone } from "./domain_name.ts";
 import type { ServerAddress } from "./forwarder.ts";
 import { type Reply, type ResourceRecord, responseCode, typeCode } from "./message.ts";

@@ -5,7 +5,7 @@ import { VirtualClock } from "../sim/clock.ts";
 import { SimulatedDisk } from "../sim/devices/disk.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { History } from "./history.ts";
-import type { PastEvent } from "./past_event.ts";
+import type { PastEvent } from "./history_event.ts";
 
 const folder = "/data/history";
 const hourMs = 3_600_000;

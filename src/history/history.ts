@@ -2,8 +2,8 @@
 import { sleep } from "../env/clock.ts";
 import type { Env } from "../env/env.ts";
 import { describeError } from "../env/log.ts";
+import { addTo, type PastEvent } from "./history_event.ts";
 import { HistoryFiles, type HistoryFilesOptions } from "./history_files.ts";
-import { addTo, type PastEvent } from "./past_event.ts";
 
 /** What the store tells now, where it is kept for an hour. */
 export interface Recent {

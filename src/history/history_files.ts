@@ -2,7 +2,7 @@
 import { gunzipSync, gzipSync } from "node:zlib";
 import type { Disk } from "../env/disk.ts";
 import { describeError, type Log } from "../env/log.ts";
-import { addTo, PastEvent } from "./past_event.ts";
+import { addTo, PastEvent } from "./history_event.ts";
 
 export interface HistoryFilesOptions {
   readonly disk: Disk;

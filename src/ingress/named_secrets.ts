@@ -1,12 +1,12 @@
 import type { Client } from "../client/client.ts";
 import { Informer } from "../client/informer.ts";
-import { abortedWith } from "../lib/abort.ts";
 import type { Clock } from "../env/clock.ts";
 import type { Log } from "../env/log.ts";
 import type { Random } from "../env/random.ts";
 import { type Secret, secretKind } from "../kinds/core/secret.ts";
 import type { Kind, KubeObject, Observed } from "../kinds/kind.ts";
-import { dnsLabelProblems, dnsSubdomainProblems } from "../kinds/names.ts";
+import { dnsLabelProblems, dnsSubdomainProblems } from "../kinds/machinery/names.ts";
+import { abortedWith } from "../lib/abort.ts";
 
 export interface WatchOptions {
   readonly client: Client;

@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { allKinds } from "./all.ts";
-import { valuesOf } from "./arbitrary.test_support.ts";
-import { checkObject } from "./check.ts";
 import type { AnyKind, KubeObject, Observed } from "./kind.ts";
-import { validateMetadata } from "./metadata.ts";
+import { valuesOf } from "./machinery/arbitrary.test_support.ts";
+import { checkObject } from "./machinery/check.ts";
+import { validateMetadata } from "./meta/metadata_validation.ts";
 
 const identity = { uid: "u", resourceVersion: "1", creationTimestamp: "2026-11-23T21:44:00Z" };
 const nowMs = Date.parse("2026-11-23T22:00:00Z");

@@ -1,8 +1,8 @@
 import { copyJson } from "../lib/json/fields.ts";
-import type { ObjectMeta } from "./meta.ts";
-import type { NameRule } from "./names.ts";
+import type { NameRule } from "./machinery/names.ts";
+import type { ObjectMeta } from "./meta/meta.ts";
+import type { FieldError } from "./meta/status_error.ts";
 import type { DeepReadonly, Infer, Message } from "./schema.ts";
-import type { FieldError } from "./status_error.ts";
 
 /** The fields that every stored object has. */
 export interface KubeObject {

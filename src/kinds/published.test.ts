@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { allKinds } from "./all.ts";
 import { Scale } from "./autoscaling/scale.ts";
-import { DeleteOptions, Status } from "./meta.ts";
+import { DeleteOptions, Status } from "./meta/meta.ts";
 import { type Field, fieldType, type Message, type Type } from "./schema.ts";
 
 /** The published 1.35 definitions lie beside the repository; where they do not, there is nothing to compare with. */

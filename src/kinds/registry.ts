@@ -1,5 +1,5 @@
 import { type AnyKind, isStoredVersion } from "./kind.ts";
-import { qualifiedResource } from "./status_error.ts";
+import { qualifiedResource } from "./meta/status_error.ts";
 
 /**
  * Looks up kinds by URL, by object, or by a name that a user types. Built-in kinds are always present. Custom kinds are

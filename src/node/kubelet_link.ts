@@ -3,12 +3,12 @@
  * api/kubelet_link.ts, which this room may not import.
  */
 import { abortAfter, type Clock } from "../env/clock.ts";
+import type { ContainerStatus } from "../kinds/core/pod/status.ts";
+import { waitingText } from "../kinds/core/pod/waiting_container.ts";
 import type { Pod } from "../kinds/core/pod.ts";
-import type { ContainerStatus } from "../kinds/core/pod_status.ts";
-import { waitingText } from "../kinds/core/waiting_container.ts";
 import type { Observed } from "../kinds/kind.ts";
+import { badRequest, notFound, StatusError } from "../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
-import { badRequest, notFound, StatusError } from "../kinds/status_error.ts";
 import type { PodIdentity } from "./container/names.ts";
 import {
   type ContainerRuntime,

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { nodeKind } from "../kinds/core/node.ts";
-import { StatusError } from "../kinds/status_error.ts";
+import { StatusError } from "../kinds/meta/status_error.ts";
 import { NodeInTest, telling, web } from "./kubelet.test_support.ts";
 
 let node: NodeInTest;

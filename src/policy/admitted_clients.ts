@@ -2,10 +2,11 @@
  * Which clients NetworkPolicies admit through an Ingress or a Gateway. The kernel sees the node as the source, which is
  * always allowed, so the ingress proxy checks the client's own address against the same rules. Pure.
  */
-import { formatIp, type IpFamily, parseIp } from "../lib/ip.ts";
-import { matchesSelector } from "../kinds/label_selector.ts";
+
+import { matchesSelector } from "../kinds/meta/label_selector.ts";
 import type { NetworkPolicyPeer, NetworkPolicyPort } from "../kinds/networking/network_policy.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
+import { formatIp, type IpFamily, parseIp } from "../lib/ip.ts";
 import { selectedControllers, selectsPod } from "./ingress_proxy.ts";
 import { type PolicedPod, type PolicyFacts, restricts, rulesOf } from "./policy_plan.ts";
 import { joined, type Range } from "./ranges.ts";

@@ -9,10 +9,10 @@ import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { type NetworkPolicy, networkPolicyKind } from "../kinds/networking/network_policy.ts";
 import { type AdmittedClients, admittedClients } from "./admitted_clients.ts";
-import { policedPod } from "./policed_pod.ts";
 import { type PolicedPod, type PolicyFacts, policyView } from "./policy_plan.ts";
+import { policedPod } from "./policy_pod.ts";
 import type { NodePlace, PolicyLink } from "./policy_view.ts";
-import { Surroundings, type SurroundingsOptions } from "./surroundings.ts";
+import { Surroundings, type SurroundingsOptions } from "./referenced_objects.ts";
 
 export interface PolicyControllerOptions extends SurroundingsOptions {
   readonly link: PolicyLink;

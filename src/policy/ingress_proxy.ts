@@ -2,10 +2,11 @@
  * The ingress proxy runs on the nodes, but policies are written for clusters where it is a pod. An egress rule
  * also allows the proxy if it allows the address that the pod connects to, or the usual controllers' pods. Pure.
  */
-import { parseIp } from "../lib/ip.ts";
-import { matchesSelector } from "../kinds/label_selector.ts";
+
+import { matchesSelector } from "../kinds/meta/label_selector.ts";
 import type { NetworkPolicyPeer } from "../kinds/networking/network_policy.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
+import { parseIp } from "../lib/ip.ts";
 import { joined } from "./ranges.ts";
 import { addressText, blockRanges, type PolicyRule } from "./rule_text.ts";
 

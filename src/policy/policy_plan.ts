@@ -1,10 +1,10 @@
 /** Computes this node's kernel rules from NetworkPolicies, pods and namespaces. Pure. DESIGN.md describes the table. */
-import { labelMatcher, requirementsOf } from "../kinds/label_selector.ts";
-import type { LabelSelector } from "../kinds/meta.ts";
+import { labelMatcher, requirementsOf } from "../kinds/meta/label_selector.ts";
+import type { LabelSelector } from "../kinds/meta/meta.ts";
 import type { NetworkPolicy, NetworkPolicyPeer, NetworkPolicySpec } from "../kinds/networking/network_policy.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
+import { nameless } from "./dns_access.ts";
 import { type Frontend, type ProxyFacts, proxyRuleText } from "./ingress_proxy.ts";
-import { nameless } from "./names_allowed.ts";
 import type { NodePlace, PolicySet, PolicyView } from "./policy_view.ts";
 import { type Direction, type PolicyRule, peerKey, type RuleSets, ruleText, shortHash } from "./rule_text.ts";
 

@@ -1,9 +1,9 @@
 /** Translates one NetworkPolicy rule to nft rules. Pure. */
 import { createHash } from "node:crypto";
-import { formatIp, type IpFamily, parseCidr } from "../lib/ip.ts";
-import { selectorString } from "../kinds/label_selector.ts";
+import { selectorString } from "../kinds/meta/label_selector.ts";
 import type { IPBlock, NetworkPolicyPeer, NetworkPolicyPort } from "../kinds/networking/network_policy.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
+import { formatIp, type IpFamily, parseCidr } from "../lib/ip.ts";
 import { joined, type Range, without } from "./ranges.ts";
 
 export type Direction = "ingress" | "egress";

@@ -5,7 +5,7 @@ import { describeError, type Log } from "../env/log.ts";
 import { ingressReady } from "../ingress/node_condition.ts";
 import { nodeKind } from "../kinds/core/node.ts";
 import { editable } from "../kinds/kind.ts";
-import { isConflict } from "../kinds/status_error.ts";
+import { isConflict } from "../kinds/meta/status_error.ts";
 import type { MachinePort, ProxyLink, ProxyState } from "./state.ts";
 
 export interface HttpPortsOptions {

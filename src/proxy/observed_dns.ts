@@ -1,6 +1,6 @@
 import type { EventRecorder } from "../client/events.ts";
 import type { Informer } from "../client/informer.ts";
-import type { ClusterNames, ForwardedZone, HostEntry, NamedService } from "../dns/cluster_names.ts";
+import type { ClusterNames, ForwardedZone, HostEntry, NamedService } from "../dns/cluster_records.ts";
 import {
   hostsFileNames,
   joined,

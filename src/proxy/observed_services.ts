@@ -1,5 +1,5 @@
 import type { Informer } from "../client/informer.ts";
-import { type NamedService, namesOf } from "../dns/cluster_names.ts";
+import { type NamedService, namesOf } from "../dns/cluster_records.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";

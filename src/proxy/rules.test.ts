@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import type { ContainerPort } from "../kinds/core/container.ts";
+import type { ContainerPort } from "../kinds/core/pod/container.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { Endpoint, EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";

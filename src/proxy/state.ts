@@ -1,4 +1,4 @@
-import type { ClusterNames } from "../dns/cluster_names.ts";
+import type { ClusterNames } from "../dns/cluster_records.ts";
 import type { HttpState } from "../ingress/http_state.ts";
 import type { HttpFigures } from "./http_metrics.ts";
 

@@ -9,8 +9,8 @@ import { grpcRouteKind } from "../kinds/gateway/grpc_route.ts";
 import { httpRouteKind } from "../kinds/gateway/http_route.ts";
 import { referenceGrantKind } from "../kinds/gateway/reference_grant.ts";
 import type { AnyKind, Kind, KubeObject, Observed } from "../kinds/kind.ts";
-import type { ObjectMeta } from "../kinds/meta.ts";
-import { alreadyExists, badRequest, conflict, invalid, notFound, StatusError } from "../kinds/status_error.ts";
+import type { ObjectMeta } from "../kinds/meta/meta.ts";
+import { alreadyExists, badRequest, conflict, invalid, notFound, StatusError } from "../kinds/meta/status_error.ts";
 
 /** As if their definitions were installed. */
 const gatewayKinds: readonly AnyKind[] = [

@@ -6,7 +6,7 @@ import type { Transport } from "../client/transport.ts";
 import { sleep } from "../env/clock.ts";
 import type { HttpClient } from "../env/http.ts";
 import { describeError } from "../env/log.ts";
-import { StatusError } from "../kinds/status_error.ts";
+import { StatusError } from "../kinds/meta/status_error.ts";
 import type { DockerVolumes } from "../node/image_volumes/docker_volumes.ts";
 import { type Config, readConfig } from "../server/process/config.ts";
 import { type Server, startServer } from "../server/server.ts";

@@ -10,7 +10,7 @@ import type { Browser, Locator, Page } from "playwright-core";
 import { realClock } from "../../src/env/real/clock.ts";
 import { realPki } from "../../src/env/real/pki/pki.ts";
 import { realRandom } from "../../src/env/real/random.ts";
-import type { Course } from "../../src/kinds/metrics/outlook.ts";
+import type { Course } from "../../src/kinds/metrics/forecast.ts";
 import { type BrowserHost, browserHost, browserOn } from "./support/browser_host.ts";
 import { eventually } from "./support/command.ts";
 import { boat, consoleObjects, markup, markupName } from "./support/console_objects.ts";

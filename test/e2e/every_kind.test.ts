@@ -30,7 +30,9 @@ test("kubectl creates an object of each", async () => {
   const expected = /"web" already exists|MethodNotAllowed/;
   const refused: string[] = [];
   // A binding that is sent twice, because an answer was lost, is refused the second time.
-  for (const file of readdirSync(examples).filter((name) => !name.startsWith("bindings."))) {
+  for (const file of readdirSync(examples, { recursive: true, encoding: "utf8" })
+    .filter((path) => path.endsWith(".yaml"))
+    .filter((path) => !path.startsWith("core/bindings."))) {
     const { code, stderr } = await node.kubectl(["create", "-f", join(examples, file)]);
     if (code !== 0 && !expected.test(stderr)) refused.push(`${file}: ${stderr}`);
   }

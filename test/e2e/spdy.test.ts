@@ -21,7 +21,7 @@ import { realHttpServer } from "../../src/env/real/http/server.ts";
 import { realDialer } from "../../src/env/real/net/pod_dialer.ts";
 import { realPki } from "../../src/env/real/pki/pki.ts";
 import { realRandom } from "../../src/env/real/random.ts";
-import { badRequest } from "../../src/kinds/status_error.ts";
+import { badRequest } from "../../src/kinds/meta/status_error.ts";
 
 setDefaultTimeout(120_000);
 

@@ -54,9 +54,12 @@ for (const release of ["v30", "v35"] as const satisfies readonly Release[])
 
     test("applies, describes and explains each of them, and applies it again without a change", async () => {
       const groups = ["apps", "batch", "policy", "autoscaling"];
-      const files = readdirSync(examples).filter(
-        (file) => groups.includes(file.split(".").at(-2) ?? "") || /^(persistent|podtemplates|replicationc)/.test(file),
-      );
+      const files = readdirSync(examples, { recursive: true, encoding: "utf8" })
+        .filter((path) => path.endsWith(".yaml"))
+        .filter(
+          (file) =>
+            groups.includes(file.split(".").at(-2) ?? "") || /^core\/(persistent|podtemplates|replicationc)/.test(file),
+        );
       expect(files.length).toBeGreaterThan(12);
       for (const file of files) {
         // Revisions are owned by nothing that there is, and collected at once; a volume belongs to who claims it.

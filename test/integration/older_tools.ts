@@ -25,7 +25,7 @@ const programs = { nft: "usr/sbin/nft", ip: "bin/ip" };
 const tests = [
   "src/node/network/real/pod_network.test.ts",
   "src/node/network/real/pod_routes.test.ts",
-  "src/policy/kernel_policies.test.ts",
+  "src/policy/real/kernel_policies.test.ts",
   "src/proxy/dataplane/network.test.ts",
 ];
 

@@ -1,5 +1,5 @@
 import type { AnyKind } from "../../kinds/kind.ts";
-import { qualifiedResource, type StatusDetails, StatusError } from "../../kinds/status_error.ts";
+import { qualifiedResource, type StatusDetails, StatusError } from "../../kinds/meta/status_error.ts";
 import type { Compare } from "../../store/store.ts";
 import type { Identity } from "../core.ts";
 import type { ApiObject, StoredObject } from "../registry/object.ts";

@@ -1,5 +1,5 @@
 import { customResourceDefinitionKind } from "../../kinds/apiextensions/custom_resource_definition.ts";
-import { StatusError } from "../../kinds/status_error.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
 import { keyBytes, objectKey } from "../registry/storage/keys.ts";
 import type { ObjectStorage } from "../registry/storage/object_storage.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";

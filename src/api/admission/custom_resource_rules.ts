@@ -3,7 +3,7 @@ import type { CustomResourceDefinition } from "../../kinds/apiextensions/definit
 import { validateDefinition } from "../../kinds/apiextensions/definition_validation.ts";
 import { needsEngine } from "../../kinds/custom/engine.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { invalid } from "../../kinds/status_error.ts";
+import { invalid } from "../../kinds/meta/status_error.ts";
 import { loadSchemaEngine } from "../schema_compiler.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 

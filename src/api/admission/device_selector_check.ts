@@ -1,7 +1,7 @@
 import { Environment } from "../../cel/environment.ts";
 import type { Sizes } from "../../cel/estimate.ts";
 import { dyn, mapOf, objectOf, parseType, string, typeText } from "../../cel/types.ts";
-import { type FieldError, forbiddenValue, invalidValue } from "../../kinds/status_error.ts";
+import { type FieldError, forbiddenValue, invalidValue } from "../../kinds/meta/status_error.ts";
 import type { DeviceSelector } from "./device_selectors.ts";
 
 /** Selectors of devices (resource.k8s.io) are only checked: Wherry allocates no devices yet. */

@@ -2,10 +2,10 @@ import { mutatingAdmissionPolicyKind } from "../../kinds/admissionregistration/m
 import { mutatingWebhookConfigurationKind } from "../../kinds/admissionregistration/mutating_webhook_configuration.ts";
 import { validatingAdmissionPolicyKind } from "../../kinds/admissionregistration/validating_admission_policy.ts";
 import { validatingWebhookConfigurationKind } from "../../kinds/admissionregistration/validating_webhook_configuration.ts";
-import { checkObject } from "../../kinds/check.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
+import { checkObject } from "../../kinds/machinery/check.ts";
+import { type FieldError, invalid } from "../../kinds/meta/status_error.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
-import { type FieldError, invalid } from "../../kinds/status_error.ts";
 import { equalJson } from "../registry/object.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 import { deviceSelectors } from "./device_selectors.ts";

@@ -1,11 +1,11 @@
-import { checkMessage, checkObject } from "../../kinds/check.ts";
 import { type LimitRange, limitRangeKind } from "../../kinds/core/limit_range.ts";
-import type { LimitRangeItem } from "../../kinds/core/limit_range_spec.ts";
+import { podAmounts } from "../../kinds/core/pod/resources.ts";
+import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import { Pod } from "../../kinds/core/pod.ts";
-import { podAmounts } from "../../kinds/core/pod_amounts.ts";
-import type { PodSpec } from "../../kinds/core/pod_spec.ts";
-import { type Quantities, quantitiesOf } from "../../kinds/quantities.ts";
-import { compareQuantities, formatQuantity, type Quantity } from "../../kinds/quantity.ts";
+import type { LimitRangeItem } from "../../kinds/core/quota/limit_range_spec.ts";
+import { checkMessage, checkObject } from "../../kinds/machinery/check.ts";
+import { type Quantities, quantitiesOf } from "../../kinds/machinery/quantities.ts";
+import { compareQuantities, formatQuantity, type Quantity } from "../../kinds/machinery/quantity.ts";
 import { isFields } from "../registry/object.ts";
 import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
 import { type AdmissionPlugin, type AdmissionRequest, refused } from "./admission.ts";

@@ -1,11 +1,11 @@
 import type { MatchResources, NamedRuleWithOperations } from "../../kinds/admissionregistration/policy_messages.ts";
 import type { RuleWithOperations } from "../../kinds/admissionregistration/rule.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
-import { matchesLabels, requirementsOf } from "../../kinds/label_selector.ts";
-import type { LabelSelector } from "../../kinds/meta.ts";
+import { matchesLabels, requirementsOf } from "../../kinds/meta/label_selector.ts";
+import type { LabelSelector } from "../../kinds/meta/meta.ts";
+import { notFound } from "../../kinds/meta/status_error.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { notFound } from "../../kinds/status_error.ts";
 import { objectKey } from "../registry/storage/keys.ts";
 import type { ObjectStorage } from "../registry/storage/object_storage.ts";
 import type { AdmissionRequest } from "./admission.ts";

@@ -1,6 +1,6 @@
 import type { MutatingWebhook } from "../../kinds/admissionregistration/webhook.ts";
-import { jsonPatch } from "../../kinds/patch/json_patch.ts";
-import { StatusError } from "../../kinds/status_error.ts";
+import { jsonPatch } from "../../kinds/machinery/patch/json_patch.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
 import { parseJson, stringifyJson } from "../../lib/json/text.ts";
 import { copyJson } from "../registry/object.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";

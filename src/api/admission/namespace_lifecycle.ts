@@ -1,4 +1,4 @@
-import { notFound } from "../../kinds/status_error.ts";
+import { notFound } from "../../kinds/meta/status_error.ts";
 import { keyBytes, objectKey } from "../registry/storage/keys.ts";
 import type { ObjectStorage } from "../registry/storage/object_storage.ts";
 import { type AdmissionPlugin, type AdmissionRequest, refused } from "./admission.ts";

@@ -1,4 +1,4 @@
-import type { PodSpec } from "../../kinds/core/pod_spec.ts";
+import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import type { AdmissionRequest } from "./admission.ts";
 
 /** The spec of a pod that is being made, to be changed in place; undefined for all other requests. */

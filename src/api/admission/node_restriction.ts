@@ -1,7 +1,7 @@
 import type { Node } from "../../kinds/core/node.ts";
+import { isMirrorPod } from "../../kinds/core/pod/admission.ts";
+import { podReferences } from "../../kinds/core/pod/references.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
-import { isMirrorPod } from "../../kinds/core/pod_admission.ts";
-import { podReferences } from "../../kinds/core/pod_references.ts";
 import type { KubeObject } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { type Authorizer, forbiddenObject } from "../authorization.ts";

@@ -1,4 +1,4 @@
-import { tolerateLostNodes } from "../../kinds/core/pod_admission.ts";
+import { tolerateLostNodes } from "../../kinds/core/pod/admission.ts";
 import { isFields } from "../registry/object.ts";
 import type { AdmissionPlugin } from "./admission.ts";
 import { newPodSpec } from "./new_pod.ts";

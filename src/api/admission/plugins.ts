@@ -6,11 +6,11 @@ import { mutatingWebhookConfigurationKind } from "../../kinds/admissionregistrat
 import { validatingWebhookConfigurationKind } from "../../kinds/admissionregistration/validating_webhook_configuration.ts";
 import { limitRangeKind } from "../../kinds/core/limit_range.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
+import type { ResourceName } from "../../kinds/meta/status_error.ts";
 import { ingressClassKind } from "../../kinds/networking/ingress_class.ts";
 import { runtimeClassKind } from "../../kinds/node/runtime_class.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import { priorityClassKind } from "../../kinds/scheduling/priority_class.ts";
-import type { ResourceName } from "../../kinds/status_error.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import type { Authorizer } from "../authorization.ts";
 import type { ObjectStorage } from "../registry/storage/object_storage.ts";

@@ -1,4 +1,4 @@
-import { checkObject } from "../../kinds/check.ts";
+import { checkObject } from "../../kinds/machinery/check.ts";
 import { type PriorityClass, priorityClassKind } from "../../kinds/scheduling/priority_class.ts";
 import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
 import { type AdmissionPlugin, type AdmissionRequest, refused } from "./admission.ts";

@@ -1,4 +1,4 @@
-import { checkObject } from "../../kinds/check.ts";
+import { checkObject } from "../../kinds/machinery/check.ts";
 import { type RuntimeClass, runtimeClassKind } from "../../kinds/node/runtime_class.ts";
 import { equalJson } from "../registry/object.ts";
 import type { WatchedObjects } from "../registry/watch/watched_objects.ts";

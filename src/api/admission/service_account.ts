@@ -1,6 +1,6 @@
 import { nameSuffix, type Random } from "../../env/random.ts";
-import { isMirrorPod } from "../../kinds/core/pod_admission.ts";
-import { qualifiedResource, StatusError } from "../../kinds/status_error.ts";
+import { isMirrorPod } from "../../kinds/core/pod/admission.ts";
+import { qualifiedResource, StatusError } from "../../kinds/meta/status_error.ts";
 import { podTokenSeconds } from "../authentication/service_account_tokens.ts";
 import { type Fields, isFields } from "../registry/object.ts";
 import { objectKey } from "../registry/storage/keys.ts";

@@ -1,4 +1,4 @@
-import { compareQuantities, parseQuantity } from "../../kinds/quantity.ts";
+import { compareQuantities, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import { type Fields, isFields } from "../registry/object.ts";
 import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
 import { type AdmissionPlugin, type AdmissionRequest, refused } from "./admission.ts";

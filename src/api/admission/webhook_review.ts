@@ -1,8 +1,8 @@
 import { z } from "zod";
-import { stringifyJson } from "../../lib/json/text.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
-import { readStatus } from "../../kinds/read_status.ts";
-import { StatusError } from "../../kinds/status_error.ts";
+import { readStatus } from "../../kinds/meta/read_status.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { stringifyJson } from "../../lib/json/text.ts";
 import type { AdmissionRequest } from "./admission.ts";
 
 /** AdmissionReview of admission.k8s.io/v1 and v1beta1, which differ in what an answer must say. */

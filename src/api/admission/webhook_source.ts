@@ -1,6 +1,6 @@
 import type { MutatingWebhook, ValidatingWebhook } from "../../kinds/admissionregistration/webhook.ts";
-import { checkObject } from "../../kinds/check.ts";
 import type { Kind, KubeObject } from "../../kinds/kind.ts";
+import { checkObject } from "../../kinds/machinery/check.ts";
 import type { ObjectStorage } from "../registry/storage/object_storage.ts";
 import type { WatchHub } from "../registry/watch/hub.ts";
 import { WatchedObjects } from "../registry/watch/watched_objects.ts";

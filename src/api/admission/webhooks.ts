@@ -1,8 +1,8 @@
 import type { Log } from "../../env/log.ts";
 import { type Random, uuid } from "../../env/random.ts";
 import type { MutatingWebhook, ValidatingWebhook } from "../../kinds/admissionregistration/webhook.ts";
+import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
-import { badRequest, StatusError } from "../../kinds/status_error.ts";
 import type { ObjectStorage } from "../registry/storage/object_storage.ts";
 import type { WebhookClient } from "../webhook_client.ts";
 import { type AdmissionRequest, refused } from "./admission.ts";

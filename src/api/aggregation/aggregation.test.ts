@@ -10,7 +10,7 @@ import { realPki } from "../../env/real/pki/pki.ts";
 import { realRandom } from "../../env/real/random.ts";
 import { type APIService, apiServiceKind } from "../../kinds/apiregistration/api_service.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { StatusError } from "../../kinds/status_error.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
 import { testServer } from "../http/http.test_support.ts";
 import { Aggregator } from "./aggregator.ts";
 import { checkExtensionServer, readExtension } from "./extension_server.ts";

@@ -1,7 +1,7 @@
 /** What a request leaves in the audit log: events of audit.k8s.io/v1, a line of JSON each. */
 
 import { type Clock, rfc3339Micro } from "../../env/clock.ts";
-import { StatusError } from "../../kinds/status_error.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
 import { parseJson, stringifyJson } from "../../lib/json/text.ts";
 import type { Attributes } from "../authorization.ts";
 import type { ApiCore, Identity } from "../core.ts";

@@ -1,7 +1,14 @@
 import { rfc3339 } from "../../env/clock.ts";
 import { TokenRequest } from "../../kinds/authentication/token_request.ts";
-import { checkMessage, TypeMismatch } from "../../kinds/check.ts";
-import { badRequest, type FieldError, invalid, invalidValue, notFound, StatusError } from "../../kinds/status_error.ts";
+import { checkMessage, TypeMismatch } from "../../kinds/machinery/check.ts";
+import {
+  badRequest,
+  type FieldError,
+  invalid,
+  invalidValue,
+  notFound,
+  StatusError,
+} from "../../kinds/meta/status_error.ts";
 import type { StoredObject } from "../registry/object.ts";
 import type { Procedure } from "../registry/registry.ts";
 import { admitSubresource } from "../registry/verbs/admit.ts";

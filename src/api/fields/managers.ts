@@ -1,4 +1,4 @@
-import type { ManagedFieldsEntry } from "../../kinds/meta.ts";
+import type { ManagedFieldsEntry } from "../../kinds/meta/meta.ts";
 import type { Message } from "../../kinds/schema.ts";
 import { type Fields, isFields } from "../registry/object.ts";
 import { type Changes, changesOf } from "./changes.ts";

@@ -1,4 +1,4 @@
-import { shortName } from "../../kinds/go_type.ts";
+import { shortName } from "../../kinds/machinery/go_type.ts";
 import { fieldType, type Message } from "../../kinds/schema.ts";
 import { deepFreeze, type Fields } from "../registry/object.ts";
 

@@ -21,20 +21,22 @@ const send = (path: string, method: string, type: string, object: unknown) =>
 
 /** An object of every kind, with the path of its collection; all of them are there, and what they need. */
 const examples = await Promise.all(
-  readdirSync(folder).map(async (file) => {
-    const documents = parseAllDocuments(readFileSync(join(folder, file), "utf8")).map((each): unknown => each.toJS());
-    const placed = documents.filter(isFields).map((object) => {
-      const kind = kinds.kinds.find((each) => each.kind === object.kind && each.apiVersion === object.apiVersion);
-      if (kind === undefined) throw new Error(`${file} has an object of no kind`);
-      const root = kind.group === "" ? `/api/${kind.version}` : `/apis/${kind.group}/${kind.version}`;
-      const path = `${root}/${kind.namespaced ? "namespaces/default/" : ""}${kind.plural}`;
-      return { path, name: isFields(object.metadata) ? String(object.metadata.name) : "x", object };
-    });
-    for (const { path, object } of placed) await send(path, "POST", json, object);
-    const example = placed.at(-1);
-    if (example === undefined) throw new Error(`${file} has no object`);
-    return example;
-  }),
+  readdirSync(folder, { recursive: true, encoding: "utf8" })
+    .filter((path) => path.endsWith(".yaml"))
+    .map(async (file) => {
+      const documents = parseAllDocuments(readFileSync(join(folder, file), "utf8")).map((each): unknown => each.toJS());
+      const placed = documents.filter(isFields).map((object) => {
+        const kind = kinds.kinds.find((each) => each.kind === object.kind && each.apiVersion === object.apiVersion);
+        if (kind === undefined) throw new Error(`${file} has an object of no kind`);
+        const root = kind.group === "" ? `/api/${kind.version}` : `/apis/${kind.group}/${kind.version}`;
+        const path = `${root}/${kind.namespaced ? "namespaces/default/" : ""}${kind.plural}`;
+        return { path, name: isFields(object.metadata) ? String(object.metadata.name) : "x", object };
+      });
+      for (const { path, object } of placed) await send(path, "POST", json, object);
+      const example = placed.at(-1);
+      if (example === undefined) throw new Error(`${file} has no object`);
+      return example;
+    }),
 );
 
 const odd = fc.constantFrom<unknown>(

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { canBeCutOff, wasWritten } from "../../env/http.ts";
 import type { Log } from "../../env/log.ts";
-import { badRequest, notFound, StatusError } from "../../kinds/status_error.ts";
+import { badRequest, notFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { VirtualClock } from "../../sim/clock.ts";
 import { silentLog } from "../registry/cluster.test_support.ts";
 import { createJsonBytes } from "../registry/storage/json_bytes.ts";

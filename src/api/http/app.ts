@@ -1,8 +1,13 @@
 import { type Context, Hono } from "hono";
 import type { HttpHandler, Peer, ProtocolSwitch, WebSocketAccept } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
-import { forecastPath, legacyForecastPath, legacyTimeSeriesPath, timeSeriesPath } from "../../kinds/metrics/outlook.ts";
-import { badRequest, StatusError } from "../../kinds/status_error.ts";
+import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
+import {
+  forecastPath,
+  legacyForecastPath,
+  legacyTimeSeriesPath,
+  timeSeriesPath,
+} from "../../kinds/metrics/forecast.ts";
 import { authorize } from "../authorization.ts";
 import type { Identity } from "../core.ts";
 import { imagePath } from "../image_service.ts";

@@ -1,5 +1,5 @@
 import type { Peer } from "../../env/http.ts";
-import { StatusError } from "../../kinds/status_error.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
 import { type BearerTokens, withAuthenticated } from "../authentication/bearer_tokens.ts";
 import type { Identity } from "../core.ts";
 

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { headerOf } from "../../env/http.ts";
-import { StatusError } from "../../kinds/status_error.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Attributes, Authorizer } from "../authorization.ts";
 import type { Identity } from "../core.ts";
 import { spokenFor } from "./impersonation.ts";

@@ -1,5 +1,5 @@
 import { valuesOf } from "../../env/http.ts";
-import { badRequest } from "../../kinds/status_error.ts";
+import { badRequest } from "../../kinds/meta/status_error.ts";
 import { withAuthenticated } from "../authentication/bearer_tokens.ts";
 import { serviceAccountGroups } from "../authentication/service_account_tokens.ts";
 import { type Authorizer, authorize } from "../authorization.ts";

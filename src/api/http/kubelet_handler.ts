@@ -3,7 +3,7 @@
  * nodes/stats and so on. Logs and streams of pods go through the API alone.
  */
 import type { HttpHandler } from "../../env/http.ts";
-import { StatusError } from "../../kinds/status_error.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Authorizer } from "../authorization.ts";
 import type { Identity } from "../core.ts";
 import type { KubeletLink } from "../kubelet_link.ts";

@@ -4,8 +4,8 @@
  */
 import { type ProtocolSwitch, type WebSocketAccept, whenWritten } from "../../env/http.ts";
 import { uuid } from "../../env/random.ts";
-import { badRequest, StatusError } from "../../kinds/status_error.ts";
-import { durationMs } from "../../kinds/timestamp.ts";
+import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
+import { durationMs } from "../../kinds/meta/timestamp.ts";
 import { type Attributes, isMaster } from "../authorization.ts";
 import type { Identity } from "../core.ts";
 import type { Admitted, FlowControl, LevelFigures } from "../flowcontrol/flow_control.ts";

@@ -1,6 +1,6 @@
 import { scaleColumns } from "../../kinds/autoscaling/scale.ts";
-import { selectedName } from "../../kinds/field_selector.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
+import { selectedName } from "../../kinds/meta/field_selector.ts";
 import { joined } from "../../lib/bytes.ts";
 import { stringifyJson } from "../../lib/json/text.ts";
 import { authorize, type ResourceAttributes } from "../authorization.ts";

@@ -1,4 +1,4 @@
-import { StatusError } from "../../kinds/status_error.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
 import { stringifyJson } from "../../lib/json/text.ts";
 import { goYaml } from "../../lib/yaml/go_yaml.ts";
 import type { Representation } from "./codec/negotiate.ts";

@@ -1,11 +1,11 @@
-import { checkMessage } from "../../kinds/check.ts";
 import type { KubeObject } from "../../kinds/kind.ts";
+import { checkMessage } from "../../kinds/machinery/check.ts";
+import { isAlreadyExists, isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
 import { ClusterRole } from "../../kinds/rbac/cluster_role.ts";
 import { ClusterRoleBinding } from "../../kinds/rbac/cluster_role_binding.ts";
 import { missingGrants, rulesOfGrants } from "../../kinds/rbac/grants.ts";
 import type { PolicyRule } from "../../kinds/rbac/policy_rule.ts";
 import { type RoleRef, rbacGroup, type Subject } from "../../kinds/rbac/subject.ts";
-import { isAlreadyExists, isConflict, isNotFound } from "../../kinds/status_error.ts";
 import type { ApiCore, CoreRequest, Identity } from "../core.ts";
 import { copyJson, equalJson, isFields } from "../registry/object.ts";
 import { defaultClusterRoleBindings, defaultClusterRoles, defaultRoleBindings, defaultRoles } from "./default_roles.ts";

@@ -1,9 +1,9 @@
+import { notFound } from "../../kinds/meta/status_error.ts";
 import type { ClusterRole } from "../../kinds/rbac/cluster_role.ts";
 import { missingGrants, type Rule, rulesOfGrants, TooManyGrants } from "../../kinds/rbac/grants.ts";
 import type { PolicyRule } from "../../kinds/rbac/policy_rule.ts";
 import { type RoleRef, rbacGroup } from "../../kinds/rbac/subject.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { notFound } from "../../kinds/status_error.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "../admission/admission.ts";
 import { type Authorizer, forbiddenObject } from "../authorization.ts";
 import { equalJson } from "../registry/object.ts";

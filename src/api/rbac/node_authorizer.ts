@@ -1,6 +1,6 @@
-import type { PodReferences } from "../../kinds/core/pod_references.ts";
-import { parseFieldSelector } from "../../kinds/field_selector.ts";
-import { SelectorError } from "../../kinds/label_selector.ts";
+import type { PodReferences } from "../../kinds/core/pod/references.ts";
+import { parseFieldSelector } from "../../kinds/meta/field_selector.ts";
+import { SelectorError } from "../../kinds/meta/label_selector.ts";
 import type { Attributes, Authorizer, Decision, HeldRules, ResourceAttributes } from "../authorization.ts";
 import type { Identity } from "../core.ts";
 import type { NodeBook } from "./node_index.ts";

@@ -1,6 +1,6 @@
-import { checkMessage } from "../../kinds/check.ts";
+import { type PodReferences, podReferences } from "../../kinds/core/pod/references.ts";
 import { Pod } from "../../kinds/core/pod.ts";
-import { type PodReferences, podReferences } from "../../kinds/core/pod_references.ts";
+import { checkMessage } from "../../kinds/machinery/check.ts";
 import { type Fields, isFields, type StoredObject } from "../registry/object.ts";
 import { FollowedObjects, type Follower, type FollowOptions } from "../registry/watch/object_follower.ts";
 

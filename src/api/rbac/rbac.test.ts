@@ -1,6 +1,6 @@
 import { beforeAll, describe, expect, test } from "bun:test";
+import { StatusError } from "../../kinds/meta/status_error.ts";
 import { missingGrants, rulesOfGrants } from "../../kinds/rbac/grants.ts";
-import { StatusError } from "../../kinds/status_error.ts";
 import type { Identity } from "../core.ts";
 import { TestCluster } from "../registry/cluster.test_support.ts";
 import type { Fields } from "../registry/object.ts";

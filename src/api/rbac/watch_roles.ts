@@ -1,4 +1,4 @@
-import { checkMessage } from "../../kinds/check.ts";
+import { checkMessage } from "../../kinds/machinery/check.ts";
 import { ClusterRole } from "../../kinds/rbac/cluster_role.ts";
 import { ClusterRoleBinding } from "../../kinds/rbac/cluster_role_binding.ts";
 import { Role } from "../../kinds/rbac/role.ts";

@@ -1,6 +1,6 @@
 import { describeError } from "../../env/log.ts";
 import type { ComponentStatus } from "../../kinds/core/component_status.ts";
-import { notFound } from "../../kinds/status_error.ts";
+import { notFound } from "../../kinds/meta/status_error.ts";
 import { deepFreeze } from "./object.ts";
 import type { Registry, Subject } from "./registry.ts";
 import { keyBytes } from "./storage/keys.ts";

@@ -1,6 +1,6 @@
-import { copyJson } from "../../lib/json/fields.ts";
 import type { KubeObject, Observed } from "../../kinds/kind.ts";
-import type { ObjectMeta } from "../../kinds/meta.ts";
+import type { ObjectMeta } from "../../kinds/meta/meta.ts";
+import { copyJson } from "../../lib/json/fields.ts";
 
 export {
   copyJson,

@@ -1,11 +1,11 @@
 import type { Clock } from "../../env/clock.ts";
-import { checkMessage, checkObject } from "../../kinds/check.ts";
 import { Pod } from "../../kinds/core/pod.ts";
-import { isInScope, unsaidAmounts, usageOf } from "../../kinds/core/quota_usage.ts";
+import { isInScope, unsaidAmounts, usageOf } from "../../kinds/core/quota/usage.ts";
 import { type ResourceQuota, resourceQuotaKind } from "../../kinds/core/resource_quota.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
-import { type Quantities, quantitiesOf, subtractAll, zero } from "../../kinds/quantities.ts";
-import { addQuantities, compareQuantities, formatQuantity, type Quantity } from "../../kinds/quantity.ts";
+import { checkMessage, checkObject } from "../../kinds/machinery/check.ts";
+import { type Quantities, quantitiesOf, subtractAll, zero } from "../../kinds/machinery/quantities.ts";
+import { addQuantities, compareQuantities, formatQuantity, type Quantity } from "../../kinds/machinery/quantity.ts";
 import type { Compare, Operation } from "../../store/store.ts";
 import { refused } from "../admission/admission.ts";
 import { type ApiObject, draftOf, type StoredObject } from "./object.ts";

@@ -1,10 +1,10 @@
-import { checkObject } from "../../kinds/check.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import type { Kind, KubeObject } from "../../kinds/kind.ts";
+import { checkObject } from "../../kinds/machinery/check.ts";
+import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
 import { ipAddressKind } from "../../kinds/networking/ip_address.ts";
 import { type ServiceCIDR, serviceCidrKind } from "../../kinds/networking/service_cidr.ts";
 import { systemPriorityClasses } from "../../kinds/scheduling/priority_class.ts";
-import { isAlreadyExists, isNotFound } from "../../kinds/status_error.ts";
 import type { ApiCore, CoreRequest, Identity } from "../core.ts";
 import { isFields } from "./object.ts";
 import { addressText, serviceAddresses } from "./services/address_range.ts";

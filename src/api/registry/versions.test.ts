@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
 import { type AnyKind, defineKind, type Versions } from "../../kinds/kind.ts";
-import { ObjectMeta } from "../../kinds/meta.ts";
+import { ObjectMeta } from "../../kinds/meta/meta.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
 import { type Infer, message, optional, string } from "../../kinds/schema.ts";
-import { StatusError } from "../../kinds/status_error.ts";
 import { refusal, TestCluster, valueAt } from "./cluster.test_support.ts";
 
 const core = { resource: { group: "", version: "v1", plural: "events" } };

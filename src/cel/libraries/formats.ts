@@ -6,7 +6,7 @@ import {
   type NameCheck,
   nameProblems,
   qualifiedNameProblems,
-} from "../../kinds/names.ts";
+} from "../../kinds/machinery/names.ts";
 import { type CostRule, costs, scaled, unknownSize, walk } from "../cost.ts";
 import { Library } from "../functions.ts";
 import { parseTimestamp } from "../time.ts";

@@ -7,7 +7,7 @@ import {
   QuantityError,
   subtractQuantities,
   tryParseQuantity,
-} from "../../kinds/quantity.ts";
+} from "../../kinds/machinery/quantity.ts";
 import { walk } from "../cost.ts";
 import { Library } from "../functions.ts";
 import { CelError, fitsInt, ObjectValue, type Value } from "../values.ts";

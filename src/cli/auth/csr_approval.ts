@@ -5,7 +5,7 @@ import {
   certificateSigningRequestKind,
 } from "../../kinds/certificates/certificate_signing_request.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { isConflict } from "../../kinds/status_error.ts";
+import { isConflict } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
 import { resourcePath } from "../client/api_connection.ts";
 import { anyObject, readObject } from "../client/object.ts";

@@ -1,5 +1,5 @@
 /** Computes the result and the report of `auth reconcile` for a role or binding. Pure; the messages are kubectl's. */
-import { checkMessage } from "../../kinds/check.ts";
+import { checkMessage } from "../../kinds/machinery/check.ts";
 import { ClusterRole } from "../../kinds/rbac/cluster_role.ts";
 import { ClusterRoleBinding } from "../../kinds/rbac/cluster_role_binding.ts";
 import { missingGrants, type Rule, ruleOfGrant } from "../../kinds/rbac/grants.ts";

@@ -2,7 +2,7 @@
 import type { Backup } from "../../backup/archive.ts";
 import { objectsOf } from "../../backup/objects.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
-import { isAlreadyExists, StatusError } from "../../kinds/status_error.ts";
+import { isAlreadyExists, StatusError } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
 import { type ApiConnection, resourcePath } from "../client/api_connection.ts";
 import { findObject, isRecord } from "../client/object.ts";

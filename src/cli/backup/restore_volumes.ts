@@ -4,7 +4,7 @@ import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
-import { StatusError } from "../../kinds/status_error.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
 import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import type { Cli } from "../cli.ts";

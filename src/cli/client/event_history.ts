@@ -1,5 +1,5 @@
+import { historyPath } from "../../kinds/core/event_history.ts";
 import type { Event } from "../../kinds/core/event_versions.ts";
-import { historyPath } from "../../kinds/core/past_events.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { type ApiConnection, query } from "./api_connection.ts";
 import { isRecord } from "./object.ts";

@@ -9,7 +9,7 @@ import {
   WebSocketRefused,
 } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
-import { readStatus } from "../../kinds/read_status.ts";
+import { readStatus } from "../../kinds/meta/read_status.ts";
 import { parseJson, stringifyJson } from "../../lib/json/text.ts";
 import type { SpokenFor } from "../cli.ts";
 import { ConnectionFailed, RequestTimedOut } from "../errors.ts";

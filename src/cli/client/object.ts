@@ -1,5 +1,5 @@
 import type { AnyKind, Kind, KubeObject, Observed } from "../../kinds/kind.ts";
-import { isNotFound } from "../../kinds/status_error.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { type ApiConnection, type ApiRequest, query, resourcePath } from "./api_connection.ts";
 
 /** An object of any kind as JSON, from a file or from the server. */

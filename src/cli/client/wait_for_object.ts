@@ -1,5 +1,5 @@
 import { sleep } from "../../env/clock.ts";
-import { StatusError } from "../../kinds/status_error.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
 import type { ChosenObject } from "../objects/selection.ts";
 import { query, resourcePath } from "./api_connection.ts";

@@ -1,4 +1,4 @@
-import { readStatus } from "../../kinds/read_status.ts";
+import { readStatus } from "../../kinds/meta/read_status.ts";
 import { parseJson } from "../../lib/json/text.ts";
 import { RequestTimedOut } from "../errors.ts";
 import type { ApiConnection, ApiRequest } from "./api_connection.ts";

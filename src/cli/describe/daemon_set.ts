@@ -1,5 +1,5 @@
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
-import { labelsText, selectorString } from "../../kinds/label_selector.ts";
+import { labelsText, selectorString } from "../../kinds/meta/label_selector.ts";
 import { readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, pairLines } from "./lines.ts";

@@ -1,7 +1,7 @@
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import type { ReplicaSet } from "../../kinds/apps/replica_set.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { selectorString } from "../../kinds/label_selector.ts";
+import { selectorString } from "../../kinds/meta/label_selector.ts";
 import { readObject } from "../client/object.ts";
 import { revisionAnnotation, revisionsOf } from "../rollout/workload.ts";
 import { eventLines } from "./events.ts";

@@ -1,6 +1,6 @@
 import { cronJobKind } from "../../kinds/batch/cron_job.ts";
 import { jobKind } from "../../kinds/batch/job.ts";
-import { selectorString } from "../../kinds/label_selector.ts";
+import { selectorString } from "../../kinds/meta/label_selector.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import { readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";

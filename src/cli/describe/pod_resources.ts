@@ -1,6 +1,12 @@
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { addQuantities, compareQuantities, milliValue, parseQuantity, type Quantity } from "../../kinds/quantity.ts";
+import {
+  addQuantities,
+  compareQuantities,
+  milliValue,
+  parseQuantity,
+  type Quantity,
+} from "../../kinds/machinery/quantity.ts";
 
 /** The sum of the requests or limits of a pod's containers, or the amount of an init container if that is larger. */
 export function podAmount({ spec }: Observed<Pod>, resource: string, kind: "requests" | "limits"): Quantity {

@@ -1,7 +1,7 @@
-import type { Container, Probe } from "../../kinds/core/container.ts";
-import type { PodSpec, PodTemplateSpec } from "../../kinds/core/pod_spec.ts";
-import type { Volume } from "../../kinds/core/volume.ts";
-import { integerValue, parseQuantity } from "../../kinds/quantity.ts";
+import type { Container, Probe } from "../../kinds/core/pod/container.ts";
+import type { PodSpec, PodTemplateSpec } from "../../kinds/core/pod/spec.ts";
+import type { Volume } from "../../kinds/core/pod/volume.ts";
+import { integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { type AnyMeta, isRecord } from "../client/object.ts";
 import { annotationLines, pairLines } from "./lines.ts";

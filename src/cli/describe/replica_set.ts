@@ -1,5 +1,5 @@
 import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
-import { selectorString } from "../../kinds/label_selector.ts";
+import { selectorString } from "../../kinds/meta/label_selector.ts";
 import { readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, controlledBy, pairLines } from "./lines.ts";

@@ -1,6 +1,6 @@
 import { serviceKind } from "../../kinds/core/service.ts";
 import { endpointSliceKind } from "../../kinds/discovery/endpoint_slice.ts";
-import { selectorString } from "../../kinds/label_selector.ts";
+import { selectorString } from "../../kinds/meta/label_selector.ts";
 import type { ApiConnection } from "../client/api_connection.ts";
 import { readList, readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";

@@ -1,5 +1,5 @@
 import { statefulSetKind } from "../../kinds/apps/stateful_set.ts";
-import { selectorString } from "../../kinds/label_selector.ts";
+import { selectorString } from "../../kinds/meta/label_selector.ts";
 import { readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, longTime, pairLines } from "./lines.ts";

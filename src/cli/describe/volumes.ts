@@ -6,12 +6,12 @@ import {
   storageClassAnnotation,
 } from "../../kinds/core/persistent_volume_claim.ts";
 import { volumeSourceOf } from "../../kinds/core/persistent_volume_spec.ts";
+import { podReferences } from "../../kinds/core/pod/references.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { podReferences } from "../../kinds/core/pod_references.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { addQuantities, formatQuantity, integerValue, parseQuantity } from "../../kinds/quantity.ts";
+import { addQuantities, formatQuantity, integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { StatusError } from "../../kinds/status_error.ts";
 import { csiStorageCapacityKind } from "../../kinds/storage/csi_storage_capacity.ts";
 import { localPathPlace } from "../../kinds/storage/local_path.ts";
 import { isDefaultClass, storageClassKind } from "../../kinds/storage/storage_class.ts";

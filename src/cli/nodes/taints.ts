@@ -1,5 +1,5 @@
 import type { Taint } from "../../kinds/core/node.ts";
-import { taintEffects } from "../../kinds/core/scheduling_validation.ts";
+import { taintEffects } from "../../kinds/core/pod/scheduling_validation.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { UsageError } from "../errors.ts";
 

@@ -1,4 +1,4 @@
-import type { Container } from "../../kinds/core/container.ts";
+import type { Container } from "../../kinds/core/pod/container.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { threeWayPatch } from "../apply/three_way_patch.ts";

@@ -1,9 +1,9 @@
 import { configMapKind } from "../../kinds/core/config_map.ts";
-import type { Container, EnvVar } from "../../kinds/core/container.ts";
+import type { Container, EnvVar } from "../../kinds/core/pod/container.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
-import { integerValue, milliValue, parseQuantity } from "../../kinds/quantity.ts";
+import { integerValue, milliValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { StatusError } from "../../kinds/status_error.ts";
 import type { Cli } from "../cli.ts";
 import { resourcePath } from "../client/api_connection.ts";
 import { type AnyObject, anyObject, isRecord } from "../client/object.ts";

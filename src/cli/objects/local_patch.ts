@@ -1,8 +1,8 @@
 import type { AnyKind } from "../../kinds/kind.ts";
-import { jsonPatch } from "../../kinds/patch/json_patch.ts";
-import { mergePatch } from "../../kinds/patch/merge_patch.ts";
-import { PatchError } from "../../kinds/patch/patch_error.ts";
-import { strategicMerge } from "../../kinds/patch/strategic_merge.ts";
+import { jsonPatch } from "../../kinds/machinery/patch/json_patch.ts";
+import { mergePatch } from "../../kinds/machinery/patch/merge_patch.ts";
+import { PatchError } from "../../kinds/machinery/patch/patch_error.ts";
+import { strategicMerge } from "../../kinds/machinery/patch/strategic_merge.ts";
 import { copyJson } from "../../lib/json/fields.ts";
 import { type AnyObject, anyObject, isRecord } from "../client/object.ts";
 import { UsageError } from "../errors.ts";

@@ -1,6 +1,6 @@
 import { DiskError } from "../../env/disk.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
-import { badRequest } from "../../kinds/status_error.ts";
+import { badRequest } from "../../kinds/meta/status_error.ts";
 import { yamlDocuments } from "../../lib/yaml/documents.ts";
 import type { Cli } from "../cli.ts";
 import { type AnyObject, anyObject, isRecord } from "../client/object.ts";

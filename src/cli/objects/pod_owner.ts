@@ -1,9 +1,9 @@
+import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import type { PodSpec } from "../../kinds/core/pod_spec.ts";
 import type { AnyKind, Observed } from "../../kinds/kind.ts";
-import { selectorString } from "../../kinds/label_selector.ts";
-import type { LabelSelector } from "../../kinds/meta.ts";
+import { selectorString } from "../../kinds/meta/label_selector.ts";
+import type { LabelSelector } from "../../kinds/meta/meta.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { Session } from "../cli.ts";

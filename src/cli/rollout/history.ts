@@ -1,9 +1,9 @@
 import { controllerRevisionKind } from "../../kinds/apps/controller_revision.ts";
 import type { Deployment } from "../../kinds/apps/deployment.ts";
 import type { ReplicaSet } from "../../kinds/apps/replica_set.ts";
-import type { PodTemplateSpec } from "../../kinds/core/pod_spec.ts";
+import type { PodTemplateSpec } from "../../kinds/core/pod/spec.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { selectorString } from "../../kinds/label_selector.ts";
+import { selectorString } from "../../kinds/meta/label_selector.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { lastAppliedAnnotation } from "../apply/last_applied.ts";
 import type { Session } from "../cli.ts";

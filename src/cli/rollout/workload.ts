@@ -3,7 +3,7 @@ import { type Deployment, deploymentKind } from "../../kinds/apps/deployment.ts"
 import { type ReplicaSet, replicaSetKind } from "../../kinds/apps/replica_set.ts";
 import { type StatefulSet, statefulSetKind } from "../../kinds/apps/stateful_set.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { selectorString } from "../../kinds/label_selector.ts";
+import { selectorString } from "../../kinds/meta/label_selector.ts";
 import type { Cli, Session } from "../cli.ts";
 import { readList, readObject } from "../client/object.ts";
 import { UsageError } from "../errors.ts";

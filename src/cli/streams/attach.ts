@@ -1,9 +1,9 @@
 import { sleep } from "../../env/clock.ts";
+import type { ContainerState } from "../../kinds/core/pod/status.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
-import type { ContainerState } from "../../kinds/core/pod_status.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { StatusError } from "../../kinds/status_error.ts";
 import type { Cli } from "../cli.ts";
 import { query, resourcePath } from "../client/api_connection.ts";
 import { readObject } from "../client/object.ts";

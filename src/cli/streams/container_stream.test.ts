@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { type WebSocketClientConnection, WebSocketRefused } from "../../env/http.ts";
-import { badRequest } from "../../kinds/status_error.ts";
+import { badRequest } from "../../kinds/meta/status_error.ts";
 import { type Answer, wherry } from "../cluster.test_support.ts";
 
 const pod = {

@@ -1,6 +1,6 @@
 import type { WebSocketClientConnection } from "../../env/http.ts";
 import type { Terminal } from "../../env/terminal.ts";
-import { readStatus } from "../../kinds/read_status.ts";
+import { readStatus } from "../../kinds/meta/read_status.ts";
 import type { Query } from "../client/api_connection.ts";
 import { isRecord } from "../client/object.ts";
 

@@ -2,8 +2,8 @@
 import { Option } from "@commander-js/extra-typings";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { addAll, type Quantities, quantitiesOf, zero } from "../../kinds/quantities.ts";
-import { milliValue } from "../../kinds/quantity.ts";
+import { addAll, type Quantities, quantitiesOf, zero } from "../../kinds/machinery/quantities.ts";
+import { milliValue } from "../../kinds/machinery/quantity.ts";
 import type { Cli } from "../cli.ts";
 import { readList } from "../client/object.ts";
 import { UsageError } from "../errors.ts";

@@ -9,7 +9,7 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { replicationControllerKind } from "../../kinds/core/replication_controller.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
-import { StatusError } from "../../kinds/status_error.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
 import { resourcePath } from "../client/api_connection.ts";
 import { type AnyObject, findObject, readAnyList } from "../client/object.ts";

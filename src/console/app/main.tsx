@@ -3,16 +3,16 @@ import { render } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 import { type ApiFailure, call, steadily, whenSignedOut, whoAmI } from "./api.ts";
 import { useCluster } from "./cluster.ts";
+import { Failure } from "./components.tsx";
 import { linkTo, type Polled, useNow, usePolled, useRoute } from "./hooks.ts";
-import { lazily } from "./lazily.tsx";
+import { lazily } from "./lazy.tsx";
 import type { Members } from "./model/members.ts";
 import { anyState } from "./model/paths.ts";
-import { allowOwnStyles } from "./own_styles.ts";
-import { Failure } from "./parts.tsx";
+import { words } from "./strings.ts";
+import { allowOwnStyles } from "./style_nonce.ts";
 import { Apps } from "./views/apps.tsx";
 import { Home } from "./views/home.tsx";
 import { issuerFailure, SignIn, signIn } from "./views/sign_in.tsx";
-import { words } from "./words.ts";
 
 // The first page does not wait for what only others need.
 const AppView = lazily(async () => (await import("./views/app.tsx")).AppView);

@@ -1,7 +1,7 @@
 import { runController } from "../../client/controller.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
-import { matchesSelector } from "../../kinds/label_selector.ts";
+import { matchesSelector } from "../../kinds/meta/label_selector.ts";
 import { type ClusterRole, clusterRoleKind } from "../../kinds/rbac/cluster_role.ts";
 import type { PolicyRule } from "../../kinds/rbac/policy_rule.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";

@@ -6,7 +6,7 @@ import type {
   MetricStatus,
 } from "../../kinds/autoscaling/autoscaler.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
-import { milliValue, parseQuantity } from "../../kinds/quantity.ts";
+import { milliValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { Proposal } from "./metric_proposal.ts";
 import type { Tolerance } from "./pod_load.ts";

@@ -5,13 +5,13 @@ import type { HorizontalPodAutoscalerSpec, MetricSpec } from "../../kinds/autosc
 import { horizontalPodAutoscalerKind } from "../../kinds/autoscaling/horizontal_pod_autoscaler.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { podKind } from "../../kinds/core/pod.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
 import { podMetricsKind } from "../../kinds/metrics/usage.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
-import { StatusError } from "../../kinds/status_error.ts";
 import { simulate } from "../../sim/simulation.ts";
 import { deploymentOf, playNode, type TestCluster, testCluster } from "../cluster.test_support.ts";
-import { runDeploymentController } from "../workloads/deployment.ts";
-import { runReplicaSetController } from "../workloads/replica_set.ts";
+import { runDeploymentController } from "../workloads/deployment/controller.ts";
+import { runReplicaSetController } from "../workloads/replica_set/controller.ts";
 import { runAutoscalerController } from "./horizontal_pod_autoscaler.ts";
 import type { ReadExtension } from "./metrics.ts";
 

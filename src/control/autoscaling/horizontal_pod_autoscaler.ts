@@ -8,9 +8,9 @@ import { horizontalPodAutoscalerKind } from "../../kinds/autoscaling/horizontal_
 import type { Scale } from "../../kinds/autoscaling/scale.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { type AnyKind, editable, type Observed } from "../../kinds/kind.ts";
-import { matchesLabels, parseLabelSelector, SelectorError } from "../../kinds/label_selector.ts";
+import { matchesLabels, parseLabelSelector, SelectorError } from "../../kinds/meta/label_selector.ts";
+import { timeMs } from "../../kinds/meta/timestamp.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { timeMs } from "../../kinds/timestamp.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import type { ObservedPod } from "../pod_state.ts";
 import { same } from "../same.ts";

@@ -1,8 +1,8 @@
 import { describeError } from "../../env/log.ts";
 import type { MetricSpec, MetricStatus, MetricTarget, MetricValueStatus } from "../../kinds/autoscaling/autoscaler.ts";
 import { editable } from "../../kinds/kind.ts";
-import type { LabelSelector } from "../../kinds/meta.ts";
-import { formatQuantity, milliValue, parseQuantity, type QuantityFormat } from "../../kinds/quantity.ts";
+import { formatQuantity, milliValue, parseQuantity, type QuantityFormat } from "../../kinds/machinery/quantity.ts";
+import type { LabelSelector } from "../../kinds/meta/meta.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { ObservedPod } from "../pod_state.ts";
 import type { Metrics } from "./metrics.ts";

@@ -2,12 +2,12 @@ import { z } from "zod";
 import type { Client } from "../../client/client.ts";
 import { describeError } from "../../env/log.ts";
 import type { CrossVersionObjectReference, MetricIdentifier } from "../../kinds/autoscaling/autoscaler.ts";
-import { selectorString } from "../../kinds/label_selector.ts";
+import { milliValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
+import { selectorString } from "../../kinds/meta/label_selector.ts";
+import { durationMs, timeMs } from "../../kinds/meta/timestamp.ts";
 import { podMetricsKind } from "../../kinds/metrics/usage.ts";
-import { milliValue, parseQuantity } from "../../kinds/quantity.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { durationMs, timeMs } from "../../kinds/timestamp.ts";
 import type { Reading, Readings } from "./pod_load.ts";
 
 /**

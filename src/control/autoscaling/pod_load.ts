@@ -1,5 +1,5 @@
-import { milliValue, tryParseQuantity } from "../../kinds/quantity.ts";
-import { timeMs } from "../../kinds/timestamp.ts";
+import { milliValue, tryParseQuantity } from "../../kinds/machinery/quantity.ts";
+import { timeMs } from "../../kinds/meta/timestamp.ts";
 import { isPodReady, type ObservedPod, podCondition } from "../pod_state.ts";
 import { podRequests } from "../scheduler/requests.ts";
 

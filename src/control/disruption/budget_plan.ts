@@ -1,9 +1,9 @@
 import { rfc3339 } from "../../env/clock.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { timeMs } from "../../kinds/meta/timestamp.ts";
 import { withDisruptionAllowed } from "../../kinds/policy/disruption.ts";
 import type { PodDisruptionBudget, PodDisruptionBudgetStatus } from "../../kinds/policy/pod_disruption_budget.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { timeMs } from "../../kinds/timestamp.ts";
 import { isPodReady, type ObservedPod } from "../pod_state.ts";
 
 export type Budget = Observed<PodDisruptionBudget>;

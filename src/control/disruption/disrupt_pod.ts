@@ -1,8 +1,8 @@
 import { rfc3339 } from "../../env/clock.ts";
-import { type Disruption, disruptionTarget } from "../../kinds/core/disruption_target.ts";
+import { type Disruption, disruptionTarget } from "../../kinds/core/pod/disruption_target.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import type { DeleteOptions } from "../../kinds/meta.ts";
-import { isConflict, isNotFound } from "../../kinds/status_error.ts";
+import type { DeleteOptions } from "../../kinds/meta/meta.ts";
+import { isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
 import type { ControlContext } from "../context.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
 

@@ -4,14 +4,14 @@ import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import { editable } from "../../kinds/kind.ts";
-import type { OwnerReference } from "../../kinds/meta.ts";
+import type { OwnerReference } from "../../kinds/meta/meta.ts";
 import { podDisruptionBudgetKind } from "../../kinds/policy/pod_disruption_budget.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
 import { type Simulation, simulate } from "../../sim/simulation.ts";
 import { deploymentOf, playNode, type TestCluster, testCluster } from "../cluster.test_support.ts";
 import { podCondition } from "../pod_state.ts";
-import { runDeploymentController } from "../workloads/deployment.ts";
-import { runReplicaSetController } from "../workloads/replica_set.ts";
+import { runDeploymentController } from "../workloads/deployment/controller.ts";
+import { runReplicaSetController } from "../workloads/replica_set/controller.ts";
 import { runDisruptionController } from "./disruption.ts";
 import { runStaleDisruptionController } from "./stale_disruption.ts";
 

@@ -5,7 +5,7 @@ import { rfc3339 } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { editable } from "../../kinds/kind.ts";
-import type { LabelSelector } from "../../kinds/meta.ts";
+import type { LabelSelector } from "../../kinds/meta/meta.ts";
 import { protects, withDisruptionAllowed } from "../../kinds/policy/disruption.ts";
 import { podDisruptionBudgetKind } from "../../kinds/policy/pod_disruption_budget.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";

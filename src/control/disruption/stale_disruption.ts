@@ -4,7 +4,7 @@ import { WorkQueue } from "../../client/workqueue.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { editable } from "../../kinds/kind.ts";
-import { timeMs } from "../../kinds/timestamp.ts";
+import { timeMs } from "../../kinds/meta/timestamp.ts";
 import type { ControlContext } from "../context.ts";
 import { isPodActive, type ObservedPod, podCondition } from "../pod_state.ts";
 

@@ -1,10 +1,10 @@
 import type { Client } from "../../client/client.ts";
 import type { AnyObserved } from "../../client/object.ts";
 import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
-import type { OwnerReference } from "../../kinds/meta.ts";
+import type { OwnerReference } from "../../kinds/meta/meta.ts";
+import { isNotFound, qualifiedResource } from "../../kinds/meta/status_error.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { isNotFound, qualifiedResource } from "../../kinds/status_error.ts";
 import { controllerOf } from "../ownership.ts";
 import type { ObservedPod } from "../pod_state.ts";
 

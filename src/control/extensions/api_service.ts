@@ -3,8 +3,8 @@ import { WorkQueue } from "../../client/workqueue.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import { type APIService, apiServiceKind } from "../../kinds/apiregistration/api_service.ts";
 import type { AnyKind, Observed } from "../../kinds/kind.ts";
+import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
-import { isAlreadyExists } from "../../kinds/status_error.ts";
 import type { ControlContext } from "../context.ts";
 
 export interface ApiServiceContext extends ControlContext {

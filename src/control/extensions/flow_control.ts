@@ -5,7 +5,7 @@ import { defaultFlowSchemas, defaultPriorityLevels } from "../../kinds/flowcontr
 import { type FlowSchema, flowSchemaKind } from "../../kinds/flowcontrol/flow_schema.ts";
 import { priorityLevelConfigurationKind } from "../../kinds/flowcontrol/priority_level_configuration.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { isAlreadyExists } from "../../kinds/status_error.ts";
+import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
 import type { ControlContext } from "../context.ts";
 
 /** The queue key for the default objects. No FlowSchema can have this name. */

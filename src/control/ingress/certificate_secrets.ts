@@ -4,7 +4,7 @@ import type { KeyPair } from "../../env/pki.ts";
 import { type Secret, secretKind } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { type CertificateSpec, directoryAnnotation, managedLabel, secretState } from "./certificate_plan.ts";
-import { readSecret } from "./kept_secrets.ts";
+import { readSecret } from "./secret_data.ts";
 
 const base64 = (text: string) => Buffer.from(text).toString("base64");
 

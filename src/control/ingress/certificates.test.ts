@@ -2,10 +2,10 @@ import { expect, setDefaultTimeout, test } from "bun:test";
 import { challengePath, challengeSecret } from "../../ingress/managed_tls.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
-import { startAuthority } from "./acme/authority.test_support.ts";
+import { startAuthority } from "./acme/ca.test_support.ts";
 import { certificateId } from "./acme/renewal_info.ts";
 import { CertificateCluster, certificateFor, nodeAddress, pki } from "./certificates.test_support.ts";
-import { textIn } from "./kept_secrets.ts";
+import { textIn } from "./secret_data.ts";
 
 setDefaultTimeout(60_000);
 

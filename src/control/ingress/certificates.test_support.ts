@@ -18,7 +18,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { FakeApi } from "../../sim/fake_api.ts";
 import { type CertificateMeans, runCertificates } from "./certificates.ts";
-import { textIn } from "./kept_secrets.ts";
+import { textIn } from "./secret_data.ts";
 
 export const silentLog: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silentLog };
 export const nodeAddress = "192.0.2.1";

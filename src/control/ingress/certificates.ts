@@ -15,8 +15,8 @@ import { challengeNodes } from "./acme/http_challenges.ts";
 import { CertificateEvents, eventRepeatMs } from "./certificate_events.ts";
 import { type CertificateSpec, certificateSpecs, secretState, uncoveredHosts } from "./certificate_plan.ts";
 import { storeCertificate } from "./certificate_secrets.ts";
-import { issueInternally } from "./internal_authority.ts";
-import { readSecret } from "./kept_secrets.ts";
+import { issueInternally } from "./internal_ca.ts";
+import { readSecret } from "./secret_data.ts";
 
 export type CertificateMeans = AcmeMeans;
 

@@ -5,7 +5,7 @@ import { type Service, serviceKind } from "../../kinds/core/service.ts";
 import { type EndpointSlice, endpointSliceKind } from "../../kinds/discovery/endpoint_slice.ts";
 import type { Gateway } from "../../kinds/gateway/gateway.ts";
 import { editable, type Kind, type KubeObject, type Observed } from "../../kinds/kind.ts";
-import { isAlreadyExists, isNotFound } from "../../kinds/status_error.ts";
+import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
 import { controllerReference } from "../ownership.ts";
 import { same } from "../same.ts";
 

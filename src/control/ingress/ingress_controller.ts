@@ -9,11 +9,11 @@ import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { ingressClassKind } from "../../kinds/networking/ingress_class.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { same } from "../same.ts";
+import { ensureClasses } from "./built_in_classes.ts";
 import { keepGatewayAddress } from "./gateway_addresses.ts";
-import { tellGateways } from "./gateway_statuses.ts";
+import { tellGateways } from "./gateway_status_writer.ts";
 import type { HttpPorts } from "./http_ports.ts";
-import { IngressStatuses } from "./ingress_statuses.ts";
-import { ensureClasses } from "./own_classes.ts";
+import { IngressStatuses } from "./ingress_status_writer.ts";
 import { servingAddresses, shadowedPorts } from "./serving_nodes.ts";
 
 /** The only queue key. All objects are reconciled together, because they can conflict with each other. */

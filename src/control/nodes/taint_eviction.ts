@@ -2,7 +2,7 @@ import { type ControllerOptions, runController } from "../../client/controller.t
 import { keyOf, splitKey } from "../../client/object.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
 import { type Node, nodeKind, type Taint } from "../../kinds/core/node.ts";
-import { tolerates } from "../../kinds/core/node_fit.ts";
+import { tolerates } from "../../kinds/core/pod/node_fit.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";

@@ -3,8 +3,8 @@ import type { Informer } from "../../client/informer.ts";
 import { type AnyObserved, keyOf } from "../../client/object.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
 import { type AnyKind, isStoredVersion, type KubeObject } from "../../kinds/kind.ts";
+import { isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
-import { isConflict, isNotFound } from "../../kinds/status_error.ts";
 import type { ControlContext } from "../context.ts";
 import { setOwners } from "../ownership.ts";
 

@@ -6,8 +6,8 @@ import { describeError } from "../../env/log.ts";
 import { type Namespace, type NamespaceCondition, namespaceKind } from "../../kinds/core/namespace.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { type AnyKind, editable, isStoredVersion, type Observed } from "../../kinds/kind.ts";
+import { isConflict, StatusError } from "../../kinds/meta/status_error.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
-import { isConflict, StatusError } from "../../kinds/status_error.ts";
 import type { ControlContext } from "../context.ts";
 import { same } from "../same.ts";
 

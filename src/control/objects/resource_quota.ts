@@ -2,11 +2,11 @@ import { type ControllerOptions, runController } from "../../client/controller.t
 import { keyOf } from "../../client/object.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { type CountedObject, countedResources, countQuota, overdueAtMs } from "../../kinds/core/quota_usage.ts";
+import { type CountedObject, countedResources, countQuota, overdueAtMs } from "../../kinds/core/quota/usage.ts";
 import { type ResourceQuota, resourceQuotaKind } from "../../kinds/core/resource_quota.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
+import type { ResourceName } from "../../kinds/meta/status_error.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
-import type { ResourceName } from "../../kinds/status_error.ts";
 import type { ControlContext } from "../context.ts";
 import type { ObservedPod } from "../pod_state.ts";
 import { same } from "../same.ts";

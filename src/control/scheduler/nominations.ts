@@ -1,5 +1,5 @@
 import type { ObservedPod } from "../pod_state.ts";
-import type { Nominated } from "./choose.ts";
+import type { Nominated } from "./filter.ts";
 import { type NodeView, withPod } from "./node_view.ts";
 
 /** Nodes that are reserved for pods while their preemption victims terminate. */

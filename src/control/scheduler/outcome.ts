@@ -2,7 +2,7 @@ import { keyOf } from "../../client/object.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { isConflict, isNotFound } from "../../kinds/status_error.ts";
+import { isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { disruptPod } from "../disruption/disrupt_pod.ts";
 import { type ObservedPod, podCondition } from "../pod_state.ts";

@@ -1,5 +1,5 @@
 import { imageVolumes } from "./image_volumes.ts";
-import { nodeRules } from "./node_rules.ts";
+import { nodeRules } from "./node_filters.ts";
 import type { MakePlugin, SchedulerPlugin } from "./plugin.ts";
 import { podAffinity } from "./pod_affinity.ts";
 import { topologySpread } from "./topology_spread.ts";

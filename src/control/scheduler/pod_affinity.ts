@@ -1,10 +1,10 @@
 import { namespaceKind } from "../../kinds/core/namespace.ts";
-import type { PodAffinityTerm } from "../../kinds/core/node_selector.ts";
+import type { PodAffinityTerm } from "../../kinds/core/pod/node_selector.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { ObservedPod } from "../pod_state.ts";
 import type { NodeView } from "./node_view.ts";
 import type { Misfit, PluginHost, SchedulerPlugin } from "./plugin.ts";
-import { selects } from "./selecting.ts";
+import { selects } from "./selector_cache.ts";
 import { changesDomain, domainOf } from "./topology_spread.ts";
 
 type Term = DeepReadonly<PodAffinityTerm>;

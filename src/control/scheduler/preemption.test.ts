@@ -4,7 +4,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { type PodDisruptionBudget, podDisruptionBudgetKind } from "../../kinds/policy/pod_disruption_budget.ts";
 import type { ObservedPod } from "../pod_state.ts";
 import { nodeView } from "./node_view.ts";
-import { chooseNode } from "./rules.test_support.ts";
+import { chooseNode } from "./plugins.test_support.ts";
 
 const identity = (name: string) => ({
   name,

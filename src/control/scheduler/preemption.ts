@@ -2,7 +2,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { protects } from "../../kinds/policy/disruption.ts";
 import type { PodDisruptionBudget } from "../../kinds/policy/pod_disruption_budget.ts";
 import { type ObservedPod, podCondition } from "../pod_state.ts";
-import { counted, headOf, misfitOn, type Refusal } from "./choose.ts";
+import { counted, headOf, misfitOn, type Refusal } from "./filter.ts";
 import { type NodeView, withoutPods, withPod } from "./node_view.ts";
 import type { SchedulerPlugin } from "./plugin.ts";
 

@@ -1,5 +1,5 @@
-import type { Container } from "../../kinds/core/container.ts";
-import { integerValue, milliValue, tryParseQuantity } from "../../kinds/quantity.ts";
+import type { Container } from "../../kinds/core/pod/container.ts";
+import { integerValue, milliValue, tryParseQuantity } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { type ObservedPod, podCondition } from "../pod_state.ts";
 

@@ -3,15 +3,15 @@ import { eventKind } from "../../kinds/core/event.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import type { Live, Observed } from "../../kinds/kind.ts";
-import type { OwnerReference } from "../../kinds/meta.ts";
+import type { OwnerReference } from "../../kinds/meta/meta.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { type Simulation, simulate } from "../../sim/simulation.ts";
 import { testCluster } from "../cluster.test_support.ts";
 import { podCondition } from "../pod_state.ts";
 import { nodeView } from "./node_view.ts";
+import { chooseNode } from "./plugins.test_support.ts";
 import { SchedulingQueue } from "./queue.ts";
 import { podRequests } from "./requests.ts";
-import { chooseNode } from "./rules.test_support.ts";
 import { runScheduler } from "./scheduler.ts";
 
 const identity = (name: string) => ({

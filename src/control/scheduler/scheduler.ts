@@ -12,8 +12,8 @@ import { podDisruptionBudgetKind } from "../../kinds/policy/pod_disruption_budge
 import type { ControlContext } from "../context.ts";
 import { isPodTerminal, type ObservedPod, podCondition } from "../pod_state.ts";
 import { same } from "../same.ts";
-import { fittingNodes, type Refusal } from "./choose.ts";
 import { ClusterState } from "./cluster_state.ts";
+import { fittingNodes, type Refusal } from "./filter.ts";
 import { Nominations } from "./nominations.ts";
 import { outcomes, schedulerName } from "./outcome.ts";
 import type { ClusterChange, MakePlugin, SchedulerPlugin } from "./plugin.ts";

@@ -1,5 +1,5 @@
 import type { Node } from "../../kinds/core/node.ts";
-import { matchesNodeTerm, tolerates } from "../../kinds/core/node_fit.ts";
+import { matchesNodeTerm, tolerates } from "../../kinds/core/pod/node_fit.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { controllerOf } from "../ownership.ts";
 import type { ObservedPod } from "../pod_state.ts";

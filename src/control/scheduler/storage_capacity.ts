@@ -1,6 +1,6 @@
 import type { Informers } from "../../client/informers.ts";
-import { matchesSelector } from "../../kinds/label_selector.ts";
-import { compareQuantities, parseQuantity } from "../../kinds/quantity.ts";
+import { compareQuantities, parseQuantity } from "../../kinds/machinery/quantity.ts";
+import { matchesSelector } from "../../kinds/meta/label_selector.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { csiDriverKind } from "../../kinds/storage/csi_driver.ts";
 import { csiStorageCapacityKind } from "../../kinds/storage/csi_storage_capacity.ts";

@@ -1,11 +1,11 @@
-import { matchesNodeSelection } from "../../kinds/core/node_fit.ts";
-import type { TopologySpreadConstraint } from "../../kinds/core/node_selector.ts";
+import { matchesNodeSelection } from "../../kinds/core/pod/node_fit.ts";
+import type { TopologySpreadConstraint } from "../../kinds/core/pod/node_selector.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { ObservedPod } from "../pod_state.ts";
-import { toleratesTaints } from "./node_rules.ts";
+import { toleratesTaints } from "./node_filters.ts";
 import type { NodeView } from "./node_view.ts";
 import type { ClusterChange, Misfit, SchedulerPlugin } from "./plugin.ts";
-import { selects } from "./selecting.ts";
+import { selects } from "./selector_cache.ts";
 
 type Constraint = DeepReadonly<TopologySpreadConstraint>;
 

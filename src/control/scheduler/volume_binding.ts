@@ -1,10 +1,10 @@
 import { keyOf } from "../../client/object.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
-import { matchesNodeTerm } from "../../kinds/core/node_fit.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import { matchesNodeTerm } from "../../kinds/core/pod/node_fit.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
-import { compareQuantities } from "../../kinds/quantity.ts";
+import { compareQuantities } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { type StorageClass, storageClassKind, type TopologySelectorTerm } from "../../kinds/storage/storage_class.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";

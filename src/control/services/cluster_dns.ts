@@ -4,7 +4,7 @@ import { type EndpointAddress, type Endpoints, endpointsKind } from "../../kinds
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import { type Service, serviceKind } from "../../kinds/core/service.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
-import { isAlreadyExists } from "../../kinds/status_error.ts";
+import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
 import type { ControlContext } from "../context.ts";
 import { controllerReference } from "../ownership.ts";
 import { same } from "../same.ts";

@@ -6,8 +6,8 @@ import { type Service, serviceKind } from "../../kinds/core/service.ts";
 import { endpointSliceKind } from "../../kinds/discovery/endpoint_slice.ts";
 import { type Simulation, simulate } from "../../sim/simulation.ts";
 import { deploymentOf, playNode, testCluster } from "../cluster.test_support.ts";
-import { runDeploymentController } from "../workloads/deployment.ts";
-import { runReplicaSetController } from "../workloads/replica_set.ts";
+import { runDeploymentController } from "../workloads/deployment/controller.ts";
+import { runReplicaSetController } from "../workloads/replica_set/controller.ts";
 import { runEndpointSliceController } from "./endpoint_slice.ts";
 import { runEndpointsController } from "./endpoints.ts";
 

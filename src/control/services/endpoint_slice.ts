@@ -7,9 +7,9 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import { type EndpointSlice, endpointSliceKind } from "../../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { isNotFound } from "../../kinds/status_error.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
 import type { ControlContext } from "../context.ts";
-import { Pending } from "../pending.ts";
+import { Pending } from "../expectations.ts";
 import {
   type EndpointSlicePlan,
   managedBy,

@@ -4,12 +4,12 @@ import { WorkQueue } from "../../client/workqueue.ts";
 import { type EndpointAddress, type Endpoints, endpointsKind } from "../../kinds/core/endpoints.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import { type Endpoint, type EndpointSlice, endpointSliceKind } from "../../kinds/discovery/endpoint_slice.ts";
-import { ipFamily } from "../../lib/ip.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
+import { ipFamily } from "../../lib/ip.ts";
 import type { ControlContext } from "../context.ts";
+import { Pending } from "../expectations.ts";
 import { controllerReference } from "../ownership.ts";
-import { Pending } from "../pending.ts";
 import { serviceKeysOf, writeSlices } from "./endpoint_slice.ts";
 import {
   arrangeEndpoints,

@@ -11,7 +11,7 @@ import {
 import { podKind } from "../../kinds/core/pod.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import { editable } from "../../kinds/kind.ts";
-import { isAlreadyExists } from "../../kinds/status_error.ts";
+import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
 import type { ControlContext } from "../context.ts";
 import { isPodReady, isPodTerminal, type ObservedPod } from "../pod_state.ts";
 import { same } from "../same.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { eventKind } from "../../kinds/core/event.ts";
-import { reportAnnotations } from "../../kinds/core/machine_report.ts";
+import { reportAnnotations } from "../../kinds/core/host_report.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { type Service, serviceKind } from "../../kinds/core/service.ts";
 import { simulate } from "../../sim/simulation.ts";

@@ -3,7 +3,7 @@ import { rfc3339 } from "../../env/clock.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { type ServiceStatus, serviceKind } from "../../kinds/core/service.ts";
 import { editable } from "../../kinds/kind.ts";
-import { isConflict, isNotFound } from "../../kinds/status_error.ts";
+import { isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import type { HttpPorts } from "../ingress/http_ports.ts";
 import type { ObservedPod } from "../pod_state.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { reportAnnotations } from "../../kinds/core/machine_report.ts";
+import { reportAnnotations } from "../../kinds/core/host_report.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Service } from "../../kinds/core/service.ts";

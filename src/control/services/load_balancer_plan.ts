@@ -2,10 +2,10 @@
  * Assigns addresses to LoadBalancer Services. A Service never loses its address to a later one. Pure. DESIGN.md has the
  * rules.
  */
-import { machineReportOf } from "../../kinds/core/machine_report.ts";
+import { machineReportOf } from "../../kinds/core/host_report.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { matchesMap } from "../../kinds/label_selector.ts";
+import { matchesMap } from "../../kinds/meta/label_selector.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
 import { same } from "../same.ts";
 import type { AddressPool } from "./load_balancer_pool.ts";

@@ -4,7 +4,7 @@ import type { WorkQueue } from "../../client/workqueue.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Service, ServicePort } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { matchesMap } from "../../kinds/label_selector.ts";
+import { matchesMap } from "../../kinds/meta/label_selector.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { ObservedPod } from "../pod_state.ts";
 

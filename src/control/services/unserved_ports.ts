@@ -3,7 +3,7 @@ import { WorkQueue } from "../../client/workqueue.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import { type Service, serviceKind } from "../../kinds/core/service.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
-import { isConflict, isNotFound } from "../../kinds/status_error.ts";
+import { isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 
 /** The condition that a Service has while one of its ports is not forwarded. */

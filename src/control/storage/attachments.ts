@@ -6,7 +6,7 @@ import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { editable } from "../../kinds/kind.ts";
-import { isAlreadyExists, isNotFound } from "../../kinds/status_error.ts";
+import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
 import { csiDriverKind } from "../../kinds/storage/csi_driver.ts";
 import { attachedVolumeName, attachmentName } from "../../kinds/storage/csi_names.ts";
 import { volumeAttachmentKind } from "../../kinds/storage/volume_attachment.ts";

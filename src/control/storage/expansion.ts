@@ -2,7 +2,7 @@ import { runController } from "../../client/controller.ts";
 import { keyOf } from "../../client/object.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
-import { compareQuantities, parseQuantity } from "../../kinds/quantity.ts";
+import { compareQuantities, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import { localPathProvisioner } from "../../kinds/storage/local_path.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";

@@ -6,7 +6,7 @@ import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
-import { isAlreadyExists } from "../../kinds/status_error.ts";
+import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
 import {
   localPathClass,
   localPathFinalizer,

@@ -1,4 +1,4 @@
-import type { Volume } from "../../kinds/core/volume.ts";
+import type { Volume } from "../../kinds/core/pod/volume.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { ObservedPod } from "../pod_state.ts";
 

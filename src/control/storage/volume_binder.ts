@@ -5,7 +5,7 @@ import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { editable } from "../../kinds/kind.ts";
-import { isNotFound } from "../../kinds/status_error.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";

@@ -2,8 +2,8 @@
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import { type PersistentVolumeClaim, storageClassAnnotation } from "../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { matchesSelector } from "../../kinds/label_selector.ts";
-import { compareQuantities, parseQuantity } from "../../kinds/quantity.ts";
+import { compareQuantities, parseQuantity } from "../../kinds/machinery/quantity.ts";
+import { matchesSelector } from "../../kinds/meta/label_selector.ts";
 
 export type Claim = Observed<PersistentVolumeClaim>;
 export type StoredVolume = Observed<PersistentVolume>;

@@ -1,12 +1,12 @@
 import type { Client } from "../../client/client.ts";
 import type { AnyObserved } from "../../client/object.ts";
 import { type ControllerRevision, controllerRevisionKind } from "../../kinds/apps/controller_revision.ts";
-import type { PodTemplateSpec } from "../../kinds/core/pod_spec.ts";
+import type { PodTemplateSpec } from "../../kinds/core/pod/spec.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
+import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
 import type { DeepReadonly, Json } from "../../kinds/schema.ts";
-import { isAlreadyExists } from "../../kinds/status_error.ts";
 import { controllerOf, controllerReference } from "../ownership.ts";
-import { sameTemplate, templateHash } from "./template_hash.ts";
+import { sameTemplate, templateHash } from "./deployment/template_hash.ts";
 
 /**
  * The history of a StatefulSet's or DaemonSet's pod template is one ControllerRevision per version, and the latest has

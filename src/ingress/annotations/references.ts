@@ -1,4 +1,4 @@
-import { dnsLabelProblems, dnsSubdomainProblems } from "../../kinds/names.ts";
+import { dnsLabelProblems, dnsSubdomainProblems } from "../../kinds/machinery/names.ts";
 import type { AnnotationContext } from "./context.ts";
 
 export interface Reference {

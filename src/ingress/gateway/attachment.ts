@@ -1,7 +1,7 @@
 import { gatewayGroup } from "../../kinds/gateway/gateway_kind.ts";
 import type { ParentRef, Route } from "../../kinds/gateway/route.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { matchesSelector } from "../../kinds/label_selector.ts";
+import { matchesSelector } from "../../kinds/meta/label_selector.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { type Finding, fails, type GatewayObjects, holds } from "./gateway_objects.ts";
 import type { LiveListener } from "./listeners.ts";

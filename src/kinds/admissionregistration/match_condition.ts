@@ -1,6 +1,6 @@
+import { checkQualifiedName, type Errors, tooMany } from "../machinery/validation.ts";
+import { duplicateValue, requiredValue } from "../meta/status_error.ts";
 import { type DeepReadonly, type Infer, message, required, string } from "../schema.ts";
-import { duplicateValue, requiredValue } from "../status_error.ts";
-import { checkQualifiedName, type Errors, tooMany } from "../validation.ts";
 
 /** A CEL expression that must be true for a webhook to be called or a policy to be evaluated. */
 export const MatchCondition = message("io.k8s.api.admissionregistration.v1.MatchCondition", {

@@ -1,9 +1,9 @@
-import { ageColumn, nameColumn } from "../columns.ts";
 import { defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { checkOneOf, type Errors } from "../machinery/validation.ts";
+import { ObjectMeta } from "../meta/meta.ts";
+import { forbiddenValue, notSupportedValue, requiredValue } from "../meta/status_error.ts";
 import { type DeepReadonly, type Infer, list, message, optional, required, string } from "../schema.ts";
-import { forbiddenValue, notSupportedValue, requiredValue } from "../status_error.ts";
-import { checkOneOf, type Errors } from "../validation.ts";
 import { policyMessages } from "./policy_messages.ts";
 import { defaultMatchResources, paramKindText, validatePolicy } from "./policy_validation.ts";
 

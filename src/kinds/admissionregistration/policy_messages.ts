@@ -1,4 +1,4 @@
-import { LabelSelector } from "../meta.ts";
+import { LabelSelector } from "../meta/meta.ts";
 import { type Infer, list, message, optional, required, string } from "../schema.ts";
 
 const byName = {

@@ -1,7 +1,7 @@
-import { dns1035LabelProblems, dnsSubdomainProblems, pathSegmentProblems } from "../names.ts";
+import { dns1035LabelProblems, dnsSubdomainProblems, pathSegmentProblems } from "../machinery/names.ts";
+import { checkName, checkOneOf, type Errors, requireName, validateLabelSelector } from "../machinery/validation.ts";
+import { duplicateValue, forbiddenValue, invalidValue, requiredValue } from "../meta/status_error.ts";
 import type { DeepReadonly } from "../schema.ts";
-import { duplicateValue, forbiddenValue, invalidValue, requiredValue } from "../status_error.ts";
-import { checkName, checkOneOf, type Errors, requireName, validateLabelSelector } from "../validation.ts";
 import { type MatchCondition, validateMatchConditions } from "./match_condition.ts";
 import type { MatchResources, NamedRuleWithOperations, ParamKind, ParamRef, Variable } from "./policy_messages.ts";
 import { defaultRule, validateRule } from "./rule.ts";

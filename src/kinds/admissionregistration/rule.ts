@@ -1,6 +1,6 @@
+import type { Errors } from "../machinery/validation.ts";
+import { invalidValue, notSupportedValue, requiredValue } from "../meta/status_error.ts";
 import { type DeepReadonly, type Infer, list, message, optional, string } from "../schema.ts";
-import { invalidValue, notSupportedValue, requiredValue } from "../status_error.ts";
-import type { Errors } from "../validation.ts";
 
 /** The requests that a webhook or policy applies to. */
 export const RuleWithOperations = message("io.k8s.api.admissionregistration.v1.RuleWithOperations", {

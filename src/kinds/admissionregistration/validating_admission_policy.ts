@@ -1,10 +1,10 @@
-import { ageColumn, nameColumn } from "../columns.ts";
 import { defineKind } from "../kind.ts";
-import { Condition, ObjectMeta } from "../meta.ts";
-import { qualifiedNameProblems } from "../names.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { qualifiedNameProblems } from "../machinery/names.ts";
+import { checkName, type Errors } from "../machinery/validation.ts";
+import { Condition, ObjectMeta } from "../meta/meta.ts";
+import { duplicateValue, invalidValue, notSupportedValue, requiredValue } from "../meta/status_error.ts";
 import { type DeepReadonly, type Infer, int64, list, message, optional, required, string } from "../schema.ts";
-import { duplicateValue, invalidValue, notSupportedValue, requiredValue } from "../status_error.ts";
-import { checkName, type Errors } from "../validation.ts";
 import { MatchCondition } from "./match_condition.ts";
 import { policyMessages } from "./policy_messages.ts";
 import { defaultMatchResources, paramKindText, validatePolicy } from "./policy_validation.ts";

@@ -1,9 +1,9 @@
-import { ageColumn, nameColumn } from "../columns.ts";
 import { defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import type { Errors } from "../machinery/validation.ts";
+import { ObjectMeta } from "../meta/meta.ts";
+import { duplicateValue, invalidValue, notSupportedValue, requiredValue } from "../meta/status_error.ts";
 import { type Infer, list, message, optional, string } from "../schema.ts";
-import { duplicateValue, invalidValue, notSupportedValue, requiredValue } from "../status_error.ts";
-import type { Errors } from "../validation.ts";
 import { policyMessages } from "./policy_messages.ts";
 import { defaultMatchResources, paramRefText, validateBinding } from "./policy_validation.ts";
 

@@ -1,6 +1,6 @@
-import { ageColumn, nameColumn } from "../columns.ts";
 import { defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { ObjectMeta } from "../meta/meta.ts";
 import { type Infer, list, message, optional, string } from "../schema.ts";
 import { defaultWebhook, ValidatingWebhook } from "./webhook.ts";
 import { validateWebhooks } from "./webhook_validation.ts";

@@ -1,4 +1,4 @@
-import { LabelSelector } from "../meta.ts";
+import { LabelSelector } from "../meta/meta.ts";
 import { bytes, type Infer, int32, list, message, optional, required, string } from "../schema.ts";
 import { MatchCondition } from "./match_condition.ts";
 import { defaultRule, RuleWithOperations } from "./rule.ts";

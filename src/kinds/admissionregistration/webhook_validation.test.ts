@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { createProblems, stored } from "../validation.test_support.ts";
+import { createProblems, stored } from "../machinery/validation.test_support.ts";
 import { mutatingWebhookConfigurationKind } from "./mutating_webhook_configuration.ts";
 
 const rule = { operations: ["CREATE"], apiGroups: [""], apiVersions: ["v1"], resources: ["pods"] };

@@ -1,7 +1,7 @@
-import { dns1035LabelProblems, dnsSubdomainProblems, portNumberProblems } from "../names.ts";
+import { dns1035LabelProblems, dnsSubdomainProblems, portNumberProblems } from "../machinery/names.ts";
+import { checkName, checkOneOf, type Errors, validateLabelSelector } from "../machinery/validation.ts";
+import { duplicateValue, invalidValue, notSupportedValue, requiredValue } from "../meta/status_error.ts";
 import type { DeepReadonly } from "../schema.ts";
-import { duplicateValue, invalidValue, notSupportedValue, requiredValue } from "../status_error.ts";
-import { checkName, checkOneOf, type Errors, validateLabelSelector } from "../validation.ts";
 import { validateMatchConditions } from "./match_condition.ts";
 import { validateRule } from "./rule.ts";
 import type { MutatingWebhook, ServiceReference, ValidatingWebhook, WebhookClientConfig } from "./webhook.ts";

@@ -1,4 +1,4 @@
-import type { ObjectMeta } from "../meta.ts";
+import type { ObjectMeta } from "../meta/meta.ts";
 import type { DeepReadonly } from "../schema.ts";
 
 export const approvalAnnotation = "api-approved.kubernetes.io";

@@ -1,7 +1,7 @@
-import { checkMessage } from "../check.ts";
-import { nameColumn } from "../columns.ts";
 import { defineKind, type Observed } from "../kind.ts";
-import { formatTime } from "../timestamp.ts";
+import { checkMessage } from "../machinery/check.ts";
+import { nameColumn } from "../machinery/columns.ts";
+import { formatTime } from "../meta/timestamp.ts";
 import { CustomResourceDefinition, type CustomResourceDefinitionCondition } from "./definition_messages.ts";
 import { validateDefinition, validateStatus } from "./definition_validation.ts";
 import { checkNested, type JsonSchema } from "./json_schema.ts";

@@ -1,4 +1,4 @@
-import { ObjectMeta } from "../meta.ts";
+import { ObjectMeta } from "../meta/meta.ts";
 import {
   boolean,
   bytes,

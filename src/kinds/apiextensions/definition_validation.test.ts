@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { loadSchemaEngine } from "../../api/schema_compiler.ts";
-import { checkObject } from "../check.ts";
+import { checkObject } from "../machinery/check.ts";
 import { customResourceDefinitionKind } from "./custom_resource_definition.ts";
 import { validateDefinition } from "./definition_validation.ts";
 import type { JsonSchema } from "./json_schema.ts";

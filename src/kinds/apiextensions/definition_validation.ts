@@ -3,12 +3,12 @@ import type { SchemaEngine } from "../custom/engine.ts";
 import { own } from "../custom/json_value.ts";
 import { itemsOf } from "../custom/prune.ts";
 import { schemaProblems } from "../custom/schema_validation.ts";
-import { sameValue } from "../equality.ts";
 import type { Observed } from "../kind.ts";
-import { dns1035LabelProblems, dnsSubdomainProblems } from "../names.ts";
+import { sameValue } from "../machinery/equality.ts";
+import { dns1035LabelProblems, dnsSubdomainProblems } from "../machinery/names.ts";
+import { checkImmutable, checkOneOf, tooMany } from "../machinery/validation.ts";
+import { duplicateValue, type FieldError, forbiddenValue, invalidValue, requiredValue } from "../meta/status_error.ts";
 import type { DeepReadonly } from "../schema.ts";
-import { duplicateValue, type FieldError, forbiddenValue, invalidValue, requiredValue } from "../status_error.ts";
-import { checkImmutable, checkOneOf, tooMany } from "../validation.ts";
 import { apiApproval, approvalAnnotation } from "./api_approval.ts";
 import type {
   CustomResourceColumnDefinition,

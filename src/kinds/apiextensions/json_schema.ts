@@ -1,4 +1,4 @@
-import { checkMessage } from "../check.ts";
+import { checkMessage } from "../machinery/check.ts";
 import {
   boolean,
   double,

@@ -1,9 +1,9 @@
-import { ageColumn, nameColumn } from "../columns.ts";
 import { defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { checkDnsSubdomain } from "../machinery/validation.ts";
+import { ObjectMeta } from "../meta/meta.ts";
+import { type FieldError, forbiddenValue, invalidValue, requiredValue } from "../meta/status_error.ts";
 import { boolean, bytes, type Infer, int32, list, message, optional, required, string, time } from "../schema.ts";
-import { type FieldError, forbiddenValue, invalidValue, requiredValue } from "../status_error.ts";
-import { checkDnsSubdomain } from "../validation.ts";
 
 export const ServiceReference = message("io.k8s.kube-aggregator.pkg.apis.apiregistration.v1.ServiceReference", {
   name: optional(2, string),

@@ -1,9 +1,9 @@
-import { ageColumn, nameColumn } from "../columns.ts";
 import { defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { checkImmutable, checkNotNegative } from "../machinery/validation.ts";
+import { ObjectMeta } from "../meta/meta.ts";
+import { requiredValue } from "../meta/status_error.ts";
 import { any, type Infer, int64, message, optional, required, string } from "../schema.ts";
-import { requiredValue } from "../status_error.ts";
-import { checkImmutable, checkNotNegative } from "../validation.ts";
 
 export const ControllerRevision = message("io.k8s.api.apps.v1.ControllerRevision", {
   apiVersion: optional([], string),

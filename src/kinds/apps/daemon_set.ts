@@ -1,15 +1,15 @@
-import { ageColumn, nameColumn, wide } from "../columns.ts";
-import { defaultPodTemplate } from "../core/pod_defaults.ts";
-import { PodTemplateSpec } from "../core/pod_spec.ts";
-import { validatePodTemplate } from "../core/pod_validation.ts";
-import { templateColumns } from "../core/template_columns.ts";
-import { sameValue } from "../equality.ts";
+import { defaultPodTemplate } from "../core/pod/defaults.ts";
+import { PodTemplateSpec } from "../core/pod/spec.ts";
+import { templateColumns } from "../core/pod/template_columns.ts";
+import { validatePodTemplate } from "../core/pod/validation.ts";
 import { type Column, defineKind, type Observed } from "../kind.ts";
-import { labelsText, selectorText } from "../label_selector.ts";
-import { LabelSelector, ObjectMeta } from "../meta.ts";
+import { ageColumn, nameColumn, wide } from "../machinery/columns.ts";
+import { sameValue } from "../machinery/equality.ts";
+import { checkImmutable, checkNotNegative, type Errors } from "../machinery/validation.ts";
+import { labelsText, selectorText } from "../meta/label_selector.ts";
+import { LabelSelector, ObjectMeta } from "../meta/meta.ts";
+import { invalidValue, notSupportedValue, requiredValue } from "../meta/status_error.ts";
 import { type Infer, int32, int64, intOrString, list, message, optional, required, string, time } from "../schema.ts";
-import { invalidValue, notSupportedValue, requiredValue } from "../status_error.ts";
-import { checkImmutable, checkNotNegative, type Errors } from "../validation.ts";
 import {
   checkAtMostAll,
   checkCollisionCount,

@@ -1,11 +1,13 @@
-import { ageColumn, nameColumn, wide } from "../columns.ts";
-import { defaultPodTemplate } from "../core/pod_defaults.ts";
-import { PodTemplateSpec } from "../core/pod_spec.ts";
-import { hostNameWarnings } from "../core/pod_warnings.ts";
-import { templateColumns } from "../core/template_columns.ts";
+import { defaultPodTemplate } from "../core/pod/defaults.ts";
+import { PodTemplateSpec } from "../core/pod/spec.ts";
+import { templateColumns } from "../core/pod/template_columns.ts";
+import { hostNameWarnings } from "../core/pod/warnings.ts";
 import { defineKind } from "../kind.ts";
-import { selectorString, selectorText } from "../label_selector.ts";
-import { LabelSelector, ObjectMeta } from "../meta.ts";
+import { ageColumn, nameColumn, wide } from "../machinery/columns.ts";
+import { checkImmutable, checkNotNegative, checkOneOf, type Errors } from "../machinery/validation.ts";
+import { selectorString, selectorText } from "../meta/label_selector.ts";
+import { LabelSelector, ObjectMeta } from "../meta/meta.ts";
+import { forbiddenValue, invalidValue } from "../meta/status_error.ts";
 import {
   boolean,
   type Infer,
@@ -19,8 +21,6 @@ import {
   string,
   time,
 } from "../schema.ts";
-import { forbiddenValue, invalidValue } from "../status_error.ts";
-import { checkImmutable, checkNotNegative, checkOneOf, type Errors } from "../validation.ts";
 import {
   checkAtMostAll,
   checkNumberOrPercent,

@@ -1,13 +1,13 @@
-import { ageColumn, nameColumn, wide } from "../columns.ts";
-import { defaultPodTemplate } from "../core/pod_defaults.ts";
-import { PodTemplateSpec } from "../core/pod_spec.ts";
-import { hostNameWarnings } from "../core/pod_warnings.ts";
-import { templateColumns } from "../core/template_columns.ts";
+import { defaultPodTemplate } from "../core/pod/defaults.ts";
+import { PodTemplateSpec } from "../core/pod/spec.ts";
+import { templateColumns } from "../core/pod/template_columns.ts";
+import { hostNameWarnings } from "../core/pod/warnings.ts";
 import { defineKind } from "../kind.ts";
-import { selectorString, selectorText } from "../label_selector.ts";
-import { LabelSelector, ObjectMeta } from "../meta.ts";
+import { ageColumn, nameColumn, wide } from "../machinery/columns.ts";
+import { checkImmutable, checkNotNegative } from "../machinery/validation.ts";
+import { selectorString, selectorText } from "../meta/label_selector.ts";
+import { LabelSelector, ObjectMeta } from "../meta/meta.ts";
 import { type Infer, int32, int64, list, message, optional, required, string, time } from "../schema.ts";
-import { checkImmutable, checkNotNegative } from "../validation.ts";
 import { templateWarnings, validateSelectorAndTemplate } from "./workload_validation.ts";
 
 export const ReplicaSetSpec = message("io.k8s.api.apps.v1.ReplicaSetSpec", {

@@ -1,5 +1,11 @@
 import { describe, expect, test } from "bun:test";
-import { createProblems, statusProblems, stored, updated, updateProblems } from "../validation.test_support.ts";
+import {
+  createProblems,
+  statusProblems,
+  stored,
+  updated,
+  updateProblems,
+} from "../machinery/validation.test_support.ts";
 import { controllerRevisionKind } from "./controller_revision.ts";
 import { daemonSetKind } from "./daemon_set.ts";
 import { statefulSetKind } from "./stateful_set.ts";

@@ -1,16 +1,16 @@
-import { ageColumn, nameColumn } from "../columns.ts";
 import { claimWarnings, defaultPersistentVolumeClaim, PersistentVolumeClaim } from "../core/persistent_volume_claim.ts";
-import { defaultPodTemplate } from "../core/pod_defaults.ts";
-import { PodTemplateSpec } from "../core/pod_spec.ts";
-import { templateColumns } from "../core/template_columns.ts";
-import { sameValue } from "../equality.ts";
+import { defaultPodTemplate } from "../core/pod/defaults.ts";
+import { PodTemplateSpec } from "../core/pod/spec.ts";
+import { templateColumns } from "../core/pod/template_columns.ts";
 import { defineKind, type Observed } from "../kind.ts";
-import { selectorString } from "../label_selector.ts";
-import { LabelSelector, ObjectMeta } from "../meta.ts";
-import { validateAnnotations, validateLabels } from "../metadata.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { sameValue } from "../machinery/equality.ts";
+import { checkNotNegative, checkOneOf, type Errors } from "../machinery/validation.ts";
+import { selectorString } from "../meta/label_selector.ts";
+import { LabelSelector, ObjectMeta } from "../meta/meta.ts";
+import { validateAnnotations, validateLabels } from "../meta/metadata_validation.ts";
+import { forbiddenValue, invalidValue } from "../meta/status_error.ts";
 import { type Infer, int32, int64, intOrString, list, message, optional, required, string, time } from "../schema.ts";
-import { forbiddenValue, invalidValue } from "../status_error.ts";
-import { checkNotNegative, checkOneOf, type Errors } from "../validation.ts";
 import {
   checkAtMostAll,
   checkCollisionCount,

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { AnyKind } from "../kind.ts";
-import { createProblems, stored, updateProblems } from "../validation.test_support.ts";
+import { createProblems, stored, updateProblems } from "../machinery/validation.test_support.ts";
 import { deploymentKind } from "./deployment.ts";
 import { replicaSetKind } from "./replica_set.ts";
 

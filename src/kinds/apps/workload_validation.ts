@@ -1,12 +1,12 @@
-import type { PodTemplateSpec } from "../core/pod_spec.ts";
-import { validatePodTemplate } from "../core/pod_validation.ts";
-import { podTemplateWarnings } from "../core/pod_warnings.ts";
-import { matchesSelector } from "../label_selector.ts";
-import type { LabelSelector } from "../meta.ts";
-import { percentProblems } from "../names.ts";
+import type { PodTemplateSpec } from "../core/pod/spec.ts";
+import { validatePodTemplate } from "../core/pod/validation.ts";
+import { podTemplateWarnings } from "../core/pod/warnings.ts";
+import { percentProblems } from "../machinery/names.ts";
+import { checkName, checkNotNegative, type Errors, validateLabelSelector } from "../machinery/validation.ts";
+import { matchesSelector } from "../meta/label_selector.ts";
+import type { LabelSelector } from "../meta/meta.ts";
+import { forbiddenValue, invalidValue, notSupportedValue, requiredValue } from "../meta/status_error.ts";
 import type { DeepReadonly } from "../schema.ts";
-import { forbiddenValue, invalidValue, notSupportedValue, requiredValue } from "../status_error.ts";
-import { checkName, checkNotNegative, type Errors, validateLabelSelector } from "../validation.ts";
 
 /** Requires a non-empty selector, and a template that matches it and whose pods always restart. */
 export function validateSelectorAndTemplate(

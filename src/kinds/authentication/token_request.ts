@@ -1,4 +1,4 @@
-import { ObjectMeta } from "../meta.ts";
+import { ObjectMeta } from "../meta/meta.ts";
 import { type Infer, int64, list, message, optional, required, string, time } from "../schema.ts";
 
 export const BoundObjectReference = message("io.k8s.api.authentication.v1.BoundObjectReference", {

@@ -1,6 +1,6 @@
-import { ageColumn, nameColumn } from "../columns.ts";
 import { defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { ObjectMeta } from "../meta/meta.ts";
 import { type Infer, message, optional, required, string } from "../schema.ts";
 import { NonResourceAttributes, ResourceAttributes, SubjectAccessReviewStatus } from "./subject_access_review.ts";
 

@@ -1,6 +1,6 @@
-import { ageColumn, nameColumn } from "../columns.ts";
 import { defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { ObjectMeta } from "../meta/meta.ts";
 import { boolean, type Infer, list, message, optional, required, string } from "../schema.ts";
 
 export const NonResourceRule = message("io.k8s.api.authorization.v1.NonResourceRule", {

@@ -1,6 +1,6 @@
-import { ageColumn, nameColumn } from "../columns.ts";
 import { defineKind } from "../kind.ts";
-import { FieldSelectorRequirement, LabelSelectorRequirement, ObjectMeta } from "../meta.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { FieldSelectorRequirement, LabelSelectorRequirement, ObjectMeta } from "../meta/meta.ts";
 import { boolean, type Infer, list, map, message, optional, required, string } from "../schema.ts";
 
 export const FieldSelectorAttributes = message("io.k8s.api.authorization.v1.FieldSelectorAttributes", {

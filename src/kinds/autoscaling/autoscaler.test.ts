@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
+import { createProblems, stored } from "../machinery/validation.test_support.ts";
 import { podDisruptionBudgetKind } from "../policy/pod_disruption_budget.ts";
-import { createProblems, stored } from "../validation.test_support.ts";
 import { autoscalerConversion } from "./autoscaler_versions.ts";
 import { horizontalPodAutoscalerKind, horizontalPodAutoscalerV1Kind } from "./horizontal_pod_autoscaler.ts";
 

@@ -1,4 +1,4 @@
-import { LabelSelector, ObjectMeta } from "../meta.ts";
+import { LabelSelector, ObjectMeta } from "../meta/meta.ts";
 import { type Infer, int32, int64, list, message, optional, quantity, required, string, time } from "../schema.ts";
 
 export const MetricTarget = message("io.k8s.api.autoscaling.v2.MetricTarget", {

@@ -1,4 +1,4 @@
-import { checkMessage, TypeMismatch } from "../check.ts";
+import { checkMessage, TypeMismatch } from "../machinery/check.ts";
 import type { DeepReadonly, Infer, Message } from "../schema.ts";
 import type { MetricSpec, MetricStatus, ResourceMetricSource, ResourceMetricStatus } from "./autoscaler.ts";
 

@@ -1,8 +1,8 @@
-import { pathSegmentProblems } from "../names.ts";
-import { parseQuantity } from "../quantity.ts";
+import { pathSegmentProblems } from "../machinery/names.ts";
+import { parseQuantity } from "../machinery/quantity.ts";
+import { checkDnsLabel, checkName, checkOneOf, type Errors } from "../machinery/validation.ts";
+import { forbiddenValue, invalidValue, notSupportedValue, requiredValue } from "../meta/status_error.ts";
 import type { DeepReadonly } from "../schema.ts";
-import { forbiddenValue, invalidValue, notSupportedValue, requiredValue } from "../status_error.ts";
-import { checkDnsLabel, checkName, checkOneOf, type Errors } from "../validation.ts";
 import type {
   HorizontalPodAutoscalerSpec,
   HPAScalingRules,

@@ -1,6 +1,6 @@
-import { ObjectMeta } from "../meta.ts";
+import { type Conversion, versionsOf } from "../machinery/versions.ts";
+import { ObjectMeta } from "../meta/meta.ts";
 import { type DeepReadonly, type Infer, int32, int64, message, optional, required, string, time } from "../schema.ts";
-import { type Conversion, versionsOf } from "../versions.ts";
 import {
   defaultCpuUtilization,
   type HorizontalPodAutoscaler,

@@ -1,8 +1,8 @@
-import { ageColumn, nameColumn } from "../columns.ts";
 import { defineKind, editable, type Observed } from "../kind.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { checkNotNegative, type Errors } from "../machinery/validation.ts";
+import { changeAsStored, columnsThrough } from "../machinery/versions.ts";
 import type { DeepReadonly } from "../schema.ts";
-import { checkNotNegative, type Errors } from "../validation.ts";
-import { changeAsStored, columnsThrough } from "../versions.ts";
 import {
   defaultCpuUtilization,
   HorizontalPodAutoscaler,

@@ -1,6 +1,6 @@
-import { ageColumn, nameColumn } from "../columns.ts";
 import type { Column } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { ObjectMeta } from "../meta/meta.ts";
 import { type Infer, int32, message, optional, required, string } from "../schema.ts";
 
 export const ScaleSpec = message("io.k8s.api.autoscaling.v1.ScaleSpec", {

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { deploymentKind } from "../apps/deployment.ts";
 import { replicaSetKind } from "../apps/replica_set.ts";
 import { podKind } from "../core/pod.ts";
-import { createProblems, statusProblems, stored, updateProblems } from "../validation.test_support.ts";
+import { createProblems, statusProblems, stored, updateProblems } from "../machinery/validation.test_support.ts";
 import { cronJobKind } from "./cron_job.ts";
 import { scheduleProblem } from "./cron_schedule.ts";
 import { jobKind } from "./job.ts";

@@ -1,4 +1,4 @@
-import { durationMs } from "../timestamp.ts";
+import { durationMs } from "../meta/timestamp.ts";
 
 interface Field {
   readonly low: number;

@@ -1,6 +1,6 @@
-import { PodTemplateSpec } from "../core/pod_spec.ts";
-import { podTemplateWarnings } from "../core/pod_warnings.ts";
-import { LabelSelector } from "../meta.ts";
+import { PodTemplateSpec } from "../core/pod/spec.ts";
+import { podTemplateWarnings } from "../core/pod/warnings.ts";
+import { LabelSelector } from "../meta/meta.ts";
 import { boolean, type Infer, int32, int64, list, message, optional, required, string } from "../schema.ts";
 
 export const PodFailurePolicyOnExitCodesRequirement = message(

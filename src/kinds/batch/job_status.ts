@@ -1,6 +1,6 @@
+import { checkNotNegative, type Errors } from "../machinery/validation.ts";
+import { duplicateValue, invalidField, invalidValue, requiredValue } from "../meta/status_error.ts";
 import { type DeepReadonly, type Infer, int32, list, message, optional, required, string, time } from "../schema.ts";
-import { duplicateValue, invalidField, invalidValue, requiredValue } from "../status_error.ts";
-import { checkNotNegative, type Errors } from "../validation.ts";
 import { parseIndexes, sharedIndex } from "./job_indexes.ts";
 import type { JobSpec } from "./job_spec.ts";
 

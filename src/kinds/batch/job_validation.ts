@@ -1,16 +1,5 @@
-import type { PodTemplateSpec } from "../core/pod_spec.ts";
-import { validatePodTemplate } from "../core/pod_validation.ts";
-import { matchesSelector } from "../label_selector.ts";
-import type { ObjectMeta } from "../meta.ts";
-import type { DeepReadonly } from "../schema.ts";
-import {
-  duplicateValue,
-  invalidField,
-  invalidValue,
-  notSupportedValue,
-  requiredValue,
-  tooLongValue,
-} from "../status_error.ts";
+import type { PodTemplateSpec } from "../core/pod/spec.ts";
+import { validatePodTemplate } from "../core/pod/validation.ts";
 import {
   checkDnsSubdomain,
   checkImmutable,
@@ -20,7 +9,18 @@ import {
   type Errors,
   tooMany,
   validateLabelSelector,
-} from "../validation.ts";
+} from "../machinery/validation.ts";
+import { matchesSelector } from "../meta/label_selector.ts";
+import type { ObjectMeta } from "../meta/meta.ts";
+import {
+  duplicateValue,
+  invalidField,
+  invalidValue,
+  notSupportedValue,
+  requiredValue,
+  tooLongValue,
+} from "../meta/status_error.ts";
+import type { DeepReadonly } from "../schema.ts";
 import { parseIndexes } from "./job_indexes.ts";
 import {
   generatedLabels,

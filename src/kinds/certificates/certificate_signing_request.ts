@@ -1,8 +1,16 @@
-import { ageColumn, nameColumn } from "../columns.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import { defineKind, editable } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
-import { dnsSubdomainProblems } from "../names.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { dnsSubdomainProblems } from "../machinery/names.ts";
+import { checkName, type Errors } from "../machinery/validation.ts";
+import { ObjectMeta } from "../meta/meta.ts";
+import {
+  duplicateValue,
+  forbiddenValue,
+  invalidValue,
+  notSupportedValue,
+  requiredValue,
+} from "../meta/status_error.ts";
 import {
   bytes,
   type DeepReadonly,
@@ -16,8 +24,6 @@ import {
   string,
   time,
 } from "../schema.ts";
-import { duplicateValue, forbiddenValue, invalidValue, notSupportedValue, requiredValue } from "../status_error.ts";
-import { checkName, type Errors } from "../validation.ts";
 
 export const CertificateSigningRequestSpec = message("io.k8s.api.certificates.v1.CertificateSigningRequestSpec", {
   expirationSeconds: optional(8, int32),

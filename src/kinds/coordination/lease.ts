@@ -1,9 +1,9 @@
-import { ageColumn, nameColumn } from "../columns.ts";
 import { defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { checkNotNegative, checkOneOf, checkQualifiedName, type Errors } from "../machinery/validation.ts";
+import { ObjectMeta } from "../meta/meta.ts";
+import { forbiddenValue, invalidValue } from "../meta/status_error.ts";
 import { type Infer, int32, message, microTime, optional, string } from "../schema.ts";
-import { forbiddenValue, invalidValue } from "../status_error.ts";
-import { checkNotNegative, checkOneOf, checkQualifiedName, type Errors } from "../validation.ts";
 
 export const LeaseSpec = message("io.k8s.api.coordination.v1.LeaseSpec", {
   acquireTime: optional(3, microTime),

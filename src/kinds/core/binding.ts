@@ -1,9 +1,9 @@
-import { ageColumn, nameColumn } from "../columns.ts";
 import { defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import type { Errors } from "../machinery/validation.ts";
+import { ObjectMeta } from "../meta/meta.ts";
+import { notSupportedValue, requiredValue } from "../meta/status_error.ts";
 import { type Infer, message, optional, required, string } from "../schema.ts";
-import { notSupportedValue, requiredValue } from "../status_error.ts";
-import type { Errors } from "../validation.ts";
 import { ObjectReference } from "./reference.ts";
 
 export const Binding = message("io.k8s.api.core.v1.Binding", {

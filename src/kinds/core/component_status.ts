@@ -1,6 +1,6 @@
-import { nameColumn } from "../columns.ts";
 import { defineKind, type Observed } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
+import { nameColumn } from "../machinery/columns.ts";
+import { ObjectMeta } from "../meta/meta.ts";
 import { type Infer, list, message, optional, required, string } from "../schema.ts";
 
 export const ComponentCondition = message("io.k8s.api.core.v1.ComponentCondition", {

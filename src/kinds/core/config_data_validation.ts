@@ -1,7 +1,7 @@
-import { sameValue } from "../equality.ts";
-import { byteLength, configKeyProblems } from "../names.ts";
-import { forbiddenValue, invalidValue, tooLongValue } from "../status_error.ts";
-import { checkName, type Errors } from "../validation.ts";
+import { sameValue } from "../machinery/equality.ts";
+import { byteLength, configKeyProblems } from "../machinery/names.ts";
+import { checkName, type Errors } from "../machinery/validation.ts";
+import { forbiddenValue, invalidValue, tooLongValue } from "../meta/status_error.ts";
 
 /** The maximum size of a ConfigMap or Secret, in bytes. */
 const limit = 1024 * 1024;

@@ -1,6 +1,6 @@
-import { ageColumn, nameColumn } from "../columns.ts";
 import { defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { ObjectMeta } from "../meta/meta.ts";
 import { boolean, bytes, type DeepReadonly, type Infer, map, message, optional, string } from "../schema.ts";
 import { checkKeys, checkSealed, checkSize, checkTwice } from "./config_data_validation.ts";
 

@@ -1,13 +1,13 @@
 import { describe, expect, test } from "bun:test";
 import { deploymentKind } from "../apps/deployment.ts";
 import { replicaSetKind } from "../apps/replica_set.ts";
-import { checkObject } from "../check.ts";
 import { endpointSliceKind } from "../discovery/endpoint_slice.ts";
 import type { Kind, KubeObject } from "../kind.ts";
+import { checkObject } from "../machinery/check.ts";
 import { endpointsKind } from "./endpoints.ts";
-import { defaultPullPolicy, parseImage } from "./image.ts";
 import { namespaceKind } from "./namespace.ts";
 import { nodeKind } from "./node.ts";
+import { defaultPullPolicy, parseImage } from "./pod/image.ts";
 import { podKind } from "./pod.ts";
 import { secretKind } from "./secret.ts";
 import { serviceKind } from "./service.ts";

@@ -1,11 +1,18 @@
-import { ageColumn, nameColumn, shortList } from "../columns.ts";
 import { defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
+import { ageColumn, nameColumn, shortList } from "../machinery/columns.ts";
+import {
+  checkDnsLabel,
+  checkIp,
+  checkOneOf,
+  checkPortNumber,
+  type Errors,
+  protocols,
+} from "../machinery/validation.ts";
+import { ObjectMeta } from "../meta/meta.ts";
+import { duplicateValue, requiredValue } from "../meta/status_error.ts";
 import { type DeepReadonly, type Infer, int32, list, message, optional, required, string } from "../schema.ts";
-import { duplicateValue, requiredValue } from "../status_error.ts";
-import { checkDnsLabel, checkIp, checkOneOf, checkPortNumber, type Errors, protocols } from "../validation.ts";
 import { ObjectReference } from "./reference.ts";
-import { checkOrdinaryIp } from "./service_validation.ts";
+import { checkOrdinaryIp } from "./service/validation.ts";
 
 export const EndpointAddress = message(
   "io.k8s.api.core.v1.EndpointAddress",

@@ -1,9 +1,9 @@
-import { nameColumn, wide } from "../columns.ts";
 import { ageOf } from "../../lib/duration.ts";
 import { defineKind, type Observed } from "../kind.ts";
+import { nameColumn, wide } from "../machinery/columns.ts";
+import { checkQualifiedName, type Errors } from "../machinery/validation.ts";
+import { invalidValue, requiredValue } from "../meta/status_error.ts";
 import type { DeepReadonly } from "../schema.ts";
-import { invalidValue, requiredValue } from "../status_error.ts";
-import { checkQualifiedName, type Errors } from "../validation.ts";
 import { Event, eventVersions } from "./event_versions.ts";
 
 type When = Pick<Observed<Event>, "firstTimestamp" | "lastTimestamp" | "eventTime" | "series">;

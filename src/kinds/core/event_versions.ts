@@ -1,6 +1,6 @@
-import { ObjectMeta } from "../meta.ts";
+import { type Conversion, versionsOf } from "../machinery/versions.ts";
+import { ObjectMeta } from "../meta/meta.ts";
 import { type Infer, int32, message, microTime, optional, required, string, time } from "../schema.ts";
-import { type Conversion, versionsOf } from "../versions.ts";
 import { ObjectReference } from "./reference.ts";
 
 export const EventSeries = message("io.k8s.api.core.v1.EventSeries", {

@@ -1,9 +1,9 @@
-import { creationColumn, nameColumn } from "../columns.ts";
 import { defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
+import { creationColumn, nameColumn } from "../machinery/columns.ts";
+import { ObjectMeta } from "../meta/meta.ts";
 import { type Infer, message, optional, string } from "../schema.ts";
-import { type LimitRangeItem, LimitRangeSpec } from "./limit_range_spec.ts";
-import { validateLimits } from "./limit_range_validation.ts";
+import { type LimitRangeItem, LimitRangeSpec } from "./quota/limit_range_spec.ts";
+import { validateLimits } from "./quota/limit_range_validation.ts";
 
 export const LimitRange = message("io.k8s.api.core.v1.LimitRange", {
   apiVersion: optional([], string),

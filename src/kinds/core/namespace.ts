@@ -1,9 +1,9 @@
-import { ageColumn, nameColumn } from "../columns.ts";
 import { defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { checkQualifiedName } from "../machinery/validation.ts";
+import { ObjectMeta } from "../meta/meta.ts";
+import { invalidValue } from "../meta/status_error.ts";
 import { type Infer, list, message, optional, required, string, time } from "../schema.ts";
-import { invalidValue } from "../status_error.ts";
-import { checkQualifiedName } from "../validation.ts";
 
 export const NamespaceSpec = message("io.k8s.api.core.v1.NamespaceSpec", {
   finalizers: optional(1, list(string), { listType: "atomic" }),

@@ -1,9 +1,11 @@
-import { ageColumn, nameColumn, wide } from "../columns.ts";
 import { cidrProblems } from "../../lib/ip.ts";
 import { connectVerbs, defineKind, type Observed } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
-import { labelValueProblems } from "../names.ts";
-import { parseQuantity } from "../quantity.ts";
+import { ageColumn, nameColumn, wide } from "../machinery/columns.ts";
+import { labelValueProblems } from "../machinery/names.ts";
+import { parseQuantity } from "../machinery/quantity.ts";
+import { checkName, checkOneOf, checkQualifiedName, type Errors } from "../machinery/validation.ts";
+import { ObjectMeta } from "../meta/meta.ts";
+import { duplicateValue, forbiddenValue, invalidValue } from "../meta/status_error.ts";
 import {
   boolean,
   type Infer,
@@ -18,9 +20,7 @@ import {
   string,
   time,
 } from "../schema.ts";
-import { duplicateValue, forbiddenValue, invalidValue } from "../status_error.ts";
-import { checkName, checkOneOf, checkQualifiedName, type Errors } from "../validation.ts";
-import { taintEffects } from "./scheduling_validation.ts";
+import { taintEffects } from "./pod/scheduling_validation.ts";
 
 export const AttachedVolume = message("io.k8s.api.core.v1.AttachedVolume", {
   devicePath: required(2, string),

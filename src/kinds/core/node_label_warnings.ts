@@ -1,5 +1,5 @@
 import type { DeepReadonly } from "../schema.ts";
-import type { NodeSelectorTerm } from "./node_selector.ts";
+import type { NodeSelectorTerm } from "./pod/node_selector.ts";
 
 /** Deprecated node labels, with Kubernetes' warning for each. */
 const deprecated: Readonly<Record<string, string>> = {

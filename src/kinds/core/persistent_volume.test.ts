@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { createProblems, stored, updateProblems } from "../validation.test_support.ts";
+import { createProblems, stored, updateProblems } from "../machinery/validation.test_support.ts";
 import { persistentVolumeKind } from "./persistent_volume.ts";
 import { persistentVolumeClaimKind } from "./persistent_volume_claim.ts";
 import { replicationControllerKind } from "./replication_controller.ts";

@@ -1,11 +1,11 @@
-import { ageColumn, nameColumn, wide } from "../columns.ts";
-import { firstDifference, sameValue } from "../equality.ts";
 import { defineKind, type Observed } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
+import { ageColumn, nameColumn, wide } from "../machinery/columns.ts";
+import { firstDifference, sameValue } from "../machinery/equality.ts";
+import { checkImmutable, type Errors } from "../machinery/validation.ts";
+import { ObjectMeta } from "../meta/meta.ts";
+import { forbiddenValue, invalidValue } from "../meta/status_error.ts";
+import { formatTime } from "../meta/timestamp.ts";
 import { type Infer, message, optional, string, time } from "../schema.ts";
-import { forbiddenValue, invalidValue } from "../status_error.ts";
-import { formatTime } from "../timestamp.ts";
-import { checkImmutable, type Errors } from "../validation.ts";
 import { nodeSelectorTermWarnings } from "./node_label_warnings.ts";
 import { accessModesText, storageClassAnnotation } from "./persistent_volume_claim.ts";
 import { PersistentVolumeSpec, validatePersistentVolumeSpec, volumeSourceOf } from "./persistent_volume_spec.ts";

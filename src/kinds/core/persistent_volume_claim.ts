@@ -1,8 +1,17 @@
-import { ageColumn, nameColumn, wide } from "../columns.ts";
-import { firstDifference, sameValue } from "../equality.ts";
 import { defineKind, type Observed } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
-import { compareQuantities, parseQuantity } from "../quantity.ts";
+import { ageColumn, nameColumn, wide } from "../machinery/columns.ts";
+import { firstDifference, sameValue } from "../machinery/equality.ts";
+import { compareQuantities, parseQuantity } from "../machinery/quantity.ts";
+import {
+  checkDnsLabel,
+  checkDnsSubdomain,
+  checkImmutable,
+  checkOneOf,
+  type Errors,
+  validateLabelSelector,
+} from "../machinery/validation.ts";
+import { ObjectMeta } from "../meta/meta.ts";
+import { forbiddenValue, invalidValue, notSupportedValue, requiredValue } from "../meta/status_error.ts";
 import {
   type DeepReadonly,
   type Infer,
@@ -15,17 +24,8 @@ import {
   string,
   time,
 } from "../schema.ts";
-import { forbiddenValue, invalidValue, notSupportedValue, requiredValue } from "../status_error.ts";
-import {
-  checkDnsLabel,
-  checkDnsSubdomain,
-  checkImmutable,
-  checkOneOf,
-  type Errors,
-  validateLabelSelector,
-} from "../validation.ts";
+import { PersistentVolumeClaimSpec } from "./pod/volume.ts";
 import type { TypedObjectReference } from "./reference.ts";
-import { PersistentVolumeClaimSpec } from "./volume.ts";
 
 export const ModifyVolumeStatus = message("io.k8s.api.core.v1.ModifyVolumeStatus", {
   status: required(2, string),

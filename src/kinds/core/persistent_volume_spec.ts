@@ -1,4 +1,6 @@
-import { parseQuantity } from "../quantity.ts";
+import { parseQuantity } from "../machinery/quantity.ts";
+import { checkDnsSubdomain, checkNoBacksteps, checkOneOf, type Errors } from "../machinery/validation.ts";
+import { forbiddenValue, invalidValue, notSupportedValue, requiredValue } from "../meta/status_error.ts";
 import {
   boolean,
   type DeepReadonly,
@@ -13,12 +15,9 @@ import {
   required,
   string,
 } from "../schema.ts";
-import { forbiddenValue, invalidValue, notSupportedValue, requiredValue } from "../status_error.ts";
-import { checkDnsSubdomain, checkNoBacksteps, checkOneOf, type Errors } from "../validation.ts";
-import { NodeSelector } from "./node_selector.ts";
 import { checkAccessModes, volumeModes } from "./persistent_volume_claim.ts";
-import { ObjectReference, SecretReference } from "./reference.ts";
-import { validateNodeSelector } from "./scheduling_validation.ts";
+import { NodeSelector } from "./pod/node_selector.ts";
+import { validateNodeSelector } from "./pod/scheduling_validation.ts";
 import {
   AWSElasticBlockStoreVolumeSource,
   AzureDiskVolumeSource,
@@ -31,8 +30,9 @@ import {
   PortworxVolumeSource,
   QuobyteVolumeSource,
   VsphereVirtualDiskVolumeSource,
-} from "./volume.ts";
-import { hostPathTypes } from "./volume_validation.ts";
+} from "./pod/volume.ts";
+import { hostPathTypes } from "./pod/volume_validation.ts";
+import { ObjectReference, SecretReference } from "./reference.ts";
 
 export const AzureFilePersistentVolumeSource = message("io.k8s.api.core.v1.AzureFilePersistentVolumeSource", {
   readOnly: optional(3, boolean),

@@ -1,22 +1,22 @@
 import { connectVerbs, defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
+import { ObjectMeta } from "../meta/meta.ts";
 import { type Infer, message, optional, string } from "../schema.ts";
-import { validateAppArmorAnnotations } from "./app_armor.ts";
-import { preparePod, preparePodUpdate, qosClass } from "./pod_admission.ts";
-import { podColumns } from "./pod_columns.ts";
-import { defaultPod } from "./pod_defaults.ts";
-import { PodSpec } from "./pod_spec.ts";
-import { PodStatus } from "./pod_status.ts";
+import { preparePod, preparePodUpdate, qosClass } from "./pod/admission.ts";
+import { validateAppArmorAnnotations } from "./pod/app_armor.ts";
+import { podColumns } from "./pod/columns.ts";
+import { defaultPod } from "./pod/defaults.ts";
+import { PodSpec } from "./pod/spec.ts";
+import { PodStatus } from "./pod/status.ts";
 import {
   validateEphemeralContainersUpdate,
   validatePodSpecUpdate,
   validatePodStatusUpdate,
   validateResize,
-} from "./pod_update.ts";
-import { validateNewPod, validatePodSpec } from "./pod_validation.ts";
-import { podWarnings } from "./pod_warnings.ts";
+} from "./pod/update.ts";
+import { validateNewPod, validatePodSpec } from "./pod/validation.ts";
+import { podWarnings } from "./pod/warnings.ts";
 
-export { ContainerState, ContainerStatus, PodCondition, PodStatus } from "./pod_status.ts";
+export { ContainerState, ContainerStatus, PodCondition, PodStatus } from "./pod/status.ts";
 
 export const Pod = message("io.k8s.api.core.v1.Pod", {
   apiVersion: optional([], string),

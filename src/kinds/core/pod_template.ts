@@ -1,13 +1,13 @@
-import { nameColumn } from "../columns.ts";
 import { defineKind } from "../kind.ts";
-import { labelsText } from "../label_selector.ts";
-import { ObjectMeta } from "../meta.ts";
+import { nameColumn } from "../machinery/columns.ts";
+import { labelsText } from "../meta/label_selector.ts";
+import { ObjectMeta } from "../meta/meta.ts";
 import { type Infer, message, optional, string } from "../schema.ts";
-import { defaultPodTemplate } from "./pod_defaults.ts";
-import { PodTemplateSpec } from "./pod_spec.ts";
-import { validatePodTemplate } from "./pod_validation.ts";
-import { podTemplateWarnings } from "./pod_warnings.ts";
-import { templateColumns } from "./template_columns.ts";
+import { defaultPodTemplate } from "./pod/defaults.ts";
+import { PodTemplateSpec } from "./pod/spec.ts";
+import { templateColumns } from "./pod/template_columns.ts";
+import { validatePodTemplate } from "./pod/validation.ts";
+import { podTemplateWarnings } from "./pod/warnings.ts";
 
 export const PodTemplate = message("io.k8s.api.core.v1.PodTemplate", {
   apiVersion: optional([], string),

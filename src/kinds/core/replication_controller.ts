@@ -1,16 +1,16 @@
 import { validateAlwaysRunning } from "../apps/workload_validation.ts";
-import { ageColumn, nameColumn, wide } from "../columns.ts";
 import { defineKind } from "../kind.ts";
-import { labelsText, matchesMap, selectorString } from "../label_selector.ts";
-import { ObjectMeta } from "../meta.ts";
+import { ageColumn, nameColumn, wide } from "../machinery/columns.ts";
+import { checkNotNegative, type Errors } from "../machinery/validation.ts";
+import { labelsText, matchesMap, selectorString } from "../meta/label_selector.ts";
+import { ObjectMeta } from "../meta/meta.ts";
+import { invalidValue, requiredValue } from "../meta/status_error.ts";
 import { type Infer, int32, int64, list, map, message, optional, required, string, time } from "../schema.ts";
-import { invalidValue, requiredValue } from "../status_error.ts";
-import { checkNotNegative, type Errors } from "../validation.ts";
-import { defaultPodTemplate } from "./pod_defaults.ts";
-import { PodTemplateSpec } from "./pod_spec.ts";
-import { validatePodTemplate } from "./pod_validation.ts";
-import { podTemplateWarnings } from "./pod_warnings.ts";
-import { templateColumns } from "./template_columns.ts";
+import { defaultPodTemplate } from "./pod/defaults.ts";
+import { PodTemplateSpec } from "./pod/spec.ts";
+import { templateColumns } from "./pod/template_columns.ts";
+import { validatePodTemplate } from "./pod/validation.ts";
+import { podTemplateWarnings } from "./pod/warnings.ts";
 
 export const ReplicationControllerSpec = message("io.k8s.api.core.v1.ReplicationControllerSpec", {
   minReadySeconds: optional(4, int32),

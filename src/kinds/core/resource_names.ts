@@ -1,5 +1,5 @@
-import { invalidValue } from "../status_error.ts";
-import { checkQualifiedName, type Errors } from "../validation.ts";
+import { checkQualifiedName, type Errors } from "../machinery/validation.ts";
+import { invalidValue } from "../meta/status_error.ts";
 
 /** The resources without a domain prefix that a ResourceQuota can limit. */
 const quotaResources: ReadonlySet<string> = new Set([

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { createProblems, stored, updateProblems } from "../validation.test_support.ts";
+import { createProblems, stored, updateProblems } from "../machinery/validation.test_support.ts";
 import { limitRangeKind } from "./limit_range.ts";
 import { resourceQuotaKind } from "./resource_quota.ts";
 

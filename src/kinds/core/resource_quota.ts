@@ -1,9 +1,9 @@
-import { ageColumn, nameColumn } from "../columns.ts";
 import { defineKind, type Observed } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { ObjectMeta } from "../meta/meta.ts";
 import { type Infer, message, optional, string } from "../schema.ts";
-import { ResourceQuotaSpec, ResourceQuotaStatus } from "./resource_quota_spec.ts";
-import { validateAmounts, validateQuotaSpec, validateScopesUpdate } from "./resource_quota_validation.ts";
+import { ResourceQuotaSpec, ResourceQuotaStatus } from "./quota/resource_quota_spec.ts";
+import { validateAmounts, validateQuotaSpec, validateScopesUpdate } from "./quota/resource_quota_validation.ts";
 
 export const ResourceQuota = message("io.k8s.api.core.v1.ResourceQuota", {
   apiVersion: optional([], string),

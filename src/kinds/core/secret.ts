@@ -1,9 +1,9 @@
-import { ageColumn, nameColumn } from "../columns.ts";
 import { defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { checkImmutable, type Errors } from "../machinery/validation.ts";
+import { ObjectMeta } from "../meta/meta.ts";
+import { invalidValue, requiredValue } from "../meta/status_error.ts";
 import { boolean, bytes, type DeepReadonly, type Infer, map, message, optional, string } from "../schema.ts";
-import { invalidValue, requiredValue } from "../status_error.ts";
-import { checkImmutable, type Errors } from "../validation.ts";
 import { checkKeys, checkSealed, checkSize } from "./config_data_validation.ts";
 
 export const Secret = message("io.k8s.api.core.v1.Secret", {

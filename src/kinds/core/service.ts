@@ -1,12 +1,12 @@
 import { connectVerbs, defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
+import { ObjectMeta } from "../meta/meta.ts";
 import { type Infer, message, optional, string } from "../schema.ts";
-import { serviceColumns } from "./service_columns.ts";
-import { defaultService, prepareServiceForCreate, prepareServiceForUpdate } from "./service_defaults.ts";
-import { ServiceSpec, ServiceStatus } from "./service_spec.ts";
-import { validateServiceSpec, validateServiceUpdate } from "./service_validation.ts";
+import { serviceColumns } from "./service/columns.ts";
+import { defaultService, prepareServiceForCreate, prepareServiceForUpdate } from "./service/defaults.ts";
+import { ServiceSpec, ServiceStatus } from "./service/spec.ts";
+import { validateServiceSpec, validateServiceUpdate } from "./service/validation.ts";
 
-export { LoadBalancerIngress, ServicePort, ServiceSpec, ServiceStatus } from "./service_spec.ts";
+export { LoadBalancerIngress, ServicePort, ServiceSpec, ServiceStatus } from "./service/spec.ts";
 
 export const Service = message("io.k8s.api.core.v1.Service", {
   apiVersion: optional([], string),

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { leaseKind } from "../coordination/lease.ts";
 import { endpointSliceKind } from "../discovery/endpoint_slice.ts";
 import type { AnyKind } from "../kind.ts";
-import { createProblems, statusProblems, updated, updateProblems } from "../validation.test_support.ts";
+import { createProblems, statusProblems, updated, updateProblems } from "../machinery/validation.test_support.ts";
 import { bindingKind } from "./binding.ts";
 import { configMapKind } from "./config_map.ts";
 import { endpointsKind } from "./endpoints.ts";

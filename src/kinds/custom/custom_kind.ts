@@ -1,7 +1,6 @@
 import { isConditionTrue, schemaOf } from "../apiextensions/custom_resource_definition.ts";
 import type { CustomResourceDefinition } from "../apiextensions/definition_messages.ts";
 import type { JsonSchema } from "../apiextensions/json_schema.ts";
-import { TypeMismatch } from "../check.ts";
 import {
   type AnyKind,
   apiVersionOf,
@@ -10,7 +9,8 @@ import {
   type Observed,
   type Versions,
 } from "../kind.ts";
-import { type FieldError, invalidValue, StatusError } from "../status_error.ts";
+import { TypeMismatch } from "../machinery/check.ts";
+import { type FieldError, invalidValue, StatusError } from "../meta/status_error.ts";
 import { type Converter, customVersions } from "./conversion.ts";
 import { setDefaults } from "./defaulting.ts";
 import { rootDescriptor } from "./descriptor.ts";

@@ -1,5 +1,5 @@
 import type { JsonSchema } from "../apiextensions/json_schema.ts";
-import { ObjectMeta } from "../meta.ts";
+import { ObjectMeta } from "../meta/meta.ts";
 import {
   any,
   boolean,

@@ -1,5 +1,5 @@
 import type { JsonSchema } from "../apiextensions/json_schema.ts";
-import type { FieldError } from "../status_error.ts";
+import type { FieldError } from "../meta/status_error.ts";
 
 /**
  * The schema features that are too large to load in every process: linear-time patterns and CEL rules. The API server

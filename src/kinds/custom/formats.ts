@@ -1,6 +1,6 @@
 import { cidrFamily, ipFamily } from "../../lib/ip.ts";
-import { dnsLabelProblems, dnsSubdomainProblems } from "../names.ts";
-import { durationMs } from "../timestamp.ts";
+import { dnsLabelProblems, dnsSubdomainProblems } from "../machinery/names.ts";
+import { durationMs } from "../meta/timestamp.ts";
 
 type Format = (text: string) => boolean;
 

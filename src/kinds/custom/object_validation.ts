@@ -1,9 +1,9 @@
 import type { JsonSchema } from "../apiextensions/json_schema.ts";
-import { checkMessage, TypeMismatch } from "../check.ts";
-import { ObjectMeta } from "../meta.ts";
-import { validateMetadata } from "../metadata.ts";
-import { dns1035LabelProblems } from "../names.ts";
-import { type FieldError, fieldErrors, invalidValue, requiredValue } from "../status_error.ts";
+import { checkMessage, TypeMismatch } from "../machinery/check.ts";
+import { dns1035LabelProblems } from "../machinery/names.ts";
+import { ObjectMeta } from "../meta/meta.ts";
+import { validateMetadata } from "../meta/metadata_validation.ts";
+import { type FieldError, fieldErrors, invalidValue, requiredValue } from "../meta/status_error.ts";
 import type { ObjectRules, SchemaEngine } from "./engine.ts";
 import { isObject, type JsonObject, own } from "./json_value.ts";
 import { itemsOf, valuesOf } from "./prune.ts";

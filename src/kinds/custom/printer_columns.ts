@@ -1,9 +1,9 @@
-import type { CustomResourceColumnDefinition } from "../apiextensions/definition_messages.ts";
-import { nameColumn } from "../columns.ts";
-import { goJson } from "../../lib/json/go_json.ts";
 import { humanDuration } from "../../lib/duration.ts";
+import { goJson } from "../../lib/json/go_json.ts";
 import { jsonPathFinder } from "../../lib/jsonpath.ts";
+import type { CustomResourceColumnDefinition } from "../apiextensions/definition_messages.ts";
 import type { Column, KubeObject } from "../kind.ts";
+import { nameColumn } from "../machinery/columns.ts";
 import type { DeepReadonly } from "../schema.ts";
 
 const age: CustomResourceColumnDefinition = {

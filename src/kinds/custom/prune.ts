@@ -1,7 +1,7 @@
 import type { JsonSchema } from "../apiextensions/json_schema.ts";
-import { checkMessage } from "../check.ts";
 import type { Checked, CheckOptions } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
+import { checkMessage } from "../machinery/check.ts";
+import { ObjectMeta } from "../meta/meta.ts";
 import { isObject, type JsonObject, own, put } from "./json_value.ts";
 
 const problemLimit = 100;

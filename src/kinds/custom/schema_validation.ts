@@ -1,6 +1,12 @@
 import type { JsonSchema } from "../apiextensions/json_schema.ts";
-import { sameValue } from "../equality.ts";
-import { type FieldError, forbiddenValue, invalidValue, notSupportedValue, requiredValue } from "../status_error.ts";
+import { sameValue } from "../machinery/equality.ts";
+import {
+  type FieldError,
+  forbiddenValue,
+  invalidValue,
+  notSupportedValue,
+  requiredValue,
+} from "../meta/status_error.ts";
 import type { SchemaEngine } from "./engine.ts";
 import { isObject, own } from "./json_value.ts";
 import { validateEmbedded } from "./object_validation.ts";

@@ -1,6 +1,6 @@
 import type { JsonSchema } from "../apiextensions/json_schema.ts";
-import { sameValue } from "../equality.ts";
-import { type FieldError, forbiddenValue, invalidValue, requiredValue } from "../status_error.ts";
+import { sameValue } from "../machinery/equality.ts";
+import { type FieldError, forbiddenValue, invalidValue, requiredValue } from "../meta/status_error.ts";
 import { own } from "./json_value.ts";
 import { itemsOf } from "./prune.ts";
 

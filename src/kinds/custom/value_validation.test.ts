@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { JsonSchema } from "../apiextensions/json_schema.ts";
-import { fieldErrors } from "../status_error.ts";
+import { fieldErrors } from "../meta/status_error.ts";
 import { validateListTypes, validateValue } from "./value_validation.ts";
 
 const of = (properties: Readonly<Record<string, JsonSchema>>, more: JsonSchema = {}): JsonSchema => ({

@@ -1,9 +1,9 @@
-import type { JsonSchema } from "../apiextensions/json_schema.ts";
-import { sameValue } from "../equality.ts";
 import { stringifyJson } from "../../lib/json/text.ts";
-import type { FieldError } from "../status_error.ts";
-import { duplicateValue, invalidValue, requiredValue, tooLongValue, withoutCounting } from "../status_error.ts";
-import { tooMany } from "../validation.ts";
+import type { JsonSchema } from "../apiextensions/json_schema.ts";
+import { sameValue } from "../machinery/equality.ts";
+import { tooMany } from "../machinery/validation.ts";
+import type { FieldError } from "../meta/status_error.ts";
+import { duplicateValue, invalidValue, requiredValue, tooLongValue, withoutCounting } from "../meta/status_error.ts";
 import type { Pattern, SchemaEngine } from "./engine.ts";
 import { formatOf } from "./formats.ts";
 import { isObject, type JsonObject, own } from "./json_value.ts";

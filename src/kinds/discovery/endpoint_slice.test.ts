@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { leaseKind } from "../coordination/lease.ts";
-import { createProblems } from "../validation.test_support.ts";
+import { createProblems } from "../machinery/validation.test_support.ts";
 import { endpointSliceKind } from "./endpoint_slice.ts";
 
 const problems = (addressType: string, endpoint: object) =>

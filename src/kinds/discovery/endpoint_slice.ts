@@ -1,13 +1,9 @@
-import { ageColumn, nameColumn, shortList } from "../columns.ts";
-import { ObjectReference } from "../core/reference.ts";
-import { checkOrdinaryIp } from "../core/service_validation.ts";
 import { ipFamily } from "../../lib/ip.ts";
+import { ObjectReference } from "../core/reference.ts";
+import { checkOrdinaryIp } from "../core/service/validation.ts";
 import { defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
-import { validateLabels } from "../metadata.ts";
-import { dnsSubdomainProblems, labelValueProblems, type NameCheck } from "../names.ts";
-import { boolean, type Infer, int32, list, map, message, optional, required, string } from "../schema.ts";
-import { duplicateValue, invalidValue, requiredValue } from "../status_error.ts";
+import { ageColumn, nameColumn, shortList } from "../machinery/columns.ts";
+import { dnsSubdomainProblems, labelValueProblems, type NameCheck } from "../machinery/names.ts";
 import {
   checkDnsLabel,
   checkImmutable,
@@ -18,7 +14,11 @@ import {
   type Errors,
   protocols,
   tooMany,
-} from "../validation.ts";
+} from "../machinery/validation.ts";
+import { ObjectMeta } from "../meta/meta.ts";
+import { validateLabels } from "../meta/metadata_validation.ts";
+import { duplicateValue, invalidValue, requiredValue } from "../meta/status_error.ts";
+import { boolean, type Infer, int32, list, map, message, optional, required, string } from "../schema.ts";
 
 export const EndpointConditions = message("io.k8s.api.discovery.v1.EndpointConditions", {
   ready: optional(1, boolean),

@@ -1,10 +1,10 @@
 import { eventKind, validateEvent } from "../core/event.ts";
 import { EventsEvent, eventConversion, eventVersions } from "../core/event_versions.ts";
 import { defineKind, type Observed } from "../kind.ts";
+import { checkImmutable, type Errors } from "../machinery/validation.ts";
+import { columnsThrough } from "../machinery/versions.ts";
+import { invalidValue, requiredValue } from "../meta/status_error.ts";
 import type { DeepReadonly } from "../schema.ts";
-import { invalidValue, requiredValue } from "../status_error.ts";
-import { checkImmutable, type Errors } from "../validation.ts";
-import { columnsThrough } from "../versions.ts";
 
 /** The validation that this group adds to core/v1's. As in Kubernetes, errors use core/v1's field paths. */
 function validateStrictly(event: DeepReadonly<EventsEvent>, old: Observed<EventsEvent> | undefined): Errors {

@@ -1,9 +1,9 @@
-import { ageColumn, nameColumn } from "../columns.ts";
 import { defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { checkOneOf } from "../machinery/validation.ts";
+import { ObjectMeta } from "../meta/meta.ts";
+import { type FieldError, forbiddenValue, invalidValue, requiredValue } from "../meta/status_error.ts";
 import { boolean, type Infer, int32, list, message, optional, required, string, time } from "../schema.ts";
-import { type FieldError, forbiddenValue, invalidValue, requiredValue } from "../status_error.ts";
-import { checkOneOf } from "../validation.ts";
 
 export const FlowDistinguisherMethod = message("io.k8s.api.flowcontrol.v1.FlowDistinguisherMethod", {
   type: required(1, string),

@@ -1,9 +1,9 @@
-import { ageColumn, nameColumn } from "../columns.ts";
 import { defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { checkNotNegative, checkOneOf } from "../machinery/validation.ts";
+import { ObjectMeta } from "../meta/meta.ts";
+import { type FieldError, forbiddenValue, invalidValue, requiredValue } from "../meta/status_error.ts";
 import { type Infer, int32, list, message, optional, required, string, time } from "../schema.ts";
-import { type FieldError, forbiddenValue, invalidValue, requiredValue } from "../status_error.ts";
-import { checkNotNegative, checkOneOf } from "../validation.ts";
 
 export const ExemptPriorityLevelConfiguration = message("io.k8s.api.flowcontrol.v1.ExemptPriorityLevelConfiguration", {
   lendablePercent: optional(2, int32),

@@ -1,5 +1,5 @@
 import type { KubeObject } from "../kind.ts";
-import type { LabelSelector } from "../meta.ts";
+import type { LabelSelector } from "../meta/meta.ts";
 import { type Condition, gatewayKindOf, type ObjectRef } from "./gateway_kind.ts";
 
 export interface RouteKind {

@@ -1,9 +1,10 @@
 /** Resource usage in metrics.k8s.io. It is measured on request and never stored. */
-import { nameColumn } from "../columns.ts";
+
 import { defineKind, type Observed } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
-import { zero } from "../quantities.ts";
-import { addQuantities, formatQuantity, tryParseQuantity } from "../quantity.ts";
+import { nameColumn } from "../machinery/columns.ts";
+import { zero } from "../machinery/quantities.ts";
+import { addQuantities, formatQuantity, tryParseQuantity } from "../machinery/quantity.ts";
+import { ObjectMeta } from "../meta/meta.ts";
 import { duration, type Infer, list, map, message, optional, quantity, required, string, time } from "../schema.ts";
 
 const prefix = "io.k8s.metrics.pkg.apis.metrics.v1beta1";

@@ -1,18 +1,25 @@
-import { ageColumn, nameColumn } from "../columns.ts";
-import { TypedLocalObjectReference } from "../core/reference.ts";
 import { ipFamily } from "../../lib/ip.ts";
+import { TypedLocalObjectReference } from "../core/reference.ts";
 import { defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
 import {
   dnsLabelProblems,
   dnsSubdomainProblems,
   pathSegmentProblems,
   portNameProblems,
   wildcardSubdomainProblems,
-} from "../names.ts";
+} from "../machinery/names.ts";
+import {
+  checkDnsSubdomain,
+  checkIp,
+  checkName,
+  checkPortNumber,
+  type Errors,
+  requireName,
+} from "../machinery/validation.ts";
+import { ObjectMeta } from "../meta/meta.ts";
+import { invalidValue, notSupportedValue, requiredValue } from "../meta/status_error.ts";
 import { type DeepReadonly, type Infer, int32, list, message, optional, required, string } from "../schema.ts";
-import { invalidValue, notSupportedValue, requiredValue } from "../status_error.ts";
-import { checkDnsSubdomain, checkIp, checkName, checkPortNumber, type Errors, requireName } from "../validation.ts";
 
 export const ServiceBackendPort = message(
   "io.k8s.api.networking.v1.ServiceBackendPort",

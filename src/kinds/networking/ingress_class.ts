@@ -1,10 +1,10 @@
-import { ageColumn, nameColumn } from "../columns.ts";
 import { defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
-import { byteLength } from "../names.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { byteLength } from "../machinery/names.ts";
+import { checkDnsLabel, checkDomainPrefixedPath, checkImmutable, type Errors } from "../machinery/validation.ts";
+import { ObjectMeta } from "../meta/meta.ts";
+import { forbiddenValue, notSupportedValue, requiredValue, tooLongValue } from "../meta/status_error.ts";
 import { type Infer, message, optional, required, string } from "../schema.ts";
-import { forbiddenValue, notSupportedValue, requiredValue, tooLongValue } from "../status_error.ts";
-import { checkDnsLabel, checkDomainPrefixedPath, checkImmutable, type Errors } from "../validation.ts";
 import { checkLocalReference } from "./ingress.ts";
 
 export const IngressClassParametersReference = message("io.k8s.api.networking.v1.IngressClassParametersReference", {

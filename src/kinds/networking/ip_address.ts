@@ -1,10 +1,10 @@
-import { nameColumn } from "../columns.ts";
 import { defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
-import { pathSegmentProblems } from "../names.ts";
+import { nameColumn } from "../machinery/columns.ts";
+import { pathSegmentProblems } from "../machinery/names.ts";
+import { checkDnsSubdomain, checkImmutable, checkName, requireName } from "../machinery/validation.ts";
+import { ObjectMeta } from "../meta/meta.ts";
+import { requiredValue } from "../meta/status_error.ts";
 import { type Infer, message, optional, required, string } from "../schema.ts";
-import { requiredValue } from "../status_error.ts";
-import { checkDnsSubdomain, checkImmutable, checkName, requireName } from "../validation.ts";
 
 export const ParentReference = message("io.k8s.api.networking.v1.ParentReference", {
   group: optional(1, string),

@@ -1,8 +1,10 @@
-import { ageColumn, nameColumn } from "../columns.ts";
 import { cidrProblems, cidrWarnings, isStrictSubnet, parseCidr } from "../../lib/ip.ts";
 import { defineKind } from "../kind.ts";
-import { selectorText } from "../label_selector.ts";
-import { LabelSelector, ObjectMeta } from "../meta.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { checkName, checkPort, checkPortNumber, type Errors, validateLabelSelector } from "../machinery/validation.ts";
+import { selectorText } from "../meta/label_selector.ts";
+import { LabelSelector, ObjectMeta } from "../meta/meta.ts";
+import { forbiddenValue, invalidValue, notSupportedValue, requiredValue } from "../meta/status_error.ts";
 import {
   type DeepReadonly,
   type Infer,
@@ -14,8 +16,6 @@ import {
   required,
   string,
 } from "../schema.ts";
-import { forbiddenValue, invalidValue, notSupportedValue, requiredValue } from "../status_error.ts";
-import { checkName, checkPort, checkPortNumber, type Errors, validateLabelSelector } from "../validation.ts";
 
 export const IPBlock = message("io.k8s.api.networking.v1.IPBlock", {
   cidr: required(1, string),

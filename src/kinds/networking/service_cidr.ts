@@ -1,10 +1,10 @@
-import { ageColumn, nameColumn } from "../columns.ts";
 import { cidrFamily, strictCidrProblems } from "../../lib/ip.ts";
 import { defineKind } from "../kind.ts";
-import { Condition, ObjectMeta } from "../meta.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { checkName, type Errors } from "../machinery/validation.ts";
+import { Condition, ObjectMeta } from "../meta/meta.ts";
+import { invalidValue, requiredValue } from "../meta/status_error.ts";
 import { type Infer, list, message, optional, string } from "../schema.ts";
-import { invalidValue, requiredValue } from "../status_error.ts";
-import { checkName, type Errors } from "../validation.ts";
 
 export const ServiceCIDRSpec = message("io.k8s.api.networking.v1.ServiceCIDRSpec", {
   cidrs: optional(1, list(string), { listType: "atomic" }),

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { AnyKind } from "../kind.ts";
-import { createProblems, stored, updateProblems } from "../validation.test_support.ts";
+import { createProblems, stored, updateProblems } from "../machinery/validation.test_support.ts";
 import { ingressKind } from "./ingress.ts";
 import { ingressClassKind } from "./ingress_class.ts";
 import { ipAddressKind } from "./ip_address.ts";

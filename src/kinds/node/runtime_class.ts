@@ -1,13 +1,13 @@
-import { ageColumn, nameColumn } from "../columns.ts";
 import { nodeLabelWarnings } from "../core/node_label_warnings.ts";
-import { Toleration } from "../core/node_selector.ts";
-import { validateResources } from "../core/resource_validation.ts";
-import { validateTolerations } from "../core/scheduling_validation.ts";
+import { Toleration } from "../core/pod/node_selector.ts";
+import { validateResources } from "../core/pod/resource_validation.ts";
+import { validateTolerations } from "../core/pod/scheduling_validation.ts";
 import { defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
-import { validateLabels } from "../metadata.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { checkDnsLabel, checkImmutable } from "../machinery/validation.ts";
+import { ObjectMeta } from "../meta/meta.ts";
+import { validateLabels } from "../meta/metadata_validation.ts";
 import { type Infer, list, map, message, optional, quantity, required, string } from "../schema.ts";
-import { checkDnsLabel, checkImmutable } from "../validation.ts";
 
 export const Overhead = message("io.k8s.api.node.v1.Overhead", {
   podFixed: optional(1, map(quantity)),

@@ -1,5 +1,5 @@
-import { matchesSelector, SelectorError } from "../label_selector.ts";
-import type { Condition, LabelSelector } from "../meta.ts";
+import { matchesSelector, SelectorError } from "../meta/label_selector.ts";
+import type { Condition, LabelSelector } from "../meta/meta.ts";
 import type { DeepReadonly } from "../schema.ts";
 import type { PodDisruptionBudgetStatus } from "./pod_disruption_budget.ts";
 

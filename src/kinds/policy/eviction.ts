@@ -1,4 +1,4 @@
-import { DeleteOptions, ObjectMeta } from "../meta.ts";
+import { DeleteOptions, ObjectMeta } from "../meta/meta.ts";
 import { type Infer, message, optional, string } from "../schema.ts";
 
 /** The request body of pods/NAME/eviction. It is not a separate kind, because it is never stored. */

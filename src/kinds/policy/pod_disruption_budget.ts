@@ -1,7 +1,9 @@
 import { checkAtMostAll, checkNumberOrPercent } from "../apps/workload_validation.ts";
-import { ageColumn, nameColumn } from "../columns.ts";
 import { defineKind } from "../kind.ts";
-import { Condition, LabelSelector, ObjectMeta } from "../meta.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { checkNotNegative, checkOneOf, type Errors, validateLabelSelector } from "../machinery/validation.ts";
+import { Condition, LabelSelector, ObjectMeta } from "../meta/meta.ts";
+import { invalidValue } from "../meta/status_error.ts";
 import {
   type Infer,
   int32,
@@ -15,8 +17,6 @@ import {
   string,
   time,
 } from "../schema.ts";
-import { invalidValue } from "../status_error.ts";
-import { checkNotNegative, checkOneOf, type Errors, validateLabelSelector } from "../validation.ts";
 
 export const PodDisruptionBudgetSpec = message("io.k8s.api.policy.v1.PodDisruptionBudgetSpec", {
   maxUnavailable: optional(3, intOrString),

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { stored } from "../validation.test_support.ts";
+import { stored } from "../machinery/validation.test_support.ts";
 import { roleBindingKind } from "./role_binding.ts";
 
 test("a binding's wide columns name its users, groups and ServiceAccounts", () => {

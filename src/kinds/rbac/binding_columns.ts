@@ -1,5 +1,5 @@
-import { ageColumn, nameColumn, wide } from "../columns.ts";
 import type { Column, KubeObject, Observed } from "../kind.ts";
+import { ageColumn, nameColumn, wide } from "../machinery/columns.ts";
 import type { DeepReadonly } from "../schema.ts";
 import type { RoleRef, Subject } from "./subject.ts";
 

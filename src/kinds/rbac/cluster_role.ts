@@ -1,9 +1,9 @@
-import { creationColumn, nameColumn } from "../columns.ts";
 import { defineKind } from "../kind.ts";
-import { LabelSelector, ObjectMeta } from "../meta.ts";
+import { creationColumn, nameColumn } from "../machinery/columns.ts";
+import { validateLabelSelector } from "../machinery/validation.ts";
+import { LabelSelector, ObjectMeta } from "../meta/meta.ts";
+import { requiredValue } from "../meta/status_error.ts";
 import { type Infer, list, message, optional, string } from "../schema.ts";
-import { requiredValue } from "../status_error.ts";
-import { validateLabelSelector } from "../validation.ts";
 import { PolicyRule, validateRules } from "./policy_rule.ts";
 import { rbacGroup } from "./subject.ts";
 

@@ -1,6 +1,6 @@
+import type { Errors } from "../machinery/validation.ts";
+import { invalidValue, requiredValue } from "../meta/status_error.ts";
 import { type DeepReadonly, type Infer, list, message, optional, required, string } from "../schema.ts";
-import { invalidValue, requiredValue } from "../status_error.ts";
-import type { Errors } from "../validation.ts";
 
 export const PolicyRule = message("io.k8s.api.rbac.v1.PolicyRule", {
   apiGroups: optional(2, list(string), { listType: "atomic" }),

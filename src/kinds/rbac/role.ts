@@ -1,6 +1,6 @@
-import { creationColumn, nameColumn } from "../columns.ts";
 import { defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
+import { creationColumn, nameColumn } from "../machinery/columns.ts";
+import { ObjectMeta } from "../meta/meta.ts";
 import { type Infer, list, message, optional, string } from "../schema.ts";
 import { PolicyRule, validateRules } from "./policy_rule.ts";
 import { rbacGroup } from "./subject.ts";

@@ -1,5 +1,5 @@
 import { defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
+import { ObjectMeta } from "../meta/meta.ts";
 import { type Infer, list, message, optional, required, string } from "../schema.ts";
 import { bindingColumns } from "./binding_columns.ts";
 import { defaultBinding, RoleRef, rbacGroup, Subject, validateBinding } from "./subject.ts";

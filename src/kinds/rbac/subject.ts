@@ -1,7 +1,7 @@
-import { dnsSubdomainProblems, pathSegmentProblems } from "../names.ts";
+import { dnsSubdomainProblems, pathSegmentProblems } from "../machinery/names.ts";
+import { checkImmutable, checkName, type Errors } from "../machinery/validation.ts";
+import { notSupportedValue, requiredValue } from "../meta/status_error.ts";
 import { type DeepReadonly, type Infer, message, optional, required, string } from "../schema.ts";
-import { notSupportedValue, requiredValue } from "../status_error.ts";
-import { checkImmutable, checkName, type Errors } from "../validation.ts";
 
 export const rbacGroup = "rbac.authorization.k8s.io";
 

@@ -1,9 +1,9 @@
-import { ageColumn, nameColumn } from "../columns.ts";
 import { defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
-import { qualifiedNameProblems } from "../names.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { qualifiedNameProblems } from "../machinery/names.ts";
+import { ObjectMeta } from "../meta/meta.ts";
+import { invalidValue } from "../meta/status_error.ts";
 import { type Infer, list, message, optional, required, string } from "../schema.ts";
-import { invalidValue } from "../status_error.ts";
 import { DeviceSelector, OpaqueDeviceConfiguration } from "./device_request.ts";
 import { checkList, mostDeviceItems, validateConfiguration, validateSelector } from "./device_validation.ts";
 

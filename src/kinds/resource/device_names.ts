@@ -1,6 +1,6 @@
-import { byteLength } from "../names.ts";
-import { invalidValue, requiredValue, tooLongValue } from "../status_error.ts";
-import { checkDnsSubdomain, checkQualifiedName, type Errors } from "../validation.ts";
+import { byteLength } from "../machinery/names.ts";
+import { checkDnsSubdomain, checkQualifiedName, type Errors } from "../machinery/validation.ts";
+import { invalidValue, requiredValue, tooLongValue } from "../meta/status_error.ts";
 import { checkList, checkUnique } from "./device_validation.ts";
 
 const longestPool = 253;

@@ -1,7 +1,5 @@
 import { stringifyJson } from "../../lib/json/text.ts";
-import { byteLength, cIdentifierProblems, labelValueProblems } from "../names.ts";
-import type { DeepReadonly } from "../schema.ts";
-import { duplicateValue, invalidValue, notSupportedValue, requiredValue, tooLongValue } from "../status_error.ts";
+import { byteLength, cIdentifierProblems, labelValueProblems } from "../machinery/names.ts";
 import {
   checkDnsLabel,
   checkDnsSubdomain,
@@ -11,7 +9,9 @@ import {
   checkQualifiedName,
   type Errors,
   tooMany,
-} from "../validation.ts";
+} from "../machinery/validation.ts";
+import { duplicateValue, invalidValue, notSupportedValue, requiredValue, tooLongValue } from "../meta/status_error.ts";
+import type { DeepReadonly } from "../schema.ts";
 import type {
   DeviceClaim,
   DeviceConstraint,

@@ -1,13 +1,9 @@
-import { ageColumn, nameColumn } from "../columns.ts";
-import { validateConditions } from "../condition_validation.ts";
-import { NodeSelector } from "../core/node_selector.ts";
-import { validateNodeSelector } from "../core/scheduling_validation.ts";
 import { interfaceAddressProblems } from "../../lib/ip.ts";
+import { NodeSelector } from "../core/pod/node_selector.ts";
+import { validateNodeSelector } from "../core/pod/scheduling_validation.ts";
 import { defineKind, type Observed } from "../kind.ts";
-import { Condition, ObjectMeta } from "../meta.ts";
-import { byteLength } from "../names.ts";
-import { any, boolean, type Infer, list, map, message, optional, quantity, required, string, time } from "../schema.ts";
-import { forbiddenValue, invalidValue, requiredValue, tooLongValue } from "../status_error.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { byteLength } from "../machinery/names.ts";
 import {
   checkDnsLabel,
   checkDriverName,
@@ -16,7 +12,11 @@ import {
   checkOneOf,
   type Errors,
   tooMany,
-} from "../validation.ts";
+} from "../machinery/validation.ts";
+import { validateConditions } from "../meta/condition_validation.ts";
+import { Condition, ObjectMeta } from "../meta/meta.ts";
+import { forbiddenValue, invalidValue, requiredValue, tooLongValue } from "../meta/status_error.ts";
+import { any, boolean, type Infer, list, map, message, optional, quantity, required, string, time } from "../schema.ts";
 import { checkBindingConditions, checkPoolName, checkShareId } from "./device_names.ts";
 import { DeviceToleration, OpaqueDeviceConfiguration, ResourceClaimSpec } from "./device_request.ts";
 import {

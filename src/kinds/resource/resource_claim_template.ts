@@ -1,9 +1,9 @@
-import { ageColumn, nameColumn } from "../columns.ts";
 import { defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
-import { validateAnnotations, validateLabels } from "../metadata.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { checkImmutable } from "../machinery/validation.ts";
+import { ObjectMeta } from "../meta/meta.ts";
+import { validateAnnotations, validateLabels } from "../meta/metadata_validation.ts";
 import { type Infer, message, optional, required, string } from "../schema.ts";
-import { checkImmutable } from "../validation.ts";
 import { ResourceClaimSpec } from "./device_request.ts";
 import { defaultDeviceClaim, validateDeviceClaim } from "./device_validation.ts";
 

@@ -1,4 +1,4 @@
-import { NodeSelector } from "../core/node_selector.ts";
+import { NodeSelector } from "../core/pod/node_selector.ts";
 import {
   boolean,
   type Infer,

@@ -1,9 +1,7 @@
-import { validateNodeSelector } from "../core/scheduling_validation.ts";
-import { sameValue } from "../equality.ts";
-import { byteLength, labelValueProblems } from "../names.ts";
-import { addQuantities, compareQuantities, parseQuantity } from "../quantity.ts";
-import type { DeepReadonly } from "../schema.ts";
-import { forbiddenValue, invalidValue, requiredValue, tooLongValue } from "../status_error.ts";
+import { validateNodeSelector } from "../core/pod/scheduling_validation.ts";
+import { sameValue } from "../machinery/equality.ts";
+import { byteLength, labelValueProblems } from "../machinery/names.ts";
+import { addQuantities, compareQuantities, parseQuantity } from "../machinery/quantity.ts";
 import {
   checkDnsLabel,
   checkDnsSubdomain,
@@ -14,7 +12,9 @@ import {
   checkQualifiedName,
   type Errors,
   tooMany,
-} from "../validation.ts";
+} from "../machinery/validation.ts";
+import { forbiddenValue, invalidValue, requiredValue, tooLongValue } from "../meta/status_error.ts";
+import type { DeepReadonly } from "../schema.ts";
 import { checkBindingConditions, checkPoolName } from "./device_names.ts";
 import { checkDeviceProperty, checkList, checkUnique, deviceTaintEffects } from "./device_validation.ts";
 import type {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { AnyKind } from "../kind.ts";
-import { createProblems, statusProblems, stored, updateProblems } from "../validation.test_support.ts";
+import { createProblems, statusProblems, stored, updateProblems } from "../machinery/validation.test_support.ts";
 import { deviceClassKind } from "./device_class.ts";
 import { resourceClaimKind } from "./resource_claim.ts";
 import { resourceSliceKind } from "./resource_slice.ts";

@@ -1,9 +1,9 @@
-import { ageColumn, nameColumn } from "../columns.ts";
 import { defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { checkImmutable, checkOneOf, type Errors } from "../machinery/validation.ts";
+import { ObjectMeta } from "../meta/meta.ts";
+import { forbiddenValue } from "../meta/status_error.ts";
 import { boolean, type Infer, int32, message, optional, required, string } from "../schema.ts";
-import { forbiddenValue } from "../status_error.ts";
-import { checkImmutable, checkOneOf, type Errors } from "../validation.ts";
 
 export const PriorityClass = message("io.k8s.api.scheduling.v1.PriorityClass", {
   apiVersion: optional([], string),

@@ -1,10 +1,10 @@
-import { ageColumn, nameColumn } from "../columns.ts";
-import { sameValue } from "../equality.ts";
 import { defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { sameValue } from "../machinery/equality.ts";
+import { checkImmutable, checkOneOf, type Errors } from "../machinery/validation.ts";
+import { ObjectMeta } from "../meta/meta.ts";
+import { duplicateValue, invalidValue, notSupportedValue } from "../meta/status_error.ts";
 import { boolean, type Infer, int64, list, message, optional, required, string } from "../schema.ts";
-import { duplicateValue, invalidValue, notSupportedValue } from "../status_error.ts";
-import { checkImmutable, checkOneOf, type Errors } from "../validation.ts";
 
 export const TokenRequest = message("io.k8s.api.storage.v1.TokenRequest", {
   audience: required(1, string),

@@ -1,11 +1,11 @@
-import { ageColumn, nameColumn } from "../columns.ts";
-import { sameValue } from "../equality.ts";
 import { defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
-import { byteLength } from "../names.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { sameValue } from "../machinery/equality.ts";
+import { byteLength } from "../machinery/names.ts";
+import { checkDriverName, checkNotNegative, checkQualifiedName, type Errors } from "../machinery/validation.ts";
+import { ObjectMeta } from "../meta/meta.ts";
+import { duplicateValue, invalidValue, requiredValue } from "../meta/status_error.ts";
 import { type Infer, int32, list, message, optional, required, string } from "../schema.ts";
-import { duplicateValue, invalidValue, requiredValue } from "../status_error.ts";
-import { checkDriverName, checkNotNegative, checkQualifiedName, type Errors } from "../validation.ts";
 
 export const VolumeNodeResources = message("io.k8s.api.storage.v1.VolumeNodeResources", {
   count: optional(1, int32),

@@ -1,10 +1,10 @@
-import { nameColumn } from "../columns.ts";
 import { defineKind } from "../kind.ts";
-import { LabelSelector, ObjectMeta } from "../meta.ts";
-import { parseQuantity } from "../quantity.ts";
+import { nameColumn } from "../machinery/columns.ts";
+import { parseQuantity } from "../machinery/quantity.ts";
+import { checkDnsSubdomain, checkImmutable, validateLabelSelector } from "../machinery/validation.ts";
+import { LabelSelector, ObjectMeta } from "../meta/meta.ts";
+import { invalidValue } from "../meta/status_error.ts";
 import { type Infer, message, optional, quantity, required, string } from "../schema.ts";
-import { invalidValue } from "../status_error.ts";
-import { checkDnsSubdomain, checkImmutable, validateLabelSelector } from "../validation.ts";
 
 export const CSIStorageCapacity = message("io.k8s.api.storage.v1.CSIStorageCapacity", {
   apiVersion: optional([], string),

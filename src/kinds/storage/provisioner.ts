@@ -1,6 +1,6 @@
-import { byteLength } from "../names.ts";
-import { invalidValue, requiredValue, tooLongValue } from "../status_error.ts";
-import { checkQualifiedName, type Errors } from "../validation.ts";
+import { byteLength } from "../machinery/names.ts";
+import { checkQualifiedName, type Errors } from "../machinery/validation.ts";
+import { invalidValue, requiredValue, tooLongValue } from "../meta/status_error.ts";
 
 const mostParameters = 512;
 const mostBytes = 256 * 1024;

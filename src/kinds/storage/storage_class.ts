@@ -1,11 +1,11 @@
-import { ageColumn, nameColumn } from "../columns.ts";
 import { nodeLabelWarnings } from "../core/node_label_warnings.ts";
-import { sameValue } from "../equality.ts";
 import { defineKind, type Observed } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { sameValue } from "../machinery/equality.ts";
+import { checkImmutable, checkOneOf, checkQualifiedName, type Errors } from "../machinery/validation.ts";
+import { ObjectMeta } from "../meta/meta.ts";
+import { duplicateValue, forbiddenValue, notSupportedValue, requiredValue } from "../meta/status_error.ts";
 import { boolean, type DeepReadonly, type Infer, list, map, message, optional, required, string } from "../schema.ts";
-import { duplicateValue, forbiddenValue, notSupportedValue, requiredValue } from "../status_error.ts";
-import { checkImmutable, checkOneOf, checkQualifiedName, type Errors } from "../validation.ts";
 import { checkParameters, checkProvisioner } from "./provisioner.ts";
 
 export const TopologySelectorLabelRequirement = message("io.k8s.api.core.v1.TopologySelectorLabelRequirement", {

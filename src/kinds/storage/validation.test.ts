@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { AnyKind } from "../kind.ts";
+import { createProblems, stored, updated, updateProblems } from "../machinery/validation.test_support.ts";
 import { priorityClassKind } from "../scheduling/priority_class.ts";
-import { createProblems, stored, updated, updateProblems } from "../validation.test_support.ts";
 import { csiDriverKind } from "./csi_driver.ts";
 import { csiNodeKind } from "./csi_node.ts";
 import { csiStorageCapacityKind } from "./csi_storage_capacity.ts";

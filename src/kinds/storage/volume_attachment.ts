@@ -1,11 +1,11 @@
-import { ageColumn, nameColumn } from "../columns.ts";
 import { PersistentVolumeSpec } from "../core/persistent_volume_spec.ts";
 import { defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
-import { byteLength } from "../names.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { byteLength } from "../machinery/names.ts";
+import { checkDnsSubdomain, checkDriverName, checkImmutable, type Errors } from "../machinery/validation.ts";
+import { ObjectMeta } from "../meta/meta.ts";
+import { forbiddenValue, requiredValue, tooLongValue } from "../meta/status_error.ts";
 import { boolean, type Infer, int32, map, message, optional, required, string, time } from "../schema.ts";
-import { forbiddenValue, requiredValue, tooLongValue } from "../status_error.ts";
-import { checkDnsSubdomain, checkDriverName, checkImmutable, type Errors } from "../validation.ts";
 
 export const VolumeAttachmentSource = message("io.k8s.api.storage.v1.VolumeAttachmentSource", {
   inlineVolumeSpec: optional(2, PersistentVolumeSpec),

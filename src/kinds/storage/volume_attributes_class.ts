@@ -1,10 +1,10 @@
-import { ageColumn, nameColumn } from "../columns.ts";
-import { sameValue } from "../equality.ts";
 import { defineKind } from "../kind.ts";
-import { ObjectMeta } from "../meta.ts";
+import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { sameValue } from "../machinery/equality.ts";
+import type { Errors } from "../machinery/validation.ts";
+import { ObjectMeta } from "../meta/meta.ts";
+import { forbiddenValue, requiredValue } from "../meta/status_error.ts";
 import { type Infer, map, message, optional, required, string } from "../schema.ts";
-import { forbiddenValue, requiredValue } from "../status_error.ts";
-import type { Errors } from "../validation.ts";
 import { checkParameters, checkProvisioner } from "./provisioner.ts";
 
 export const VolumeAttributesClass = message("io.k8s.api.storage.v1.VolumeAttributesClass", {

@@ -1,6 +1,6 @@
 /** What a container was given at its creation and its status reports. Stored as a label, to outlive the kubelet. */
 import { z } from "zod";
-import type { PodStatus } from "../../kinds/core/pod_status.ts";
+import type { PodStatus } from "../../kinds/core/pod/status.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { ObservedContainer } from "./runtime.ts";
 

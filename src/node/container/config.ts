@@ -1,9 +1,9 @@
 /** A container of a pod as the runtime is asked for it, and its sandbox. Pure. */
-import type { AppArmorProfile, SeccompProfile } from "../../kinds/core/container.ts";
+import type { AppArmorProfile, SeccompProfile } from "../../kinds/core/pod/container.ts";
+import { dottedSysctl } from "../../kinds/core/pod/sysctl_names.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
-import { dottedSysctl } from "../../kinds/core/sysctl_names.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { integerValue, milliValue, parseQuantity } from "../../kinds/quantity.ts";
+import { integerValue, milliValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { resourcesLabel } from "../pod/resize.ts";
 import { unsupportedField } from "../pod_spec/unsupported_fields.ts";

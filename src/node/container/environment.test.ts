@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import type { Container } from "../../kinds/core/container.ts";
+import type { Container } from "../../kinds/core/pod/container.ts";
+import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
-import type { PodSpec } from "../../kinds/core/pod_spec.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { hostsFile, resolvConf } from "../pod/dns_files.ts";

@@ -1,12 +1,12 @@
 /** A container's environment and the $(VAR) references in its words. Pure: the objects it refers to are handed in. */
 import type { ConfigMap } from "../../kinds/core/config_map.ts";
-import type { Container } from "../../kinds/core/container.ts";
+import type { Container } from "../../kinds/core/pod/container.ts";
+import type { ServiceAccountTokenProjection } from "../../kinds/core/pod/volume.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Secret } from "../../kinds/core/secret.ts";
 import type { Service } from "../../kinds/core/service.ts";
-import type { ServiceAccountTokenProjection } from "../../kinds/core/volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { integerValue, milliValue, parseQuantity, type Quantity, quantityOf } from "../../kinds/quantity.ts";
+import { integerValue, milliValue, parseQuantity, type Quantity, quantityOf } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 
 export type AnyContainer = DeepReadonly<Container>;

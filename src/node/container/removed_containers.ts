@@ -3,8 +3,9 @@
  * root). The pod's own status still tells of them. Without it a pod that is to run once would run twice, a container that had
  * ended well would begin anew, and restart counts would start from 0. Pure.
  */
+
+import type { ContainerStatus } from "../../kinds/core/pod/status.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
-import type { ContainerStatus } from "../../kinds/core/pod_status.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { type PodObservation, runningSandbox } from "../pod/actions.ts";

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { configMapKind } from "../../kinds/core/config_map.ts";
-import type { PodSpec } from "../../kinds/core/pod_spec.ts";
+import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { NodeInTest, telling, web } from "../kubelet.test_support.ts";
 

@@ -1,5 +1,5 @@
 import { afterEach, expect, test } from "bun:test";
-import type { PodSecurityContext } from "../../kinds/core/container.ts";
+import type { PodSecurityContext } from "../../kinds/core/pod/container.ts";
 import { NodeInTest, web } from "../kubelet.test_support.ts";
 import { RuntimeError } from "./runtime.ts";
 

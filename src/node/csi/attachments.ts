@@ -6,8 +6,8 @@
 import type { Client } from "../../client/client.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
-import { sameValue } from "../../kinds/equality.ts";
-import { isNotFound } from "../../kinds/status_error.ts";
+import { sameValue } from "../../kinds/machinery/equality.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { attachedVolumeName, attachmentName } from "../../kinds/storage/csi_names.ts";
 import { volumeAttachmentKind } from "../../kinds/storage/volume_attachment.ts";
 import { VolumeError } from "../volumes/volume_error.ts";

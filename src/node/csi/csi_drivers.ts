@@ -6,7 +6,7 @@
 import type { Client } from "../../client/client.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
-import { isNotFound } from "../../kinds/status_error.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
 import type { GrpcChannel } from "../../protocols/grpc/grpc.ts";
 import type { KubeletFolder } from "../kubelet_root.ts";
 import { CsiDriver, type NodeInfo } from "./csi_driver.ts";

@@ -1,9 +1,9 @@
 /** What the API knows of this node's storage drivers: the CSINode object, and the Node's labels and annotation. */
 import type { Client } from "../../client/client.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
-import { sameValue } from "../../kinds/equality.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
-import { isAlreadyExists, isConflict, isNotFound } from "../../kinds/status_error.ts";
+import { sameValue } from "../../kinds/machinery/equality.ts";
+import { isAlreadyExists, isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
 import { type CSINode, type CSINodeDriver, csiNodeKind } from "../../kinds/storage/csi_node.ts";
 import type { NodeInfo } from "./csi_driver.ts";
 

@@ -5,8 +5,8 @@
 
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { isNotFound } from "../../kinds/status_error.ts";
 import { type CSIDriver, csiDriverKind } from "../../kinds/storage/csi_driver.ts";
 import { attachedVolumeName, attachmentName } from "../../kinds/storage/csi_names.ts";
 import { grpcCodes } from "../../protocols/grpc/grpc.ts";

@@ -3,7 +3,7 @@ import type { Client } from "../../client/client.ts";
 import type { EventRecorder } from "../../client/events.ts";
 import { type PersistentVolumeClaim, persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { editable } from "../../kinds/kind.ts";
-import { compareQuantities, integerValue, parseQuantity } from "../../kinds/quantity.ts";
+import { compareQuantities, integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import type { WantedStorage } from "../volumes/storage_plugin.ts";
 import { VolumeError } from "../volumes/volume_error.ts";
 

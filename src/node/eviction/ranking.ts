@@ -1,8 +1,9 @@
 /** Which pod goes first, and what it is told. Pure; order and texts are the kubelet's. */
+
+import { podAmountsWithOverhead } from "../../kinds/core/pod/resources.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
-import { podAmountsWithOverhead } from "../../kinds/core/pod_amounts.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { formatQuantity, integerValue, quantityOf, tryParseQuantity } from "../../kinds/quantity.ts";
+import { formatQuantity, integerValue, quantityOf, tryParseQuantity } from "../../kinds/machinery/quantity.ts";
 import { resourceOf, type StarvedResource } from "./pressure.ts";
 import { amountOf, type Observation, type Threshold } from "./thresholds.ts";
 

@@ -1,4 +1,4 @@
-import { durationMs } from "../../kinds/timestamp.ts";
+import { durationMs } from "../../kinds/meta/timestamp.ts";
 import type { ImageSettings } from "./image_gc.ts";
 import { parseThresholds, type Threshold, type ThresholdFlags } from "./thresholds.ts";
 

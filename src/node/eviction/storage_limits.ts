@@ -1,8 +1,9 @@
 /** Pods that write more to the node's disk than they said they would. Pure; texts are the kubelet's. */
+
+import { podAmountsWithOverhead } from "../../kinds/core/pod/resources.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
-import { podAmountsWithOverhead } from "../../kinds/core/pod_amounts.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { formatQuantity, integerValue, parseQuantity } from "../../kinds/quantity.ts";
+import { formatQuantity, integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import type { PodDisk } from "../metrics/pod_disk_usage.ts";
 
 export interface Excess {

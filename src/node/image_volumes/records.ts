@@ -4,7 +4,7 @@ import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { isAlreadyExists, isNotFound } from "../../kinds/status_error.ts";
+import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
 import {
   type ComposeService,
   composeProjectLabel,

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { Client } from "../../client/client.ts";
-import { type AddressPost, addressLabel, setAddressPost } from "../../kinds/coordination/address_post.ts";
+import { type AddressPost, addressLabel, setAddressPost } from "../../kinds/coordination/address_lease.ts";
 import { type Lease, leaseKind } from "../../kinds/coordination/lease.ts";
 import { editable } from "../../kinds/kind.ts";
 import { SimAddresses } from "../../sim/devices/load_balancer_addresses.ts";

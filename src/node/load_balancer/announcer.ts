@@ -3,7 +3,12 @@ import { Informer } from "../../client/informer.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
-import { type AddressPost, addressLabel, addressPostOf, postNamespace } from "../../kinds/coordination/address_post.ts";
+import {
+  type AddressPost,
+  addressLabel,
+  addressPostOf,
+  postNamespace,
+} from "../../kinds/coordination/address_lease.ts";
 import { leaseKind } from "../../kinds/coordination/lease.ts";
 import type { AddressLink } from "./address_link.ts";
 

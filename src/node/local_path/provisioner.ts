@@ -14,8 +14,8 @@ import {
   storageClassAnnotation,
 } from "../../kinds/core/persistent_volume_claim.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
-import { compareQuantities, integerValue, parseQuantity } from "../../kinds/quantity.ts";
-import { isAlreadyExists, isNotFound } from "../../kinds/status_error.ts";
+import { compareQuantities, integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
+import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
 import {
   localPathFinalizer,
   localPathPlace,

@@ -1,7 +1,7 @@
 import type { Client } from "../../client/client.ts";
 import { editable } from "../../kinds/kind.ts";
-import { formatQuantity, integerValue, parseQuantity, quantityOf } from "../../kinds/quantity.ts";
-import { isNotFound } from "../../kinds/status_error.ts";
+import { formatQuantity, integerValue, parseQuantity, quantityOf } from "../../kinds/machinery/quantity.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { csiStorageCapacityKind } from "../../kinds/storage/csi_storage_capacity.ts";
 
 const namespace = "kube-system";

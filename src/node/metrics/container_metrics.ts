@@ -1,6 +1,6 @@
 /** /metrics/cadvisor: containers, pods' networks and the machine, under the names and labels that the kubelet has for them. */
 
-import { integerValue, milliValue, parseQuantity } from "../../kinds/quantity.ts";
+import { integerValue, milliValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import type { Family, Labels, Sample } from "../../lib/prometheus_text.ts";
 import { vethOf } from "../network/veth_name.ts";
 import { type ContainerFigures, containerFigures } from "./container_stats.ts";

@@ -1,7 +1,7 @@
 /** The storage of pods, which remembers where claims are mounted, for their volumes' figures. */
 import type { Clock } from "../../env/clock.ts";
+import type { Volume } from "../../kinds/core/pod/volume.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
-import type { Volume } from "../../kinds/core/volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { Histogram } from "../../lib/prometheus_metrics.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
+import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
-import type { PodSpec } from "../../kinds/core/pod_spec.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { ObservedContainer, ObservedSandbox } from "../container/runtime.ts";
 import { type PlanInput, planPod } from "./actions.ts";

@@ -3,8 +3,8 @@
  * gives the same plan, whoever made what is there.
  */
 import type { Pod } from "../../kinds/core/pod.ts";
-import { sameValue } from "../../kinds/equality.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { sameValue } from "../../kinds/machinery/equality.ts";
 import type { AnyContainer } from "../container/environment.ts";
 import type { ObservedContainer, ObservedSandbox } from "../container/runtime.ts";
 import { type Resources, resizeRestarts } from "./resize.ts";

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { nodeKind } from "../../kinds/core/node.ts";
-import type { PodSpec } from "../../kinds/core/pod_spec.ts";
+import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import { editable } from "../../kinds/kind.ts";
 import { NodeInTest } from "../kubelet.test_support.ts";

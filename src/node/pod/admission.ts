@@ -3,12 +3,12 @@
  * are Kubernetes' own, and the first rule that is broken decides.
  */
 import type { Node } from "../../kinds/core/node.ts";
-import { hostPortTaken, matchesNodeSelection, tolerates } from "../../kinds/core/node_fit.ts";
+import { hostPortTaken, matchesNodeSelection, tolerates } from "../../kinds/core/pod/node_fit.ts";
+import { podAmountsWithOverhead } from "../../kinds/core/pod/resources.ts";
+import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
-import { podAmountsWithOverhead } from "../../kinds/core/pod_amounts.ts";
-import type { PodSpec } from "../../kinds/core/pod_spec.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { integerValue, milliValue } from "../../kinds/quantity.ts";
+import { integerValue, milliValue } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { PressureCondition } from "../eviction/pressure.ts";
 import { isCritical } from "../eviction/ranking.ts";

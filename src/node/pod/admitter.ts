@@ -1,12 +1,12 @@
 /**
- * Lets pods onto this node, or refuses them (pod_admission.ts): one after the other, so that two never get the same room. A pod that was let
+ * Lets pods onto this node, or refuses them (admission.ts): one after the other, so that two never get the same room. A pod that was let
  * in stays so; it is asked about once, before anything is made for it.
  */
 import type { Client } from "../../client/client.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { isNotFound } from "../../kinds/status_error.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
 import type { PressureCondition } from "../eviction/pressure.ts";
 import type { HostFacts } from "../host.ts";
 import type { NodeSettings } from "../node_settings.ts";

@@ -1,9 +1,9 @@
 /** One pod's files on this node: its volumes, its name files, and what of them each container sees. */
 import { describeError } from "../../env/log.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
-import { sameValue } from "../../kinds/equality.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import type { ObjectMeta } from "../../kinds/meta.ts";
+import { sameValue } from "../../kinds/machinery/equality.ts";
+import type { ObjectMeta } from "../../kinds/meta/meta.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { type AnyContainer, ConfigError, type EnvironmentSources } from "../container/environment.ts";
 import type { Mount } from "../container/runtime.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { Client } from "../../client/client.ts";
 import { type ConfigMap, configMapKind } from "../../kinds/core/config_map.ts";
-import { notFound, StatusError } from "../../kinds/status_error.ts";
+import { notFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { VirtualClock } from "../../sim/clock.ts";
 import { RecentObjects } from "./object_cache.ts";
 

@@ -2,7 +2,7 @@
 import type { Client } from "../../client/client.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { Kind, KubeObject, Observed } from "../../kinds/kind.ts";
-import { isNotFound } from "../../kinds/status_error.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
 
 interface Answer {
   readonly atMs: number;

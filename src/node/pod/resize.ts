@@ -3,14 +3,15 @@
  * needs a restart. Compared are wishes, not what the engine made of them: where the kernel cannot limit memory, Docker leaves the
  * limit out, and would seem to need the same change for ever. Pure.
  */
-import { checkMessage } from "../../kinds/check.ts";
-import { ResourceRequirements } from "../../kinds/core/container.ts";
+
+import { ResourceRequirements } from "../../kinds/core/pod/container.ts";
+import { podAmountsWithOverhead } from "../../kinds/core/pod/resources.ts";
+import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
-import { podAmountsWithOverhead } from "../../kinds/core/pod_amounts.ts";
-import type { PodSpec } from "../../kinds/core/pod_spec.ts";
-import { sameValue } from "../../kinds/equality.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { integerValue, milliValue } from "../../kinds/quantity.ts";
+import { checkMessage } from "../../kinds/machinery/check.ts";
+import { sameValue } from "../../kinds/machinery/equality.ts";
+import { integerValue, milliValue } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { AnyContainer } from "../container/environment.ts";
 import type { ObservedContainer } from "../container/runtime.ts";

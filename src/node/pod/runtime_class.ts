@@ -1,8 +1,8 @@
 /** A pod's RuntimeClass: which of Docker's runtimes runs its containers, and what that means for its network. */
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { runtimeClassKind } from "../../kinds/node/runtime_class.ts";
-import { isNotFound } from "../../kinds/status_error.ts";
 import { ConfigError } from "../container/environment.ts";
 import type { ObservedSandbox } from "../container/runtime.ts";
 import { runningSandbox } from "./actions.ts";

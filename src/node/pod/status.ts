@@ -1,8 +1,8 @@
 /** A pod's status from what is observed. Pure; the texts are Kubernetes' own. */
 import { rfc3339 } from "../../env/clock.ts";
-import type { ResourceRequirements } from "../../kinds/core/container.ts";
-import type { ContainerState, ContainerStatus, PodCondition, PodStatus } from "../../kinds/core/pod_status.ts";
-import { sameValue } from "../../kinds/equality.ts";
+import type { ResourceRequirements } from "../../kinds/core/pod/container.ts";
+import type { ContainerState, ContainerStatus, PodCondition, PodStatus } from "../../kinds/core/pod/status.ts";
+import { sameValue } from "../../kinds/machinery/equality.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { copyJson, equalJson, type Fields } from "../../lib/json/fields.ts";
 import { appliedSettings, reportedSettings } from "../container/applied_settings.ts";

@@ -2,10 +2,10 @@
 import type { Client } from "../../client/client.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
+import type { PodStatus } from "../../kinds/core/pod/status.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
-import type { PodStatus } from "../../kinds/core/pod_status.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { isConflict, isNotFound } from "../../kinds/status_error.ts";
+import { isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
 import { statusPatch } from "./status.ts";
 
 const firstPauseMs = 250;

@@ -1,6 +1,6 @@
 /** Which kernel settings a pod may make: those that stay in its own namespaces and harm no neighbour. Pure. */
-import type { PodSpec } from "../../kinds/core/pod_spec.ts";
-import { dottedSysctl, sysctlNamespace } from "../../kinds/core/sysctl_names.ts";
+import type { PodSpec } from "../../kinds/core/pod/spec.ts";
+import { dottedSysctl, sysctlNamespace } from "../../kinds/core/pod/sysctl_names.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 
 const safe: ReadonlySet<string> = new Set([

@@ -1,11 +1,11 @@
 /**
- * One pod's life on this node: looks, plans (actions.ts), carries out, says how it is (pod_status.ts), waits. One
+ * One pod's life on this node: looks, plans (actions.ts), carries out, says how it is (status.ts), waits. One
  * pass at a time; every pass starts from what the engine says, so a pass that fails is simply done again.
  */
 import { sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
+import type { PodStatus } from "../../kinds/core/pod/status.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
-import type { PodStatus } from "../../kinds/core/pod_status.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { BackOff } from "../container/back_off.ts";
 import type { PodIdentity } from "../container/names.ts";

@@ -62,7 +62,7 @@ function fieldSelectors(path: string, base: Settings): Handling[] {
   const selector = { containerName: "limited", resource: "limits.cpu" };
   return [
     ...each(`${path}.fieldRef`, { fieldPath: "metadata.name" }, { fieldPath: "metadata.namespace" }, base),
-    elsewhere(`${path}.fieldRef.apiVersion`, "kinds/core/pod_defaults.ts"),
+    elsewhere(`${path}.fieldRef.apiVersion`, "kinds/core/pod/defaults.ts"),
     ...each(
       `${path}.resourceFieldRef`,
       selector,
@@ -282,9 +282,9 @@ const volumes: Handling[] = [
 
 const scheduling = [
   "control/scheduler",
-  "kinds/core/node_fit.ts",
-  "kinds/label_selector.ts",
-  "kinds/core/label_keys.ts",
+  "kinds/core/pod/node_fit.ts",
+  "kinds/meta/label_selector.ts",
+  "kinds/core/pod/label_keys.ts",
   "control/nodes/taint_eviction.ts",
 ];
 const pod: Handling[] = [
@@ -331,8 +331,8 @@ const pod: Handling[] = [
   elsewhere("imagePullSecrets", "node/pod/sources.ts"),
   elsewhere("automountServiceAccountToken", "api/admission"),
   elsewhere("priorityClassName", "api/admission"),
-  elsewhere("serviceAccount", "kinds/core/pod_defaults.ts"),
-  ...["overhead", "resources.requests"].map((path) => elsewhere(path, "kinds/core/pod_amounts.ts")),
+  elsewhere("serviceAccount", "kinds/core/pod/defaults.ts"),
+  ...["overhead", "resources.requests"].map((path) => elsewhere(path, "kinds/core/pod/resources.ts")),
   ...`affinity nodeName nodeSelector preemptionPolicy priority schedulerName tolerations topologySpreadConstraints`
     .split(" ")
     .map((path) => elsewhere(path, ...scheduling, "api/admission")),
@@ -348,5 +348,5 @@ export const fieldTable: readonly Handling[] = [
   ...["containers", "initContainers"].flatMap((path) => [...container(path), ...longLivedContainer(path)]),
   ...container("ephemeralContainers"),
   implemented("ephemeralContainers.targetContainerName", "other"),
-  ...notForEphemeral.map((name) => wholly(`ephemeralContainers.${name}`, "kinds/core/container_validation.ts")),
+  ...notForEphemeral.map((name) => wholly(`ephemeralContainers.${name}`, "kinds/core/pod/container_validation.ts")),
 ];

@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { PodSpec } from "../../kinds/core/pod_spec.ts";
+import { PodSpec } from "../../kinds/core/pod/spec.ts";
 import { fieldType, type Json, type Type } from "../../kinds/schema.ts";
 import { fieldTable, type Settings } from "./field_table.test_support.ts";
 import { type PodRun, runPod } from "./pod_run.test_support.ts";

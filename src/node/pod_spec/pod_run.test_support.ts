@@ -1,6 +1,6 @@
 /** Runs one pod from creation to deletion on the simulated node, and records what the kubelet asks of the host. */
 import { configMapKind } from "../../kinds/core/config_map.ts";
-import type { PodSpec } from "../../kinds/core/pod_spec.ts";
+import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import { runtimeClassKind } from "../../kinds/node/runtime_class.ts";

@@ -1,5 +1,5 @@
 /** Fields of a PodSpec that this kubelet cannot honour. A pod that sets one does not start, and an event says why. */
-import type { PodSpec } from "../../kinds/core/pod_spec.ts";
+import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 
 /** The reason, or undefined if the pod can start. */

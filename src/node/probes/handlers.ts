@@ -2,7 +2,7 @@
 import { abortAfter, type Clock } from "../../env/clock.ts";
 import type { HttpClient } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
-import type { LifecycleHandler, Probe } from "../../kinds/core/container.ts";
+import type { LifecycleHandler, Probe } from "../../kinds/core/pod/container.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { type AnyContainer, expand } from "../container/environment.ts";
 import { type ContainerRuntime, RuntimeError } from "../container/runtime.ts";

@@ -1,12 +1,12 @@
 /** Pods that a node runs by itself, from the text of a file (static pods). Pure but for the parser, which is loaded when there is a file. */
 import { createHash } from "node:crypto";
 import { rfc3339 } from "../../env/clock.ts";
-import { checkObject } from "../../kinds/check.ts";
+import { qosClass } from "../../kinds/core/pod/admission.ts";
+import { podReferences } from "../../kinds/core/pod/references.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
-import { qosClass } from "../../kinds/core/pod_admission.ts";
-import { podReferences } from "../../kinds/core/pod_references.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { validateMetadata } from "../../kinds/metadata.ts";
+import { checkObject } from "../../kinds/machinery/check.ts";
+import { validateMetadata } from "../../kinds/meta/metadata_validation.ts";
 import { yamlDocuments } from "../../lib/yaml/documents.ts";
 
 const hashAnnotation = "kubernetes.io/config.hash";

@@ -6,10 +6,10 @@ import type { Client } from "../../client/client.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
+import type { PodStatus } from "../../kinds/core/pod/status.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
-import type { PodStatus } from "../../kinds/core/pod_status.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
-import { isNotFound } from "../../kinds/status_error.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { statusPatch } from "../pod/status.ts";
 import type { PodVoice } from "../pod/status_writer.ts";
 

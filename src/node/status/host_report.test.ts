@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { Client } from "../../client/client.ts";
-import { machineReportOf } from "../../kinds/core/machine_report.ts";
+import { machineReportOf } from "../../kinds/core/host_report.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { FakeApi } from "../../sim/fake_api.ts";
 import { simulate } from "../../sim/simulation.ts";

@@ -1,7 +1,7 @@
 import type { Client } from "../../client/client.ts";
 import { type Clock, nextBeat, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
-import { type MachineReport, machineReportOf, reportAnnotations } from "../../kinds/core/machine_report.ts";
+import { type MachineReport, machineReportOf, reportAnnotations } from "../../kinds/core/host_report.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 
 interface MachinePort {

@@ -6,7 +6,7 @@ import { describeError, type Log } from "../../env/log.ts";
 import { type Lease, leaseKind } from "../../kinds/coordination/lease.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
-import { isNotFound } from "../../kinds/status_error.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
 import type { ContainerRuntime, RuntimeVersion } from "../container/runtime.ts";
 import type { PressureCondition } from "../eviction/pressure.ts";
 import type { Threshold } from "../eviction/thresholds.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { canonicalQuantity } from "../../kinds/quantity.ts";
+import { canonicalQuantity } from "../../kinds/machinery/quantity.ts";
 import { simHostFacts } from "../../sim/devices/host.ts";
 import { defaultEvictionSettings } from "../eviction/settings.ts";
 import { nodeStatus } from "./node_status.ts";

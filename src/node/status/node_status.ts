@@ -1,7 +1,7 @@
 /** What a Node says of itself. Pure; the texts are Kubernetes' own. */
 import { rfc3339 } from "../../env/clock.ts";
 import type { NodeCondition, NodeStatus } from "../../kinds/core/node.ts";
-import { canonicalQuantity } from "../../kinds/quantity.ts";
+import { canonicalQuantity } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { ObservedImage, RuntimeVersion } from "../container/runtime.ts";
 import type { PressureCondition } from "../eviction/pressure.ts";

@@ -1,5 +1,5 @@
 /** Paths of the machine itself, as a pod or a PersistentVolume names them. */
-import type { HostPathVolumeSource } from "../../kinds/core/volume.ts";
+import type { HostPathVolumeSource } from "../../kinds/core/pod/volume.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { PodFiles } from "../host.ts";
 import type { KubeletFolder } from "../kubelet_root.ts";

@@ -3,7 +3,7 @@ import { sleep } from "../../env/clock.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
-import type { Volume } from "../../kinds/core/volume.ts";
+import type { Volume } from "../../kinds/core/pod/volume.ts";
 import { editable } from "../../kinds/kind.ts";
 import { NodeInTest } from "../kubelet.test_support.ts";
 import { isLocalVolumeInUse } from "./local_storage.ts";

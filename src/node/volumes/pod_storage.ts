@@ -1,14 +1,14 @@
 /** From a pod's volume to the storage that it means: by its claim and PersistentVolume, or by its own words. */
 import type { Client } from "../../client/client.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
-import { matchesNodeTerm } from "../../kinds/core/node_fit.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import { matchesNodeTerm } from "../../kinds/core/pod/node_fit.ts";
+import type { Volume } from "../../kinds/core/pod/volume.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
-import type { Volume } from "../../kinds/core/volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { isNotFound, StatusError } from "../../kinds/status_error.ts";
 import type { FileSystemFigures } from "../metrics/disk_stats.ts";
 import type { StoragePlugin, WantedStorage } from "./storage_plugin.ts";
 import { ClaimError, VolumeError } from "./volume_error.ts";

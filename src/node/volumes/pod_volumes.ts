@@ -1,10 +1,10 @@
 /** The volumes of a pod: what they hold (pure), and how they come to lie under the pod's folder. */
 import type { ConfigMap } from "../../kinds/core/config_map.ts";
+import type { Volume } from "../../kinds/core/pod/volume.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Secret } from "../../kinds/core/secret.ts";
-import type { Volume } from "../../kinds/core/volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { integerValue, parseQuantity } from "../../kinds/quantity.ts";
+import { integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import {
   type AnyContainer,

@@ -4,8 +4,8 @@
  */
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { PersistentVolumeClaim } from "../../kinds/core/persistent_volume_claim.ts";
+import type { Volume } from "../../kinds/core/pod/volume.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
-import type { Volume } from "../../kinds/core/volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { FileSystemFigures } from "../metrics/disk_stats.ts";

@@ -9,7 +9,7 @@ import { applicationFindings } from "../../diagnosis/application_findings.ts";
 import { clusterCaName, isRenewedAutomatically } from "../../diagnosis/certificate_findings.ts";
 import { type CertificateView, type ClusterFacts, clusterFindings } from "../../diagnosis/cluster_findings.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
-import { diskFindings } from "../../diagnosis/machine_findings.ts";
+import { diskFindings } from "../../diagnosis/host_findings.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
@@ -22,7 +22,7 @@ import { nodeKind } from "../../kinds/core/node.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
-import { isNotFound } from "../../kinds/status_error.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
 
 export interface FindingSources extends Pick<Env, "clock" | "pki"> {
   readonly client: Client;

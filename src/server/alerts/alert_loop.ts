@@ -12,7 +12,7 @@ import { describeError, type Log } from "../../env/log.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { type Secret, secretKind } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { isNotFound } from "../../kinds/status_error.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { Messenger } from "./notifier.ts";
 
 export interface AlertOptions extends Means {

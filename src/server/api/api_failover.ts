@@ -6,7 +6,7 @@ import { type HttpTransportOptions, httpTransport } from "../../client/http_tran
 import type { ApiCall, Transport, TransportEvent, WatchCall } from "../../client/transport.ts";
 import { abortAfter, nextBeat } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
-import { StatusError } from "../../kinds/status_error.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Servers } from "../members/membership.ts";
 
 export interface ApiFailoverOptions extends Pick<Env, "clock" | "log" | "httpClient"> {

@@ -5,7 +5,7 @@ import type { Client } from "../../client/client.ts";
 import type { Env } from "../../env/env.ts";
 import type { KeyPair } from "../../env/pki.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
-import { isAlreadyExists, isNotFound } from "../../kinds/status_error.ts";
+import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
 import type { Store } from "../../store/store.ts";
 import { storedAuthority } from "../datastore/stored_ca.ts";
 

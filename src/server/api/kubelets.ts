@@ -6,7 +6,7 @@ import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import type { WebSocketClient } from "../../env/http.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { badRequest, StatusError } from "../../kinds/status_error.ts";
+import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import type { Dialer } from "../../node/host.ts";
 import type { Datastore } from "../members/membership.ts";
 import type { Config } from "../process/config.ts";

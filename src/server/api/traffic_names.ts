@@ -3,7 +3,7 @@ import { isDone } from "../../diagnosis/pod_view.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import type { ObjectMeta } from "../../kinds/meta.ts";
+import type { ObjectMeta } from "../../kinds/meta/meta.ts";
 import type { NodeTraffic, TrafficCall, TrafficEnd } from "../../kinds/metrics/traffic_report.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 

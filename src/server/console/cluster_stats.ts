@@ -6,7 +6,7 @@ import type { Client } from "../../client/client.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
-import { courseQuery, legacyForecastPath, legacyTimeSeriesPath } from "../../kinds/metrics/outlook.ts";
+import { courseQuery, legacyForecastPath, legacyTimeSeriesPath } from "../../kinds/metrics/forecast.ts";
 import { servedCertificates } from "../alerts/alert_findings.ts";
 
 export interface ClusterDiaryOptions extends Pick<Env, "clock" | "pki"> {

@@ -1,5 +1,5 @@
 /** The increase of counters in each minute of the last day. Minutes without an increase take no memory. */
-import type { Counted } from "../../kinds/metrics/outlook.ts";
+import type { Counted } from "../../kinds/metrics/forecast.ts";
 
 export const dayMinutes = 1440;
 /** Beyond that those go that grew longest ago. */

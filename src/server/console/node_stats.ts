@@ -14,7 +14,7 @@ import {
   legacyTimeSeriesPath,
   type NodeCourse,
   type NodeOutlook,
-} from "../../kinds/metrics/outlook.ts";
+} from "../../kinds/metrics/forecast.ts";
 import { type UsageCourse, usageCoursePath } from "../../kinds/metrics/usage_report.ts";
 import type { DiskFigures, FileSystemFigures } from "../../node/metrics/disk_stats.ts";
 import type { KernelFiles } from "../../node/metrics/kernel_files.ts";

@@ -3,14 +3,14 @@ import { BackupError } from "../../backup/backup_error.ts";
 import { type BackupSchedule, BackupState, readSchedule, scheduleObject } from "../../backup/schedule.ts";
 import type { Client } from "../../client/client.ts";
 import { EventRecorder } from "../../client/events.ts";
-import { nextTime } from "../../control/workloads/cron_times.ts";
+import { nextTime } from "../../control/workloads/cron_job/schedule_times.ts";
 import { nextBeat, rfc3339 } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { parseSchedule } from "../../kinds/batch/cron_schedule.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { editable } from "../../kinds/kind.ts";
-import { isNotFound } from "../../kinds/status_error.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { type Attempt, type BackupResult, type BackupSources, runScheduledBackup } from "./scheduled_backup.ts";
 
 export interface ScheduledBackupsOptions extends BackupSources {

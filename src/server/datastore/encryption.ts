@@ -8,7 +8,7 @@ import { derivedKey, type ValueSeal } from "../../api/registry/storage/encryptio
 import { abortAfter, type Clock } from "../../env/clock.ts";
 import type { HttpClient } from "../../env/http.ts";
 import { describeError, type Log } from "../../env/log.ts";
-import { StatusError } from "../../kinds/status_error.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
 
 const requestTimeoutMs = 20_000;
 

@@ -17,7 +17,7 @@ import type { Disk } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import type { KeyPair } from "../../env/pki.ts";
-import { StatusError } from "../../kinds/status_error.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { EtcdStoreOptions } from "../../store/etcd/client/store.ts";
 import { type KeyValue, type Store, StoreError } from "../../store/store.ts";
 import { disagreement, JoinError, settingsOf } from "../members/join.ts";

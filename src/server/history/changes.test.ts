@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { eventKind } from "../../kinds/core/event.ts";
-import { changeReason, historyPath } from "../../kinds/core/past_events.ts";
+import { changeReason, historyPath } from "../../kinds/core/event_history.ts";
 import { fleet } from "../../sim/fleet.ts";
 import { simulate } from "../../sim/simulation.ts";
 

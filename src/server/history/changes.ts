@@ -8,8 +8,8 @@ import type { ChangeListener } from "../../api/registry/registry.ts";
 import { Expiry } from "../../api/registry/storage/ttl_leases.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
-import type { PastEvent } from "../../history/past_event.ts";
-import { changeReason } from "../../kinds/core/past_events.ts";
+import type { PastEvent } from "../../history/history_event.ts";
+import { changeReason } from "../../kinds/core/event_history.ts";
 import type { Store } from "../../store/store.ts";
 import { keepForHistory } from "./recent_events.ts";
 

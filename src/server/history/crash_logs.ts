@@ -10,11 +10,11 @@ import { lastEnding, type Status, statusesOf } from "../../diagnosis/pod_view.ts
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
-import type { PastEvent } from "../../history/past_event.ts";
-import { crashReason } from "../../kinds/core/past_events.ts";
+import type { PastEvent } from "../../history/history_event.ts";
+import { crashReason } from "../../kinds/core/event_history.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { timeMs } from "../../kinds/timestamp.ts";
+import { timeMs } from "../../kinds/meta/timestamp.ts";
 import { keyBytes } from "../../store/bytes.ts";
 import type { Store } from "../../store/store.ts";
 import { keepForHistory, keptSeconds, lastWordsPrefix } from "./recent_events.ts";

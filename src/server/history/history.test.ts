@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
+import { crashReason, historyPath, lastLinesAnnotation } from "../../kinds/core/event_history.ts";
 import type { Event } from "../../kinds/core/event_versions.ts";
-import { crashReason, historyPath, lastLinesAnnotation } from "../../kinds/core/past_events.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import { serviceAccountKind } from "../../kinds/core/service_account.ts";
 import type { Observed } from "../../kinds/kind.ts";

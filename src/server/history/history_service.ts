@@ -3,9 +3,9 @@ import type { HistoryDesk, HistoryWish } from "../../api/history_service.ts";
 import { abortAfter, rfc3339 } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import type { History } from "../../history/history.ts";
-import { addTo, agreed, asEvent, type PastEvent, pastEventOf } from "../../history/past_event.ts";
+import { addTo, agreed, asEvent, type PastEvent, pastEventOf } from "../../history/history_event.ts";
+import { historyPath } from "../../kinds/core/event_history.ts";
 import type { Event } from "../../kinds/core/event_versions.ts";
-import { historyPath } from "../../kinds/core/past_events.ts";
 import type { Observed } from "../../kinds/kind.ts";
 
 export interface HistoryDeskOptions extends Pick<Env, "clock" | "httpClient"> {

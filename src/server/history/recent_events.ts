@@ -2,7 +2,7 @@
 import type { Expiry } from "../../api/registry/storage/ttl_leases.ts";
 import type { Client } from "../../client/client.ts";
 import type { Recent } from "../../history/history.ts";
-import { PastEvent, pastEvent } from "../../history/past_event.ts";
+import { PastEvent, pastEvent } from "../../history/history_event.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { keyBytes } from "../../store/bytes.ts";
 import type { Store } from "../../store/store.ts";

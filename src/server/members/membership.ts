@@ -19,7 +19,7 @@ import {
   tokenCharacters,
 } from "../../kinds/core/bootstrap_token.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
-import { isNotFound, StatusError } from "../../kinds/status_error.ts";
+import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import type { ClusterStore, Member } from "../../store/cluster.ts";
 import { idText, memberText } from "../../store/membership/members_file.ts";
 import { type Store, StoreError } from "../../store/store.ts";

@@ -2,8 +2,8 @@
 import { z } from "zod";
 import { parseCidr } from "../../ingress/cidr.ts";
 import { defaultHttpSettings as defaults, type HttpSettings } from "../../ingress/http_settings.ts";
-import { integerValue, tryParseQuantity } from "../../kinds/quantity.ts";
-import { durationMs } from "../../kinds/timestamp.ts";
+import { integerValue, tryParseQuantity } from "../../kinds/machinery/quantity.ts";
+import { durationMs } from "../../kinds/meta/timestamp.ts";
 import { listed, type Setting } from "./settings.ts";
 
 export const ingressFlags: readonly Setting[] = [

@@ -1,10 +1,10 @@
 /** The flags of `wherry up` for the pod network, Services and DNS. */
 import { z } from "zod";
 import { AddressPool } from "../../control/services/load_balancer_pool.ts";
-import type { ForwardedZone } from "../../dns/cluster_names.ts";
-import { forwardedServer } from "../../dns/forwarded_server.ts";
+import type { ForwardedZone } from "../../dns/cluster_records.ts";
+import { forwardedServer } from "../../dns/upstream_address.ts";
 import type { HttpSettings } from "../../ingress/http_settings.ts";
-import { dnsSubdomainProblems } from "../../kinds/names.ts";
+import { dnsSubdomainProblems } from "../../kinds/machinery/names.ts";
 import { type PodNetworkMode, podNetworkModes } from "../../node/network/pod_network_mode.ts";
 import { ingressFlagShapes, ingressSettingsOf } from "./ingress_flags.ts";
 import { ConfigError, dnsLabel, ipv4, listed, type Setting } from "./settings.ts";

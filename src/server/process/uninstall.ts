@@ -15,7 +15,7 @@ import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import { createDockerRuntime } from "../../node/docker/real/runtime.ts";
 import { bridgeName } from "../../node/network/pod_rules.ts";
 import { createPodNetwork } from "../../node/network/real/pod_network.ts";
-import { removePolicies } from "../../policy/kernel_policies.ts";
+import { removePolicies } from "../../policy/real/kernel_policies.ts";
 import { stopProxy } from "../../proxy/dataplane/control/spawn.ts";
 import { defaultPrivateAddress } from "../../proxy/dataplane/nftables/host_network.ts";
 import { clusterUidPath } from "../datastore/cluster_uid.ts";

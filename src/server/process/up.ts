@@ -26,7 +26,7 @@ import { DockerConnection } from "../../node/docker/real/connection.ts";
 import { createDockerRuntime } from "../../node/docker/real/runtime.ts";
 import { dockerVolumes } from "../../node/image_volumes/docker_volumes.ts";
 import { createPodNetwork } from "../../node/network/real/pod_network.ts";
-import { KernelPolicies } from "../../policy/kernel_policies.ts";
+import { KernelPolicies } from "../../policy/real/kernel_policies.ts";
 import { countFlows, readKernelFlows } from "../../proxy/dataplane/conntrack/flow_stats.ts";
 import { connectProxy } from "../../proxy/dataplane/control/spawn.ts";
 import { defaultPrivateAddress } from "../../proxy/dataplane/nftables/host_network.ts";

@@ -5,7 +5,7 @@ import { leaseKind } from "../../kinds/coordination/lease.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
-import { isNotFound } from "../../kinds/status_error.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { type Simulation, simulate } from "../simulation.ts";
 import { startControlPlane } from "./control_plane.test_support.ts";
 

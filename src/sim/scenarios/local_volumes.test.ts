@@ -5,7 +5,7 @@ import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { type PersistentVolumeClaim, persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import type { Kind, KubeObject } from "../../kinds/kind.ts";
-import { isNotFound } from "../../kinds/status_error.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { SimulatedNode, type SimulatedNodeOptions } from "../node.ts";
 import { type Simulation, simulate } from "../simulation.ts";

@@ -10,7 +10,7 @@ import { configMapKind } from "../../kinds/core/config_map.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { type PersistentVolumeClaim, persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
-import { isNotFound } from "../../kinds/status_error.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { localPathProvisioner } from "../../kinds/storage/local_path.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { SimulatedNode } from "../node.ts";

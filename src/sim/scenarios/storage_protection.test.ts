@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { isNotFound } from "../../kinds/status_error.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { simulate } from "../simulation.ts";
 import { startControlPlane } from "./control_plane.test_support.ts";
 

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { threeWayPatch } from "../../cli/apply/three_way_patch.ts";
 import { Pod } from "../../kinds/core/pod.ts";
-import { strategicMerge } from "../../kinds/patch/strategic_merge.ts";
+import { strategicMerge } from "../../kinds/machinery/patch/strategic_merge.ts";
 
 /**
  * `kubectl apply` from the client's side: a patch made of what was applied last, what is applied now and what is there, merged by the

@@ -1,5 +1,5 @@
-import type { Container, EphemeralContainer } from "../../../kinds/core/container.ts";
-import type { PodSpec } from "../../../kinds/core/pod_spec.ts";
+import type { Container, EphemeralContainer } from "../../../kinds/core/pod/container.ts";
+import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
 
 /** A pod, or what a workload would make pods of. */

@@ -1,7 +1,7 @@
-import { checkMessage } from "../../../kinds/check.ts";
+import { PodTemplateSpec } from "../../../kinds/core/pod/spec.ts";
 import { Pod, podKind } from "../../../kinds/core/pod.ts";
-import { PodTemplateSpec } from "../../../kinds/core/pod_spec.ts";
-import { invalid } from "../../../kinds/status_error.ts";
+import { checkMessage } from "../../../kinds/machinery/check.ts";
+import { invalid } from "../../../kinds/meta/status_error.ts";
 import { equalJson, isFields } from "../../registry/object.ts";
 import { collectionPrefix } from "../../registry/storage/keys.ts";
 import type { ObjectStorage } from "../../registry/storage/object_storage.ts";

@@ -1,4 +1,4 @@
-import { type FieldError, invalidValue } from "../../../kinds/status_error.ts";
+import { type FieldError, invalidValue } from "../../../kinds/meta/status_error.ts";
 import { type Level, levels, type Standard } from "./standards.ts";
 
 type Labels = Readonly<Record<string, string>> | undefined;

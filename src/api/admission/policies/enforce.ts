@@ -4,8 +4,8 @@ import type {
   Validation,
 } from "../../../kinds/admissionregistration/validating_admission_policy.ts";
 import type { ValidatingAdmissionPolicyBindingSpec } from "../../../kinds/admissionregistration/validating_admission_policy_binding.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
-import { StatusError } from "../../../kinds/status_error.ts";
 import { type AdmissionRequest, refused } from "../admission.ts";
 import { type CompiledValidatingPolicy, compileValidatingPolicy } from "./compiled.ts";
 import { Budget, BudgetExceeded, type Expression, type RequestValues } from "./expressions.ts";

@@ -1,7 +1,7 @@
 import type { ParamKind, ParamRef } from "../../../kinds/admissionregistration/policy_messages.ts";
 import type { BindingSpec, PolicySpec } from "../../../kinds/admissionregistration/policy_validation.ts";
 import type { AnyKind } from "../../../kinds/kind.ts";
-import { matchesLabels, requirementsOf } from "../../../kinds/label_selector.ts";
+import { matchesLabels, requirementsOf } from "../../../kinds/meta/label_selector.ts";
 import type { KindRegistry } from "../../../kinds/registry.ts";
 import type { Authorizer } from "../../authorization.ts";
 import type { StoredObject } from "../../registry/object.ts";

@@ -1,6 +1,6 @@
 import type { BindingSpec, PolicySpec } from "../../../kinds/admissionregistration/policy_validation.ts";
-import { checkObject } from "../../../kinds/check.ts";
 import type { Kind, KubeObject } from "../../../kinds/kind.ts";
+import { checkObject } from "../../../kinds/machinery/check.ts";
 import type { StoredObject } from "../../registry/object.ts";
 import type { ObjectStorage } from "../../registry/storage/object_storage.ts";
 import type { WatchHub } from "../../registry/watch/hub.ts";

@@ -8,9 +8,9 @@ import type {
   ValidatingAdmissionPolicySpec,
 } from "../../../kinds/admissionregistration/validating_admission_policy.ts";
 import type { AnyKind } from "../../../kinds/kind.ts";
+import { type FieldError, invalidValue } from "../../../kinds/meta/status_error.ts";
 import type { KindRegistry } from "../../../kinds/registry.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
-import { type FieldError, invalidValue } from "../../../kinds/status_error.ts";
 import {
   type CompiledValidatingPolicy,
   compileConditions,

@@ -1,6 +1,6 @@
 import { describeError } from "../../../env/log.ts";
+import { badRequest, StatusError } from "../../../kinds/meta/status_error.ts";
 import type { KindRegistry } from "../../../kinds/registry.ts";
-import { badRequest, StatusError } from "../../../kinds/status_error.ts";
 import { parseJson } from "../../../lib/json/text.ts";
 import { ProtobufError } from "../protobuf_reader.ts";
 import { scanJson } from "./json_scan.ts";

@@ -1,4 +1,4 @@
-import { longestPath, shortened } from "../../../kinds/check.ts";
+import { longestPath, shortened } from "../../../kinds/machinery/check.ts";
 
 /** What JSON.parse does not say: where a text breaks the grammar, in Go's words, and which keys occur twice. */
 export interface JsonScan {

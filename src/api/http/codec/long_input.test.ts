@@ -6,12 +6,12 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { parseDouble } from "../../../cel/numbers.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
-import { parseFieldSelector } from "../../../kinds/field_selector.ts";
-import { labelMatcher, parseLabelSelector } from "../../../kinds/label_selector.ts";
-import { jsonPatch } from "../../../kinds/patch/json_patch.ts";
-import { strategicMerge } from "../../../kinds/patch/strategic_merge.ts";
-import { parseQuantity } from "../../../kinds/quantity.ts";
-import { durationMs } from "../../../kinds/timestamp.ts";
+import { jsonPatch } from "../../../kinds/machinery/patch/json_patch.ts";
+import { strategicMerge } from "../../../kinds/machinery/patch/strategic_merge.ts";
+import { parseQuantity } from "../../../kinds/machinery/quantity.ts";
+import { parseFieldSelector } from "../../../kinds/meta/field_selector.ts";
+import { labelMatcher, parseLabelSelector } from "../../../kinds/meta/label_selector.ts";
+import { durationMs } from "../../../kinds/meta/timestamp.ts";
 import { decodeFrame } from "../../../store/replication/peer_message.ts";
 import { RoleBook } from "../../rbac/role_index.ts";
 import { ruleAllows } from "../../rbac/rules.ts";

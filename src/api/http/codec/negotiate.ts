@@ -1,4 +1,4 @@
-import { StatusError } from "../../../kinds/status_error.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
 
 const protobuf = "application/vnd.kubernetes.protobuf";
 

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { allKinds } from "../../../kinds/all.ts";
-import { DeleteOptions } from "../../../kinds/meta.ts";
+import { DeleteOptions } from "../../../kinds/meta/meta.ts";
 import { KindRegistry } from "../../../kinds/registry.ts";
 import { any, duration, list, map, message, microTime, optional, quantity, string } from "../../../kinds/schema.ts";
 import { ProtobufError } from "../protobuf_reader.ts";

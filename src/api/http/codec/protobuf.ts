@@ -3,7 +3,7 @@
  * stay JSON for every client. Field numbers come from the kinds' descriptors.
  */
 
-import { isZero, omitsZero } from "../../../kinds/omitted_zeroes.ts";
+import { isZero, omitsZero } from "../../../kinds/machinery/omitted_zeroes.ts";
 import { type Field, fieldType, type Message, type Scalar, type Type } from "../../../kinds/schema.ts";
 import { ProtobufError, ProtobufReader, type WireType } from "../protobuf_reader.ts";
 import { mostObjects, scanJson, tooManyObjects } from "./json_scan.ts";

@@ -1,11 +1,11 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { allKinds } from "../../../kinds/all.ts";
-import { valuesOf } from "../../../kinds/arbitrary.test_support.ts";
-import { checkMessage } from "../../../kinds/check.ts";
-import { omitsZero } from "../../../kinds/omitted_zeroes.ts";
+import { valuesOf } from "../../../kinds/machinery/arbitrary.test_support.ts";
+import { checkMessage } from "../../../kinds/machinery/check.ts";
+import { omitsZero } from "../../../kinds/machinery/omitted_zeroes.ts";
+import { durationMs } from "../../../kinds/meta/timestamp.ts";
 import { fieldType, type Message, type Type } from "../../../kinds/schema.ts";
-import { durationMs } from "../../../kinds/timestamp.ts";
 import { joined } from "../../../lib/bytes.ts";
 import { isRecord } from "./json_value.ts";
 import { decodeMessage } from "./protobuf.ts";

@@ -1,5 +1,5 @@
 import type { Column, KubeObject, Observed } from "../../../kinds/kind.ts";
-import { badRequest } from "../../../kinds/status_error.ts";
+import { badRequest } from "../../../kinds/meta/status_error.ts";
 import { arrayAt, isList, isRecord, recordAt, stringAt } from "./json_value.ts";
 
 export type IncludeObject = "None" | "Metadata" | "Object";

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { brotliDecompressSync } from "node:zlib";
 import { allKinds } from "../../../kinds/all.ts";
-import { checkMessage } from "../../../kinds/check.ts";
+import { checkMessage } from "../../../kinds/machinery/check.ts";
 import { KindRegistry } from "../../../kinds/registry.ts";
 import { isRecord, stringAt } from "./json_value.ts";
 import { decodeMessage, readEnvelope } from "./protobuf.ts";

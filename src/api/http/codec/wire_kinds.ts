@@ -1,6 +1,6 @@
 import { TokenRequest } from "../../../kinds/authentication/token_request.ts";
 import { Scale } from "../../../kinds/autoscaling/scale.ts";
-import { DeleteOptions, Status } from "../../../kinds/meta.ts";
+import { DeleteOptions, Status } from "../../../kinds/meta/meta.ts";
 import { Eviction } from "../../../kinds/policy/eviction.ts";
 import type { KindRegistry } from "../../../kinds/registry.ts";
 import type { Message } from "../../../kinds/schema.ts";

@@ -15,7 +15,7 @@ import {
   Parser,
   type SchemaOptions,
 } from "yaml";
-import { shortened } from "../../../kinds/check.ts";
+import { shortened } from "../../../kinds/machinery/check.ts";
 import { parseJson } from "../../../lib/json/text.ts";
 import { kubernetesTags } from "../../../lib/yaml/numbers.ts";
 import { withLineFeeds } from "../../../lib/yaml/text.ts";

@@ -1,5 +1,5 @@
 import { type AnyKind, type CustomResource, listKindOf } from "../../../kinds/kind.ts";
-import { ListMeta, ObjectMeta } from "../../../kinds/meta.ts";
+import { ListMeta, ObjectMeta } from "../../../kinds/meta/meta.ts";
 import { type Field, fieldType, type Message, type Type } from "../../../kinds/schema.ts";
 import type { Descriptions } from "./descriptions.ts";
 import published from "./values.json" with { type: "json" };

@@ -1,5 +1,5 @@
 import { type AnyKind, apiVersionOf } from "../../../kinds/kind.ts";
-import { DeleteOptions, Status, WatchEvent } from "../../../kinds/meta.ts";
+import { DeleteOptions, Status, WatchEvent } from "../../../kinds/meta/meta.ts";
 import type { KindRegistry } from "../../../kinds/registry.ts";
 import { type ApiSubresource, subresourcesOf, verbsOf } from "../api_resources.ts";
 import { schemaOf } from "../codec/wire_kinds.ts";

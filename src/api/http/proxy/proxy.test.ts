@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { RelayedAnswer, RelayedRequest } from "../../../env/http.ts";
-import { notFound } from "../../../kinds/status_error.ts";
+import { notFound } from "../../../kinds/meta/status_error.ts";
 import { pod, testServer } from "../http.test_support.ts";
 import { rewriteLink } from "./rewrite.ts";
 import { parseProxyName } from "./target.ts";

@@ -2,7 +2,7 @@
 
 import { wantsUpgrade } from "../../../env/hop_by_hop.ts";
 import type { Peer, ProtocolSwitch } from "../../../env/http.ts";
-import { StatusError } from "../../../kinds/status_error.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { authorize } from "../../authorization.ts";
 import type { HttpOptions } from "../options.ts";
 import type { ResourceRequest } from "../resource_routes.ts";

@@ -2,7 +2,7 @@
 
 import { splice, wantsUpgrade, withoutHopByHop } from "../../../env/hop_by_hop.ts";
 import type { HttpRelay, ProtocolSwitch, RelayedAnswer, RelayedRequest } from "../../../env/http.ts";
-import { badRequest, StatusError } from "../../../kinds/status_error.ts";
+import { badRequest, StatusError } from "../../../kinds/meta/status_error.ts";
 
 export interface Onward {
   /** Where to, whole: "http://10.42.0.7:8080/a?b=c". */

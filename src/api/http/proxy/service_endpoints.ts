@@ -1,5 +1,5 @@
 /** What the server itself looks up to reach a Service: whoever asks it to need not be allowed to read that. */
-import { StatusError } from "../../../kinds/status_error.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { ApiCore } from "../../core.ts";
 import { arrayAt, recordAt, stringAt } from "../codec/json_value.ts";
 

@@ -1,6 +1,6 @@
 /** Where pods/proxy, services/proxy and nodes/proxy lead to. */
 
-import { badRequest } from "../../../kinds/status_error.ts";
+import { badRequest } from "../../../kinds/meta/status_error.ts";
 import { formatIp, parseIp } from "../../../lib/ip.ts";
 import { arrayAt, recordAt, stringAt } from "../codec/json_value.ts";
 import type { HttpOptions } from "../options.ts";

@@ -5,7 +5,7 @@
  */
 import type { WebSocketConnection } from "../../../env/http.ts";
 import { describeError } from "../../../env/log.ts";
-import type { StatusError } from "../../../kinds/status_error.ts";
+import type { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { ContainerStream } from "../../kubelet_link.ts";
 import { isRecord, stringAt } from "../codec/json_value.ts";
 

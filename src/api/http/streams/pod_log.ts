@@ -1,5 +1,5 @@
-import { waitingText } from "../../../kinds/core/waiting_container.ts";
-import { badRequest, invalid, isNotFound, type StatusError } from "../../../kinds/status_error.ts";
+import { waitingText } from "../../../kinds/core/pod/waiting_container.ts";
+import { badRequest, invalid, isNotFound, type StatusError } from "../../../kinds/meta/status_error.ts";
 import type { LogRequest } from "../../kubelet_link.ts";
 import { arrayAt, isRecord, recordAt, stringAt } from "../codec/json_value.ts";
 import type { HttpOptions } from "../options.ts";

@@ -1,4 +1,4 @@
-import { badRequest, StatusError } from "../../../kinds/status_error.ts";
+import { badRequest, StatusError } from "../../../kinds/meta/status_error.ts";
 import { authorize } from "../../authorization.ts";
 import type { KubeletLink, PodRef } from "../../kubelet_link.ts";
 import { arrayAt, recordAt, stringAt } from "../codec/json_value.ts";

@@ -1,5 +1,5 @@
 import type { ProtocolSwitch, WebSocketAccept } from "../../../env/http.ts";
-import { badRequest, StatusError } from "../../../kinds/status_error.ts";
+import { badRequest, StatusError } from "../../../kinds/meta/status_error.ts";
 import { webSocketToken } from "../authentication.ts";
 import type { HttpContext, HttpOptions } from "../options.ts";
 import { isTrue, type ResourceRequest, serveResource } from "../resource_routes.ts";

@@ -1,7 +1,7 @@
 import type { Clock } from "../../../env/clock.ts";
 import { cutOff } from "../../../env/http.ts";
 import { describeError, type Log } from "../../../env/log.ts";
-import { StatusError } from "../../../kinds/status_error.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { CoreEvent } from "../../core.ts";
 import { internalError, streamAnswer } from "../respond.ts";
 import { pulledStream } from "./pull_stream.ts";

@@ -1,5 +1,5 @@
 import type { z } from "zod";
-import { StatusError } from "../../../kinds/status_error.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { authorize } from "../../authorization.ts";
 import { Applicant, EncryptionKeys, TokenWish } from "../../cluster_service.ts";
 import type { Identity } from "../../core.ts";

@@ -1,5 +1,5 @@
-import { badRequest } from "../../../kinds/status_error.ts";
-import { timeMs } from "../../../kinds/timestamp.ts";
+import { badRequest } from "../../../kinds/meta/status_error.ts";
+import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { authorize } from "../../authorization.ts";
 import type { Identity } from "../../core.ts";
 import type { HttpOptions } from "../options.ts";

@@ -1,4 +1,4 @@
-import { StatusError } from "../../../kinds/status_error.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Identity } from "../../core.ts";
 import type { HttpOptions } from "../options.ts";
 import { jsonAnswer, pathNotFound } from "../respond.ts";

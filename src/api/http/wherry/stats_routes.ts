@@ -1,5 +1,5 @@
-import { courseWishOf } from "../../../kinds/metrics/outlook.ts";
-import { badRequest } from "../../../kinds/status_error.ts";
+import { badRequest } from "../../../kinds/meta/status_error.ts";
+import { courseWishOf } from "../../../kinds/metrics/forecast.ts";
 import { authorize } from "../../authorization.ts";
 import type { Identity } from "../../core.ts";
 import type { HttpOptions } from "../options.ts";

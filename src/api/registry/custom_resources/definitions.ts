@@ -5,8 +5,8 @@ import { customResourceDefinitionKind } from "../../../kinds/apiextensions/custo
 import type { CustomResourceDefinition } from "../../../kinds/apiextensions/definition_messages.ts";
 import { customKinds } from "../../../kinds/custom/custom_kind.ts";
 import { needsEngine, type SchemaEngine } from "../../../kinds/custom/engine.ts";
-import { sameValue } from "../../../kinds/equality.ts";
 import type { AnyKind, Observed } from "../../../kinds/kind.ts";
+import { sameValue } from "../../../kinds/machinery/equality.ts";
 import type { KindRegistry } from "../../../kinds/registry.ts";
 import { loadSchemaEngine } from "../../schema_compiler.ts";
 import type { WebhookClient } from "../../webhook_client.ts";

@@ -1,11 +1,11 @@
 import { type Clock, rfc3339 } from "../../../env/clock.ts";
 import { type Random, uuid } from "../../../env/random.ts";
-import { checkMessage } from "../../../kinds/check.ts";
+import type { ServicePort, ServiceSpec } from "../../../kinds/core/service/spec.ts";
 import { Service } from "../../../kinds/core/service.ts";
-import type { ServicePort, ServiceSpec } from "../../../kinds/core/service_spec.ts";
+import { checkMessage } from "../../../kinds/machinery/check.ts";
+import { type FieldError, invalid, invalidValue, StatusError } from "../../../kinds/meta/status_error.ts";
 import { ipAddressKind } from "../../../kinds/networking/ip_address.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
-import { type FieldError, invalid, invalidValue, StatusError } from "../../../kinds/status_error.ts";
 import { ipFamily } from "../../../lib/ip.ts";
 import type { Compare, Operation, Store } from "../../../store/store.ts";
 import type { ApiObject, StoredObject } from "../object.ts";

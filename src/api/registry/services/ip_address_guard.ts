@@ -1,5 +1,5 @@
 import type { KubeObject, Observed } from "../../../kinds/kind.ts";
-import { StatusError } from "../../../kinds/status_error.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { isFields, type StoredObject } from "../object.ts";
 import type { ClaimPlan, Claims } from "../registry.ts";
 import { collectionPrefix } from "../storage/keys.ts";

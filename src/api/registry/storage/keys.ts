@@ -1,4 +1,4 @@
-import type { ResourceName } from "../../../kinds/status_error.ts";
+import type { ResourceName } from "../../../kinds/meta/status_error.ts";
 import { keyBytes as nameBytes, keyText as nameText } from "../../../store/bytes.ts";
 import type { KeyValue } from "../../../store/store.ts";
 

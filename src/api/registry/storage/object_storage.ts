@@ -1,6 +1,6 @@
 import type { Clock } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
-import { StatusError } from "../../../kinds/status_error.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
 import {
   type Compare,
   type KeyValue,

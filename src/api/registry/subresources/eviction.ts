@@ -1,14 +1,14 @@
 import { rfc3339 } from "../../../env/clock.ts";
-import { checkMessage } from "../../../kinds/check.ts";
-import { disruptionTarget } from "../../../kinds/core/disruption_target.ts";
+import { disruptionTarget } from "../../../kinds/core/pod/disruption_target.ts";
 import { Pod } from "../../../kinds/core/pod.ts";
+import { checkMessage } from "../../../kinds/machinery/check.ts";
+import { badRequest, conflict, isConflict, StatusError } from "../../../kinds/meta/status_error.ts";
 import { failedSync, protects, withDisruptionAllowed } from "../../../kinds/policy/disruption.ts";
 import {
   PodDisruptionBudget,
   type PodDisruptionBudgetStatus,
   podDisruptionBudgetKind,
 } from "../../../kinds/policy/pod_disruption_budget.ts";
-import { badRequest, conflict, isConflict, StatusError } from "../../../kinds/status_error.ts";
 import type { CoreRequest, CoreResponse } from "../../core.ts";
 import { draftOf, isFields, type StoredObject } from "../object.ts";
 import type { Registry, Subject } from "../registry.ts";

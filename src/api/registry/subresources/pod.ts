@@ -1,9 +1,9 @@
 import { rfc3339 } from "../../../env/clock.ts";
-import { checkMessage, checkObject, TypeMismatch } from "../../../kinds/check.ts";
 import { bindingKind } from "../../../kinds/core/binding.ts";
-import type { Container } from "../../../kinds/core/container.ts";
+import type { Container } from "../../../kinds/core/pod/container.ts";
 import { Pod } from "../../../kinds/core/pod.ts";
-import { badRequest, conflict, invalid, notSupportedValue, requiredValue } from "../../../kinds/status_error.ts";
+import { checkMessage, checkObject, TypeMismatch } from "../../../kinds/machinery/check.ts";
+import { badRequest, conflict, invalid, notSupportedValue, requiredValue } from "../../../kinds/meta/status_error.ts";
 import type { CoreRequest, CoreResponse } from "../../core.ts";
 import { type ApiObject, draftOf, isFields, type StoredObject } from "../object.ts";
 import type { Registry, Subject } from "../registry.ts";

@@ -1,7 +1,7 @@
 import { Scale } from "../../../kinds/autoscaling/scale.ts";
-import { checkMessage, TypeMismatch } from "../../../kinds/check.ts";
 import type { AnyKind } from "../../../kinds/kind.ts";
-import { badRequest, invalid, invalidValue } from "../../../kinds/status_error.ts";
+import { checkMessage, TypeMismatch } from "../../../kinds/machinery/check.ts";
+import { badRequest, invalid, invalidValue } from "../../../kinds/meta/status_error.ts";
 import { type ApiObject, deepFreeze, draftOf, isFields, type StoredObject } from "../object.ts";
 import type { AdmissionView } from "../verbs/update.ts";
 

@@ -1,6 +1,6 @@
 import { rfc3339 } from "../../../env/clock.ts";
-import { checkObject } from "../../../kinds/check.ts";
 import type { AnyKind } from "../../../kinds/kind.ts";
+import { checkObject } from "../../../kinds/machinery/check.ts";
 import {
   badRequest,
   conflict,
@@ -9,7 +9,7 @@ import {
   isNotFound,
   requiredValue,
   StatusError,
-} from "../../../kinds/status_error.ts";
+} from "../../../kinds/meta/status_error.ts";
 import { authorize } from "../../authorization.ts";
 import type { CoreRequest } from "../../core.ts";
 import { type Application, ApplyConflict, applied } from "../../fields/apply.ts";

@@ -1,6 +1,6 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
-import { isConflict } from "../../../kinds/status_error.ts";
+import { isConflict } from "../../../kinds/meta/status_error.ts";
 import { TestCluster, valueAt } from "../cluster.test_support.ts";
 
 setDefaultTimeout(60_000);

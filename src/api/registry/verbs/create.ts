@@ -1,7 +1,7 @@
 import { rfc3339 } from "../../../env/clock.ts";
 import { nameSuffix, uuid } from "../../../env/random.ts";
-import { metadataWarnings, validateMetadata } from "../../../kinds/metadata.ts";
-import { alreadyExists, fieldErrors, invalid, StatusError } from "../../../kinds/status_error.ts";
+import { metadataWarnings, validateMetadata } from "../../../kinds/meta/metadata_validation.ts";
+import { alreadyExists, fieldErrors, invalid, StatusError } from "../../../kinds/meta/status_error.ts";
 import { admissionRequest, mutate, validate } from "../../admission/admission.ts";
 import { type ApiObject, copyJson, deepFreeze, type StoredObject } from "../object.ts";
 import { claimsOf, type Registry, type Subject } from "../registry.ts";

@@ -1,7 +1,7 @@
 import { rfc3339 } from "../../../env/clock.ts";
-import { checkMessage, TypeMismatch } from "../../../kinds/check.ts";
 import type { AnyKind } from "../../../kinds/kind.ts";
-import { DeleteOptions } from "../../../kinds/meta.ts";
+import { checkMessage, TypeMismatch } from "../../../kinds/machinery/check.ts";
+import { DeleteOptions } from "../../../kinds/meta/meta.ts";
 import {
   badRequest,
   conflict,
@@ -12,7 +12,7 @@ import {
   notSupportedValue,
   qualifiedResource,
   StatusError,
-} from "../../../kinds/status_error.ts";
+} from "../../../kinds/meta/status_error.ts";
 import { admissionRequest, validate } from "../../admission/admission.ts";
 import { type ApiObject, deepFreeze, draftOf, equalJson, isFields, type StoredObject } from "../object.ts";
 import { claimsOf, type Registry, type Subject } from "../registry.ts";

@@ -1,7 +1,7 @@
 import { rfc3339 } from "../../../env/clock.ts";
 import { Scale } from "../../../kinds/autoscaling/scale.ts";
 import type { AnyKind } from "../../../kinds/kind.ts";
-import { badRequest, forbiddenValue, invalid, isNotFound, StatusError } from "../../../kinds/status_error.ts";
+import { badRequest, forbiddenValue, invalid, isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
 import type { CoreRequest, CoreResponse } from "../../core.ts";
 import { readComponentStatus } from "../component_status.ts";
 import { type ApiObject, copyJson, deepFreeze, draftOf, isFields, type StoredObject } from "../object.ts";

@@ -1,6 +1,6 @@
-import { checkObject } from "../../../kinds/check.ts";
 import type { AnyKind, KubeObject } from "../../../kinds/kind.ts";
-import { badRequest } from "../../../kinds/status_error.ts";
+import { checkObject } from "../../../kinds/machinery/check.ts";
+import { badRequest } from "../../../kinds/meta/status_error.ts";
 import type { ApiObject } from "../object.ts";
 import type { WriteOptions } from "./query.ts";
 import { strictFault } from "./strict_decoding.ts";

@@ -5,7 +5,7 @@ import {
   invalid,
   notSupportedValue,
   StatusError,
-} from "../../../kinds/status_error.ts";
+} from "../../../kinds/meta/status_error.ts";
 import { isFields } from "../object.ts";
 import type { Query } from "./query.ts";
 import { integerOf, revisionOf } from "./query.ts";

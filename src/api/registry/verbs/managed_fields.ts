@@ -1,6 +1,6 @@
 import { rfc3339 } from "../../../env/clock.ts";
 import type { AnyKind } from "../../../kinds/kind.ts";
-import type { ManagedFieldsEntry } from "../../../kinds/meta.ts";
+import type { ManagedFieldsEntry } from "../../../kinds/meta/meta.ts";
 import { changesOf } from "../../fields/changes.ts";
 import { difference, emptySet, type FieldSet, isEmptySet, setOf } from "../../fields/field_set.ts";
 import {

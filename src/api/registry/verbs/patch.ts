@@ -1,10 +1,10 @@
 import type { AnyKind } from "../../../kinds/kind.ts";
-import { jsonPatch } from "../../../kinds/patch/json_patch.ts";
-import { mergePatch } from "../../../kinds/patch/merge_patch.ts";
-import { PatchError } from "../../../kinds/patch/patch_error.ts";
-import { strategicMerge } from "../../../kinds/patch/strategic_merge.ts";
+import { jsonPatch } from "../../../kinds/machinery/patch/json_patch.ts";
+import { mergePatch } from "../../../kinds/machinery/patch/merge_patch.ts";
+import { PatchError } from "../../../kinds/machinery/patch/patch_error.ts";
+import { strategicMerge } from "../../../kinds/machinery/patch/strategic_merge.ts";
+import { badRequest, invalid, invalidValue, StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Message } from "../../../kinds/schema.ts";
-import { badRequest, invalid, invalidValue, StatusError } from "../../../kinds/status_error.ts";
 import { type ApiObject, copyJson, draftOf, type Fields, isFields, type StoredObject } from "../object.ts";
 import { checkedBody } from "./incoming.ts";
 import type { WriteOptions } from "./query.ts";

@@ -1,9 +1,15 @@
-import { demandedValue, fieldMatcher, parseFieldSelector } from "../../../kinds/field_selector.ts";
 import type { AnyKind } from "../../../kinds/kind.ts";
-import { labelMatcher, parseLabelSelector, SelectorError } from "../../../kinds/label_selector.ts";
-import { validateFieldManager } from "../../../kinds/metadata.ts";
-import { byteLength } from "../../../kinds/names.ts";
-import { badRequest, type FieldError, invalid, invalidValue, notSupportedValue } from "../../../kinds/status_error.ts";
+import { byteLength } from "../../../kinds/machinery/names.ts";
+import { demandedValue, fieldMatcher, parseFieldSelector } from "../../../kinds/meta/field_selector.ts";
+import { labelMatcher, parseLabelSelector, SelectorError } from "../../../kinds/meta/label_selector.ts";
+import { validateFieldManager } from "../../../kinds/meta/metadata_validation.ts";
+import {
+  badRequest,
+  type FieldError,
+  invalid,
+  invalidValue,
+  notSupportedValue,
+} from "../../../kinds/meta/status_error.ts";
 import type { StoredObject } from "../object.ts";
 import { type Demand, demandOf } from "../storage/field_index.ts";
 

@@ -1,6 +1,6 @@
 import { describeError } from "../../../env/log.ts";
 import { type AnyKind, listKindOf } from "../../../kinds/kind.ts";
-import { badRequest, notFound } from "../../../kinds/status_error.ts";
+import { badRequest, notFound } from "../../../kinds/meta/status_error.ts";
 import type { StoredObject } from "../object.ts";
 import type { Registry, Subject } from "../registry.ts";
 import { collectionPrefix, keyBytes, objectKey } from "../storage/keys.ts";

@@ -1,6 +1,6 @@
 import type { AnyKind } from "../../../kinds/kind.ts";
-import { metadataWarnings, validateMetadataUpdate } from "../../../kinds/metadata.ts";
-import { badRequest, conflict, fieldErrors, invalid, notFound } from "../../../kinds/status_error.ts";
+import { metadataWarnings, validateMetadataUpdate } from "../../../kinds/meta/metadata_validation.ts";
+import { badRequest, conflict, fieldErrors, invalid, notFound } from "../../../kinds/meta/status_error.ts";
 import {
   type AdmissionRequest,
   admissionRequest,

@@ -1,5 +1,5 @@
 import type { Clock, Timer } from "../../../env/clock.ts";
-import type { StatusError } from "../../../kinds/status_error.ts";
+import type { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { CoreEvent } from "../../core.ts";
 
 /** So much waits for a client at the most, but for what belongs to one revision. */

@@ -1,7 +1,7 @@
 import type { Timer } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import type { AnyKind } from "../../../kinds/kind.ts";
-import { StatusError } from "../../../kinds/status_error.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { StoreError } from "../../../store/store.ts";
 import type { CoreEvent } from "../../core.ts";
 import { deepFreeze, type StoredObject } from "../object.ts";

@@ -1,4 +1,4 @@
-import type { ResourceName } from "../../../kinds/status_error.ts";
+import type { ResourceName } from "../../../kinds/meta/status_error.ts";
 import type { StoredObject } from "../object.ts";
 import { collectionPrefix } from "../storage/keys.ts";
 import type { ObjectStorage } from "../storage/object_storage.ts";

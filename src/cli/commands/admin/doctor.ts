@@ -2,7 +2,7 @@ import { Command, Option } from "@commander-js/extra-typings";
 import { closedRouteFindings } from "../../../diagnosis/closed_routes.ts";
 import { type ClusterFacts, clusterFindings, sharedPorts } from "../../../diagnosis/cluster_findings.ts";
 import { type Finding, severities } from "../../../diagnosis/finding.ts";
-import { beforeInstallFindings, machineFindings } from "../../../diagnosis/machine_findings.ts";
+import { beforeInstallFindings, machineFindings } from "../../../diagnosis/host_findings.ts";
 import type { MachineFacts } from "../../../env/host_inspector.ts";
 import type { Cli } from "../../cli.ts";
 import { mendAll } from "../../doctor/auto_fix.ts";

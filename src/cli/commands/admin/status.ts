@@ -5,7 +5,7 @@ import { nodeKind } from "../../../kinds/core/node.ts";
 import { type Pod, podKind } from "../../../kinds/core/pod.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { StatusError } from "../../../kinds/status_error.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { ageOf } from "../../../lib/duration.ts";
 import { findBackupState } from "../../backup/schedule.ts";
 import type { Cli } from "../../cli.ts";

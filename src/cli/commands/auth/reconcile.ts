@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import type { AnyKind } from "../../../kinds/kind.ts";
-import { isAlreadyExists, isConflict, isForbidden } from "../../../kinds/status_error.ts";
+import { isAlreadyExists, isConflict, isForbidden } from "../../../kinds/meta/status_error.ts";
 import { type Reconciliation, type Removals, reconcile } from "../../auth/reconcile.ts";
 import type { Cli } from "../../cli.ts";
 import { resourcePath } from "../../client/api_connection.ts";

@@ -5,7 +5,7 @@ import { type BackupSchedule, scheduleIdOf } from "../../../backup/schedule.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import { uuid } from "../../../env/random.ts";
 import { scheduleProblem } from "../../../kinds/batch/cron_schedule.ts";
-import { isNotFound } from "../../../kinds/status_error.ts";
+import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import { bucketHelp, isBucket, locationOf, placeOf, s3AccessOf } from "../../backup/destination.ts";
 import { sealOf } from "../../backup/keys.ts";
 import {

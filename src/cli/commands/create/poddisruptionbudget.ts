@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import { parseLabelSelector } from "../../../kinds/label_selector.ts";
+import { parseLabelSelector } from "../../../kinds/meta/label_selector.ts";
 import { podDisruptionBudgetKind } from "../../../kinds/policy/pod_disruption_budget.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";

@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import { resourceQuotaKind } from "../../../kinds/core/resource_quota.ts";
-import { canonicalQuantity, tryParseQuantity } from "../../../kinds/quantity.ts";
+import { canonicalQuantity, tryParseQuantity } from "../../../kinds/machinery/quantity.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { dryRunOption, outputOption } from "../../flags.ts";

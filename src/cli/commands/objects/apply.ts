@@ -1,5 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { isConflict } from "../../../kinds/status_error.ts";
+import { isConflict } from "../../../kinds/meta/status_error.ts";
 import { applyOnServer } from "../../apply/apply_on_server.ts";
 import { lastApplied, lastAppliedAnnotation, withLastApplied } from "../../apply/last_applied.ts";
 import { patchType, threeWayPatch } from "../../apply/three_way_patch.ts";

@@ -1,6 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import type { Composed } from "../../../compose/objects.ts";
-import { isNotFound } from "../../../kinds/status_error.ts";
+import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { gone } from "../../client/wait_for_object.ts";
 import { withoutVolumes } from "../../compose/apply.ts";

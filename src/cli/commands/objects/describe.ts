@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import { isNotFound } from "../../../kinds/status_error.ts";
+import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { readAnyList } from "../../client/object.ts";
 import { describerOf } from "../../describe/describer.ts";

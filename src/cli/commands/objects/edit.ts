@@ -1,6 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { sameValue } from "../../../kinds/equality.ts";
-import { qualifiedResource, StatusError } from "../../../kinds/status_error.ts";
+import { sameValue } from "../../../kinds/machinery/equality.ts";
+import { qualifiedResource, StatusError } from "../../../kinds/meta/status_error.ts";
 import { yamlDocuments } from "../../../lib/yaml/documents.ts";
 import { goYaml } from "../../../lib/yaml/go_yaml.ts";
 import { patchType, threeWayPatch } from "../../apply/three_way_patch.ts";

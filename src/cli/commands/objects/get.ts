@@ -1,6 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import type { AnyKind } from "../../../kinds/kind.ts";
-import { isNotFound } from "../../../kinds/status_error.ts";
+import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import { ageOf } from "../../../lib/duration.ts";
 import { orderOf } from "../../../lib/json/text.ts";
 import { jsonPathValues } from "../../../lib/jsonpath.ts";

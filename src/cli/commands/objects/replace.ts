@@ -1,5 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { isNotFound } from "../../../kinds/status_error.ts";
+import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import { keepLastApplied, withLastApplied } from "../../apply/last_applied.ts";
 import type { Cli } from "../../cli.ts";
 import { query, resourcePath } from "../../client/api_connection.ts";

@@ -1,6 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { sleep } from "../../../env/clock.ts";
-import { notFound } from "../../../kinds/status_error.ts";
+import { notFound } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import type { AnyObject } from "../../client/object.ts";
 import { untilObject } from "../../client/wait_for_object.ts";

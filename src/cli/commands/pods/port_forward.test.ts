@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { type RawConnection, type WebSocketClientConnection, WebSocketRefused } from "../../../env/http.ts";
-import { notFound } from "../../../kinds/status_error.ts";
+import { notFound } from "../../../kinds/meta/status_error.ts";
 import { type Answer, wherry } from "../../cluster.test_support.ts";
 
 const text = (words: string) => new TextEncoder().encode(words);

@@ -3,7 +3,7 @@ import type { RawConnection } from "../../../env/http.ts";
 import { describeError } from "../../../env/log.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
-import { isNotFound } from "../../../kinds/status_error.ts";
+import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { resourcePath } from "../../client/api_connection.ts";
 import { readObject } from "../../client/object.ts";

@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import { rfc3339 } from "../../../env/clock.ts";
-import { qualifiedResource } from "../../../kinds/status_error.ts";
+import { qualifiedResource } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { collect, dryRunOption, outputOption, selectorOption } from "../../flags.ts";
 import { changeEach } from "../../objects/patch_each.ts";

@@ -1,5 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { notFound } from "../../../kinds/status_error.ts";
+import { notFound } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { untilObject } from "../../client/wait_for_object.ts";
 import { durationMs, wholeNumber } from "../../flags.ts";

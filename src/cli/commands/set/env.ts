@@ -1,5 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import type { EnvVar } from "../../../kinds/core/container.ts";
+import type { EnvVar } from "../../../kinds/core/pod/container.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
 import type { Cli } from "../../cli.ts";
 import { resourcePath } from "../../client/api_connection.ts";

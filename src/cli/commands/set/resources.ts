@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import { tryParseQuantity } from "../../../kinds/quantity.ts";
+import { tryParseQuantity } from "../../../kinds/machinery/quantity.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { collect, dryRunOption, outputOption, selectorOption } from "../../flags.ts";

@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import { sameValue } from "../../../kinds/equality.ts";
+import { sameValue } from "../../../kinds/machinery/equality.ts";
 import { subjectsOf } from "../../auth/rbac_flags.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";

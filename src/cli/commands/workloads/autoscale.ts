@@ -1,6 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { horizontalPodAutoscalerKind } from "../../../kinds/autoscaling/horizontal_pod_autoscaler.ts";
-import { tryParseQuantity } from "../../../kinds/quantity.ts";
+import { tryParseQuantity } from "../../../kinds/machinery/quantity.ts";
 import type { Cli } from "../../cli.ts";
 import { resourcePath } from "../../client/api_connection.ts";
 import { UsageError } from "../../errors.ts";

@@ -1,7 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { diagnoseGone } from "../../../diagnosis/deleted_object.ts";
 import { diagnose } from "../../../diagnosis/diagnose.ts";
-import { diagnoseGone } from "../../../diagnosis/gone.ts";
-import { StatusError } from "../../../kinds/status_error.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { textWidth } from "../../output/word_wrap.ts";

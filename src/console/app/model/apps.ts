@@ -6,11 +6,11 @@ import type { ReplicaSet } from "../../../kinds/apps/replica_set.ts";
 import type { StatefulSet } from "../../../kinds/apps/stateful_set.ts";
 import type { CronJob } from "../../../kinds/batch/cron_job.ts";
 import type { Job } from "../../../kinds/batch/job.ts";
+import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
-import type { PodSpec } from "../../../kinds/core/pod_spec.ts";
 import type { Service } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import type { ObjectMeta } from "../../../kinds/meta.ts";
+import type { ObjectMeta } from "../../../kinds/meta/meta.ts";
 import type { Ingress } from "../../../kinds/networking/ingress.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
 

@@ -1,5 +1,5 @@
 /** Which field manager last set which fields, and when, according to managedFields. Pure. */
-import type { ObjectMeta } from "../../../kinds/meta.ts";
+import type { ObjectMeta } from "../../../kinds/meta/meta.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
 
 export interface Changed {

@@ -1,6 +1,6 @@
 /** Validates a manifest as it is typed, and finds the field at the cursor. Pure. */
 import { isMap, isNode, isScalar, isSeq, parseDocument } from "yaml";
-import { words } from "../words.ts";
+import { words } from "../strings.ts";
 import { type FieldSchemas, type Schema, typesOf } from "./field_schemas.ts";
 
 export interface Problem {

@@ -1,11 +1,11 @@
 import { useState } from "preact/hooks";
 import type { Cluster } from "../cluster.ts";
+import { Age, Health, Search, useFirst } from "../components.tsx";
 import { linkTo, usePolled } from "../hooks.ts";
 import type { App } from "../model/apps.ts";
 import { pathOf } from "../model/paths.ts";
 import { bytesText, cpuText, type UsageOfPod, usageOf } from "../model/usage.ts";
-import { Age, Health, Search, useFirst } from "../parts.tsx";
-import { words } from "../words.ts";
+import { words } from "../strings.ts";
 
 interface AppsProps {
   readonly cluster: Cluster;

@@ -1,11 +1,11 @@
 import { useMemo, useState } from "preact/hooks";
+import { Command, Failure, Search, useFirst } from "../components.tsx";
 import { linkTo, useLive, usePolled } from "../hooks.ts";
 import { kubectl, nameOf } from "../model/actions.ts";
 import { type Discovery, discoveryForm, kindsOf, type ServedKind } from "../model/discovery.ts";
 import { pathOf } from "../model/paths.ts";
 import { cellOf, keyOfRow, type Order, type Row, rowsOf } from "../model/table.ts";
-import { Command, Failure, Search, useFirst } from "../parts.tsx";
-import { words } from "../words.ts";
+import { words } from "../strings.ts";
 import { Bulk } from "./bulk.tsx";
 
 interface BrowseProps {

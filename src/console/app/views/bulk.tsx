@@ -1,9 +1,9 @@
 import { useState } from "preact/hooks";
 import { ApiFailure, carryOut } from "../api.ts";
+import { Command, Failure } from "../components.tsx";
 import { type Action, changeOf, commandsOf, labelAction, type Target, type Verb, verbsOf } from "../model/actions.ts";
 import type { ServedKind } from "../model/discovery.ts";
-import { Command, Failure } from "../parts.tsx";
-import { words } from "../words.ts";
+import { words } from "../strings.ts";
 
 interface BulkProps {
   readonly kind: ServedKind;

@@ -7,11 +7,11 @@ import { EditorView, highlightActiveLine, keymap, lineNumbers } from "@codemirro
 import { classHighlighter } from "@lezer/highlight";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { ApiFailure, read } from "../api.ts";
+import { Command } from "../components.tsx";
 import { kubectl, type Resource } from "../model/actions.ts";
 import { FieldSchemas, type OpenApi } from "../model/field_schemas.ts";
 import { cursorAt, type Problem, placeOfField, problemsOf } from "../model/yaml_problems.ts";
-import { Command } from "../parts.tsx";
-import { words } from "../words.ts";
+import { words } from "../strings.ts";
 
 export interface EditorProps {
   readonly resource: Resource;

@@ -1,12 +1,12 @@
-import { concerns } from "../../../diagnosis/past.ts";
+import { concerns } from "../../../diagnosis/event_history.ts";
 import { lastSeenMs } from "../../../diagnosis/pod_view.ts";
+import { lastLinesAnnotation } from "../../../kinds/core/event_history.ts";
 import type { Event } from "../../../kinds/core/event_versions.ts";
-import { lastLinesAnnotation } from "../../../kinds/core/past_events.ts";
 import type { Observed } from "../../../kinds/kind.ts";
+import { Age, useFirst } from "../components.tsx";
 import type { App } from "../model/apps.ts";
 import { subjectOf } from "../model/observation.ts";
-import { Age, useFirst } from "../parts.tsx";
-import { words } from "../words.ts";
+import { words } from "../strings.ts";
 
 /** The app's events, newest first. `events` are the live ones; `past` are from the event history. */
 export function eventsOf(

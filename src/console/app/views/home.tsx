@@ -4,15 +4,15 @@ import { type Finding, severities } from "../../../diagnosis/finding.ts";
 import type { Node } from "../../../kinds/core/node.ts";
 import type { PersistentVolumeClaim } from "../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { legacyForecastPath, type Outlook } from "../../../kinds/metrics/outlook.ts";
+import { legacyForecastPath, type Outlook } from "../../../kinds/metrics/forecast.ts";
 import type { Cluster } from "../cluster.ts";
+import { Age, Command, Fact, Failure } from "../components.tsx";
 import { type Polled, useLive, usePolled } from "../hooks.ts";
+import { outlookFindings } from "../model/forecast.ts";
 import type { Members } from "../model/members.ts";
-import { outlookFindings } from "../model/outlook.ts";
 import { anyState, pathOf } from "../model/paths.ts";
-import { Age, Command, Fact, Failure } from "../parts.tsx";
-import { words } from "../words.ts";
-import { OutlookFacts, OutlookTables } from "./outlook.tsx";
+import { words } from "../strings.ts";
+import { OutlookFacts, OutlookTables } from "./forecast.tsx";
 
 interface ConfigMapView {
   readonly data?: Readonly<Record<string, string>>;

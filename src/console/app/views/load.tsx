@@ -1,12 +1,12 @@
 import { useMemo } from "preact/hooks";
-import { type Course, courseQuery, legacyTimeSeriesPath } from "../../../kinds/metrics/outlook.ts";
+import { type Course, courseQuery, legacyTimeSeriesPath } from "../../../kinds/metrics/forecast.ts";
+import { Age, Card } from "../components.tsx";
 import { usePolled } from "../hooks.ts";
 import type { App } from "../model/apps.ts";
 import { loadOf, spanOf } from "../model/load.ts";
-import type { Mark } from "../model/marks.ts";
+import type { Mark } from "../model/plot_markers.ts";
 import { bytesText, cpuText } from "../model/usage.ts";
-import { Age, Card } from "../parts.tsx";
-import { words } from "../words.ts";
+import { words } from "../strings.ts";
 import { Plot } from "./plot.tsx";
 
 interface LoadProps {

@@ -1,14 +1,14 @@
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { lastSeenMs } from "../../../diagnosis/pod_view.ts";
+import { lastLinesAnnotation } from "../../../kinds/core/event_history.ts";
 import type { Event } from "../../../kinds/core/event_versions.ts";
-import { lastLinesAnnotation } from "../../../kinds/core/past_events.ts";
 import type { Observed } from "../../../kinds/kind.ts";
+import { Card, Command, Search } from "../components.tsx";
 import { LiveLogs, sourcesOf } from "../live_logs.ts";
 import { kubectl } from "../model/actions.ts";
 import type { App } from "../model/apps.ts";
 import { type LogLine, LogLines } from "../model/log_lines.ts";
-import { Card, Command, Search } from "../parts.tsx";
-import { words } from "../words.ts";
+import { words } from "../strings.ts";
 
 const [kept, shown] = [20_000, 200];
 /** Each followed log is a stream on the one connection, which watches also use. */

@@ -1,13 +1,13 @@
 import { useMemo, useState } from "preact/hooks";
 import { parse } from "yaml";
 import { ApiFailure, carryOut, read } from "../api.ts";
+import { Command, Failure } from "../components.tsx";
 import { linkTo, usePolled } from "../hooks.ts";
-import { lazily } from "../lazily.tsx";
+import { lazily } from "../lazy.tsx";
 import { changeOf, commandsOf, kubectl, nameOf } from "../model/actions.ts";
 import { clashesOf, type Json, patchOf, withoutManagers, yamlOf } from "../model/manifest.ts";
 import { anyState, pathOf } from "../model/paths.ts";
-import { Command, Failure } from "../parts.tsx";
-import { words } from "../words.ts";
+import { words } from "../strings.ts";
 
 const Editor = lazily(async () => (await import("./editor.tsx")).Editor);
 

@@ -1,6 +1,6 @@
 import { useEffect, useRef } from "preact/hooks";
 import uPlot from "uplot";
-import type { Mark } from "../model/marks.ts";
+import type { Mark } from "../model/plot_markers.ts";
 
 interface PlotProps {
   readonly name: string;

@@ -1,12 +1,12 @@
 import { useMemo, useState } from "preact/hooks";
 import { ageOf } from "../../../lib/duration.ts";
 import { type ApiFailure, carryOut } from "../api.ts";
+import { Card, Command, Failure } from "../components.tsx";
 import { kubectl } from "../model/actions.ts";
 import { type App, shortImage } from "../model/apps.ts";
 import { pathOf } from "../model/paths.ts";
 import { differenceOf, type Revision } from "../model/revisions.ts";
-import { Card, Command, Failure } from "../parts.tsx";
-import { words } from "../words.ts";
+import { words } from "../strings.ts";
 
 interface RevisionsProps {
   readonly app: App;

@@ -2,17 +2,17 @@ import { useState } from "preact/hooks";
 import { isDone, isReady } from "../../../diagnosis/pod_view.ts";
 import type { Node } from "../../../kinds/core/node.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { legacyForecastPath, type Outlook } from "../../../kinds/metrics/outlook.ts";
-import { integerValue, milliValue, parseQuantity } from "../../../kinds/quantity.ts";
+import { integerValue, milliValue, parseQuantity } from "../../../kinds/machinery/quantity.ts";
+import { legacyForecastPath, type Outlook } from "../../../kinds/metrics/forecast.ts";
 import type { Cluster } from "../cluster.ts";
+import { Failure } from "../components.tsx";
 import { type Polled, useLive, usePolled } from "../hooks.ts";
 import type { App } from "../model/apps.ts";
+import { lagOf } from "../model/forecast.ts";
 import type { Members } from "../model/members.ts";
-import { lagOf } from "../model/outlook.ts";
 import { pathOf } from "../model/paths.ts";
 import { bytesText, cpuText, type UsageOfNode, usageOf } from "../model/usage.ts";
-import { Failure } from "../parts.tsx";
-import { words } from "../words.ts";
+import { words } from "../strings.ts";
 import { keyOfApp, Traffic } from "./traffic.tsx";
 
 interface ServersProps {

@@ -1,8 +1,8 @@
 import { useState } from "preact/hooks";
 import type { OidcFailure } from "../../oidc_sign_in.ts";
 import { ApiFailure, call, steadily } from "../api.ts";
-import { Failure } from "../parts.tsx";
-import { words } from "../words.ts";
+import { Failure } from "../components.tsx";
+import { words } from "../strings.ts";
 
 /** The OIDC issuer that users can sign in with, which the server writes into the page. */
 const issuer = decodeURIComponent(document.querySelector<HTMLMetaElement>("meta[name=issuer]")?.content ?? "");

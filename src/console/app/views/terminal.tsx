@@ -1,10 +1,10 @@
 import { FitAddon } from "@xterm/addon-fit";
 import { Terminal } from "@xterm/xterm";
 import { useEffect, useRef } from "preact/hooks";
+import { Command } from "../components.tsx";
 import { kubectl } from "../model/actions.ts";
 import { pathOf } from "../model/paths.ts";
-import { Command } from "../parts.tsx";
-import { words } from "../words.ts";
+import { words } from "../strings.ts";
 
 interface ShellProps {
   readonly namespace: string;

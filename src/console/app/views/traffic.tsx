@@ -1,11 +1,11 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { ClusterTraffic, TrafficCall, TrafficEnd } from "../../../kinds/metrics/traffic_report.ts";
+import { Health } from "../components.tsx";
 import { linkTo, usePolled } from "../hooks.ts";
 import type { App } from "../model/apps.ts";
-import { boxHeight, boxWidth, callsOf, keyOf, pictureOf } from "../model/traffic_picture.ts";
+import { boxHeight, boxWidth, callsOf, keyOf, pictureOf } from "../model/traffic_graph.ts";
 import { bytesText } from "../model/usage.ts";
-import { Health } from "../parts.tsx";
-import { words } from "../words.ts";
+import { words } from "../strings.ts";
 
 const { traffic: texts } = words;
 

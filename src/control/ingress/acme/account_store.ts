@@ -3,7 +3,7 @@ import { z } from "zod";
 import type { Client } from "../../../client/client.ts";
 import type { Clock } from "../../../env/clock.ts";
 import type { Pki } from "../../../env/pki.ts";
-import { keepInSecret, readSecret, textIn } from "../kept_secrets.ts";
+import { keepInSecret, readSecret, textIn } from "../secret_data.ts";
 
 const Backoff = z.object({
   /** "refused": the CA rejected the request, which counts against its rate limits. "failed": anything else. */

@@ -7,7 +7,7 @@ import type { Challenge } from "../../../ingress/managed_tls.ts";
 import { pki, silentLog } from "../certificates.test_support.ts";
 import { orderCertificate } from "./acme_order.ts";
 import { AcmeSession, type SessionOptions } from "./acme_session.ts";
-import { startAuthority } from "./authority.test_support.ts";
+import { startAuthority } from "./ca.test_support.ts";
 
 const { signal } = new AbortController();
 

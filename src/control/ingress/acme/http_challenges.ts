@@ -8,7 +8,7 @@ import type { Node } from "../../../kinds/core/node.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import type { ControlContext } from "../../context.ts";
 import { isIpv6 } from "../certificate_plan.ts";
-import { keepInSecret } from "../kept_secrets.ts";
+import { keepInSecret } from "../secret_data.ts";
 
 export interface ChallengeNode {
   /** Where other nodes reach it. */

@@ -1,4 +1,4 @@
-import type { ClusterNames, EndpointGroup, NamedPort, NamedService, RuleBlock } from "../../../dns/cluster_names.ts";
+import type { ClusterNames, EndpointGroup, NamedPort, NamedService, RuleBlock } from "../../../dns/cluster_records.ts";
 import type { Directive } from "../../../dns/directives.ts";
 import { ipFamily } from "../../../lib/ip.ts";
 import { integer, ipv4, listOf, object, ProtocolError, text } from "./validation.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import type { NamedService } from "../../../dns/cluster_names.ts";
+import type { NamedService } from "../../../dns/cluster_records.ts";
 import { proxyState } from "../../state.test_support.ts";
 import type { Listener } from "../../state.ts";
 import { changeBetween, changedState } from "./state_change.ts";

@@ -3,7 +3,7 @@
  * endpoint's size on the control socket and on disk. Both sides hold full states, and a change is applied only to the
  * exact state that it was computed from. Pure.
  */
-import type { ClusterNames, NamedService } from "../../../dns/cluster_names.ts";
+import type { ClusterNames, NamedService } from "../../../dns/cluster_records.ts";
 import type { Listener, ProxyState } from "../../state.ts";
 
 export interface StateChange {

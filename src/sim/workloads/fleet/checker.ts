@@ -5,7 +5,7 @@ import { type Deployment, deploymentKind } from "../../../kinds/apps/deployment.
 import { type StatefulSet, statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
 import { type Pod, podKind } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { timeMs } from "../../../kinds/timestamp.ts";
+import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import type { ContainerConfig } from "../../../node/container/runtime.ts";
 import type { SimulatedNode } from "../../node.ts";
 import type { SeededRandom } from "../../random.ts";

@@ -4,7 +4,7 @@
  */
 import { sleep } from "../../../env/clock.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
-import { StatusError } from "../../../kinds/status_error.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { fleet } from "../../fleet.ts";
 import type { SimulatedNode } from "../../node.ts";
 import type { Simulation } from "../../simulation.ts";

@@ -5,7 +5,7 @@ import { deploymentKind } from "../../../kinds/apps/deployment.ts";
 import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
 import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
 import { jobKind } from "../../../kinds/batch/job.ts";
-import type { PodTemplateSpec } from "../../../kinds/core/pod_spec.ts";
+import type { PodTemplateSpec } from "../../../kinds/core/pod/spec.ts";
 import { replicationControllerKind } from "../../../kinds/core/replication_controller.ts";
 import type { AnyKind } from "../../../kinds/kind.ts";
 import { podDisruptionBudgetKind } from "../../../kinds/policy/pod_disruption_budget.ts";

@@ -1,8 +1,8 @@
 import { sleep } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { podDisruptionBudgetKind } from "../../../kinds/policy/pod_disruption_budget.ts";
-import { StatusError } from "../../../kinds/status_error.ts";
 import type { SimulatedNode } from "../../node.ts";
 import type { Simulation } from "../../simulation.ts";
 import type { FleetChecker } from "./checker.ts";

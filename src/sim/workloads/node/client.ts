@@ -4,7 +4,7 @@ import { type Deployment, deploymentKind } from "../../../kinds/apps/deployment.
 import { type ConfigMap, configMapKind } from "../../../kinds/core/config_map.ts";
 import { type Service, serviceKind } from "../../../kinds/core/service.ts";
 import { editable, type Kind, type KubeObject, type Observed } from "../../../kinds/kind.ts";
-import { StatusError } from "../../../kinds/status_error.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { SimulatedNode } from "../../node.ts";
 import type { SeededRandom } from "../../random.ts";
 import type { Trace } from "../../trace.ts";

@@ -1,4 +1,4 @@
-import { StatusError } from "../../../kinds/status_error.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { broken } from "../../violation.ts";
 
 /** The mark of the last write that a key's value carries; undefined: the object is absent. */

@@ -1,7 +1,7 @@
 import { anyObserved } from "../../../client/object.ts";
 import { type Clock, sleep } from "../../../env/clock.ts";
 import type { Kind, KubeObject, Observed } from "../../../kinds/kind.ts";
-import { StatusError } from "../../../kinds/status_error.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { SimulatedNode } from "../../node.ts";
 import { broken } from "../../violation.ts";
 import type { Model } from "./model.ts";

@@ -6,7 +6,7 @@
 import { sleep } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { type ConfigMap, configMapKind } from "../../../kinds/core/config_map.ts";
-import { StatusError } from "../../../kinds/status_error.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { SimulatedNode } from "../../node.ts";
 import type { Simulation } from "../../simulation.ts";
 import { broken, Violation } from "../../violation.ts";

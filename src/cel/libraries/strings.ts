@@ -1,0 +1,194 @@
+import { type CostRule, costs, exactly, plus, type Range, scaled, times, unknownSize, walk } from "../cost.ts";
+import { Library } from "../functions.ts";
+import { CelError, costSize, type ListValue, type Meter, PlainList } from "../values.ts";
+import { formatText } from "./string_format.ts";
+
+/** cel-go's strings extension, version 2. Positions count code points. */
+
+/** Something to index by code points: the text itself where none of them takes two units. */
+function points(text: string, run: Meter): string | readonly string[] {
+  run.work(text.length / 16);
+  if (!/[\ud800-\udfff]/.test(text)) return text;
+  run.work(text.length);
+  return [...text];
+}
+
+const outOfRange = (index: bigint) => new CelError(`index out of range: ${index}`);
+
+function indexOf(text: string, part: string, from: bigint, run: Meter): bigint | CelError {
+  const all = points(text, run);
+  if (from < 0n || from > all.length) return outOfRange(from);
+  if (typeof all === "string") return BigInt(all.indexOf(part, Number(from)));
+  const start = all.slice(0, Number(from)).join("").length;
+  const found = text.indexOf(part, start);
+  return BigInt(found < 0 ? -1 : [...text.slice(0, found)].length);
+}
+
+function lastIndexOf(text: string, part: string, from: bigint | undefined, run: Meter): bigint | CelError {
+  const all = points(text, run);
+  if (from !== undefined && (from < 0n || from > all.length)) return outOfRange(from);
+  if (part === "") return from ?? BigInt(all.length);
+  const start = from === undefined ? text.length : [...all.slice(0, Number(from))].join("").length;
+  const found = text.lastIndexOf(part, start);
+  return BigInt(found < 0 ? -1 : [...text.slice(0, found)].length);
+}
+
+function substring(text: string, from: bigint, to: bigint | undefined, run: Meter): string | CelError {
+  const all = points(text, run);
+  const end = to ?? BigInt(all.length);
+  if (from < 0n || from > all.length) return outOfRange(from);
+  if (end < 0n || end > all.length) return outOfRange(end);
+  if (from > end) return new CelError(`invalid substring range. start: ${from}, end: ${end}`);
+  const part = all.slice(Number(from), Number(end));
+  return typeof part === "string" ? part : part.join("");
+}
+
+/** A limit below 0 is none. What grows by it is bounded by `work`. */
+function replace(text: string, old: string, fresh: string, limit: bigint, run: Meter): string {
+  if (limit === 0n) return text;
+  const pieces = old === "" ? ["", ...text, ""] : text.split(old);
+  const joints = pieces.length - 1;
+  const count = limit < 0n || limit > joints ? joints : Number(limit);
+  run.work(text.length + count * fresh.length);
+  return (
+    pieces.slice(0, count + 1).join(fresh) +
+    pieces
+      .slice(count + 1)
+      .map((piece) => old + piece)
+      .join("")
+  );
+}
+
+function split(text: string, separator: string, limit: bigint, run: Meter): PlainList {
+  run.work(text.length);
+  const pieces = separator === "" ? [...text] : text.split(separator);
+  if (limit < 0n || limit >= pieces.length) return new PlainList(pieces);
+  if (limit === 0n) return new PlainList([]);
+  const kept = Number(limit) - 1;
+  return new PlainList([...pieces.slice(0, kept), pieces.slice(kept).join(separator)]);
+}
+
+function join(list: ListValue, separator: string, run: Meter): string | CelError {
+  const pieces: string[] = [];
+  for (let index = 0; index < list.size; index++) {
+    const piece = list.at(index);
+    if (typeof piece !== "string") return new CelError("no such overload");
+    run.work(1 + piece.length + separator.length);
+    pieces.push(piece);
+  }
+  return pieces.join(separator);
+}
+
+/** Unicode's spaces, as Go's strings.TrimSpace sees them. */
+const space = /[\s\x85]/;
+
+/** A loop: to search for the spaces at the end takes the square of a long text's length. */
+function trimmed(text: string): string {
+  let [from, to] = [0, text.length];
+  while (from < to && space.test(text.charAt(from))) from++;
+  while (to > from && space.test(text.charAt(to - 1))) to--;
+  return text.slice(from, to);
+}
+
+const ascii = (text: string, from: RegExp, turn: (char: string) => string) => text.replace(from, turn);
+
+const kept: CostRule = walk(0, costs.text, ([text = unknownSize]) => text);
+const twice = 2 * costs.text;
+
+const splitCost: CostRule = walk(0, twice, ([text = unknownSize, , limit]) => ({
+  min: 0,
+  max: limit?.literal ?? text.max,
+}));
+const joinCost: CostRule = {
+  estimate: ([list = unknownSize, separator = exactly(0)]) => {
+    const joints = { min: Math.max(0, list.min - 1), max: Math.max(0, list.max - 1) };
+    const size = plus(times(list, list.items ?? unknownSize), times(separator, joints));
+    return { cost: scaled(size, costs.text), size };
+  },
+  actual: (_, result) => Math.ceil(costSize(result) * twice),
+};
+
+/** How many times something is replaced, and what stays, at most and at least. */
+const replaceCost: CostRule = {
+  estimate: ([text = unknownSize, old = unknownSize, fresh = unknownSize]) => {
+    const size: Range = {
+      min: replacedSize(text.min, old.max, fresh.min, "shortest"),
+      max: replacedSize(text.max, old.min, fresh.max, "longest"),
+    };
+    return { cost: scaled(text, twice), size };
+  },
+  actual: ([text]) => Math.ceil(costSize(text ?? null) * twice),
+};
+
+function replacedSize(text: number, old: number, fresh: number, wanted: "shortest" | "longest"): number {
+  // "" is found around every character.
+  if (old === 0) return times(exactly(text + 1), exactly(fresh)).max + text;
+  if (wanted === "longest" ? fresh <= old : old <= fresh) return text;
+  return times(exactly(Math.ceil(text / old)), exactly(fresh)).max;
+}
+
+const positions: CostRule = walk(0);
+
+export const textLibrary = new Library()
+  .add("string.charAt(int) -> string", (text: string, index: bigint, run: Meter) => {
+    const all = points(text, run);
+    return index < 0n || index > all.length ? outOfRange(index) : (all[Number(index)] ?? "");
+  })
+  .add(
+    "string.indexOf(string) -> int",
+    (text: string, part: string, run: Meter) => indexOf(text, part, 0n, run),
+    positions,
+  )
+  .add("string.indexOf(string, int) -> int", indexOf, positions)
+  .add(
+    "string.lastIndexOf(string) -> int",
+    (text: string, part: string, run: Meter) => lastIndexOf(text, part, undefined, run),
+    positions,
+  )
+  .add("string.lastIndexOf(string, int) -> int", lastIndexOf, positions)
+  .add("string.lowerAscii() -> string", (text: string) => ascii(text, /[A-Z]+/g, (part) => part.toLowerCase()), kept)
+  .add("string.upperAscii() -> string", (text: string) => ascii(text, /[a-z]+/g, (part) => part.toUpperCase()), kept)
+  .add("string.trim() -> string", trimmed, kept)
+  .add(
+    "string.substring(int) -> string",
+    (text: string, from: bigint, run: Meter) => substring(text, from, undefined, run),
+    kept,
+  )
+  .add("string.substring(int, int) -> string", substring, kept)
+  .add(
+    "string.replace(string, string) -> string",
+    (text: string, old: string, fresh: string, run: Meter) => replace(text, old, fresh, -1n, run),
+    replaceCost,
+  )
+  .add("string.replace(string, string, int) -> string", replace, replaceCost)
+  .add(
+    "string.split(string) -> list(string)",
+    (text: string, by: string, run: Meter) => split(text, by, -1n, run),
+    splitCost,
+  )
+  .add("string.split(string, int) -> list(string)", split, splitCost)
+  .add("list(string).join() -> string", (list: ListValue, run: Meter) => join(list, "", run), joinCost)
+  .add("list(string).join(string) -> string", join, joinCost)
+  .add("string.format(list(dyn)) -> string", formatText, walk(0))
+  .add(
+    "global strings.quote(string) -> string",
+    quote,
+    walk(0, costs.text, ([text = unknownSize]) => ({ min: text.min + 2, max: text.max * 2 + 2 })),
+  );
+
+const quoted: Readonly<Record<string, string>> = {
+  "\x07": "\\a",
+  "\b": "\\b",
+  "\f": "\\f",
+  "\n": "\\n",
+  "\r": "\\r",
+  "\t": "\\t",
+  "\v": "\\v",
+  "\\": "\\\\",
+  '"': '\\"',
+};
+
+function quote(text: string): string {
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: these are what is escaped.
+  return `"${text.replace(/[\x07-\r\\"]/g, (char) => quoted[char] ?? char)}"`;
+}

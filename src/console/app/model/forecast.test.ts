@@ -1,0 +1,36 @@
+import { expect, test } from "bun:test";
+import { lagOf, outlookFindings } from "./forecast.ts";
+
+const node = (growthBytesPerDay: number | undefined, watchedMinutes = 1440, availableBytes = 50e9) => ({
+  name: "n1",
+  watchedMinutes,
+  disks: [{ path: "/var/lib/wherry", sizeBytes: 100e9, availableBytes, inodes: 0, freeInodes: 0, growthBytesPerDay }],
+  ownWrittenBytes: 0,
+  machineWrittenBytes: 0,
+  revision: 10,
+  nowMs: 0,
+  clockAheadMs: 0,
+});
+const found = (...what: Parameters<typeof node>) =>
+  outlookFindings({ nodes: [node(...what)] }).map(({ severity, finding }) => `${severity} ${finding}`);
+
+test("a disk that is full within two weeks is a finding, once it has been watched for two hours", () => {
+  expect(found(5e9)).toEqual([
+    "medium n1: the disk of /var/lib/wherry grows by 5.0 GB a day and will be full in 10 days",
+  ]);
+  expect(found(25e9)).toEqual([expect.stringMatching(/^high .* in 2 days$/)]);
+  expect([found(25e9, 30), found(1e9), found(0), found(-5e9), found(undefined)].flat()).toEqual([]);
+  expect(found(0, 1, 5e9)).toEqual([expect.stringMatching(/^high n1: .* 95 % full/)]);
+});
+
+test("a clock is off against the server's, whatever the browser's says", () => {
+  const nodes = [4000, -90_000].map((clockAheadMs) => ({ ...node(0), clockAheadMs }));
+  expect(outlookFindings({ nodes }).map(({ finding }) => finding)).toEqual([
+    "the clock of n1 is 90 s behind this server's",
+  ]);
+});
+
+test("a server lags by what the foremost has more", () => {
+  const nodes = [node(0), { ...node(0), name: "n2", revision: 7 }];
+  expect(["n1", "n2", "n3"].map((name) => lagOf({ nodes }, name))).toEqual([0, 3, undefined]);
+});

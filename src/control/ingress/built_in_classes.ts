@@ -1,0 +1,30 @@
+import { ownGatewayClass } from "../../ingress/gateway/gateway_objects.ts";
+import { ownIngressClass } from "../../ingress/ingress_classes.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
+import { gatewayClassKind } from "../../kinds/gateway/gateway_class.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
+import { type IngressClass, ingressClassKind } from "../../kinds/networking/ingress_class.ts";
+import type { ControlContext } from "../context.ts";
+
+/** Markers on the kube-system namespace that each class was created once. A class that you delete is not re-created. */
+const made = { ingress: "wherry.io/ingress-class", gateway: "wherry.io/gateway-class" };
+const system = { name: "kube-system" };
+
+const unlessThere = (error: unknown) => {
+  if (!isAlreadyExists(error)) throw error;
+};
+
+/** Makes the classes by which people ask for what Wherry serves. `others`: the IngressClasses that there are. */
+export async function ensureClasses(
+  { client }: Pick<ControlContext, "client">,
+  others: readonly Observed<IngressClass>[],
+): Promise<void> {
+  const { metadata } = await client.get(namespaceKind, system);
+  const isMade = (annotation: string) => metadata.annotations?.[annotation] !== undefined;
+  if (isMade(made.ingress) && isMade(made.gateway)) return;
+  if (!isMade(made.ingress)) await client.create(ingressClassKind, ownIngressClass(others)).catch(unlessThere);
+  if (!isMade(made.gateway)) await client.create(gatewayClassKind, structuredClone(ownGatewayClass)).catch(unlessThere);
+  const annotations = { [made.ingress]: "made", [made.gateway]: "made" };
+  await client.patch(namespaceKind, system, "application/merge-patch+json", { metadata: { annotations } });
+}

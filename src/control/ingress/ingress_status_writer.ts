@@ -1,0 +1,71 @@
+import type { EventRecorder } from "../../client/events.ts";
+import type { IngressFinding, IngressRoutes } from "../../ingress/ingress_routes.ts";
+import { editable, type Observed } from "../../kinds/kind.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
+import type { ControlContext } from "../context.ts";
+import { same } from "../same.ts";
+import { SettledFindings } from "./stable_findings.ts";
+
+/** "all" (the default) lists every node that serves the Ingress in its status; "one" lists a single node. */
+const addressesAnnotation = "wherry.io/addresses";
+
+/** A single address stays the same for as long as its node serves. */
+function listedAddresses({ metadata, status }: Observed<Ingress>, serving: readonly string[]): readonly string[] {
+  if (metadata.annotations?.[addressesAnnotation] !== "one") return serving;
+  const kept = serving.find((address) => status?.loadBalancer?.ingress?.some(({ ip }) => ip === address));
+  return kept === undefined ? serving.slice(0, 1) : [kept];
+}
+
+function addressesProblem(ingress: Observed<Ingress>): IngressFinding[] {
+  const value = ingress.metadata.annotations?.[addressesAnnotation] ?? "all";
+  if (value === "one" || value === "all") return [];
+  const message = `the annotation ${addressesAnnotation} is ${JSON.stringify(value)}, so all addresses are listed: use "one" or "all"`;
+  return [{ ingress, type: "Warning", reason: "AnnotationIgnored", message }];
+}
+
+/** Says in each Ingress where it is served, and in its events what is not as it asks. */
+export class IngressStatuses {
+  readonly #context: Pick<ControlContext, "client" | "clock">;
+  readonly #events: EventRecorder;
+  readonly #findings = new SettledFindings();
+  /** By uid: whose addresses came from here. */
+  readonly #told = new Set<string>();
+
+  constructor(context: Pick<ControlContext, "client" | "clock">, events: EventRecorder) {
+    this.#context = context;
+    this.#events = events;
+  }
+
+  /** Resolves to when it wants to look again. Rejects when a status cannot be written. */
+  async tell(
+    { served, findings }: IngressRoutes,
+    all: readonly Observed<Ingress>[],
+    { addresses, portProblems }: { readonly addresses: readonly string[]; readonly portProblems: readonly string[] },
+  ): Promise<number | undefined> {
+    const ofPorts = served.flatMap((ingress) =>
+      portProblems.map((message): IngressFinding => ({ ingress, type: "Warning", reason: "PortTaken", message })),
+    );
+    const wrong = [...findings, ...ofPorts, ...served.flatMap(addressesProblem)];
+    const { ready, againAfterMs } = this.#findings.settled(wrong, this.#context.clock.monotonicMs());
+    for (const { ingress, type, reason, message } of ready) this.#events.report(ingress, type, reason, message);
+    const uids = new Set(served.map(({ metadata }) => metadata.uid));
+    for (const ingress of served) {
+      this.#told.add(ingress.metadata.uid);
+      await this.#write(ingress, listedAddresses(ingress, addresses));
+    }
+    for (const ingress of all)
+      if (this.#told.has(ingress.metadata.uid) && !uids.has(ingress.metadata.uid)) await this.#write(ingress, []);
+    for (const uid of this.#told) if (!uids.has(uid)) this.#told.delete(uid);
+    return againAfterMs;
+  }
+
+  async #write(ingress: Observed<Ingress>, addresses: readonly string[]): Promise<void> {
+    const loadBalancer = addresses.length === 0 ? {} : { ingress: addresses.map((ip) => ({ ip })) };
+    if (same(ingress.status?.loadBalancer ?? {}, loadBalancer)) return;
+    const changed = { ...editable(ingress), status: { loadBalancer } };
+    await this.#context.client.updateStatus(ingressKind, changed).catch((error: unknown) => {
+      if (!isNotFound(error)) throw error;
+    });
+  }
+}

@@ -1,0 +1,56 @@
+import type { Client } from "../../client/client.ts";
+import { type Secret, secretKind } from "../../kinds/core/secret.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
+
+export interface SecretPlace {
+  readonly namespace: string;
+  readonly name: string;
+}
+
+const merge = "application/merge-patch+json";
+
+export async function readSecret(client: Client, place: SecretPlace): Promise<Observed<Secret> | undefined> {
+  return client.get(secretKind, place).catch((error: unknown) => {
+    if (isNotFound(error)) return undefined;
+    throw error;
+  });
+}
+
+/** Merges values into a Secret's data; null removes a key. Creates the Secret if it does not exist. */
+export async function keepInSecret(
+  client: Client,
+  place: SecretPlace,
+  texts: Readonly<Record<string, string | null>>,
+  more: Pick<Secret, "type"> & { readonly labels?: Readonly<Record<string, string>> } = {},
+): Promise<Observed<Secret>> {
+  const { type, labels } = more;
+  const data = Object.fromEntries(
+    Object.entries(texts).map(([key, text]) => [key, text === null ? null : Buffer.from(text).toString("base64")]),
+  );
+  const labelled = labels ? { labels: { ...labels } } : {};
+  for (;;) {
+    try {
+      return await client.patch(secretKind, place, merge, { metadata: labelled, data });
+    } catch (error) {
+      if (!isNotFound(error)) throw error;
+    }
+    const present = Object.fromEntries(
+      Object.entries(data).flatMap(([key, text]) => (text === null ? [] : [[key, text]])),
+    );
+    try {
+      return await client.create(secretKind, {
+        metadata: { ...place, ...labelled },
+        ...(type ? { type } : {}),
+        data: present,
+      });
+    } catch (error) {
+      if (!isAlreadyExists(error)) throw error;
+    }
+  }
+}
+
+export function textIn(secret: Observed<Secret> | undefined, key: string): string | undefined {
+  const text = secret?.data?.[key];
+  return text === undefined ? undefined : Buffer.from(text, "base64").toString();
+}

@@ -1,0 +1,146 @@
+import type { Node } from "../../kinds/core/node.ts";
+import { hostPortTaken, matchesNodeSelection, tolerates } from "../../kinds/core/pod/node_fit.ts";
+import type { NodeSelectorTerm } from "../../kinds/core/pod/node_selector.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+import type { ObservedPod } from "../pod_state.ts";
+import type { NodeView } from "./node_view.ts";
+import type { ClusterChange, Misfit, SchedulerPlugin } from "./plugin.ts";
+import { podRequests } from "./requests.ts";
+
+type NodeFacts = Observed<Node>;
+
+const unschedulableTaint = { key: "node.kubernetes.io/unschedulable", effect: "NoSchedule" };
+
+/** Creates a filter that depends only on the node, not on the pods that run there. */
+function aboutNode(
+  name: string,
+  reason: string,
+  suits: (pod: ObservedPod, node: NodeFacts) => boolean,
+): SchedulerPlugin {
+  const misfit: Misfit = { reasons: [reason], resolvable: false };
+  return {
+    name,
+    prepare:
+      (pod) =>
+      ({ node }) =>
+        suits(pod, node) ? undefined : misfit,
+    mayHelp: (pod, { what, now, before }) =>
+      what === "node" && now !== undefined && suits(pod, now) && (before === undefined || !suits(pod, before)),
+  };
+}
+
+export function toleratesTaints({ spec }: ObservedPod, node: NodeFacts): boolean {
+  const tolerations = spec.tolerations ?? [];
+  return (node.spec.taints ?? []).every(
+    (taint) => taint.effect === "PreferNoSchedule" || tolerates(tolerations, taint),
+  );
+}
+
+/** Nodes that the pod names, where it may run on named ones only, as a DaemonSet's pod does. */
+function namedNodes({ spec }: ObservedPod): ReadonlySet<string> | undefined {
+  const terms = spec.affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution?.nodeSelectorTerms ?? [];
+  const names = new Set<string>();
+  for (const term of terms) {
+    const named = namesOf(term);
+    if (named === undefined) return undefined;
+    for (const name of named) names.add(name);
+  }
+  return terms.length === 0 ? undefined : names;
+}
+
+function namesOf({ matchFields = [] }: DeepReadonly<NodeSelectorTerm>): readonly string[] | undefined {
+  const [first, ...others] = matchFields
+    .filter(({ key, operator }) => key === "metadata.name" && operator === "In")
+    .map(({ values = [] }) => values);
+  return first?.filter((name) => others.every((names) => names.includes(name)));
+}
+
+/** Asked before all others: of nodes that the pod does not name nothing else is said. */
+const nodeNames: SchedulerPlugin = {
+  name: "NodeAffinity",
+  prepare(pod) {
+    const names = namedNodes(pod);
+    const misfit: Misfit = { reasons: ["node(s) didn't satisfy plugin(s) [NodeAffinity]"], resolvable: false };
+    return names && (({ node }) => (names.has(node.metadata.name) ? undefined : misfit));
+  },
+  mayHelp: (_, { what, before }) => what === "node" && before === undefined,
+};
+
+const nodePorts: SchedulerPlugin = {
+  name: "NodePorts",
+  prepare(pod) {
+    if (!hasPorts(pod)) return undefined;
+    const misfit: Misfit = {
+      reasons: ["node(s) didn't have free ports for the requested pod ports"],
+      resolvable: true,
+    };
+    return ({ pods }) => (portsTaken(pod, pods) ? misfit : undefined);
+  },
+  mayHelp: (pod, change) =>
+    change.what === "node"
+      ? change.before === undefined
+      : change.before !== undefined &&
+        portsTaken(pod, [change.before]) &&
+        !portsTaken(pod, change.now ? [change.now] : []),
+};
+
+function hasPorts({ spec }: ObservedPod): boolean {
+  return [...spec.containers, ...(spec.initContainers ?? [])].some(({ ports = [] }) => ports.length > 0);
+}
+
+function portsTaken({ spec }: ObservedPod, others: readonly ObservedPod[]): boolean {
+  return hostPortTaken(
+    spec,
+    others.map((other) => other.spec),
+  );
+}
+
+const nodeResources: SchedulerPlugin = {
+  name: "NodeResourcesFit",
+  prepare: (pod) => (view) => insufficient(pod, view),
+  mayHelp(pod, change) {
+    if (change.what === "node") return change.now !== undefined && hasMore(change);
+    const { before, now } = change;
+    if (before === undefined) return false;
+    if (now === undefined) return true;
+    const [had, has] = [podRequests(before), podRequests(now)];
+    return [...podRequests(pod).keys()].some((name) => (has.get(name) ?? 0) < (had.get(name) ?? 0));
+  },
+};
+
+function hasMore({ before, now }: Extract<ClusterChange, { what: "node" }>): boolean {
+  const had = before?.status.allocatable ?? {};
+  return Object.entries(now?.status.allocatable ?? {}).some(([name, amount]) => had[name] !== amount);
+}
+
+function insufficient(pod: ObservedPod, view: NodeView): Misfit | undefined {
+  const reasons: string[] = [];
+  const podsAllowed = view.allocatable.get("pods");
+  if (podsAllowed !== undefined && view.pods.length + 1 > podsAllowed) reasons.push("Too many pods");
+  let resolvable = true;
+  for (const [name, amount] of podRequests(pod)) {
+    const allocatable = view.allocatable.get(name) ?? 0;
+    if (amount === 0 || amount <= allocatable - (view.requested.get(name) ?? 0)) continue;
+    reasons.push(`Insufficient ${name}`);
+    if (amount > allocatable) resolvable = false;
+  }
+  return reasons.length > 0 ? { reasons, resolvable } : undefined;
+}
+
+/** Rules about a node and what it has to give, in Kubernetes' order: the first that is broken is named. */
+export const nodeRules: readonly SchedulerPlugin[] = [
+  nodeNames,
+  aboutNode(
+    "NodeUnschedulable",
+    "node(s) were unschedulable",
+    ({ spec }, node) => !node.spec.unschedulable || tolerates(spec.tolerations ?? [], unschedulableTaint),
+  ),
+  // Not which taint: who made the pod need not be allowed to read nodes.
+  aboutNode("TaintToleration", "node(s) had untolerated taint(s)", toleratesTaints),
+  aboutNode("NodeAffinity", "node(s) didn't match Pod's node affinity/selector", (pod, node) =>
+    matchesNodeSelection(pod.spec, node),
+  ),
+  nodePorts,
+  nodeResources,
+];

@@ -1,0 +1,19 @@
+import { type LabelRequirements, matchesLabels, requirementsOf } from "../../kinds/meta/label_selector.ts";
+import type { LabelSelector } from "../../kinds/meta/meta.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+
+type Labels = Readonly<Record<string, string>> | undefined;
+
+/** Caches parsed selectors, because every selector is tested against every pod for each new pod. */
+const known = new WeakMap<DeepReadonly<LabelSelector>, LabelRequirements>();
+
+/** As `matchesSelector`, for a selector of an observed object. */
+export function selects(selector: DeepReadonly<LabelSelector> | undefined, labels: Labels): boolean {
+  if (selector === undefined) return false;
+  let requirements = known.get(selector);
+  if (requirements === undefined) {
+    requirements = requirementsOf(selector) ?? [];
+    known.set(selector, requirements);
+  }
+  return matchesLabels(requirements, labels);
+}

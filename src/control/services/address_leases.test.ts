@@ -1,0 +1,84 @@
+import { expect, test } from "bun:test";
+import { addressPostOf } from "../../kinds/coordination/address_lease.ts";
+import { leaseKind } from "../../kinds/coordination/lease.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import { serviceKind } from "../../kinds/core/service.ts";
+import { simulate } from "../../sim/simulation.ts";
+import { testCluster } from "../cluster.test_support.ts";
+import { type PostsView, planPosts, runAddressPosts } from "./address_leases.ts";
+import { AddressPool } from "./load_balancer_pool.ts";
+
+const anywhere = (...addresses: string[]) => new Map(addresses.map((address) => [address, undefined]));
+const on = (names: string, ...networks: string[]) =>
+  [...names].map((name) => ({ name, networks: networks.length === 0 ? undefined : networks }));
+const plan = (view: Partial<PostsView>) =>
+  planPosts({ addresses: new Map(), nodes: on("abc"), present: [], ...view }).map(
+    ({ address, holder, standby }) => `${address} ${holder} ${standby ?? "-"}`,
+  );
+
+test("addresses are spread over the nodes, and stay where they are", () => {
+  expect(plan({ addresses: anywhere("1", "2", "3") })).toEqual(["1 a b", "2 b c", "3 c a"]);
+  const present = [{ address: "1", holder: "c", standby: "a" }];
+  expect(plan({ addresses: anywhere("1"), present })).toEqual(["1 c a"]);
+  expect(plan({ addresses: anywhere("1"), present, nodes: on("ab") })).toEqual(["1 a b"]);
+  expect(plan({ addresses: anywhere("1"), present, nodes: on("b") })).toEqual(["1 b -"]);
+  expect(plan({ addresses: anywhere("1"), present, nodes: [] })).toEqual([]);
+});
+
+test("an address is held on its own network, if any node is on that", () => {
+  const nodes = [...on("a", "198.51.100.0/24"), ...on("b", "192.0.2.0/24", "10.0.0.0/8")];
+  const addresses = anywhere("192.0.2.100", "203.0.113.1");
+  expect(plan({ addresses, nodes })).toEqual(["192.0.2.100 b -", "203.0.113.1 a b"]);
+  // Who has not said where it is may be there.
+  expect(plan({ addresses: anywhere("192.0.2.100"), nodes: [...nodes, ...on("c")] })).toEqual(["192.0.2.100 b c"]);
+});
+
+test("with externalTrafficPolicy Local an address is where a pod is", () => {
+  const present = [{ address: "1", holder: "a", standby: "b" }];
+  const at = (...nodes: string[]) => plan({ addresses: new Map([["1", new Set(nodes)]]), present });
+  expect([at("b", "c"), at("c"), at()]).toEqual([["1 b c"], ["1 c -"], ["1 a b"]]);
+});
+
+test("a lost node's addresses go to its stand-by; a Service's end takes the Lease away", () =>
+  simulate(1, async (sim) => {
+    const cluster = testCluster(sim);
+    const away = new Set<string>();
+    const isServerReachable = (name: string) => !away.has(name);
+    const pool = AddressPool.parse(["192.0.2.100"]);
+    cluster.run((context, signal) => runAddressPosts({ ...context, pool, isServerReachable }, signal));
+    const { client, clock } = cluster;
+    for (const name of ["a", "b"]) await client.create(nodeKind, { metadata: { name } });
+    const metadata = { namespace: "default", name: "web" };
+    const service = await client.create(serviceKind, {
+      metadata,
+      spec: { type: "LoadBalancer", ports: [{ port: 80 }] },
+    });
+    const status = { loadBalancer: { ingress: [{ ip: "192.0.2.100" }] } };
+    await client.patch(
+      serviceKind,
+      service.metadata,
+      "application/merge-patch+json",
+      { status },
+      { subresource: "status" },
+    );
+    const posts = async () => {
+      const { items } = await client.list(leaseKind);
+      return items.map((lease) => `${addressPostOf(lease)?.holder} ${lease.spec.leaseTransitions}`).join();
+    };
+    await clock.advance(1000);
+    expect(await posts()).toBe("a 0");
+    away.add("a");
+    await clock.advance(1000);
+    away.delete("a");
+    await clock.advance(5000);
+    expect(await posts()).toBe("a 0");
+    away.add("a");
+    await clock.advance(3000);
+    expect(await posts()).toBe("b 1");
+    away.delete("a");
+    await clock.advance(5000);
+    expect(await posts()).toBe("b 1");
+    await client.delete(serviceKind, metadata);
+    await clock.advance(1000);
+    expect(await posts()).toBe("");
+  }));

@@ -1,0 +1,156 @@
+import { type ControllerOptions, runController } from "../../client/controller.ts";
+import { Informer } from "../../client/informer.ts";
+import { rfc3339Micro } from "../../env/clock.ts";
+import {
+  type AddressPost,
+  addressLabel,
+  addressPostOf,
+  postNamespace,
+  setAddressPost,
+} from "../../kinds/coordination/address_lease.ts";
+import { type Lease, leaseKind } from "../../kinds/coordination/lease.ts";
+import { machineReportOf } from "../../kinds/core/host_report.ts";
+import type { Node } from "../../kinds/core/node.ts";
+import { editable, type Observed } from "../../kinds/kind.ts";
+import { isAlreadyExists, isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
+import { isStrictSubnet, parseCidr } from "../../lib/ip.ts";
+import { type ControlContext, eventRecorder } from "../context.ts";
+import { same } from "../same.ts";
+import { addressesOf, isOurs } from "./load_balancer_plan.ts";
+import type { AddressPool } from "./load_balancer_pool.ts";
+import { watchLoadBalancers } from "./load_balancer_watch.ts";
+
+export interface PostsView {
+  /** The addresses assigned to Services, each with the nodes that may announce it; undefined means any node. */
+  readonly addresses: ReadonlyMap<string, ReadonlySet<string> | undefined>;
+  /** Nodes that are heard of, sorted by name, and the networks that they are on; undefined: they have not said yet. */
+  readonly nodes: readonly { readonly name: string; readonly networks: readonly string[] | undefined }[];
+  readonly present: readonly AddressPost[];
+}
+
+/**
+ * Who holds each address: whoever does, for as long as it may; else its stand-by; else the node with the fewest. None where nobody is there. An address
+ * whose Services have pods on no node at all stays where it is: callers are refused, not left without an answer.
+ */
+export function planPosts({ addresses, nodes, present }: PostsView): AddressPost[] {
+  const before = new Map(present.map((post) => [post.address, post]));
+  const load = new Map<string, number>();
+  const posts: AddressPost[] = [];
+  for (const address of [...addresses.keys()].sort()) {
+    const wanted = addresses.get(address);
+    const onNetwork = nodes.filter(({ networks }) => networks?.some((network) => isWithin(address, network)) ?? true);
+    // Of an address that is on none of them routers know where it is.
+    const reached = (onNetwork.length > 0 ? onNetwork : nodes).map(({ name }) => name);
+    const near = reached.filter((node) => wanted?.has(node) ?? true);
+    const able = near.length > 0 ? near : reached;
+    const choose = (others: readonly string[], ...preferred: (string | undefined)[]) =>
+      preferred.find((node) => node !== undefined && others.includes(node)) ??
+      [...others].sort((a, b) => (load.get(a) ?? 0) - (load.get(b) ?? 0) || (a < b ? -1 : 1))[0];
+    const old = before.get(address);
+    const holder = choose(able, old?.holder, old?.standby);
+    if (holder === undefined) continue;
+    load.set(holder, (load.get(holder) ?? 0) + 1);
+    const others = able.filter((node) => node !== holder);
+    posts.push({ address, holder, standby: choose(others, old?.standby) });
+  }
+  return posts;
+}
+
+function isWithin(address: string, cidr: string): boolean {
+  const [host, network] = [parseCidr(`${address}/32`), parseCidr(cidr)];
+  return host !== undefined && network !== undefined && isStrictSubnet(host, network);
+}
+
+const askForServersEveryMs = 500;
+/** A server that restarts is back sooner, and its stand-by does not wait for us. */
+const lostMs = 2000;
+
+/** Keeps the Leases that say which node answers for which address of the pool. */
+export async function runAddressPosts(
+  context: ControlContext & {
+    /** Absent: what there was of one is tidied away. */
+    readonly pool: AddressPool | undefined;
+    /** See node_lifecycle.ts. */
+    readonly isServerReachable?: ((nodeName: string) => boolean | undefined) | undefined;
+  },
+  signal: AbortSignal,
+): Promise<void> {
+  const { client, clock, pool, isServerReachable = () => undefined } = context;
+  const { services, nodes, endpointNodes, synced, queue, look } = watchLoadBalancers(context);
+  const leases = new Informer(leaseKind, {
+    ...context,
+    select: { namespace: postNamespace, labelSelector: addressLabel },
+  });
+  const events = eventRecorder(context, "load-balancer");
+  leases.on({ add: look, update: look, delete: look });
+
+  const heardMs = new Map<string, number>();
+  const isThere = ({ metadata: { name }, status }: Observed<Node>): boolean => {
+    const nowMs = clock.monotonicMs();
+    const isReady = status.conditions?.some((one) => one.type === "Ready" && one.status === "True") === true;
+    if (isServerReachable(name) ?? isReady) heardMs.set(name, nowMs);
+    // Who has just begun to lead has not heard from everybody yet.
+    else if (!heardMs.has(name)) heardMs.set(name, nowMs);
+    return nowMs - (heardMs.get(name) ?? 0) < lostMs;
+  };
+
+  const addresses = () => {
+    const found = new Map<string, ReadonlySet<string> | undefined>();
+    for (const service of services.list())
+      for (const address of isOurs(service) ? addressesOf(service) : []) {
+        if (!pool?.has(address)) continue;
+        const near = service.spec.externalTrafficPolicy === "Local" ? endpointNodes.of(service) : undefined;
+        const other = found.get(address);
+        found.set(address, near && other ? new Set([...near].filter((node) => other.has(node))) : (near ?? other));
+      }
+    return found;
+  };
+
+  const reconcile: ControllerOptions["reconcile"] = async () => {
+    const present = leases.list();
+    const wanted = addresses();
+    if (wanted.size === 0 && present.length === 0) return undefined;
+    const there = nodes.list().filter(isThere);
+    const posts = planPosts({
+      addresses: wanted,
+      nodes: there
+        .map((node) => ({ name: node.metadata.name, networks: machineReportOf(node)?.networks }))
+        .sort((a, b) => (a.name < b.name ? -1 : 1)),
+      present: present.flatMap((lease) => addressPostOf(lease) ?? []),
+    });
+    for (const post of posts) {
+      const lease = present.find(({ metadata }) => metadata.labels?.[addressLabel] === post.address);
+      const before = lease && addressPostOf(lease);
+      if (lease !== undefined && same(before, post)) continue;
+      const copy: Lease = lease === undefined ? {} : editable(lease);
+      setAddressPost(copy, post);
+      if (before?.holder !== post.holder) {
+        const leaseTransitions = (lease?.spec.leaseTransitions ?? -1) + 1;
+        copy.spec = { ...copy.spec, acquireTime: rfc3339Micro(clock.now()), leaseTransitions };
+      }
+      await unlessOutrun(lease === undefined ? client.create(leaseKind, copy) : client.update(leaseKind, copy));
+      if (before?.holder === post.holder) continue;
+      const holders = services
+        .list()
+        .filter((service) => isOurs(service) && addressesOf(service).includes(post.address));
+      for (const service of holders)
+        events.report(service, "Normal", "nodeAssigned", `announcing ${post.address} from node "${post.holder}"`);
+    }
+    for (const { metadata } of present)
+      if (!wanted.has(metadata.labels?.[addressLabel] ?? ""))
+        await unlessOutrun(client.delete(leaseKind, metadata, { preconditions: { uid: metadata.uid } }));
+    return nodes.list().length > 1 ? { requeueAfterMs: askForServersEveryMs } : undefined;
+  };
+
+  const controller = { ...context, name: "address-posts", queue, synced: [...synced, leases.synced], reconcile };
+  await Promise.all([leases.run(signal), runController(controller, signal)]);
+}
+
+/** The cache is behind: its event will call again. */
+async function unlessOutrun(written: Promise<unknown>): Promise<void> {
+  try {
+    await written;
+  } catch (error) {
+    if (!isAlreadyExists(error) && !isConflict(error) && !isNotFound(error)) throw error;
+  }
+}

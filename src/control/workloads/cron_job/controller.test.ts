@@ -1,0 +1,193 @@
+import { describe, expect, test } from "bun:test";
+import { type CronJobSpec, cronJobKind } from "../../../kinds/batch/cron_job.ts";
+import { jobKind } from "../../../kinds/batch/job.ts";
+import { eventKind } from "../../../kinds/core/event.ts";
+import { editable } from "../../../kinds/kind.ts";
+import { simulate } from "../../../sim/simulation.ts";
+import { type TestCluster, testCluster, unsteadyLeader } from "../../cluster.test_support.ts";
+import { isFinished } from "../job/conditions.ts";
+import { runCronJobController } from "./controller.ts";
+
+const name = { namespace: "default", name: "nightly" };
+const minuteMs = 60_000;
+const startMs = Date.UTC(2026, 0, 1);
+
+const cronJobOf = (spec: Partial<CronJobSpec> = {}) => ({
+  metadata: name,
+  spec: {
+    schedule: "* * * * *",
+    concurrencyPolicy: "Allow",
+    successfulJobsHistoryLimit: 3,
+    failedJobsHistoryLimit: 1,
+    jobTemplate: { metadata: { labels: { team: "a" } }, spec: { template: {} } },
+    ...spec,
+  },
+});
+
+/** Plays the Job controller: each Job ends so long after its creation; undefined: never. */
+function playJobs({ client, informers, clock }: TestCluster, lastsMs: number | undefined, end = "Complete"): void {
+  informers.of(jobKind).on({
+    add(job) {
+      if (lastsMs === undefined || isFinished(job)) return;
+      clock.schedule(lastsMs, () => {
+        const copy = editable(job);
+        const now = new Date(clock.now()).toISOString().replace(".000Z", "Z");
+        const conditions = [end === "Complete" ? "SuccessCriteriaMet" : "FailureTarget", end].map((type) => ({
+          type,
+          status: "True",
+          lastTransitionTime: now,
+        }));
+        copy.status = {
+          startTime: job.metadata.creationTimestamp,
+          ...(end === "Complete" ? { completionTime: now } : {}),
+          conditions,
+        };
+        // One that was replaced is gone.
+        client.updateStatus(jobKind, copy).catch(() => {});
+      });
+    },
+  });
+}
+
+const jobNames = ({ api }: TestCluster) => api.stored(jobKind).map(({ metadata }) => metadata.name);
+const reasons = ({ api }: TestCluster) => new Set(api.stored(eventKind).map(({ reason }) => reason));
+const nameAt = (minute: number) => `nightly-${startMs / minuteMs + minute}`;
+
+async function withCronJob(
+  spec: Partial<CronJobSpec>,
+  lastsMs: number | undefined,
+  check: (cluster: TestCluster) => Promise<void>,
+  end?: string,
+) {
+  await simulate(1, async (sim) => {
+    const cluster = testCluster(sim);
+    playJobs(cluster, lastsMs, end);
+    await cluster.client.create(cronJobKind, cronJobOf(spec));
+    cluster.run(runCronJobController);
+    await check(cluster);
+  });
+}
+
+describe("a CronJob", () => {
+  test("starts a Job at each full minute, named after it, and keeps the last three", async () => {
+    await withCronJob({}, 5000, async (cluster) => {
+      await cluster.clock.advance(5 * minuteMs + 10_000);
+      expect(jobNames(cluster)).toEqual([nameAt(3), nameAt(4), nameAt(5)]);
+      const [job] = cluster.api.stored(jobKind);
+      expect(job?.metadata).toMatchObject({
+        labels: { team: "a" },
+        annotations: { "batch.kubernetes.io/cronjob-scheduled-timestamp": "2026-01-01T00:03:00Z" },
+        ownerReferences: [{ kind: "CronJob", name: "nightly", controller: true }],
+      });
+      expect(cluster.api.stored(cronJobKind)[0]?.status).toEqual({
+        lastScheduleTime: "2026-01-01T00:05:00Z",
+        lastSuccessfulTime: "2026-01-01T00:05:05Z",
+      });
+      expect(reasons(cluster)).toEqual(new Set(["SuccessfulCreate", "SawCompletedJob", "SuccessfulDelete"]));
+    });
+  });
+
+  test("keeps one that failed", async () => {
+    const check = async (cluster: TestCluster) => {
+      await cluster.clock.advance(3 * minuteMs + 10_000);
+      expect(jobNames(cluster)).toEqual([nameAt(3)]);
+    };
+    await withCronJob({}, 5000, check, "Failed");
+  });
+
+  const policies: [policy: string, jobs: number[], active: number][] = [
+    ["Allow", [1, 2, 3], 3],
+    ["Forbid", [1], 1],
+    ["Replace", [3], 1],
+  ];
+  for (const [concurrencyPolicy, minutes, active] of policies)
+    test(`with ${concurrencyPolicy} has ${minutes.length} of three runs that do not end`, async () => {
+      await withCronJob({ concurrencyPolicy }, undefined, async (cluster) => {
+        await cluster.clock.advance(3 * minuteMs + 10_000);
+        expect(jobNames(cluster)).toEqual(minutes.map(nameAt));
+        expect(cluster.api.stored(cronJobKind)[0]?.status.active).toHaveLength(active);
+      });
+    });
+
+  test("with Forbid makes up for a missed run when the one before has ended", async () => {
+    await withCronJob({ concurrencyPolicy: "Forbid" }, 70_000, async (cluster) => {
+      await cluster.clock.advance(2 * minuteMs + 20_000);
+      expect(jobNames(cluster)).toEqual([nameAt(1), nameAt(2)]);
+    });
+  });
+
+  test("runs once for all that was missed, and says that it was much", async () => {
+    await simulate(1, async (sim) => {
+      const cluster = testCluster(sim);
+      await cluster.client.create(cronJobKind, cronJobOf());
+      await cluster.clock.advance(500 * minuteMs + 1000);
+      cluster.run(runCronJobController);
+      await cluster.clock.advance(1000);
+      expect(jobNames(cluster)).toEqual([nameAt(500)]);
+      expect(reasons(cluster)).toEqual(new Set(["TooManyMissedTimes", "SuccessfulCreate"]));
+    });
+  });
+
+  test("does not make up for what its deadline for starting forbids", async () => {
+    await simulate(1, async (sim) => {
+      const cluster = testCluster(sim);
+      const spec = { schedule: "0 * * * *", startingDeadlineSeconds: 30 };
+      await cluster.client.create(cronJobKind, cronJobOf(spec));
+      await cluster.clock.advance(61 * minuteMs);
+      cluster.run(runCronJobController);
+      await cluster.clock.advance(30 * minuteMs);
+      expect(jobNames(cluster)).toEqual([]);
+      await cluster.clock.advance(30 * minuteMs);
+      expect(jobNames(cluster)).toEqual([nameAt(120)]);
+    });
+  });
+
+  test("runs by the clock of its time zone, and soon after the machine's clock was put right", async () => {
+    await withCronJob({ schedule: "0 2 * * *", timeZone: "Asia/Tokyo" }, 5000, async (cluster) => {
+      cluster.clock.jumpWallClock(17 * 60 * minuteMs);
+      await cluster.clock.advance(2 * minuteMs);
+      const annotations = cluster.api.stored(jobKind).map(({ metadata }) => metadata.annotations);
+      expect(annotations).toEqual([{ "batch.kubernetes.io/cronjob-scheduled-timestamp": "2026-01-02T02:00:00+09:00" }]);
+    });
+  });
+
+  test("whose time never comes says so, and a suspended one rests", async () => {
+    await withCronJob({ schedule: "0 0 31 2 *" }, 5000, async (cluster) => {
+      await cluster.clock.advance(5 * minuteMs);
+      expect(cluster.api.stored(eventKind).map(({ message }) => message)).toEqual([
+        "invalid schedule: 0 0 31 2 * : time difference between two schedules is less than 1 second",
+      ]);
+    });
+    await withCronJob({ suspend: true }, 5000, async (cluster) => {
+      await cluster.clock.advance(5 * minuteMs);
+      expect(jobNames(cluster)).toEqual([]);
+    });
+  });
+});
+
+test("with lost requests, lost answers and changing leaders every minute has one run", async () => {
+  for (let seed = 1; seed <= 5; seed++) {
+    await simulate(seed, async (sim) => {
+      const cluster = testCluster(sim);
+      const { api, clock } = cluster;
+      playJobs(cluster, 20_000);
+      cluster.informers.start(sim.signal);
+      await cluster.client.create(cronJobKind, cronJobOf());
+      const made = new Map<string, string>();
+      api.afterCommit = () => {
+        for (const { metadata } of api.stored(jobKind)) made.set(metadata.uid, metadata.name);
+      };
+      const lead = () => {
+        const resign = unsteadyLeader(cluster, runCronJobController);
+        clock.schedule(sim.random.between(1000, 50_000), () => {
+          resign();
+          if (!sim.signal.aborted) lead();
+        });
+      };
+      lead();
+      await clock.advance(15 * minuteMs + 30_000);
+      const names = Array.from({ length: 15 }, (_, minute) => nameAt(minute + 1));
+      expect({ seed, names: [...made.values()] }).toEqual({ seed, names });
+    });
+  }
+}, 60_000);

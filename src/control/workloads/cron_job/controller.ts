@@ -1,0 +1,115 @@
+import { type ControllerOptions, runController } from "../../../client/controller.ts";
+import { keyOf, splitKey } from "../../../client/object.ts";
+import { WorkQueue } from "../../../client/workqueue.ts";
+import { describeError } from "../../../env/log.ts";
+import { type CronJob, cronJobKind } from "../../../kinds/batch/cron_job.ts";
+import { type Job, jobKind } from "../../../kinds/batch/job.ts";
+import { editable, type Observed } from "../../../kinds/kind.ts";
+import { isAlreadyExists, isNamespaceTerminating, isNotFound } from "../../../kinds/meta/status_error.ts";
+import { type ControlContext, eventRecorder } from "../../context.ts";
+import { byControllerUid, controllerOf, controllerUids } from "../../ownership.ts";
+import { same } from "../../same.ts";
+import { planCronJob, withStarted } from "./plan.ts";
+
+/** Starts Jobs on schedule, and deletes old ones. The decisions are in plan.ts. */
+export function runCronJobController(context: ControlContext, signal: AbortSignal): Promise<void> {
+  const { client, informers, clock } = context;
+  const cronJobs = informers.of(cronJobKind);
+  const jobs = informers.of(jobKind);
+  jobs.addIndex(byControllerUid, controllerUids);
+  const events = eventRecorder(context, "cronjob-controller");
+  const queue = new WorkQueue(clock);
+
+  const enqueue = (cronJob: Observed<CronJob>) => queue.add(keyOf(cronJob));
+  cronJobs.on({ add: enqueue, update: enqueue });
+  const enqueueOwner = (job: Observed<Job>) => {
+    const owner = controllerOf(job);
+    if (owner?.kind === "CronJob") queue.add(`${job.metadata.namespace}/${owner.name}`);
+  };
+  jobs.on({ add: enqueueOwner, update: enqueueOwner, delete: enqueueOwner });
+
+  const reconcile: ControllerOptions["reconcile"] = async (key) => {
+    const { namespace, name } = splitKey(key);
+    const cached = cronJobs.get(namespace, name);
+    if (cached === undefined) return;
+    const owned = jobs.byIndex(byControllerUid, cached.metadata.uid);
+    const cronJob = await client.get(cronJobKind, { namespace, name });
+    if (cronJob.metadata.uid !== cached.metadata.uid) return;
+    const plan = planCronJob({
+      cronJob,
+      jobs: [...owned, ...(await notCached(cronJob, owned))],
+      nowMs: clock.now(),
+      timeZone: clock.timeZone ?? "UTC",
+    });
+    for (const { type, reason, message } of plan.events) events.report(cronJob, type, reason, message);
+    const removed = new Set<string | undefined>();
+    for (const job of plan.remove) {
+      await remove(cronJob, job);
+      removed.add(job.metadata.uid);
+    }
+    const { active: before = [], ...rest } = plan.status;
+    const active = before.filter(({ uid }) => !removed.has(uid));
+    let status = active.length > 0 ? { ...rest, active } : rest;
+    if (plan.start !== undefined) {
+      const started = await start(cronJob, plan.start.job);
+      if (started !== undefined) status = withStarted(status, started, plan.start.atMs);
+    }
+    if (!same(status, cronJob.status)) {
+      const copy = editable(cronJob);
+      copy.status = status;
+      await client.updateStatus(cronJobKind, copy);
+    }
+    return { requeueAfterMs: plan.requeueAfterMs };
+  };
+
+  /** Active ones that the cache does not show (yet). */
+  const notCached = async ({ status }: Observed<CronJob>, cached: readonly Observed<Job>[]) => {
+    const found: Observed<Job>[] = [];
+    for (const { namespace, name = "", uid } of status.active ?? []) {
+      if (cached.some(({ metadata }) => metadata.uid === uid)) continue;
+      try {
+        found.push(await client.get(jobKind, { namespace, name }));
+      } catch (error) {
+        if (!isNotFound(error)) throw error;
+      }
+    }
+    return found;
+  };
+
+  const remove = async (cronJob: Observed<CronJob>, { metadata }: Observed<Job>) => {
+    try {
+      await client.delete(jobKind, metadata, {
+        propagationPolicy: "Background",
+        preconditions: { uid: metadata.uid },
+      });
+    } catch (error) {
+      if (isNotFound(error)) return;
+      events.report(cronJob, "Warning", "FailedDelete", `Deleted job: ${describeError(error)}`);
+      throw error;
+    }
+    events.report(cronJob, "Normal", "SuccessfulDelete", `Deleted job ${metadata.name}`);
+  };
+
+  /** undefined: somebody else's Job has the name. */
+  const start = async (cronJob: Observed<CronJob>, job: Job): Promise<Observed<Job> | undefined> => {
+    try {
+      const created = await client.create(jobKind, job);
+      events.report(cronJob, "Normal", "SuccessfulCreate", `Created job ${created.metadata.name}`);
+      return created;
+    } catch (error) {
+      if (isAlreadyExists(error)) {
+        // Started before, and the status was not written then.
+        const { namespace, name = "" } = job.metadata ?? {};
+        const existing = await client.get(jobKind, { namespace, name });
+        if (controllerOf(existing)?.uid === cronJob.metadata.uid) return existing;
+      }
+      if (!isNamespaceTerminating(error))
+        events.report(cronJob, "Warning", "FailedCreate", `Error creating job: ${describeError(error)}`);
+      if (isAlreadyExists(error)) return undefined;
+      throw error;
+    }
+  };
+
+  const synced = [cronJobs.synced, jobs.synced];
+  return runController({ ...context, name: "cronjob-controller", queue, synced, workers: 5, reconcile }, signal);
+}

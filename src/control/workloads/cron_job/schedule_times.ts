@@ -1,0 +1,110 @@
+import type { CalendarSchedule, Schedule } from "../../../kinds/batch/cron_schedule.ts";
+
+const minuteMs = 60_000;
+const dayMs = 24 * 60 * minuteMs;
+
+/**
+ * The first scheduled time after `afterMs`, in milliseconds since the epoch. Returns undefined if there is none within
+ * five years, as for 31 February. As in robfig/cron, a time that daylight saving skips does not occur on that day, and
+ * a time that it repeats occurs twice.
+ */
+export function nextTime(times: Schedule["times"], afterMs: number, timeZone: string): number | undefined {
+  if ("everyMs" in times) return Math.floor(afterMs / 1000) * 1000 + times.everyMs;
+  const offsetAt = offsetsOf(timeZone);
+  const wallMs = afterMs + offsetAt(afterMs);
+  const lastYear = new Date(wallMs).getUTCFullYear() + 5;
+  // Put back at midnight, the clocks show the day before again.
+  for (let midnight = Math.floor(wallMs / dayMs) * dayMs - dayMs; ; midnight += dayMs) {
+    const date = new Date(midnight);
+    if (date.getUTCFullYear() > lastYear) return undefined;
+    const found = isDue(times, date) ? firstOn(times, midnight, afterMs, offsetAt) : undefined;
+    if (found !== undefined) return found;
+  }
+}
+
+/** The last time of the schedule that is after `afterMs` and not after `untilMs`, and whether there are more than 100 of them. */
+export function lastTime(
+  times: Schedule["times"],
+  afterMs: number,
+  untilMs: number,
+  timeZone: string,
+): { readonly atMs: number; readonly many: boolean } | undefined {
+  if ("everyMs" in times) {
+    const startMs = Math.floor(afterMs / 1000) * 1000;
+    const passed = Math.floor((untilMs - startMs) / times.everyMs);
+    return passed < 1 ? undefined : { atMs: startMs + passed * times.everyMs, many: passed > 100 };
+  }
+  const isPast = (atMs: number | undefined): atMs is number => atMs !== undefined && atMs <= untilMs;
+  let last: number | undefined;
+  let next = nextTime(times, afterMs, timeZone);
+  for (let seen = 0; isPast(next); seen++) {
+    if (seen === 100) return { atMs: latestBefore(times, untilMs, timeZone) ?? next, many: true };
+    last = next;
+    next = nextTime(times, next, timeZone);
+  }
+  return last === undefined ? undefined : { atMs: last, many: false };
+}
+
+/** Looks back over ever longer times until one is found, then forward from there. */
+function latestBefore(times: CalendarSchedule, untilMs: number, timeZone: string): number | undefined {
+  for (let backMs = minuteMs; backMs < 6 * 366 * dayMs; backMs *= 2) {
+    let last: number | undefined;
+    let next = nextTime(times, untilMs - backMs, timeZone);
+    while (next !== undefined && next <= untilMs) {
+      last = next;
+      next = nextTime(times, next, timeZone);
+    }
+    if (last !== undefined) return last;
+  }
+  return undefined;
+}
+
+function isDue({ days, months, weekdays, anyDay }: CalendarSchedule, date: Date): boolean {
+  if (!months.has(date.getUTCMonth() + 1)) return false;
+  const [day, weekday] = [days.has(date.getUTCDate()), weekdays.has(date.getUTCDay())];
+  return anyDay ? day && weekday : day || weekday;
+}
+
+/** `midnight`: of the wall clock, as if it showed UTC. */
+function firstOn(
+  { hours, minutes }: CalendarSchedule,
+  midnight: number,
+  afterMs: number,
+  offsetAt: (epochMs: number) => number,
+): number | undefined {
+  const found: number[] = [];
+  // Where it is put forward or back on that day, the clock has two offsets.
+  for (const offset of new Set([offsetAt(midnight - dayMs), offsetAt(midnight + 2 * dayMs)])) {
+    const first = minutesOf(hours, minutes).find((minute) => {
+      const atMs = midnight + minute * minuteMs - offset;
+      return atMs > afterMs && offsetAt(atMs) === offset;
+    });
+    if (first !== undefined) found.push(midnight + first * minuteMs - offset);
+  }
+  return found.length > 0 ? Math.min(...found) : undefined;
+}
+
+function minutesOf(hours: ReadonlySet<number>, minutes: ReadonlySet<number>): number[] {
+  return [...hours].flatMap((hour) => [...minutes].map((minute) => hour * 60 + minute)).sort((a, b) => a - b);
+}
+
+/** How far the zone's clocks are ahead of UTC. Milliseconds. */
+function offsetsOf(timeZone: string): (epochMs: number) => number {
+  if (timeZone === "UTC") return () => 0;
+  const format = new Intl.DateTimeFormat("en", { timeZone, timeZoneName: "longOffset" });
+  return (epochMs) => {
+    const name = format.formatToParts(epochMs).find(({ type }) => type === "timeZoneName")?.value ?? "";
+    const [, sign, hours = 0, minutes = 0, seconds = 0] = /([+-])(\d\d):(\d\d)(?::(\d\d))?/.exec(name) ?? [];
+    return (sign === "-" ? -1 : 1) * ((Number(hours) * 60 + Number(minutes)) * minuteMs + Number(seconds) * 1000);
+  };
+}
+
+/** "2026-07-01T02:00:00+02:00" */
+export function zonedTime(epochMs: number, timeZone: string): string {
+  const offsetMs = offsetsOf(timeZone)(epochMs);
+  const wall = new Date(epochMs + offsetMs).toISOString().slice(0, 19);
+  if (offsetMs === 0) return `${wall}Z`;
+  const minutes = Math.abs(offsetMs) / minuteMs;
+  const digits = (value: number) => String(Math.floor(value)).padStart(2, "0");
+  return `${wall}${offsetMs < 0 ? "-" : "+"}${digits(minutes / 60)}:${digits(minutes % 60)}`;
+}

@@ -1,0 +1,236 @@
+import { expect, test } from "bun:test";
+import { controllerRevisionKind } from "../../../kinds/apps/controller_revision.ts";
+import { type DaemonSet, daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
+import { eventKind } from "../../../kinds/core/event.ts";
+import { type Node, nodeKind } from "../../../kinds/core/node.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import { editable } from "../../../kinds/kind.ts";
+import { SeededRandom } from "../../../sim/random.ts";
+import { type Simulation, simulate } from "../../../sim/simulation.ts";
+import { daemonSetOf, disturb, type NodePlay, playNode, testCluster } from "../../cluster.test_support.ts";
+import { isPodActive, isPodReady } from "../../pod_state.ts";
+import { runDaemonSetController } from "./controller.ts";
+
+const agent = { namespace: "default", name: "agent" };
+
+async function cluster(sim: Simulation, nodeNames: readonly string[], play: Partial<NodePlay> = {}) {
+  const made = testCluster(sim);
+  playNode(made, { readyAfterMs: () => 1000, ...play });
+  made.run(runDaemonSetController);
+  const { client, informers, clock } = made;
+  const pods = informers.of(podKind);
+  const status = () => informers.of(daemonSetKind).get("default", "agent")?.status;
+  const addNode = (name: string, spec: Node["spec"] = {}) =>
+    client.create(nodeKind, { metadata: { name, labels: { "kubernetes.io/hostname": name } }, spec });
+  for (const name of nodeNames) await addNode(name);
+  return {
+    ...made,
+    pods,
+    status,
+    addNode,
+    places: () => pods.list().map(({ spec }) => `${spec.nodeName} ${spec.containers[0]?.image}`),
+    async change(edit: (spec: NonNullable<DaemonSet["spec"]>) => void) {
+      const copy = editable(await client.get(daemonSetKind, agent));
+      edit(copy.spec);
+      await client.update(daemonSetKind, copy);
+    },
+    async changeNode(name: string, edit: (node: Node) => void) {
+      const copy = editable(await client.get(nodeKind, { name }));
+      edit(copy);
+      await client.update(nodeKind, copy);
+    },
+    /** As `kubectl rollout status` decides. */
+    async rolledOut(limitMs = 120_000) {
+      const { generation } = (await client.get(daemonSetKind, agent)).metadata;
+      await clock.runUntil(
+        () => {
+          const now = status();
+          if (now === undefined || now.observedGeneration !== generation) return false;
+          const { desiredNumberScheduled: desired, updatedNumberScheduled: updated = 0, numberAvailable = 0 } = now;
+          return updated >= desired && numberAvailable >= desired;
+        },
+        limitMs,
+        "the rollout",
+      );
+    },
+  };
+}
+
+const image = (tag: number) => (spec: NonNullable<DaemonSet["spec"]>) => {
+  for (const container of spec.template.spec?.containers ?? []) container.image = `nginx:${tag}`;
+};
+
+test("each node has its pod, bound by affinity and tolerant of what befalls nodes, and status and events are Kubernetes'", () =>
+  simulate(1, async (sim) => {
+    const { client, clock, pods, rolledOut, status, api } = await cluster(sim, ["a", "b", "c"]);
+    await client.create(daemonSetKind, daemonSetOf("agent"));
+    await rolledOut();
+    await clock.advance(2000);
+    expect(
+      pods
+        .list()
+        .map(({ spec }) => spec.nodeName)
+        .sort(),
+    ).toEqual(["a", "b", "c"]);
+    const [pod] = pods.list();
+    const [revision] = api.stored(controllerRevisionKind);
+    expect(pod?.metadata.labels?.["controller-revision-hash"]).toBe(
+      revision?.metadata.labels?.["controller-revision-hash"] ?? "",
+    );
+    expect(pod?.spec.affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution).toEqual({
+      nodeSelectorTerms: [
+        { matchFields: [{ key: "metadata.name", operator: "In", values: [pod?.spec.nodeName ?? ""] }] },
+      ],
+    });
+    expect(pod?.spec.tolerations?.map(({ key, effect }) => `${key}:${effect}`)).toEqual([
+      "node.kubernetes.io/not-ready:NoExecute",
+      "node.kubernetes.io/unreachable:NoExecute",
+      "node.kubernetes.io/disk-pressure:NoSchedule",
+      "node.kubernetes.io/memory-pressure:NoSchedule",
+      "node.kubernetes.io/pid-pressure:NoSchedule",
+      "node.kubernetes.io/unschedulable:NoSchedule",
+    ]);
+    expect(status()).toEqual({
+      currentNumberScheduled: 3,
+      desiredNumberScheduled: 3,
+      numberAvailable: 3,
+      numberMisscheduled: 0,
+      numberReady: 3,
+      observedGeneration: 1,
+      updatedNumberScheduled: 3,
+    });
+    const { items } = await client.list(eventKind);
+    expect(items.map(({ reason, message }) => `${reason}: ${message}`)).toContain(
+      `SuccessfulCreate: Created pod: ${pod?.metadata.name}`,
+    );
+    api.calls.length = 0;
+    await clock.advance(3_600_000);
+    expect(api.calls).toEqual([]);
+  }));
+
+test("pods follow nodes as they come, go, and change their labels and taints", () =>
+  simulate(2, async (sim) => {
+    const { client, clock, places, addNode, changeNode, change, status } = await cluster(sim, ["a", "b"]);
+    await client.create(daemonSetKind, daemonSetOf("agent"));
+    await clock.advance(5000);
+    await addNode("c", { taints: [{ key: "own", effect: "NoSchedule" }] });
+    await clock.advance(5000);
+    expect(places().sort()).toEqual(["a nginx:1", "b nginx:1"]);
+    await changeNode("c", (node) => {
+      node.spec = {};
+    });
+    await clock.advance(5000);
+    expect(places().sort()).toEqual(["a nginx:1", "b nginx:1", "c nginx:1"]);
+    // Who is there may stay, until the taint is one that ends pods.
+    await changeNode("a", (node) => {
+      node.spec = { taints: [{ key: "own", effect: "NoSchedule" }] };
+    });
+    await changeNode("b", (node) => {
+      node.spec = { taints: [{ key: "own", effect: "NoExecute" }] };
+    });
+    await clock.advance(5000);
+    expect(places().sort()).toEqual(["a nginx:1", "c nginx:1"]);
+    expect(status()).toMatchObject({ desiredNumberScheduled: 1, numberMisscheduled: 1 });
+    await change((spec) => {
+      spec.template.spec = { containers: [], ...spec.template.spec, nodeSelector: { "kubernetes.io/hostname": "c" } };
+    });
+    await clock.advance(10_000);
+    expect(places()).toEqual(["c nginx:1"]);
+  }));
+
+test("an update goes on while it may, stops at a version that never gets ready, and undo brings the old revision back", () =>
+  simulate(3, async (sim) => {
+    const { client, clock, places, change, rolledOut, api } = await cluster(sim, ["a", "b", "c"], {
+      readyAfterMs: (pod) => (pod.spec.containers[0]?.image === "nginx:2" ? undefined : 1000),
+    });
+    await client.create(daemonSetKind, daemonSetOf("agent"));
+    await rolledOut();
+    await change(image(2));
+    await clock.advance(60_000);
+    expect(places().filter((place) => place.endsWith("nginx:2"))).toHaveLength(1);
+    await change(image(1));
+    await rolledOut();
+    expect(places().sort()).toEqual(["a nginx:1", "b nginx:1", "c nginx:1"]);
+    expect(
+      api
+        .stored(controllerRevisionKind)
+        .map(({ revision }) => String(revision))
+        .sort(),
+    ).toEqual(["2", "3"]);
+  }));
+
+test("with OnDelete a node has the new version only after somebody deleted its pod", () =>
+  simulate(4, async (sim) => {
+    const { client, clock, pods, places, change, rolledOut } = await cluster(sim, ["a", "b"]);
+    await client.create(daemonSetKind, daemonSetOf("agent", { updateStrategy: { type: "OnDelete" } }));
+    await rolledOut();
+    await change(image(2));
+    await clock.advance(20_000);
+    expect(places().sort()).toEqual(["a nginx:1", "b nginx:1"]);
+    const onA = pods.list().find(({ spec }) => spec.nodeName === "a");
+    await client.delete(podKind, { namespace: "default", name: onA?.metadata.name ?? "" });
+    await clock.advance(20_000);
+    expect(places().sort()).toEqual(["a nginx:2", "b nginx:1"]);
+  }));
+
+test("a pod that fails again and again is replaced after growing pauses, and each time an event says so", () =>
+  simulate(5, async (sim) => {
+    const { client, clock, pods } = await cluster(sim, ["a"], { readyAfterMs: () => undefined });
+    const failedMs: number[] = [];
+    pods.on({
+      update: async (pod) => {
+        if (!pod.spec.nodeName || pod.status.phase === "Failed") return;
+        failedMs.push(clock.monotonicMs());
+        await client.updateStatus(podKind, { ...editable(pod), status: { phase: "Failed" } });
+      },
+    });
+    await client.create(daemonSetKind, daemonSetOf("agent"));
+    await clock.advance(60_000);
+    const pauses = failedMs.slice(1).map((atMs, index) => Math.floor((atMs - (failedMs[index] ?? 0)) / 1000));
+    expect(pauses).toEqual([0, 1, 2, 4, 8, 16]);
+    const { items } = await client.list(eventKind);
+    expect(items.map(({ reason }) => reason)).toContain("FailedDaemonPod");
+    expect(items.map(({ message }) => message).join("\n")).toMatch(
+      /Found failed daemon pod default\/agent-\w+ on node a, will try to kill it/,
+    );
+  }));
+
+test("whatever fails, an update never takes more pods away than may be missing, nor adds more than the surge", async () => {
+  const draw = new SeededRandom(11);
+  for (let seed = 1; seed <= 12; seed++) {
+    const names = Array.from({ length: draw.between(1, 6) }, (_, at) => `node-${at}`);
+    const [maxUnavailable, maxSurge] = draw.pick<readonly [number | string, number | string]>([
+      [1, 0],
+      [2, 0],
+      ["50%", 0],
+      [0, 1],
+      [0, "50%"],
+    ]);
+    const minReadySeconds = draw.pick([0, 3]);
+    await simulate(seed, async (sim) => {
+      const made = await cluster(sim, names, { readyAfterMs: () => sim.random.between(10, 4000) });
+      const { client, api, change, rolledOut, places } = made;
+      const updateStrategy = { type: "RollingUpdate", rollingUpdate: { maxUnavailable, maxSurge } };
+      await client.create(daemonSetKind, daemonSetOf("agent", { updateStrategy, minReadySeconds }));
+      const calm = disturb(made);
+      await rolledOut(600_000);
+      calm();
+      const of = (value: number | string) => (value === "50%" ? Math.ceil(names.length / 2) : Number(value));
+      const [fewest, most] = [names.length - of(maxUnavailable), names.length + of(maxSurge)];
+      const found: string[] = [];
+      api.afterCommit = () => {
+        const active = api.stored(podKind).filter(isPodActive);
+        const working = new Set(active.filter(isPodReady).map(({ spec }) => spec.nodeName)).size;
+        if (working < fewest) found.push(`${working} work of ${names.length}`);
+        if (active.length > most) found.push(`${active.length} for ${names.length} nodes`);
+      };
+      await change(image(2));
+      const calmAgain = disturb(made);
+      await rolledOut(900_000);
+      calmAgain();
+      await made.clock.advance(120_000);
+      expect({ seed, found }).toEqual({ seed, found: [] });
+      expect(places().sort()).toEqual(names.map((name) => `${name} nginx:2`));
+    });
+  }
+}, 120_000);

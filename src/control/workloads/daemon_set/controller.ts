@@ -1,0 +1,140 @@
+import { type ControllerOptions, runController } from "../../../client/controller.ts";
+import { keyOf, splitKey } from "../../../client/object.ts";
+import { WorkQueue } from "../../../client/workqueue.ts";
+import { controllerRevisionKind } from "../../../kinds/apps/controller_revision.ts";
+import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
+import { type Node, nodeKind } from "../../../kinds/core/node.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import { editable, type Observed } from "../../../kinds/kind.ts";
+import { matchesSelector } from "../../../kinds/meta/label_selector.ts";
+import { type ControlContext, eventRecorder } from "../../context.ts";
+import { Pending } from "../../expectations.ts";
+import { enqueueOwners } from "../../owner_events.ts";
+import { claim, claimable, enforceClaims } from "../../ownership.ts";
+import { PodControl } from "../../pod_control.ts";
+import type { ObservedPod } from "../../pod_state.ts";
+import { same } from "../../same.ts";
+import { BackOff } from "../back_off.ts";
+import { beyondLimit, planRevision, type Revision, revisionHashLabel, settleRevision } from "../revisions.ts";
+import { daemonPod, type ObservedDaemonSet } from "./nodes.ts";
+import { type DaemonSetPlan, planDaemonSet } from "./plan.ts";
+
+/** Runs a DaemonSet's pod on each eligible node. The decisions are in plan.ts. */
+export function runDaemonSetController(context: ControlContext, signal: AbortSignal): Promise<void> {
+  const { client, informers, clock } = context;
+  const sets = informers.of(daemonSetKind);
+  const pods = informers.of(podKind);
+  const nodes = informers.of(nodeKind);
+  const revisions = informers.of(controllerRevisionKind);
+  const [podsFor, revisionsFor] = [claimable(pods), claimable(revisions)];
+  const events = eventRecorder(context, "daemonset-controller");
+  const queue = new WorkQueue(clock);
+  const pending = new Pending(pods);
+  const control = new PodControl(context, events, pending);
+  const failures = new BackOff(1000, 15 * 60_000);
+
+  enqueueOwners({
+    queue,
+    kind: daemonSetKind,
+    owners: sets,
+    owned: pods,
+    mayAdopt: (set, { metadata }) => matchesSelector(set.spec.selector, metadata.labels),
+  });
+  const enqueueAll = () => {
+    for (const set of sets.list()) queue.add(keyOf(set));
+  };
+  const decisive = ({ metadata, spec }: Observed<Node>) => [metadata.labels, spec.taints];
+  nodes.on({
+    add: enqueueAll,
+    update: (node, old) => {
+      if (!same(decisive(node), decisive(old))) enqueueAll();
+    },
+    delete: enqueueAll,
+  });
+
+  const reconcile: ControllerOptions["reconcile"] = async (key) => {
+    const { namespace, name } = splitKey(key);
+    const set = sets.get(namespace, name);
+    if (set === undefined) {
+      control.forget(key);
+      return;
+    }
+    // A pod that was just made and is not in the cache yet would be taken for missing.
+    const settled = await control.isSettled(key);
+    const { selector, template } = set.spec;
+    const members = claim(set, selector, podsFor(set));
+    const history = claim(set, selector, revisionsFor(set));
+    const tookPods = await enforceClaims(client, daemonSetKind, set, podKind, members);
+    const tookHistory = await enforceClaims(client, daemonSetKind, set, controllerRevisionKind, history);
+    if (tookPods || tookHistory) return;
+    if (!settled) return { requeueAfterMs: 1000 };
+    const { revision, collisionCount } = await settleRevision(
+      client,
+      { set, template, hashLabel: revisionHashLabel, collisionCount: set.status.collisionCount ?? 0 },
+      planRevision(template, history.owned),
+    );
+    const hash = revision.metadata.labels?.[revisionHashLabel] ?? revision.metadata.name;
+    const plan = planDaemonSet({
+      set,
+      nodes: nodes.list(),
+      pods: members.owned,
+      hash,
+      collisionCount,
+      isLeaving: ({ metadata }) => metadata.deletionTimestamp !== undefined || pending.isBeingDeleted(metadata.uid),
+      nowMs: clock.now(),
+    });
+    const waitMs = await carryOut(set, plan, hash);
+    await forgetOld(set, revision, history.owned, members.owned);
+    const waits = [waitMs, plan.requeueAfterMs].filter((ms) => ms !== undefined);
+    return { requeueAfterMs: waits.length > 0 ? Math.min(...waits) : undefined };
+  };
+
+  /** The status is written whatever became of the rest. Gives the time until the next pod that ended may be replaced. */
+  const carryOut = async (set: ObservedDaemonSet, plan: DaemonSetPlan, hash: string) => {
+    let waitMs: number | undefined;
+    try {
+      const ended: ObservedPod[] = [];
+      for (const { pod, nodeName } of plan.replace) {
+        const place = `${set.metadata.uid}/${set.metadata.generation}/${nodeName}`;
+        const pauseMs = failures.waitMs(place, clock.monotonicMs());
+        if (pauseMs > 0) {
+          waitMs = Math.min(waitMs ?? pauseMs, pauseMs);
+          continue;
+        }
+        failures.note(place, clock.monotonicMs());
+        sayEnded(set, pod, nodeName);
+        ended.push(pod);
+      }
+      await control.deleteAll(set, [...plan.remove, ...ended]);
+      const wanted = plan.create.map((nodeName) => daemonPod(set, hash, nodeName));
+      const { error } = await control.create(set, wanted);
+      if (error !== undefined) throw error;
+    } finally {
+      if (!same(plan.status, set.status))
+        await client.updateStatus(daemonSetKind, { ...editable(set), status: plan.status });
+    }
+    return waitMs;
+  };
+
+  const sayEnded = (set: ObservedDaemonSet, { metadata, status }: ObservedPod, nodeName: string) => {
+    const about = `daemon pod ${metadata.namespace}/${metadata.name} on node ${nodeName}, will try to`;
+    if (status.phase === "Failed") events.report(set, "Warning", "FailedDaemonPod", `Found failed ${about} kill it`);
+    else events.report(set, "Normal", "SucceededDaemonPod", `Found succeeded ${about} delete it`);
+  };
+
+  const forgetOld = async (
+    set: ObservedDaemonSet,
+    present: Revision,
+    history: readonly Revision[],
+    members: readonly ObservedPod[],
+  ) => {
+    const live = new Set(members.map(({ metadata }) => metadata.labels?.[revisionHashLabel]));
+    const past = history.filter(({ metadata }) => metadata.uid !== present.metadata.uid);
+    const isLive = ({ metadata }: Revision) => live.has(metadata.labels?.[revisionHashLabel]);
+    for (const { metadata } of beyondLimit(past, set.spec.revisionHistoryLimit, isLive))
+      await client.delete(controllerRevisionKind, metadata, { preconditions: { uid: metadata.uid } });
+  };
+
+  const synced = [sets.synced, pods.synced, nodes.synced, revisions.synced];
+  return runController({ ...context, name: "daemonset-controller", queue, synced, workers: 2, reconcile }, signal);
+}

@@ -1,0 +1,101 @@
+import type { DaemonSet } from "../../../kinds/apps/daemon_set.ts";
+import type { Node, Taint } from "../../../kinds/core/node.ts";
+import { matchesNodeSelection, tolerates } from "../../../kinds/core/pod/node_fit.ts";
+import type { Toleration } from "../../../kinds/core/pod/node_selector.ts";
+import type { Pod } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import type { DeepReadonly } from "../../../kinds/schema.ts";
+import { podFromTemplate } from "../../pod_control.ts";
+import type { ObservedPod } from "../../pod_state.ts";
+import { revisionHashLabel } from "../revisions.ts";
+
+/**
+ * Decides which nodes are eligible for a DaemonSet. Each pod gets a node affinity for one node, and the scheduler binds
+ * it there.
+ */
+
+export type ObservedDaemonSet = Observed<DaemonSet>;
+
+/** Counts the versions of the template; see the kind. */
+export const templateGeneration = "deprecated.daemonset.template.generation";
+
+const staysThrough: readonly (readonly [condition: string, effect: string])[] = [
+  ["not-ready", "NoExecute"],
+  ["unreachable", "NoExecute"],
+  ["disk-pressure", "NoSchedule"],
+  ["memory-pressure", "NoSchedule"],
+  ["pid-pressure", "NoSchedule"],
+  ["unschedulable", "NoSchedule"],
+];
+
+/** The template's tolerations, and those of what befalls nodes, which a DaemonSet's pods sit out. */
+function tolerationsOf({ spec }: ObservedDaemonSet): DeepReadonly<Toleration>[] {
+  const template = spec.template.spec;
+  const automatic = [
+    ...staysThrough,
+    ...(template?.hostNetwork ? [["network-unavailable", "NoSchedule"] as const] : []),
+  ].map(([condition, effect]) => ({ key: `node.kubernetes.io/${condition}`, operator: "Exists", effect }));
+  // One of the template that says the same for a limited time gives way.
+  const means = (a: DeepReadonly<Toleration>, b: DeepReadonly<Toleration>) =>
+    a.key === b.key && a.operator === b.operator && a.effect === b.effect && !a.value;
+  const own = (template?.tolerations ?? []).map((each) => automatic.find((other) => means(each, other)) ?? each);
+  return [...own, ...automatic.filter((each) => !own.includes(each))];
+}
+
+export interface Suitability {
+  /** A pod belongs there. */
+  readonly shouldRun: boolean;
+  /** One that is there may stay. */
+  readonly mayStay: boolean;
+}
+
+export function suitabilityOf(set: ObservedDaemonSet, node: Observed<Node>): Suitability {
+  const spec = set.spec.template.spec;
+  if (spec?.nodeName && spec.nodeName !== node.metadata.name) return { shouldRun: false, mayStay: false };
+  if (!matchesNodeSelection(spec ?? { containers: [] }, node)) return { shouldRun: false, mayStay: false };
+  const tolerations = tolerationsOf(set);
+  const repels = (taint: DeepReadonly<Taint>) => !tolerates(tolerations, taint);
+  const taints = node.spec.taints ?? [];
+  return {
+    shouldRun: !taints.some((taint) => taint.effect !== "PreferNoSchedule" && repels(taint)),
+    mayStay: !taints.some((taint) => taint.effect === "NoExecute" && repels(taint)),
+  };
+}
+
+/** The node that the pod runs on, or was made for. */
+export function targetNode({ spec }: ObservedPod): string | undefined {
+  if (spec.nodeName) return spec.nodeName;
+  const required = spec.affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution;
+  for (const { matchFields = [] } of required?.nodeSelectorTerms ?? []) {
+    const field = matchFields.find(({ key, operator }) => key === "metadata.name" && operator === "In");
+    if (field?.values?.length === 1) return field.values[0];
+  }
+  return undefined;
+}
+
+export function daemonPod(set: ObservedDaemonSet, hash: string, nodeName: string): Pod {
+  const { metadata, spec } = podFromTemplate(set, set.spec.template);
+  const generation = set.metadata.annotations?.[templateGeneration];
+  // The set's own terms held for this node already.
+  const terms = [{ matchFields: [{ key: "metadata.name", operator: "In", values: [nodeName] }] }];
+  const nodeAffinity = {
+    ...spec?.affinity?.nodeAffinity,
+    requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: terms },
+  };
+  return {
+    metadata: {
+      ...metadata,
+      labels: {
+        ...metadata?.labels,
+        [revisionHashLabel]: hash,
+        ...(generation === undefined ? {} : { "pod-template-generation": generation }),
+      },
+    },
+    spec: {
+      containers: [],
+      ...spec,
+      affinity: { ...spec?.affinity, nodeAffinity },
+      tolerations: tolerationsOf(set).map((toleration) => ({ ...toleration })),
+    },
+  };
+}

@@ -1,0 +1,193 @@
+import type { DaemonSetStatus } from "../../../kinds/apps/daemon_set.ts";
+import type { Node } from "../../../kinds/core/node.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { isPodReady, isPodTerminal, type ObservedPod, untilAvailableMs } from "../../pod_state.ts";
+import { scaled } from "../deployment/rollout.ts";
+import { nonZero } from "../deployment/status.ts";
+import { revisionHashLabel } from "../revisions.ts";
+import { type ObservedDaemonSet, suitabilityOf, targetNode, templateGeneration } from "./nodes.ts";
+
+export interface DaemonSetView {
+  readonly set: ObservedDaemonSet;
+  readonly nodes: readonly Observed<Node>[];
+  /** The pods that the DaemonSet controls. */
+  readonly pods: readonly ObservedPod[];
+  /** Of the present template. */
+  readonly hash: string;
+  readonly collisionCount: number;
+  /** Deletion was asked for, though the cache may not show it yet. */
+  isLeaving(pod: ObservedPod): boolean;
+  readonly nowMs: number;
+}
+
+export interface DaemonSetPlan {
+  /** Names of the nodes that get a pod. */
+  readonly create: readonly string[];
+  readonly remove: readonly ObservedPod[];
+  /** They ended by themselves; how soon they are replaced depends on how often that happened there. */
+  readonly replace: readonly { readonly pod: ObservedPod; readonly nodeName: string }[];
+  readonly status: DaemonSetStatus;
+  readonly requeueAfterMs?: number;
+}
+
+/** What is on one node, oldest first. */
+interface Place {
+  readonly name: string;
+  readonly shouldRun: boolean;
+  readonly mayStay: boolean;
+  readonly pods: readonly ObservedPod[];
+  /** Neither ended nor leaving. */
+  readonly live: readonly ObservedPod[];
+}
+
+interface Steps {
+  readonly create: string[];
+  readonly remove: ObservedPod[];
+  readonly replace: { readonly pod: ObservedPod; readonly nodeName: string }[];
+}
+
+export function planDaemonSet(view: DaemonSetView): DaemonSetPlan {
+  const { set, pods, nowMs } = view;
+  const places = placesOf(view);
+  const steps: Steps = { create: [], remove: [], replace: [] };
+  if (set.metadata.deletionTimestamp === undefined) {
+    const bounds = boundsOf(set, places.filter(({ shouldRun }) => shouldRun).length);
+    for (const place of places) keepPlace(view, place, bounds.maxSurge > 0, steps);
+    steps.remove.push(...madeForNoNode(view));
+    if (set.spec.updateStrategy?.type !== "OnDelete") {
+      if (bounds.maxSurge > 0) updateWithSurge(view, places, bounds.maxSurge, steps);
+      else updateInPlace(view, places, bounds.maxUnavailable, steps);
+    }
+  }
+  const waits = pods.flatMap((pod) => untilAvailableMs(pod, set.spec.minReadySeconds ?? 0, nowMs) || []);
+  return {
+    ...steps,
+    status: daemonSetStatus(view, places),
+    ...(waits.length > 0 ? { requeueAfterMs: Math.min(...waits) } : {}),
+  };
+}
+
+function placesOf({ set, nodes, pods, isLeaving }: DaemonSetView): Place[] {
+  const byNode = new Map<string, ObservedPod[]>();
+  for (const pod of [...pods].sort(byAge)) {
+    const name = targetNode(pod);
+    if (name === undefined || (isPodTerminal(pod) && isLeaving(pod))) continue;
+    byNode.set(name, [...(byNode.get(name) ?? []), pod]);
+  }
+  return nodes.map((node) => {
+    const { name } = node.metadata;
+    const there = byNode.get(name) ?? [];
+    const live = there.filter((pod) => !isLeaving(pod) && !isPodTerminal(pod));
+    return { name, ...suitabilityOf(set, node), pods: there, live };
+  });
+}
+
+/** Those that have a node before those that wait for one, then by age. */
+function byAge(a: ObservedPod, b: ObservedPod): number {
+  const [first, second] = [a.metadata, b.metadata];
+  if (!a.spec.nodeName !== !b.spec.nodeName) return a.spec.nodeName ? -1 : 1;
+  if (first.creationTimestamp !== second.creationTimestamp)
+    return first.creationTimestamp < second.creationTimestamp ? -1 : 1;
+  return first.name < second.name ? -1 : 1;
+}
+
+/** Percentages are of the nodes that shall run the pod; not both 0, or nothing could ever move. */
+function boundsOf(set: ObservedDaemonSet, desired: number): { maxSurge: number; maxUnavailable: number } {
+  const { maxSurge = 0, maxUnavailable = 1 } = set.spec.updateStrategy?.rollingUpdate ?? {};
+  const surge = scaled(maxSurge, desired, Math.ceil);
+  const unavailable = scaled(maxUnavailable, desired, Math.ceil);
+  return { maxSurge: surge, maxUnavailable: surge === 0 ? Math.max(1, unavailable) : unavailable };
+}
+
+/** One pod where one belongs, none elsewhere. With surge a new one may stand beside an old one until it is available. */
+function keepPlace(view: DaemonSetView, place: Place, surges: boolean, steps: Steps): void {
+  const { name, shouldRun, mayStay, pods, live } = place;
+  if (!mayStay) {
+    steps.remove.push(...pods.filter((pod) => !view.isLeaving(pod)));
+    return;
+  }
+  for (const pod of pods) if (isPodTerminal(pod) && !view.isLeaving(pod)) steps.replace.push({ pod, nodeName: name });
+  // Without surge the next one waits until the one before is gone.
+  if (shouldRun && (surges ? live : pods).length === 0) steps.create.push(name);
+  if (!surges) {
+    steps.remove.push(...live.slice(1));
+    return;
+  }
+  const [fresh, ...moreFresh] = live.filter((pod) => isUpdated(view, pod));
+  const [old, ...moreOld] = live.filter((pod) => !isUpdated(view, pod));
+  steps.remove.push(...moreFresh, ...moreOld);
+  if (fresh !== undefined && old !== undefined && (!isPodReady(old) || isAvailable(view, fresh)))
+    steps.remove.push(old);
+}
+
+/** Nobody ever binds or removes a pod that was made for a node which is gone. */
+function madeForNoNode({ nodes, pods, isLeaving }: DaemonSetView): ObservedPod[] {
+  const names = new Set(nodes.map(({ metadata }) => metadata.name));
+  return pods.filter((pod) => !pod.spec.nodeName && !isLeaving(pod) && !names.has(targetNode(pod) ?? ""));
+}
+
+function isUpdated({ set, hash }: DaemonSetView, { metadata }: ObservedPod): boolean {
+  const generation = set.metadata.annotations?.[templateGeneration];
+  return (
+    metadata.labels?.[revisionHashLabel] === hash ||
+    (generation !== undefined && metadata.labels?.["pod-template-generation"] === generation)
+  );
+}
+
+function isAvailable({ set, nowMs }: DaemonSetView, pod: ObservedPod): boolean {
+  return untilAvailableMs(pod, set.spec.minReadySeconds ?? 0, nowMs) === 0;
+}
+
+/** Old pods go, as many as may be unavailable; those that are unavailable anyway go at once. Their nodes get new ones when they are gone. */
+function updateInPlace(view: DaemonSetView, places: readonly Place[], maxUnavailable: number, steps: Steps): void {
+  const wanted = places.filter(({ shouldRun }) => shouldRun);
+  const working = wanted.filter(({ live }) => live.some((pod) => isAvailable(view, pod)));
+  let room = maxUnavailable - (wanted.length - working.length);
+  for (const place of places) {
+    const [pod] = place.live;
+    if (pod === undefined || isUpdated(view, pod) || steps.remove.includes(pod)) continue;
+    if (isAvailable(view, pod)) {
+      if (room <= 0) continue;
+      room--;
+    }
+    steps.remove.push(pod);
+  }
+}
+
+/** New pods come beside old ones, as many as the surge allows; beside one that is unavailable anyway at once. */
+function updateWithSurge(view: DaemonSetView, places: readonly Place[], maxSurge: number, steps: Steps): void {
+  const surging = places.filter(
+    ({ live }) =>
+      live.some((pod) => !isUpdated(view, pod)) && live.some((pod) => isUpdated(view, pod) && !isAvailable(view, pod)),
+  );
+  let room = maxSurge - surging.length;
+  for (const { name, shouldRun, live } of places) {
+    const [old] = live;
+    if (!shouldRun || old === undefined || live.some((pod) => isUpdated(view, pod))) continue;
+    if (isAvailable(view, old)) {
+      if (room <= 0) continue;
+      room--;
+    }
+    steps.create.push(name);
+  }
+}
+
+function daemonSetStatus(view: DaemonSetView, places: readonly Place[]): DaemonSetStatus {
+  const wanted = places.filter(({ shouldRun }) => shouldRun);
+  const oldest = wanted.flatMap(({ pods }) => pods.slice(0, 1));
+  const ready = oldest.filter(isPodReady);
+  const available = ready.filter((pod) => isAvailable(view, pod)).length;
+  return {
+    currentNumberScheduled: oldest.length,
+    numberMisscheduled: places.filter(({ shouldRun, pods }) => !shouldRun && pods.length > 0).length,
+    desiredNumberScheduled: wanted.length,
+    numberReady: ready.length,
+    observedGeneration: view.set.metadata.generation,
+    ...nonZero({
+      updatedNumberScheduled: oldest.filter((pod) => isUpdated(view, pod)).length,
+      numberAvailable: available,
+      numberUnavailable: wanted.length - available,
+      collisionCount: view.collisionCount,
+    }),
+  };
+}

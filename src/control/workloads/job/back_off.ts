@@ -1,0 +1,44 @@
+import type { Job } from "../../../kinds/batch/job.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import type { ObservedPod } from "../../pod_state.ts";
+import { endedMs, hasFailed, isTracked } from "./pod.ts";
+
+const firstPauseMs = 10_000;
+const longestPauseMs = 600_000;
+/** More failures than this do not increase the back-off. */
+const mattering = 8;
+
+export interface PodFailure {
+  readonly uid: string;
+  readonly atMs: number;
+}
+
+/**
+ * The last failures since the last success. `before`: what this returned last time, since pods that failed may be gone. What
+ * a new leader does not remember it reads from the pods that are left.
+ */
+export function failuresInARow(
+  job: Observed<Job>,
+  before: readonly PodFailure[],
+  pods: readonly ObservedPod[],
+): readonly PodFailure[] {
+  const succeeded = pods.filter(({ status }) => status.phase === "Succeeded");
+  const successMs = Math.max(0, ...succeeded.map(endedMs));
+  const failures = new Map(before.map((failure) => [failure.uid, failure]));
+  for (const pod of pods) {
+    const { uid, deletionTimestamp } = pod.metadata;
+    // One that the Job itself did away with, when it was suspended or made smaller, is no longer tracked.
+    const ownDoing = deletionTimestamp !== undefined && !isTracked(pod);
+    if (!failures.has(uid) && hasFailed(job, pod) && !ownDoing) failures.set(uid, { uid, atMs: endedMs(pod) });
+  }
+  return [...failures.values()]
+    .filter(({ atMs }) => atMs > successMs)
+    .sort((a, b) => a.atMs - b.atMs)
+    .slice(-mattering);
+}
+
+/** How long to wait after so many failures in a row, the last of them at `lastMs`: 10 s, 20 s, 40 s ... up to ten minutes. */
+export function untilRetryMs(failures: number, lastMs: number, nowMs: number): number {
+  if (failures === 0) return 0;
+  return Math.max(0, lastMs + Math.min(firstPauseMs * 2 ** Math.min(failures - 1, mattering), longestPauseMs) - nowMs);
+}

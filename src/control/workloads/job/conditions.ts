@@ -1,0 +1,29 @@
+import type { Job } from "../../../kinds/batch/job.ts";
+import type { JobCondition } from "../../../kinds/batch/job_status.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import type { DeepReadonly } from "../../../kinds/schema.ts";
+
+/** A Job's outcome. Once it is decided, no pod is started and running pods are deleted. */
+export interface Verdict {
+  readonly succeeded: boolean;
+  readonly reason: string;
+  readonly message: string;
+}
+
+export function trueCondition(job: Observed<Job>, type: string): DeepReadonly<JobCondition> | undefined {
+  return job.status.conditions?.find((condition) => condition.type === type && condition.status === "True");
+}
+
+/** Complete or Failed: nothing will change any more. */
+export function isFinished(job: Observed<Job>): boolean {
+  return trueCondition(job, "Complete") !== undefined || trueCondition(job, "Failed") !== undefined;
+}
+
+/** The verdict that the status has already. */
+export function standingVerdict(job: Observed<Job>): Verdict | undefined {
+  for (const [type, succeeded] of [["SuccessCriteriaMet", true] as const, ["FailureTarget", false] as const]) {
+    const condition = trueCondition(job, type);
+    if (condition !== undefined) return { succeeded, reason: condition.reason ?? "", message: condition.message ?? "" };
+  }
+  return undefined;
+}

@@ -1,0 +1,307 @@
+import { describe, expect, test } from "bun:test";
+import { type Job, jobKind } from "../../../kinds/batch/job.ts";
+import type { JobSpec } from "../../../kinds/batch/job_spec.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import { editable, type Observed } from "../../../kinds/kind.ts";
+import { simulate } from "../../../sim/simulation.ts";
+import { type NodePlay, playNode, type TestCluster, testCluster, unsteadyLeader } from "../../cluster.test_support.ts";
+import { isPodActive, type ObservedPod } from "../../pod_state.ts";
+import { isFinished } from "./conditions.ts";
+import { runJobController } from "./controller.ts";
+import { runJobOrphans } from "./orphans.ts";
+import { runTtlAfterFinished } from "./ttl_after_finished.ts";
+
+const name = { namespace: "default", name: "work" };
+const labels = { "batch.kubernetes.io/controller-uid": "u" };
+
+/** With the defaults that the API server would give it. */
+function jobOf(spec: Partial<JobSpec> = {}): Job {
+  return {
+    metadata: name,
+    spec: {
+      parallelism: 1,
+      completions: 1,
+      backoffLimit: 6,
+      completionMode: "NonIndexed",
+      podReplacementPolicy: "TerminatingOrFailed",
+      selector: { matchLabels: labels },
+      template: {
+        metadata: { labels },
+        spec: { restartPolicy: "Never", containers: [{ name: "main", image: "busybox:1" }] },
+      },
+      ...spec,
+    },
+  };
+}
+
+const indexed = (completions: number, spec: Partial<JobSpec> = {}) =>
+  jobOf({ completionMode: "Indexed", completions, parallelism: completions, ...spec });
+const indexOf = ({ metadata }: ObservedPod) =>
+  Number(metadata.annotations?.["batch.kubernetes.io/job-completion-index"]);
+const conditions = ({ status }: Observed<Job>) =>
+  (status.conditions ?? []).map((each) => `${each.type} ${each.status} ${each.reason}`);
+
+/** Runs a Job on a played node. */
+async function withJob(
+  job: Job,
+  exit: NodePlay["exit"],
+  check: (
+    cluster: TestCluster,
+    until: (what: string, seen: (job: Observed<Job>) => boolean) => Promise<void>,
+  ) => Promise<void>,
+): Promise<void> {
+  await simulate(1, async (sim) => {
+    const cluster = testCluster(sim);
+    playNode(cluster, { readyAfterMs: () => 500, ...(exit === undefined ? {} : { exit }) });
+    cluster.run(runJobController, runJobOrphans, runTtlAfterFinished);
+    await cluster.client.create(jobKind, job);
+    await check(cluster, (what, seen) =>
+      cluster.clock.runUntil(() => cluster.api.stored(jobKind).some(seen), 7200_000, what),
+    );
+  });
+}
+
+const exits = (code: (pod: ObservedPod) => number) => (pod: ObservedPod) => ({ afterMs: 1000, code: code(pod) });
+
+describe("a Job", () => {
+  test("is complete when its pod has succeeded, and its pod is let go of", async () => {
+    await withJob(
+      jobOf(),
+      exits(() => 0),
+      async ({ api, clock }, until) => {
+        await until("complete", isFinished);
+        const [job] = api.stored(jobKind);
+        expect(job?.status).toMatchObject({ succeeded: 1, ready: 0, terminating: 0, uncountedTerminatedPods: {} });
+        expect(job && conditions(job)).toEqual([
+          "SuccessCriteriaMet True CompletionsReached",
+          "Complete True CompletionsReached",
+        ]);
+        await clock.runUntil(() => api.stored(podKind).every(({ metadata }) => !metadata.finalizers), 10_000, "freed");
+        expect(api.stored(podKind)).toHaveLength(1);
+      },
+    );
+  });
+
+  test("tries again with growing pauses, and gives up beyond its back-off limit", async () => {
+    await withJob(
+      jobOf({ backoffLimit: 3 }),
+      exits(() => 1),
+      async ({ api }, until) => {
+        await until("failed", isFinished);
+        const [job] = api.stored(jobKind);
+        expect(job && conditions(job)).toEqual([
+          "FailureTarget True BackoffLimitExceeded",
+          "Failed True BackoffLimitExceeded",
+        ]);
+        expect(job?.status.failed).toBe(4);
+        const starts = api
+          .stored(podKind)
+          .map(({ metadata }) => Date.parse(metadata.creationTimestamp))
+          .sort();
+        const pauses = starts.slice(1).map((start, at) => Math.round((start - (starts[at] ?? 0)) / 1000));
+        expect(pauses.map((pause, at) => pause - 10 * 2 ** at < 4 && pause >= 10 * 2 ** at)).toEqual([
+          true,
+          true,
+          true,
+        ]);
+      },
+    );
+  });
+
+  test("with indexes has a pod for each, which knows its own", async () => {
+    await withJob(
+      indexed(3, { parallelism: 2 }),
+      exits(() => 0),
+      async ({ api }, until) => {
+        await until("complete", isFinished);
+        expect(api.stored(jobKind)[0]?.status).toMatchObject({ completedIndexes: "0-2", succeeded: 3 });
+        const pods = api.stored(podKind);
+        expect(pods.map(indexOf).sort()).toEqual([0, 1, 2]);
+        const first = pods.find((pod) => indexOf(pod) === 0);
+        expect(first?.metadata.generateName).toBe("work-0-");
+        expect(first?.spec.hostname).toBe("work-0");
+        expect(first?.spec.containers[0]?.env?.[0]?.name).toBe("JOB_COMPLETION_INDEX");
+      },
+    );
+  });
+
+  test("with a limit for each index finishes the good ones and names the bad ones", async () => {
+    await withJob(
+      indexed(4, { backoffLimitPerIndex: 1, backoffLimit: 2 ** 31 - 1 }),
+      exits((pod) => indexOf(pod) % 2),
+      async ({ api }, until) => {
+        await until("failed", isFinished);
+        const [job] = api.stored(jobKind);
+        expect(job?.status).toMatchObject({ completedIndexes: "0,2", failedIndexes: "1,3", succeeded: 2, failed: 4 });
+        expect(job && conditions(job)).toContain("Failed True FailedIndexes");
+        const notes = api.stored(podKind).filter((pod) => indexOf(pod) === 1);
+        expect(
+          notes.map(({ metadata }) => metadata.annotations?.["batch.kubernetes.io/job-index-failure-count"]).sort(),
+        ).toEqual(["0", "1"]);
+      },
+    );
+  });
+
+  test("does without its pods while it is suspended, and does not hold that against it", async () => {
+    await withJob(jobOf({ backoffLimit: 0 }), undefined, async ({ api, client }, until) => {
+      await until("running", ({ status }) => status.ready === 1);
+      const suspend = (value: boolean) =>
+        client.patch(jobKind, name, "application/merge-patch+json", { spec: { suspend: value } });
+      await suspend(true);
+      await until(
+        "suspended",
+        (job) => conditions(job).includes("Suspended True JobSuspended") && job.status.terminating === 0,
+      );
+      expect(api.stored(podKind)).toEqual([]);
+      await suspend(false);
+      await until("running again", ({ status }) => status.ready === 1);
+      const [job] = api.stored(jobKind);
+      expect(job && conditions(job)).toEqual(["Suspended False JobResumed"]);
+      expect(job?.status.failed).toBeUndefined();
+    });
+  });
+
+  test("that stops at a failed index names no other one that it ended", async () => {
+    const exit = (pod: ObservedPod) => (indexOf(pod) === 0 ? { afterMs: 1000, code: 1 } : undefined);
+    const limits = { backoffLimitPerIndex: 0, maxFailedIndexes: 0, backoffLimit: 2 ** 31 - 1 };
+    await withJob(indexed(3, limits), exit, async ({ api }, until) => {
+      await until("failed", isFinished);
+      const [job] = api.stored(jobKind);
+      expect(job && conditions(job)).toContain("Failed True MaxFailedIndexesExceeded");
+      expect(job?.status).toMatchObject({ failedIndexes: "0", failed: 3 });
+    });
+  });
+
+  test("that has succeeded by its policy ends the other pods, and does not take them for failures", async () => {
+    const successPolicy = { rules: [{ succeededIndexes: "1" }] };
+    const exit = (pod: ObservedPod) => (indexOf(pod) === 1 ? { afterMs: 1000, code: 0 } : undefined);
+    await withJob(indexed(3, { successPolicy, backoffLimit: 0 }), exit, async ({ api }, until) => {
+      await until("complete", isFinished);
+      const [job] = api.stored(jobKind);
+      expect(job && conditions(job)).toEqual(["SuccessCriteriaMet True SuccessPolicy", "Complete True SuccessPolicy"]);
+      expect(job?.status).toMatchObject({ completedIndexes: "1", succeeded: 1 });
+      expect(job?.status.failed).toBeUndefined();
+      expect(api.stored(podKind).map(indexOf)).toEqual([1]);
+    });
+  });
+
+  test("that took too long has failed, and its pods are ended", async () => {
+    await withJob(jobOf({ activeDeadlineSeconds: 60n as never }), undefined, async ({ api }, until) => {
+      await until("failed", isFinished);
+      const [job] = api.stored(jobKind);
+      expect(job && conditions(job)).toContain("Failed True DeadlineExceeded");
+      expect(api.stored(podKind).filter(isPodActive)).toEqual([]);
+    });
+  });
+
+  test("goes away with the time that it was given after its end", async () => {
+    await withJob(
+      jobOf({ ttlSecondsAfterFinished: 100 }),
+      exits(() => 0),
+      async ({ api, clock }, until) => {
+        await until("complete", isFinished);
+        const endMs = clock.now();
+        await until("deleted", ({ metadata }) => metadata.deletionTimestamp !== undefined);
+        expect(Math.round((clock.now() - endMs) / 1000)).toBeWithin(99, 102);
+        expect(api.stored(jobKind)[0]?.metadata.finalizers).toEqual(["foregroundDeletion"]);
+      },
+    );
+  });
+
+  test("keeps its verdict when the leader changes while its pods are ended", async () => {
+    for (let seed = 1; seed <= 10; seed++) {
+      await simulate(seed, async (sim) => {
+        const cluster = testCluster(sim);
+        const { api, client, clock } = cluster;
+        const exit = (pod: ObservedPod) => (indexOf(pod) === 1 ? { afterMs: 1000, code: 0 } : undefined);
+        playNode(cluster, { readyAfterMs: () => 500, exit });
+        cluster.informers.start(sim.signal);
+        const successPolicy = { rules: [{ succeededIndexes: "1" }] };
+        await client.create(jobKind, indexed(4, { successPolicy, backoffLimit: 0 }));
+        for (let terms = 0; !api.stored(jobKind).some(isFinished); terms++) {
+          const resign = unsteadyLeader(cluster, runJobController, runJobOrphans);
+          await clock.advance(terms === 0 ? 1500 : sim.random.between(50, 700));
+          resign();
+          expect(terms).toBeLessThan(1000);
+        }
+        const [job] = api.stored(jobKind);
+        expect(job && [seed, ...conditions(job)].at(-1)).toBe("Complete True SuccessPolicy");
+      });
+    }
+  });
+
+  test("that somebody else manages is left alone", async () => {
+    await withJob(
+      jobOf({ managedBy: "example.com/queue" }),
+      exits(() => 0),
+      async ({ api, clock }) => {
+        await clock.advance(60_000);
+        expect(api.stored(podKind)).toEqual([]);
+        expect(api.stored(jobKind)[0]?.status).toEqual({});
+      },
+    );
+  });
+});
+
+test("with failing requests, broken watches and changing leaders no index succeeds twice, and every pod counts once", async () => {
+  for (let seed = 1; seed <= 20; seed++) {
+    await simulate(seed, async (sim) => {
+      const { clock, random } = sim;
+      const cluster = testCluster(sim);
+      const { client, api, informers } = cluster;
+      playNode(cluster, {
+        readyAfterMs: () => random.between(10, 2000),
+        exit: () => ({ afterMs: random.between(10, 5000), code: random.chance(0.3) ? 1 : 0 }),
+      });
+      informers.start(sim.signal);
+      const ended = new Map<string, ObservedPod>();
+      api.afterCommit = () => {
+        for (const pod of api.stored(podKind))
+          if (pod.status.phase === "Succeeded" || pod.status.phase === "Failed") ended.set(pod.metadata.uid, pod);
+      };
+      const isIndexed = seed % 2 === 0;
+      const spec = { completions: 12, parallelism: 5, backoffLimit: 1000 };
+      await client.create(jobKind, isIndexed ? indexed(12, spec) : jobOf(spec));
+
+      const lead = () => unsteadyLeader(cluster, runJobController, runJobOrphans);
+      let resign = lead();
+      const disturb = () => {
+        if (random.chance(0.5)) api.dropWatches();
+        if (random.chance(0.2)) api.compact();
+        if (random.chance(0.3)) {
+          resign();
+          resign = lead();
+        }
+        clock.schedule(random.between(100, 4000), disturb);
+      };
+      disturb();
+      await clock.runUntil(() => api.stored(jobKind).some(isFinished), 24 * 3600_000, "the end of the Job");
+      const [job] = api.stored(jobKind);
+      const succeeded = [...ended.values()].filter(({ status }) => status.phase === "Succeeded");
+      const indexes = isIndexed ? succeeded.map(indexOf).sort((a, b) => a - b) : succeeded.map((_, at) => at);
+      expect({ seed, indexes, counted: job?.status.succeeded, failed: job?.status.failed ?? 0 }).toEqual({
+        seed,
+        indexes: Array.from({ length: 12 }, (_, at) => at),
+        counted: 12,
+        failed: ended.size - succeeded.length,
+      });
+    });
+  }
+}, 120_000);
+
+test("a Job whose pod was adopted counts it, and a pod that lost its labels is replaced", async () => {
+  await withJob(jobOf(), undefined, async ({ api, client, clock }, until) => {
+    await until("running", ({ status }) => status.ready === 1);
+    const [pod] = api.stored(podKind);
+    if (pod === undefined) throw new Error("there is no pod");
+    await client.patch(podKind, pod.metadata, "application/merge-patch+json", { metadata: { labels: null } });
+    const left = () => api.stored(podKind).find(({ metadata }) => metadata.uid === pod.metadata.uid)?.metadata;
+    await clock.runUntil(() => left()?.ownerReferences === undefined && !left()?.finalizers, 10_000, "released");
+    await clock.runUntil(() => api.stored(podKind).length === 2, 10_000, "replaced");
+    const copy = editable(pod);
+    await client.patch(podKind, pod.metadata, "application/merge-patch+json", {
+      metadata: { labels: copy.metadata.labels },
+    });
+    await clock.runUntil(() => left()?.finalizers?.length === 1 || left() === undefined, 10_000, "adopted");
+  });
+});

@@ -1,0 +1,145 @@
+import { type ControllerOptions, runController } from "../../../client/controller.ts";
+import { splitKey } from "../../../client/object.ts";
+import { WorkQueue } from "../../../client/workqueue.ts";
+import { rfc3339 } from "../../../env/clock.ts";
+import { type Job, jobKind } from "../../../kinds/batch/job.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import { editable, type Observed } from "../../../kinds/kind.ts";
+import { matchesSelector } from "../../../kinds/meta/label_selector.ts";
+import { isNotFound } from "../../../kinds/meta/status_error.ts";
+import { type ControlContext, eventRecorder } from "../../context.ts";
+import { Pending } from "../../expectations.ts";
+import { enqueueOwners } from "../../owner_events.ts";
+import { claim, claimable, enforceClaims } from "../../ownership.ts";
+import { PodControl } from "../../pod_control.ts";
+import type { ObservedPod } from "../../pod_state.ts";
+import { same } from "../../same.ts";
+import { failuresInARow, type PodFailure } from "./back_off.ts";
+import { isFinished } from "./conditions.ts";
+import { type JobPlan, planJob } from "./plan.ts";
+import { isTracked, trackingFinalizer } from "./pod.ts";
+import { recordJob } from "./record.ts";
+import { track, untrack } from "./tracking.ts";
+
+/** Pod changes within this many milliseconds are reconciled together. */
+const batchMs = 50;
+
+/** Runs pods until enough of them have succeeded. plan.ts decides what to do, record.ts keeps count. */
+export function runJobController(context: ControlContext, signal: AbortSignal): Promise<void> {
+  const { client, informers, clock } = context;
+  const jobs = informers.of(jobKind);
+  const pods = informers.of(podKind);
+  const podsFor = claimable(pods);
+  const events = eventRecorder(context, "job-controller");
+  const queue = new WorkQueue(clock);
+  const pending = new Pending(pods);
+  const control = new PodControl(context, events, pending);
+  /** Pods that are tracked no longer, though the cache still says so. */
+  const untracked = new Set<string>();
+  const failures = new Map<string, readonly PodFailure[]>();
+
+  pods.on({
+    update: (pod) => {
+      if (!isTracked(pod)) untracked.delete(pod.metadata.uid);
+    },
+    delete: (pod) => untracked.delete(pod.metadata.uid),
+  });
+  enqueueOwners({
+    queue,
+    kind: jobKind,
+    owners: jobs,
+    owned: pods,
+    mayAdopt: (job, { metadata }) => matchesSelector(job.spec.selector, metadata.labels),
+    batchMs,
+  });
+
+  const reconcile: ControllerOptions["reconcile"] = async (key) => {
+    const { namespace, name } = splitKey(key);
+    const cached = jobs.get(namespace, name);
+    if (cached === undefined || isFinished(cached) || !isOurs(cached)) {
+      control.forget(key);
+      failures.delete(key);
+      return;
+    }
+    const isSettled = await control.isSettled(key);
+    const claims = claim(cached, cached.spec.selector, podsFor(cached));
+    if (await enforceClaims(client, jobKind, cached, podKind, claims, trackingFinalizer)) return;
+    // The status must be newer than the pods: an index whose pod is counted and gone would be run again by an older one.
+    const job = await client.get(jobKind, { namespace, name });
+    if (job.metadata.uid !== cached.metadata.uid || isFinished(job) || !isOurs(job)) return;
+    const before = claims.owned.map(asItIs);
+    const inARow = failuresInARow(job, failures.get(key) ?? [], before);
+    failures.set(key, inARow);
+    const plan = planJob({ job, pods: before, isSettled, failures: inARow, nowMs: clock.now() });
+    const { created, error } = await carryOut(job, plan);
+
+    const { verdict } = plan;
+    const after = claims.owned.flatMap(({ metadata }) => {
+      const pod = pods.get(namespace, metadata.name);
+      return pod?.metadata.uid === metadata.uid ? [asItIs(pod)] : [];
+    });
+    const record = recordJob({ job, pods: after, created, verdict, isSettled, nowMs: clock.now() });
+    if (!same(record.status, job.status)) {
+      const copy = editable(job);
+      copy.status = record.status;
+      await client.updateStatus(jobKind, copy);
+    }
+    for (const { type, reason, message } of record.events) events.report(job, type, reason, message);
+    await all(record.release.map(release));
+    if (error !== undefined) throw error;
+    return { requeueAfterMs: plan.requeueAfterMs };
+  };
+
+  /** A pod out of the cache, with what was done to it since. */
+  const asItIs = (pod: ObservedPod): ObservedPod => {
+    const { uid, deletionTimestamp, finalizers = [] } = pod.metadata;
+    const isDeleted = deletionTimestamp === undefined && pending.isBeingDeleted(uid);
+    if (!isDeleted && !untracked.has(uid)) return pod;
+    const metadata = {
+      ...pod.metadata,
+      ...(isDeleted ? { deletionTimestamp: rfc3339(clock.now()) } : {}),
+      finalizers: untracked.has(uid) ? finalizers.filter((each) => each !== trackingFinalizer) : finalizers,
+    };
+    return { ...pod, metadata };
+  };
+
+  const release = async (pod: ObservedPod) => {
+    untracked.add(pod.metadata.uid);
+    try {
+      await untrack(client, pod);
+    } catch (error) {
+      untracked.delete(pod.metadata.uid);
+      if (!isNotFound(error)) throw error;
+    }
+  };
+
+  const carryOut = async (job: Observed<Job>, plan: JobPlan): Promise<{ created: number; error?: unknown }> => {
+    try {
+      await all(plan.track.map((pod) => track(client, pod)));
+      await all(plan.end.map((pod) => control.delete(job, pod)));
+      await all(
+        plan.dismiss.map(async (pod) => {
+          if (isTracked(pod)) await release(pod);
+          await control.delete(job, pod);
+        }),
+      );
+    } catch (error) {
+      return { created: 0, error };
+    }
+    return control.create(job, plan.create);
+  };
+
+  const synced = [jobs.synced, pods.synced];
+  return runController({ ...context, name: "job-controller", queue, synced, workers: 5, reconcile }, signal);
+}
+
+/** Whether no controller of somebody else looks after the Job. */
+export function isOurs({ spec }: Observed<Job>): boolean {
+  return spec.managedBy === undefined || spec.managedBy === "kubernetes.io/job-controller";
+}
+
+/** Waits for all, then rejects with the first failure if there is one. */
+async function all(work: readonly Promise<unknown>[]): Promise<void> {
+  const failed = (await Promise.allSettled(work)).find((result) => result.status === "rejected");
+  if (failed !== undefined) throw failed.reason;
+}

@@ -1,0 +1,44 @@
+import type { PodFailurePolicy, PodFailurePolicyOnExitCodesRequirement } from "../../../kinds/batch/job_spec.ts";
+import type { DeepReadonly } from "../../../kinds/schema.ts";
+import type { ObservedPod } from "../../pod_state.ts";
+
+export interface FailureVerdict {
+  /** Whether it counts towards the limits of the Job and of its index. */
+  readonly counts: boolean;
+  readonly failsIndex: boolean;
+  /** Why the whole Job has failed with it. */
+  readonly failsJob?: string;
+}
+
+/** What the first rule that fits says of a failed pod. */
+export function judgeFailure(policy: DeepReadonly<PodFailurePolicy> | undefined, pod: ObservedPod): FailureVerdict {
+  const { namespace, name } = pod.metadata;
+  for (const [index, { action, onExitCodes, onPodConditions = [] }] of (policy?.rules ?? []).entries()) {
+    const exit = onExitCodes && failedContainer(onExitCodes, pod);
+    const condition = pod.status.conditions?.find(({ type, status }) =>
+      onPodConditions.some((pattern) => pattern.type === type && pattern.status === status),
+    );
+    if (exit === undefined && condition === undefined) continue;
+    const cause = exit
+      ? `Container ${exit.name} for pod ${namespace}/${name} failed with exit code ${exit.code}`
+      : `Pod ${namespace}/${name} has condition ${condition?.type}`;
+    return {
+      counts: action !== "Ignore",
+      failsIndex: action === "FailIndex",
+      ...(action === "FailJob" ? { failsJob: `${cause} matching FailJob rule at index ${index}` } : {}),
+    };
+  }
+  return { counts: true, failsIndex: false };
+}
+
+function failedContainer(
+  { containerName, operator, values }: DeepReadonly<PodFailurePolicyOnExitCodesRequirement>,
+  { status }: ObservedPod,
+): { readonly name: string; readonly code: number } | undefined {
+  for (const { name, state } of [...(status.containerStatuses ?? []), ...(status.initContainerStatuses ?? [])]) {
+    const code = state?.terminated?.exitCode ?? 0;
+    if (code === 0 || (containerName !== undefined && containerName !== name)) continue;
+    if (values.includes(code) === (operator === "In")) return { name, code };
+  }
+  return undefined;
+}

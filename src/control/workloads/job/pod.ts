@@ -1,0 +1,109 @@
+import type { Job } from "../../../kinds/batch/job.ts";
+import type { Container } from "../../../kinds/core/pod/container.ts";
+import type { Pod } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { timeMs } from "../../../kinds/meta/timestamp.ts";
+import { podFromTemplate } from "../../pod_control.ts";
+import { type ObservedPod, podCondition } from "../../pod_state.ts";
+import { judgeFailure } from "./failure_policy.ts";
+
+/** A pod with this finalizer is not yet in its Job's counts. Only the Job controller removes it. */
+export const trackingFinalizer = "batch.kubernetes.io/job-tracking";
+const indexKey = "batch.kubernetes.io/job-completion-index";
+const failuresKey = "batch.kubernetes.io/job-index-failure-count";
+const ignoredFailuresKey = "batch.kubernetes.io/job-index-ignored-failure-count";
+/** The API server adds five letters to what a name is generated from. */
+const longestPrefix = 63 - 5;
+
+export function isIndexed({ spec }: Observed<Job>): boolean {
+  return spec.completionMode === "Indexed";
+}
+
+export function isTracked({ metadata }: ObservedPod): boolean {
+  return metadata.finalizers?.includes(trackingFinalizer) === true;
+}
+
+/** undefined: none that the Job could have. */
+export function completionIndex({ spec }: Observed<Job>, { metadata }: ObservedPod): number | undefined {
+  const text = metadata.annotations?.[indexKey] ?? "";
+  return /^\d{1,10}$/.test(text) && Number(text) < (spec.completions ?? 0) ? Number(text) : undefined;
+}
+
+/** Whether a pod that is on its way out is replaced only when it has ended. */
+export function replacesOnlyFailed({ spec }: Observed<Job>): boolean {
+  return spec.podReplacementPolicy === "Failed" || spec.podFailurePolicy !== undefined;
+}
+
+/** A pod that is being deleted has failed too, since some never get to say so; unless the Job waits for it. */
+export function hasFailed(job: Observed<Job>, { metadata, status }: ObservedPod): boolean {
+  if (status.phase === "Failed") return true;
+  return metadata.deletionTimestamp !== undefined && status.phase !== "Succeeded" && !replacesOnlyFailed(job);
+}
+
+/** When it ended, as far as anything tells. Milliseconds. */
+export function endedMs(pod: ObservedPod): number {
+  const { metadata, status } = pod;
+  const ends = (status.containerStatuses ?? []).map(({ state }) => timeMs(state?.terminated?.finishedAt));
+  const known = ends.filter((end) => end !== undefined);
+  if (known.length > 0 && known.length === ends.length) return Math.max(...known);
+  const ready = podCondition(pod, "Ready");
+  const unreadyMs = ready?.status === "False" ? timeMs(ready.lastTransitionTime) : undefined;
+  if (unreadyMs !== undefined) return unreadyMs;
+  const deadlineMs = timeMs(metadata.deletionTimestamp);
+  if (deadlineMs !== undefined) return deadlineMs - Number(metadata.deletionGracePeriodSeconds ?? 0) * 1000;
+  return timeMs(metadata.creationTimestamp) ?? 0;
+}
+
+/** How often pods of this index failed before this one. */
+export function earlierFailures(pod: ObservedPod): { readonly counted: number; readonly ignored: number } {
+  const count = (key: string) => {
+    const text = pod.metadata.annotations?.[key] ?? "";
+    return /^\d{1,9}$/.test(text) ? Number(text) : 0;
+  };
+  return { counted: count(failuresKey), ignored: count(ignoredFailuresKey) };
+}
+
+/** `index`: of an indexed Job. `replaced`: the failed pod whose place it takes, where each index has its own limit. */
+export function jobPod(job: Observed<Job>, index?: number, replaced?: ObservedPod): Pod {
+  const pod = podFromTemplate(job, job.spec.template);
+  const metadata = { ...pod.metadata, finalizers: withTracking(pod.metadata?.finalizers) };
+  if (index === undefined) return { ...pod, metadata };
+  const suffix = `-${index}-`;
+  metadata.generateName = `${job.metadata.name.slice(0, longestPrefix - suffix.length)}${suffix}`;
+  metadata.labels = { ...metadata.labels, [indexKey]: String(index) };
+  metadata.annotations = { ...metadata.annotations, [indexKey]: String(index), ...failureNotes(job, replaced) };
+  const spec = pod.spec ?? { containers: [] };
+  return {
+    metadata,
+    spec: {
+      ...spec,
+      hostname: `${job.metadata.name}-${index}`,
+      containers: spec.containers.map(withIndexVariable),
+      ...(spec.initContainers === undefined ? {} : { initContainers: spec.initContainers.map(withIndexVariable) }),
+    },
+  };
+}
+
+export function withTracking(finalizers: readonly string[] = []): string[] {
+  return finalizers.includes(trackingFinalizer) ? [...finalizers] : [...finalizers, trackingFinalizer];
+}
+
+function failureNotes(job: Observed<Job>, replaced: ObservedPod | undefined): Record<string, string> {
+  if (job.spec.backoffLimitPerIndex === undefined) return {};
+  if (replaced === undefined) return { [failuresKey]: "0" };
+  const { counted, ignored } = earlierFailures(replaced);
+  const counts = judgeFailure(job.spec.podFailurePolicy, replaced).counts;
+  const ignoredNow = ignored + (counts ? 0 : 1);
+  return {
+    [failuresKey]: String(counted + (counts ? 1 : 0)),
+    ...(ignoredNow > 0 ? { [ignoredFailuresKey]: String(ignoredNow) } : {}),
+  };
+}
+
+function withIndexVariable(container: Container): Container {
+  const name = "JOB_COMPLETION_INDEX";
+  const env = container.env ?? [];
+  if (env.some((variable) => variable.name === name)) return container;
+  const fieldRef = { fieldPath: `metadata.labels['${indexKey}']` };
+  return { ...container, env: [...env, { name, valueFrom: { fieldRef } }] };
+}

@@ -1,0 +1,92 @@
+import type { Job } from "../../../kinds/batch/job.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { isPodActive, type ObservedPod } from "../../pod_state.ts";
+import { standingVerdict } from "./conditions.ts";
+import { judgeFailure } from "./failure_policy.ts";
+import { countIndexes, hasIndex, type IndexRanges, readIndexes, withIndexes } from "./index_ranges.ts";
+import { completionIndex, earlierFailures, endedMs, hasFailed, isIndexed, isTracked } from "./pod.ts";
+
+/** A Job's current counts: those in its status, plus the pods that are not counted yet. */
+export interface JobTally {
+  readonly active: readonly ObservedPod[];
+  readonly succeeded: number;
+  /** Without those that the failure policy ignores. */
+  readonly failed: number;
+  /** Of an indexed Job; else empty. */
+  readonly completedIndexes: IndexRanges;
+  /** Where each index has its own limit. */
+  readonly failedIndexes: IndexRanges | undefined;
+  /**
+   * The last failed pod of each index that still has to succeed and has no new pod yet. It stays tracked until then: the new
+   * one takes over from it how often the index has failed.
+   */
+  readonly toReplace: ReadonlyMap<number, ObservedPod>;
+}
+
+export function tallyJob(job: Observed<Job>, pods: readonly ObservedPod[]): JobTally {
+  const { spec, status } = job;
+  const { succeeded = [], failed = [] } = status.uncountedTerminatedPods ?? {};
+  const noted = new Set([...succeeded, ...failed]);
+  const indexOf = (pod: ObservedPod) => completionIndex(job, pod);
+  const fresh = pods.filter(
+    (pod) =>
+      isTracked(pod) && !noted.has(pod.metadata.uid) && (!isIndexed(job) || completionIndex(job, pod) !== undefined),
+  );
+  const newlySucceeded = fresh.filter(({ status: { phase } }) => phase === "Succeeded");
+  const newlyFailed = fresh.filter((pod) => hasFailed(job, pod));
+  const counting = newlyFailed.filter((pod) => judgeFailure(spec.podFailurePolicy, pod).counts);
+  const active = pods.filter(isPodActive);
+
+  const completions = spec.completions ?? 0;
+  const completedIndexes = isIndexed(job)
+    ? withIndexes(
+        readIndexes(status.completedIndexes, completions),
+        newlySucceeded.flatMap((pod) => indexOf(pod) ?? []),
+      )
+    : [];
+  const limit = spec.backoffLimitPerIndex;
+  const isDecided = standingVerdict(job) !== undefined;
+  const failedIndexes =
+    limit === undefined
+      ? undefined
+      : withIndexes(
+          readIndexes(status.failedIndexes, completions),
+          newlyFailed
+            .filter((pod) => {
+              // A Job that has its verdict ends the others itself.
+              if (isDecided && pod.metadata.deletionTimestamp !== undefined) return false;
+              const { counts, failsIndex } = judgeFailure(spec.podFailurePolicy, pod);
+              return failsIndex || (counts && earlierFailures(pod).counted >= limit);
+            })
+            .flatMap((pod) => indexOf(pod) ?? []),
+        );
+
+  const toReplace = new Map<number, ObservedPod>();
+  if (failedIndexes !== undefined) {
+    const settled = withIndexes(
+      [...completedIndexes, ...failedIndexes],
+      active.flatMap((pod) => indexOf(pod) ?? []),
+    );
+    for (const pod of newlyFailed) {
+      const index = indexOf(pod);
+      if (index === undefined || hasIndex(settled, index)) continue;
+      const other = toReplace.get(index);
+      if (other === undefined || isLater(pod, other)) toReplace.set(index, pod);
+    }
+  }
+  return {
+    active,
+    succeeded: isIndexed(job)
+      ? countIndexes(completedIndexes)
+      : (status.succeeded ?? 0) + succeeded.length + newlySucceeded.length,
+    failed: (status.failed ?? 0) + failed.length + counting.length,
+    completedIndexes,
+    failedIndexes,
+    toReplace,
+  };
+}
+
+function isLater(pod: ObservedPod, other: ObservedPod): boolean {
+  const failures = (each: ObservedPod) => earlierFailures(each).counted + earlierFailures(each).ignored;
+  return failures(pod) - failures(other) > 0 || (failures(pod) === failures(other) && endedMs(pod) > endedMs(other));
+}

@@ -1,0 +1,25 @@
+import type { Client } from "../../../client/client.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import type { ObservedPod } from "../../pod_state.ts";
+import { trackingFinalizer, withTracking } from "./pod.ts";
+
+/** Adds the finalizer that keeps the pod until its Job has counted it. Rejects with 409 if the pod has changed. */
+export async function track(client: Client, pod: ObservedPod): Promise<void> {
+  await setFinalizers(client, pod, withTracking(pod.metadata.finalizers));
+}
+
+/** The Job has counted the pod, or need not; 409 when it has changed meanwhile. */
+export async function untrack(client: Client, pod: ObservedPod): Promise<void> {
+  await setFinalizers(
+    client,
+    pod,
+    (pod.metadata.finalizers ?? []).filter((each) => each !== trackingFinalizer),
+  );
+}
+
+async function setFinalizers(client: Client, pod: ObservedPod, finalizers: readonly string[]): Promise<void> {
+  const { uid, resourceVersion } = pod.metadata;
+  await client.patch(podKind, pod.metadata, "application/merge-patch+json", {
+    metadata: { uid, resourceVersion, finalizers: finalizers.length > 0 ? finalizers : null },
+  });
+}

@@ -1,0 +1,46 @@
+import { type ControllerOptions, runController } from "../../../client/controller.ts";
+import { keyOf, splitKey } from "../../../client/object.ts";
+import { WorkQueue } from "../../../client/workqueue.ts";
+import { type Job, jobKind } from "../../../kinds/batch/job.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { timeMs } from "../../../kinds/meta/timestamp.ts";
+import type { ControlContext } from "../../context.ts";
+import { trueCondition } from "./conditions.ts";
+
+/** Deletes finished Jobs and their pods after ttlSecondsAfterFinished. */
+export function runTtlAfterFinished(context: ControlContext, signal: AbortSignal): Promise<void> {
+  const { client, informers, clock } = context;
+  const jobs = informers.of(jobKind);
+  const queue = new WorkQueue(clock);
+  const enqueue = (job: Observed<Job>) => {
+    if (untilExpiredMs(job, clock.now()) !== undefined) queue.add(keyOf(job));
+  };
+  jobs.on({ add: enqueue, update: enqueue });
+
+  const reconcile: ControllerOptions["reconcile"] = async (key) => {
+    const cached = jobs.byKey(key);
+    const waitMs = cached && untilExpiredMs(cached, clock.now());
+    if (waitMs === undefined || waitMs > 0) return { requeueAfterMs: waitMs };
+    // Somebody may have given it more time just now.
+    const job = await client.get(jobKind, splitKey(key));
+    const leftMs = untilExpiredMs(job, clock.now());
+    if (leftMs === undefined || leftMs > 0) return { requeueAfterMs: leftMs };
+    const { uid, resourceVersion } = job.metadata;
+    await client.delete(jobKind, job.metadata, {
+      propagationPolicy: "Foreground",
+      preconditions: { uid, resourceVersion },
+    });
+    return undefined;
+  };
+  return runController({ ...context, name: "ttl-after-finished", queue, synced: [jobs.synced], reconcile }, signal);
+}
+
+/** Milliseconds; undefined: it stays, runs still, or is being deleted already. */
+export function untilExpiredMs(job: Observed<Job>, nowMs: number): number | undefined {
+  const { ttlSecondsAfterFinished } = job.spec;
+  const end = trueCondition(job, "Complete") ?? trueCondition(job, "Failed");
+  const endMs = timeMs(end?.lastTransitionTime);
+  if (ttlSecondsAfterFinished === undefined || endMs === undefined) return undefined;
+  if (job.metadata.deletionTimestamp !== undefined) return undefined;
+  return Math.max(0, endMs + ttlSecondsAfterFinished * 1000 - nowMs);
+}

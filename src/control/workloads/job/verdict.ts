@@ -1,0 +1,80 @@
+import type { Job } from "../../../kinds/batch/job.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { timeMs } from "../../../kinds/meta/timestamp.ts";
+import type { ObservedPod } from "../../pod_state.ts";
+import type { Verdict } from "./conditions.ts";
+import { judgeFailure } from "./failure_policy.ts";
+import { countIndexes, countShared, readIndexes } from "./index_ranges.ts";
+import { hasFailed } from "./pod.ts";
+import type { JobTally } from "./tally.ts";
+
+/**
+ * Decides the outcome of a Job that has none yet, or returns undefined if the Job continues. Failures take precedence
+ * over successes, in the same order as in Kubernetes.
+ */
+export function judgeJob(
+  job: Observed<Job>,
+  pods: readonly ObservedPod[],
+  tally: JobTally,
+  nowMs: number,
+): Verdict | undefined {
+  const { spec } = job;
+  const failure = (reason: string, message: string): Verdict => ({ succeeded: false, reason, message });
+  for (const pod of spec.podFailurePolicy === undefined ? [] : pods) {
+    const message = hasFailed(job, pod) ? judgeFailure(spec.podFailurePolicy, pod).failsJob : undefined;
+    if (message !== undefined) return failure("PodFailurePolicy", message);
+  }
+  if (tally.failed > backoffLimit(job) || restartsTooOften(job, pods))
+    return failure("BackoffLimitExceeded", "Job has reached the specified backoff limit");
+  if ((untilDeadlineMs(job, nowMs) ?? 1) <= 0)
+    return failure("DeadlineExceeded", "Job was active longer than specified deadline");
+
+  const completions = spec.completions ?? 0;
+  const failedIndexes = countIndexes(tally.failedIndexes ?? []);
+  if (failedIndexes > (spec.maxFailedIndexes ?? Number.POSITIVE_INFINITY))
+    return failure("MaxFailedIndexesExceeded", "Job has exceeded the specified maximal number of failed indexes");
+  if (failedIndexes > 0 && failedIndexes + tally.succeeded >= completions)
+    return failure("FailedIndexes", "Job has failed indexes");
+
+  const rule = matchingSuccessRule(job, tally);
+  if (rule >= 0) return { succeeded: true, reason: "SuccessPolicy", message: `Matched rules at index ${rule}` };
+  // Without a number of completions one success tells that the work is done, and the others are left to finish theirs.
+  const isDone =
+    spec.completions === undefined
+      ? tally.succeeded > 0 && tally.active.length === 0
+      : tally.succeeded >= spec.completions;
+  return isDone
+    ? { succeeded: true, reason: "CompletionsReached", message: "Reached expected number of succeeded pods" }
+    : undefined;
+}
+
+/** undefined: it has none, or the clock stands still. Negative: it is over. Milliseconds. */
+export function untilDeadlineMs({ spec, status }: Observed<Job>, nowMs: number): number | undefined {
+  if (spec.activeDeadlineSeconds === undefined || spec.suspend === true) return undefined;
+  return (timeMs(status.startTime) ?? nowMs) + Number(spec.activeDeadlineSeconds) * 1000 - nowMs;
+}
+
+function backoffLimit({ spec }: Observed<Job>): number {
+  return spec.backoffLimit ?? 6;
+}
+
+/** With restartPolicy OnFailure a pod does not fail: the restarts of its containers count instead. */
+function restartsTooOften(job: Observed<Job>, pods: readonly ObservedPod[]): boolean {
+  if (job.spec.template.spec?.restartPolicy !== "OnFailure") return false;
+  const restarts = pods
+    .filter(({ status: { phase } }) => phase === "Running" || phase === "Pending")
+    .flatMap(({ status }) => [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])])
+    .reduce((sum, { restartCount }) => sum + restartCount, 0);
+  return restarts > 0 && restarts >= backoffLimit(job);
+}
+
+/** -1: none. */
+function matchingSuccessRule({ spec }: Observed<Job>, { completedIndexes, succeeded }: JobTally): number {
+  if (succeeded === 0) return -1;
+  return (spec.successPolicy?.rules ?? []).findIndex(({ succeededIndexes, succeededCount }) => {
+    if (succeededIndexes === undefined) return succeededCount !== undefined && succeeded >= succeededCount;
+    const named = readIndexes(succeededIndexes, spec.completions ?? 0);
+    const met = countShared(named, completedIndexes);
+    return named.length > 0 && met >= (succeededCount ?? countIndexes(named));
+  });
+}

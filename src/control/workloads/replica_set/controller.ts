@@ -1,0 +1,18 @@
+import { replicaSetKind } from "../../../kinds/apps/replica_set.ts";
+import { editable } from "../../../kinds/kind.ts";
+import type { ControlContext } from "../../context.ts";
+import { keepReplicas } from "./reconcile.ts";
+
+export function runReplicaSetController(context: ControlContext, signal: AbortSignal): Promise<void> {
+  return keepReplicas(
+    {
+      kind: replicaSetKind,
+      component: "replicaset-controller",
+      view: (replicaSet) => replicaSet,
+      status: (status) => status,
+      withStatus: (replicaSet, status) => ({ ...editable(replicaSet), status }),
+    },
+    context,
+    signal,
+  );
+}

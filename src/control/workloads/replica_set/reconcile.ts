@@ -1,0 +1,119 @@
+import { type ControllerOptions, runController } from "../../../client/controller.ts";
+import type { Informer } from "../../../client/informer.ts";
+import { anyObserved, splitKey } from "../../../client/object.ts";
+import { WorkQueue } from "../../../client/workqueue.ts";
+import { describeError } from "../../../env/log.ts";
+import type { ReplicaSet, ReplicaSetStatus } from "../../../kinds/apps/replica_set.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import type { Kind, KubeObject, Observed } from "../../../kinds/kind.ts";
+import { matchesSelector } from "../../../kinds/meta/label_selector.ts";
+import { type ControlContext, eventRecorder } from "../../context.ts";
+import { Pending } from "../../expectations.ts";
+import { enqueueOwners } from "../../owner_events.ts";
+import { byControllerUid, claim, claimable, controllerOf, controllerUids, enforceClaims } from "../../ownership.ts";
+import { PodControl, podFromTemplate } from "../../pod_control.ts";
+import { isPodActive } from "../../pod_state.ts";
+import { same } from "../../same.ts";
+import { type Failure, planReplicaSet, replicaSetStatus, untilNextAvailableMs } from "./plan.ts";
+
+/** A kind that maintains a number of identical pods. */
+export interface ReplicaKind<T extends KubeObject> {
+  readonly kind: Kind<T>;
+  /** Who reports events. */
+  readonly component: string;
+  /** The object as a ReplicaSet; its apiVersion, kind and metadata stay its own. */
+  view(object: Observed<T>): Observed<ReplicaSet>;
+  /** What the kind has of a ReplicaSet's status. */
+  status(status: ReplicaSetStatus): ReplicaSetStatus;
+  withStatus(object: Observed<T>, status: ReplicaSetStatus): T;
+}
+
+/** Keeps as many pods as each object of the kind wants. The decisions are in plan.ts. */
+export function keepReplicas<T extends KubeObject>(
+  of: ReplicaKind<T>,
+  context: ControlContext,
+  signal: AbortSignal,
+): Promise<void> {
+  const { client, informers, clock } = context;
+  const owners: Informer<T> = informers.of(of.kind);
+  const pods = informers.of(podKind);
+  owners.addIndex(byControllerUid, (owner) => controllerUids(anyObserved<T>(owner)));
+  pods.addIndex(byControllerUid, controllerUids);
+  const podsFor = claimable(pods);
+  const events = eventRecorder(context, of.component);
+  const queue = new WorkQueue(clock);
+  const pending = new Pending(pods);
+  const control = new PodControl(context, events, pending);
+
+  enqueueOwners({
+    queue,
+    kind: of.kind,
+    owners,
+    owned: pods,
+    mayAdopt: (owner, { metadata }) => matchesSelector(of.view(owner).spec.selector, metadata.labels),
+  });
+
+  const reconcile: ControllerOptions["reconcile"] = async (key) => {
+    const { namespace, name } = splitKey(key);
+    const object = owners.get(namespace, name);
+    if (object === undefined) {
+      control.forget(key);
+      return;
+    }
+    const settled = await control.isSettled(key);
+    const replicaSet = of.view(object);
+    const claims = claim(replicaSet, replicaSet.spec.selector, podsFor(replicaSet));
+    if (await enforceClaims(client, of.kind, replicaSet, podKind, claims)) return;
+    let failure: Failure | undefined;
+    let cause: unknown;
+    if (settled) {
+      const plan = planReplicaSet({
+        replicaSet,
+        pods: claims.owned.filter(({ metadata }) => !pending.isBeingDeleted(metadata.uid)),
+        relatedOnNode: () => relatedOnNode(replicaSet),
+      });
+      try {
+        failure = { reason: "FailedCreate", message: "" };
+        const { template } = replicaSet.spec;
+        const wanted = Array.from({ length: plan.create }, () => podFromTemplate(replicaSet, template));
+        const { error } = await control.create(replicaSet, wanted);
+        if (error !== undefined) throw error;
+        failure = { reason: "FailedDelete", message: "" };
+        await control.deleteAll(replicaSet, plan.remove);
+        failure = undefined;
+      } catch (error) {
+        cause = error;
+        if (failure !== undefined) failure = { ...failure, message: describeError(error) };
+      }
+    } else failure = failureOf(replicaSet);
+    const status = of.status(replicaSetStatus(replicaSet, claims.owned, failure, clock.now()));
+    if (!same(status, replicaSet.status)) await client.updateStatus(of.kind, of.withStatus(object, status));
+    if (cause !== undefined) throw cause;
+    // The cache is behind the pods that were just created: their events call again, or else the clock.
+    if (!settled) return { requeueAfterMs: 1000 };
+    return { requeueAfterMs: untilNextAvailableMs(replicaSet, claims.owned, clock.now()) };
+  };
+
+  const relatedOnNode = (replicaSet: Observed<ReplicaSet>): ReadonlyMap<string, number> => {
+    const owner = controllerOf(replicaSet);
+    const family = owner === undefined ? [replicaSet] : owners.byIndex(byControllerUid, owner.uid).map(anyObserved<T>);
+    const counts = new Map<string, number>();
+    for (const { metadata } of family) {
+      for (const pod of pods.byIndex(byControllerUid, metadata.uid)) {
+        const node = pod.spec.nodeName;
+        if (node && isPodActive(pod)) counts.set(node, (counts.get(node) ?? 0) + 1);
+      }
+    }
+    return counts;
+  };
+
+  const synced = [owners.synced, pods.synced];
+  return runController({ ...context, name: of.component, queue, synced, workers: 5, reconcile }, signal);
+}
+
+/** The failure that stands in the status, kept while nothing new was tried. */
+function failureOf(replicaSet: Observed<ReplicaSet>): Failure | undefined {
+  const before = replicaSet.status.conditions?.find(({ type }) => type === "ReplicaFailure");
+  if (before === undefined) return undefined;
+  return { reason: before.reason === "FailedDelete" ? "FailedDelete" : "FailedCreate", message: before.message ?? "" };
+}

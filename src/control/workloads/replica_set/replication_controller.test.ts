@@ -1,0 +1,44 @@
+import { expect, test } from "bun:test";
+import { podKind } from "../../../kinds/core/pod.ts";
+import { replicationControllerKind } from "../../../kinds/core/replication_controller.ts";
+import { simulate } from "../../../sim/simulation.ts";
+import { playNode, testCluster } from "../../cluster.test_support.ts";
+import { isPodActive } from "../../pod_state.ts";
+import { runReplicationController } from "./replication_controller.ts";
+
+test("a ReplicationController takes over a pod that matches, lets it go when it does not, and keeps its number", () =>
+  simulate(1, async (sim) => {
+    const cluster = testCluster(sim);
+    const { client, clock, informers } = cluster;
+    const pods = informers.of(podKind);
+    playNode(cluster, { readyAfterMs: () => 1000 });
+    cluster.run(runReplicationController);
+    const metadata = { namespace: "default", name: "first", labels: { app: "web" } };
+    await client.create(podKind, { metadata, spec: { containers: [{ name: "main" }] } });
+    await client.create(replicationControllerKind, {
+      metadata: { namespace: "default", name: "web" },
+      spec: {
+        replicas: 2,
+        selector: { app: "web" },
+        template: { metadata: { labels: { app: "web" } }, spec: { containers: [{ name: "main" }] } },
+      },
+    });
+    await clock.advance(10_000);
+    const owners = () =>
+      pods.list().map((pod) => pod.metadata.ownerReferences?.map(({ kind, name }) => `${kind} ${name}`));
+    expect(owners()).toEqual([["ReplicationController web"], ["ReplicationController web"]]);
+    expect((await client.get(replicationControllerKind, { namespace: "default", name: "web" })).status).toEqual({
+      replicas: 2,
+      fullyLabeledReplicas: 2,
+      readyReplicas: 2,
+      availableReplicas: 2,
+      observedGeneration: 1,
+    });
+    await client.patch(podKind, metadata, "application/merge-patch+json", { metadata: { labels: { app: "other" } } });
+    await clock.advance(10_000);
+    expect(pods.get("default", "first")?.metadata.ownerReferences ?? []).toEqual([]);
+    expect(pods.list().filter(isPodActive)).toHaveLength(3);
+    await client.scale(replicationControllerKind, { namespace: "default", name: "web" }, 0);
+    await clock.advance(10_000);
+    expect(pods.list().map(({ metadata: { name } }) => name)).toEqual(["first"]);
+  }));

@@ -1,0 +1,67 @@
+import type { AnyObserved } from "../../../client/object.ts";
+import type { StatefulSet } from "../../../kinds/apps/stateful_set.ts";
+import type { PersistentVolumeClaim } from "../../../kinds/core/persistent_volume_claim.ts";
+import { editable, type Observed } from "../../../kinds/kind.ts";
+import type { OwnerReference } from "../../../kinds/meta/meta.ts";
+import type { DeepReadonly } from "../../../kinds/schema.ts";
+import { controllerReference } from "../../ownership.ts";
+import { same } from "../../same.ts";
+
+export type ObservedSet = Observed<StatefulSet>;
+
+type ClaimTemplate = DeepReadonly<PersistentVolumeClaim>;
+
+export function claimName(set: ObservedSet, template: ClaimTemplate, ordinal: number): string {
+  return `${template.metadata?.name}-${set.metadata.name}-${ordinal}`;
+}
+
+/** The claims to create for the pod with this ordinal. */
+export function claimsOf(
+  set: ObservedSet,
+  ordinal: number,
+): (PersistentVolumeClaim & { metadata: { name: string } })[] {
+  const owners =
+    set.spec.persistentVolumeClaimRetentionPolicy?.whenDeleted === "Delete" ? [controllerReference(set)] : [];
+  return (set.spec.volumeClaimTemplates ?? []).map((template) => {
+    const { metadata, spec } = editable(template);
+    return {
+      metadata: {
+        name: claimName(set, template, ordinal),
+        ...(set.metadata.namespace === undefined ? {} : { namespace: set.metadata.namespace }),
+        labels: { ...metadata?.labels, ...set.spec.selector.matchLabels },
+        ...(metadata?.annotations === undefined ? {} : { annotations: metadata.annotations }),
+        ...(owners.length > 0 ? { ownerReferences: owners } : {}),
+      },
+      ...(spec === undefined ? {} : { spec }),
+    };
+  });
+}
+
+const isSet = (owner: DeepReadonly<OwnerReference>, set: ObservedSet) =>
+  owner.kind === "StatefulSet" && owner.apiVersion.startsWith("apps/") && owner.name === set.metadata.name;
+const isPod = (owner: DeepReadonly<OwnerReference>, podName: string) =>
+  owner.kind === "Pod" && owner.apiVersion === "v1" && owner.name === podName;
+
+/**
+ * The owners that the retention policy gives a claim: with them it is deleted. `isCondemned`: its pod goes for good. undefined: it
+ * has them already, or somebody else manages it.
+ */
+export function claimOwners(
+  set: ObservedSet,
+  pod: AnyObserved,
+  claim: Observed<PersistentVolumeClaim>,
+  isCondemned: boolean,
+): readonly DeepReadonly<OwnerReference>[] | undefined {
+  const { whenDeleted, whenScaled } = set.spec.persistentVolumeClaimRetentionPolicy ?? {};
+  const before = claim.metadata.ownerReferences ?? [];
+  const others = before.filter((owner) => !isSet(owner, set) && !isPod(owner, pod.metadata.name));
+  if (others.some(({ controller }) => controller === true)) return undefined;
+  const owner = isCondemned && whenScaled === "Delete" ? pod : whenDeleted === "Delete" ? set : undefined;
+  const wanted = owner === undefined ? others : [...others, controllerReference(owner)];
+  return same(wanted, before) ? undefined : wanted;
+}
+
+/** The claim belongs to an earlier pod of this name, and is about to be deleted after it: a new pod waits for that. */
+export function isLeftOver(claim: Observed<PersistentVolumeClaim>, podName: string): boolean {
+  return claim.metadata.ownerReferences?.some((owner) => isPod(owner, podName)) ?? false;
+}

@@ -1,0 +1,334 @@
+import { expect, test } from "bun:test";
+import { controllerRevisionKind } from "../../../kinds/apps/controller_revision.ts";
+import { type StatefulSet, statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
+import { eventKind } from "../../../kinds/core/event.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import { editable } from "../../../kinds/kind.ts";
+import { KindRegistry } from "../../../kinds/registry.ts";
+import { SeededRandom } from "../../../sim/random.ts";
+import { type Simulation, simulate } from "../../../sim/simulation.ts";
+import { disturb, type NodePlay, playNode, statefulSetOf, testCluster } from "../../cluster.test_support.ts";
+import { runGarbageCollector } from "../../objects/garbage_collector.ts";
+import { isPodActive, isPodReady, type ObservedPod } from "../../pod_state.ts";
+import { runStatefulSetController } from "./controller.ts";
+
+const db = { namespace: "default", name: "db" };
+const claimTemplates = [
+  {
+    metadata: { name: "data", labels: { tier: "fast" } },
+    spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } },
+  },
+];
+
+function cluster(sim: Simulation, play: Partial<NodePlay> = {}) {
+  const made = testCluster(sim);
+  playNode(made, { readyAfterMs: () => 1000, ...play });
+  made.run(runStatefulSetController);
+  const { client, informers, clock, api } = made;
+  const pods = informers.of(podKind);
+  const sets = informers.of(statefulSetKind);
+  const status = () => sets.get("default", "db")?.status;
+  return {
+    ...made,
+    pods,
+    status,
+    names: () => pods.list().map(({ metadata }) => metadata.name),
+    images: () => pods.list().map(({ spec }) => spec.containers[0]?.image),
+    claims: () => api.stored(persistentVolumeClaimKind).map(({ metadata }) => metadata.name),
+    async change(edit: (spec: NonNullable<StatefulSet["spec"]>) => void) {
+      const copy = editable(await client.get(statefulSetKind, db));
+      edit(copy.spec);
+      await client.update(statefulSetKind, copy);
+    },
+    async rolledOut(limitMs = 120_000) {
+      const { metadata, spec } = await client.get(statefulSetKind, db);
+      await clock.runUntil(
+        () => {
+          const now = status();
+          return (
+            now?.observedGeneration === metadata.generation &&
+            now?.currentRevision === now?.updateRevision &&
+            (now?.updatedReplicas ?? 0) === spec.replicas &&
+            (now?.availableReplicas ?? 0) === spec.replicas &&
+            now?.replicas === spec.replicas
+          );
+        },
+        limitMs,
+        "the rollout",
+      );
+    },
+  };
+}
+
+const image = (tag: number) => (spec: NonNullable<StatefulSet["spec"]>) => {
+  for (const container of spec.template.spec?.containers ?? []) container.image = `nginx:${tag}`;
+};
+
+test("pods come one after the other, each with its name, labels and claim, and events and status are Kubernetes'", () =>
+  simulate(1, async (sim) => {
+    const { client, clock, pods, rolledOut, status, api } = cluster(sim);
+    const tooEarly: string[] = [];
+    pods.on({
+      add: ({ metadata }) => {
+        const others = pods.list().filter((pod) => pod.metadata.name !== metadata.name);
+        if (!others.every(isPodReady)) tooEarly.push(metadata.name);
+      },
+    });
+    await client.create(statefulSetKind, statefulSetOf("db", { volumeClaimTemplates: claimTemplates }));
+    await rolledOut();
+    await clock.advance(2000);
+    expect(tooEarly).toEqual([]);
+    const second = pods.get("default", "db-1");
+    const [revision] = api.stored(controllerRevisionKind);
+    expect(second?.metadata.labels).toEqual({
+      app: "db",
+      "apps.kubernetes.io/pod-index": "1",
+      "controller-revision-hash": revision?.metadata.name ?? "",
+      "statefulset.kubernetes.io/pod-name": "db-1",
+    });
+    expect(second?.spec).toMatchObject({
+      hostname: "db-1",
+      subdomain: "db",
+      volumes: [{ name: "data", persistentVolumeClaim: { claimName: "data-db-1" } }],
+    });
+    expect(api.stored(persistentVolumeClaimKind)[1]?.metadata).toMatchObject({
+      name: "data-db-1",
+      labels: { app: "db", tier: "fast" },
+    });
+    expect(status()).toEqual({
+      observedGeneration: 1,
+      replicas: 3,
+      readyReplicas: 3,
+      availableReplicas: 3,
+      currentReplicas: 3,
+      updatedReplicas: 3,
+      currentRevision: revision?.metadata.name ?? "",
+      updateRevision: revision?.metadata.name ?? "",
+      collisionCount: 0,
+    });
+    const { items } = await client.list(eventKind);
+    expect(items.map(({ reason, message }) => `${reason}: ${message}`)).toContain(
+      "SuccessfulCreate: create Pod db-0 in StatefulSet db successful",
+    );
+    expect(items.map(({ message }) => message)).toContain("create Claim data-db-0 Pod db-0 in StatefulSet db success");
+    api.calls.length = 0;
+    await clock.advance(3_600_000);
+    expect(api.calls).toEqual([]);
+  }));
+
+test("an update goes from the highest number down to the partition, and a pod below it that is lost comes back as it was", () =>
+  simulate(2, async (sim) => {
+    const { client, clock, pods, rolledOut, change, images, status } = cluster(sim);
+    await client.create(statefulSetKind, statefulSetOf("db"));
+    await rolledOut();
+    const replaced: string[] = [];
+    pods.on({ delete: ({ metadata }) => replaced.push(metadata.name) });
+    await change((spec) => {
+      image(2)(spec);
+      spec.updateStrategy = { type: "RollingUpdate", rollingUpdate: { partition: 1 } };
+    });
+    await clock.advance(30_000);
+    expect(images()).toEqual(["nginx:1", "nginx:2", "nginx:2"]);
+    expect(replaced).toEqual(["db-2", "db-1"]);
+    expect(status()).toMatchObject({ currentReplicas: 1, updatedReplicas: 2 });
+    await client.delete(podKind, { namespace: "default", name: "db-0" });
+    await clock.advance(10_000);
+    expect(images()).toEqual(["nginx:1", "nginx:2", "nginx:2"]);
+    await change((spec) => {
+      spec.updateStrategy = { type: "RollingUpdate", rollingUpdate: { partition: 0 } };
+    });
+    await rolledOut();
+    expect(images()).toEqual(["nginx:2", "nginx:2", "nginx:2"]);
+  }));
+
+test("with OnDelete a pod has the new version only after somebody deleted it", () =>
+  simulate(3, async (sim) => {
+    const { client, clock, rolledOut, change, images } = cluster(sim);
+    await client.create(statefulSetKind, statefulSetOf("db", { updateStrategy: { type: "OnDelete" } }));
+    await clock.advance(20_000);
+    await change(image(2));
+    await clock.advance(20_000);
+    expect(images()).toEqual(["nginx:1", "nginx:1", "nginx:1"]);
+    await client.delete(podKind, { namespace: "default", name: "db-1" });
+    await clock.advance(20_000);
+    expect(images()).toEqual(["nginx:1", "nginx:2", "nginx:1"]);
+    await change((spec) => {
+      spec.updateStrategy = { type: "RollingUpdate" };
+    });
+    await rolledOut();
+    expect(images()).toEqual(["nginx:2", "nginx:2", "nginx:2"]);
+  }));
+
+test("history keeps to its limit, and a template of the past is its old revision with a new number", () =>
+  simulate(4, async (sim) => {
+    const { client, clock, rolledOut, change, api } = cluster(sim);
+    await client.create(statefulSetKind, statefulSetOf("db", { replicas: 1, revisionHistoryLimit: 2 }));
+    await rolledOut();
+    const revisions = () =>
+      api
+        .stored(controllerRevisionKind)
+        .map(({ revision, data }) => `${revision} ${JSON.stringify(data).match(/nginx:\d/)?.[0]}`)
+        .sort();
+    for (const tag of [2, 3, 4, 5]) {
+      await change(image(tag));
+      await rolledOut();
+    }
+    await clock.advance(5000);
+    expect(revisions()).toEqual(["3 nginx:3", "4 nginx:4", "5 nginx:5"]);
+    await change(image(3));
+    await rolledOut();
+    await clock.advance(5000);
+    expect(revisions()).toEqual(["4 nginx:4", "5 nginx:5", "6 nginx:3"]);
+  }));
+
+test("a name that another revision has is gone round, and the collision is counted", () =>
+  simulate(5, async (sim) => {
+    const { client, rolledOut, status, api } = cluster(sim);
+    await client.create(statefulSetKind, statefulSetOf("db", { replicas: 1 }));
+    await rolledOut();
+    const [revision] = api.stored(controllerRevisionKind);
+    const name = revision?.metadata.name ?? "";
+    await client.delete(statefulSetKind, db);
+    await client.delete(podKind, { namespace: "default", name: "db-0" }, { gracePeriodSeconds: 0 });
+    await client.delete(controllerRevisionKind, { namespace: "default", name });
+    await client.create(controllerRevisionKind, { metadata: { ...db, name }, data: {}, revision: 1 });
+    await client.create(statefulSetKind, statefulSetOf("db", { replicas: 1 }));
+    await rolledOut();
+    expect(status()).toMatchObject({ collisionCount: 1 });
+    expect(status()?.currentRevision).not.toBe(name);
+  }));
+
+test("scaling down ends the highest number first, and claims stay or go by the retention policy", async () => {
+  for (const whenScaled of ["Retain", "Delete"])
+    for (const whenDeleted of ["Retain", "Delete"])
+      await simulate(6, async (sim) => {
+        const made = cluster(sim);
+        const { client, clock, pods, rolledOut, change, claims } = made;
+        const kinds = new KindRegistry([podKind, statefulSetKind, persistentVolumeClaimKind]);
+        runGarbageCollector({ ...made, kinds }, sim.signal);
+        await client.create(
+          statefulSetKind,
+          statefulSetOf("db", {
+            volumeClaimTemplates: claimTemplates,
+            persistentVolumeClaimRetentionPolicy: { whenScaled, whenDeleted },
+          }),
+        );
+        await rolledOut();
+        const ended: string[] = [];
+        pods.on({ delete: ({ metadata }) => ended.push(metadata.name) });
+        await change((spec) => {
+          spec.replicas = 1;
+        });
+        await rolledOut();
+        await clock.advance(10_000);
+        expect(ended).toEqual(["db-2", "db-1"]);
+        const left = whenScaled === "Delete" ? ["data-db-0"] : ["data-db-0", "data-db-1", "data-db-2"];
+        expect({ whenScaled, claims: claims() }).toEqual({ whenScaled, claims: left });
+        await client.delete(statefulSetKind, db, { propagationPolicy: "Background" });
+        await clock.advance(60_000);
+        expect({ whenDeleted, claims: claims() }).toEqual({
+          whenDeleted,
+          claims: whenDeleted === "Delete" ? [] : left,
+        });
+      });
+});
+
+test("numbers begin at the start ordinal, and moving it moves the pods", () =>
+  simulate(7, async (sim) => {
+    const { client, clock, rolledOut, change, names } = cluster(sim);
+    await client.create(statefulSetKind, statefulSetOf("db", { replicas: 2, ordinals: { start: 5 } }));
+    await rolledOut();
+    expect(names()).toEqual(["db-5", "db-6"]);
+    await change((spec) => {
+      spec.ordinals = { start: 6 };
+    });
+    await clock.advance(20_000);
+    expect(names()).toEqual(["db-6", "db-7"]);
+  }));
+
+test("a pod that has ended is replaced, in order and in parallel", async () => {
+  for (const podManagementPolicy of ["OrderedReady", "Parallel"])
+    for (const phase of ["Failed", "Succeeded"])
+      await simulate(8, async (sim) => {
+        const { client, clock, rolledOut, pods } = cluster(sim);
+        await client.create(statefulSetKind, statefulSetOf("db", { podManagementPolicy }));
+        await rolledOut();
+        const ended = await client.get(podKind, { namespace: "default", name: "db-1" });
+        await client.updateStatus(podKind, { ...editable(ended), status: { phase } });
+        await clock.advance(10_000);
+        await rolledOut();
+        expect(pods.get("default", "db-1")?.metadata.uid).not.toBe(ended.metadata.uid);
+      });
+});
+
+test("a pod on a node that is silent is not replaced, however long that takes, until a person forces it", () =>
+  simulate(9, async (sim) => {
+    const silent = new Set<string>();
+    const { client, clock, rolledOut, pods } = cluster(sim, { silent });
+    await client.create(statefulSetKind, statefulSetOf("db", { podManagementPolicy: "Parallel" }));
+    await rolledOut();
+    silent.add("node-1");
+    const name = { namespace: "default", name: "db-1" };
+    const { uid } = (await client.get(podKind, name)).metadata;
+    await client.delete(podKind, name);
+    await clock.advance(24 * 3_600_000);
+    expect(pods.get("default", "db-1")?.metadata.uid).toBe(uid);
+    await client.delete(podKind, name, { gracePeriodSeconds: 0 });
+    await clock.advance(10_000);
+    expect(pods.get("default", "db-1")?.metadata.uid).not.toBe(uid);
+  }));
+
+test("a version that never gets ready stops an ordered rollout at its first pod, which somebody has to delete after the way back", () =>
+  simulate(10, async (sim) => {
+    const isGood = (pod: ObservedPod) => pod.spec.containers[0]?.image !== "nginx:2";
+    const { client, clock, rolledOut, change, images } = cluster(sim, {
+      readyAfterMs: (pod) => (isGood(pod) ? 1000 : undefined),
+    });
+    await client.create(statefulSetKind, statefulSetOf("db"));
+    await rolledOut();
+    await change(image(2));
+    await clock.advance(60_000);
+    expect(images()).toEqual(["nginx:1", "nginx:1", "nginx:2"]);
+    await change(image(1));
+    await clock.advance(60_000);
+    expect(images()).toEqual(["nginx:1", "nginx:1", "nginx:2"]);
+    await client.delete(podKind, { namespace: "default", name: "db-2" });
+    await rolledOut();
+    expect(images()).toEqual(["nginx:1", "nginx:1", "nginx:1"]);
+  }));
+
+test("whatever fails, an update never takes more pods away than may be missing, and all is as wanted in the end", async () => {
+  const draw = new SeededRandom(7);
+  for (let seed = 1; seed <= 12; seed++) {
+    const replicas = draw.between(1, 6);
+    const maxUnavailable = draw.pick([undefined, 1, 2, "50%"]);
+    const podManagementPolicy = draw.pick(["OrderedReady", "Parallel"]);
+    const minReadySeconds = draw.pick([0, 3]);
+    await simulate(seed, async (sim) => {
+      const made = cluster(sim, { readyAfterMs: () => sim.random.between(10, 4000) });
+      const { client, api, rolledOut, change, images } = made;
+      const updateStrategy = {
+        type: "RollingUpdate",
+        rollingUpdate: { partition: 0, ...(maxUnavailable === undefined ? {} : { maxUnavailable }) },
+      };
+      const spec = { replicas, updateStrategy, podManagementPolicy, minReadySeconds };
+      await client.create(statefulSetKind, statefulSetOf("db", { ...spec, volumeClaimTemplates: claimTemplates }));
+      const calm = disturb(made);
+      await rolledOut(600_000);
+      calm();
+      const allowed = maxUnavailable === "50%" ? Math.max(1, Math.floor(replicas / 2)) : Number(maxUnavailable ?? 1);
+      let fewest = replicas;
+      api.afterCommit = () => {
+        const working = api.stored(podKind).filter((pod) => isPodActive(pod) && isPodReady(pod));
+        fewest = Math.min(fewest, working.length);
+      };
+      await change(image(2));
+      const calmAgain = disturb(made);
+      await rolledOut(900_000);
+      calmAgain();
+      expect({ seed, fewest, enough: fewest >= replicas - allowed }).toMatchObject({ enough: true });
+      expect(images()).toEqual(Array.from({ length: replicas }, () => "nginx:2"));
+    });
+  }
+}, 120_000);

@@ -1,0 +1,185 @@
+import type { StatefulSetStatus } from "../../../kinds/apps/stateful_set.ts";
+import { isPodReady, isPodTerminal, type ObservedPod, untilAvailableMs } from "../../pod_state.ts";
+import { scaled } from "../deployment/rollout.ts";
+import { nonZero } from "../deployment/status.ts";
+import { type Revision, revisionHashLabel } from "../revisions.ts";
+import type { ObservedSet } from "./claims.ts";
+import { missingIdentity, ordinalOf } from "./pod.ts";
+
+/**
+ * Plans a StatefulSet's next actions. A pod is created only if the API has no pod of that name, and a pod object is
+ * removed only after its node reports that the containers have exited, or if a user forces it. At most one pod
+ * therefore runs for each ordinal.
+ */
+
+export interface StatefulSetView {
+  readonly set: ObservedSet;
+  /** Its members. */
+  readonly pods: readonly ObservedPod[];
+  /** Pods below the partition have this one. */
+  readonly current: Revision;
+  /** Of the present template. */
+  readonly update: Revision;
+  readonly collisionCount: number;
+  /** Deletion was asked for, though the cache may not show it yet. */
+  isLeaving(pod: ObservedPod): boolean;
+  readonly nowMs: number;
+}
+
+/** What to do, in this order. */
+export interface StatefulSetPlan {
+  /** Pods whose claims are looked after: missing ones are made, owners follow the retention policy. */
+  readonly claims: readonly { readonly pod: ObservedPod; readonly condemned: boolean }[];
+  readonly relabel: readonly { readonly pod: ObservedPod; readonly labels: Record<string, string> }[];
+  readonly create: readonly { readonly ordinal: number; readonly revision: Revision }[];
+  readonly remove: readonly ObservedPod[];
+  readonly status: StatefulSetStatus;
+  readonly requeueAfterMs?: number;
+}
+
+interface Steps {
+  readonly claims: { readonly pod: ObservedPod; readonly condemned: boolean }[];
+  readonly create: { readonly ordinal: number; readonly revision: Revision }[];
+  readonly remove: ObservedPod[];
+}
+
+export function planStatefulSet(view: StatefulSetView): StatefulSetPlan {
+  const { set, pods } = view;
+  const steps: Steps = { claims: [], create: [], remove: [] };
+  const { replicas, condemned } = places(view);
+  if (set.metadata.deletionTimestamp === undefined) {
+    const ordered = set.spec.podManagementPolicy !== "Parallel";
+    const goesOn =
+      keepReplicas(view, replicas, ordered, steps) && removeCondemned(view, replicas, condemned, ordered, steps);
+    if (goesOn && set.spec.updateStrategy?.type !== "OnDelete") updateReplicas(view, replicas, steps);
+  }
+  const waits = pods.flatMap((pod) => untilAvailableMs(pod, set.spec.minReadySeconds ?? 0, view.nowMs) || []);
+  return {
+    ...steps,
+    relabel: pods.flatMap((pod) => {
+      const labels = missingIdentity(set, pod);
+      return labels === undefined || view.isLeaving(pod) ? [] : [{ pod, labels }];
+    }),
+    status: statefulSetStatus(view),
+    ...(waits.length > 0 ? { requeueAfterMs: Math.min(...waits) } : {}),
+  };
+}
+
+interface Replica {
+  readonly ordinal: number;
+  readonly pod: ObservedPod | undefined;
+}
+
+/** The numbers that there shall be, each with its pod; and the pods of other numbers, the highest first. */
+function places({ set, pods }: StatefulSetView): { replicas: Replica[]; condemned: ObservedPod[] } {
+  const start = set.spec.ordinals?.start ?? 0;
+  const count = set.spec.replicas ?? 1;
+  const byOrdinal = new Map(pods.map((pod) => [ordinalOf(set, pod) ?? -1, pod]));
+  return {
+    replicas: Array.from({ length: count }, (_, at) => ({ ordinal: start + at, pod: byOrdinal.get(start + at) })),
+    condemned: [...byOrdinal]
+      .filter(([ordinal]) => ordinal < start || ordinal >= start + count)
+      .sort(([a], [b]) => b - a)
+      .map(([, pod]) => pod),
+  };
+}
+
+function isRunningAndReady(pod: ObservedPod): boolean {
+  return pod.status.phase === "Running" && isPodReady(pod);
+}
+
+/** It counts: there, to stay, and ready for long enough. */
+function isAvailable({ set, isLeaving, nowMs }: StatefulSetView, pod: ObservedPod | undefined): pod is ObservedPod {
+  if (pod === undefined || isLeaving(pod) || !isRunningAndReady(pod)) return false;
+  return untilAvailableMs(pod, set.spec.minReadySeconds ?? 0, nowMs) === 0;
+}
+
+/** Makes what is missing and replaces what has ended. In order: one after the other, each when those before it are available. */
+function keepReplicas(view: StatefulSetView, replicas: readonly Replica[], ordered: boolean, steps: Steps): boolean {
+  for (const { ordinal, pod } of replicas) {
+    if (pod === undefined) steps.create.push({ ordinal, revision: revisionFor(view, ordinal) });
+    else if (isPodTerminal(pod)) {
+      if (!view.isLeaving(pod)) steps.remove.push(pod);
+    } else if (pod.status.phase === "Pending" || isAvailable(view, pod) || !ordered)
+      steps.claims.push({ pod, condemned: false });
+    if (ordered && !isAvailable(view, pod)) return false;
+  }
+  return true;
+}
+
+/** Scales down from the highest number. In order: one after the other, and not while another one is unwell. */
+function removeCondemned(
+  view: StatefulSetView,
+  replicas: readonly Replica[],
+  condemned: readonly ObservedPod[],
+  ordered: boolean,
+  steps: Steps,
+): boolean {
+  for (const pod of condemned) steps.claims.push({ pod, condemned: true });
+  if (!ordered) {
+    steps.remove.push(...condemned.filter((pod) => !view.isLeaving(pod)));
+    return true;
+  }
+  const [next] = condemned;
+  if (next === undefined) return true;
+  const unwell = [...replicas.map(({ pod }) => pod), ...condemned.toReversed()].find((pod) => !isAvailable(view, pod));
+  if (!view.isLeaving(next) && (isAvailable(view, next) || next === unwell)) steps.remove.push(next);
+  return false;
+}
+
+/**
+ * Replaces pods of other revisions from the highest number down to the partition, never more at a time than may be unavailable. A pod that is
+ * unavailable anyway costs nothing, so that a version that does not work can be left; one that works waits until the others do.
+ */
+function updateReplicas(view: StatefulSetView, replicas: readonly Replica[], steps: Steps): void {
+  const { partition = 0, maxUnavailable = 1 } = view.set.spec.updateStrategy?.rollingUpdate ?? {};
+  const allowed = Math.max(1, scaled(maxUnavailable, replicas.length, Math.floor));
+  let room = allowed - replicas.filter(({ pod }) => !isAvailable(view, pod)).length;
+  let moving = 0;
+  for (const { pod } of replicas.slice(partition).toReversed()) {
+    if (moving >= allowed) return;
+    const works = isAvailable(view, pod);
+    const isOld = pod !== undefined && pod.metadata.labels?.[revisionHashLabel] !== view.update.metadata.name;
+    if (isOld && !view.isLeaving(pod) && !steps.remove.includes(pod)) {
+      if (works && room <= 0) continue;
+      if (works) room--;
+      steps.remove.push(pod);
+      moving++;
+    } else if (!works) moving++;
+  }
+}
+
+/** Which version a new pod of this number gets. */
+function revisionFor({ set, current, update }: StatefulSetView, ordinal: number): Revision {
+  const { type, rollingUpdate } = set.spec.updateStrategy ?? {};
+  if (type === "OnDelete") return update;
+  const kept = rollingUpdate === undefined ? set.status.currentReplicas : rollingUpdate.partition;
+  return ordinal < (set.spec.ordinals?.start ?? 0) + (kept ?? 0) ? current : update;
+}
+
+function statefulSetStatus(view: StatefulSetView): StatefulSetStatus {
+  const { set, pods, current, update, collisionCount } = view;
+  const minReadySeconds = set.spec.minReadySeconds ?? 0;
+  const ready = pods.filter(isRunningAndReady);
+  const staying = pods.filter((pod) => !view.isLeaving(pod));
+  const of = ({ metadata }: Revision) =>
+    staying.filter((pod) => pod.metadata.labels?.[revisionHashLabel] === metadata.name).length;
+  const wanted = set.spec.replicas ?? 1;
+  const updated = of(update);
+  const isDone =
+    set.spec.updateStrategy?.type !== "OnDelete" &&
+    [updated, ready.length, pods.length].every((count) => count === wanted);
+  return {
+    observedGeneration: set.metadata.generation,
+    replicas: pods.length,
+    availableReplicas: ready.filter((pod) => untilAvailableMs(pod, minReadySeconds, view.nowMs) === 0).length,
+    ...nonZero({
+      readyReplicas: ready.length,
+      currentReplicas: isDone ? updated : of(current),
+      updatedReplicas: updated,
+    }),
+    currentRevision: isDone ? update.metadata.name : current.metadata.name,
+    updateRevision: update.metadata.name,
+    collisionCount,
+  };
+}

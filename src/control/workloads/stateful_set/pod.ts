@@ -1,0 +1,58 @@
+import type { Pod } from "../../../kinds/core/pod.ts";
+import { podFromTemplate } from "../../pod_control.ts";
+import type { ObservedPod } from "../../pod_state.ts";
+import { type Revision, revisionHashLabel, templateOf } from "../revisions.ts";
+import { claimName, type ObservedSet } from "./claims.ts";
+
+/** The stable identity of a StatefulSet's pod: its name, ordinal, hostname and claims. */
+
+const podNameLabel = "statefulset.kubernetes.io/pod-name";
+const podIndexLabel = "apps.kubernetes.io/pod-index";
+
+/** The number behind the set's name; undefined: the pod is no member, whatever its labels. */
+export function ordinalOf(set: ObservedSet, { metadata }: ObservedPod): number | undefined {
+  const [, parent, digits] = /^(.*)-(\d+)$/.exec(metadata.name) ?? [];
+  if (parent !== set.metadata.name || digits === undefined) return undefined;
+  const ordinal = Number(digits);
+  return ordinal < 2 ** 31 ? ordinal : undefined;
+}
+
+function identityLabels(name: string, ordinal: number): Record<string, string> {
+  return { [podNameLabel]: name, [podIndexLabel]: String(ordinal) };
+}
+
+/** The labels of its identity that the pod lacks, as when it was adopted; undefined: none. */
+export function missingIdentity(set: ObservedSet, pod: ObservedPod): Record<string, string> | undefined {
+  const ordinal = ordinalOf(set, pod);
+  if (ordinal === undefined || pod.metadata.labels?.[podNameLabel] === pod.metadata.name) return undefined;
+  return identityLabels(pod.metadata.name, ordinal);
+}
+
+export function memberOf(set: ObservedSet, ordinal: number, revision: Revision): Pod {
+  const name = `${set.metadata.name}-${ordinal}`;
+  const pod = podFromTemplate(set, templateOf(revision));
+  const claims = (set.spec.volumeClaimTemplates ?? []).map((template) => ({
+    name: template.metadata?.name ?? "",
+    persistentVolumeClaim: { claimName: claimName(set, template, ordinal) },
+  }));
+  const claimed = new Set(claims.map((volume) => volume.name));
+  const volumes = [...claims, ...(pod.spec?.volumes ?? []).filter((volume) => !claimed.has(volume.name))];
+  return {
+    metadata: {
+      ...pod.metadata,
+      name,
+      labels: {
+        ...pod.metadata?.labels,
+        ...identityLabels(name, ordinal),
+        [revisionHashLabel]: revision.metadata.name,
+      },
+    },
+    spec: {
+      containers: [],
+      ...pod.spec,
+      hostname: name,
+      ...(set.spec.serviceName ? { subdomain: set.spec.serviceName } : {}),
+      ...(volumes.length > 0 ? { volumes } : {}),
+    },
+  };
+}

@@ -1,0 +1,43 @@
+import { command } from "./command_text.ts";
+import type { Diagnosis } from "./diagnosis.ts";
+import { concerns, pastLogLines } from "./event_history.ts";
+import type { Observation } from "./observation.ts";
+import { timelineOf } from "./timeline.ts";
+
+/** Diagnoses a deleted object from the event history. Returns undefined if the history does not mention it. */
+export function diagnoseGone(
+  name: string,
+  namespace: string,
+  past: Observation["past"],
+  nowMs: number,
+): Diagnosis | undefined {
+  const nothing = { pods: [], events: [], nodes: [], services: [], claims: [], storageClasses: [], settings: [] };
+  const observation: Observation = {
+    ...nothing,
+    nowMs,
+    subject: { kind: "", word: "", name, namespace },
+    workload: undefined,
+    past,
+    lastLogLines: [],
+    deafPorts: [],
+    usage: [],
+  };
+  const isOwn = concerns(observation);
+  if (!past.some(({ involvedObject }) => isOwn(involvedObject.name ?? ""))) return undefined;
+  return {
+    subject: name,
+    namespace,
+    state: "no longer exists",
+    healthy: false,
+    causes: [
+      {
+        id: "Gone",
+        summary: "it was deleted; the following is from the event history",
+        remedy: { text: "List the pods that exist now", command: command(["get", "pods"], namespace) },
+      },
+    ],
+    timeline: timelineOf(observation),
+    containers: [],
+    lastLogLines: pastLogLines(observation, []),
+  };
+}

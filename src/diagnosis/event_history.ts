@@ -1,0 +1,48 @@
+/** Finds an application's events in the history, including those of deleted pods. */
+
+import { crashReason, lastLinesAnnotation } from "../kinds/core/event_history.ts";
+import type { Event } from "../kinds/core/event_versions.ts";
+import type { Observed } from "../kinds/kind.ts";
+import type { LastLogLines, Observation } from "./observation.ts";
+import { lastSeenMs } from "./pod_view.ts";
+
+type Concerned = Pick<Observation, "subject" | "workload" | "pods" | "claims">;
+
+/** What ReplicaSets and pods have behind the name of what made them; those of a StatefulSet and a CronJob have numbers. */
+const drawn = "[bcdf-hj-np-tv-xz24-9]";
+const behindName = new RegExp(`^(-${drawn}{5,10})?-${drawn}{5}$|^-${drawn}{8,10}$|^-\\d+(-${drawn}{5})?$`);
+
+/** Whether events about a name tell of the subject: of itself, of what it consists of, or of what did before. */
+export function concerns({ subject, workload, pods, claims }: Concerned): (name: string) => boolean {
+  const names = new Set([
+    subject.name,
+    ...(workload === undefined ? [] : [workload.name, ...workload.parts]),
+    ...pods.map(({ metadata }) => metadata.name),
+    ...claims.map(({ metadata }) => metadata.name),
+  ]);
+  const maker = subject.kind === "Pod" || subject.kind === "Node" ? undefined : (workload ?? subject).name;
+  return (name) =>
+    names.has(name) || (maker !== undefined && name.startsWith(maker) && behindName.test(name.slice(maker.length)));
+}
+
+export const isCrash = ({ reason }: Observed<Event>) => reason === crashReason;
+
+const mostWords = 2;
+
+/** Last lines of containers that ended long ago, the latest first. */
+export function pastLogLines(observation: Observation, told: readonly LastLogLines[]): LastLogLines[] {
+  const isOwn = concerns(observation);
+  return observation.past
+    .filter((event) => isCrash(event) && isOwn(event.involvedObject.name ?? ""))
+    .sort((a, b) => lastSeenMs(b) - lastSeenMs(a))
+    .flatMap((event): LastLogLines[] => {
+      const lines = event.metadata.annotations?.[lastLinesAnnotation];
+      const pod = event.involvedObject.name ?? "";
+      const container = /\{(.*)\}/.exec(event.involvedObject.fieldPath ?? "")?.[1] ?? "";
+      const isTold = told.some((one) => one.pod === pod && one.container === container);
+      return lines === undefined || isTold
+        ? []
+        : [{ pod, container, lines: lines.split("\n"), endedMs: lastSeenMs(event) }];
+    })
+    .slice(0, mostWords);
+}

@@ -1,0 +1,121 @@
+import { z } from "zod";
+import { changeReason, lastLinesAnnotation } from "../kinds/core/event_history.ts";
+import type { Event } from "../kinds/core/event_versions.ts";
+import type { Observed } from "../kinds/kind.ts";
+import { timeMs } from "../kinds/meta/timestamp.ts";
+
+/** One line of the history: an event on an object, with the number of its occurrences. */
+export const PastEvent = z.object({
+  namespace: z.string(),
+  /** What it is about: "Pod", "web-0", "spec.containers{web}". */
+  kind: z.string(),
+  name: z.string(),
+  part: z.string().optional(),
+  type: z.string(),
+  reason: z.string(),
+  message: z.string(),
+  /** Who says so, with its node: "kubelet/n1". */
+  by: z.string(),
+  firstMs: z.number(),
+  lastMs: z.number(),
+  /** The newest Event that says it, and how often that one counts. */
+  uid: z.string(),
+  count: z.number(),
+  /** How often others said the same before it. */
+  before: z.number(),
+  /** What a container wrote last before it ended. */
+  lastLines: z.array(z.string()).optional(),
+});
+export type PastEvent = z.infer<typeof PastEvent>;
+
+const longestMessage = 1024;
+const cut = (text: string) => (text.length > longestMessage ? `${text.slice(0, longestMessage - 3)}...` : text);
+
+export function pastEvent(event: Observed<Event>): PastEvent {
+  const { metadata, involvedObject, series, source, reportingComponent } = event;
+  const lastMs =
+    timeMs(series?.lastObservedTime ?? event.lastTimestamp ?? event.eventTime ?? metadata.creationTimestamp) ?? 0;
+  return {
+    namespace: metadata.namespace ?? "",
+    kind: involvedObject.kind ?? "",
+    name: involvedObject.name ?? "",
+    ...(involvedObject.fieldPath ? { part: involvedObject.fieldPath } : {}),
+    type: event.type ?? "Normal",
+    reason: event.reason ?? "",
+    message: cut(event.message ?? ""),
+    by: [source?.component || reportingComponent, source?.host].filter(Boolean).join("/"),
+    firstMs: timeMs(event.firstTimestamp ?? event.eventTime ?? metadata.creationTimestamp) ?? lastMs,
+    lastMs,
+    uid: metadata.uid,
+    count: series?.count ?? event.count ?? 1,
+    before: 0,
+  };
+}
+
+/** Equal for what happened again: numbers, addresses and ids in its words may differ. */
+export function sameness({ namespace, kind, name, part, type, reason, message }: PastEvent): string {
+  // user1 is not user2.
+  const words = reason === changeReason ? message : message.replace(/[0-9a-f]{12,}|\d+/g, "#");
+  return JSON.stringify([namespace, kind, name, part, type, reason, words]);
+}
+
+/** Of two that are the same, in the words of the later one. What one Event says is counted once, however often it was read. */
+export function joined(a: PastEvent, b: PastEvent): PastEvent {
+  const [older, newer] = a.lastMs <= b.lastMs ? [a, b] : [b, a];
+  const isOne = a.uid === b.uid;
+  const lastLines = newer.lastLines ?? older.lastLines;
+  return {
+    ...newer,
+    firstMs: Math.min(a.firstMs, b.firstMs),
+    count: isOne ? Math.max(a.count, b.count) : newer.count,
+    before: isOne ? Math.max(a.before, b.before) : older.before + older.count + newer.before,
+    ...(lastLines === undefined ? {} : { lastLines }),
+  };
+}
+
+/** Two servers' accounts of the same: neither knows less for having been asked second. */
+export function agreed(a: PastEvent, b: PastEvent): PastEvent {
+  const one = joined(a, b);
+  return { ...one, before: Math.max(a.before + a.count, b.before + b.count) - one.count };
+}
+
+export function addTo(known: Map<string, PastEvent>, event: PastEvent, join = joined): void {
+  const key = sameness(event);
+  const present = known.get(key);
+  known.set(key, present === undefined ? event : join(present, event));
+}
+
+/** For whoever reads Events. */
+export function asEvent(past: PastEvent): Observed<Event> {
+  const { namespace, kind, name, part, uid, lastLines, by } = past;
+  const [component = "", host = ""] = by.split("/");
+  const time = (ms: number) => `${new Date(ms).toISOString().slice(0, 19)}Z`;
+  const about = part === undefined ? {} : { fieldPath: part };
+  return {
+    apiVersion: "v1",
+    kind: "Event",
+    metadata: {
+      namespace,
+      name: `${name}.${past.lastMs.toString(16)}`,
+      uid,
+      resourceVersion: "0",
+      creationTimestamp: time(past.firstMs),
+      ...(lastLines === undefined ? {} : { annotations: { [lastLinesAnnotation]: lastLines.join("\n") } }),
+    },
+    involvedObject: { kind, name, ...about, ...(kind === "Node" ? {} : { namespace }) },
+    type: past.type,
+    reason: past.reason,
+    message: past.message,
+    count: past.before + past.count,
+    firstTimestamp: time(past.firstMs),
+    lastTimestamp: time(past.lastMs),
+    source: { component, ...(host === "" ? {} : { host }) },
+    reportingComponent: component,
+    reportingInstance: host,
+  };
+}
+
+export function pastEventOf(event: Observed<Event>): PastEvent {
+  const lines = event.metadata.annotations?.[lastLinesAnnotation];
+  return { ...pastEvent(event), ...(lines === undefined ? {} : { lastLines: lines.split("\n") }) };
+}

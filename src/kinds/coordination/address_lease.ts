@@ -1,0 +1,41 @@
+/**
+ * A Lease in kube-system records which node announces an address of `--load-balancer-pool`: the holder, and the standby
+ * that takes over if the holder stops responding. The leader writes it (control/services/address_leases.ts), and nodes
+ * watch it (node/load_balancer/announcer.ts).
+ */
+import { ipFamily } from "../../lib/ip.ts";
+import type { Observed } from "../kind.ts";
+import type { Lease } from "./lease.ts";
+
+export const postNamespace = "kube-system";
+/** On each of those Leases; its value is the address. */
+export const addressLabel = "wherry.io/load-balancer-address";
+const standbyAnnotation = "wherry.io/standby";
+
+export interface AddressPost {
+  readonly address: string;
+  /** A node's name. */
+  readonly holder: string;
+  /** Another node's; undefined: there is none that could. */
+  readonly standby?: string | undefined;
+}
+
+/** Undefined: the Lease is none of these, or somebody has emptied it. */
+export function addressPostOf({ metadata, spec }: Observed<Lease>): AddressPost | undefined {
+  const address = metadata.labels?.[addressLabel] ?? "";
+  const { holderIdentity: holder } = spec;
+  if (ipFamily(address) !== "IPv4" || !holder) return undefined;
+  return { address, holder, standby: metadata.annotations?.[standbyAnnotation] || undefined };
+}
+
+/** Writes the post into a Lease. */
+export function setAddressPost(lease: Lease, { address, holder, standby }: AddressPost): void {
+  lease.metadata = {
+    ...lease.metadata,
+    namespace: postNamespace,
+    name: `load-balancer-${address}`,
+    labels: { ...lease.metadata?.labels, [addressLabel]: address },
+    annotations: { ...lease.metadata?.annotations, [standbyAnnotation]: standby ?? "" },
+  };
+  lease.spec = { ...lease.spec, holderIdentity: holder };
+}

@@ -1,0 +1,68 @@
+/**
+ * AppArmor profiles were annotations before they became fields. An annotation is still accepted, and is copied to the
+ * field.
+ */
+
+import { type FieldError, forbiddenValue, invalidValue } from "../../meta/status_error.ts";
+import type { DeepReadonly } from "../../schema.ts";
+import type { AppArmorProfile } from "./container.ts";
+import type { PodSpec } from "./spec.ts";
+
+export const appArmorAnnotation = "container.apparmor.security.beta.kubernetes.io/";
+const localhost = "localhost/";
+
+/** undefined: the annotation's value names no profile. */
+export function profileOfAnnotation(value: string): AppArmorProfile | undefined {
+  if (value === "" || value === "runtime/default") return { type: "RuntimeDefault" };
+  if (value === "unconfined") return { type: "Unconfined" };
+  if (!value.startsWith(localhost)) return undefined;
+  return { type: "Localhost", localhostProfile: value.slice(localhost.length) };
+}
+
+const sameProfile = (a: DeepReadonly<AppArmorProfile> | undefined, b: DeepReadonly<AppArmorProfile> | undefined) =>
+  a?.type === b?.type && a?.localhostProfile === b?.localhostProfile;
+
+const containersOf = <T>({
+  initContainers = [],
+  containers,
+}: {
+  initContainers?: readonly T[] | undefined;
+  containers: readonly T[];
+}) => [...initContainers, ...containers];
+
+/** Fills the field of each container that says nothing itself, unless the whole pod has that profile already. */
+export function takeAppArmorAnnotations(spec: PodSpec, annotations: Readonly<Record<string, string>> = {}): void {
+  for (const container of containersOf(spec)) {
+    const value = annotations[appArmorAnnotation + container.name];
+    if (value === undefined || container.securityContext?.appArmorProfile !== undefined) continue;
+    const profile = profileOfAnnotation(value);
+    if (profile === undefined || sameProfile(profile, spec.securityContext?.appArmorProfile)) continue;
+    container.securityContext = { ...container.securityContext, appArmorProfile: profile };
+  }
+}
+
+export function validateAppArmorAnnotations(
+  spec: DeepReadonly<PodSpec>,
+  annotations: Readonly<Record<string, string>> = {},
+): FieldError[] {
+  const errors: FieldError[] = [];
+  for (const [key, value] of Object.entries(annotations)) {
+    if (!key.startsWith(appArmorAnnotation)) continue;
+    const name = key.slice(appArmorAnnotation.length);
+    const path = `metadata.annotations[${key}]`;
+    const container = containersOf(spec).find((each) => each.name === name);
+    const profile = profileOfAnnotation(value);
+    if (container === undefined) errors.push(invalidValue(path, name, "container not found"));
+    if (profile === undefined) errors.push(invalidValue(path, value, `invalid AppArmor profile name: "${value}"`));
+  }
+  for (const field of ["initContainers", "containers"] as const)
+    for (const [index, { name, securityContext }] of (spec[field] ?? []).entries()) {
+      const said = annotations[appArmorAnnotation + name];
+      const profile = said === undefined ? undefined : profileOfAnnotation(said);
+      const given = securityContext?.appArmorProfile;
+      if (profile === undefined || given === undefined || profile.type === given.type) continue;
+      const path = `spec.${field}[${index}].securityContext.appArmorProfile.type`;
+      errors.push(forbiddenValue(path, "apparmor type in annotation and field must match"));
+    }
+  return errors;
+}

@@ -1,0 +1,26 @@
+import type { DeepReadonly } from "../../schema.ts";
+import type { PodCondition } from "../pod.ts";
+
+/**
+ * The machine-readable cause of a pod's disruption. For example, a Job's failure policy can ignore such terminations.
+ */
+export type Disruption =
+  | "EvictionByEvictionAPI"
+  | "PreemptionByScheduler"
+  | "DeletionByTaintManager"
+  | "DeletionByPodGC"
+  | "TerminationByKubelet";
+
+const type = "DisruptionTarget";
+
+/** The condition that says that a pod is about to be ended for another reason than its own. */
+export function disruptionTarget(
+  conditions: readonly DeepReadonly<PodCondition>[] | undefined,
+  reason: Disruption,
+  message: string,
+  now: string,
+): PodCondition {
+  const before = conditions?.find((condition) => condition.type === type);
+  const since = before?.status === "True" ? before.lastTransitionTime : undefined;
+  return { type, status: "True", reason, message, lastTransitionTime: since ?? now };
+}

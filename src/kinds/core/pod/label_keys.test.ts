@@ -1,0 +1,39 @@
+import { expect, test } from "bun:test";
+import { podKind } from "../pod.ts";
+
+test("a new pod's own values of matchLabelKeys and mismatchLabelKeys stand in the selectors", () => {
+  const term = () => ({ topologyKey: "host", labelSelector: { matchLabels: { app: "web" } } });
+  const keys = { matchLabelKeys: ["hash", "absent"], mismatchLabelKeys: ["tier"] };
+  const wish = { weight: 1, podAffinityTerm: { ...term(), matchLabelKeys: ["hash"] } };
+  const pod = {
+    metadata: { name: "p", labels: { app: "web", hash: "abc", tier: "front" } },
+    spec: {
+      containers: [{ name: "c" }],
+      affinity: {
+        podAntiAffinity: {
+          requiredDuringSchedulingIgnoredDuringExecution: [
+            { ...term(), ...keys },
+            { topologyKey: "host", ...keys },
+          ],
+          preferredDuringSchedulingIgnoredDuringExecution: [wish],
+        },
+      },
+      topologySpreadConstraints: [
+        { ...term(), maxSkew: 1, whenUnsatisfiable: "DoNotSchedule", matchLabelKeys: ["hash"] },
+      ],
+    },
+  };
+  podKind.prepareForCreate?.(pod);
+  const same = { key: "hash", operator: "In", values: ["abc"] };
+  const other = { key: "tier", operator: "NotIn", values: ["front"] };
+  const matchLabels = { app: "web" };
+  const { podAntiAffinity } = pod.spec.affinity;
+  expect(podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution).toMatchObject([
+    { labelSelector: { matchLabels, matchExpressions: [same, other] } },
+    { topologyKey: "host" },
+  ]);
+  expect(wish.podAffinityTerm.labelSelector).toEqual({ matchLabels, matchExpressions: [same] } as object as never);
+  expect(pod.spec.topologySpreadConstraints).toMatchObject([
+    { labelSelector: { matchLabels, matchExpressions: [same] } },
+  ]);
+});

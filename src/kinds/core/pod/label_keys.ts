@@ -1,0 +1,40 @@
+import type { LabelSelector } from "../../meta/meta.ts";
+import type { PodAffinityTerm } from "./node_selector.ts";
+import type { PodSpec } from "./spec.ts";
+
+/**
+ * A term can match pods that have the same or a different value of a label than the pod itself. That value is written
+ * into the term's selector when the pod is created, so later readers need only the selector.
+ */
+export function settleLabelKeys(spec: PodSpec, labels: Readonly<Record<string, string>> = {}): void {
+  const { podAffinity, podAntiAffinity } = spec.affinity ?? {};
+  for (const affinity of [podAffinity, podAntiAffinity]) {
+    for (const term of affinity?.requiredDuringSchedulingIgnoredDuringExecution ?? []) settleTerm(term, labels);
+    for (const { podAffinityTerm } of affinity?.preferredDuringSchedulingIgnoredDuringExecution ?? [])
+      settleTerm(podAffinityTerm, labels);
+  }
+  for (const { labelSelector, matchLabelKeys } of spec.topologySpreadConstraints ?? [])
+    demand(labelSelector, "In", matchLabelKeys, labels);
+}
+
+function settleTerm({ labelSelector, matchLabelKeys, mismatchLabelKeys }: PodAffinityTerm, labels: Labels): void {
+  demand(labelSelector, "In", matchLabelKeys, labels);
+  demand(labelSelector, "NotIn", mismatchLabelKeys, labels);
+}
+
+type Labels = Readonly<Record<string, string>>;
+
+/** A key that the pod has no label of says nothing. */
+function demand(
+  selector: LabelSelector | undefined,
+  operator: "In" | "NotIn",
+  keys: readonly string[] = [],
+  labels: Labels,
+): void {
+  if (selector === undefined) return;
+  for (const key of keys) {
+    const value = Object.hasOwn(labels, key) ? labels[key] : undefined;
+    if (value !== undefined)
+      selector.matchExpressions = [...(selector.matchExpressions ?? []), { key, operator, values: [value] }];
+  }
+}

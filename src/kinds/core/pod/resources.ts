@@ -1,0 +1,27 @@
+import { addAll, atLeast, type Quantities, quantitiesOf } from "../../machinery/quantities.ts";
+import type { DeepReadonly } from "../../schema.ts";
+import type { PodSpec } from "./spec.ts";
+
+/**
+ * A pod's effective requests or limits. This is the sum over its containers and sidecars or, if larger, the largest
+ * init container plus the sidecars that start before it. Pod-level resources take precedence.
+ */
+export function podAmounts(spec: DeepReadonly<PodSpec>, part: "requests" | "limits"): Quantities {
+  let total: Quantities = new Map();
+  let sidecars: Quantities = new Map();
+  let peak: Quantities = new Map();
+  for (const { resources } of spec.containers) total = addAll(total, quantitiesOf(resources?.[part]));
+  for (const { resources, restartPolicy } of spec.initContainers ?? []) {
+    const together = addAll(sidecars, quantitiesOf(resources?.[part]));
+    if (restartPolicy === "Always") sidecars = together;
+    peak = atLeast(peak, together);
+  }
+  return new Map([...atLeast(addAll(total, sidecars), peak), ...quantitiesOf(spec.resources?.[part])]);
+}
+
+/** The same with the overhead of the pod's runtime, which adds to a limit only where there is one. */
+export function podAmountsWithOverhead(spec: DeepReadonly<PodSpec>, part: "requests" | "limits"): Quantities {
+  const amounts = podAmounts(spec, part);
+  const overhead = [...quantitiesOf(spec.overhead)];
+  return addAll(amounts, new Map(part === "requests" ? overhead : overhead.filter(([name]) => amounts.has(name))));
+}

@@ -1,0 +1,206 @@
+import { dnsLabelProblems } from "../../machinery/names.ts";
+import { canonicalQuantity, parseQuantity } from "../../machinery/quantity.ts";
+import type { ObjectMeta } from "../../meta/meta.ts";
+import { nodeLabelWarnings, nodeSelectorTermWarnings } from "../node_label_warnings.ts";
+import { claimWarnings } from "../persistent_volume_claim.ts";
+import { appArmorAnnotation, profileOfAnnotation } from "./app_armor.ts";
+import type { Container } from "./container.ts";
+import type { PodSpec } from "./spec.ts";
+import type { Volume } from "./volume.ts";
+
+interface Named {
+  readonly metadata?: { readonly name?: string | undefined } | undefined;
+}
+
+/** A pod, or the template of one. */
+interface PodParts {
+  readonly metadata?: ObjectMeta | undefined;
+  readonly spec?: PodSpec | undefined;
+}
+
+/** What is allowed and yet surely not meant; shown as Warning headers. Of a new pod only: hardly any of it can be changed later. */
+export function podWarnings(pod: PodParts, old?: unknown): string[] {
+  if (old !== undefined) return [];
+  return [...hostNameWarnings(pod, old, "the Pod's hostname"), ...podTemplateWarnings(pod, "")];
+}
+
+/** A new name that becomes part of `what` may be a subdomain, but not every program takes one for a host's name. */
+export function hostNameWarnings({ metadata }: Named, old: unknown, what = "Pod names and hostnames"): string[] {
+  const name = metadata?.name;
+  const problems = old === undefined && name !== undefined ? dnsLabelProblems(name) : [];
+  return problems.length === 0
+    ? []
+    : [
+        `metadata.name: this is used in ${what}, which can result in surprising behavior; a DNS label is recommended: [${problems.join(" ")}]`,
+      ];
+}
+
+const annotationTexts: Readonly<Record<string, string>> = {
+  "scheduler.alpha.kubernetes.io/critical-pod": 'non-functional in v1.16+; use the "priorityClassName" field instead',
+  "security.alpha.kubernetes.io/sysctls": 'non-functional in v1.11+; use the "sysctls" field instead',
+  "security.alpha.kubernetes.io/unsafe-sysctls": 'non-functional in v1.11+; use the "sysctls" field instead',
+};
+const seccompText = 'non-functional in v1.27+; use the "seccompProfile" field instead';
+const podSeccomp = "seccomp.security.alpha.kubernetes.io/pod";
+const containerSeccomp = "container.seccomp.security.alpha.kubernetes.io/";
+
+const volumeTexts: readonly (readonly [keyof Volume, string])[] = [
+  ["photonPersistentDisk", "deprecated in v1.11, non-functional in v1.16+"],
+  ["gitRepo", "deprecated in v1.11, and disabled by default in v1.33+"],
+  ["scaleIO", "deprecated in v1.16, non-functional in v1.22+"],
+  ["flocker", "deprecated in v1.22, non-functional in v1.25+"],
+  ["storageos", "deprecated in v1.22, non-functional in v1.25+"],
+  ["quobyte", "deprecated in v1.22, non-functional in v1.25+"],
+  ["glusterfs", "deprecated in v1.25, non-functional in v1.26+"],
+  ["cephfs", "deprecated in v1.28, non-functional in v1.31+"],
+  ["rbd", "deprecated in v1.28, non-functional in v1.31+"],
+];
+
+/** `path`: what stands before "spec" and "metadata": "spec.template.". */
+export function podTemplateWarnings({ metadata, spec }: PodParts, path: string): string[] {
+  if (spec === undefined) return [];
+  const annotations = metadata?.annotations ?? {};
+  const at = `${path}spec`;
+  const annotated = (key: string, text: string) =>
+    Object.hasOwn(annotations, key) ? [`${path}metadata.annotations[${key}]: ${text}`] : [];
+  const warnings = [
+    ...placementWarnings(spec, at),
+    ...Object.entries(annotationTexts).flatMap(([key, text]) => annotated(key, text)),
+    ...(spec.volumes ?? []).flatMap((volume, index) => volumeWarnings(volume, `${at}.volumes[${index}]`)),
+    ...repeated(spec.hostAliases ?? [], ({ ip }) => ip, `${at}.hostAliases`, "ip"),
+    ...repeated(spec.imagePullSecrets ?? [], ({ name = "" }) => name, `${at}.imagePullSecrets`, "name"),
+  ];
+  for (const [index, { name }] of (spec.imagePullSecrets ?? []).entries())
+    if (!name) warnings.push(`${at}.imagePullSecrets[${index}].name: invalid empty name ""`);
+  warnings.push(...fractionalBytes(spec.overhead, `${at}.overhead`));
+  if (spec.securityContext?.seccompProfile === undefined) warnings.push(...annotated(podSeccomp, seccompText));
+  for (const field of ["initContainers", "containers"] as const)
+    for (const [index, container] of (spec[field] ?? []).entries()) {
+      const { name, securityContext } = container;
+      if (securityContext?.seccompProfile === undefined)
+        warnings.push(...annotated(`${containerSeccomp}${name}`, seccompText));
+      // The field that the annotation became is no news.
+      const annotation = profileOfAnnotation(annotations[appArmorAnnotation + name] ?? "");
+      if (securityContext?.appArmorProfile === undefined || securityContext.appArmorProfile.type === annotation?.type)
+        warnings.push(
+          ...annotated(
+            `${appArmorAnnotation}${name}`,
+            'deprecated since v1.30; use the "appArmorProfile" field instead',
+          ),
+        );
+      warnings.push(...containerWarnings(container, `${at}.${field}[${index}]`));
+    }
+  if ((spec.terminationGracePeriodSeconds ?? 0) < 0)
+    warnings.push(
+      `${at}.terminationGracePeriodSeconds: must be >= 0; negative values are invalid and will be treated as 1`,
+    );
+  return [...warnings, ...podAffinityWarnings(spec, at)];
+}
+
+const matchesNothing = "a null labelSelector results in matching no pod";
+
+/** Old names of node labels, and spreads that count nothing. */
+function placementWarnings({ nodeSelector, affinity, topologySpreadConstraints = [] }: PodSpec, at: string): string[] {
+  const { requiredDuringSchedulingIgnoredDuringExecution: required, ...more } = affinity?.nodeAffinity ?? {};
+  const nodeAffinity = `${at}.affinity.nodeAffinity`;
+  return [
+    ...Object.keys(nodeSelector ?? {}).flatMap((key) => nodeLabelWarnings(key, `${at}.nodeSelector[${key}]`)),
+    ...(required?.nodeSelectorTerms ?? []).flatMap((term, index) =>
+      nodeSelectorTermWarnings(
+        term,
+        `${nodeAffinity}.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms[${index}]`,
+      ),
+    ),
+    ...(more.preferredDuringSchedulingIgnoredDuringExecution ?? []).flatMap(({ preference }, index) =>
+      nodeSelectorTermWarnings(
+        preference,
+        `${nodeAffinity}.preferredDuringSchedulingIgnoredDuringExecution[${index}].preference`,
+      ),
+    ),
+    ...topologySpreadConstraints.flatMap(({ topologyKey, labelSelector }, index) => {
+      const constraint = `${at}.topologySpreadConstraints[${index}]`;
+      return [
+        ...nodeLabelWarnings(topologyKey, `${constraint}.topologyKey`, true),
+        ...(labelSelector === undefined ? [`${constraint}.labelSelector: ${matchesNothing}`] : []),
+      ];
+    }),
+  ];
+}
+
+function podAffinityWarnings({ affinity }: PodSpec, at: string): string[] {
+  return (["podAffinity", "podAntiAffinity"] as const).flatMap((kind) => {
+    const {
+      requiredDuringSchedulingIgnoredDuringExecution: required = [],
+      preferredDuringSchedulingIgnoredDuringExecution: preferred = [],
+    } = affinity?.[kind] ?? {};
+    const path = `${at}.affinity.${kind}`;
+    return [
+      ...required.flatMap(({ labelSelector }, index) =>
+        labelSelector === undefined
+          ? [`${path}.requiredDuringSchedulingIgnoredDuringExecution[${index}].labelSelector: ${matchesNothing}`]
+          : [],
+      ),
+      ...preferred.flatMap(({ podAffinityTerm }, index) =>
+        podAffinityTerm.labelSelector === undefined
+          ? [
+              `${path}.preferredDuringSchedulingIgnoredDuringExecution[${index}].podAffinityTerm.labelSelector: ${matchesNothing}`,
+            ]
+          : [],
+      ),
+    ];
+  });
+}
+
+function volumeWarnings(volume: Volume, path: string): string[] {
+  const claim = volume.ephemeral?.volumeClaimTemplate;
+  return [
+    ...volumeTexts.flatMap(([field, text]) => (volume[field] === undefined ? [] : [`${path}.${field}: ${text}`])),
+    ...(claim === undefined ? [] : claimWarnings(claim.spec, `${path}.ephemeral.volumeClaimTemplate.spec`)),
+  ];
+}
+
+function repeated<T>(items: readonly T[], keyOf: (item: T) => string, path: string, field: string): string[] {
+  const seen = new Set<string>();
+  return items.flatMap((item, index) => {
+    const key = keyOf(item);
+    if (seen.has(key)) return [`${path}[${index}].${field}: duplicate ${field} ${JSON.stringify(key)}`];
+    seen.add(key);
+    return [];
+  });
+}
+
+/** Memory and storage are whole bytes; "100m" is a tenth of one, where 100M was meant. */
+function fractionalBytes(amounts: Readonly<Record<string, string>> | undefined, path: string): string[] {
+  return ["memory", "ephemeral-storage"].flatMap((name) => {
+    const amount = amounts?.[name];
+    if (amount === undefined || parseQuantity(amount).nanos % 1_000_000_000n === 0n) return [];
+    const shown = JSON.stringify(canonicalQuantity(amount));
+    return [`${path}[${name}]: fractional byte value ${shown} is invalid, must be an integer`];
+  });
+}
+
+function containerWarnings({ env = [], ports = [], resources }: Container, path: string): string[] {
+  const warnings = [
+    ...fractionalBytes(resources?.limits, `${path}.resources.limits`),
+    ...fractionalBytes(resources?.requests, `${path}.resources.requests`),
+  ];
+  const names = new Set<string>();
+  for (const [index, { name, value = "", valueFrom }] of env.entries()) {
+    const reference = `$(${name})`;
+    // A value may build upon the one before it, as PATH does.
+    const isExtension = valueFrom === undefined && value !== reference && value.includes(reference);
+    if (names.has(name) && !isExtension)
+      warnings.push(
+        `${path}.env[${index}]: hides previous definition of ${JSON.stringify(name)}, which may be dropped when using apply`,
+      );
+    names.add(name);
+  }
+  const first = new Map<string, number>();
+  for (const [index, { containerPort, protocol, hostPort = 0, hostIP = "" }] of ports.entries()) {
+    const key = `${containerPort}/${protocol}/${hostPort}/${hostIP}`;
+    const earlier = first.get(key);
+    if (earlier === undefined) first.set(key, index);
+    else warnings.push(`${path}.ports[${index}]: duplicate port definition with ${path}.ports[${earlier}]`);
+  }
+  return warnings;
+}

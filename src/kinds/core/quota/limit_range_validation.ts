@@ -1,0 +1,102 @@
+import { compareQuantities, parseQuantity } from "../../machinery/quantity.ts";
+import { checkQualifiedName, type Errors } from "../../machinery/validation.ts";
+import { duplicateValue, forbiddenValue, invalidValue, requiredValue } from "../../meta/status_error.ts";
+import type { DeepReadonly } from "../../schema.ts";
+import { isOvercommitted, validateContainerResourceName } from "../pod/resource_validation.ts";
+import { validateResourceName } from "../resource_names.ts";
+import type { LimitRangeItem } from "./limit_range_spec.ts";
+
+type Item = DeepReadonly<LimitRangeItem>;
+type Field = "min" | "max" | "default" | "defaultRequest" | "maxLimitRequestRatio";
+
+const types = ["Pod", "Container", "PersistentVolumeClaim"];
+const fields: readonly Field[] = ["max", "min", "default", "defaultRequest", "maxLimitRequestRatio"];
+
+export function validateLimits(limits: readonly Item[], path: string): Errors {
+  return limits.flatMap((item, index) => {
+    const errors = validateItem(item, `${path}[${index}]`);
+    if (limits.findIndex(({ type }) => type === item.type) < index)
+      errors.push(duplicateValue(`${path}[${index}].type`, item.type));
+    return errors;
+  });
+}
+
+function validateItem(item: Item, path: string): Errors {
+  const errors = checkQualifiedName(item.type, `${path}.type`);
+  if (errors.length === 0 && !item.type.includes("/") && !types.includes(item.type))
+    errors.push(invalidValue(`${path}.type`, item.type, "must be a standard limit type or fully qualified"));
+  const ofPods = item.type === "Pod" || item.type === "Container";
+  const names = new Set<string>();
+  for (const field of fields) {
+    if (item.type === "Pod" && (field === "default" || field === "defaultRequest")) {
+      if (Object.keys(item[field] ?? {}).length > 0)
+        errors.push(forbiddenValue(`${path}.${field}`, "may not be specified when `type` is 'Pod'"));
+      continue;
+    }
+    for (const name of Object.keys(item[field] ?? {})) {
+      names.add(name);
+      errors.push(
+        ...(ofPods ? validateContainerResourceName : validateResourceName)(name, `${path}.${field}[${name}]`),
+      );
+    }
+  }
+  if (item.type === "PersistentVolumeClaim" && !item.min?.storage && !item.max?.storage)
+    errors.push(
+      requiredValue(`${path}.limits`, "either minimum or maximum storage value is required, but neither was provided"),
+    );
+  for (const name of names) errors.push(...checkOrder(item, name, path));
+  return errors;
+}
+
+/** Pairs of fields where the first must not exceed the second, with the value to show and the error message. */
+const orders: readonly (readonly [less: Field, more: Field, blamed: Field, shown: Field, text: string])[] = [
+  ["min", "max", "min", "min", "min value % is greater than max value %"],
+  ["min", "defaultRequest", "defaultRequest", "defaultRequest", "min value % is greater than default request value %"],
+  ["defaultRequest", "max", "defaultRequest", "defaultRequest", "default request value % is greater than max value %"],
+  [
+    "defaultRequest",
+    "default",
+    "defaultRequest",
+    "defaultRequest",
+    "default request value % is greater than default limit value %",
+  ],
+  ["min", "default", "default", "min", "min value % is greater than default value %"],
+  ["default", "max", "default", "max", "default value % is greater than max value %"],
+];
+
+function checkOrder(item: Item, name: string, path: string): Errors {
+  const errors: Errors = [];
+  const said = (field: Field): string | undefined => {
+    const values = item.type === "Pod" && field.startsWith("default") ? undefined : item[field];
+    return values !== undefined && Object.hasOwn(values, name) ? values[name] : undefined;
+  };
+  for (const [less, more, blamed, shown, text] of orders) {
+    const [low, high] = [said(less), said(more)];
+    if (low === undefined || high === undefined || compareQuantities(parseQuantity(low), parseQuantity(high)) <= 0)
+      continue;
+    errors.push(invalidValue(`${path}.${blamed}[${name}]`, said(shown), text.replace("%", low).replace("%", high)));
+  }
+  errors.push(
+    ...checkRatio(said("maxLimitRequestRatio"), said("min"), said("max"), `${path}.maxLimitRequestRatio[${name}]`),
+  );
+  const [limit, request] = [said("default"), said("defaultRequest")];
+  if (limit !== undefined && request !== undefined && limit !== request && !isOvercommitted(name))
+    errors.push(
+      invalidValue(
+        `${path}.defaultRequest[${name}]`,
+        request,
+        `default value ${limit} must equal to defaultRequest value ${request} in ${name}`,
+      ),
+    );
+  return errors;
+}
+
+function checkRatio(ratio: string | undefined, min: string | undefined, max: string | undefined, path: string): Errors {
+  if (ratio === undefined) return [];
+  const wanted = Number(parseQuantity(ratio).nanos) / 1e9;
+  if (wanted < 1) return [invalidValue(path, ratio, `ratio ${ratio} is less than 1`)];
+  if (min === undefined || max === undefined) return [];
+  const possible = Number(parseQuantity(max).nanos) / Number(parseQuantity(min).nanos);
+  if (wanted <= possible) return [];
+  return [invalidValue(path, ratio, `ratio ${ratio} is greater than max/min = ${possible.toFixed(6)}`)];
+}

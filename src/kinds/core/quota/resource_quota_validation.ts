@@ -1,0 +1,128 @@
+import { qualifiedNameProblems } from "../../machinery/names.ts";
+import { parseQuantity } from "../../machinery/quantity.ts";
+import type { Errors } from "../../machinery/validation.ts";
+import { invalidValue, requiredValue } from "../../meta/status_error.ts";
+import type { DeepReadonly } from "../../schema.ts";
+import { isQuotaResource, validateResourceName } from "../resource_names.ts";
+import type { ResourceQuotaSpec } from "./resource_quota_spec.ts";
+
+type Spec = DeepReadonly<ResourceQuotaSpec>;
+
+const compute = ["cpu", "memory", "limits.cpu", "limits.memory", "requests.cpu", "requests.memory"];
+const ofPods = ["pods", ...compute];
+/** The standard resources that a quota of each scope may limit. */
+const scopes: ReadonlyMap<string, readonly string[]> = new Map([
+  ["Terminating", ofPods],
+  ["NotTerminating", ofPods],
+  ["BestEffort", ["pods"]],
+  ["NotBestEffort", ofPods],
+  ["PriorityClass", ofPods],
+  ["CrossNamespacePodAffinity", ofPods],
+  ["VolumeAttributesClass", ["persistentvolumeclaims", "requests.storage"]],
+]);
+const opposites = [
+  ["BestEffort", "NotBestEffort"],
+  ["Terminating", "NotTerminating"],
+] as const;
+/** They are there or not; nothing of them can be chosen. */
+const plainScopes = ["Terminating", "NotTerminating", "BestEffort", "NotBestEffort", "CrossNamespacePodAffinity"];
+
+export function validateQuotaSpec(spec: Spec, path: string): Errors {
+  return [
+    ...validateAmounts(spec.hard ?? {}, `${path}.hard`),
+    ...validateScopes(spec, path),
+    ...validateSelector(spec, path),
+  ];
+}
+
+export function validateAmounts(amounts: Readonly<Record<string, string>>, path: string): Errors {
+  return Object.entries(amounts).flatMap(([name, text]) => {
+    const at = `${path}[${name}]`;
+    const errors = validateResourceName(name, at);
+    if (!name.includes("/") && !isQuotaResource(name))
+      errors.push(invalidValue(at, name, "must be a standard resource for quota"));
+    const { nanos } = parseQuantity(text);
+    if (nanos < 0n) errors.push(invalidValue(at, text, "must be greater than or equal to 0"));
+    if (isCounted(name) && nanos % 1_000_000_000n !== 0n) errors.push(invalidValue(at, text, "must be an integer"));
+    return errors;
+  });
+}
+
+function isCounted(name: string): boolean {
+  if (!name.includes("/")) return !/cpu|memory|storage/.test(name);
+  const extended = !name.includes("kubernetes.io/") && !name.startsWith("requests.");
+  return extended && qualifiedNameProblems(`requests.${name}`).length === 0;
+}
+
+function validateScopes({ hard = {}, scopes: said = [] }: Spec, path: string): Errors {
+  const at = `${path}.scopes`;
+  const errors: Errors = [];
+  for (const scope of said) {
+    if (!scopes.has(scope)) errors.push(invalidValue(at, said, "unsupported scope"));
+    for (const _ of unfit(scope, hard)) errors.push(invalidValue(at, said, "unsupported scope applied to resource"));
+  }
+  return [...errors, ...checkOpposites(said, said, at)];
+}
+
+function unfit(scope: string, hard: Readonly<Record<string, string>>): string[] {
+  const fit = scopes.get(scope);
+  return Object.keys(hard).filter((name) => isQuotaResource(name) && fit !== undefined && !fit.includes(name));
+}
+
+function checkOpposites(names: readonly string[], shown: unknown, path: string): Errors {
+  return opposites
+    .filter((pair) => pair.every((scope) => names.includes(scope)))
+    .map(() => invalidValue(path, shown, "conflicting scopes"));
+}
+
+function validateSelector({ hard = {}, scopeSelector, scopes: said }: Spec, path: string): Errors {
+  if (scopeSelector === undefined) return [];
+  const at = `${path}.scopeSelector.matchExpressions`;
+  const { matchExpressions = [] } = scopeSelector;
+  const errors: Errors = [];
+  for (const { scopeName, operator, values = [] } of matchExpressions) {
+    if (!scopes.has(scopeName)) errors.push(invalidValue(`${at}.scopeName`, scopeName, "unsupported scope"));
+    for (const _ of unfit(scopeName, hard))
+      errors.push(invalidValue(at, scopeSelector, "unsupported scope applied to resource"));
+    if (plainScopes.includes(scopeName) && operator !== "Exists")
+      errors.push(
+        invalidValue(
+          `${at}.operator`,
+          operator,
+          "must be 'Exist' when scope is any of ResourceQuotaScopeTerminating, ResourceQuotaScopeNotTerminating, ResourceQuotaScopeBestEffort, ResourceQuotaScopeNotBestEffort or ResourceQuotaScopeCrossNamespacePodAffinity",
+        ),
+      );
+    if (operator === "In" || operator === "NotIn") {
+      if (values.length === 0)
+        errors.push(
+          requiredValue(
+            `${at}.values`,
+            "must be at least one value when `operator` is 'In' or 'NotIn' for scope selector",
+          ),
+        );
+    } else if (operator === "Exists" || operator === "DoesNotExist") {
+      if (values.length > 0)
+        errors.push(
+          invalidValue(
+            `${at}.values`,
+            values,
+            "must be no value when `operator` is 'Exist' or 'DoesNotExist' for scope selector",
+          ),
+        );
+    } else errors.push(invalidValue(`${at}.operator`, operator, "not a valid selector operator"));
+  }
+  return [
+    ...errors,
+    ...checkOpposites(
+      matchExpressions.map(({ scopeName }) => scopeName),
+      said ?? null,
+      `${path}.scopes`,
+    ),
+  ];
+}
+
+/** What a quota counts of is chosen once. */
+export function validateScopesUpdate({ scopes: now = [] }: Spec, { scopes: before = [] }: Spec): Errors {
+  const same = new Set(now).size === new Set(before).size && now.every((scope) => before.includes(scope));
+  return same ? [] : [invalidValue("spec.scopes", now, "field is immutable")];
+}

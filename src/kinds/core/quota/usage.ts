@@ -1,0 +1,258 @@
+import { addAll, type Quantities, zero } from "../../machinery/quantities.ts";
+import { formatQuantity, parseQuantity, type Quantity, quantityOf } from "../../machinery/quantity.ts";
+import { matchesLabels } from "../../meta/label_selector.ts";
+import type { ObjectMeta } from "../../meta/meta.ts";
+import type { ResourceName } from "../../meta/status_error.ts";
+import type { ResourceClaimSpec } from "../../resource/device_request.ts";
+import { mostDeviceItems } from "../../resource/device_validation.ts";
+import type { DeepReadonly } from "../../schema.ts";
+import { qosClass } from "../pod/admission.ts";
+import { podAmountsWithOverhead } from "../pod/resources.ts";
+import type { PodSpec } from "../pod/spec.ts";
+import type { Pod } from "../pod.ts";
+import type { ServiceSpec } from "../service/spec.ts";
+import type {
+  ResourceQuotaSpec,
+  ResourceQuotaStatus,
+  ScopedResourceSelectorRequirement,
+} from "./resource_quota_spec.ts";
+
+/**
+ * Computes the quota usage of objects. Admission and the quota controller both use it, because they must agree exactly.
+ */
+
+/** An object as the API has it, checked against its schema. */
+export type CountedObject = { readonly [field: string]: unknown };
+
+const one = quantityOf(1);
+/** Kinds whose count has an older name too. */
+const countedByName = ["configmaps", "resourcequotas", "replicationcontrollers", "secrets"];
+const classSuffix = ".storageclass.storage.k8s.io/";
+const devicesSuffix = ".deviceclass.resource.k8s.io/devices";
+
+export function countName({ group, plural }: ResourceName): string {
+  return `count/${group === "" ? plural : `${plural}.${group}`}`;
+}
+
+/** Everything that an object takes, by the names that quotas use. */
+export function usageOf(resource: ResourceName, object: CountedObject): Quantities {
+  const usage = new Map([[countName(resource), one]]);
+  if (resource.group === "resource.k8s.io" && resource.plural === "resourceclaims")
+    return addAll(usage, deviceUsage((object.spec ?? {}) as DeepReadonly<ResourceClaimSpec>));
+  if (resource.group !== "") return usage;
+  if (countedByName.includes(resource.plural)) usage.set(resource.plural, one);
+  // Checked against its schema, says CountedObject.
+  if (resource.plural === "pods") return addAll(usage, podUsage(object as DeepReadonly<Pod>));
+  if (resource.plural === "services")
+    return addAll(usage, serviceUsage((object.spec ?? {}) as DeepReadonly<ServiceSpec>));
+  if (resource.plural === "persistentvolumeclaims") return addAll(usage, claimUsage(object as Claim));
+  return usage;
+}
+
+/** Pods that have ended count as objects and take nothing else. */
+function podUsage({ spec = { containers: [] }, status }: DeepReadonly<Pod>): Quantities {
+  if (status?.phase === "Succeeded" || status?.phase === "Failed") return new Map();
+  const usage = new Map([["pods", one]]);
+  for (const [name, quantity] of podAmountsWithOverhead(spec, "requests")) {
+    const plain = name === "cpu" || name === "memory" || name === "ephemeral-storage" || name.startsWith("hugepages-");
+    if (plain) usage.set(name, quantity);
+    if (plain || name.includes("/")) usage.set(`requests.${name}`, quantity);
+  }
+  for (const [name, quantity] of podAmountsWithOverhead(spec, "limits"))
+    if (name === "cpu" || name === "memory" || name === "ephemeral-storage") usage.set(`limits.${name}`, quantity);
+  return usage;
+}
+
+function serviceUsage({ type, ports = [], allocateLoadBalancerNodePorts }: DeepReadonly<ServiceSpec>): Quantities {
+  const usage = new Map([["services", one]]);
+  const balanced = type === "LoadBalancer";
+  const open = balanced && allocateLoadBalancerNodePorts === false ? ports.filter(({ nodePort }) => nodePort) : ports;
+  if (balanced) usage.set("services.loadbalancers", one);
+  if (balanced || type === "NodePort") usage.set("services.nodeports", quantityOf(open.length));
+  return usage;
+}
+
+interface Claim {
+  readonly metadata?: { readonly annotations?: Readonly<Record<string, string>> };
+  readonly spec?: {
+    readonly storageClassName?: string;
+    readonly volumeAttributesClassName?: string;
+    readonly resources?: { readonly requests?: Readonly<Record<string, string>> };
+  };
+  readonly status?: {
+    readonly allocatedResources?: Readonly<Record<string, string>>;
+    readonly currentVolumeAttributesClassName?: string;
+    readonly modifyVolumeStatus?: { readonly targetVolumeAttributesClassName?: string };
+  };
+}
+
+function claimUsage({ metadata, spec, status }: Claim): Quantities {
+  const usage = new Map([["persistentvolumeclaims", one]]);
+  const asked = spec?.resources?.requests?.storage;
+  const allocated = status?.allocatedResources?.storage;
+  if (asked !== undefined) {
+    // While a volume grows it takes what it was last allotted.
+    const sizes = [asked, ...(allocated === undefined ? [] : [allocated])].map((text) =>
+      wholeUnits(parseQuantity(text)),
+    );
+    usage.set(
+      "requests.storage",
+      sizes.reduce((most, each) => (each.nanos > most.nanos ? each : most)),
+    );
+  }
+  const storageClass =
+    metadata?.annotations?.["volume.beta.kubernetes.io/storage-class"] ?? spec?.storageClassName ?? "";
+  if (storageClass !== "")
+    for (const [name, quantity] of [...usage]) usage.set(storageClass + classSuffix + name, quantity);
+  return usage;
+}
+
+/** Of each class as many devices as the claim may be given at most. */
+function deviceUsage({ devices }: DeepReadonly<ResourceClaimSpec>): Quantities {
+  let usage: Quantities = new Map();
+  for (const { exactly, firstAvailable = [] } of devices?.requests ?? []) {
+    const most = new Map<string, number>();
+    for (const { deviceClassName, allocationMode, count = 1 } of exactly ? [exactly] : firstAvailable) {
+      const name = deviceClassName + devicesSuffix;
+      most.set(name, Math.max(most.get(name) ?? 0, allocationMode === "All" ? mostDeviceItems : Number(count)));
+    }
+    usage = addAll(usage, new Map([...most].map(([name, number]) => [name, quantityOf(number)])));
+  }
+  return usage;
+}
+
+function wholeUnits({ nanos, format }: Quantity): Quantity {
+  const unit = 1_000_000_000n;
+  return { nanos: ((nanos + unit - 1n) / unit) * unit, format };
+}
+
+/** The resources whose objects a quota with these names must count. */
+export function countedResources(names: readonly string[]): ResourceName[] {
+  const found = new Map<string, ResourceName>();
+  const add = (plural: string, group = "") => found.set(`${plural}.${group}`, { group, plural });
+  for (const name of names) {
+    if (name.startsWith("count/")) {
+      const [plural = "", ...group] = name.slice("count/".length).split(".");
+      add(plural, group.join("."));
+    } else if (countedByName.includes(name)) add(name);
+    else if (name === "services" || name.startsWith("services.")) add("services");
+    else if (name === "persistentvolumeclaims" || name === "requests.storage" || name.includes(classSuffix))
+      add("persistentvolumeclaims");
+    else if (name.endsWith(devicesSuffix)) add("resourceclaims", "resource.k8s.io");
+    else add("pods");
+  }
+  return [...found.values()];
+}
+
+/** Whether the quota is about this object: each of its scopes must hold. */
+export function isInScope(
+  quota: DeepReadonly<ResourceQuotaSpec>,
+  resource: ResourceName,
+  object: CountedObject,
+): boolean {
+  const requirements = [
+    ...(quota.scopes ?? []).map((scopeName) => ({ scopeName, operator: "Exists" })),
+    ...(quota.scopeSelector?.matchExpressions ?? []),
+  ];
+  if (requirements.length === 0) return true;
+  if (resource.group !== "") return false;
+  if (resource.plural === "persistentvolumeclaims")
+    return requirements.every((requirement) => claimMatches(requirement, object as Claim));
+  if (resource.plural !== "pods") return false;
+  const { spec = { containers: [] } } = object as DeepReadonly<Pod>;
+  return requirements.every((requirement) => podMatches(requirement, spec));
+}
+
+type Requirement = DeepReadonly<ScopedResourceSelectorRequirement>;
+
+function podMatches(requirement: Requirement, spec: DeepReadonly<PodSpec>): boolean {
+  switch (requirement.scopeName) {
+    case "Terminating":
+      return spec.activeDeadlineSeconds !== undefined;
+    case "NotTerminating":
+      return spec.activeDeadlineSeconds === undefined;
+    case "BestEffort":
+      return qosClass(spec) === "BestEffort";
+    case "NotBestEffort":
+      return qosClass(spec) !== "BestEffort";
+    case "PriorityClass":
+      return nameMatches(requirement, spec.priorityClassName);
+    case "CrossNamespacePodAffinity":
+      return reachesOtherNamespaces(spec);
+    default:
+      return false;
+  }
+}
+
+function claimMatches(requirement: Requirement, { spec, status }: Claim): boolean {
+  if (requirement.scopeName !== "VolumeAttributesClass") return false;
+  const names = [
+    spec?.volumeAttributesClassName,
+    status?.currentVolumeAttributesClassName,
+    status?.modifyVolumeStatus?.targetVolumeAttributesClassName,
+  ].filter((name) => name !== undefined && name !== "");
+  return names.length === 0
+    ? nameMatches(requirement, undefined)
+    : names.some((name) => nameMatches(requirement, name));
+}
+
+const operators = { In: "in", NotIn: "notin", Exists: "exists", DoesNotExist: "!" } as const;
+
+function nameMatches({ operator, values = [] }: Requirement, name: string | undefined): boolean {
+  const known = Object.entries(operators).find(([word]) => word === operator)?.[1];
+  return known !== undefined && matchesLabels([{ key: "name", operator: known, values }], name ? { name } : {});
+}
+
+function reachesOtherNamespaces({ affinity }: DeepReadonly<PodSpec>): boolean {
+  return [affinity?.podAffinity, affinity?.podAntiAffinity].some((each) =>
+    [
+      ...(each?.requiredDuringSchedulingIgnoredDuringExecution ?? []),
+      ...(each?.preferredDuringSchedulingIgnoredDuringExecution ?? []).map(({ podAffinityTerm }) => podAffinityTerm),
+    ].some(({ namespaces = [], namespaceSelector }) => namespaces.length > 0 || namespaceSelector !== undefined),
+  );
+}
+
+const compute = ["cpu", "limits.cpu", "limits.memory", "memory", "requests.cpu", "requests.memory"];
+
+/** A quota of processor or memory wants every container to say what it takes: `must specify limits.cpu for: web`. */
+export function unsaidAmounts(names: readonly string[], spec: DeepReadonly<PodSpec>): string | undefined {
+  const missing = compute.flatMap((name) => {
+    if (!names.includes(name)) return [];
+    const part = name.startsWith("limits.") ? "limits" : "requests";
+    const resource = name.slice(name.indexOf(".") + 1);
+    if (spec.resources?.[part]?.[resource] !== undefined) return [];
+    const silent = [...spec.containers, ...(spec.initContainers ?? [])]
+      .filter(({ resources }) => resources?.[part]?.[resource] === undefined)
+      .map((container) => container.name);
+    return silent.length === 0 ? [] : [`${name} for: ${silent.sort().join(",")}`];
+  });
+  return missing.length === 0 ? undefined : `must specify ${missing.join("; ")}`;
+}
+
+/**
+ * A pod whose end is so long overdue (its node is lost) takes nothing any more, or it would keep its successor from being made.
+ * A minute beyond twice its grace, so that servers whose clocks differ agree on who gives back what.
+ */
+export function overdueAtMs({ metadata }: { readonly metadata?: DeepReadonly<ObjectMeta> | undefined }): number {
+  const { deletionTimestamp, deletionGracePeriodSeconds = 0 } = metadata ?? {};
+  if (deletionTimestamp === undefined) return Number.POSITIVE_INFINITY;
+  return Date.parse(deletionTimestamp) + Number(deletionGracePeriodSeconds) * 1000 + 60_000;
+}
+
+/** The quota's status, given all objects of the resources that it counts (countedResources). */
+export function countQuota(
+  spec: DeepReadonly<ResourceQuotaSpec>,
+  objects: Iterable<readonly [ResourceName, CountedObject & { readonly metadata?: DeepReadonly<ObjectMeta> }]>,
+  nowMs: number,
+): ResourceQuotaStatus {
+  const { hard = {} } = spec;
+  let total: Quantities = new Map();
+  for (const [resource, object] of objects) {
+    if (!isInScope(spec, resource, object)) continue;
+    const usage = usageOf(resource, object);
+    const overdue = resource.group === "" && resource.plural === "pods" && overdueAtMs(object) <= nowMs;
+    total = addAll(total, overdue ? new Map([...usage].filter(([name]) => name === "count/pods")) : usage);
+  }
+  const used = Object.keys(hard).map((name) => [name, formatQuantity(total.get(name) ?? zero)] as const);
+  return { hard: { ...hard }, used: Object.fromEntries(used) };
+}

@@ -1,0 +1,139 @@
+import { ipFamily } from "../../../lib/ip.ts";
+import { sameValue } from "../../machinery/equality.ts";
+import type { DeepReadonly } from "../../schema.ts";
+import type { ServicePort, ServiceSpec, ServiceStatus } from "./spec.ts";
+
+interface ServiceParts {
+  spec?: ServiceSpec | undefined;
+  status?: ServiceStatus | undefined;
+}
+
+export function defaultService(service: ServiceParts): void {
+  service.spec ??= {};
+  const { spec, status } = service;
+  if (status !== undefined) status.loadBalancer ??= {};
+  spec.sessionAffinity ||= "None";
+  if (spec.sessionAffinity === "None") delete spec.sessionAffinityConfig;
+  if (spec.sessionAffinity === "ClientIP" && spec.sessionAffinityConfig?.clientIP?.timeoutSeconds === undefined)
+    spec.sessionAffinityConfig = { clientIP: { timeoutSeconds: 10_800 } };
+  spec.type ||= "ClusterIP";
+  for (const port of spec.ports ?? []) {
+    port.protocol ||= "TCP";
+    port.targetPort ||= port.port;
+  }
+  if (isReachedFromOutside(spec)) spec.externalTrafficPolicy ||= "Cluster";
+  if (spec.type !== "ExternalName") spec.internalTrafficPolicy ||= "Cluster";
+  if (spec.type === "LoadBalancer") {
+    spec.allocateLoadBalancerNodePorts ??= true;
+    for (const ingress of status?.loadBalancer?.ingress ?? []) if (ingress.ip) ingress.ipMode ??= "VIP";
+  }
+}
+
+function isReachedFromOutside(spec: Spec): boolean {
+  if (spec.type === "LoadBalancer" || spec.type === "NodePort") return true;
+  return spec.type === "ClusterIP" && (spec.externalIPs ?? []).length > 0;
+}
+
+/** Runs before IP allocation: makes clusterIP and clusterIPs consistent, and chooses the IP family. */
+export function prepareServiceForCreate(service: ServiceParts): void {
+  service.status = { loadBalancer: {} };
+  const spec = service.spec;
+  if (spec === undefined) return;
+  if (spec.type === "ExternalName") return;
+  if (spec.clusterIP && spec.clusterIPs === undefined) spec.clusterIPs = [spec.clusterIP];
+  if (!spec.clusterIP) delete spec.clusterIP;
+  decideFamilies(spec);
+}
+
+function decideFamilies(spec: ServiceSpec): void {
+  const headless = spec.clusterIP === "None";
+  const selects = Object.keys(spec.selector ?? {}).length > 0;
+  spec.ipFamilyPolicy ??= headless && !selects ? "RequireDualStack" : "SingleStack";
+  if (spec.ipFamilies === undefined || spec.ipFamilies.length === 0) {
+    const given = (spec.clusterIPs ?? []).map(ipFamily).filter((family) => family !== undefined);
+    spec.ipFamilies = given.length > 0 ? given : ["IPv4"];
+  }
+  // Headless and selectorless: nobody but the user makes endpoints, and they may be of both families.
+  if (headless && !selects && spec.ipFamilyPolicy !== "SingleStack" && spec.ipFamilies.length === 1)
+    spec.ipFamilies.push(spec.ipFamilies[0] === "IPv4" ? "IPv6" : "IPv4");
+}
+
+/**
+ * An update that leaves out what was allocated keeps it (`kubectl replace` of a manifest does), and a type that has no
+ * use for it gives it up.
+ */
+export function prepareServiceForUpdate(service: ServiceParts, old: DeepReadonly<ServiceParts>): void {
+  const spec = service.spec;
+  const before = old.spec;
+  if (spec === undefined || before === undefined) return;
+  giveUp(spec, before);
+  if (!isBalanced(spec) && service.status !== undefined) service.status.loadBalancer = {};
+  if (spec.type === "ExternalName") return;
+  if (before.type !== "ExternalName") {
+    // Who knows the older field alone and changes it means both: it is refused for what it is.
+    if (spec.clusterIP && spec.clusterIP !== before.clusterIP && String(spec.clusterIPs) === String(before.clusterIPs))
+      spec.clusterIPs = [spec.clusterIP];
+    if (!spec.clusterIP && before.clusterIP !== undefined) spec.clusterIP = before.clusterIP;
+    if (spec.clusterIPs === undefined && spec.clusterIP === before.clusterIP && before.clusterIPs !== undefined)
+      spec.clusterIPs = [...before.clusterIPs];
+    spec.ipFamilyPolicy ??= before.ipFamilyPolicy;
+    if (spec.ipFamilies === undefined && before.ipFamilies !== undefined) spec.ipFamilies = [...before.ipFamilies];
+  }
+  if (spec.clusterIP && spec.clusterIPs === undefined) spec.clusterIPs = [spec.clusterIP];
+  decideFamilies(spec);
+  keepNodePorts(spec, before);
+  if (hasHealthCheck(spec) && !spec.healthCheckNodePort && before.healthCheckNodePort !== undefined)
+    spec.healthCheckNodePort = before.healthCheckNodePort;
+}
+
+type Spec = DeepReadonly<ServiceSpec>;
+
+const isBalanced = ({ type }: Spec) => type === "LoadBalancer";
+const hasHealthCheck = (spec: Spec) => isBalanced(spec) && spec.externalTrafficPolicy === "Local";
+/** Fields that only some Services have, and which. */
+const conditionalFields: readonly (readonly [(spec: Spec) => boolean, readonly (keyof ServiceSpec)[]])[] = [
+  [
+    ({ type }) => type !== "ExternalName",
+    ["clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy", "internalTrafficPolicy"],
+  ],
+  [isReachedFromOutside, ["externalTrafficPolicy"]],
+  [isBalanced, ["allocateLoadBalancerNodePorts", "loadBalancerClass"]],
+  [hasHealthCheck, ["healthCheckNodePort"]],
+];
+
+/** Whoever changes the type alone means what belongs to it too: fields that the Service no longer has, and nobody changed, go. */
+function giveUp(spec: ServiceSpec, before: Spec): void {
+  if (!spec.clusterIP) {
+    // Who knows the older field alone and empties it means both.
+    delete spec.clusterIP;
+    if (sameValue(spec.clusterIPs, before.clusterIPs)) delete spec.clusterIPs;
+  }
+  for (const [has, fields] of conditionalFields) {
+    if (has(spec) || !has(before)) continue;
+    for (const field of fields) if (sameValue(spec[field], before[field])) delete spec[field];
+  }
+  if (!usesNodePorts(spec)) giveNodePortsUp(spec, before);
+}
+
+function usesNodePorts(spec: Spec): boolean {
+  return spec.type === "NodePort" || (spec.type === "LoadBalancer" && spec.allocateLoadBalancerNodePorts !== false);
+}
+
+const portKey = ({ protocol, port }: DeepReadonly<ServicePort>) => `${protocol}/${port}`;
+const nodePortsOf = (spec: Spec) => new Map((spec.ports ?? []).map((port) => [portKey(port), port.nodePort]));
+
+function keepNodePorts(spec: ServiceSpec, before: Spec): void {
+  if (!usesNodePorts(spec) || !usesNodePorts(before)) return;
+  const old = nodePortsOf(before);
+  const taken = new Set((spec.ports ?? []).map(({ nodePort }) => nodePort));
+  for (const port of spec.ports ?? []) {
+    const kept = old.get(portKey(port));
+    if (!port.nodePort && kept && !taken.has(kept)) port.nodePort = kept;
+  }
+}
+
+function giveNodePortsUp(spec: ServiceSpec, before: Spec): void {
+  if (!usesNodePorts(before)) return;
+  const old = nodePortsOf(before);
+  for (const port of spec.ports ?? []) if (port.nodePort === old.get(portKey(port))) delete port.nodePort;
+}

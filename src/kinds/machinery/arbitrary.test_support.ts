@@ -1,0 +1,77 @@
+import fc from "fast-check";
+import { fieldType, type Message, type Type } from "../schema.ts";
+
+/** Values of a descriptor's type: ordinary ones, odd ones, and few, so that they meet each other. */
+export function valuesOf(type: Type, depth: number): fc.Arbitrary<unknown> {
+  switch (type.type) {
+    case "message":
+      return messagesOf(type, depth);
+    case "list":
+      return fc.array(valuesOf(type.item, depth), { maxLength: 2 });
+    case "map":
+      return fc.dictionary(fc.constantFrom("cpu", "app", "a.b/c", "x y", "__proto__"), valuesOf(type.value, depth), {
+        maxKeys: 3,
+      });
+    case "boolean":
+      return fc.boolean();
+    case "int32":
+    case "int64":
+      return fc.constantFrom(-1, 0, 1, 2, 80, 65536, 2 ** 31 - 1);
+    case "double":
+      return fc.double({ noNaN: true, noDefaultInfinity: true });
+    case "quantity":
+      return fc.constantFrom("0", "1", "100m", "1Gi", "-1", 2, 0.5, "1e3");
+    case "intOrString":
+      return fc.constantFrom(0, 1, 80, "25%", "http", "");
+    case "time":
+    case "microTime":
+      return fc.constantFrom("2026-11-23T21:44:00Z", "2026-11-23T22:44:00.5+01:00", null);
+    case "duration":
+      return fc.constantFrom("1m30s", "0");
+    case "bytes":
+      return fc.constantFrom("", "YQ==", "YWI=");
+    case "fieldsV1":
+      return fc.constant({ "f:metadata": {} });
+    case "json":
+      return fc.constantFrom({}, { type: "string" }, { properties: { a: { items: { nullable: true } } } });
+    case "any":
+      // As it comes from JSON, which has no -0.
+      return fc.jsonValue().map((value) => JSON.parse(JSON.stringify(value)));
+    case "string":
+      return fc.constantFrom(
+        "",
+        "a",
+        "web",
+        "A b",
+        "10.42.0.1",
+        "None",
+        "Always",
+        "TCP",
+        "Exists",
+        "In",
+        "\u0000",
+        "é",
+      );
+  }
+}
+
+const messages = new Map<string, fc.Arbitrary<unknown>>();
+
+/** A few fields at a time, each chosen before it is made: whole pods would take seconds. */
+function messagesOf(message: Message, depth: number): fc.Arbitrary<unknown> {
+  const key = `${message.name} ${depth}`;
+  const known = messages.get(key);
+  if (known !== undefined) return known;
+  const fields = Object.entries(message.fields).filter(([, field]) => {
+    const { type } = fieldType(field);
+    // Deep down only leaves, or the objects would grow without end.
+    return depth > 0 || (type !== "message" && type !== "list" && type !== "map");
+  });
+  const made = fc
+    .subarray(fields, { maxLength: Math.min(fields.length, 6) })
+    .chain((chosen) =>
+      fc.record(Object.fromEntries(chosen.map(([name, field]) => [name, valuesOf(fieldType(field), depth - 1)]))),
+    );
+  messages.set(key, made);
+  return made;
+}

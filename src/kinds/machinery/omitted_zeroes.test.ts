@@ -1,0 +1,56 @@
+import { expect, test } from "bun:test";
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { parseAllDocuments } from "yaml";
+import { allKinds } from "../all.ts";
+import { podKind } from "../core/pod.ts";
+import { fieldType, type Message } from "../schema.ts";
+import { checkObject } from "./check.ts";
+import { omitsZero } from "./omitted_zeroes.ts";
+
+const zeroes = { string: "", bytes: "", boolean: false, int32: 0, int64: 0, double: 0, list: [], map: {} };
+
+/** Writes down, all through the object, what says nothing. Returns how many fields it wrote. */
+function pad(schema: Message, object: Record<string, unknown>): number {
+  let written = 0;
+  for (const [name, field] of Object.entries(schema.fields)) {
+    const type = fieldType(field);
+    const value = object[name];
+    if (value === undefined && !field.required && type.type in zeroes && omitsZero(schema.name, name, type.type)) {
+      object[name] = zeroes[type.type as keyof typeof zeroes];
+      written++;
+    }
+    const inner = type.type === "list" ? type.item : type;
+    if (inner.type !== "message" || typeof value !== "object" || value === null) continue;
+    for (const each of Array.isArray(value) ? value : [value]) written += pad(inner, each);
+  }
+  return written;
+}
+
+const folder = join(import.meta.dirname, "../examples");
+for (const name of readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((path) =>
+  path.endsWith(".yaml"),
+)) {
+  const document = parseAllDocuments(readFileSync(join(folder, name), "utf8")).at(-1);
+  const kind = allKinds.find(
+    ({ kind, apiVersion }) => kind === document?.get("kind") && apiVersion === document.get("apiVersion"),
+  );
+  if (kind === undefined) continue;
+  test(`${name}: what is false, 0 or empty says nothing, and is not kept`, () => {
+    const { object } = checkObject(kind, { metadata: { name: "a" }, ...document?.toJS() });
+    const padded = structuredClone(object) as Record<string, unknown>;
+    expect(pad(kind.schema, padded)).toBeGreaterThan(0);
+    expect(checkObject(kind, padded).object).toEqual(object);
+  });
+}
+
+test("behind a pointer 0, false and an empty message say something, and stay", () => {
+  const spec = {
+    terminationGracePeriodSeconds: 0,
+    enableServiceLinks: false,
+    securityContext: {},
+    containers: [{ name: "web", securityContext: { privileged: false } }],
+    volumes: [{ name: "scratch", emptyDir: {} }],
+  };
+  expect<unknown>(checkObject(podKind, { spec }).object.spec).toEqual(spec);
+});

@@ -1,0 +1,171 @@
+import { copyJson, equalJson, type Fields, isFields, setField } from "../../../lib/json/fields.ts";
+import { stringifyJson } from "../../../lib/json/text.ts";
+import { StatusError } from "../../meta/status_error.ts";
+import { PatchError } from "./patch_error.ts";
+
+/** Kubernetes' limits on the number of operations, and on the bytes that copy operations may add. */
+const operationLimit = 10_000;
+const copiedBytesLimit = 3 << 20;
+/** Items of lists that make room for one that is put before them, or close a gap, in all operations together. */
+const movedItemsLimit = 500_000_000;
+
+interface Operation {
+  readonly op: "add" | "remove" | "replace" | "move" | "copy" | "test";
+  readonly path: readonly string[];
+  readonly from: readonly string[];
+  readonly value: unknown;
+}
+
+/**
+ * RFC 6902, as Kubernetes has it: a member that an object lacks can be replaced, and copied as null. Drivers' side-cars write their first annotation so.
+ * `document` is changed where it is not replaced; the result is what counts. Throws PatchError.
+ */
+export function jsonPatch(document: unknown, patch: unknown): unknown {
+  const operations = parse(patch);
+  let copied = 0;
+  const room = { left: movedItemsLimit };
+  let root = document;
+  for (const { op, path, from, value } of operations)
+    switch (op) {
+      case "add":
+        root = add(root, path, value, room);
+        break;
+      case "replace":
+        read(root, path, true);
+        root = path.length === 0 ? value : replace(root, path, value);
+        break;
+      case "remove":
+        root = remove(root, path, room).root;
+        break;
+      case "move": {
+        if (isInside(path, from)) throw new PatchError(`cannot move ${text(from)} into itself`);
+        const taken = remove(root, from, room);
+        root = add(taken.root, path, taken.value, room);
+        break;
+      }
+      case "copy": {
+        const source = copyJson(read(root, from, true) ?? null);
+        copied += stringifyJson(source)?.length ?? 0;
+        if (copied > copiedBytesLimit)
+          throw new PatchError(`the copies of this patch exceed ${copiedBytesLimit} bytes`);
+        root = add(root, path, source, room);
+        break;
+      }
+      case "test": {
+        const actual = read(root, path, true);
+        if (!equalJson(actual ?? null, value ?? null)) throw new PatchError(`testing value ${text(path)} failed`);
+        break;
+      }
+    }
+  return root;
+}
+
+function parse(patch: unknown): Operation[] {
+  if (!Array.isArray(patch)) throw new PatchError("a JSON patch is a list of operations", true);
+  if (patch.length > operationLimit)
+    throw new StatusError(
+      413,
+      "RequestEntityTooLarge",
+      `Request entity too large: The allowed maximum operations in a JSON patch is ${operationLimit}, got ${patch.length}`,
+    );
+  return patch.map((each: unknown, at) => {
+    if (!isFields(each)) throw new PatchError(`operation ${at} is not an object`, true);
+    const { op, path, from, value } = each;
+    if (op !== "add" && op !== "remove" && op !== "replace" && op !== "move" && op !== "copy" && op !== "test")
+      throw new PatchError(`operation ${at}: unexpected kind ${stringifyJson(op)}`, true);
+    const needsFrom = op === "move" || op === "copy";
+    if (!Object.hasOwn(each, "value") && (op === "add" || op === "replace"))
+      throw new PatchError(`operation ${at}: ${op} needs a value`, true);
+    return {
+      op,
+      path: pointer(path, at),
+      from: needsFrom ? pointer(from, at) : [],
+      value: copyJson(value),
+    };
+  });
+}
+
+/** RFC 6901. */
+function pointer(value: unknown, at: number): string[] {
+  if (typeof value !== "string" || (value !== "" && !value.startsWith("/")))
+    throw new PatchError(`operation ${at}: ${stringifyJson(value)} is not a JSON pointer`, true);
+  return value
+    .split("/")
+    .slice(1)
+    .map((step) => step.replaceAll("~1", "/").replaceAll("~0", "~"));
+}
+
+function text(path: readonly string[]): string {
+  return path.map((step) => `/${step.replaceAll("~", "~0").replaceAll("/", "~1")}`).join("");
+}
+
+function isInside(path: readonly string[], outer: readonly string[]): boolean {
+  return path.length > outer.length && outer.every((step, at) => step === path[at]);
+}
+
+/** `lenient`: an absent member of an object is undefined. */
+function read(root: unknown, path: readonly string[], lenient = false): unknown {
+  let value = root;
+  for (const [depth, step] of path.entries()) {
+    if (Array.isArray(value)) value = value[index(step, value.length - 1, path)];
+    else if (isFields(value) && Object.hasOwn(value, step)) value = value[step];
+    else if (lenient && isFields(value) && depth === path.length - 1) return undefined;
+    else throw new PatchError(`doc is missing path: ${text(path)}`);
+  }
+  return value;
+}
+
+function index(step: string, last: number, path: readonly string[]): number {
+  const at = /^(0|[1-9]\d*)$/.test(step) ? Number(step) : -1;
+  if (at < 0 || at > last) throw new PatchError(`index ${JSON.stringify(step)} of ${text(path)} is out of bounds`);
+  return at;
+}
+
+function parentOf(root: unknown, path: readonly string[]): { readonly parent: unknown; readonly last: string } {
+  return { parent: read(root, path.slice(0, -1)), last: path[path.length - 1] ?? "" };
+}
+
+/** What the patch may still move. */
+interface Room {
+  left: number;
+}
+
+function splice(list: unknown[], at: number, gone: number, added: readonly unknown[], room: Room): void {
+  room.left -= list.length - at;
+  if (room.left < 0) throw new PatchError(`the patch moves more than ${movedItemsLimit} items of lists`);
+  list.splice(at, gone, ...added);
+}
+
+function add(root: unknown, path: readonly string[], value: unknown, room: Room): unknown {
+  if (path.length === 0) return value;
+  const { parent, last } = parentOf(root, path);
+  if (Array.isArray(parent))
+    splice(parent, last === "-" ? parent.length : index(last, parent.length, path), 0, [value], room);
+  else if (isFields(parent)) setField(parent, last, value);
+  else throw new PatchError(`doc is missing path: ${text(path)}`);
+  return root;
+}
+
+function replace(root: unknown, path: readonly string[], value: unknown): unknown {
+  const { parent, last } = parentOf(root, path);
+  if (Array.isArray(parent)) parent[index(last, parent.length - 1, path)] = value;
+  else if (isFields(parent)) setField(parent, last, value);
+  return root;
+}
+
+function remove(
+  root: unknown,
+  path: readonly string[],
+  room: Room,
+): { readonly root: unknown; readonly value: unknown } {
+  if (path.length === 0) return { root: null, value: root };
+  const value = read(root, path);
+  const { parent, last }: { parent: unknown; last: string } = parentOf(root, path);
+  if (Array.isArray(parent)) splice(parent, index(last, parent.length - 1, path), 1, [], room);
+  else if (isFields(parent)) deleteField(parent, last);
+  return { root, value };
+}
+
+function deleteField(fields: Fields, key: string): void {
+  delete fields[key];
+}

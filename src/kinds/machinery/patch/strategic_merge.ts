@@ -1,0 +1,274 @@
+import { copyJson, type Fields, isFields, jsonText, ownField, setField } from "../../../lib/json/fields.ts";
+import { stringifyJson } from "../../../lib/json/text.ts";
+import { type Field, fieldType, type Message, type Type } from "../../schema.ts";
+import { PatchError } from "./patch_error.ts";
+
+/**
+ * Kubernetes' strategic merge patch, driven by the descriptors: objects merge, lists are replaced unless their field says
+ * that they merge by a key of their items (or, lists of scalars, as sets). Directives:
+ * - `$patch: replace|delete` in an object, or in an item of a merged list;
+ * - `$retainKeys: [...]` clears the object's other fields;
+ * - `$deleteFromPrimitiveList/FIELD: [...]` takes values out of a list of scalars;
+ * - `$setElementOrder/FIELD: [...]` orders a merged list; items that it does not name keep their place among the others.
+ *
+ * Neither argument is changed; the result may share with both. Throws PatchError.
+ */
+export function strategicMerge(schema: Message, original: Fields, patch: Fields): Fields {
+  return mergeObject(schema, original, patch);
+}
+
+const orderPrefix = "$setElementOrder/";
+const deletePrefix = "$deleteFromPrimitiveList/";
+
+interface Strategy {
+  readonly of: Type | undefined;
+  readonly merges: boolean;
+  readonly replaces: boolean;
+  readonly key: string;
+}
+
+const plain: Strategy = { of: undefined, merges: false, replaces: false, key: "" };
+
+function strategyOf(schema: Type | undefined, name: string): Strategy {
+  if (schema?.type === "map") return { ...plain, of: schema.value };
+  if (schema?.type !== "message" || !Object.hasOwn(schema.fields, name)) return plain;
+  const field: Field | undefined = schema.fields[name];
+  if (field === undefined) return plain;
+  const strategies = field.options.patchStrategy?.split(",") ?? [];
+  return {
+    of: fieldType(field),
+    merges: strategies.includes("merge"),
+    replaces: strategies.includes("replace"),
+    key: field.options.patchMergeKey ?? "",
+  };
+}
+
+function mergeObject(schema: Type | undefined, original: Fields, patch: Fields): Fields {
+  const directive = ownField(patch, "$patch");
+  if (directive === "replace") return withoutDirectives({ ...patch, $patch: undefined });
+  if (directive === "delete") return {};
+  if (directive !== undefined && directive !== "merge")
+    throw new PatchError(`unknown patch type: ${String(directive)} in map: ${stringifyJson(patch)}`, true);
+
+  const result: Fields = {};
+  for (const [key, value] of Object.entries(original)) setField(result, key, value);
+  retainKeys(result, patch);
+  for (const [name, value] of Object.entries(patch)) {
+    if (name === "$patch" || name === "$retainKeys" || name.startsWith(orderPrefix)) continue;
+    if (name.startsWith(deletePrefix)) deleteFromList(result, name.slice(deletePrefix.length), value);
+    else if (value === null) delete result[name];
+    else mergeField(schema, result, name, value);
+  }
+  for (const [name, order] of Object.entries(patch))
+    if (name.startsWith(orderPrefix)) setOrder(schema, original, result, patch, name.slice(orderPrefix.length), order);
+  return result;
+}
+
+function mergeField(schema: Type | undefined, result: Fields, name: string, value: unknown): void {
+  const strategy = strategyOf(schema, name);
+  const present = ownField(result, name);
+  if (isFields(value)) {
+    const base = isFields(present) && !strategy.replaces ? present : {};
+    const merged = mergeObject(strategy.of, base, value);
+    // Deleting what is not there leaves nothing behind.
+    if (present === undefined && ownField(value, "$patch") === "delete") return;
+    setField(result, name, merged);
+  } else if (Array.isArray(value) && strategy.merges)
+    setField(result, name, mergeList(strategy, Array.isArray(present) ? present : [], value));
+  else setField(result, name, withoutDirectives(value));
+}
+
+function retainKeys(result: Fields, patch: Fields): void {
+  const keys = ownField(patch, "$retainKeys");
+  if (keys === undefined) return;
+  if (!Array.isArray(keys))
+    throw new PatchError("invalid patch format of retainKeys: $retainKeys must be a list of field names", true);
+  const retained = new Set<unknown>(keys);
+  for (const name of Object.keys(patch))
+    if (!name.startsWith("$") && patch[name] !== null && !retained.has(name))
+      throw new PatchError(`patch content doesn't match retainKeys list: it sets ${JSON.stringify(name)}`);
+  for (const name of Object.keys(result)) if (!retained.has(name)) delete result[name];
+}
+
+function deleteFromList(result: Fields, name: string, values: unknown): void {
+  const present = ownField(result, name);
+  if (!Array.isArray(values))
+    throw new PatchError(`invalid patch format of primitive list: ${deletePrefix}${name} must be a list`, true);
+  if (!Array.isArray(present)) return;
+  const gone = new Set(values.map(jsonText));
+  setField(
+    result,
+    name,
+    present.filter((item) => !gone.has(jsonText(item))),
+  );
+}
+
+function mergeList(strategy: Strategy, original: readonly unknown[], patch: readonly unknown[]): unknown[] {
+  const item = strategy.of?.type === "list" ? strategy.of.item : undefined;
+  const { key } = strategy;
+  if (key === "") {
+    const known = new Set(original.map(jsonText));
+    const merged = [...original];
+    for (const value of patch) {
+      const text = jsonText(value);
+      if (!known.has(text)) merged.push(copyJson(value));
+      known.add(text);
+    }
+    return ordered(merged, patch, original, jsonText);
+  }
+  const wanted = patch.map((value) => {
+    if (!isFields(value)) throw new PatchError(`items of a list that merges by ${key} must be objects`, true);
+    return value;
+  });
+  if (wanted.some((value) => ownField(value, "$patch") === "replace"))
+    return wanted.filter((value) => ownField(value, "$patch") !== "replace").map(withoutDirectives);
+
+  const nameOf = namedBy(key);
+  const merged = new KeyedItems(original, nameOf);
+  for (const value of wanted) {
+    if (ownField(value, key) === undefined)
+      throw new PatchError(`map: ${stringifyJson(value)} does not contain declared merge key: ${key}`, true);
+    if (ownField(value, "$patch") === "delete") merged.delete(value);
+    else merged.change(value, (base) => mergeObject(item, isFields(base) ? base : {}, value));
+  }
+  const kept = wanted.filter((value) => ownField(value, "$patch") !== "delete");
+  return ordered(merged.items(), kept, original, nameOf);
+}
+
+/** A list whose items are found by their names at once: patches and lists may be long. */
+class KeyedItems {
+  readonly #nameOf: NameOf;
+  /** Deleted ones leave a gap. */
+  readonly #items: (readonly [unknown] | undefined)[] = [];
+  readonly #places = new Map<string, number[]>();
+
+  constructor(items: readonly unknown[], nameOf: NameOf) {
+    this.#nameOf = nameOf;
+    for (const item of items) this.#push(item);
+  }
+
+  #push(item: unknown): void {
+    const name = this.#nameOf(item);
+    if (name !== undefined) {
+      const places = this.#places.get(name);
+      if (places) places.push(this.#items.length);
+      else this.#places.set(name, [this.#items.length]);
+    }
+    this.#items.push([item]);
+  }
+
+  /** Every item of the same name. */
+  delete(like: unknown): void {
+    const name = this.#nameOf(like) ?? "";
+    for (const place of this.#places.get(name) ?? []) this.#items[place] = undefined;
+    this.#places.delete(name);
+  }
+
+  /** The first item of the same name becomes what `make` makes of it; a new one comes last. */
+  change(like: unknown, make: (present: unknown) => unknown): void {
+    const [place] = this.#places.get(this.#nameOf(like) ?? "") ?? [];
+    if (place === undefined) this.#push(make(undefined));
+    else this.#items[place] = [make(this.#items[place]?.[0])];
+  }
+
+  items(): unknown[] {
+    return this.#items.flatMap((item) => (item === undefined ? [] : [item[0]]));
+  }
+}
+
+function setOrder(
+  schema: Type | undefined,
+  original: Fields,
+  result: Fields,
+  patch: Fields,
+  name: string,
+  order: unknown,
+): void {
+  if (!Array.isArray(order))
+    throw new PatchError(`invalid patch format of setElementOrder list: ${orderPrefix}${name} must be a list`, true);
+  const { key } = strategyOf(schema, name);
+  if (key !== "")
+    for (const value of order)
+      if (!isFields(value) || ownField(value, key) === undefined)
+        throw new PatchError(`${orderPrefix}${name}: each item must have the merge key ${key}`, true);
+  const nameOf = key === "" ? jsonText : namedBy(key);
+  const wanted = ownField(patch, name);
+  if (Array.isArray(wanted)) {
+    const named = new Set(order.map(nameOf));
+    for (const value of wanted)
+      if (!(isFields(value) && value.$patch !== undefined) && !named.has(nameOf(value)))
+        throw new PatchError(`The order in patch list: ${name} doesn't match ${orderPrefix}${name}`, true);
+  }
+  const merged = ownField(result, name);
+  const before = ownField(original, name);
+  if (Array.isArray(merged))
+    setField(result, name, ordered(merged, order, Array.isArray(before) ? before : [], nameOf));
+}
+
+/** Items of the same name are the same item; one without a name (undefined) is like no other. */
+type NameOf = (item: unknown) => string | undefined;
+
+function namedBy(key: string): NameOf {
+  return (item) => (isFields(item) ? jsonText(ownField(item, key)) : undefined);
+}
+
+/** Where the first item of each name stands; -1: nowhere. */
+function placesIn(list: readonly unknown[], nameOf: NameOf): (item: unknown) => number {
+  const places = new Map<string, number>();
+  for (const [at, item] of list.entries()) {
+    const name = nameOf(item);
+    if (name !== undefined && !places.has(name)) places.set(name, at);
+  }
+  return (item) => places.get(nameOf(item) ?? "") ?? -1;
+}
+
+/**
+ * Items that `order` names come in its order. The others keep their order, each before the first named item that it stood
+ * before in `before`.
+ */
+function ordered(
+  items: readonly unknown[],
+  order: readonly unknown[],
+  before: readonly unknown[],
+  nameOf: NameOf,
+): unknown[] {
+  const [placeInOrder, placeBefore] = [placesIn(order, nameOf), placesIn(before, nameOf)];
+  const named: { readonly item: unknown; readonly place: number }[] = [];
+  const others: unknown[] = [];
+  for (const item of items) {
+    const place = placeInOrder(item);
+    if (place < 0) others.push(item);
+    else named.push({ item, place });
+  }
+  named.sort((a, b) => a.place - b.place);
+  const result: unknown[] = [];
+  let next = 0;
+  for (const { item } of named) {
+    const was = placeBefore(item);
+    // What only the server knows goes first where it stood first.
+    for (; next < others.length && was >= 0; next++) {
+      const other = placeBefore(others[next]);
+      if (other < 0 || other > was) break;
+      result.push(others[next]);
+    }
+    result.push(item);
+  }
+  return [...result, ...others.slice(next)];
+}
+
+/** What a patch says, where there is nothing to merge it with: without directives, deleted items and nulls in objects. */
+function withoutDirectives<T>(value: T): T;
+function withoutDirectives(value: unknown): unknown {
+  if (Array.isArray(value))
+    return value.filter((item) => !(isFields(item) && item.$patch === "delete")).map((item) => withoutDirectives(item));
+  if (!isFields(value)) return value;
+  const result: Fields = {};
+  for (const [name, member] of Object.entries(value))
+    if (member !== null && member !== undefined && !isDirective(name))
+      setField(result, name, withoutDirectives(member));
+  return result;
+}
+
+function isDirective(name: string): boolean {
+  return name === "$patch" || name === "$retainKeys" || name.startsWith(orderPrefix) || name.startsWith(deletePrefix);
+}

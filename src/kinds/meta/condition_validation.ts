@@ -1,0 +1,41 @@
+import { byteLength } from "../machinery/names.ts";
+import { checkNotNegative, checkOneOf, checkQualifiedName, type Errors } from "../machinery/validation.ts";
+import type { DeepReadonly } from "../schema.ts";
+import type { Condition } from "./meta.ts";
+import { duplicateValue, invalidValue, requiredValue, tooLongValue } from "./status_error.ts";
+
+const reason = "[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?";
+const longestReason = 1024;
+const longestMessage = 32 * 1024;
+
+/** Validates metav1.Condition lists: each type is a unique name, and each reason is one word. */
+export function validateConditions(conditions: readonly DeepReadonly<Condition>[], path: string): Errors {
+  const errors: Errors = [];
+  const types = new Set<string>();
+  for (const [index, condition] of conditions.entries()) {
+    const at = `${path}[${index}]`;
+    const { type, status, observedGeneration, lastTransitionTime } = condition;
+    errors.push(
+      ...(type === "" ? [requiredValue(`${at}.type`, "must be set")] : checkQualifiedName(type, `${at}.type`)),
+    );
+    if (types.has(type)) errors.push(duplicateValue(`${at}.type`, type));
+    types.add(type);
+    errors.push(
+      ...checkOneOf(status, ["False", "True", "Unknown"], `${at}.status`, "required"),
+      ...checkNotNegative(observedGeneration, `${at}.observedGeneration`),
+    );
+    if (!lastTransitionTime) errors.push(requiredValue(`${at}.lastTransitionTime`, "must be set"));
+    if (condition.reason === "") errors.push(requiredValue(`${at}.reason`, "must be set"));
+    else if (!new RegExp(`^${reason}$`).test(condition.reason))
+      errors.push(
+        invalidValue(
+          `${at}.reason`,
+          condition.reason,
+          `a condition reason must start with alphabetic character, optionally followed by a string of alphanumeric characters or '_,:', and must end with an alphanumeric character or '_' (e.g. 'my_name', or 'MY_NAME', or 'MyName', or 'ReasonA,ReasonB', or 'ReasonA:ReasonB', regex used for validation is '${reason}')`,
+        ),
+      );
+    if (byteLength(condition.reason) > longestReason) errors.push(tooLongValue(`${at}.reason`, longestReason));
+    if (byteLength(condition.message) > longestMessage) errors.push(tooLongValue(`${at}.message`, longestMessage));
+  }
+  return errors;
+}

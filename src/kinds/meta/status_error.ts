@@ -1,0 +1,266 @@
+import { stringifyJson } from "../../lib/json/text.ts";
+import type { Status } from "./meta.ts";
+
+/**
+ * Why a field is rejected. The wording and format match Kubernetes (apimachinery field.Error), because clients show
+ * them verbatim.
+ */
+export interface FieldError {
+  readonly reason:
+    | "FieldValueRequired"
+    | "FieldValueInvalid"
+    | "FieldValueDuplicate"
+    | "FieldValueNotSupported"
+    | "FieldValueForbidden"
+    | "FieldValueTooLong"
+    | "FieldValueTooMany"
+    | "FieldValueNotFound"
+    | "FieldValueTypeInvalid";
+  /** As in "spec.template.spec.containers[0].name". */
+  readonly field: string;
+  /** Without the field: "Required value: ..." */
+  readonly message: string;
+}
+
+/** Of a value in a message; what somebody sent is not sent back whole, for each of its faults. */
+const longestShown = 4096;
+
+/** As JSON. */
+function shown(value: unknown): string {
+  return written(value, { left: longestShown });
+}
+
+function written(value: unknown, room: { left: number }): string {
+  if (typeof value === "string") {
+    const text = value.length > room.left ? `${value.slice(0, Math.max(room.left, 0))}...` : value;
+    room.left -= text.length;
+    return JSON.stringify(text);
+  }
+  if (typeof value !== "object" || value === null) return stringifyJson(value) ?? "null";
+  const isList = Array.isArray(value);
+  const parts: string[] = [];
+  for (const [key, member] of isList ? value.entries() : Object.entries(value)) {
+    if (!isList && member === undefined) continue;
+    room.left -= isList ? 1 : String(key).length;
+    if (room.left <= 0) {
+      parts.push("...");
+      break;
+    }
+    parts.push(`${isList ? "" : `${JSON.stringify(key)}:`}${written(member, room)}`);
+  }
+  return isList ? `[${parts.join(",")}]` : `{${parts.join(",")}}`;
+}
+
+/** A body of some megabytes has room for a million faults: all of their texts would not fit into memory. */
+const mostErrors = 1000;
+/** Of the validation that runs now. */
+let found: FieldError[] | undefined;
+
+class EnoughErrors extends Error {}
+
+function noted(error: FieldError): FieldError {
+  if (found === undefined) return error;
+  found.push(error);
+  if (found.length >= mostErrors) throw new EnoughErrors();
+  return error;
+}
+
+/** What `validate` finds, which must not wait. It is stopped at its thousandth error. */
+export function fieldErrors(validate: () => readonly FieldError[]): readonly FieldError[] {
+  const outer = found;
+  const own: FieldError[] = [];
+  found = own;
+  try {
+    return validate();
+  } catch (error) {
+    if (error instanceof EnoughErrors) return own;
+    throw error;
+  } finally {
+    found = outer;
+  }
+}
+
+/** For a search that meets errors which are none in the end, as alternatives do: they do not count. It has a limit of its own. */
+export function withoutCounting<T>(search: () => T): T {
+  const outer = found;
+  found = undefined;
+  try {
+    return search();
+  } finally {
+    found = outer;
+  }
+}
+
+/** `detail` is appended after a colon when it is not empty. */
+function withDetail(head: string, detail: string): string {
+  return detail === "" ? head : `${head}: ${detail}`;
+}
+
+export function requiredValue(field: string, detail = ""): FieldError {
+  return noted({ reason: "FieldValueRequired", field, message: withDetail("Required value", detail) });
+}
+export function invalidValue(field: string, value: unknown, detail: string): FieldError {
+  return noted({ reason: "FieldValueInvalid", field, message: withDetail(`Invalid value: ${shown(value)}`, detail) });
+}
+/** Where the value would say nothing that the detail does not. */
+export function invalidField(field: string, detail: string): FieldError {
+  return noted({ reason: "FieldValueInvalid", field, message: `Invalid value: ${detail}` });
+}
+export function duplicateValue(field: string, value: unknown): FieldError {
+  return noted({ reason: "FieldValueDuplicate", field, message: `Duplicate value: ${shown(value)}` });
+}
+export function forbiddenValue(field: string, detail: string): FieldError {
+  return noted({ reason: "FieldValueForbidden", field, message: withDetail("Forbidden", detail) });
+}
+/** `inOrder`: a few of Kubernetes' lists are not sorted. */
+export function notSupportedValue(
+  field: string,
+  value: unknown,
+  supported: readonly string[],
+  inOrder = false,
+): FieldError {
+  const list = (inOrder ? supported : [...supported].sort()).map(shown).join(", ");
+  return noted({
+    reason: "FieldValueNotSupported",
+    field,
+    message: `Unsupported value: ${shown(value)}: supported values: ${list}`,
+  });
+}
+export function tooLongValue(field: string, maxLength: number): FieldError {
+  return noted({ reason: "FieldValueTooLong", field, message: `Too long: may not be more than ${maxLength} bytes` });
+}
+export function notFoundValue(field: string, value: unknown): FieldError {
+  return noted({ reason: "FieldValueNotFound", field, message: `Not found: ${shown(value)}` });
+}
+
+/** What an error is about: `resource` is the plural (with group), or the Kind where Kubernetes says the Kind. */
+export interface StatusDetails {
+  readonly name?: string;
+  readonly group?: string;
+  readonly kind?: string;
+  readonly uid?: string;
+  readonly causes?: readonly { readonly reason?: string; readonly message?: string; readonly field?: string }[];
+  readonly retryAfterSeconds?: number;
+}
+
+/** Clients that compare texts expect no field that says nothing, such as the group of a pod. */
+function withoutEmpty<T extends object>(fields: T): Partial<T> {
+  const said: Partial<T> = { ...fields };
+  for (const key in said) if (said[key] === "") delete said[key];
+  return said;
+}
+
+/**
+ * The only exception that HTTP translates: Kubernetes' metav1.Status with its reason and code. In-process clients get the
+ * same object that a client over the wire reads.
+ */
+export class StatusError extends Error {
+  override readonly name = "StatusError";
+  readonly code: number;
+  readonly reason: string;
+  readonly details: StatusDetails | undefined;
+  /** `continue`: how a list can go on nevertheless. */
+  readonly metadata: { readonly continue?: string };
+
+  constructor(
+    code: number,
+    reason: string,
+    message: string,
+    details?: StatusDetails,
+    cause?: unknown,
+    metadata: StatusError["metadata"] = {},
+  ) {
+    super(message, { cause });
+    this.code = code;
+    this.reason = reason;
+    this.details = details;
+    this.metadata = metadata;
+  }
+
+  toStatus(): Status {
+    const { metadata, message } = this;
+    const status: Status = { kind: "Status", apiVersion: "v1", metadata: { ...metadata }, status: "Failure", message };
+    if (this.reason !== "") status.reason = this.reason;
+    if (this.details) {
+      const { causes = [], ...rest } = this.details;
+      status.details = withoutEmpty(rest);
+      if (causes.length > 0) status.details.causes = causes.map(withoutEmpty);
+    }
+    status.code = this.code;
+    return status;
+  }
+}
+
+export interface ResourceName {
+  readonly group: string;
+  readonly plural: string;
+  /** A resource of several versions has one name, which may be of another group. */
+  readonly versions?: ResourceName;
+}
+
+/** "pods" or "deployments.apps". */
+export function qualifiedResource({ group, plural, versions }: ResourceName): string {
+  if (versions !== undefined) return qualifiedResource(versions);
+  return group === "" ? plural : `${plural}.${group}`;
+}
+
+function detailsOf({ group, plural, versions }: ResourceName, name: string): StatusDetails {
+  return { name, group: versions?.group ?? group, kind: versions?.plural ?? plural };
+}
+
+export function notFound(resource: ResourceName, name: string): StatusError {
+  return new StatusError(
+    404,
+    "NotFound",
+    `${qualifiedResource(resource)} ${shown(name)} not found`,
+    detailsOf(resource, name),
+  );
+}
+export function alreadyExists(resource: ResourceName, name: string): StatusError {
+  return new StatusError(
+    409,
+    "AlreadyExists",
+    `${qualifiedResource(resource)} ${shown(name)} already exists`,
+    detailsOf(resource, name),
+  );
+}
+export function conflict(resource: ResourceName, name: string, detail: string): StatusError {
+  return new StatusError(
+    409,
+    "Conflict",
+    `Operation cannot be fulfilled on ${qualifiedResource(resource)} ${shown(name)}: ${detail}`,
+    detailsOf(resource, name),
+  );
+}
+export function badRequest(message: string, cause?: unknown): StatusError {
+  return new StatusError(400, "BadRequest", message, undefined, cause);
+}
+export function invalid(
+  kind: { readonly group: string; readonly kind: string },
+  name: string,
+  errors: readonly FieldError[],
+): StatusError {
+  const texts = errors.map((error) => `${error.field}: ${error.message}`);
+  const qualified = kind.group === "" ? kind.kind : `${kind.kind}.${kind.group}`;
+  const message = `${qualified} ${shown(name)} is invalid: ${texts.length === 1 ? texts[0] : `[${texts.join(", ")}]`}`;
+  return new StatusError(422, "Invalid", message, { name, group: kind.group, kind: kind.kind, causes: errors });
+}
+export function isNotFound(error: unknown): boolean {
+  return error instanceof StatusError && error.code === 404;
+}
+export function isForbidden(error: unknown): boolean {
+  return error instanceof StatusError && error.code === 403;
+}
+export function isConflict(error: unknown): boolean {
+  return error instanceof StatusError && error.reason === "Conflict";
+}
+/** Something was to be made in a namespace that is being deleted. */
+export function isNamespaceTerminating(error: unknown): boolean {
+  return (
+    error instanceof StatusError &&
+    error.details?.causes?.some(({ reason }) => reason === "NamespaceTerminating") === true
+  );
+}
+export function isAlreadyExists(error: unknown): boolean {
+  return error instanceof StatusError && error.reason === "AlreadyExists";
+}

@@ -1,0 +1,50 @@
+/**
+ * Decides which pods may use the cluster DNS. Each node serves DNS itself, but policies are written for DNS pods in
+ * kube-system, and have the same effect here. Pure.
+ */
+
+import { matchesSelector } from "../kinds/meta/label_selector.ts";
+import type { NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort } from "../kinds/networking/network_policy.ts";
+import type { DeepReadonly } from "../kinds/schema.ts";
+import { parseIp } from "../lib/ip.ts";
+import { blockRanges } from "./rule_text.ts";
+
+const serverLabels = { "k8s-app": "kube-dns" };
+const serverNamespace = "kube-system";
+const ports = { udp: "dns", tcp: "dns-tcp" } as const;
+
+type Namespaces = ReadonlyMap<string, Readonly<Record<string, string>>>;
+
+/** Protocols by which a pod with these policies on what it sends may not ask for names. */
+export function nameless(
+  policies: readonly DeepReadonly<NetworkPolicy>[],
+  clusterDns: string,
+  namespaces: Namespaces,
+): ("udp" | "tcp")[] {
+  const isServer = ({ metadata }: DeepReadonly<NetworkPolicy>, peer: DeepReadonly<NetworkPolicyPeer>) => {
+    const { ipBlock, namespaceSelector, podSelector } = peer;
+    const address = parseIp(clusterDns)?.value ?? 0n;
+    if (ipBlock !== undefined) return blockRanges(ipBlock).some(({ from, to }) => from <= address && address <= to);
+    const isThere =
+      namespaceSelector === undefined
+        ? metadata?.namespace === serverNamespace
+        : matchesSelector(namespaceSelector, namespaces.get(serverNamespace));
+    return isThere && matchesSelector(podSelector ?? {}, serverLabels);
+  };
+  return (["udp", "tcp"] as const).filter(
+    (protocol) =>
+      !policies.some((policy) =>
+        (policy.spec?.egress ?? []).some(
+          ({ to = [], ports: allowed = [] }) =>
+            (to.length === 0 || to.some((peer) => isServer(policy, peer))) &&
+            (allowed.length === 0 || allowed.some((port) => isNames(port, protocol))),
+        ),
+      ),
+  );
+}
+
+function isNames({ protocol = "TCP", port, endPort }: DeepReadonly<NetworkPolicyPort>, wanted: "udp" | "tcp"): boolean {
+  if (protocol.toLowerCase() !== wanted) return false;
+  if (port === undefined || port === ports[wanted]) return true;
+  return typeof port === "number" && port <= 53 && 53 <= (endPort ?? port);
+}

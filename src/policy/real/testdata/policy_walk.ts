@@ -1,0 +1,161 @@
+/** Run by kernel_policies.test.ts inside a network namespace: `unshare -n -m bun policy_walk.ts`. Prints "done" or throws. */
+import { strict as assert } from "node:assert";
+import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process";
+import type { NetworkPolicyEgressRule, NetworkPolicySpec } from "../../../kinds/networking/network_policy.ts";
+import { proxyAddress } from "../../ingress_proxy.ts";
+import { type PolicedPod, policyView } from "../../policy_plan.ts";
+import { KernelPolicies, removePolicies } from "../kernel_policies.ts";
+
+const run = (command: string, ...args: string[]) => execFileSync(command, args, { encoding: "utf8", stdio: "pipe" });
+const enter = (child: ChildProcess, ...command: string[]) =>
+  spawnSync("nsenter", ["-t", String(child.pid), "-n", ...command], { encoding: "utf8" });
+
+/** Three pods and somebody outside, each behind a link of its own: this namespace is their node. */
+const places = ["10.42.0.2", "10.42.0.3", "10.42.0.4", "192.0.2.7"];
+const sleepers = places.map(() => spawn("unshare", ["-n", "sleep", "600"]));
+const [web, till, guest, outside] = sleepers;
+if (!web || !till || !guest || !outside) throw new Error("nobody to ask");
+
+const echoing = `require("node:net").createServer((socket) => socket.pipe(socket)).listen(81, "0.0.0.0")`;
+
+/** A refusal is an answer: the packet came there, and the answer back. */
+function reaches(from: ChildProcess, address: string, port = 80): boolean {
+  const tried = enter(from, "timeout", "1", "bash", "-c", `echo > /dev/tcp/${address}/${port}`);
+  return /refused/.test(tried.stderr);
+}
+
+try {
+  run("ip", "link", "set", "lo", "up");
+  run("sysctl", "-q", "-w", "net.ipv4.ip_forward=1");
+  for (const [at, child] of sleepers.entries()) {
+    const [address = "", link] = [places[at], `link${at}`];
+    while (run("readlink", `/proc/${child.pid}/ns/net`) === run("readlink", "/proc/self/ns/net")) run("true");
+    run("ip", "link", "add", link, "type", "veth", "peer", "name", "eth0", "netns", String(child.pid));
+    run("ip", "link", "set", link, "up");
+    run("ip", "address", "add", "10.42.0.1/32", "dev", link);
+    run("ip", "route", "add", address, "dev", link);
+    for (const words of ["link set lo up", "link set eth0 up", `address add ${address}/32 dev eth0`])
+      enter(child, "ip", ...words.split(" "));
+    enter(child, "ip", "route", "add", "10.42.0.1", "dev", "eth0");
+    enter(child, "ip", "route", "add", "default", "via", "10.42.0.1");
+  }
+
+  const pods: PolicedPod[] = ["web", "till", "guest"].map((app, at) => ({
+    namespace: "shop",
+    labels: { app },
+    address: places[at] ?? "",
+    ports: [{ name: "http", protocol: "tcp", port: 80 + at }],
+    isLocal: true,
+  }));
+  const node = { podCidr: "10.42.0.0/24", clusterCidr: "10.42.0.0/16", bridge: "link*" };
+  const view = (present: readonly PolicedPod[], ...specs: NetworkPolicySpec[]) =>
+    policyView({
+      node,
+      frontends: ["192.0.2.1", "192.0.2.7", "192.0.2.80", "192.0.2.81"].map((address) => ({ address, port: 80 })),
+      policies: specs.map((spec, at) => ({ metadata: { name: `p${at}`, namespace: "shop" }, spec })),
+      pods: present,
+      namespaces: new Map([["shop", {}]]),
+    });
+  const podSelector = { matchLabels: { app: "web" } };
+  const fromTill = { podSelector, ingress: [{ from: [{ podSelector: { matchLabels: { app: "till" } } }] }] };
+
+  const kernel = new KernelPolicies();
+  assert.ok(reaches(till, "10.42.0.2"));
+  await kernel.apply(view(pods, { podSelector }));
+  for (const caller of [till, guest, outside]) assert.ok(!reaches(caller, "10.42.0.2"), "nobody reaches it");
+  assert.ok(reaches(web, "10.42.0.3"), "but it reaches others, and hears them");
+  assert.match(spawnSync("bash", ["-c", "echo > /dev/tcp/10.42.0.2/80"], { encoding: "utf8" }).stderr, /refused/);
+
+  // From one set of policies to any other, by changes alone.
+  const handles = () =>
+    /chain forward \{ # handle (\d+)/.exec(run("nft", "-a", "list", "table", "ip", "wherry-policy"))?.[1];
+  const table = handles();
+  await kernel.apply(view(pods, fromTill));
+  assert.ok(reaches(till, "10.42.0.2") && !reaches(guest, "10.42.0.2") && !reaches(outside, "10.42.0.2"));
+  await kernel.apply(view(pods.slice(0, 1), fromTill));
+  assert.ok(!reaches(till, "10.42.0.2"), "a pod that is gone leaves its address to whom it may");
+  await kernel.apply(
+    view(pods, fromTill, { podSelector, ingress: [{ ports: [{ port: "http" }, { port: 90, endPort: 92 }] }] }),
+  );
+  assert.ok(reaches(guest, "10.42.0.2") && reaches(outside, "10.42.0.2", 91) && !reaches(guest, "10.42.0.2", 93));
+  const blocks = { podSelector, ingress: [{ from: [{ ipBlock: { cidr: "0.0.0.0/0", except: ["10.42.0.0/16"] } }] }] };
+  await kernel.apply(view(pods, blocks));
+  assert.ok(reaches(outside, "10.42.0.2") && !reaches(till, "10.42.0.2"));
+  const out = { podSelector, egress: [{ to: [{ ipBlock: { cidr: "192.0.2.0/24" } }], ports: [{ port: 443 }] }] };
+  await kernel.apply(view(pods, { ...out, policyTypes: ["Egress"] }));
+  assert.ok(reaches(web, "192.0.2.7", 443) && !reaches(web, "192.0.2.7") && !reaches(web, "10.42.0.3", 443));
+  assert.ok(reaches(till, "10.42.0.2"));
+  assert.equal(handles(), table, "the table was changed, not replaced");
+
+  // A node translates addresses, so its kernel remembers connections before there is a policy.
+  run("nft", "add table ip node");
+  run("nft", "add chain ip node postrouting { type nat hook postrouting priority srcnat; }");
+  run("nft", "add rule ip node postrouting ip daddr 198.51.100.1 masquerade");
+
+  // The ingress proxy: this node is .1 and also .2, another node is .7, a Gateway is .80, and a Service has taken .81.
+  for (const address of [proxyAddress, "192.0.2.1", "192.0.2.2"])
+    run("ip", "address", "add", `${address}/32`, "dev", "lo");
+  run("nft", "add chain ip node prerouting { type nat hook prerouting priority dstnat; }");
+  run("nft", `add rule ip node prerouting ip daddr { 192.0.2.1, 192.0.2.2 } tcp dport 80 dnat to ${proxyAddress}:80`);
+  run("nft", "add rule ip node prerouting ip daddr 192.0.2.80 tcp dport 80 dnat to 192.0.2.1:30080");
+  run("nft", "add rule ip node prerouting ip daddr 192.0.2.81 tcp dport 80 dnat to 10.42.0.3:80");
+  const reachable = async (rule: NetworkPolicyEgressRule) => {
+    await kernel.apply(view(pods, { podSelector, policyTypes: ["Egress"], egress: [rule] }));
+    const hosts = [1, 2, 7, 80, 81];
+    const script = `for n in ${hosts.join(" ")}; do
+      (timeout 1 bash -c "echo > /dev/tcp/192.0.2.$n/80" 2>&1 | grep -q refused && echo $n) & done; wait`;
+    const lines = enter(web, "bash", "-c", script).stdout.split("\n");
+    return hosts.filter((host) => lines.includes(`${host}`));
+  };
+  const controller = { namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": "ingress-nginx" } } };
+  const addresses = ["192.0.2.2/32", "192.0.2.80/31"].map((cidr) => ({ ipBlock: { cidr } }));
+  assert.deepEqual(await reachable({ to: [controller] }), [1, 2, 7, 80]);
+  assert.deepEqual(await reachable({ to: addresses }), [2, 80]);
+  assert.deepEqual(await reachable({ to: [controller, ...addresses], ports: [{ port: 443 }] }), []);
+
+  // An open connection goes on when a policy closes it, and its answers come.
+  await kernel.apply(undefined);
+  const echo = spawn("nsenter", ["-t", String(web.pid), "-n", process.execPath, "-e", echoing]);
+  while (!/ [0-9A-F]+:0051 0+:0000 0A/.test(enter(web, "cat", "/proc/net/tcp").stdout)) run("true");
+  const caller = spawn("nsenter", [
+    "-t",
+    String(till.pid),
+    "-n",
+    "bash",
+    "-c",
+    "exec 3<>/dev/tcp/10.42.0.2/81; cat <&3 & cat >&3",
+  ]);
+  const heard = (text: string) =>
+    new Promise((resolve) => {
+      caller.stdout.once("data", resolve);
+      caller.stdin.write(text);
+    });
+  assert.equal(String(await heard("before")), "before");
+  await kernel.apply(view(pods, { podSelector, policyTypes: ["Ingress", "Egress"] }));
+  assert.equal(String(await heard("after")), "after");
+  assert.ok(!reaches(till, "10.42.0.2", 81));
+  caller.kill();
+  echo.kill();
+
+  // Others tidy; a restarted node takes over.
+  await kernel.apply(view(pods, { podSelector }));
+  assert.deepEqual(await kernel.restore(), []);
+  run("nft", "flush", "ruleset");
+  assert.deepEqual(await kernel.restore(), ["nft table wherry-policy"]);
+  assert.ok(!reaches(till, "10.42.0.2"));
+  run("nft", "delete", "table", "ip", "wherry-policy");
+  await kernel.apply(view(pods, fromTill));
+  assert.ok(reaches(till, "10.42.0.2") && !reaches(guest, "10.42.0.2"));
+  const successor = new KernelPolicies();
+  assert.deepEqual(await successor.restore(), []);
+  assert.ok(!reaches(guest, "10.42.0.2"), "the rules of an earlier life hold until there are others");
+  await successor.apply(undefined);
+  assert.ok(reaches(guest, "10.42.0.2"));
+  assert.doesNotMatch(run("nft", "list", "ruleset"), /wherry/);
+  await successor.apply(view(pods, { podSelector }));
+  await removePolicies();
+  assert.doesNotMatch(run("nft", "list", "ruleset"), /wherry/);
+  console.log("done");
+} finally {
+  for (const child of sleepers) child.kill("SIGKILL");
+}

@@ -1,0 +1,65 @@
+import type { Client } from "../client/client.ts";
+import { Informer } from "../client/informer.ts";
+import type { Clock } from "../env/clock.ts";
+import type { Log } from "../env/log.ts";
+import type { Random } from "../env/random.ts";
+import { type Namespace, namespaceKind } from "../kinds/core/namespace.ts";
+import { type Node, nodeKind } from "../kinds/core/node.ts";
+import { type Pod, podKind } from "../kinds/core/pod.ts";
+import { type Gateway, gatewayKind } from "../kinds/gateway/gateway.ts";
+import type { KubeObject, Observed } from "../kinds/kind.ts";
+import type { Frontend } from "./ingress_proxy.ts";
+import { policedPod } from "./policy_pod.ts";
+import { gatewayFrontends, nodeFrontends } from "./proxy_frontends.ts";
+
+export interface SurroundingsOptions {
+  readonly client: Client;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Log;
+  readonly nodeName: string;
+}
+
+/** The objects that policies refer to. They cost memory, so they are watched only while there are policies. */
+export class Surroundings {
+  readonly pods: Informer<Pod>;
+  readonly #namespaces: Informer<Namespace>;
+  readonly #nodes: Informer<Node>;
+  readonly #gateways: Informer<Gateway>;
+  readonly #ending = new AbortController();
+  readonly synced: Promise<unknown>;
+
+  /** `changed` is called when a field that policies depend on changes. */
+  constructor(options: SurroundingsOptions, changed: () => void) {
+    const watch = <T extends KubeObject>(informer: Informer<T>, relevant: (object: Observed<T>) => unknown) => {
+      informer.on({
+        add: changed,
+        update: (object, old) => {
+          if (JSON.stringify(relevant(object)) !== JSON.stringify(relevant(old))) changed();
+        },
+        delete: changed,
+      });
+      // It never rejects, and stops with the signal.
+      void informer.run(this.#ending.signal);
+      return informer;
+    };
+    this.pods = watch(new Informer(podKind, options), (pod) => policedPod(pod, options.nodeName));
+    this.#namespaces = watch(new Informer(namespaceKind, options), ({ metadata }) => metadata.labels);
+    this.#nodes = watch(new Informer(nodeKind, options), nodeFrontends);
+    this.#gateways = watch(new Informer(gatewayKind, options), gatewayFrontends);
+    // Pods do not wait for Gateways, whose CRD a user can replace. Without them, rules only allow less.
+    this.synced = Promise.all([this.pods.synced, this.#namespaces.synced, this.#nodes.synced]);
+  }
+
+  get frontends(): Frontend[] {
+    return [...this.#nodes.list().flatMap(nodeFrontends), ...this.#gateways.list().flatMap(gatewayFrontends)];
+  }
+
+  get namespaces(): ReadonlyMap<string, Readonly<Record<string, string>>> {
+    return new Map(this.#namespaces.list().map(({ metadata }) => [metadata.name, metadata.labels ?? {}]));
+  }
+
+  end(): void {
+    this.#ending.abort();
+  }
+}
