@@ -36,7 +36,7 @@ export const credentialFiles = ["ca.key", "ca.crt", "admin.token", "encryption.k
 export type CredentialFile = (typeof credentialFiles)[number];
 export type Credentials = Readonly<Record<CredentialFile, Uint8Array>>;
 
-export type BackupFacts = Omit<Manifest, "version" | "revision" | "oldestRevision">;
+export type BackupInfo = Omit<Manifest, "version" | "revision" | "oldestRevision">;
 
 export interface Backup {
   readonly manifest: Manifest;
@@ -50,11 +50,11 @@ const isCredential = (name: string): name is CredentialFile => credentialFiles.s
 
 /** Checks the snapshot on its way: rejects with StoreError Corrupt where it is not whole. */
 export async function* writeArchive(
-  facts: BackupFacts,
+  info: BackupInfo,
   credentials: Credentials,
   snapshot: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array> {
-  const modifiedAt = Math.floor(Date.parse(facts.created) / 1000);
+  const modifiedAt = Math.floor(Date.parse(info.created) / 1000);
   let sums = "";
   const entry = function* (path: string, pieces: readonly Uint8Array[]): Generator<Uint8Array> {
     const hash = createHash("sha256");
@@ -82,7 +82,7 @@ export async function* writeArchive(
       const { revision, compactRevision } = state;
       const manifest: Manifest = {
         version: formatVersion,
-        ...facts,
+        ...info,
         revision,
         oldestRevision: Math.max(1, compactRevision),
       };

@@ -7,8 +7,8 @@ import { SeededRandom } from "../sim/random.ts";
 import { openEmbeddedStore } from "../store/embedded_store.ts";
 import { silentLog } from "../store/log.test_support.ts";
 import { type Backup, type Credentials, readArchive, writeArchive } from "./archive.ts";
-import { folder } from "./directory.ts";
-import { type Opening, opened } from "./encryption.ts";
+import { directoryDestination } from "./directory.ts";
+import { type Decryption, decryptBackup } from "./encryption.ts";
 import { ownerOf } from "./names.ts";
 import { prune } from "./prune.ts";
 import { restoreBackup } from "./restore.ts";
@@ -17,7 +17,7 @@ import { listBackups, saveBackup } from "./save.ts";
 const bytes = (text: string) => new TextEncoder().encode(text);
 const text = (value: Uint8Array | undefined) => new TextDecoder().decode(value);
 const everything = { key: Uint8Array.of(0), end: Uint8Array.of(0) };
-const facts = { created: "2026-11-23T12:00:00Z", clusterUid: "the-uid", wherry: "0.1.0", settings: {} };
+const info = { created: "2026-11-23T12:00:00Z", clusterUid: "the-uid", wherry: "0.1.0", settings: {} };
 const credentials: Credentials = {
   "ca.key": bytes("the key"),
   "ca.crt": bytes("the certificate"),
@@ -26,8 +26,8 @@ const credentials: Credentials = {
 };
 const passphrase = "correct horse";
 /** Of scrypt: little work, for tests. */
-const seal = { passphrase, workFactor: 4 };
-const atMs = Date.parse(facts.created);
+const encryption = { passphrase, workFactor: 4 };
+const atMs = Date.parse(info.created);
 
 const envOf = (disk: SimulatedDisk, seed = 1) => {
   const clock = new VirtualClock();
@@ -48,7 +48,7 @@ async function archive(): Promise<Uint8Array[]> {
     { type: "deleteRange" as const, key: boat },
   ])
     await store.txn({ compare: [], success: [step], failure: [] });
-  const pieces = await Array.fromAsync(writeArchive(facts, credentials, store.backup()));
+  const pieces = await Array.fromAsync(writeArchive(info, credentials, store.backup()));
   await store.close();
   return pieces;
 }
@@ -124,10 +124,11 @@ describe("an archive", () => {
 });
 
 describe("a folder of backups", () => {
-  const at = (disk: SimulatedDisk) => folder(disk, "/backups");
-  const save = (disk: SimulatedDisk) => saveBackup({ archive: from(made), seal, place: at(disk), nowMs: atMs });
-  const open = async (disk: SimulatedDisk, name: string, opening: Opening) =>
-    readArchive(name, await opened(name, at(disk).read(name), opening));
+  const at = (disk: SimulatedDisk) => directoryDestination(disk, "/backups");
+  const save = (disk: SimulatedDisk) =>
+    saveBackup({ archive: from(made), encryption, destination: at(disk), nowMs: atMs });
+  const open = async (disk: SimulatedDisk, name: string, opening: Decryption) =>
+    readArchive(name, await decryptBackup(name, at(disk).read(name), opening));
   const empty = async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(4) });
     await disk.makeDirectory("/backups");
@@ -138,10 +139,10 @@ describe("a folder of backups", () => {
     const disk = await empty();
     const { name } = await save(disk);
     expect(name).toBe("wherry-20261123T120000Z.tar.gz.age");
-    expect((await open(disk, name, { passphrase })).manifest).toMatchObject({ ...facts, revision: 5 });
+    expect((await open(disk, name, { passphrase })).manifest).toMatchObject({ ...info, revision: 5 });
     expect(await failure(open(disk, name, { passphrase: "wrong" }))).toContain("encrypted with another passphrase");
-    const sealedBytes = await disk.readFile(`/backups/${name}`);
-    await disk.writeFileAtomic("/backups/cut", sealedBytes.subarray(0, sealedBytes.length - 100));
+    const encryptedBytes = await disk.readFile(`/backups/${name}`);
+    await disk.writeFileAtomic("/backups/cut", encryptedBytes.subarray(0, encryptedBytes.length - 100));
     expect(await failure(open(disk, "cut", { passphrase }))).toContain("cut is damaged or truncated");
     await disk.writeFileAtomic("/backups/text", bytes("a letter to my aunt"));
     expect(await failure(open(disk, "text", { passphrase }))).toContain("it is not an encrypted backup");
@@ -152,9 +153,19 @@ describe("a folder of backups", () => {
     const identity = await generateX25519Identity();
     const disk = await empty();
     const recipients = [await identityToRecipient(identity)];
-    const { name } = await saveBackup({ archive: from(made), seal: { recipients }, place: at(disk), nowMs: atMs });
+    const { name } = await saveBackup({
+      archive: from(made),
+      encryption: { recipients },
+      destination: at(disk),
+      nowMs: atMs,
+    });
     expect((await open(disk, name, { identities: [identity] })).manifest.revision).toBe(5);
-    const bad = saveBackup({ archive: from(made), seal: { recipients: ["age1x"] }, place: at(disk), nowMs: 0 });
+    const bad = saveBackup({
+      archive: from(made),
+      encryption: { recipients: ["age1x"] },
+      destination: at(disk),
+      nowMs: 0,
+    });
     expect(await failure(bad)).toContain('"age1x" is not an age recipient');
   });
 
@@ -164,7 +175,7 @@ describe("a folder of backups", () => {
     let latest = "";
     for (const minute of [0, 1, 2]) {
       const nowMs = atMs + minute * 60_000;
-      latest = (await saveBackup({ archive: from(made), seal, place: at(disk), nowMs, owner })).name;
+      latest = (await saveBackup({ archive: from(made), encryption, destination: at(disk), nowMs, owner })).name;
     }
     await disk.writeFileAtomic("/backups/letter", bytes("mine"));
     const retention = { schedule: { keep: 2 }, owner, incarnation: "1", latest };
@@ -177,8 +188,10 @@ describe("a folder of backups", () => {
       yield* made.slice(0, 2);
       throw new Error("the server went away");
     };
-    const place = at(disk);
-    expect(await failure(saveBackup({ archive: broken(), seal, place, nowMs: 0 }))).toContain("the server went away");
+    const destination = at(disk);
+    expect(await failure(saveBackup({ archive: broken(), encryption, destination, nowMs: 0 }))).toContain(
+      "the server went away",
+    );
     expect(await disk.list("/backups")).toHaveLength(3);
   });
 

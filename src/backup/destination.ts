@@ -1,5 +1,5 @@
 /** A destination where backups are stored. */
-export interface Place {
+export interface Destination {
   /** For what is said of it: "/mnt/backups", "s3://bucket/harbour". */
   readonly name: string;
   /** Names of files, sorted. */
@@ -7,7 +7,7 @@ export interface Place {
   /**
    * Keeps `content` under a new name. What lies there is read again and given to `check` before it counts: when that rejects, nothing is left.
    */
-  write(file: string, content: AsyncIterable<Uint8Array>, check: Check): Promise<void>;
+  write(file: string, content: AsyncIterable<Uint8Array>, check: VerifyContent): Promise<void>;
   /** Rejects with BackupError when there is none. */
   read(file: string): AsyncIterable<Uint8Array>;
   remove(file: string): Promise<void>;
@@ -20,4 +20,4 @@ export interface StoredFile {
   readonly bytes: number;
 }
 
-export type Check = (content: AsyncIterable<Uint8Array>) => Promise<void>;
+export type VerifyContent = (content: AsyncIterable<Uint8Array>) => Promise<void>;

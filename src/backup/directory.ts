@@ -1,14 +1,14 @@
 /** Backups in a local directory, such as a mounted disk. */
 import { type Disk, DiskError } from "../env/disk.ts";
 import { BackupError } from "./backup_error.ts";
-import type { Place } from "./destination.ts";
+import type { Destination } from "./destination.ts";
 
 const readBytes = 256 * 1024;
 /** Not whole yet, or never to become so. */
 const unfinished = ".part";
 
 /** The folder must be there: one that is not may be a disk that is not mounted, and the backups would fill another one. */
-export function folder(disk: Disk, path: string): Place {
+export function directoryDestination(disk: Disk, path: string): Destination {
   const inside = (file: string) => `${path}/${file}`;
   const checkThere = async () => {
     if (!(await disk.exists(path)))

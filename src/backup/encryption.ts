@@ -6,7 +6,7 @@ import { describeError } from "../env/log.ts";
 import { BackupError } from "./backup_error.ts";
 
 /** Whom a backup is sealed for. */
-export type Seal =
+export type Encryption =
   | {
       readonly passphrase: string;
       /** Of scrypt, as a power of two: 18 takes a second and 256 MiB of memory, each less half of that. Default 18. */
@@ -16,17 +16,20 @@ export type Seal =
   | { readonly recipients: readonly string[] };
 
 /** What opens it again. */
-export type Opening = { readonly passphrase: string } | { readonly identities: readonly string[] };
+export type Decryption = { readonly passphrase: string } | { readonly identities: readonly string[] };
 
 /** Throws BackupError for what cannot be sealed for. */
-export async function sealed(plain: AsyncIterable<Uint8Array>, seal: Seal): Promise<AsyncIterable<Uint8Array>> {
+export async function encryptBackup(
+  plain: AsyncIterable<Uint8Array>,
+  encryption: Encryption,
+): Promise<AsyncIterable<Uint8Array>> {
   const { Encrypter } = await import("age-encryption");
   const encrypter = new Encrypter();
-  if ("passphrase" in seal) {
-    encrypter.setPassphrase(seal.passphrase);
-    if (seal.workFactor !== undefined) encrypter.setScryptWorkFactor(seal.workFactor);
+  if ("passphrase" in encryption) {
+    encrypter.setPassphrase(encryption.passphrase);
+    if (encryption.workFactor !== undefined) encrypter.setScryptWorkFactor(encryption.workFactor);
   } else
-    for (const recipient of seal.recipients)
+    for (const recipient of encryption.recipients)
       try {
         encrypter.addRecipient(recipient);
       } catch (cause) {
@@ -39,10 +42,10 @@ export async function sealed(plain: AsyncIterable<Uint8Array>, seal: Seal): Prom
 }
 
 /** Rejects with BackupError when it is not sealed, was sealed for others, or is damaged; the latter may come while it is read. */
-export async function opened(
+export async function decryptBackup(
   name: string,
   content: AsyncIterable<Uint8Array>,
-  opening: Opening,
+  opening: Decryption,
 ): Promise<AsyncIterable<Uint8Array>> {
   const { Decrypter } = await import("age-encryption");
   const decrypter = new Decrypter();
@@ -69,7 +72,7 @@ export async function opened(
   return readWhole(name, streamOf(chunks(plain)).pipeThrough(new DecompressionStream("gzip")));
 }
 
-function whyNot(name: string, opening: Opening, why: string): string {
+function whyNot(name: string, opening: Decryption, why: string): string {
   if (!why.includes("no identity matched"))
     return `${name} cannot be decrypted: it is not an encrypted backup, or its header is damaged (${why})`;
   return "passphrase" in opening

@@ -35,7 +35,7 @@ export function objectsOf(
       `--revision ${at} is not in this backup, which has revisions ${manifest.oldestRevision} to ${manifest.revision}`,
     );
   const keys = new TextDecoder().decode(credentials["encryption.keys"]).trim().split("\n");
-  const seal = new ValueSeal(
+  const encryption = new ValueSeal(
     random,
     keys.map((key) => new Uint8Array(Buffer.from(key, "base64"))),
     [],
@@ -51,7 +51,7 @@ export function objectsOf(
     if (isNamespace && first !== undefined) names.add(first);
     const isVolume = group === "core" && plural === "persistentvolumes";
     if (!isVolume && (first !== namespace || (second === undefined && !isNamespace))) continue;
-    const plain = head.value[0] === sealedVersion ? seal.open(key, head.value) : head.value;
+    const plain = head.value[0] === sealedVersion ? encryption.open(key, head.value) : head.value;
     const entry = { plural, object: { ...decodeStored(key, plain, head.modRevision) } };
     if (isVolume) volumes.push(entry);
     else if (isNamespace) found.unshift(entry);

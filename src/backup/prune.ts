@@ -1,6 +1,6 @@
 /** Retention: which backups a schedule may delete, and deleting them. */
 import { describeError } from "../env/log.ts";
-import type { Place } from "./destination.ts";
+import type { Destination } from "./destination.ts";
 import { isWrittenBy, type Owner, parseBackupName } from "./names.ts";
 import type { BackupSchedule } from "./schedule.ts";
 
@@ -36,21 +36,21 @@ export function planPrune(names: readonly string[], { schedule, owner, incarnati
   return { remove: newestFirst.slice(schedule.keep - 1).reverse(), unadopted };
 }
 
-export interface Pruned {
+export interface PruneResult {
   readonly unadopted: number;
   /** Why something could not be deleted. The next run tries again. */
   readonly problem?: string;
 }
 
 /** Deletes the backups beyond `keep`, and the schedule's own incomplete files. Never rejects. */
-export async function prune(place: Place, retention: Retention, signal: AbortSignal): Promise<Pruned> {
+export async function prune(destination: Destination, retention: Retention, signal: AbortSignal): Promise<PruneResult> {
   const problems: string[] = [];
   const note = (error: unknown) => void problems.push(describeError(error));
-  const names = (await place.list().catch(note))?.map(({ name }) => name) ?? [];
+  const names = (await destination.list().catch(note))?.map(({ name }) => name) ?? [];
   const { remove, unadopted } = planPrune(names, retention);
   // One locked file must not keep the others from being deleted.
-  for (const name of remove) if (!signal.aborted) await place.remove(name).catch(note);
-  if (!signal.aborted) await place.removeIncomplete?.((name) => isWrittenBy(name, retention.owner)).catch(note);
+  for (const name of remove) if (!signal.aborted) await destination.remove(name).catch(note);
+  if (!signal.aborted) await destination.removeIncomplete?.((name) => isWrittenBy(name, retention.owner)).catch(note);
   const [first] = problems;
   if (first === undefined) return { unadopted };
   return { unadopted, problem: problems.length === 1 ? first : `${first} (and ${problems.length - 1} more)` };

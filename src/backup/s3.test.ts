@@ -1,30 +1,30 @@
 import { describe, expect, test } from "bun:test";
 import { s3Failure, TestBucket, testAccess } from "./bucket.test_support.ts";
-import type { Place } from "./destination.ts";
-import { type S3Access, s3Place } from "./s3.ts";
+import type { Destination } from "./destination.ts";
+import { type S3Access, s3Destination } from "./s3.ts";
 import { bucketUrl } from "./s3_client.ts";
 import { textIn } from "./s3_xml.ts";
 
 function setUp(url = "s3://harbour/p", access: Partial<S3Access> = {}) {
   const bucket = new TestBucket();
-  return { bucket, place: s3Place(bucket.httpClient, url, { ...testAccess, ...access }) };
+  return { bucket, destination: s3Destination(bucket.httpClient, url, { ...testAccess, ...access }) };
 }
 
-async function write(place: Place, file: string, bytes = 10): Promise<void> {
+async function write(destination: Destination, file: string, bytes = 10): Promise<void> {
   const content = async function* () {
     yield new Uint8Array(bytes).fill(7);
   };
-  await place.write(file, content(), async (back) => {
+  await destination.write(file, content(), async (back) => {
     expect(Buffer.concat(await Array.fromAsync(back)).length).toBe(bytes);
   });
 }
 
 describe("uploads", () => {
   test.each([10, 17 << 20])("of %d bytes carry checksums, and survive a failure of every request", async (bytes) => {
-    const { bucket, place } = setUp();
+    const { bucket, destination } = setUp();
     bucket.intercept = () =>
       bucket.requests.length % 2 === 1 ? s3Failure(503, "SlowDown", "Slow down", { "retry-after": "7" }) : undefined;
-    await write(place, "a", bytes);
+    await write(destination, "a", bytes);
     expect(bucket.keys()).toEqual(["p/a"]);
     expect(new Set(bucket.delaysMs)).toEqual(new Set([7000]));
   });
@@ -34,29 +34,29 @@ describe("uploads", () => {
     [400, "RequestTimeout"],
     [500, "InternalError"],
   ])("are retried after status %d with %s, but not for ever", async (status, code) => {
-    const { bucket, place } = setUp();
+    const { bucket, destination } = setUp();
     let failures = 1;
     bucket.intercept = ({ method }) => (method === "PUT" && failures-- > 0 ? s3Failure(status, code) : undefined);
-    await write(place, "a");
+    await write(destination, "a");
     failures = 100;
-    await expect(write(place, "b")).rejects.toThrow(`rejected PUT s3://harbour/p/b: ${status}, ${code}`);
+    await expect(write(destination, "b")).rejects.toThrow(`rejected PUT s3://harbour/p/b: ${status}, ${code}`);
     expect(bucket.keys()).toEqual(["p/a"]);
   });
 
   test("never replace an object", async () => {
-    const { place } = setUp();
-    await write(place, "a");
-    await expect(write(place, "a")).rejects.toThrow("s3://harbour/p/a already exists");
+    const { destination } = setUp();
+    await write(destination, "a");
+    await expect(write(destination, "a")).rejects.toThrow("s3://harbour/p/a already exists");
   });
 });
 
 test.each(["it's", 'a&b <"c">', "a+b c%20", "größe (1)*"])(
   "the prefix %s is listed over several pages",
   async (prefix) => {
-    const { bucket, place } = setUp(`s3://harbour/${prefix}`);
-    for (const file of ["a", "b", "c"]) await write(place, file);
+    const { bucket, destination } = setUp(`s3://harbour/${prefix}`);
+    for (const file of ["a", "b", "c"]) await write(destination, file);
     bucket.put(`${prefix}/below/d`);
-    expect((await place.list()).map(({ name }) => name)).toEqual(["a", "b", "c"]);
+    expect((await destination.list()).map(({ name }) => name)).toEqual(["a", "b", "c"]);
     expect(bucket.keys()[0]).toBe(`${prefix}/a`);
   },
 );
@@ -66,40 +66,40 @@ test("entities and character references are decoded once", () => {
 });
 
 test("a listing that is not one, or that never ends, is an error", async () => {
-  const { bucket, place } = setUp();
+  const { bucket, destination } = setUp();
   bucket.intercept = () => new Response("<html>Sign in</html>");
-  await expect(place.list()).rejects.toThrow("did not return a bucket listing");
+  await expect(destination.list()).rejects.toThrow("did not return a bucket listing");
   bucket.intercept = () => new Response("<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>");
-  await expect(place.list()).rejects.toThrow("returned no continuation token");
+  await expect(destination.list()).rejects.toThrow("returned no continuation token");
 });
 
 describe("in a versioned bucket", () => {
   async function versioned() {
-    const { bucket, place } = setUp();
+    const { bucket, destination } = setUp();
     bucket.isVersioned = true;
     for (const key of ["p/a", "p/a", "p/a.copy"]) bucket.put(key);
-    return { bucket, place };
+    return { bucket, destination };
   }
 
   test("a deletion frees every version of the object, and of no other", async () => {
-    const { bucket, place } = await versioned();
-    await place.remove("a");
+    const { bucket, destination } = await versioned();
+    await destination.remove("a");
     expect(bucket.versions.map(({ key }) => key)).toEqual(["p/a.copy"]);
   });
 
   test.each(["versions", "versionId"])("credentials denied ?%s hide the object, and that is reported", async (name) => {
-    const { bucket, place } = await versioned();
+    const { bucket, destination } = await versioned();
     bucket.intercept = ({ url }) => (url.searchParams.has(name) ? s3Failure(403, "AccessDenied") : undefined);
-    await expect(place.remove("a")).rejects.toThrow("p/a is hidden but still uses space");
+    await expect(destination.remove("a")).rejects.toThrow("p/a is hidden but still uses space");
     expect(bucket.keys()).toEqual(["p/a.copy"]);
   });
 
   test("a locked object stays visible, so that it is deleted later", async () => {
-    const { bucket, place } = await versioned();
+    const { bucket, destination } = await versioned();
     const message = "Access Denied because object protected by object lock.";
     bucket.intercept = ({ url }) =>
       url.searchParams.has("versionId") ? s3Failure(403, "AccessDenied", message) : undefined;
-    await expect(place.remove("a")).rejects.toThrow(message);
+    await expect(destination.remove("a")).rejects.toThrow(message);
     expect(bucket.keys()).toEqual(["p/a", "p/a.copy"]);
   });
 });
@@ -115,8 +115,8 @@ test.each([
 });
 
 test("requests use the virtual host, and sign the session token", async () => {
-  const { bucket, place } = setUp("s3://harbour", { addressingStyle: "virtual", sessionToken: "token" });
-  await write(place, "a");
+  const { bucket, destination } = setUp("s3://harbour", { addressingStyle: "virtual", sessionToken: "token" });
+  await write(destination, "a");
   expect(bucket.requests.at(-1)?.url.href).toBe("https://harbour.store.test/a");
   for (const { headers } of bucket.requests) {
     expect(headers.get("x-amz-security-token")).toBe("token");
@@ -127,7 +127,7 @@ test("requests use the virtual host, and sign the session token", async () => {
 test("bad settings are named", async () => {
   expect(() => setUp("s3://harbour", { endpoint: "store.test:9000" })).toThrow('AWS_ENDPOINT_URL is "store.test:9000"');
   expect(() => setUp("s3://harbour/a/../b")).toThrow("in its prefix");
-  const { bucket, place } = setUp();
+  const { bucket, destination } = setUp();
   bucket.intercept = () => s3Failure(301, "PermanentRedirect", "Moved", { "x-amz-bucket-region": "eu-west-1" });
-  await expect(place.list()).rejects.toThrow("the bucket is in eu-west-1: check AWS_REGION");
+  await expect(destination.list()).rejects.toThrow("the bucket is in eu-west-1: check AWS_REGION");
 });

@@ -1,7 +1,7 @@
 /** Backups in a bucket of an S3-compatible store. */
 import type { HttpClient } from "../env/http.ts";
 import { BackupError } from "./backup_error.ts";
-import type { Place, StoredFile } from "./destination.ts";
+import type { Destination, StoredFile } from "./destination.ts";
 import { type S3Access, S3Client, S3Error } from "./s3_client.ts";
 import { elements, escapeXml, textIn } from "./s3_xml.ts";
 
@@ -11,7 +11,12 @@ export type { S3Access };
 const partBytes = 16 * 1024 * 1024;
 
 /** `url` is s3://BUCKET/PREFIX. `signal` cancels requests in flight. */
-export function s3Place(httpClient: HttpClient, url: string, access: S3Access, signal?: AbortSignal): Place {
+export function s3Destination(
+  httpClient: HttpClient,
+  url: string,
+  access: S3Access,
+  signal?: AbortSignal,
+): Destination {
   const [, bucket, path = ""] = /^s3:\/\/([^/]+)\/?(.*?)\/*$/.exec(url) ?? [];
   if (bucket === undefined) throw new BackupError(`"${url}" is not a bucket: use s3://BUCKET or s3://BUCKET/PREFIX`);
   // URLs resolve dot segments, so the object would be written outside the prefix that is listed.

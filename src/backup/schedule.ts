@@ -6,9 +6,9 @@ import { z } from "zod";
 import type { Disk } from "../env/disk.ts";
 import type { HttpClient } from "../env/http.ts";
 import { BackupError } from "./backup_error.ts";
-import type { Place } from "./destination.ts";
-import { folder } from "./directory.ts";
-import { s3Place } from "./s3.ts";
+import type { Destination } from "./destination.ts";
+import { directoryDestination } from "./directory.ts";
+import { s3Destination } from "./s3.ts";
 
 export const scheduleObject = { namespace: "kube-system", name: "wherry-backup" };
 /** Of the Secret's data. */
@@ -84,16 +84,16 @@ export function readSchedule(data: Readonly<Record<string, string>> | undefined)
   }
 }
 
-export function placeAt(
+export function destinationAt(
   to: string,
   access: BackupSchedule["s3"],
   { disk, httpClient }: { readonly disk: Disk; readonly httpClient: HttpClient },
   signal?: AbortSignal,
-): Place {
-  if (!to.startsWith("s3://")) return folder(disk, to);
+): Destination {
+  if (!to.startsWith("s3://")) return directoryDestination(disk, to);
   if (access === undefined)
     throw new BackupError(
       `${to} needs AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment`,
     );
-  return s3Place(httpClient, to, access, signal);
+  return s3Destination(httpClient, to, access, signal);
 }

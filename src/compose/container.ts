@@ -2,15 +2,15 @@ import { ComposeError } from "./compose_error.ts";
 import type { Context } from "./context.ts";
 import { parseEnvFile, parseRawEnvFile } from "./env_file.ts";
 import { lookUp } from "./interpolation.ts";
-import { readdressed } from "./names.ts";
+import { replaceServiceHosts } from "./names.ts";
 import type { ProjectFiles } from "./project.ts";
 import type { HealthCheck, ServiceSpec } from "./service_spec.ts";
-import { bytes, processors, seconds } from "./units.ts";
+import { bytes, cpuQuantity, seconds } from "./units.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 
 /** An object with this one field if the value is set, or else an empty object. */
-export function some(key: string, value: unknown): Fields {
+export function fieldIfSet(key: string, value: unknown): Fields {
   const isNothing = value === undefined || (Array.isArray(value) && value.length === 0);
   return isNothing ? {} : { [key]: value };
 }
@@ -32,7 +32,7 @@ export async function containerOf(
   const published = ports.map(({ target, protocol, published: outside, mode, host_ip: ip }) => ({
     containerPort: target,
     protocol: protocol.toUpperCase(),
-    ...(mode === "host" && outside !== undefined ? { hostPort: outside, ...some("hostIP", ip) } : {}),
+    ...(mode === "host" && outside !== undefined ? { hostPort: outside, ...fieldIfSet("hostIP", ip) } : {}),
   }));
   const unique = published.filter(
     (one, at) =>
@@ -40,22 +40,22 @@ export async function containerOf(
       at,
   );
   const words = (list: readonly string[] | null | undefined) =>
-    list?.map((word) => literal(readdressed(word, context.names)));
+    list?.map((word) => literal(replaceServiceHosts(word, context.names)));
   return {
     name: context.names.get(service),
     image: imageOf(context, service, spec),
-    ...some("imagePullPolicy", pullPolicy(spec)),
+    ...fieldIfSet("imagePullPolicy", pullPolicy(spec)),
     // An empty entrypoint stands for none, also in place of the image's: the command is all there is then.
     ...(spec.entrypoint?.join("") === ""
-      ? some("command", words(spec.command))
-      : { ...some("command", words(spec.entrypoint)), ...some("args", words(spec.command)) }),
-    ...some("workingDir", spec.working_dir),
-    ...some("env", await environmentOf(context, files, spec)),
-    ...some("ports", unique),
-    ...some("resources", resourcesOf(service, spec)),
+      ? fieldIfSet("command", words(spec.command))
+      : { ...fieldIfSet("command", words(spec.entrypoint)), ...fieldIfSet("args", words(spec.command)) }),
+    ...fieldIfSet("workingDir", spec.working_dir),
+    ...fieldIfSet("env", await environmentOf(context, files, spec)),
+    ...fieldIfSet("ports", unique),
+    ...fieldIfSet("resources", resourcesOf(service, spec)),
     ...probesOf(context, service, spec.healthcheck),
-    ...some("volumeMounts", mounts),
-    ...some("securityContext", securityOf(context, service, spec)),
+    ...fieldIfSet("volumeMounts", mounts),
+    ...fieldIfSet("securityContext", securityOf(context, service, spec)),
     ...(spec.stdin_open === true ? { stdin: true } : {}),
     ...(spec.tty === true ? { tty: true } : {}),
   };
@@ -91,7 +91,7 @@ async function environmentOf(context: Context, files: ProjectFiles, spec: Servic
   }
   // A name that has no value in `environment` or in the shell is unset, even if an env_file has it.
   return Object.entries({ ...earlier, ...Object.fromEntries(own) }).flatMap(([name, value]) =>
-    value === undefined ? [] : [{ name, value: literal(readdressed(value, names, hostKey.test(name))) }],
+    value === undefined ? [] : [{ name, value: literal(replaceServiceHosts(value, names, hostKey.test(name))) }],
   );
 }
 
@@ -99,7 +99,7 @@ function resourcesOf(service: string, spec: ServiceSpec): Fields | undefined {
   const where = `services.${service}`;
   const { limits, reservations } = spec.deploy?.resources ?? {};
   const amounts = (cpus: string | undefined, memory: string | undefined) => ({
-    ...(cpus === undefined || Number(cpus) === 0 ? {} : { cpu: processors(cpus, where) }),
+    ...(cpus === undefined || Number(cpus) === 0 ? {} : { cpu: cpuQuantity(cpus, where) }),
     ...(memory === undefined || memory === "0" ? {} : { memory: bytes(memory, where) }),
   });
   const most = amounts(limits?.cpus ?? spec.cpus, limits?.memory ?? spec.mem_limit);
@@ -122,7 +122,7 @@ function probesOf({ names }: Context, service: string, check: HealthCheck | unde
     );
   const where = `services.${service}.healthcheck`;
   const asked = {
-    exec: { command: command.map((word) => literal(readdressed(word, names))) },
+    exec: { command: command.map((word) => literal(replaceServiceHosts(word, names))) },
     timeoutSeconds: seconds(check.timeout, where) ?? 30,
   };
   const [every, atFirst] = [seconds(check.interval, where) ?? 30, seconds(check.start_interval, where) ?? 5];
@@ -144,7 +144,7 @@ function securityOf({ note }: Context, service: string, spec: ServiceSpec): Fiel
     note(
       `services.${service}.user: the user name "${user}" is not supported, so the image's default user is used. Specify a numeric UID`,
     );
-  const capabilities = { ...some("add", add?.map(capability)), ...some("drop", drop?.map(capability)) };
+  const capabilities = { ...fieldIfSet("add", add?.map(capability)), ...fieldIfSet("drop", drop?.map(capability)) };
   const found: Record<string, unknown> = {
     ...(isNumber(uid) ? { runAsUser: Number(uid) } : uid === "root" ? { runAsUser: 0 } : {}),
     ...(isNumber(gid) ? { runAsGroup: Number(gid) } : {}),

@@ -22,7 +22,7 @@ export interface LocalFile {
 }
 
 /** What lies on this machine, as an effect. */
-export interface LocalFolders {
+export interface LocalDirectories {
   /** undefined: there is nothing. "large": more than an object can carry. */
   read(
     path: string,
@@ -34,7 +34,7 @@ export interface LocalFolders {
 /** What the parts of the conversion share. */
 export interface Context {
   readonly project: Project;
-  readonly folders: LocalFolders;
+  readonly directories: LocalDirectories;
   readonly specs: ReadonlyMap<string, ServiceSpec>;
   readonly names: ReadonlyMap<string, string>;
   /** On all that is made: by it, it is found again. */

@@ -1,9 +1,9 @@
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
 import type { Context, LocalFile } from "./context.ts";
-import { readdressed } from "./names.ts";
+import { replaceServiceHosts } from "./names.ts";
 
-export interface Carried {
+export interface FileVolume {
   /** The entry for the pod's `volumes`. */
   readonly volume: Readonly<Record<string, unknown>>;
   /** In a mount of a single file. */
@@ -13,22 +13,27 @@ export interface Carried {
 }
 
 /** Files of this machine in a ConfigMap, or, where others than their owner may not read them, in a Secret. */
-export function carry(context: Context, name: string, volumeName: string, files: readonly LocalFile[]): Carried {
+export function filesToObject(
+  context: Context,
+  name: string,
+  volumeName: string,
+  files: readonly LocalFile[],
+): FileVolume {
   const isSecret = files.some(({ mode }) => (mode & 0o077) === 0);
-  return carryAs(context, { name, volumeName, isSecret }, files);
+  return filesToKind(context, { name, volumeName, isSecret }, files);
 }
 
-export function carryAs(
+export function filesToKind(
   { add, labels, names }: Context,
   { name, volumeName, isSecret }: { readonly name: string; readonly volumeName: string; readonly isSecret: boolean },
   files: readonly LocalFile[],
-): Carried {
+): FileVolume {
   const data: Record<string, string> = {};
   const binaryData: Record<string, string> = {};
   const items = files.map(({ path, mode, bytes }, at) => {
     const key = keyOf(path, at);
     const text = isSecret ? undefined : textOf(bytes);
-    if (text !== undefined) data[key] = readdressed(text, names);
+    if (text !== undefined) data[key] = replaceServiceHosts(text, names);
     else binaryData[key] = Buffer.from(bytes).toString("base64");
     // Whoever the container runs as may read them, as on the machine.
     return { key, path: path === "" ? key : path, mode: (mode & 0o111) === 0 ? 0o444 : 0o555 };

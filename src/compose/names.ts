@@ -30,7 +30,7 @@ export function objectNames(services: readonly string[]): ReadonlyMap<string, st
  * Settings name other services as hosts. Where one is called otherwise here, that is changed too: before a port, in a URL, and (`isHost`) where the
  * name is all there is. What else is called so, as a database may be, stays.
  */
-export function readdressed(text: string, names: ReadonlyMap<string, string>, isHost = false): string {
+export function replaceServiceHosts(text: string, names: ReadonlyMap<string, string>, isHost = false): string {
   let out = text;
   for (const [service, name] of names) {
     if (service === name || !out.includes(service)) continue;

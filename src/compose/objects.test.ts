@@ -31,7 +31,7 @@ async function composed(text: string, { files = {}, node }: Given = {}) {
   };
   const { objects, notes } = await composedObjects(project, {
     files: reader,
-    folders: { node: async () => node, read },
+    directories: { node: async () => node, read },
   });
   const find = (kind: string, name: string): ComposedObject => {
     const object = objects.find((one) => one.kind === kind && one.metadata.name === name);

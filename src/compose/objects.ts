@@ -1,13 +1,13 @@
 import { ComposeError } from "./compose_error.ts";
 import { imageOf } from "./container.ts";
-import { type ComposedObject, type Context, type LocalFolders, projectLabel } from "./context.ts";
+import { type ComposedObject, type Context, type LocalDirectories, projectLabel } from "./context.ts";
 import { objectName, objectNames } from "./names.ts";
 import type { Project, ProjectFiles } from "./project.ts";
 import { readService, type ServiceSpec } from "./service_spec.ts";
 import { servicesOf } from "./services.ts";
 import { isTree } from "./short_syntax.ts";
-import { leftOutOfProject } from "./unsupported.ts";
-import { wordsOf, workloadOf } from "./workload.ts";
+import { ignoredProjectKeyNotes } from "./unsupported.ts";
+import { searchableTextOf, workloadOf } from "./workload.ts";
 
 export interface Composed {
   readonly project: string;
@@ -22,9 +22,9 @@ export interface Composed {
 /** A project as ordinary objects of Kubernetes. Rejects with ComposeError. */
 export async function composedObjects(
   project: Project,
-  effects: { readonly files: ProjectFiles; readonly folders: LocalFolders },
+  effects: { readonly files: ProjectFiles; readonly directories: LocalDirectories },
 ): Promise<Composed> {
-  const notes = new Set([...project.notes, ...leftOutOfProject(project)]);
+  const notes = new Set([...project.notes, ...ignoredProjectKeyNotes(project)]);
   const note = (text: string) => void notes.add(text);
   const specs = new Map(Object.entries(project.services).map(([name, one]) => [name, readService(name, one, note)]));
   if (specs.size === 0)
@@ -38,7 +38,7 @@ export async function composedObjects(
   const beside = new Map<string, ComposedObject>();
   const context: Context = {
     project,
-    folders: effects.folders,
+    directories: effects.directories,
     specs,
     names,
     labels: { [projectLabel]: objectName(project.name) },
@@ -50,7 +50,10 @@ export async function composedObjects(
     workloads.push([service, spec, await workloadOf(context, effects.files, service, spec)]);
   if (Object.values(project.networks).some((network) => network.internal === true) || separates(specs))
     note("Compose networks are ignored: services are not isolated. Use a NetworkPolicy to isolate them");
-  const words = [...workloads.map(([, , object]) => wordsOf(object)), ...[...beside.values()].map(textIn)].join("\n");
+  const words = [
+    ...workloads.map(([, , object]) => searchableTextOf(object)),
+    ...[...beside.values()].map(textIn),
+  ].join("\n");
   return {
     project: objectName(project.name),
     objects: [

@@ -3,7 +3,7 @@ import { describe, expect, test } from "bun:test";
 import { parseEnvFile } from "./env_file.ts";
 import { interpolate } from "./interpolation.ts";
 import { readProject } from "./project.ts";
-import { shellWords } from "./shell_split.ts";
+import { shellSplit } from "./shell_split.ts";
 
 /** Files of a folder /app; those whose names begin with "compose" are read over each other. */
 async function project(
@@ -111,7 +111,7 @@ test("an env file has quotes, comments, several lines, and signs that are no var
 });
 
 test("a command in one text is parted as a shell does it", () => {
-  expect(shellWords(`sh -c "echo \\"a b\\"" 'it''s' a\\ b ''`)).toEqual(["sh", "-c", 'echo "a b"', "its", "a b", ""]);
+  expect(shellSplit(`sh -c "echo \\"a b\\"" 'it''s' a\\ b ''`)).toEqual(["sh", "-c", 'echo "a b"', "its", "a b", ""]);
 });
 
 test("lines may end as on any system", async () => {

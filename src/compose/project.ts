@@ -29,7 +29,7 @@ export interface Project {
   /** The file's `name`, if COMPOSE_PROJECT_NAME in .env overrides it. Earlier releases used this name. */
   readonly formerName?: string | undefined;
   /** The folder of the first file. */
-  readonly folder: string;
+  readonly directory: string;
   readonly services: Readonly<Record<string, Tree>>;
   readonly volumes: Readonly<Record<string, Tree>>;
   readonly configs: Readonly<Record<string, Tree>>;
@@ -48,21 +48,21 @@ const parts = ["services", "volumes", "configs", "secrets", "networks"] as const
 export async function readProject(sources: readonly Source[], options: ProjectOptions): Promise<Project> {
   const [first] = sources;
   if (first === undefined) throw new ComposeError("no Compose file was given");
-  const folder = folderOf(first.path);
-  const dotEnv = await options.files.readText(`${folder}/.env`);
+  const directory = folderOf(first.path);
+  const dotEnv = await options.files.readText(`${directory}/.env`);
   const notes = new Set<string>();
   const unset = (variable: string) => void notes.add(`the variable ${variable} is not set, so an empty string is used`);
   const rewritten = (where: string, { source, text }: YamlNumber) =>
     void notes.add(`${where}: YAML reads ${source} as the number ${text}; quote it to keep it as written`);
   const shell = withoutUndefined(options.environment);
-  const given = { ...parseEnvFile(dotEnv ?? "", `${folder}/.env`, shell, { unset }), ...shell };
+  const given = { ...parseEnvFile(dotEnv ?? "", `${directory}/.env`, shell, { unset }), ...shell };
   const nameInFile = await nameIn(sources, { values: given, unset });
-  const name = given.COMPOSE_PROJECT_NAME || nameInFile || folder.slice(folder.lastIndexOf("/") + 1);
+  const name = given.COMPOSE_PROJECT_NAME || nameInFile || directory.slice(directory.lastIndexOf("/") + 1);
   const environment: Readonly<Record<string, string>> = { ...given, COMPOSE_PROJECT_NAME: name };
   const reader = new Reader(options.files, { values: environment, unset, rewritten });
   let whole: Tree = {};
   for (const source of sources) {
-    const { tree, directives } = await reader.read(source, folder);
+    const { tree, directives } = await reader.read(source, directory);
     whole = merged(whole, tree, directives);
   }
   const profiles = [...options.profiles, ...(environment.COMPOSE_PROFILES ?? "").split(",")];
@@ -77,7 +77,7 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
     otherKeys: Object.keys(whole).filter(
       (key) => !key.startsWith("x-") && ![...parts, "name", "version"].includes(key),
     ),
-    folder,
+    directory,
     services: active(sections.services, profiles),
     environment,
     notes: [...notes],
@@ -135,12 +135,12 @@ function active(services: Readonly<Record<string, Tree>>, profiles: readonly str
 const folderOf = (path: string) => path.slice(0, Math.max(1, path.lastIndexOf("/")));
 
 /** "../a/./b" from a folder, without the detours. */
-export function resolvePath(folder: string, path: string, home: string | undefined): string {
+export function resolvePath(directory: string, path: string, home: string | undefined): string {
   const whole = path.startsWith("~")
     ? `${home ?? ""}${path.slice(1)}`
     : path.startsWith("/")
       ? path
-      : `${folder}/${path}`;
+      : `${directory}/${path}`;
   const out: string[] = [];
   for (const part of whole.split("/")) {
     if (part === "..") out.pop();
@@ -168,18 +168,23 @@ class Reader {
     this.#home = variables.values.HOME;
   }
 
-  async read({ path, text }: Source, folder: string): Promise<Read> {
+  async read({ path, text }: Source, directory: string): Promise<Read> {
     if (this.#open.includes(path))
       throw new ComposeError(`${path} includes itself: ${[...this.#open, path].join(", ")}`);
     this.#open.push(path);
     const { value, directives } = await parse(path, text);
     const filled = interpolateAll(value, this.#variables, "");
     if (!isTree(filled) || !isTree(filled.services ?? {})) throw new ComposeError(`${path} is not a map with services`);
-    const resolve = (name: string) => resolvePath(folder, name, this.#home);
+    const resolve = (name: string) => resolvePath(directory, name, this.#home);
     const services: Record<string, unknown> = {};
     for (const [name, service] of Object.entries(isTree(filled.services) ? filled.services : {})) {
       if (service !== null && !isTree(service)) throw new ComposeError(`${path}: services.${name} must be a map`);
-      services[name] = await this.#extended(longForm(service ?? {}, `services.${name}`, resolve), name, filled, folder);
+      services[name] = await this.#extended(
+        longForm(service ?? {}, `services.${name}`, resolve),
+        name,
+        filled,
+        directory,
+      );
     }
     const files = (part: string) =>
       Object.fromEntries(
@@ -191,7 +196,7 @@ class Reader {
     const { include, ...own } = { ...filled, services, configs: files("configs"), secrets: files("secrets") } as Tree;
     let tree: Tree = {};
     for (const one of include === undefined ? [] : [include].flat())
-      tree = merged(tree, await this.#included(one, folder));
+      tree = merged(tree, await this.#included(one, directory));
     this.#open.pop();
     return { tree: merged(tree, own), directives };
   }
@@ -203,11 +208,11 @@ class Reader {
   }
 
   /** A project of its own: paths go by the folder of its first file, and its .env says what the including one leaves open. */
-  async #included(entry: unknown, folder: string): Promise<Tree> {
+  async #included(entry: unknown, directory: string): Promise<Tree> {
     const { path, project_directory: other, env_file: envFiles }: Tree = isTree(entry) ? entry : { path: entry };
-    const resolve = (one: unknown) => resolvePath(folder, String(one), this.#home);
+    const resolve = (one: unknown) => resolvePath(directory, String(one), this.#home);
     const paths = [path].flat().map(resolve);
-    const base = other === undefined ? folderOf(paths[0] ?? folder) : resolve(other);
+    const base = other === undefined ? folderOf(paths[0] ?? directory) : resolve(other);
     const { values: outer } = this.#variables;
     const own: Record<string, string> = {};
     for (const file of envFiles === undefined ? [`${base}/.env`] : [envFiles].flat().map(resolve)) {
@@ -227,15 +232,15 @@ class Reader {
   }
 
   /** What a service takes over from another one lies below what it says itself. */
-  async #extended(service: Tree, name: string, file: Tree, folder: string): Promise<Tree> {
+  async #extended(service: Tree, name: string, file: Tree, directory: string): Promise<Tree> {
     const { extends: from, ...own } = service;
     if (from === undefined) return service;
     const { file: other, service: base = name } = isTree(from) ? from : { file: undefined, service: from };
     const where = `services.${name}.extends`;
     let tree = file;
-    let origin = folder;
+    let origin = directory;
     if (typeof other === "string") {
-      const source = await this.#source(resolvePath(folder, other, this.#home), `referenced by ${where}`);
+      const source = await this.#source(resolvePath(directory, other, this.#home), `referenced by ${where}`);
       origin = folderOf(source.path);
       tree = interpolateAll((await parse(source.path, source.text)).value, this.#variables, "") as Tree;
     } else if (base === name) throw new ComposeError(`${where}: it extends itself`);

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { ComposeError } from "./compose_error.ts";
 import type { Tree } from "./short_syntax.ts";
-import { leftOut, withoutMeaning } from "./unsupported.ts";
+import { ignoredKeyNotes, unsupportedKeys } from "./unsupported.ts";
 
 /** YAML and interpolation may give a number or a boolean either as such or as a string. */
 const text = z.union([z.string(), z.number(), z.boolean()]).transform(String);
@@ -128,13 +128,13 @@ export type ServiceSpec = z.infer<typeof ServiceSpec>;
 export function readService(name: string, service: Tree, note: (text: string) => void): ServiceSpec {
   for (const key of Object.keys(service)) {
     if (key in fields || key.startsWith("x-") || service[key] === null) continue;
-    const why = withoutMeaning[key];
+    const why = unsupportedKeys[key];
     if (why === undefined) throw new ComposeError(`services.${name}.${key}: the Compose specification has no such key`);
     note(`services.${name}.${key} is not supported and is ignored: ${why}`);
   }
   const parsed = ServiceSpec.safeParse(service, { reportInput: true });
   if (parsed.success) {
-    for (const text of leftOut(service, parsed.data)) note(`services.${name}.${text}`);
+    for (const text of ignoredKeyNotes(service, parsed.data)) note(`services.${name}.${text}`);
     return parsed.data;
   }
   const [issue] = parsed.error.issues;

@@ -2,7 +2,7 @@ import type { ComposedObject, Context } from "./context.ts";
 import { objectName } from "./names.ts";
 import type { PortSpec, ServiceSpec } from "./service_spec.ts";
 import { range } from "./short_syntax.ts";
-import { endsByItself, selectorOf } from "./workload.ts";
+import { runsToCompletion, selectorOf } from "./workload.ts";
 
 /** Default ports of well-known images. Other services often refer to these by hostname only. */
 const usual: readonly (readonly [RegExp, readonly number[]])[] = [
@@ -16,7 +16,7 @@ const usual: readonly (readonly [RegExp, readonly number[]])[] = [
   [/\bnats\b/, [4222]],
 ];
 
-interface Door {
+interface ExposedPort {
   readonly port: number;
   readonly protocol: "tcp" | "udp";
 }
@@ -31,10 +31,10 @@ export function servicesOf(context: Context, service: string, spec: ServiceSpec,
   const name = names.get(service) ?? service;
   const selector = selectorOf(context, service);
   const others = [service, ...aliasesOf(context, service, spec)];
-  const doors = doorsOf(service, spec, others, words);
+  const exposedPorts = exposedPortsOf(service, spec, others, words);
   // What ends when it is done serves nobody.
-  if (doors.length === 0 && endsByItself(context, service, spec)) return [];
-  const isHeadless = doors.length === 0 || spec.deploy?.endpoint_mode === "dnsrr";
+  if (exposedPorts.length === 0 && runsToCompletion(context, service, spec)) return [];
+  const isHeadless = exposedPorts.length === 0 || spec.deploy?.endpoint_mode === "dnsrr";
   const inner = (called: string): ComposedObject => ({
     apiVersion: "v1",
     kind: "Service",
@@ -43,7 +43,7 @@ export function servicesOf(context: Context, service: string, spec: ServiceSpec,
       selector,
       ...(isHeadless ? { clusterIP: "None" } : {}),
       ...(asksItself(spec, others) ? { publishNotReadyAddresses: true } : {}),
-      ...(doors.length === 0 ? {} : { ports: doors.map((door) => portOf(door, door.port)) }),
+      ...(exposedPorts.length === 0 ? {} : { ports: exposedPorts.map((exposed) => portOf(exposed, exposed.port)) }),
     },
   });
   const outside = (spec.ports ?? []).filter(({ published, mode }) => published !== undefined && mode !== "host");
@@ -101,7 +101,7 @@ function asksItself({ healthcheck }: ServiceSpec, names: readonly string[]): boo
 const isLoopback = ({ host_ip: ip }: PortSpec) => ip !== undefined && /^127\.|^::1$/.test(ip);
 const isName = (text: string) => /^[A-Za-z][\w-]*$/.test(text);
 
-function portOf({ port, protocol }: Door, targetPort: number) {
+function portOf({ port, protocol }: ExposedPort, targetPort: number) {
   return { name: `${protocol}-${port}`, port, targetPort, protocol: protocol.toUpperCase() };
 }
 
@@ -119,10 +119,10 @@ function aliasesOf({ specs, names }: Context, service: string, spec: ServiceSpec
   return [...new Set(all)].filter((alias) => !taken.includes(alias.toLowerCase()));
 }
 
-function doorsOf(service: string, spec: ServiceSpec, names: readonly string[], words: string): Door[] {
-  const doors = new Map<string, Door>();
-  const add = (port: number, protocol: Door["protocol"] = "tcp") => {
-    if (port > 0 && port <= 65535) doors.set(`${protocol} ${port}`, { port, protocol });
+function exposedPortsOf(service: string, spec: ServiceSpec, names: readonly string[], words: string): ExposedPort[] {
+  const exposedPorts = new Map<string, ExposedPort>();
+  const add = (port: number, protocol: ExposedPort["protocol"] = "tcp") => {
+    if (port > 0 && port <= 65535) exposedPorts.set(`${protocol} ${port}`, { port, protocol });
   };
   for (const { target, protocol } of spec.ports ?? []) add(target, protocol);
   for (const text of spec.expose ?? []) {
@@ -135,7 +135,7 @@ function doorsOf(service: string, spec: ServiceSpec, names: readonly string[], w
   }
   const image = spec.image?.replace(/^.*\//, "").replace(/[:@].*$/, "") ?? "";
   // Nothing else tells of a port: then its name alone leads to all of them.
-  if (doors.size > 0)
+  if (exposedPorts.size > 0)
     for (const [pattern, ports] of usual) if (pattern.test(image)) for (const port of ports) add(port);
-  return [...doors.values()].sort((a, b) => a.port - b.port);
+  return [...exposedPorts.values()].sort((a, b) => a.port - b.port);
 }

@@ -1,5 +1,5 @@
 /** Splits a command into arguments as a shell would. Nothing is expanded, because no shell runs the command. */
-export function shellWords(text: string): string[] {
+export function shellSplit(text: string): string[] {
   const words: string[] = [];
   let word: string | undefined;
   let quote = "";

@@ -1,6 +1,6 @@
 /** Converts Compose's short syntax to the long syntax, so that files can be merged and other code reads one form. */
 import { ComposeError } from "./compose_error.ts";
-import { shellWords } from "./shell_split.ts";
+import { shellSplit } from "./shell_split.ts";
 
 export type Tree = Readonly<Record<string, unknown>>;
 
@@ -18,7 +18,7 @@ export function longForm(service: Tree, where: string, resolve: (path: string) =
   change("extra_hosts", hosts);
   for (const key of ["depends_on", "networks"]) change(key, names);
   for (const key of ["command", "entrypoint"])
-    change(key, (value) => (typeof value === "string" ? shellWords(value) : value));
+    change(key, (value) => (typeof value === "string" ? shellSplit(value) : value));
   for (const key of ["dns", "dns_search", "tmpfs", "profiles"]) change(key, (value) => [value].flat());
   change("ports", (value, at) => list(value, at).flatMap((one) => port(one, at)));
   change("volumes", (value, at) => list(value, at).map((one) => volume(one, at, resolve)));

@@ -32,7 +32,7 @@ export function bytes(text: string | number, where: string): string {
 }
 
 /** "0.5" of a processor is 500m. */
-export function processors(text: string | number, where: string): string {
+export function cpuQuantity(text: string | number, where: string): string {
   const amount = Number(text);
   if (!(amount > 0)) throw new ComposeError(`${where}: "${text}" is not a number of CPUs such as 0.5`);
   return Number.isInteger(amount) ? String(amount) : `${Math.round(amount * 1000)}m`;

@@ -3,7 +3,7 @@ import type { Project } from "./project.ts";
 import { isTree, type Tree } from "./short_syntax.ts";
 
 /** Keys of a service. */
-export const withoutMeaning: Readonly<Record<string, string>> = {
+export const unsupportedKeys: Readonly<Record<string, string>> = {
   attach: "use wherry logs -f to follow the output",
   blkio_config: "disk I/O cannot be limited",
   cgroup: "the node assigns cgroups to containers",
@@ -83,11 +83,12 @@ const unknown = "the key is unknown";
 const isSaid = (key: string, value: unknown) => value !== null && value !== undefined && !key.startsWith("x-");
 
 /** Notes for nested keys that are in `given` but not in `read`: "deploy.update_config is not supported ...". */
-export function leftOut(given: unknown, read: unknown, path: readonly string[] = []): string[] {
-  if (Array.isArray(given) && Array.isArray(read)) return given.flatMap((one, at) => leftOut(one, read[at], path));
+export function ignoredKeyNotes(given: unknown, read: unknown, path: readonly string[] = []): string[] {
+  if (Array.isArray(given) && Array.isArray(read))
+    return given.flatMap((one, at) => ignoredKeyNotes(one, read[at], path));
   if (!isTree(given) || !isTree(read)) return [];
   return Object.entries(given).flatMap(([key, value]) => {
-    if (key in read) return leftOut(value, read[key], [...path, key]);
+    if (key in read) return ignoredKeyNotes(value, read[key], [...path, key]);
     if (path.length === 0 || !isSaid(key, value)) return [];
     const [first = ""] = path;
     const general = ["depends_on", "networks"].includes(first) ? `${first}.${key}` : [...path, key].join(".");
@@ -109,7 +110,7 @@ const sections = {
 } as const;
 
 /** The same beside the services. */
-export function leftOutOfProject(project: Project): string[] {
+export function ignoredProjectKeyNotes(project: Project): string[] {
   const isUsual = (key: string, value: unknown) =>
     key === "driver" && ["local", "default", "bridge", "overlay"].includes(String(value));
   const of = (part: keyof typeof sections, name: string, entry: Tree) => {
@@ -122,6 +123,6 @@ export function leftOutOfProject(project: Project): string[] {
     ...(["volumes", "configs", "secrets", "networks"] as const).flatMap((part) =>
       Object.entries(project[part]).flatMap(([name, entry]) => of(part, name, entry)),
     ),
-    ...project.otherKeys.map((key) => `${key} is not supported and is ignored: ${withoutMeaning[key] ?? unknown}`),
+    ...project.otherKeys.map((key) => `${key} is not supported and is ignored: ${unsupportedKeys[key] ?? unknown}`),
   ];
 }

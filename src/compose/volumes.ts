@@ -2,7 +2,7 @@ import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
 import { ComposeError } from "./compose_error.ts";
 import type { Context } from "./context.ts";
-import { carry, carryAs } from "./files_as_objects.ts";
+import { filesToKind, filesToObject } from "./files_as_objects.ts";
 import { objectName } from "./names.ts";
 import type { FileSpec, ServiceSpec, VolumeSpec } from "./service_spec.ts";
 import { isTree, type Tree } from "./short_syntax.ts";
@@ -21,7 +21,7 @@ export interface PodVolumes {
 }
 
 /** Parts of the machine itself, which are the same on each. */
-const ofMachine =
+const hostPaths =
   /^\/(?:dev|proc|run|sys|var\/run|lib\/modules|usr\/src|etc\/(?:localtime|timezone|machine-id))(?:\/|$)|^\/$/;
 /** Claims of folders take what they need; another storage class wants a size. */
 const claimSize = "10Gi";
@@ -65,20 +65,25 @@ const memory = (size: string | undefined, service: string): Fields => ({
   ...(size === undefined ? {} : { sizeLimit: bytes(size, `services.${service}`) }),
 });
 
-interface Place {
+interface ServiceNames {
   readonly service: string;
   readonly name: string;
 }
 
-async function mount(context: Context, found: Collected, place: Place, volume: VolumeSpec): Promise<void> {
+async function mount(
+  context: Context,
+  found: Collected,
+  serviceNames: ServiceNames,
+  volume: VolumeSpec,
+): Promise<void> {
   const { type, source, target, read_only: readOnly, volume: inner } = volume;
   const mountOf = { mountPath: target, ...(readOnly === true ? { readOnly } : {}) };
-  if (type === "tmpfs") return found.add({ emptyDir: memory(volume.tmpfs?.size, place.service) }, mountOf);
-  if (type === "bind") return bind(context, found, place, volume, mountOf);
+  if (type === "tmpfs") return found.add({ emptyDir: memory(volume.tmpfs?.size, serviceNames.service) }, mountOf);
+  if (type === "bind") return bind(context, found, serviceNames, volume, mountOf);
   const subPath = inner?.subpath === undefined ? {} : { subPath: inner.subpath };
   if (source === undefined) {
     // Without a name it still outlives its container.
-    const claim = objectName(`${place.name}${target}`);
+    const claim = objectName(`${serviceNames.name}${target}`);
     claimOf(context, claim, undefined);
     found.isSingle = true;
     return found.add({ persistentVolumeClaim: { claimName: claim } }, mountOf);
@@ -86,7 +91,7 @@ async function mount(context: Context, found: Collected, place: Place, volume: V
   const described = context.project.volumes[source];
   if (described === undefined)
     throw new ComposeError(
-      `services.${place.service}.volumes: the volume ${source} is not declared in the top-level volumes`,
+      `services.${serviceNames.service}.volumes: the volume ${source} is not declared in the top-level volumes`,
     );
   const options = isTree(described.driver_opts) ? described.driver_opts : {};
   const direct = ofDriver(options);
@@ -131,21 +136,21 @@ function claimOf({ add, labels }: Context, name: string, size: unknown): void {
 async function bind(
   context: Context,
   found: Collected,
-  { service, name }: Place,
+  { service, name }: ServiceNames,
   { source = "", target, read_only: readOnly }: VolumeSpec,
   mountOf: Fields,
 ): Promise<void> {
-  if (ofMachine.test(source)) return found.add({ hostPath: { path: source } }, mountOf);
-  const node = await context.folders.node();
-  const local = await context.folders.read(source);
+  if (hostPaths.test(source)) return found.add({ hostPath: { path: source } }, mountOf);
+  const node = await context.directories.node();
+  const local = await context.directories.read(source);
   const files = local?.files === "large" ? undefined : local?.files;
   // A file that is no text and may be written to is a program's data, as a database in one file is.
   const isData = node !== undefined && readOnly !== true && files?.some((one) => one.bytes.includes(0)) === true;
   if (local?.kind === "file" && files !== undefined && !isData) {
-    const carried = carry(context, carriedName(context, source), found.next(), files);
-    found.volumes.push(carried.volume);
-    found.mounts.push({ name: carried.volume.name, mountPath: target, subPath: carried.subPath, readOnly: true });
-    found.digests.push(carried.digest);
+    const copied = filesToObject(context, copiedName(context, source), found.next(), files);
+    found.volumes.push(copied.volume);
+    found.mounts.push({ name: copied.volume.name, mountPath: target, subPath: copied.subPath, readOnly: true });
+    found.digests.push(copied.digest);
     return;
   }
   if (node !== undefined) {
@@ -156,10 +161,10 @@ async function bind(
   }
   const where = `services.${service}.volumes: ${source}`;
   if (files !== undefined && files.length > 0) {
-    const carried = carry(context, carriedName(context, source), found.next(), files);
-    found.volumes.push(carried.volume);
-    found.mounts.push({ name: carried.volume.name, mountPath: target, readOnly: true });
-    found.digests.push(carried.digest);
+    const copied = filesToObject(context, copiedName(context, source), found.next(), files);
+    found.volumes.push(copied.volume);
+    found.mounts.push({ name: copied.volume.name, mountPath: target, readOnly: true });
+    found.digests.push(copied.digest);
     if (readOnly !== true)
       context.note(`${where} is copied to the cluster with its current content, and is mounted read-only`);
     return;
@@ -175,8 +180,8 @@ async function bind(
 }
 
 /** After where it lies in the project: services that have the same files share one object. */
-function carriedName({ project: { name, folder } }: Context, path: string): string {
-  const own = path.startsWith(`${folder}/`) ? path.slice(folder.length + 1) : path;
+function copiedName({ project: { name, directory } }: Context, path: string): string {
+  const own = path.startsWith(`${directory}/`) ? path.slice(directory.length + 1) : path;
   const digest = bytesToHex(sha256(new TextEncoder().encode(own))).slice(0, 6);
   return `${objectName(`${name}-${own.slice(own.lastIndexOf("/") + 1)}`).slice(0, 50)}-${digest}`;
 }
@@ -202,13 +207,13 @@ async function mountFile(
   }
   const content = await contentOf(context, described, where);
   const files = [{ path: "", mode: mode ?? 0o444, bytes: content }];
-  const carried = carryAs(context, { name, volumeName: found.next(), isSecret }, files);
-  found.volumes.push(carried.volume);
-  found.mounts.push({ name: carried.volume.name, mountPath, subPath: carried.subPath, readOnly: true });
-  found.digests.push(carried.digest);
+  const copied = filesToKind(context, { name, volumeName: found.next(), isSecret }, files);
+  found.volumes.push(copied.volume);
+  found.mounts.push({ name: copied.volume.name, mountPath, subPath: copied.subPath, readOnly: true });
+  found.digests.push(copied.digest);
 }
 
-async function contentOf({ project, folders }: Context, described: Tree, where: string): Promise<Uint8Array> {
+async function contentOf({ project, directories }: Context, described: Tree, where: string): Promise<Uint8Array> {
   const { file, environment, content } = described;
   const text = (words: string) => new TextEncoder().encode(words);
   if (typeof content === "string") return text(content);
@@ -217,7 +222,7 @@ async function contentOf({ project, folders }: Context, described: Tree, where: 
     if (value === undefined) throw new ComposeError(`${where}: the variable ${environment} is not set`);
     return text(value);
   }
-  const found = typeof file === "string" ? await folders.read(file) : undefined;
+  const found = typeof file === "string" ? await directories.read(file) : undefined;
   const only = found?.kind === "file" && found.files !== "large" ? found.files[0] : undefined;
   if (found?.files === "large") throw new ComposeError(`${where}: ${String(file)} is too large to copy to the cluster`);
   if (only === undefined) throw new ComposeError(`${where}: file ${String(file)} does not exist`);

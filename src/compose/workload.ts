@@ -1,4 +1,4 @@
-import { containerOf, some } from "./container.ts";
+import { containerOf, fieldIfSet } from "./container.ts";
 import { type ComposedObject, type Context, dependsOnAnnotation, filesAnnotation } from "./context.ts";
 import type { ProjectFiles } from "./project.ts";
 import type { ServiceSpec } from "./service_spec.ts";
@@ -31,7 +31,7 @@ export async function workloadOf(
     labels,
     ...(needs.length > 0 ? { annotations: { [dependsOnAnnotation]: JSON.stringify(Object.fromEntries(needs)) } } : {}),
   };
-  const isJob = endsByItself(context, service, spec);
+  const isJob = runsToCompletion(context, service, spec);
   const annotations = {
     ...textsOf(spec.labels),
     ...textsOf(spec.annotations),
@@ -50,7 +50,7 @@ export async function workloadOf(
       ...podSettings(context, service, spec),
       ...(Object.keys(nodeSelector).length > 0 ? { nodeSelector } : {}),
       containers: [container],
-      ...some("volumes", volumes.volumes),
+      ...fieldIfSet("volumes", volumes.volumes),
     },
   };
   if (isJob) {
@@ -86,7 +86,7 @@ function textsOf(labels: Readonly<Record<string, string | null>> | undefined): R
 }
 
 /** Others wait for its end, or it says that nobody is to start it again. */
-export function endsByItself({ specs }: Context, service: string, { restart, deploy }: ServiceSpec): boolean {
+export function runsToCompletion({ specs }: Context, service: string, { restart, deploy }: ServiceSpec): boolean {
   if (deploy?.mode?.endsWith("-job") === true || deploy?.restart_policy?.condition === "none") return true;
   if (restart === "no" || restart === "false") return true;
   return [...specs.values()].some(
@@ -124,26 +124,29 @@ function podSettings({ note }: Context, service: string, spec: ServiceSpec): Fie
   });
   const sysctls = Object.entries(spec.sysctls ?? {}).map(([name, value]) => ({ name, value: value ?? "" }));
   const groups = (spec.group_add ?? []).filter((group) => /^\d+$/.test(group)).map(Number);
-  const security = { ...some("sysctls", sysctls), ...some("supplementalGroups", groups) };
+  const security = { ...fieldIfSet("sysctls", sysctls), ...fieldIfSet("supplementalGroups", groups) };
   const hostname =
     spec.hostname === undefined ? undefined : spec.hostname.split(".")[0]?.toLowerCase().replaceAll("_", "-");
   return {
-    ...some("hostname", hostname),
-    ...some("hostAliases", aliases),
+    ...fieldIfSet("hostname", hostname),
+    ...fieldIfSet("hostAliases", aliases),
     ...(dns === undefined && search === undefined
       ? {}
-      : { dnsConfig: { ...some("nameservers", dns), ...some("searches", search) } }),
+      : { dnsConfig: { ...fieldIfSet("nameservers", dns), ...fieldIfSet("searches", search) } }),
     ...(mode === "host" ? { hostNetwork: true, dnsPolicy: "ClusterFirstWithHostNet" } : {}),
     ...(spec.pid === "host" ? { hostPID: true } : {}),
     ...(spec.ipc === "host" ? { hostIPC: true } : {}),
     ...(spec.init === true ? { shareProcessNamespace: true } : {}),
-    ...some("terminationGracePeriodSeconds", seconds(spec.stop_grace_period, `services.${service}.stop_grace_period`)),
+    ...fieldIfSet(
+      "terminationGracePeriodSeconds",
+      seconds(spec.stop_grace_period, `services.${service}.stop_grace_period`),
+    ),
     ...(Object.keys(security).length > 0 ? { securityContext: security } : {}),
   };
 }
 
 /** Words in which a service may name another one's port: all but its image, whose tag would look like one. */
-export function wordsOf(object: ComposedObject): string {
+export function searchableTextOf(object: ComposedObject): string {
   const pod = isTree(object.spec) && isTree(object.spec.template) ? object.spec.template.spec : undefined;
   return isTree(pod) ? JSON.stringify(pod.containers, (key, value) => (key === "image" ? undefined : value)) : "";
 }

@@ -6,7 +6,7 @@ import { type Clock, sleep } from "../env/clock.ts";
 import type { Log } from "../env/log.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
-import type { MachinePower } from "./host.ts";
+import type { ShutdownInhibitor } from "./host.ts";
 import type { Verdict } from "./pod/status.ts";
 
 export interface ShutdownSettings {
@@ -17,7 +17,7 @@ export interface ShutdownSettings {
 }
 
 export interface ShutdownOptions {
-  readonly power: MachinePower;
+  readonly power: ShutdownInhibitor;
   readonly settings: ShutdownSettings;
   readonly clock: Clock;
   readonly log: Log;

@@ -23,7 +23,7 @@ export interface PodFiles {
    * Makes the folder hold these files and no others, all at once: who reads it sees the old ones or the new ones. Programs
    * that watch it hear of it only when something is different.
    */
-  writeFolder(path: string, files: readonly PodFile[], mode: number, group?: number): Promise<void>;
+  writeDirectory(path: string, files: readonly PodFile[], mode: number, group?: number): Promise<void>;
   /** The first `limit` bytes; undefined when there is no such file. */
   readFile(path: string, limit: number): Promise<Uint8Array | undefined>;
   /** Names in a folder; none when it does not exist. */
@@ -47,7 +47,7 @@ export interface PodFiles {
    * All files below belong to the group, which may read and write them, and so will new ones. `lazily`: nothing is done when that is true of `path`
    * itself, as volumes may hold millions of files.
    */
-  giveToGroup(path: string, group: number, lazily: boolean): Promise<void>;
+  applyFsGroup(path: string, group: number, lazily: boolean): Promise<void>;
   /** Unmounts `path` and removes the empty folder or file that is left; never what is in it. No error when it is absent. */
   unmount(path: string): Promise<void>;
   /**
@@ -63,7 +63,7 @@ export interface PodFiles {
   /** Whether a container that mounts the path can see what is mounted below it later. */
   canFollowMounts(path: string): Promise<boolean>;
   /** Moves a folder with all that is mounted in it. No error when there is none. */
-  moveFolder(from: string, to: string): Promise<void>;
+  moveDirectory(from: string, to: string): Promise<void>;
   /** Unmounts what is mounted below, then removes everything; no error when it is absent. Does not follow links. */
   removeTree(path: string): Promise<void>;
 }
@@ -77,7 +77,7 @@ export interface Connection {
   close(): void;
 }
 
-export interface GrpcAnswer {
+export interface GrpcResponse {
   /** gRPC's: 0 is success. */
   readonly code: number;
   readonly message: string;
@@ -90,11 +90,11 @@ export interface Dialer {
   /** The same to a loopback address of another network, that of the process `pid`. */
   connectInside(pid: number, port: number, signal: AbortSignal): Promise<Connection>;
   /** One unary gRPC call without TLS; `method` is "/SERVICE/METHOD". Rejects as `connect` does. */
-  callGrpc(address: string, port: number, method: string, body: Uint8Array, signal: AbortSignal): Promise<GrpcAnswer>;
+  callGrpc(address: string, port: number, method: string, body: Uint8Array, signal: AbortSignal): Promise<GrpcResponse>;
 }
 
 /** When the machine is shut down, and a delay of that. */
-export interface MachinePower {
+export interface ShutdownInhibitor {
   /**
    * Resolves when the machine begins to end; it waits for `release`, so many seconds at most. undefined: nobody tells of that here, or `signal`
    * is aborted. The result's `seconds` is the delay that was granted, which can be shorter.
@@ -103,7 +103,7 @@ export interface MachinePower {
 }
 
 /** As they were at the start, but for resolvConf. */
-export interface HostFacts {
+export interface HostInfo {
   readonly cpus: number;
   readonly memoryBytes: number;
   /** Of the file system that holds the data directory. */

@@ -94,7 +94,7 @@ export class NodeInTest {
       dialer: this.dialer,
       files: this.files,
       plugins: this.plugins,
-      facts: simHostFacts,
+      hostInfo: simHostFacts,
       resolvConf: async () => this.resolvConf,
       kernelFiles: this.kernelFiles,
       disks: this.diskFigures,
@@ -112,7 +112,7 @@ export class NodeInTest {
       clusterDomain: "cluster.local",
       settings: this.settings,
       power: this.power,
-      requestFigures: () => [],
+      requestMetrics: () => [],
       kubeletPort: 10250,
       kubeletVersion: "v1.35.0+wherry.0.1.0",
     });

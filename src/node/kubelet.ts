@@ -21,37 +21,37 @@ import type { ContainerRuntime } from "./container/runtime.ts";
 import { type Csi, createCsi } from "./csi/csi.ts";
 import type { PluginLink } from "./csi/plugin_link.ts";
 import { Eviction } from "./eviction/eviction.ts";
-import { ImageCollection } from "./eviction/image_gc.ts";
-import { OwnImages } from "./eviction/pulled_images.ts";
+import { ImageGc } from "./eviction/image_gc.ts";
+import { PulledImages } from "./eviction/pulled_images.ts";
 import { GracefulShutdown } from "./graceful_shutdown.ts";
-import type { Dialer, HostFacts, MachinePower, PodFiles } from "./host.ts";
+import type { Dialer, HostInfo, PodFiles, ShutdownInhibitor } from "./host.ts";
 import { ImageExchange } from "./images/exchange.ts";
 import { ImageOrigins } from "./images/origins.ts";
 import { type ImagePeers, noImagePeers } from "./images/peers.ts";
 import { ImagePuller } from "./images/puller.ts";
 import { PodLink } from "./kubelet_link.ts";
-import { KubeletFolder } from "./kubelet_root.ts";
-import type { DiskFigures } from "./metrics/disk_stats.ts";
+import { KubeletRoot } from "./kubelet_root.ts";
+import type { DiskStats } from "./metrics/disk_stats.ts";
 import type { KernelFiles } from "./metrics/kernel_files.ts";
 import { KubeletMeters } from "./metrics/kubelet_meters.ts";
-import { KubeletFigures } from "./metrics/kubelet_stats.ts";
+import { KubeletStats } from "./metrics/kubelet_stats.ts";
 import { meteredRuntime } from "./metrics/metered_runtime.ts";
 import { MeteredStorage } from "./metrics/metered_storage.ts";
 import type { EndpointGate } from "./network/endpoint_gate.ts";
-import { AddressBook } from "./network/ip_allocator.ts";
-import { NetworkUpkeep } from "./network/network_repair.ts";
+import { IpAllocator } from "./network/ip_allocator.ts";
+import { NetworkRepair } from "./network/network_repair.ts";
 import { runNodeRoutes } from "./network/node_routes.ts";
 import type { PodNetwork } from "./network/pod_network_link.ts";
 import type { PodNetworkMode } from "./network/pod_network_mode.ts";
 import { noPolicyGate, type PolicyGate } from "./network/policy_gate.ts";
 import type { NodeSettings } from "./node_settings.ts";
-import { AdmissionDesk } from "./pod/admitter.ts";
-import { RecentObjects } from "./pod/object_cache.ts";
-import { toldShare } from "./pod/resize.ts";
-import { NodeRoom } from "./pod/resource_allocations.ts";
-import { ObservedPods } from "./pod/runtime_cache.ts";
-import { StartTurns } from "./pod/start_queue.ts";
-import type { PodVoice } from "./pod/status_writer.ts";
+import { PodAdmitter } from "./pod/admitter.ts";
+import { ObjectCache } from "./pod/object_cache.ts";
+import { reportedAllocation } from "./pod/resize.ts";
+import { ResourceAllocations } from "./pod/resource_allocations.ts";
+import { RuntimeCache } from "./pod/runtime_cache.ts";
+import { StartQueue } from "./pod/start_queue.ts";
+import type { PodStatusReporter } from "./pod/status_writer.ts";
 import { PodWorker } from "./pod/worker.ts";
 import type { WorkerContext } from "./pod/worker_context.ts";
 import { StaticPods } from "./static_pods/static_pods.ts";
@@ -74,11 +74,11 @@ export interface KubeletOptions {
   readonly dialer: Dialer;
   readonly files: PodFiles;
   readonly plugins: PluginLink;
-  readonly facts: HostFacts;
+  readonly hostInfo: HostInfo;
   /** The node's resolv.conf as it is now: networks change it. */
   readonly resolvConf: () => Promise<string>;
   readonly kernelFiles: KernelFiles;
-  readonly disks: DiskFigures;
+  readonly disks: DiskStats;
   readonly gate: EndpointGate;
   /** Absent: nobody carries NetworkPolicies out. */
   readonly policies?: PolicyGate;
@@ -100,9 +100,9 @@ export interface KubeletOptions {
   readonly clusterDns?: string;
   readonly clusterDomain: string;
   readonly settings: NodeSettings;
-  readonly power: MachinePower;
+  readonly power: ShutdownInhibitor;
   /** What its clients have asked of the API, for its metrics. */
-  readonly requestFigures: () => readonly Family[] | Promise<readonly Family[]>;
+  readonly requestMetrics: () => readonly Family[] | Promise<readonly Family[]>;
   /** Who calls whom on this node; absent: nobody counts. */
   readonly traffic?: KubeletTraffic;
   /** Where its metrics are. */
@@ -138,19 +138,19 @@ class NodeKubelet implements Kubelet {
   readonly images: ImageExchange;
   readonly #options: KubeletOptions;
   readonly #log: Log;
-  readonly #folder: KubeletFolder;
+  readonly #directory: KubeletRoot;
   readonly #csi: Csi;
   readonly #pods: Informer<Pod>;
-  readonly #observed: ObservedPods;
+  readonly #observed: RuntimeCache;
   readonly #registration: NodeRegistration;
-  readonly #upkeep: NetworkUpkeep;
+  readonly #repair: NetworkRepair;
   readonly #context: WorkerContext;
-  readonly #figures: KubeletFigures;
+  readonly #stats: KubeletStats;
   readonly #logLinks: LogLinks;
   readonly #eviction: Eviction;
   readonly #workers = new Map<string, PodWorker>();
   readonly #running = new Set<Promise<void>>();
-  #engineProblem: string | undefined = "container runtime is down: it has not answered yet";
+  #runtimeProblem: string | undefined = "container runtime is down: it has not answered yet";
   #networkProblem: string | undefined = "container runtime network not ready: it is being prepared";
   #network: Promise<void> = Promise.resolve();
   /** Workers may start: the engine was listed once, so that nothing is made a second time. */
@@ -161,14 +161,14 @@ class NodeKubelet implements Kubelet {
 
   constructor(options: KubeletOptions) {
     this.#options = options;
-    this.#folder = new KubeletFolder(options.dataDir);
+    this.#directory = new KubeletRoot(options.dataDir);
     const { client, clock, nodeName, nodeIp } = options;
     const meters = new KubeletMeters(clock);
     const runtime = meteredRuntime(options.runtime, clock, meters.runtime);
     const log = options.log.with({ area: "kubelet" });
     this.#log = log;
     this.#pods = options.pods;
-    this.#observed = new ObservedPods({
+    this.#observed = new RuntimeCache({
       runtime,
       clock,
       log,
@@ -183,9 +183,9 @@ class NodeKubelet implements Kubelet {
       markReady = resolve;
     });
     const events = new EventRecorder({ client, clock, log, component: "kubelet", host: nodeName });
-    this.#csi = createCsi({ ...options, events, folder: this.#folder });
+    this.#csi = createCsi({ ...options, events, directory: this.#directory });
     const { policies = noPolicyGate } = options;
-    this.#upkeep = new NetworkUpkeep({ ...options, policies, log, changed: () => this.#registration.trigger() });
+    this.#repair = new NetworkRepair({ ...options, policies, log, changed: () => this.#registration.trigger() });
     this.#registration = new NodeRegistration({
       client,
       events,
@@ -197,27 +197,27 @@ class NodeKubelet implements Kubelet {
       podCidr: options.podCidr,
       kubeletPort: options.kubeletPort,
       kubeletVersion: options.kubeletVersion,
-      facts: options.facts,
+      hostInfo: options.hostInfo,
       thresholds: options.settings.eviction.thresholds,
       problems: () =>
-        [this.#engineProblem, this.#networkProblem, this.#shutdown.problem].filter((problem) => problem !== undefined),
-      networkProblems: () => this.#upkeep.problems,
+        [this.#runtimeProblem, this.#networkProblem, this.#shutdown.problem].filter((problem) => problem !== undefined),
+      networkProblems: () => this.#repair.problems,
       pressures: () => this.#eviction.conditions,
       ready: () => markReady(),
     });
-    const room = new NodeRoom();
-    const { facts, settings } = options;
+    const allocations = new ResourceAllocations();
+    const { hostInfo, settings } = options;
     const admission = {
       client,
       nodeName,
-      facts,
+      hostInfo,
       settings,
-      room,
+      allocations,
       pressures: () => this.#eviction.conditions,
       isEnding: () => this.#shutdown.problem !== undefined,
       pods: () => this.#ownPods(),
     };
-    const ownImages = new OwnImages(options.files, `${options.dataDir}/pulled-images.json`);
+    const ownImages = new PulledImages(options.files, `${options.dataDir}/pulled-images.json`);
     this.images = new ImageExchange({
       runtime,
       clock,
@@ -227,17 +227,17 @@ class NodeKubelet implements Kubelet {
     });
     const storage = new MeteredStorage(clock, client, nodeName, [
       localStorage(options.files),
-      hostPathStorage({ files: options.files, folder: this.#folder }),
+      hostPathStorage({ files: options.files, directory: this.#directory }),
       nfsStorage(options.files),
       this.#csi.storage,
     ]);
     this.#context = {
-      admission: new AdmissionDesk(admission),
+      admission: new PodAdmitter(admission),
       client,
       runtime,
       podNetwork: options.podNetwork,
       observed: this.#observed,
-      addresses: new AddressBook(options.podCidr, () => this.#observed.addresses()),
+      addresses: new IpAllocator(options.podCidr, () => this.#observed.addresses()),
       puller: new ImagePuller(ownImages.follow(runtime), clock, this.images),
       files: options.files,
       storage,
@@ -248,31 +248,31 @@ class NodeKubelet implements Kubelet {
       events,
       clock,
       log,
-      facts,
-      room,
-      recent: new RecentObjects(options.client, clock),
+      hostInfo,
+      allocations,
+      recent: new ObjectCache(options.client, clock),
       settings,
-      turns: new StartTurns(clock, facts.cpus),
+      startQueue: new StartQueue(clock, hostInfo.cpus),
       nodeIp,
-      allocatable: allocatableOf(facts, settings.eviction.thresholds),
+      allocatable: allocatableOf(hostInfo, settings.eviction.thresholds),
       dns: {
         clusterDns: options.clusterDns,
         clusterDomain: options.clusterDomain,
       },
       nodeResolvConf: options.resolvConf,
-      folder: this.#folder,
+      directory: this.#directory,
       profileRoot: `${options.dataDir}/seccomp`,
       networkReady: () => this.#network,
     };
-    this.#logLinks = new LogLinks(options.files, () => this.#figures.engineDir(), log);
+    this.#logLinks = new LogLinks(options.files, () => this.#stats.engineDir(), log);
     const pods = () => [...this.#workers.values()].flatMap(({ pod }) => (pod === undefined ? [] : [pod]));
-    this.#figures = new KubeletFigures({
+    this.#stats = new KubeletStats({
       ...options,
       runtime,
       observed: this.#observed,
       storage,
       meters,
-      podsDir: this.#folder.pods,
+      podsDir: this.#directory.pods,
       pods,
     });
     const { eviction } = settings;
@@ -282,13 +282,13 @@ class NodeKubelet implements Kubelet {
       log,
       events,
       files: options.kernelFiles,
-      cgroups: this.#figures.usage.cgroups,
-      podDisks: this.#figures.podDisks,
+      cgroups: this.#stats.usage.cgroups,
+      podDisks: this.#stats.podDisks,
       observed: this.#observed,
       runtime,
-      images: new ImageCollection({ runtime, own: ownImages, settings: eviction.images, clock, log }),
+      images: new ImageGc({ runtime, own: ownImages, settings: eviction.images, clock, log }),
       meters,
-      engineDir: this.#figures.engineDir,
+      engineDir: this.#stats.engineDir,
       pods,
       finish: (uid, verdict) => this.#workers.get(uid)?.finish(verdict),
       changed: () => this.#registration.trigger(),
@@ -309,15 +309,15 @@ class NodeKubelet implements Kubelet {
       clock,
       log,
       nodeName,
-      folder: settings.podManifestPath,
-      begin: (pod, voice) => {
-        const { worker, over } = this.#begin(identityOf(pod), pod, voice);
+      directory: settings.podManifestPath,
+      begin: (pod, reporter) => {
+        const { worker, over } = this.#begin(identityOf(pod), pod, reporter);
         return { over: over.then(() => worker.done), end: (ending) => worker.update(ending) };
       },
     });
     this.link = new PodLink({
       localUid: (uid) => this.#static.localUid(uid),
-      figures: this.#figures,
+      stats: this.#stats,
       runtime,
       observed: this.#observed,
       dialer: options.dialer,
@@ -346,25 +346,25 @@ class NodeKubelet implements Kubelet {
       },
     });
     this.#prepareNetwork();
-    const folder = this.#makeFolder();
+    const directory = this.#createDirectory();
     await removeBrokenLogLinks(this.#options.files).catch((error: unknown) => {
       this.#log.warn("links to logs that are gone stay where they are", { error: describeError(error) });
     });
     await Promise.all([
       this.#observed.run(signal),
-      folder.then(() => this.#csi.run(signal)),
-      this.#figures.usage.run(signal),
+      directory.then(() => this.#csi.run(signal)),
+      this.#stats.usage.run(signal),
       this.#eviction.run(signal),
       this.#shutdown.run(signal),
-      this.#upkeep.run(signal),
+      this.#repair.run(signal),
       this.#registration.run(signal),
-      this.#openWhenListed(folder, signal),
+      this.#openWhenListed(directory, signal),
       this.#followNodes(signal),
     ]);
     await Promise.all(this.#running);
   }
 
-  async #openWhenListed(folder: Promise<void>, signal: AbortSignal): Promise<void> {
+  async #openWhenListed(directory: Promise<void>, signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       try {
         await this.#observed.refresh();
@@ -374,7 +374,7 @@ class NodeKubelet implements Kubelet {
         await sleep(this.#options.clock, 250, signal);
       }
     }
-    await folder;
+    await directory;
     const synced = Promise.race([this.#pods.synced.then(() => true), aborted(signal).then(() => false)]);
     // Their mirrors tell how they were; but they wait for no API.
     await Promise.race([synced, sleep(this.#options.clock, mirrorsMs, signal)]);
@@ -385,7 +385,7 @@ class NodeKubelet implements Kubelet {
     this.#open = true;
     // All of them before the first worker begins, lest it takes for its pod what another one has.
     const pods = this.#pods.list().filter((pod) => !isMirrorPod(pod));
-    for (const pod of pods) this.#context.room.hold(pod.metadata.uid, toldShare(pod));
+    for (const pod of pods) this.#context.allocations.hold(pod.metadata.uid, reportedAllocation(pod));
     // After a power cut all of them start: what matters most comes first.
     const priority = ({ spec }: Observed<Pod>) => spec.priority ?? 0;
     for (const pod of pods.sort((a, b) => priority(b) - priority(a))) this.#add(pod);
@@ -393,9 +393,9 @@ class NodeKubelet implements Kubelet {
   }
 
   /** Never rejects. */
-  async #makeFolder(): Promise<void> {
+  async #createDirectory(): Promise<void> {
     try {
-      await this.#folder.make(this.#options.files);
+      await this.#directory.make(this.#options.files);
     } catch (error) {
       this.#log.warn("the kubelet's folder is not as it should be: storage drivers may not work", {
         error: describeError(error),
@@ -408,10 +408,10 @@ class NodeKubelet implements Kubelet {
     for (const { uid } of this.#observed.pods()) this.#changed(uid);
     const { files } = this.#options;
     try {
-      for (const uid of await this.#folder.podsWithFiles(files))
+      for (const uid of await this.#directory.podsWithFiles(files))
         if (!this.#workers.has(uid)) {
-          await this.#context.storage.tearDown({ uid, root: `${this.#folder.pods}/${uid}` });
-          await this.#folder.removePod(files, uid);
+          await this.#context.storage.tearDown({ uid, root: `${this.#directory.pods}/${uid}` });
+          await this.#directory.removePod(files, uid);
         }
     } catch (error) {
       this.#log.warn("files of ended pods could not be removed", { error: describeError(error) });
@@ -437,8 +437,8 @@ class NodeKubelet implements Kubelet {
     return [...this.#pods.list().filter((pod) => !isMirrorPod(pod)), ...this.#static.pods()];
   }
 
-  #begin(identity: PodIdentity, pod: Observed<Pod> | undefined, voice?: PodVoice) {
-    const worker = new PodWorker(this.#context, identity, pod, voice);
+  #begin(identity: PodIdentity, pod: Observed<Pod> | undefined, reporter?: PodStatusReporter) {
+    const worker = new PodWorker(this.#context, identity, pod, reporter);
     this.#workers.set(identity.uid, worker);
     const running = worker.run(this.#signal).finally(() => {
       if (worker.done) {
@@ -466,7 +466,7 @@ class NodeKubelet implements Kubelet {
   }
 
   #availability(reachable: boolean, why: string): void {
-    this.#engineProblem = reachable ? undefined : `container runtime is down: ${why}`;
+    this.#runtimeProblem = reachable ? undefined : `container runtime is down: ${why}`;
     if (reachable) {
       this.#log.info("the container engine answers");
       // An engine that was started anew may have closed FORWARD, and its containers may be gone.

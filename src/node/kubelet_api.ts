@@ -2,18 +2,18 @@
 import { type Pod, podKind } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { ContainerRuntime } from "./container/runtime.ts";
-import type { KubeletFigures } from "./metrics/kubelet_stats.ts";
+import type { KubeletStats } from "./metrics/kubelet_stats.ts";
 
-export interface KubeletKnowledge {
+export interface KubeletApiSources {
   pods(): readonly Observed<Pod>[];
-  readonly figures: KubeletFigures;
+  readonly stats: KubeletStats;
   readonly runtime: Pick<ContainerRuntime, "listImages">;
 }
 
-export async function answerKubeletRequest(
+export async function handleKubeletRequest(
   method: string,
   pathAndQuery: string,
-  { pods, figures, runtime }: KubeletKnowledge,
+  { pods, stats, runtime }: KubeletApiSources,
 ): Promise<Response> {
   const url = new URL(pathAndQuery, "http://kubelet");
   const { pathname } = url;
@@ -27,7 +27,7 @@ export async function answerKubeletRequest(
   // As in the Node's status, but all of them, and as they are now.
   if (pathname === "/wherry/v1/images" && read)
     return Response.json((await runtime.listImages()).map(({ tags, sizeBytes }) => ({ names: tags, sizeBytes })));
-  const answer = read ? await figures.answer(url) : undefined;
+  const answer = read ? await stats.answer(url) : undefined;
   if (answer !== undefined) return answer;
   return new Response("404 page not found\n", { status: 404, headers: { "content-type": "text/plain" } });
 }

@@ -18,14 +18,14 @@ import {
   type RuntimeStream,
 } from "./container/runtime.ts";
 import type { Connection, Dialer } from "./host.ts";
-import { answerKubeletRequest, type KubeletKnowledge } from "./kubelet_api.ts";
+import { handleKubeletRequest, type KubeletApiSources } from "./kubelet_api.ts";
 import { instancesOf, runningSandbox } from "./pod/actions.ts";
-import type { ObservedPods } from "./pod/runtime_cache.ts";
+import type { RuntimeCache } from "./pod/runtime_cache.ts";
 import { containerSpec } from "./pod/worker_context.ts";
 
-export interface LinkOptions extends KubeletKnowledge {
+export interface LinkOptions extends KubeletApiSources {
   readonly runtime: ContainerRuntime;
-  readonly observed: ObservedPods;
+  readonly observed: RuntimeCache;
   readonly dialer: Dialer;
   readonly clock: Clock;
   /** What a pod of the API is called here: another uid, if it is the mirror of one that this node runs by itself. */
@@ -179,7 +179,7 @@ export class PodLink {
   }
 
   async serve(method: string, pathAndQuery: string): Promise<Response> {
-    return answerKubeletRequest(method, pathAndQuery, this.#options);
+    return handleKubeletRequest(method, pathAndQuery, this.#options);
   }
 
   async portForward(asked: PodIdentity, port: number): Promise<Connection> {

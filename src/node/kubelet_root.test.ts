@@ -1,32 +1,32 @@
 import { expect, test } from "bun:test";
 import { SimPodFiles } from "../sim/devices/host.ts";
-import { KubeletFolder } from "./kubelet_root.ts";
+import { KubeletRoot } from "./kubelet_root.ts";
 
 test("what charts mount of /var/lib/kubelet lies in the node's own folder, and drivers hear their names for it", () => {
-  const folder = new KubeletFolder("/data");
-  expect(folder.onMachine("/var/lib/kubelet")).toBe("/data/kubelet");
-  expect(folder.onMachine("/var/lib/kubelet/plugins/x.example/")).toBe("/data/kubelet/plugins/x.example/");
-  expect(folder.onMachine("//var/lib//kubelet/pods")).toBe("/data/kubelet/pods");
+  const directory = new KubeletRoot("/data");
+  expect(directory.onHost("/var/lib/kubelet")).toBe("/data/kubelet");
+  expect(directory.onHost("/var/lib/kubelet/plugins/x.example/")).toBe("/data/kubelet/plugins/x.example/");
+  expect(directory.onHost("//var/lib//kubelet/pods")).toBe("/data/kubelet/pods");
   for (const other of ["/var/lib/kubelets", "/var/lib", "/srv/var/lib/kubelet"])
-    expect(folder.onMachine(other)).toBe(other);
-  expect(folder.inContainers("/data/kubelet/pods/1")).toBe("/var/lib/kubelet/pods/1");
-  expect(() => folder.inContainers("/data/store")).toThrow("does not lie in");
+    expect(directory.onHost(other)).toBe(other);
+  expect(directory.inContainers("/data/kubelet/pods/1")).toBe("/var/lib/kubelet/pods/1");
+  expect(() => directory.inContainers("/data/store")).toThrow("does not lie in");
 });
 
 test("pods' files of an earlier version are taken along", async () => {
   const files = new SimPodFiles();
   await files.writeFile("/data/kubelet/pods/1/etc-hosts", new Uint8Array([1]), 0o644);
-  const folder = new KubeletFolder("/data");
-  await folder.make(files);
-  expect(await files.list(folder.pods)).toEqual(["1"]);
-  expect(files.directories.get(folder.pods)).toBe(0o700);
-  await folder.make(files);
-  expect(await files.list(folder.pods)).toEqual(["1"]);
+  const directory = new KubeletRoot("/data");
+  await directory.make(files);
+  expect(await files.list(directory.pods)).toEqual(["1"]);
+  expect(files.directories.get(directory.pods)).toBe(0o700);
+  await directory.make(files);
+  expect(await files.list(directory.pods)).toEqual(["1"]);
 });
 
 test("Secrets have their place in memory also where mounts cannot be handed on", async () => {
   const files = new SimPodFiles();
   files.shareMounts = () => Promise.reject(new Error("something is mounted in it"));
-  await expect(new KubeletFolder("/data").make(files)).rejects.toThrow("something is mounted in it");
+  await expect(new KubeletRoot("/data").make(files)).rejects.toThrow("something is mounted in it");
   expect([...files.inMemory]).toEqual(["/data/kubelet/memory"]);
 });

@@ -6,7 +6,7 @@ import type { PodFiles } from "./host.ts";
 
 const knownPath = "/var/lib/kubelet";
 
-export class KubeletFolder {
+export class KubeletRoot {
   /** On this machine. */
   readonly path: string;
   readonly pods: string;
@@ -31,10 +31,10 @@ export class KubeletFolder {
   async make(files: PodFiles): Promise<void> {
     await files.makeDirectory(this.path, 0o755);
     // Where earlier versions had it.
-    await files.moveFolder(`${this.#dataDir}/pods`, this.pods);
+    await files.moveDirectory(`${this.#dataDir}/pods`, this.pods);
     // Secrets lie below with the modes that pods want; whoever else is on the machine must not reach them.
     await files.makeDirectory(this.pods, 0o700);
-    for (const folder of [this.plugins, this.registry]) await files.makeDirectory(folder, 0o750);
+    for (const directory of [this.plugins, this.registry]) await files.makeDirectory(directory, 0o750);
     const shared = files.shareMounts(this.path);
     // Without that drivers cannot mount, but Secrets are still kept from the disk.
     await shared.catch(() => undefined);
@@ -59,7 +59,7 @@ export class KubeletFolder {
   }
 
   /** Where a path that a chart or a driver names lies on this machine. */
-  onMachine(path: string): string {
+  onHost(path: string): string {
     const clean = path.replace(/\/+/g, "/");
     return clean === knownPath || clean.startsWith(`${knownPath}/`) ? this.path + clean.slice(knownPath.length) : path;
   }

@@ -2,10 +2,10 @@ import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { BackOff } from "./container/back_off.ts";
 import { RuntimeError } from "./container/runtime.ts";
-import { engineError, pullError } from "./docker/errors.ts";
+import { dockerError, pullError } from "./docker/errors.ts";
 import { pauseProgram } from "./docker/pause_image.ts";
 import { demultiplex, jsonLines } from "./docker/streams.ts";
-import { loginsFor } from "./images/pull_secrets.ts";
+import { credentialsFor } from "./images/pull_secrets.ts";
 import { imageNameProblem } from "./images/reference.ts";
 
 async function* inPieces(bytes: Uint8Array, size: number): AsyncGenerator<Uint8Array> {
@@ -55,15 +55,15 @@ describe("an Engine's failure", () => {
   const codeOf = (error: unknown) => (error instanceof RuntimeError ? error.code : "");
 
   test("is told apart by what the kubelet can do about it", () => {
-    expect(codeOf(engineError("x", failure(undefined, "connect ENOENT /var/run/docker.sock")))).toBe("Unavailable");
-    expect(codeOf(engineError("x", failure(404, "(HTTP code 404) no such container - No such container: a ")))).toBe(
+    expect(codeOf(dockerError("x", failure(undefined, "connect ENOENT /var/run/docker.sock")))).toBe("Unavailable");
+    expect(codeOf(dockerError("x", failure(404, "(HTTP code 404) no such container - No such container: a ")))).toBe(
       "NotFound",
     );
-    expect(codeOf(engineError("x", failure(404, "(HTTP code 404) unexpected - No such image: a:latest ")))).toBe(
+    expect(codeOf(dockerError("x", failure(404, "(HTTP code 404) unexpected - No such image: a:latest ")))).toBe(
       "ImageNotFound",
     );
-    expect(codeOf(engineError("x", failure(400, "OCI runtime create failed"), "start"))).toBe("StartFailed");
-    expect(engineError("start it", failure(500, "(HTTP code 500) server error - no space left ")).message).toBe(
+    expect(codeOf(dockerError("x", failure(400, "OCI runtime create failed"), "start"))).toBe("StartFailed");
+    expect(dockerError("start it", failure(500, "(HTTP code 500) server error - no space left ")).message).toBe(
       "Cannot start it: no space left",
     );
   });
@@ -116,11 +116,13 @@ describe("the login for a registry", () => {
 
   test("is the one whose host is the image's", () => {
     const secrets = [secret("no JSON"), hub, own];
-    expect(loginsFor("nginx", secrets)).toMatchObject([{ username: "me", password: "a:b" }]);
-    expect(loginsFor("docker.io/library/nginx:1", secrets)).toMatchObject([{ username: "me" }]);
-    expect(loginsFor("registry.example.com:5000/a/b:1", secrets)).toMatchObject([{ username: "you", password: "c" }]);
-    expect(loginsFor("registry.example.com/a", secrets)).toEqual([]);
-    expect(loginsFor("nginx", [])).toEqual([]);
+    expect(credentialsFor("nginx", secrets)).toMatchObject([{ username: "me", password: "a:b" }]);
+    expect(credentialsFor("docker.io/library/nginx:1", secrets)).toMatchObject([{ username: "me" }]);
+    expect(credentialsFor("registry.example.com:5000/a/b:1", secrets)).toMatchObject([
+      { username: "you", password: "c" },
+    ]);
+    expect(credentialsFor("registry.example.com/a", secrets)).toEqual([]);
+    expect(credentialsFor("nginx", [])).toEqual([]);
   });
 
   test("may be for a path or for many hosts; of several that fit the closest is tried first", () => {
@@ -137,7 +139,7 @@ describe("the login for a registry", () => {
       }),
       secret({ auths: { "eu.example.com/team": login("other") } }),
     ];
-    const users = (image: string) => loginsFor(image, secrets).map(({ username }) => username);
+    const users = (image: string) => credentialsFor(image, secrets).map(({ username }) => username);
     expect(users("eu.example.com/team/web:1")).toEqual(["image", "team", "other", "host", "any"]);
     expect(users("eu.example.com/elsewhere/web@sha256:12")).toEqual(["host", "any"]);
     expect(users("us.example.com/team/web")).toEqual(["any"]);

@@ -21,7 +21,7 @@ import { SelectorError } from "../kinds/meta/label_selector.ts";
 import { readStatus } from "../kinds/meta/read_status.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
 import { JsonPathError, jsonPath } from "../lib/jsonpath.ts";
-import { EngineEvent, Inspected, observedContainer } from "../node/docker/responses.ts";
+import { DockerEvent, Inspected, observedContainer } from "../node/docker/responses.ts";
 import { demultiplex, jsonLines } from "../node/docker/streams.ts";
 import { decodeProposal, encodeProposal } from "../store/replication/command.ts";
 import { decodeFrame, encodeFrame } from "../store/replication/peer_message.ts";
@@ -140,7 +140,7 @@ const texts: Readonly<Record<string, Reader<string>>> = {
   "Docker's events": {
     right: ['{"Type":"container","Action":"die","Actor":{"ID":"a","Attributes":{}},"timeNano":1}\n{}\n'],
     read: async (text) => {
-      for (const each of await all(jsonLines(inPieces(new TextEncoder().encode(text))))) EngineEvent.safeParse(each);
+      for (const each of await all(jsonLines(inPieces(new TextEncoder().encode(text))))) DockerEvent.safeParse(each);
     },
     errors: [SyntaxError],
   },

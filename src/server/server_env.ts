@@ -1,10 +1,10 @@
 import type { ContainerRuntime } from "../node/container/runtime.ts";
 import type { PluginLink } from "../node/csi/plugin_link.ts";
-import type { HostFacts, MachinePower, PodFiles } from "../node/host.ts";
+import type { HostInfo, PodFiles, ShutdownInhibitor } from "../node/host.ts";
 import type { DockerVolumes } from "../node/image_volumes/docker_volumes.ts";
 import type { AddressLink } from "../node/load_balancer/address_link.ts";
-import type { StorageFolders } from "../node/local_path/storage_directories.ts";
-import type { DiskFigures } from "../node/metrics/disk_stats.ts";
+import type { StorageDirectories } from "../node/local_path/storage_directories.ts";
+import type { DiskStats } from "../node/metrics/disk_stats.ts";
 import type { KernelFiles } from "../node/metrics/kernel_files.ts";
 import type { PodNetwork } from "../node/network/pod_network_link.ts";
 import type { PolicyLink } from "../policy/policy_view.ts";
@@ -26,13 +26,13 @@ export interface ServerEnv extends ApiPortEnv, KubeletsEnv, EmbeddedDatastoreEnv
   /** Load balancers' addresses that this machine answers for. */
   readonly addressLink: AddressLink;
   readonly policyLink: PolicyLink;
-  readonly machinePower: MachinePower;
+  readonly machinePower: ShutdownInhibitor;
   readonly podFiles: PodFiles;
   readonly plugins: PluginLink;
-  readonly storageFolders: StorageFolders;
-  readonly hostFacts: () => Promise<HostFacts>;
+  readonly storageFolders: StorageDirectories;
+  readonly hostFacts: () => Promise<HostInfo>;
   readonly kernelFiles: KernelFiles;
-  readonly diskFigures: DiskFigures;
+  readonly diskFigures: DiskStats;
   /** What DNS says of a host outside; none when it does not know it. */
   readonly addressesOf: (host: string) => Promise<readonly string[]>;
   /** Where programs of the machine listen now. */

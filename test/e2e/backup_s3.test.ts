@@ -3,10 +3,10 @@ import { expect, test } from "bun:test";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { opened } from "../../src/backup/encryption.ts";
+import { decryptBackup } from "../../src/backup/encryption.ts";
 import { ownerOf } from "../../src/backup/names.ts";
 import { prune } from "../../src/backup/prune.ts";
-import { type S3Access, s3Place } from "../../src/backup/s3.ts";
+import { type S3Access, s3Destination } from "../../src/backup/s3.ts";
 import { listBackups, saveBackup } from "../../src/backup/save.ts";
 import { realHttpClient } from "../../src/env/real/http/client.ts";
 import { freePort } from "../../src/env/real/real.test_support.ts";
@@ -88,7 +88,7 @@ test.skipIf(weed === null)(
   async () => {
     await withStore(async (access) => {
       await makeBucket(access, "harbour");
-      const place = s3Place(realHttpClient, "s3://harbour/a b's+(c)&d", access);
+      const place = s3Destination(realHttpClient, "s3://harbour/a b's+(c)&d", access);
       const seal = { passphrase: "correct horse", workFactor: 4 };
       const atMs = Date.parse("2026-11-23T12:00:00Z");
       // Random, or it would be compressed to nothing: the second takes three parts.
@@ -101,17 +101,23 @@ test.skipIf(weed === null)(
         const archive = async function* () {
           yield content;
         };
-        const { name } = await saveBackup({ archive: archive(), seal, place, owner, nowMs: atMs + minute * 60_000 });
+        const { name } = await saveBackup({
+          archive: archive(),
+          encryption: seal,
+          destination: place,
+          owner,
+          nowMs: atMs + minute * 60_000,
+        });
         latest = name;
-        const back = await Array.fromAsync(await opened(name, place.read(name), seal));
+        const back = await Array.fromAsync(await decryptBackup(name, place.read(name), seal));
         expect(Buffer.concat(back).equals(content)).toBe(true);
       }
       const retention = { schedule: { keep: 1 }, owner, incarnation: "1", latest };
       expect(await prune(place, retention, new AbortController().signal)).toEqual({ unadopted: 0 });
       expect((await listBackups(place)).map(({ name }) => name)).toEqual([latest]);
-      const stranger = s3Place(realHttpClient, "s3://harbour", { ...access, secretAccessKey: "wrong" });
+      const stranger = s3Destination(realHttpClient, "s3://harbour", { ...access, secretAccessKey: "wrong" });
       await expect(stranger.list()).rejects.toThrow(/refuses GET s3:\/\/harbour: 403, /);
-      await expect(s3Place(realHttpClient, "s3://nobody", access).list()).rejects.toThrow(/404, /);
+      await expect(s3Destination(realHttpClient, "s3://nobody", access).list()).rejects.toThrow(/404, /);
     });
   },
   120_000,

@@ -68,7 +68,7 @@ async function byWherry(given: Files): Promise<Outcome> {
   const folders = { read: async () => undefined, node: async () => undefined };
   try {
     const project = await readProject([source], { environment: shell, profiles: [], files });
-    const { objects, project: name } = await composedObjects(project, { files, folders });
+    const { objects, project: name } = await composedObjects(project, { files, directories: folders });
     const [{ env }] = Pod.parse(objects.find(({ kind }) => kind === "Deployment")?.spec).template.spec.containers;
     return { name, environment: Object.fromEntries(env.map((each) => [each.name, unescaped(each.value)])) };
   } catch (error) {

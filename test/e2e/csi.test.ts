@@ -5,7 +5,7 @@ import { mkdir, readdir, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { realClock } from "../../src/env/real/clock.ts";
 import { TestDriver } from "../../src/node/csi/csi_driver.test_support.ts";
-import { KubeletFolder } from "../../src/node/kubelet_root.ts";
+import { KubeletRoot } from "../../src/node/kubelet_root.ts";
 import type { GrpcMethods, GrpcServer } from "../../src/protocols/grpc/grpc.ts";
 import { serveGrpc } from "../../src/protocols/grpc/server.ts";
 import { silentLog } from "../../src/store/log.test_support.ts";
@@ -15,7 +15,7 @@ import { NodeUnderTest } from "./support/node_under_test.ts";
 setDefaultTimeout(120_000);
 
 let node: NodeUnderTest;
-let folder: KubeletFolder;
+let folder: KubeletRoot;
 let storage: string;
 const servers: GrpcServer[] = [];
 
@@ -28,21 +28,21 @@ const driver = new TestDriver({
   clock: realClock,
   mounts: {
     async mount(source, target) {
-      const [from, to] = [join(storage, source), folder.onMachine(target)];
+      const [from, to] = [join(storage, source), folder.onHost(target)];
       for (const path of [from, to]) await mkdir(path, { recursive: true });
       await must("mount", ["--bind", from, to]);
     },
     async unmount(target) {
-      await capture("umount", [folder.onMachine(target)]);
+      await capture("umount", [folder.onHost(target)]);
     },
   },
 });
 
 beforeAll(async () => {
   node = await NodeUnderTest.start();
-  folder = new KubeletFolder(node.dataDir);
+  folder = new KubeletRoot(node.dataDir);
   storage = join(node.directory, "storage");
-  await serve(folder.onMachine(driver.socket), driver.driver);
+  await serve(folder.onHost(driver.socket), driver.driver);
   await serve(join(folder.registry, "boats.example.com-reg.sock"), driver.registrar);
 }, 400_000);
 
@@ -143,7 +143,7 @@ test("what a privileged pod mounts below /var/lib/kubelet is there for the machi
   const mount = `mkdir -p ${place} && mount -t tmpfs none ${place} && echo rum > ${place}/cargo`;
   await apply(using("driver", "Bidirectional", true, mount));
   await ready("driver");
-  const cargo = join(folder.onMachine(place), "cargo");
+  const cargo = join(folder.onHost(place), "cargo");
   await eventually("the file on the machine", () => existsSync(cargo));
   expect(await node.mustKubectl(["exec", "guest", "--", "cat", `${place}/cargo`])).toBe("rum\n");
   await node.mustKubectl(["exec", "driver", "--", "umount", place]);

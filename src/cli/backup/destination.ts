@@ -1,9 +1,9 @@
 /** Where a command finds backups. */
 import { type Backup, readArchive } from "../../backup/archive.ts";
-import type { Place } from "../../backup/destination.ts";
-import { opened } from "../../backup/encryption.ts";
+import type { Destination } from "../../backup/destination.ts";
+import { decryptBackup } from "../../backup/encryption.ts";
 import type { S3Access } from "../../backup/s3.ts";
-import { placeAt } from "../../backup/schedule.ts";
+import { destinationAt } from "../../backup/schedule.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath, baseName, directoryOf } from "../path.ts";
@@ -40,8 +40,12 @@ export function locationOf({ env }: Cli, text: string): string {
   return isBucket(text) ? text : absolutePath(env.workingDirectory, text);
 }
 
-export async function placeOf(cli: Cli, text: string, access?: S3Access): Promise<Place> {
-  return placeAt(locationOf(cli, text), isBucket(text) ? (access ?? (await s3AccessOf(cli))) : undefined, cli.env);
+export async function placeOf(cli: Cli, text: string, access?: S3Access): Promise<Destination> {
+  return destinationAt(
+    locationOf(cli, text),
+    isBucket(text) ? (access ?? (await s3AccessOf(cli))) : undefined,
+    cli.env,
+  );
 }
 
 /** Opens and checks all of it. */
@@ -58,5 +62,5 @@ export async function readBackup(
   const whole = async function* () {
     for (let piece = first; piece.done !== true; piece = await content.next()) yield piece.value;
   };
-  return readArchive(path, await opened(path, whole(), await openingOf(cli, flags)), options);
+  return readArchive(path, await decryptBackup(path, whole(), await openingOf(cli, flags)), options);
 }

@@ -1,6 +1,6 @@
 /** By what backups are sealed and opened: flags, environment, or a question on the terminal. */
 import { BackupError } from "../../backup/backup_error.ts";
-import type { Opening, Seal } from "../../backup/encryption.ts";
+import type { Decryption, Encryption } from "../../backup/encryption.ts";
 import { DiskError } from "../../env/disk.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
@@ -20,7 +20,7 @@ export interface OpeningFlags {
   readonly identity?: string | undefined;
 }
 
-export async function sealOf(cli: Cli, { passphraseFile, recipient }: SealFlags): Promise<Seal> {
+export async function sealOf(cli: Cli, { passphraseFile, recipient }: SealFlags): Promise<Encryption> {
   if (recipient !== undefined && passphraseFile !== undefined)
     throw new UsageError("--recipient and --passphrase-file do not go together: a backup is sealed in one way");
   if (recipient !== undefined) return { recipients: recipient };
@@ -30,7 +30,7 @@ export async function sealOf(cli: Cli, { passphraseFile, recipient }: SealFlags)
   return { passphrase };
 }
 
-export async function openingOf(cli: Cli, { passphraseFile, identity }: OpeningFlags): Promise<Opening> {
+export async function openingOf(cli: Cli, { passphraseFile, identity }: OpeningFlags): Promise<Decryption> {
   if (identity === undefined) return { passphrase: await passphraseOf(cli, passphraseFile, { asksTwice: false }) };
   if (passphraseFile !== undefined)
     throw new UsageError("--identity and --passphrase-file do not go together: a backup was sealed in one way");

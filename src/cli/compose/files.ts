@@ -1,5 +1,5 @@
 import { ComposeError } from "../../compose/compose_error.ts";
-import { type LocalFile, type LocalFolders, projectLabel } from "../../compose/context.ts";
+import { type LocalDirectories, type LocalFile, projectLabel } from "../../compose/context.ts";
 import { objectName } from "../../compose/names.ts";
 import { type Composed, composedObjects } from "../../compose/objects.ts";
 import { type ProjectFiles, readProject, type Source } from "../../compose/project.ts";
@@ -49,7 +49,7 @@ export async function composeObjects(
       const note = `the project was applied as ${formerName} and keeps that name, although .env names it ${name}`;
       project = { ...project, notes: [note, ...project.notes] };
     }
-    const composed = await composedObjects(project, { files, folders: localFolders(cli) });
+    const composed = await composedObjects(project, { files, directories: localFolders(cli) });
     onRead?.(composed);
     return composed.objects;
   } catch (error) {
@@ -88,7 +88,7 @@ function projectFiles({ env }: Cli): ProjectFiles {
 const mostBytes = 150_000;
 const mostFiles = 500;
 
-function localFolders(cli: Cli): LocalFolders {
+function localFolders(cli: Cli): LocalDirectories {
   const { files } = cli.env;
   let here: Promise<string | undefined> | undefined;
   return {

@@ -12,7 +12,7 @@ export const realComparer: Comparer = {
         ["LIVE-", live],
         ["MERGED-", merged],
       ] as const)
-        folders.push(await writeFolder(name, texts));
+        folders.push(await writeDirectory(name, texts));
       return await new Promise((resolve, reject) => {
         const program = spawn("/bin/sh", ["-c", `${command} "$1" "$2"`, "sh", ...folders], { stdio: "inherit" });
         program.on("error", reject);
@@ -25,7 +25,7 @@ export const realComparer: Comparer = {
 };
 
 /** Writes the files with owner-only permissions, because they may contain a Secret. */
-async function writeFolder(name: string, texts: FileTexts): Promise<string> {
+async function writeDirectory(name: string, texts: FileTexts): Promise<string> {
   const folder = await mkdtemp(join(tmpdir(), name));
   for (const [file, text] of texts) await writeFile(join(folder, file), text, { mode: 0o600 });
   return folder;

@@ -7,7 +7,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { hostsFile, resolvConf } from "../pod/dns_files.ts";
 import { volumeFiles } from "../volumes/pod_volumes.ts";
 import { sandboxConfig } from "./config.ts";
-import { type EnvironmentSources, environmentOf, expand, expandWhole } from "./environment.ts";
+import { type EnvironmentSources, environmentOf, expand, expandStrict } from "./environment.ts";
 
 const metadata = {
   name: "web",
@@ -56,8 +56,8 @@ const environment = (container: Partial<Container>, from = sources()) =>
 describe("a container's environment", () => {
   test("expands references to what was defined before, and nothing else", () => {
     const variables = new Map([["A", "1"]]);
-    expect(expandWhole("$(A)/$$(B)", variables)).toBe("1/$(B)");
-    expect(() => expandWhole("$(A)/$(C)/$(B)", variables)).toThrow("missing value for B, C");
+    expect(expandStrict("$(A)/$$(B)", variables)).toBe("1/$(B)");
+    expect(() => expandStrict("$(A)/$(C)/$(B)", variables)).toThrow("missing value for B, C");
     expect(expand("$(A) $$(A) $(B) $A $$ $", variables)).toBe("1 $(A) $(B) $A $ $");
     expect(
       environment({

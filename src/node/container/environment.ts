@@ -56,7 +56,7 @@ export function expand(text: string, variables: ReadonlyMap<string, string>): st
 }
 
 /** The same where every name must stand for something. Throws ConfigError. */
-export function expandWhole(text: string, variables: ReadonlyMap<string, string>): string {
+export function expandStrict(text: string, variables: ReadonlyMap<string, string>): string {
   const names = [...text.matchAll(/\$\$|\$\(([^)]*)\)/g)].flatMap(([, name]) => name ?? []);
   const missing = [...new Set(names)].filter((name) => !variables.get(name)).sort();
   if (missing.length > 0) throw new ConfigError(`missing value for ${missing.join(", ")}`);

@@ -1,14 +1,14 @@
 import { sleep } from "../../env/clock.ts";
-import type { WorkedPod } from "../pod/worker_context.ts";
-import { tryHandler } from "../probes/handlers.ts";
+import type { PodContext } from "../pod/worker_context.ts";
+import { runHandler } from "../probes/handlers.ts";
 import type { AnyContainer } from "./environment.ts";
 
 /** Hooks have no time-out of their own; one that hangs must not hold its pod for ever. */
-export const hookLimitMs = 600_000;
+export const hookTimeoutMs = 600_000;
 
 /** Runs a postStart or preStop hook of a container; `message` says why it is not `ok`. */
 export async function runHook(
-  { context }: WorkedPod,
+  { context }: PodContext,
   hook: NonNullable<NonNullable<AnyContainer["lifecycle"]>["postStart"]>,
   container: AnyContainer,
   containerId: string,
@@ -19,5 +19,5 @@ export async function runHook(
     await sleep(context.clock, Math.min(Number(hook.sleep.seconds) * 1000, limitMs));
     return { ok: true, message: "" };
   }
-  return tryHandler(context.probeEffects, hook, { container, containerId, podIp }, limitMs);
+  return runHandler(context.probeEffects, hook, { container, containerId, podIp }, limitMs);
 }

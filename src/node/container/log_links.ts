@@ -16,14 +16,14 @@ export function logLinks(containers: readonly ObservedContainer[], engineDir: st
   const links = new Map<string, string>();
   for (const { id, name, attempt, pod, state } of containers) {
     if (state === "created") continue;
-    const log = `${podsDir}/${folderOf(pod)}/${name}/${attempt}.log`;
+    const log = `${podsDir}/${directoryOf(pod)}/${name}/${attempt}.log`;
     links.set(log, `${engineDir}/containers/${id}/${id}-json.log`);
     links.set(`${containersDir}/${pod.name}_${pod.namespace}_${name}-${id}.log`, log);
   }
   return links;
 }
 
-const folderOf = ({ namespace, name, uid }: ObservedContainer["pod"]) => `${namespace}_${name}_${uid}`;
+const directoryOf = ({ namespace, name, uid }: ObservedContainer["pod"]) => `${namespace}_${name}_${uid}`;
 
 export class LogLinks {
   readonly #files: LinkFiles;
@@ -67,15 +67,15 @@ export class LogLinks {
 
 /** Takes away what leads nowhere: links of containers that went while nobody looked. Those of others that lead somewhere stay. */
 export async function removeBrokenLogLinks(files: LinkFiles): Promise<void> {
-  const leadsNowhere = async (path: string) => (await files.kindOf(path)) === undefined;
+  const isBroken = async (path: string) => (await files.kindOf(path)) === undefined;
   for (const name of await files.list(containersDir))
-    if (await leadsNowhere(`${containersDir}/${name}`)) await files.removeTree(`${containersDir}/${name}`);
+    if (await isBroken(`${containersDir}/${name}`)) await files.removeTree(`${containersDir}/${name}`);
   for (const pod of await files.list(podsDir)) {
     let left = 0;
     for (const container of await files.list(`${podsDir}/${pod}`))
       for (const name of await files.list(`${podsDir}/${pod}/${container}`)) {
         const path = `${podsDir}/${pod}/${container}/${name}`;
-        if (await leadsNowhere(path)) await files.removeTree(path);
+        if (await isBroken(path)) await files.removeTree(path);
         else left++;
       }
     if (left === 0) await files.removeTree(`${podsDir}/${pod}`);

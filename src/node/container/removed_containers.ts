@@ -20,7 +20,7 @@ const lostExitCode = 137;
 const prefix = "docker://";
 
 /** What is observed, and beside it an ended instance of each container that ran, as the status says, and is not there. */
-export function withVanished(pod: Observed<Pod>, observed: PodObservation): PodObservation {
+export function withRemovedContainers(pod: Observed<Pod>, observed: PodObservation): PodObservation {
   const { initContainerStatuses = [], containerStatuses = [], ephemeralContainerStatuses = [] } = pod.status;
   const statuses = [...initContainerStatuses, ...containerStatuses, ...ephemeralContainerStatuses];
   const present = new Set(observed.containers.map(({ name }) => name));

@@ -2,8 +2,8 @@
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { ContainerResize } from "../pod/actions.ts";
-import { madeWith, type Resources } from "../pod/resize.ts";
-import type { WorkedPod } from "../pod/worker_context.ts";
+import { createdWith, type Resources } from "../pod/resize.ts";
+import type { PodContext } from "../pod/worker_context.ts";
 import { resourcesOf } from "./config.ts";
 import { type ObservedContainer, RuntimeError } from "./runtime.ts";
 
@@ -11,20 +11,20 @@ import { type ObservedContainer, RuntimeError } from "./runtime.ts";
 const pauseMs = 10_000;
 
 export class ContainerResizes {
-  readonly #worked: WorkedPod;
+  readonly #podContext: PodContext;
   /** By container, where it is not what the container was made with. An earlier life's are in the pod's status. */
   readonly #given = new Map<string, Resources>();
   #refusal: string | undefined;
 
-  constructor(worked: WorkedPod) {
-    this.#worked = worked;
-    const { containerStatuses = [], initContainerStatuses = [] } = worked.pod?.status ?? {};
+  constructor(podContext: PodContext) {
+    this.#podContext = podContext;
+    const { containerStatuses = [], initContainerStatuses = [] } = podContext.pod?.status ?? {};
     for (const { containerID, resources } of [...containerStatuses, ...initContainerStatuses])
       if (containerID && resources) this.#given.set(containerID.replace("docker://", ""), resources);
   }
 
   given(container: ObservedContainer): Resources {
-    return this.#given.get(container.id) ?? madeWith(container);
+    return this.#given.get(container.id) ?? createdWith(container);
   }
 
   /** What the engine said when it last refused one. */
@@ -38,11 +38,11 @@ export class ContainerResizes {
 
   /** Milliseconds after which to try again what the engine refused. */
   async carryOut(pod: Observed<Pod>, resizes: readonly ContainerResize[]): Promise<number | undefined> {
-    const { runtime, facts } = this.#worked.context;
+    const { runtime, hostInfo } = this.#podContext.context;
     let refusal: string | undefined;
     for (const { id, container } of resizes)
       try {
-        await runtime.updateContainer(id, resourcesOf(container, pod, facts.memoryBytes));
+        await runtime.updateContainer(id, resourcesOf(container, pod, hostInfo.memoryBytes));
         this.#given.set(id, container.resources ?? {});
       } catch (error) {
         if (!(error instanceof RuntimeError) || error.code === "Unavailable") throw error;

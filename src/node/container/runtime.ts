@@ -44,7 +44,7 @@ export interface ContainerRuntime {
   imageStatus(image: string): Promise<ObservedImage | undefined>;
   /** Of an image that is present, by its ID. */
   imageAccounts(imageId: string): Promise<ImageAccounts>;
-  pullImage(image: string, signal?: AbortSignal, login?: RegistryLogin): Promise<void>;
+  pullImage(image: string, signal?: AbortSignal, login?: RegistryCredentials): Promise<void>;
   /** An archive of the image under that one of its tags, which `loadImage` of any engine of this kind reads. */
   saveImage(tag: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>>;
   /** What comes so has no registry digest. */
@@ -229,7 +229,7 @@ export interface ObservedImage {
 }
 
 /** Who pulls, where a registry asks. */
-export interface RegistryLogin {
+export interface RegistryCredentials {
   readonly username: string;
   readonly password: string;
   /** In place of a password, where the registry gave one. */

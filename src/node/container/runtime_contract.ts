@@ -16,7 +16,7 @@ export interface Programs {
   /** Runs until it is told to end, and then ends. */
   readonly forever: readonly string[];
   /** Runs on, whatever signal it gets short of SIGKILL. */
-  readonly deaf: readonly string[];
+  readonly ignoresSigterm: readonly string[];
   /** Writes `out` and `err` and ends with `code`. */
   tell(out: string, err: string, code: number): readonly string[];
   /** Copies standard input to standard output until its end. */
@@ -211,7 +211,7 @@ export function containerRuntimeContract(name: string, make: () => Promise<Runti
       expect(polite.exitCode).not.toBe(137);
       const deaf = await under.runtime.createContainer(
         polite.sandboxId,
-        containerConfig({ name: "deaf", command: under.programs.deaf }),
+        containerConfig({ name: "deaf", command: under.programs.ignoresSigterm }),
       );
       await under.runtime.startContainer(deaf);
       await under.runtime.stopContainer(deaf, 1);
@@ -238,7 +238,7 @@ export function containerRuntimeContract(name: string, make: () => Promise<Runti
     });
 
     test("stopping the sandbox kills what is in it; removing is idempotent", async () => {
-      const { sandboxId, id } = await startPod({ command: under.programs.deaf });
+      const { sandboxId, id } = await startPod({ command: under.programs.ignoresSigterm });
       await under.runtime.stopPodSandbox(sandboxId);
       await under.runtime.stopPodSandbox(sandboxId);
       const { sandboxes, containers } = await under.runtime.list();
@@ -302,7 +302,7 @@ export function containerRuntimeContract(name: string, make: () => Promise<Runti
       expect(await copied.exitCode).toBe(0);
 
       const late = await under.runtime.exec(id, {
-        command: under.programs.deaf,
+        command: under.programs.ignoresSigterm,
         stdin: false,
         tty: false,
         timeoutMs: 200,

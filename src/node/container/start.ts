@@ -4,17 +4,17 @@ import { describeError } from "../../env/log.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { type ContainerStart, instancesOf } from "../pod/actions.ts";
-import type { PodFolder } from "../pod/directory.ts";
+import type { PodDirectory } from "../pod/directory.ts";
 import { ensurePodAddress, runtimeHandlerOf } from "../pod/runtime_class.ts";
-import { readLogins } from "../pod/sources.ts";
+import { readPullCredentials } from "../pod/sources.ts";
 import type { Waiting } from "../pod/status.ts";
-import type { WorkedPod } from "../pod/worker_context.ts";
+import type { PodContext } from "../pod/worker_context.ts";
 import { volumeDevices, wantsRecursiveReadOnly } from "../volumes/pod_volumes.ts";
 import { VolumeError } from "../volumes/volume_error.ts";
 import type { BackOff } from "./back_off.ts";
 import { containerConfig } from "./config.ts";
 import { ConfigError, environmentOf } from "./environment.ts";
-import { hookLimitMs, runHook } from "./lifecycle_hook.ts";
+import { hookTimeoutMs, runHook } from "./lifecycle_hook.ts";
 import { type ImageAccounts, RuntimeError } from "./runtime.ts";
 
 export interface PreparedContainer {
@@ -26,14 +26,14 @@ const configRetryMs = 5000;
 const sourcesMaxAgeMs = 1000;
 
 export class ContainerStarts {
-  readonly #worked: WorkedPod;
-  readonly #folder: PodFolder;
+  readonly #podContext: PodContext;
+  readonly #directory: PodDirectory;
   readonly #backOff: BackOff;
   readonly #waiting = new Map<string, Waiting>();
 
-  constructor(worked: WorkedPod, folder: PodFolder, backOff: BackOff) {
-    this.#worked = worked;
-    this.#folder = folder;
+  constructor(podContext: PodContext, directory: PodDirectory, backOff: BackOff) {
+    this.#podContext = podContext;
+    this.#directory = directory;
     this.#backOff = backOff;
   }
 
@@ -63,19 +63,19 @@ export class ContainerStarts {
     } catch (error) {
       await sandbox;
       if (error instanceof VolumeError) {
-        this.#worked.event("Warning", error.reason, error.message);
+        this.#podContext.event("Warning", error.reason, error.message);
         return { againMs: configRetryMs };
       }
       if (error instanceof ConfigError) {
-        this.#worked.event("Warning", "Failed", `Error: ${error.message}`, name);
+        this.#podContext.event("Warning", "Failed", `Error: ${error.message}`, name);
         return this.#waitFor(name, { reason: "CreateContainerConfigError", message: error.message }, configRetryMs);
       }
       if (error instanceof RuntimeError && error.code !== "Unavailable" && error.code !== "NotFound") {
-        const message = `Error response from daemon: ${engineWords(error)}`;
-        this.#worked.event("Warning", "Failed", `Error: ${message}`, name);
+        const message = `Error response from daemon: ${dockerMessage(error)}`;
+        this.#podContext.event("Warning", "Failed", `Error: ${message}`, name);
         return this.#waitFor(name, { reason: "CreateContainerError", message }, configRetryMs);
       }
-      if (this.#worked.starting.aborted) return undefined;
+      if (this.#podContext.starting.aborted) return undefined;
       throw error;
     }
   }
@@ -93,32 +93,32 @@ export class ContainerStarts {
     sandbox: Promise<void>,
   ): Promise<PreparedContainer | { readonly againMs: number } | undefined> {
     const { container, attempt } = start;
-    const { context, identity, starting } = this.#worked;
-    const { client, puller, runtime, clock, facts, profileRoot, settings } = context;
+    const { context, identity, starting } = this.#podContext;
+    const { client, puller, runtime, clock, hostInfo, profileRoot, settings } = context;
     const { name } = container;
     const event = (type: "Normal" | "Warning", reason: string, message: string) =>
-      this.#worked.event(type, reason, message, name);
+      this.#podContext.event(type, reason, message, name);
     const beganMs = clock.monotonicMs();
     // A server of storage that does not answer holds up the start, not the end.
-    const volumes = Promise.race([this.#folder.prepare(pod, podIp), this.#worked.givenUp]);
+    const volumes = Promise.race([this.#directory.prepare(pod, podIp), this.#podContext.givenUp]);
     const [outcome, { places, sources: prepared, readAtMs }] = await Promise.all([
-      puller.ensure(identity.uid, container, event, starting, (image) => readLogins(client, pod, image)),
+      puller.ensure(identity.uid, container, event, starting, (image) => readPullCredentials(client, pod, image)),
       volumes,
     ]);
     if (!("image" in outcome)) return this.#waitFor(name, outcome.waiting, outcome.againMs);
     const accounts = await this.#accounts(outcome.image.id, name);
-    const runtimeHandler = await runtimeHandlerOf(this.#worked, pod);
+    const runtimeHandler = await runtimeHandlerOf(this.#podContext, pod);
     if (runtimeHandler !== undefined) {
       await sandbox;
-      await ensurePodAddress(this.#worked, pod);
+      await ensurePodAddress(this.#podContext, pod);
     }
     const handlers = container.volumeMounts?.some(wantsRecursiveReadOnly) ? (await runtime.version()).handlers : [];
     const canRecurse = handlers.find((one) => one.name === (runtimeHandler ?? ""))?.recursiveReadOnly ?? false;
     // Every container starts with the current ConfigMaps and Secrets: after a restart, an init container or a pull.
     const isCurrent = readAtMs >= beganMs && clock.monotonicMs() - readAtMs < sourcesMaxAgeMs;
-    const sources = isCurrent ? prepared : await this.#folder.reload(pod, podIp);
+    const sources = isCurrent ? prepared : await this.#directory.reload(pod, podIp);
     const env = environmentOf(container, sources);
-    const mounts = await this.#folder.mounts(pod, container, attempt, places, env, canRecurse);
+    const mounts = await this.#directory.mounts(pod, container, attempt, places, env, canRecurse);
     const config = containerConfig({
       pod,
       container,
@@ -126,17 +126,17 @@ export class ContainerStarts {
       env,
       mounts,
       devices: volumeDevices(container, places),
-      nodeMemoryBytes: facts.memoryBytes,
+      nodeMemoryBytes: hostInfo.memoryBytes,
       profileRoot,
       seccompDefault: settings.seccompDefault,
       imageUser: outcome.image.user,
       accounts,
       runtimeHandler,
-      hasAppArmor: facts.hasAppArmor,
+      hasAppArmor: hostInfo.hasAppArmor,
       processesOf: this.#target(start),
     });
     if (start.afterEndMs !== undefined) this.#backOff.repeated(name, start.afterEndMs, clock.now());
-    const id = await this.#worked.inTurn(() => runtime.createContainer(sandboxId, config));
+    const id = await this.#podContext.queueStart(() => runtime.createContainer(sandboxId, config));
     this.#waiting.delete(name);
     event("Normal", "Created", "Container created");
     return { start, id };
@@ -145,10 +145,10 @@ export class ContainerStarts {
   /** Undefined if they cannot be read: most containers can start without them. */
   async #accounts(imageId: string, container: string): Promise<ImageAccounts | undefined> {
     try {
-      return await this.#worked.context.runtime.imageAccounts(imageId);
+      return await this.#podContext.context.runtime.imageAccounts(imageId);
     } catch (error) {
       if (!(error instanceof RuntimeError) || error.code === "Unavailable") throw error;
-      this.#worked.event("Warning", "FailedToReadImageUsers", describeError(error), container);
+      this.#podContext.event("Warning", "FailedToReadImageUsers", describeError(error), container);
       return undefined;
     }
   }
@@ -156,25 +156,26 @@ export class ContainerStarts {
   /** The id of the container whose processes an ephemeral one is to see. */
   #target({ ephemeral }: ContainerStart): string | undefined {
     if (!ephemeral?.target) return undefined;
-    const [latest] = instancesOf(this.#worked.observation(), ephemeral.target);
+    const [latest] = instancesOf(this.#podContext.observation(), ephemeral.target);
     if (latest?.state !== "running") throw new ConfigError(`unable to find target container ${ephemeral.target}`);
     return latest.id;
   }
 
   async start(pod: Observed<Pod>, { start, id }: PreparedContainer, podIp: string): Promise<void> {
     const { container } = start;
-    const { runtime } = this.#worked.context;
+    const { runtime } = this.#podContext.context;
     const event = (type: "Normal" | "Warning", reason: string, message: string) =>
-      this.#worked.event(type, reason, message, container.name);
+      this.#podContext.event(type, reason, message, container.name);
     try {
-      await ensurePodAddress(this.#worked, pod);
-      await this.#worked.inTurn(() => runtime.startContainer(id));
+      await ensurePodAddress(this.#podContext, pod);
+      await this.#podContext.queueStart(() => runtime.startContainer(id));
     } catch (error) {
       // The next sync discards this container, and reports the same error before it creates another.
-      if (error instanceof ConfigError) return this.#worked.log.debug("container not started", { why: error.message });
+      if (error instanceof ConfigError)
+        return this.#podContext.log.debug("container not started", { why: error.message });
       // An end like any other: the engine keeps why, and the back-off comes next.
       if (error instanceof RuntimeError && error.code === "StartFailed") {
-        const why = `failed to start container "${container.name}": Error response from daemon: ${engineWords(error)}`;
+        const why = `failed to start container "${container.name}": Error response from daemon: ${dockerMessage(error)}`;
         event("Warning", "Failed", `Error: ${why}`);
         return;
       }
@@ -183,7 +184,7 @@ export class ContainerStarts {
     event("Normal", "Started", "Container started");
     const hook = container.lifecycle?.postStart;
     if (hook === undefined) return;
-    const result = await runHook(this.#worked, hook, container, id, podIp, hookLimitMs);
+    const result = await runHook(this.#podContext, hook, container, id, podIp, hookTimeoutMs);
     if (result.ok) return;
     event("Warning", "FailedPostStartHook", `PostStartHook failed: ${result.message}`);
     event("Normal", "Killing", "FailedPostStartHook");
@@ -192,6 +193,6 @@ export class ContainerStarts {
 }
 
 /** What the engine said, without what was tried. */
-function engineWords(error: RuntimeError): string {
+function dockerMessage(error: RuntimeError): string {
   return error.message.replace(/^Cannot [^:]*: /, "");
 }

@@ -2,7 +2,7 @@
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isSidecar } from "../pod/actions.ts";
-import { containerSpec, type WorkedPod } from "../pod/worker_context.ts";
+import { containerSpec, type PodContext } from "../pod/worker_context.ts";
 import { graceLabel } from "./config.ts";
 import type { AnyContainer } from "./environment.ts";
 import { runHook } from "./lifecycle_hook.ts";
@@ -13,20 +13,20 @@ const afterHookMs = 2000;
 const leastSeconds = 2;
 
 export async function stopContainer(
-  worked: WorkedPod,
+  podContext: PodContext,
   pod: Observed<Pod> | undefined,
   spec: AnyContainer | undefined,
   id: string,
   graceSeconds?: number | bigint,
 ): Promise<void> {
-  const { runtime, clock } = worked.context;
+  const { runtime, clock } = podContext.context;
   const graceMs = 1000 * Number(graceSeconds ?? pod?.spec.terminationGracePeriodSeconds ?? 30);
   const startedMs = clock.monotonicMs();
   const hook = spec?.lifecycle?.preStop;
   if (hook && spec && graceMs > 0) {
-    const podIp = (pod && worked.podIp(pod)) ?? "";
-    const { ok, message } = await runHook(worked, hook, spec, id, podIp, graceMs);
-    if (!ok) worked.event("Warning", "FailedPreStopHook", `PreStopHook failed: ${message}`, spec.name);
+    const podIp = (pod && podContext.podIp(pod)) ?? "";
+    const { ok, message } = await runHook(podContext, hook, spec, id, podIp, graceMs);
+    if (!ok) podContext.event("Warning", "FailedPreStopHook", `PreStopHook failed: ${message}`, spec.name);
   }
   const leftMs = Math.max(graceMs - (clock.monotonicMs() - startedMs), hook ? afterHookMs : 0);
   await runtime.stopContainer(id, Math.ceil(leftMs / 1000));
@@ -34,13 +34,13 @@ export async function stopContainer(
 
 /** Ends what runs: main containers, then sidecars one by one, the last one first. The grace period is that of all together. */
 export async function stopContainers(
-  worked: WorkedPod,
+  podContext: PodContext,
   pod: Observed<Pod> | undefined,
   graceSeconds?: number | bigint,
 ): Promise<void> {
-  const running = worked.observation().containers.filter(({ state }) => state === "running");
+  const running = podContext.observation().containers.filter(({ state }) => state === "running");
   const sidecars = (pod?.spec.initContainers ?? []).filter(isSidecar).map(({ name }) => name);
-  const { clock } = worked.context;
+  const { clock } = podContext.context;
   const startedMs = clock.monotonicMs();
   for (const group of [
     running.filter(({ name }) => !sidecars.includes(name)),
@@ -48,10 +48,10 @@ export async function stopContainers(
   ])
     await Promise.all(
       group.map(({ id, name, labels }) => {
-        worked.event("Normal", "Killing", `Stopping container ${name}`, name);
+        podContext.event("Normal", "Killing", `Stopping container ${name}`, name);
         const whole = Number(graceSeconds ?? labels[graceLabel] ?? 30);
         const left = Math.max(whole - (clock.monotonicMs() - startedMs) / 1000, Math.min(whole, leastSeconds));
-        return stopContainer(worked, pod, pod && containerSpec(pod, name), id, left);
+        return stopContainer(podContext, pod, pod && containerSpec(pod, name), id, left);
       }),
     );
 }

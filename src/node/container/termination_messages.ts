@@ -3,7 +3,7 @@ import { abortAfter } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { containerSpec, type WorkedPod } from "../pod/worker_context.ts";
+import { containerSpec, type PodContext } from "../pod/worker_context.ts";
 
 const longestMessage = 4096;
 const longestOfLogs = 2048;
@@ -15,11 +15,11 @@ export function terminationFile(root: string, container: string, attempt: number
 }
 
 export class TerminationMessages {
-  readonly #worked: WorkedPod;
+  readonly #podContext: PodContext;
   readonly #messages = new Map<string, string>();
 
-  constructor(worked: WorkedPod) {
-    this.#worked = worked;
+  constructor(podContext: PodContext) {
+    this.#podContext = podContext;
   }
 
   of(containerId: string): string | undefined {
@@ -32,8 +32,8 @@ export class TerminationMessages {
 
   /** Reads those of containers that have ended since. */
   async read(pod: Observed<Pod>): Promise<void> {
-    const { root, context } = this.#worked;
-    for (const { id, name, attempt, state, exitCode } of this.#worked.observation().containers) {
+    const { root, context } = this.#podContext;
+    for (const { id, name, attempt, state, exitCode } of this.#podContext.observation().containers) {
       if (state !== "exited" || this.#messages.has(id)) continue;
       const spec = containerSpec(pod, name);
       const bytes = await context.files.readFile(terminationFile(root, name, attempt), longestMessage);
@@ -45,7 +45,7 @@ export class TerminationMessages {
   }
 
   async #lastLogLines(containerId: string): Promise<string> {
-    const { runtime, clock } = this.#worked.context;
+    const { runtime, clock } = this.#podContext.context;
     const options = { follow: false, timestamps: false, tailLines: 80, stdout: true, stderr: true };
     const decoder = new TextDecoder();
     let text = "";
@@ -55,7 +55,7 @@ export class TerminationMessages {
       for await (const { bytes } of await runtime.logs(containerId, options, limit.signal))
         text = (text + decoder.decode(bytes, { stream: true })).slice(-longestOfLogs);
     } catch (error) {
-      this.#worked.log.debug("the logs of an ended container are not readable", { error: describeError(error) });
+      this.#podContext.log.debug("the logs of an ended container are not readable", { error: describeError(error) });
     } finally {
       limit.cancel();
     }

@@ -5,13 +5,13 @@ import type { Clock } from "../../env/clock.ts";
 import type { Log } from "../../env/log.ts";
 import { attachedVolumeName } from "../../kinds/storage/csi_names.ts";
 import type { PodFiles } from "../host.ts";
-import type { KubeletFolder } from "../kubelet_root.ts";
+import type { KubeletRoot } from "../kubelet_root.ts";
 import type { StoragePlugin } from "../volumes/storage_plugin.ts";
 import { Attachments } from "./attachments.ts";
 import { CsiDrivers } from "./csi_drivers.ts";
 import { CsiStorage } from "./csi_storage.ts";
 import type { PluginLink } from "./plugin_link.ts";
-import { VolumeNotes } from "./volume_data.ts";
+import { VolumeDataFiles } from "./volume_data.ts";
 
 export interface CsiOptions {
   readonly client: Client;
@@ -19,7 +19,7 @@ export interface CsiOptions {
   readonly log: Log;
   readonly events: Pick<EventRecorder, "report">;
   readonly nodeName: string;
-  readonly folder: KubeletFolder;
+  readonly directory: KubeletRoot;
   readonly files: PodFiles;
   readonly plugins: PluginLink;
 }
@@ -31,10 +31,10 @@ export interface Csi {
 }
 
 export function createCsi(options: CsiOptions): Csi {
-  const { files, folder } = options;
-  const notes = new VolumeNotes(files);
+  const { files, directory } = options;
+  const notes = new VolumeDataFiles(files);
   const inUse = async () => {
-    const all = await notes.listAll(folder.pods);
+    const all = await notes.listAll(directory.pods);
     return all.flatMap(({ note }) =>
       note.isAttachable ? [attachedVolumeName(note.driverName, note.volumeHandle)] : [],
     );

@@ -3,7 +3,7 @@ import { type Clock, sleep } from "../../env/clock.ts";
 import { GrpcError, type GrpcMethods, grpcCodes, type UnaryMethod } from "../../protocols/grpc/grpc.ts";
 import type { Decoded, Message } from "../../protocols/protobuf/schema.ts";
 import type { NodeInTest } from "../kubelet.test_support.ts";
-import { KubeletFolder } from "../kubelet_root.ts";
+import { KubeletRoot } from "../kubelet_root.ts";
 import { csiNode, nodeCapabilities, pluginRegistration, type StringMap, toEntries } from "./csi_messages.ts";
 
 /** What a driver does to its machine. Paths are those that its container has. */
@@ -144,36 +144,36 @@ export class TestDriver {
 /** On a simulated node, whose folder lies in /data. */
 export class DriverOnNode extends TestDriver {
   readonly #node: NodeInTest;
-  readonly #folder = new KubeletFolder("/data");
+  readonly #directory = new KubeletRoot("/data");
 
   constructor(node: NodeInTest, options: Omit<DriverOptions, "mounts" | "clock"> = {}) {
-    const folder = new KubeletFolder("/data");
+    const directory = new KubeletRoot("/data");
     const mounts: DriverMounts = {
-      mount: async (source, target) => void node.files.mounts.set(folder.onMachine(target), source),
-      unmount: async (target) => void node.files.mounts.delete(folder.onMachine(target)),
+      mount: async (source, target) => void node.files.mounts.set(directory.onHost(target), source),
+      unmount: async (target) => void node.files.mounts.delete(directory.onHost(target)),
     };
     super({ ...options, mounts, clock: node.clock });
     this.#node = node;
   }
 
   get #registration(): string {
-    return `${this.#folder.registry}/${this.name}-reg.sock`;
+    return `${this.#directory.registry}/${this.name}-reg.sock`;
   }
 
   /** Driver and side-car begin, as their pod does. */
   begin(): void {
-    this.#node.plugins.serve(this.#folder.onMachine(this.socket), this.driver);
+    this.#node.plugins.serve(this.#directory.onHost(this.socket), this.driver);
     this.#node.plugins.serve(this.#registration, this.registrar);
   }
 
   /** The driver hangs up; its side-car and the sockets' files stay. */
   die(): void {
-    this.#node.plugins.kill(this.#folder.onMachine(this.socket));
+    this.#node.plugins.kill(this.#directory.onHost(this.socket));
   }
 
   /** As its pod ends. */
   end(): void {
     this.#node.plugins.remove(this.#registration);
-    this.#node.plugins.remove(this.#folder.onMachine(this.socket));
+    this.#node.plugins.remove(this.#directory.onHost(this.socket));
   }
 }

@@ -1,14 +1,14 @@
 /** A storage driver on this node, as it registered itself. */
 import type { GrpcChannel } from "../../protocols/grpc/grpc.ts";
 import type { Encodable } from "../../protocols/protobuf/schema.ts";
-import type { FileSystemFigures } from "../metrics/disk_stats.ts";
+import type { FileSystemStats } from "../metrics/disk_stats.ts";
 import { csiNode, fromEntries, nodeCapabilities, type StringMap, usageUnits } from "./csi_messages.ts";
 import { type Call, callPlugin } from "./plugin_call.ts";
 
 /** For whatever a driver does: staging may make a file system first. As Kubernetes' kubelet has it. */
 const callMs = 120_000;
 /** Somebody waits for all figures of the node. */
-const figuresMs = 1000;
+const statsTimeoutMs = 1000;
 
 export interface NodeInfo {
   readonly nodeId: string;
@@ -74,13 +74,9 @@ export class CsiDriver {
   }
 
   /** What the volume holds and can hold; undefined where the driver does not say it in bytes. */
-  async figures(
-    volumeId: string,
-    volumePath: string,
-    stagingTargetPath: string,
-  ): Promise<FileSystemFigures | undefined> {
+  async stats(volumeId: string, volumePath: string, stagingTargetPath: string): Promise<FileSystemStats | undefined> {
     const request = { volumeId, volumePath, stagingTargetPath };
-    const { usage } = await this.#call(csiNode.getVolumeStats, request, figuresMs);
+    const { usage } = await this.#call(csiNode.getVolumeStats, request, statsTimeoutMs);
     const of = (unit: number) => usage.find((each) => each.unit === unit);
     const [bytes, inodes] = [of(usageUnits.bytes), of(usageUnits.inodes)];
     if (bytes === undefined) return undefined;

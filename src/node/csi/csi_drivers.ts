@@ -8,7 +8,7 @@ import { type Clock, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import type { GrpcChannel } from "../../protocols/grpc/grpc.ts";
-import type { KubeletFolder } from "../kubelet_root.ts";
+import type { KubeletRoot } from "../kubelet_root.ts";
 import { CsiDriver, type NodeInfo } from "./csi_driver.ts";
 import { pluginRegistration } from "./csi_messages.ts";
 import { CsiNodeRecord } from "./csi_node.ts";
@@ -20,7 +20,7 @@ export interface CsiDriversOptions {
   readonly clock: Clock;
   readonly log: Log;
   readonly nodeName: string;
-  readonly folder: KubeletFolder;
+  readonly directory: KubeletRoot;
   readonly plugins: PluginLink;
   /** Called in each round, when the Node is there: what else the API is to know. */
   looked(): Promise<void>;
@@ -39,7 +39,7 @@ interface Registration {
   driver: CsiDriver | undefined;
   /** What the driver said of this node. */
   info: NodeInfo | undefined;
-  isUnderWay: boolean;
+  isInProgress: boolean;
   failures: number;
   /** Monotonic. */
   notBeforeMs: number;
@@ -68,8 +68,8 @@ export class CsiDrivers {
 
   /** Never rejects; returns after `signal`. Volumes stay as they are. */
   async run(signal: AbortSignal): Promise<void> {
-    const { clock, plugins, folder } = this.#options;
-    const stopWatching = plugins.watch(folder.registry, () => this.#wake());
+    const { clock, plugins, directory } = this.#options;
+    const stopWatching = plugins.watch(directory.registry, () => this.#wake());
     let isFailing = false;
     while (!signal.aborted) {
       const woken = new AbortController();
@@ -96,10 +96,10 @@ export class CsiDrivers {
 
   /** Resolves to how long nothing is to be done. */
   async #look(): Promise<number> {
-    const { plugins, folder, clock } = this.#options;
-    const found = new Map((await plugins.sockets(folder.registry)).map((socket) => [socket.path, socket]));
-    for (const [path, { socket, driver, isUnderWay }] of this.#registrations) {
-      if (found.get(path)?.id === socket.id || isUnderWay) continue;
+    const { plugins, directory, clock } = this.#options;
+    const found = new Map((await plugins.sockets(directory.registry)).map((socket) => [socket.path, socket]));
+    for (const [path, { socket, driver, isInProgress }] of this.#registrations) {
+      if (found.get(path)?.id === socket.id || isInProgress) continue;
       this.#registrations.delete(path);
       if (driver !== undefined) this.#forget(driver, !found.has(path));
     }
@@ -110,12 +110,12 @@ export class CsiDrivers {
         socket,
         driver: undefined,
         info: undefined,
-        isUnderWay: false,
+        isInProgress: false,
         failures: 0,
         notBeforeMs: 0,
       };
       this.#registrations.set(socket.path, registration);
-      if (registration.driver !== undefined || registration.isUnderWay) continue;
+      if (registration.driver !== undefined || registration.isInProgress) continue;
       const waitMs = registration.notBeforeMs - clock.monotonicMs();
       if (waitMs > 0) pauseMs = Math.min(pauseMs, waitMs);
       else void this.#register(registration);
@@ -146,7 +146,7 @@ export class CsiDrivers {
   async #register(registration: Registration): Promise<void> {
     const { clock, plugins } = this.#options;
     const { path } = registration.socket;
-    registration.isUnderWay = true;
+    registration.isInProgress = true;
     const registrar = plugins.connect(path);
     try {
       const driver = await this.#meet(registration, registrar).catch(async (error: unknown) => {
@@ -170,14 +170,14 @@ export class CsiDrivers {
       });
     } finally {
       registrar.close();
-      registration.isUnderWay = false;
+      registration.isInProgress = false;
       this.#wake();
     }
   }
 
   /** The driver that the registrar speaks for, once the API knows of it. */
   async #meet(registration: Registration, registrar: GrpcChannel): Promise<CsiDriver> {
-    const { plugins, folder } = this.#options;
+    const { plugins, directory } = this.#options;
     const { type, name, endpoint, supportedVersions } = await callPlugin(
       registrar,
       pluginRegistration.getInfo,
@@ -191,7 +191,7 @@ export class CsiDrivers {
       );
     const driver = new CsiDriver(
       name,
-      plugins.connect(endpoint === "" ? registration.socket.path : folder.onMachine(endpoint)),
+      plugins.connect(endpoint === "" ? registration.socket.path : directory.onHost(endpoint)),
     );
     try {
       const info = await driver.info();

@@ -11,35 +11,42 @@ import { type CSIDriver, csiDriverKind } from "../../kinds/storage/csi_driver.ts
 import { attachedVolumeName, attachmentName } from "../../kinds/storage/csi_names.ts";
 import { grpcCodes } from "../../protocols/grpc/grpc.ts";
 import type { PodFiles } from "../host.ts";
-import type { KubeletFolder } from "../kubelet_root.ts";
-import type { FileSystemFigures } from "../metrics/disk_stats.ts";
+import type { KubeletRoot } from "../kubelet_root.ts";
+import type { FileSystemStats } from "../metrics/disk_stats.ts";
 import { fsGroupOf } from "../volumes/pod_volumes.ts";
-import type { StoragePlugin, WantedStorage } from "../volumes/storage_plugin.ts";
+import type { StoragePlugin, VolumeRequest } from "../volumes/storage_plugin.ts";
 import { VolumeError } from "../volumes/volume_error.ts";
 import type { Attachments } from "./attachments.ts";
 import type { CsiDriver } from "./csi_driver.ts";
 import type { CsiDrivers } from "./csi_drivers.ts";
 import { csiAccessModes, type StringMap, toEntries } from "./csi_messages.ts";
-import { type CsiVolume, csiVolumeOf, driverAccessMode, groupIsOurs, stagingPath, targetPath } from "./csi_volume.ts";
-import { Turns } from "./keyed_mutex.ts";
+import {
+  type CsiVolume,
+  csiVolumeOf,
+  driverAccessMode,
+  kubeletAppliesFsGroup,
+  stagingPath,
+  targetPath,
+} from "./csi_volume.ts";
+import { KeyedMutex } from "./keyed_mutex.ts";
 import { DriverError } from "./plugin_call.ts";
 import { podContext, readSecret } from "./pod_context.ts";
-import type { VolumeNote, VolumeNotes } from "./volume_data.ts";
+import type { VolumeData, VolumeDataFiles } from "./volume_data.ts";
 import { dueExpansion, type ExpansionOptions, finishExpansion } from "./volume_expansion.ts";
 
 export interface CsiStorageOptions extends ExpansionOptions {
   readonly files: PodFiles;
-  readonly folder: KubeletFolder;
+  readonly directory: KubeletRoot;
   readonly drivers: Pick<CsiDrivers, "find">;
   readonly attachments: Pick<Attachments, "wait" | "release">;
-  readonly notes: VolumeNotes;
+  readonly notes: VolumeDataFiles;
 }
 
 type DriverSpec = DeepReadonly<CSIDriver["spec"]> | undefined;
 
 /** One volume on its way to one pod. */
 interface Work {
-  readonly wanted: WantedStorage;
+  readonly wanted: VolumeRequest;
   readonly volume: CsiVolume;
   /** What the API knows of the driver; undefined: nothing. */
   readonly about: DriverSpec;
@@ -47,17 +54,17 @@ interface Work {
   readonly publishContext: StringMap;
 }
 
-interface PodPlace {
+interface PodLocation {
   readonly uid: string;
   readonly root: string;
 }
 
-const folderMode = 0o750;
+const directoryMode = 0o750;
 
 export class CsiStorage implements StoragePlugin {
   readonly source = "csi";
   readonly #options: CsiStorageOptions;
-  readonly #turns = new Turns();
+  readonly #locks = new KeyedMutex();
   /** By where pods have them, since this life of the kubelet began. */
   readonly #volumes = new Map<string, CsiVolume>();
 
@@ -65,25 +72,25 @@ export class CsiStorage implements StoragePlugin {
     this.#options = options;
   }
 
-  setUp(wanted: WantedStorage): Promise<string> {
+  setUp(wanted: VolumeRequest): Promise<string> {
     const volume = csiVolumeOf(wanted);
-    return this.#turns.take(attachedVolumeName(volume.driver, volume.handle), () => this.#setUp(wanted, volume));
+    return this.#locks.take(attachedVolumeName(volume.driver, volume.handle), () => this.#setUp(wanted, volume));
   }
 
-  async tearDown(pod: PodPlace): Promise<void> {
+  async tearDown(pod: PodLocation): Promise<void> {
     for (const note of await this.#options.notes.list(pod.root))
-      await this.#turns.take(attachedVolumeName(note.driverName, note.volumeHandle), () => this.#giveBack(pod, note));
+      await this.#locks.take(attachedVolumeName(note.driverName, note.volumeHandle), () => this.#giveBack(pod, note));
   }
 
-  async #setUp(wanted: WantedStorage, volume: CsiVolume): Promise<string> {
-    const { files, folder, nodeName, notes } = this.#options;
+  async #setUp(wanted: VolumeRequest, volume: CsiVolume): Promise<string> {
+    const { files, directory, nodeName, notes } = this.#options;
     const { root, pod } = wanted;
-    const target = targetPath(folder, volume, { uid: pod.metadata.uid, root });
+    const target = targetPath(directory, volume, { uid: pod.metadata.uid, root });
     this.#volumes.set(target, volume);
     // As when a container is started again: the driver need not be there for that.
     if (await files.isMounted(target)) return target;
     const about = await this.#about(volume.driver);
-    let note: VolumeNote = {
+    let note: VolumeData = {
       driverName: volume.driver,
       volumeHandle: volume.handle,
       specVolID: volume.name,
@@ -99,7 +106,7 @@ export class CsiStorage implements StoragePlugin {
     const driver = this.#driverFor(volume);
     const staging = await as("MountVolume.MountDevice failed", volume, async () => {
       if (volume.isInline || !(await driver.can("stageUnstageVolume"))) return "";
-      const path = stagingPath(folder, volume);
+      const path = stagingPath(directory, volume);
       note = { ...note, stagingPath: path };
       await notes.write(root, note);
       if (!(await files.isMounted(path))) await this.#stage(driver, work, path);
@@ -115,15 +122,16 @@ export class CsiStorage implements StoragePlugin {
   }
 
   /** A volume that has grown, and one whose driver wants to be asked again and again, as for new tokens. */
-  refresh(wanted: WantedStorage): Promise<void> {
+  refresh(wanted: VolumeRequest): Promise<void> {
     const volume = csiVolumeOf(wanted);
-    return this.#turns.take(attachedVolumeName(volume.driver, volume.handle), async () => {
+    return this.#locks.take(attachedVolumeName(volume.driver, volume.handle), async () => {
       const about = await this.#about(volume.driver);
       if (about?.requiresRepublish !== true && dueExpansion(wanted) === undefined) return;
-      const { folder, files } = this.#options;
-      const target = targetPath(folder, volume, { uid: wanted.pod.metadata.uid, root: wanted.root });
+      const { directory, files } = this.#options;
+      const target = targetPath(directory, volume, { uid: wanted.pod.metadata.uid, root: wanted.root });
       const driver = this.#driverFor(volume);
-      const staging = !volume.isInline && (await driver.can("stageUnstageVolume")) ? stagingPath(folder, volume) : "";
+      const staging =
+        !volume.isInline && (await driver.can("stageUnstageVolume")) ? stagingPath(directory, volume) : "";
       const work = { wanted, volume, about, publishContext: await this.#attached(wanted, volume, about) };
       if (about?.requiresRepublish && (await files.isMounted(target)))
         await as("MountVolume.SetUp failed", volume, () => this.#publish(driver, work, staging, target));
@@ -131,30 +139,30 @@ export class CsiStorage implements StoragePlugin {
     });
   }
 
-  async figures(path: string): Promise<FileSystemFigures | undefined> {
+  async stats(path: string): Promise<FileSystemStats | undefined> {
     const volume = this.#volumes.get(path);
     const driver = volume && this.#options.drivers.find(volume.driver);
     if (volume === undefined || driver === undefined) return undefined;
-    const { folder } = this.#options;
+    const { directory } = this.#options;
     try {
       if (!(await driver.can("getVolumeStats"))) return undefined;
       const isStaged = !volume.isInline && (await driver.can("stageUnstageVolume"));
-      const staging = isStaged ? folder.inContainers(stagingPath(folder, volume)) : "";
-      return await driver.figures(volume.handle, folder.inContainers(path), staging);
+      const staging = isStaged ? directory.inContainers(stagingPath(directory, volume)) : "";
+      return await driver.stats(volume.handle, directory.inContainers(path), staging);
     } catch {
       return undefined;
     }
   }
 
   async #grow(driver: CsiDriver, { wanted, volume }: Work, staging: string, target: string): Promise<void> {
-    const { client, folder } = this.#options;
+    const { client, directory } = this.#options;
     const requiredBytes = dueExpansion(wanted);
     if (requiredBytes === undefined || !(await driver.can("expandVolume"))) return;
     await finishExpansion(this.#options, wanted, async () =>
       driver.expand({
         volumeId: volume.handle,
-        volumePath: folder.inContainers(target),
-        stagingTargetPath: staging === "" ? "" : folder.inContainers(staging),
+        volumePath: directory.inContainers(target),
+        stagingTargetPath: staging === "" ? "" : directory.inContainers(staging),
         capacityRange: { requiredBytes },
         volumeCapability: await capability(driver, volume, wanted.pod),
         secrets: toEntries(await readSecret(client, volume.expandSecret)),
@@ -163,7 +171,7 @@ export class CsiStorage implements StoragePlugin {
   }
 
   /** Resolves to what the driver said when it attached the volume to the node. */
-  async #attached(wanted: WantedStorage, volume: CsiVolume, about: DriverSpec): Promise<StringMap> {
+  async #attached(wanted: VolumeRequest, volume: CsiVolume, about: DriverSpec): Promise<StringMap> {
     if (!isAttachable(volume, about)) return {};
     return this.#options.attachments.wait(volume, wanted.volume.name, wanted.signal);
   }
@@ -189,12 +197,12 @@ export class CsiStorage implements StoragePlugin {
   }
 
   async #stage(driver: CsiDriver, { wanted, volume, publishContext }: Work, path: string): Promise<void> {
-    const { client, files, folder } = this.#options;
-    await files.makeDirectory(path, folderMode);
+    const { client, files, directory } = this.#options;
+    await files.makeDirectory(path, directoryMode);
     await driver.stage({
       volumeId: volume.handle,
       publishContext: toEntries(publishContext),
-      stagingTargetPath: folder.inContainers(path),
+      stagingTargetPath: directory.inContainers(path),
       volumeCapability: await capability(driver, volume, wanted.pod),
       secrets: toEntries(await readSecret(client, volume.stageSecret)),
       volumeContext: toEntries(volume.attributes),
@@ -202,16 +210,16 @@ export class CsiStorage implements StoragePlugin {
   }
 
   async #publish(driver: CsiDriver, work: Work, staging: string, target: string): Promise<void> {
-    const { client, files, folder } = this.#options;
+    const { client, files, directory } = this.#options;
     const { wanted, volume, about, publishContext } = work;
     // The driver makes the last part itself: a folder, or a file for a device.
-    await files.makeDirectory(target.slice(0, target.lastIndexOf("/")), folderMode);
+    await files.makeDirectory(target.slice(0, target.lastIndexOf("/")), directoryMode);
     const { context, secrets } = await podContext(client, wanted.pod, volume, about);
     await driver.publish({
       volumeId: volume.handle,
       publishContext: toEntries(publishContext),
-      stagingTargetPath: staging === "" ? "" : folder.inContainers(staging),
-      targetPath: folder.inContainers(target),
+      stagingTargetPath: staging === "" ? "" : directory.inContainers(staging),
+      targetPath: directory.inContainers(target),
       volumeCapability: await capability(driver, volume, wanted.pod),
       readonly: wanted.readOnly,
       secrets: toEntries({ ...(await readSecret(client, volume.publishSecret)), ...secrets }),
@@ -222,14 +230,20 @@ export class CsiStorage implements StoragePlugin {
   /** Files belong to the pod's fsGroup, where nobody else sees to that. */
   async #own(driver: CsiDriver, { wanted, volume, about }: Work, target: string): Promise<void> {
     const group = fsGroupOf(wanted.pod);
-    if (group === undefined || wanted.readOnly || volume.isBlock || !groupIsOurs(volume, about?.fsGroupPolicy)) return;
+    if (
+      group === undefined ||
+      wanted.readOnly ||
+      volume.isBlock ||
+      !kubeletAppliesFsGroup(volume, about?.fsGroupPolicy)
+    )
+      return;
     if (await driver.can("volumeMountGroup")) return;
     const isLazy = wanted.pod.spec.securityContext?.fsGroupChangePolicy === "OnRootMismatch";
-    await this.#options.files.giveToGroup(target, group, isLazy);
+    await this.#options.files.applyFsGroup(target, group, isLazy);
   }
 
-  async #giveBack(pod: PodPlace, note: VolumeNote): Promise<void> {
-    const { files, folder, attachments, notes } = this.#options;
+  async #giveBack(pod: PodLocation, note: VolumeData): Promise<void> {
+    const { files, directory, attachments, notes } = this.#options;
     const { driverName, volumeHandle: handle, stagingPath: staging, targetPath: target } = note;
     const others = await this.#others(pod, note);
     const isLast = staging !== undefined && !others.some((other) => other.stagingPath === staging);
@@ -244,12 +258,12 @@ export class CsiStorage implements StoragePlugin {
       );
     if (target !== undefined) {
       this.#volumes.delete(target);
-      await unlessGone(driver?.unpublish(handle, folder.inContainers(target)));
+      await unlessGone(driver?.unpublish(handle, directory.inContainers(target)));
       await files.unmount(target);
-      if (target.startsWith(folder.plugins)) await this.#removeEmpty(target);
+      if (target.startsWith(directory.plugins)) await this.#removeEmpty(target);
     }
     if (isLast) {
-      await unlessGone(driver?.unstage(handle, folder.inContainers(staging)));
+      await unlessGone(driver?.unstage(handle, directory.inContainers(staging)));
       await files.unmount(staging);
       await this.#removeEmpty(staging);
     }
@@ -264,8 +278,8 @@ export class CsiStorage implements StoragePlugin {
   }
 
   /** The same volume in other pods of the node. */
-  async #others(pod: PodPlace, { driverName, volumeHandle }: VolumeNote): Promise<VolumeNote[]> {
-    const all = await this.#options.notes.listAll(this.#options.folder.pods);
+  async #others(pod: PodLocation, { driverName, volumeHandle }: VolumeData): Promise<VolumeData[]> {
+    const all = await this.#options.notes.listAll(this.#options.directory.pods);
     return all.flatMap(({ root, note }) =>
       root !== pod.root && note.driverName === driverName && note.volumeHandle === volumeHandle ? [note] : [],
     );

@@ -3,8 +3,8 @@ import type { PersistentVolumeSpec } from "../../kinds/core/persistent_volume_sp
 import type { SecretReference } from "../../kinds/core/reference.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { inlineVolumeHandle, stagingFolder } from "../../kinds/storage/csi_names.ts";
-import type { KubeletFolder } from "../kubelet_root.ts";
-import type { WantedStorage } from "../volumes/storage_plugin.ts";
+import type { KubeletRoot } from "../kubelet_root.ts";
+import type { VolumeRequest } from "../volumes/storage_plugin.ts";
 import type { csiAccessModes, StringMap } from "./csi_messages.ts";
 
 export interface SecretName {
@@ -54,7 +54,7 @@ export function persistentCsiVolume(name: string, spec: DeepReadonly<PersistentV
   };
 }
 
-export function csiVolumeOf({ pod, volume, name, persistent }: WantedStorage): CsiVolume {
+export function csiVolumeOf({ pod, volume, name, persistent }: VolumeRequest): CsiVolume {
   if (persistent !== undefined) return persistentCsiVolume(name, persistent.volume.spec);
   const { csi } = volume;
   if (csi === undefined) throw new Error(`the volume ${name} has no csi source`);
@@ -85,21 +85,26 @@ export function driverAccessMode(mode: string, tellsWriters: boolean): keyof typ
 }
 
 /** Whether the kubelet gives the volume's files to the pod's fsGroup, by the driver's policy. */
-export function groupIsOurs({ isInline, fsType, accessModes }: CsiVolume, policy: string | undefined): boolean {
+export function kubeletAppliesFsGroup(
+  { isInline, fsType, accessModes }: CsiVolume,
+  policy: string | undefined,
+): boolean {
   if (policy === "None" || policy === "File") return policy === "File";
   const hasOneUser = isInline || accessModes.some((mode) => mode === "ReadWriteOnce" || mode === "ReadWriteOncePod");
   return fsType !== "" && hasOneUser;
 }
 
 /** Where a volume is staged, once for all pods of the node. */
-export function stagingPath(folder: KubeletFolder, { driver, handle, name, isBlock }: CsiVolume): string {
-  const base = `${folder.plugins}/kubernetes.io/csi`;
-  return isBlock ? `${base}/volumeDevices/staging/${name}` : `${base}/${driver}/${stagingFolder(handle)}/globalmount`;
+export function stagingPath(directory: KubeletRoot, { driver, handle, name, isBlock }: CsiVolume): string {
+  const base = `${directory.plugins}/kubernetes.io/csi`;
+  return isBlock
+    ? `${base}/volumeDevices/staging/${name}`
+    : `${base}/${driver}/${stagingFolder(handle)}/globalmount`;
 }
 
 /** Where a pod gets it. */
-export function targetPath(folder: KubeletFolder, { name, isBlock }: CsiVolume, pod: { uid: string; root: string }) {
+export function targetPath(directory: KubeletRoot, { name, isBlock }: CsiVolume, pod: { uid: string; root: string }) {
   return isBlock
-    ? `${folder.plugins}/kubernetes.io/csi/volumeDevices/publish/${name}/${pod.uid}`
+    ? `${directory.plugins}/kubernetes.io/csi/volumeDevices/publish/${name}/${pod.uid}`
     : `${pod.root}/volumes/kubernetes.io~csi/${name}/mount`;
 }

@@ -1,5 +1,5 @@
 /** Work on things with names, one piece after the other for each name. */
-export class Turns {
+export class KeyedMutex {
   readonly #last = new Map<string, Promise<unknown>>();
 
   /** Settles as `work` does, which begins when all that came before under this name has ended, however it did. */

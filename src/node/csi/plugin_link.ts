@@ -9,9 +9,9 @@ export interface PluginSocket {
 
 export interface PluginLink {
   /** All sockets in the folder and below it. */
-  sockets(folder: string): Promise<readonly PluginSocket[]>;
+  sockets(directory: string): Promise<readonly PluginSocket[]>;
   /** Calls back when the folder's content may be different. What it returns ends that. */
-  watch(folder: string, changed: () => void): () => void;
+  watch(directory: string, changed: () => void): () => void;
   /** Connects with the first call. Whoever opens the channel closes it. */
   connect(socket: string): GrpcChannel;
 }

@@ -17,30 +17,30 @@ const noteSchema = z.looseObject({
   stagingPath: z.string().optional(),
   targetPath: z.string().optional(),
 });
-export type VolumeNote = z.infer<typeof noteSchema>;
+export type VolumeData = z.infer<typeof noteSchema>;
 
 const mostBytes = 64 << 10;
-const folderOf = (root: string) => `${root}/volumes/kubernetes.io~csi`;
+const directoryOf = (root: string) => `${root}/volumes/kubernetes.io~csi`;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-export class VolumeNotes {
+export class VolumeDataFiles {
   readonly #files: PodFiles;
 
   constructor(files: PodFiles) {
     this.#files = files;
   }
 
-  async write(root: string, note: VolumeNote): Promise<void> {
+  async write(root: string, note: VolumeData): Promise<void> {
     const content = encoder.encode(JSON.stringify(note));
-    await this.#files.writeFile(`${folderOf(root)}/${note.specVolID}/vol_data.json`, content, 0o600);
+    await this.#files.writeFile(`${directoryOf(root)}/${note.specVolID}/vol_data.json`, content, 0o600);
   }
 
   /** Of one pod. Rejects when one cannot be read: then nobody knows what is to be given back. */
-  async list(root: string): Promise<VolumeNote[]> {
-    const notes: VolumeNote[] = [];
-    for (const name of await this.#files.list(folderOf(root))) {
-      const path = `${folderOf(root)}/${name}/vol_data.json`;
+  async list(root: string): Promise<VolumeData[]> {
+    const notes: VolumeData[] = [];
+    for (const name of await this.#files.list(directoryOf(root))) {
+      const path = `${directoryOf(root)}/${name}/vol_data.json`;
       const content = await this.#files.readFile(path, mostBytes);
       // The note is not written yet or already removed, or the machine went down before it was on the disk: then nothing is mounted.
       if (content === undefined || content.length === 0) continue;
@@ -54,16 +54,16 @@ export class VolumeNotes {
   }
 
   /** Of all pods whose folders lie in `pods`. */
-  async listAll(pods: string): Promise<{ readonly root: string; readonly note: VolumeNote }[]> {
+  async listAll(pods: string): Promise<{ readonly root: string; readonly note: VolumeData }[]> {
     const roots = (await this.#files.list(pods)).map((uid) => `${pods}/${uid}`);
     const found = await Promise.all(roots.map(async (root) => (await this.list(root)).map((note) => ({ root, note }))));
     return found.flat();
   }
 
   /** The volume's folder goes too. Rejects when anything but the note is in it. */
-  async remove(root: string, { specVolID }: VolumeNote): Promise<void> {
-    const folder = `${folderOf(root)}/${specVolID}`;
-    await this.#files.removeTree(`${folder}/vol_data.json`);
-    await this.#files.unmount(folder);
+  async remove(root: string, { specVolID }: VolumeData): Promise<void> {
+    const directory = `${directoryOf(root)}/${specVolID}`;
+    await this.#files.removeTree(`${directory}/vol_data.json`);
+    await this.#files.unmount(directory);
   }
 }

@@ -4,7 +4,7 @@ import type { EventRecorder } from "../../client/events.ts";
 import { type PersistentVolumeClaim, persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { editable } from "../../kinds/kind.ts";
 import { compareQuantities, integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
-import type { WantedStorage } from "../volumes/storage_plugin.ts";
+import type { VolumeRequest } from "../volumes/storage_plugin.ts";
 import { VolumeError } from "../volumes/volume_error.ts";
 
 export interface ExpansionOptions {
@@ -16,7 +16,7 @@ export interface ExpansionOptions {
 const resizing: readonly string[] = ["FileSystemResizePending", "Resizing", "NodeResizeError", "ControllerResizeError"];
 
 /** The size in bytes that the node is to bring the volume to; undefined: there is nothing to do. */
-export function dueExpansion({ persistent }: WantedStorage): number | undefined {
+export function dueExpansion({ persistent }: VolumeRequest): number | undefined {
   if (persistent === undefined) return undefined;
   const { status } = persistent.claim;
   const isAsked =
@@ -32,7 +32,7 @@ export function dueExpansion({ persistent }: WantedStorage): number | undefined 
 /** Has the driver do it, and says so in the claim. Rejects with VolumeError. */
 export async function finishExpansion(
   { client, events, nodeName }: ExpansionOptions,
-  { pod, persistent, name }: WantedStorage,
+  { pod, persistent, name }: VolumeRequest,
   expand: () => Promise<unknown>,
 ): Promise<void> {
   if (persistent === undefined) return;

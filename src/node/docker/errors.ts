@@ -1,12 +1,12 @@
 import { RuntimeError, type RuntimeErrorCode } from "../container/runtime.ts";
 
 /** What dockerode throws: a status code when the Engine answered, none when it did not. */
-interface EngineFailure {
+interface DockerFailure {
   readonly message: string;
   readonly statusCode?: number;
 }
 
-function asFailure(error: unknown): EngineFailure {
+function asFailure(error: unknown): DockerFailure {
   if (!(error instanceof Error)) return { message: String(error) };
   const statusCode = "statusCode" in error && typeof error.statusCode === "number" ? error.statusCode : undefined;
   // dockerode wraps the Engine's own words: "(HTTP code 404) no such container - No such container: x ".
@@ -20,7 +20,7 @@ export function statusOf(error: unknown): number | undefined {
 }
 
 /** A failed request as the error that the kubelet knows. `action` says what was tried: "create the container web". */
-export function engineError(action: string, error: unknown, phase: "start" | "other" = "other"): RuntimeError {
+export function dockerError(action: string, error: unknown, phase: "start" | "other" = "other"): RuntimeError {
   if (error instanceof RuntimeError) return error;
   const { message, statusCode } = asFailure(error);
   const code = ((): RuntimeErrorCode => {

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { LogChunk } from "../container/runtime.ts";
-import { withOneStamp } from "./partial_log_lines.ts";
+import { withOneTimestampPerLine } from "./partial_log_lines.ts";
 
 const stamp = (second: number) => `2026-01-01T00:00:0${second}.000000000Z `;
 const piece = "x".repeat(16_384);
@@ -12,7 +12,7 @@ async function read(text: string, pieceLength: number): Promise<string> {
       yield { stream: "stdout", bytes: bytes.subarray(at, at + pieceLength) };
   }
   let read = "";
-  for await (const chunk of withOneStamp(chunks())) read += new TextDecoder().decode(chunk.bytes);
+  for await (const chunk of withOneTimestampPerLine(chunks())) read += new TextDecoder().decode(chunk.bytes);
   return read;
 }
 

@@ -16,7 +16,7 @@ interface Line {
 }
 
 /** Of a stream with timestamps: one a line, also where the Engine kept a long line in pieces with one each. */
-export async function* withOneStamp(chunks: AsyncIterable<LogChunk>): AsyncGenerator<LogChunk> {
+export async function* withOneTimestampPerLine(chunks: AsyncIterable<LogChunk>): AsyncGenerator<LogChunk> {
   const begun = (isInner: boolean): Line => ({ stampLeft: stampBytes, isInner, length: 0 });
   const lines = { stdout: begun(false), stderr: begun(false) };
   for await (const { stream, bytes } of chunks) {

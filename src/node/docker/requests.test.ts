@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import type { ContainerConfig } from "../container/runtime.ts";
 import { capabilitiesMissing } from "./capabilities.ts";
 import { pullError } from "./errors.ts";
-import { machineDevices } from "./real/host_devices.ts";
+import { hostDevices } from "./real/host_devices.ts";
 import { containerBody } from "./requests.ts";
 import { Info } from "./responses.ts";
 import { runtimeHandlers } from "./runtime_handlers.ts";
@@ -52,7 +52,7 @@ test("what a machine's root lacks is read from the kernel's words", () => {
 });
 
 test("terminals are not among the machine's devices that a container gets", async () => {
-  const devices = await machineDevices();
+  const devices = await hostDevices();
   expect(devices).toContain("/dev/null");
   expect(devices.filter((path) => path.startsWith("/dev/pts"))).toEqual([]);
 });

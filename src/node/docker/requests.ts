@@ -21,7 +21,7 @@ function identityLabels(pod: PodIdentity, container: string, clusterUid: string)
 }
 
 /** What of the machine bounds a request. */
-export interface EngineLimits {
+export interface DockerLimits {
   /** Lowest oom_score_adj that may be set: without CAP_SYS_RESOURCE nothing below that of the Engine starts. */
   readonly lowestOomScore: number;
   /** Rights of root that the machine itself does not have: "SYS_RESOURCE". */
@@ -42,7 +42,7 @@ const ipv6AtHome = { "net.ipv6.conf.default.disable_ipv6": "1", "net.ipv6.conf.l
 export function sandboxBody(
   config: SandboxConfig,
   clusterUid: string,
-  limits: EngineLimits,
+  limits: DockerLimits,
   cgroupParent?: string,
 ): Record<string, unknown> {
   return {
@@ -126,7 +126,7 @@ function securityOptions(security: ContainerSecurity, seccomp: string | undefine
  * A privileged container has all rights of the machine's root. Where the machine lacks one (a container, a small VM), the Engine starts none that is asked for by
  * that word: then it gets all that there are, one by one.
  */
-function privileges(limits: EngineLimits, devices: ContainerConfig["devices"] = []): Record<string, unknown> {
+function privileges(limits: DockerLimits, devices: ContainerConfig["devices"] = []): Record<string, unknown> {
   if (limits.missingCapabilities.length === 0) return { Privileged: true };
   return {
     CapAdd: ["ALL"],
@@ -147,7 +147,7 @@ export function containerBody(
   namespaces: SandboxNamespaces,
   config: ContainerConfig,
   clusterUid: string,
-  limits: EngineLimits,
+  limits: DockerLimits,
   seccomp: string | undefined,
 ): Record<string, unknown> {
   const { resources, security } = config;

@@ -95,7 +95,7 @@ export const InspectedExec = z.object({
   ExitCode: z.number().nullish(),
   Pid: z.number().nullish(),
 });
-export const EngineEvent = z.object({
+export const DockerEvent = z.object({
   status: z.string().optional(),
   Action: z.string().optional(),
   Actor: z.object({ ID: z.string().optional(), Attributes: stringMap }).optional(),

@@ -12,7 +12,7 @@ export function confines(label: readonly string[]): boolean {
   return label.some((part) => part !== "level:s0");
 }
 
-export function seLinuxRefusal(label: readonly string[]): string {
+export function seLinuxUnsupportedMessage(label: readonly string[]): string {
   return (
     `seLinuxOptions (${label.join(", ")}) cannot be enforced, because this node's Docker Engine runs without SELinux. ` +
     'Leave them out, or choose a node where SELinux is on and daemon.json has "selinux-enabled": true'

@@ -72,9 +72,9 @@ test("a disk that is full loses what has ended and images that pods brought firs
   const tags = () => node.engine.images().flatMap((image) => image.tags);
   expect(tags()).toContain("tool:1");
   // It is the image that fills the disk.
-  const { figures } = node.diskFigures;
-  const full = { ...figures, availableBytes: figures.sizeBytes / 100 };
-  node.diskFigures.fileSystem = async () => (tags().includes("tool:1") ? full : figures);
+  const { stats } = node.diskFigures;
+  const full = { ...stats, availableBytes: stats.sizeBytes / 100 };
+  node.diskFigures.fileSystem = async () => (tags().includes("tool:1") ? full : stats);
   await node.until(() => !tags().includes("tool:1"), "the image's end");
   expect(node.containers().some((container) => container.endsWith("exited"))).toBe(false);
   await node.clock.advance(60_000);

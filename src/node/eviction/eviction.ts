@@ -9,16 +9,16 @@ import { describeError, type Log } from "../../env/log.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { ContainerRuntime } from "../container/runtime.ts";
-import type { HostFacts } from "../host.ts";
+import type { HostInfo } from "../host.ts";
 import type { Cgroups } from "../metrics/cgroups.ts";
-import type { DiskFigures } from "../metrics/disk_stats.ts";
-import { machineProcesses, machineWorkingSetBytes } from "../metrics/host_stats.ts";
+import type { DiskStats } from "../metrics/disk_stats.ts";
+import { hostProcesses, hostWorkingSetBytes } from "../metrics/host_stats.ts";
 import type { KernelFiles } from "../metrics/kernel_files.ts";
 import type { KubeletMeters } from "../metrics/kubelet_meters.ts";
 import type { PodDisk, PodDisks } from "../metrics/pod_disk_usage.ts";
-import type { ObservedPods } from "../pod/runtime_cache.ts";
+import type { RuntimeCache } from "../pod/runtime_cache.ts";
 import type { Verdict } from "../pod/status.ts";
-import type { ImageCollection } from "./image_gc.ts";
+import type { ImageGc } from "./image_gc.ts";
 import { assess, noPressure, type PressureCondition, type PressureState, resourceOf } from "./pressure.ts";
 import { type Candidate, evictionMessage, isCritical, ranked } from "./ranking.ts";
 import type { EvictionSettings } from "./settings.ts";
@@ -30,14 +30,14 @@ export interface EvictionOptions {
   readonly clock: Clock;
   readonly log: Log;
   readonly events: EventRecorder;
-  readonly facts: HostFacts;
+  readonly hostInfo: HostInfo;
   readonly files: KernelFiles;
   readonly cgroups: Cgroups;
-  readonly disks: DiskFigures;
+  readonly disks: DiskStats;
   readonly podDisks: PodDisks;
-  readonly observed: ObservedPods;
+  readonly observed: RuntimeCache;
   readonly runtime: Pick<ContainerRuntime, "removeContainer">;
-  readonly images: ImageCollection;
+  readonly images: ImageGc;
   readonly meters: KubeletMeters;
   readonly nodeName: string;
   readonly dataDir: string;
@@ -99,9 +99,9 @@ export class Eviction {
   }
 
   async #observe(): Promise<Observations> {
-    const { files, facts, disks, dataDir, engineDir } = this.#options;
-    const used = machineWorkingSetBytes(files);
-    const processes = machineProcesses(files);
+    const { files, hostInfo, disks, dataDir, engineDir } = this.#options;
+    const used = hostWorkingSetBytes(files);
+    const processes = hostProcesses(files);
     const [node, images] = await Promise.all([
       disks.fileSystem(dataDir),
       engineDir().then((path) => (path === undefined ? undefined : disks.fileSystem(path))),
@@ -109,7 +109,7 @@ export class Eviction {
     return {
       ...(used === undefined
         ? {}
-        : { "memory.available": { available: facts.memoryBytes - used, capacity: facts.memoryBytes } }),
+        : { "memory.available": { available: hostInfo.memoryBytes - used, capacity: hostInfo.memoryBytes } }),
       ...(Number.isFinite(processes.most)
         ? { "pid.available": { available: processes.most - processes.present, capacity: processes.most } }
         : {}),

@@ -2,8 +2,8 @@
 import type { Clock } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { type ContainerRuntime, type ObservedImage, RuntimeError } from "../container/runtime.ts";
-import type { FileSystemFigures } from "../metrics/disk_stats.ts";
-import type { OwnImages } from "./pulled_images.ts";
+import type { FileSystemStats } from "../metrics/disk_stats.ts";
+import type { PulledImages } from "./pulled_images.ts";
 
 export interface ImageSettings {
   /** Per cent of the disk in use from which images go, and down to which. */
@@ -41,30 +41,30 @@ export function imagesToRemove(
 }
 
 /** Bytes that must be free again; 0: there is room. Pure. */
-export function bytesToFree({ highPercent, lowPercent }: ImageSettings, disk: FileSystemFigures): number {
+export function bytesToFree({ highPercent, lowPercent }: ImageSettings, disk: FileSystemStats): number {
   const used = disk.sizeBytes - disk.availableBytes;
   if (disk.sizeBytes === 0 || (100 * used) / disk.sizeBytes < highPercent) return 0;
   return Math.ceil(used - (disk.sizeBytes * lowPercent) / 100);
 }
 
-export interface CollectionOptions {
+export interface ImageGcOptions {
   readonly runtime: ContainerRuntime;
-  readonly own: OwnImages;
+  readonly own: PulledImages;
   readonly settings: ImageSettings;
   readonly clock: Clock;
   readonly log: Log;
 }
 
-export class ImageCollection {
-  readonly #options: CollectionOptions;
+export class ImageGc {
+  readonly #options: ImageGcOptions;
   readonly #seen = new Map<string, { readonly seenAtMs: number; usedAtMs: number }>();
 
-  constructor(options: CollectionOptions) {
+  constructor(options: ImageGcOptions) {
     this.#options = options;
   }
 
   /** `disk`: where images lie. Resolves to what was wanted and what went; rejects when the engine does not answer. */
-  async collect(disk: FileSystemFigures | undefined): Promise<{ readonly wanted: number; readonly freed: number }> {
+  async collect(disk: FileSystemStats | undefined): Promise<{ readonly wanted: number; readonly freed: number }> {
     const { settings, clock } = this.#options;
     const wanted = disk === undefined ? 0 : bytesToFree(settings, disk);
     const going = imagesToRemove(await this.#unused(), settings, wanted, clock.monotonicMs());

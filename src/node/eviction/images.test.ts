@@ -4,7 +4,7 @@ import { SimPodFiles } from "../../sim/devices/host.ts";
 import { SimEngine } from "../../sim/devices/runtime.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { bytesToFree, imagesToRemove } from "./image_gc.ts";
-import { OwnImages } from "./pulled_images.ts";
+import { PulledImages } from "./pulled_images.ts";
 
 const settings = { highPercent: 85, lowPercent: 80, leastAgeMs: 120_000, mostAgeMs: 0 };
 const disk = (usedPercent: number) => {
@@ -38,9 +38,9 @@ test("only what a pull of ours brought is ours, also after a restart; an image t
     registry: ["nginx:1", "tool:1"],
   });
   const runtime = engine.forCluster("cluster");
-  const followed = new OwnImages(files, "/data/pulled-images.json").follow(runtime);
+  const followed = new PulledImages(files, "/data/pulled-images.json").follow(runtime);
   for (const name of ["nginx:1", "tool:1"]) await clock.complete(followed.pullImage(name), 10_000);
-  const again = new OwnImages(files, "/data/pulled-images.json");
+  const again = new PulledImages(files, "/data/pulled-images.json");
   const has = (name: string) => again.has(engine.image(name)?.id ?? "");
   expect([await has("nginx:1"), await has("tool:1")]).toEqual([false, true]);
 });

@@ -10,7 +10,7 @@ import type { PodFiles } from "../host.ts";
 const Brought = z.object({ version: z.literal(1), images: z.array(z.string()) });
 const longestFile = 1 << 20;
 
-export class OwnImages {
+export class PulledImages {
   readonly #files: Pick<PodFiles, "readFile" | "writeFile">;
   readonly #path: string;
   #ids: Promise<Set<string>> | undefined;

@@ -27,7 +27,7 @@ export function isCritical({ metadata, spec }: Observed<Pod>): boolean {
   return isStatic || (spec.priority ?? 0) >= systemCritical;
 }
 
-const sum = (figures: ReadonlyMap<string, number>) => [...figures.values()].reduce((total, one) => total + one, 0);
+const sum = (stats: ReadonlyMap<string, number>) => [...stats.values()].reduce((total, one) => total + one, 0);
 
 function excessOf(candidate: Candidate, resource: StarvedResource): number {
   if (resource === "pids") return candidate.processes;

@@ -12,8 +12,8 @@ export interface Excess {
   readonly message: string;
 }
 
-const sum = (...figures: readonly ReadonlyMap<string, number>[]) =>
-  figures.flatMap((one) => [...one.values()]).reduce((total, one) => total + one, 0);
+const sum = (...stats: readonly ReadonlyMap<string, number>[]) =>
+  stats.flatMap((one) => [...one.values()]).reduce((total, one) => total + one, 0);
 
 /** Whether anything of the pod has to be measured. */
 export function hasStorageLimit({ spec }: Observed<Pod>): boolean {

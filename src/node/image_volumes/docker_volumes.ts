@@ -1,7 +1,7 @@
 /** Docker's volumes, as far as image volumes need them. Calls reject with RuntimeError. */
 import { z } from "zod";
 import { labels } from "../container/names.ts";
-import { engineError, statusOf } from "../docker/errors.ts";
+import { dockerError, statusOf } from "../docker/errors.ts";
 
 export interface MountedVolume {
   readonly name: string;
@@ -54,7 +54,7 @@ export function dockerVolumes(connection: Connection, clusterUid: string): Docke
       return await connection.request(...call);
     } catch (error) {
       if (mayBeAbsent && statusOf(error) === 404) return undefined;
-      throw engineError(action, error);
+      throw dockerError(action, error);
     }
   };
   const containers = async (filters: Readonly<Record<string, readonly string[]>>) =>

@@ -2,14 +2,14 @@ import { expect, test } from "bun:test";
 import { VirtualClock } from "../../sim/clock.ts";
 import { SimEngine } from "../../sim/devices/runtime.ts";
 import { SeededRandom } from "../../sim/random.ts";
-import type { RegistryLogin } from "../container/runtime.ts";
+import type { RegistryCredentials } from "../container/runtime.ts";
 import { ImageExchange } from "./exchange.ts";
 import { ImageOrigins } from "./origins.ts";
 import type { PeerOffer } from "./peers.ts";
 import { ImagePuller } from "./puller.ts";
 
 const clock = new VirtualClock();
-const login: RegistryLogin = { username: "me", password: "mine", serverAddress: "docker.io" };
+const login: RegistryCredentials = { username: "me", password: "mine", serverAddress: "docker.io" };
 type Change = (offer: PeerOffer) => PeerOffer;
 
 /** An Engine with what a kubelet has around it; it asks `others`, whose offers `change` may spoil. */
@@ -33,7 +33,7 @@ function node(name: string, others: readonly { offers(image: string): Promise<Pe
       brought: async (id) => void brought.push(id),
     });
   let exchange = started();
-  const ensure = (image: string, imagePullPolicy = "IfNotPresent", logins: readonly RegistryLogin[] = []) =>
+  const ensure = (image: string, imagePullPolicy = "IfNotPresent", logins: readonly RegistryCredentials[] = []) =>
     new ImagePuller(runtime, clock, exchange).ensure(
       "pod",
       { name: "main", image, imagePullPolicy },

@@ -16,7 +16,7 @@ export interface ExchangeOptions {
   readonly brought: (id: string) => Promise<void>;
 }
 
-export interface Taken {
+export interface FetchedImage {
   readonly image: ObservedImage;
   readonly node: string;
 }
@@ -33,7 +33,7 @@ function wholeName(image: string): string | undefined {
 export class ImageExchange {
   readonly #options: ExchangeOptions;
   /** By name: pods that want the same image wait for one archive. */
-  readonly #coming = new Map<string, Promise<Taken | undefined>>();
+  readonly #coming = new Map<string, Promise<FetchedImage | undefined>>();
 
   constructor(options: ExchangeOptions) {
     this.#options = options;
@@ -68,7 +68,7 @@ export class ImageExchange {
   }
 
   /** From another node; undefined: none gave it. `failed` is told why, where one had it. */
-  async take(image: string, signal: AbortSignal, failed: (why: string) => void): Promise<Taken | undefined> {
+  async take(image: string, signal: AbortSignal, failed: (why: string) => void): Promise<FetchedImage | undefined> {
     const name = wholeName(image);
     if (name === undefined) return undefined;
     for (let other = this.#coming.get(name); other !== undefined; other = this.#coming.get(name)) {

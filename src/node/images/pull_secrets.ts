@@ -2,7 +2,7 @@
 import { z } from "zod";
 import type { Secret } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import type { RegistryLogin } from "../container/runtime.ts";
+import type { RegistryCredentials } from "../container/runtime.ts";
 
 const Entry = z.object({
   username: z.string().optional(),
@@ -23,14 +23,14 @@ export function repositoryOf(image: string): string {
   return `${hub}/${path.includes("/") ? path : `library/${path}`}`;
 }
 
-interface Place {
+interface RegistryLocation {
   readonly host: string;
   readonly port: string;
   /** Without a slash at its ends. */
   readonly path: string;
 }
 
-function placeOf(text: string): Place {
+function locationOf(text: string): RegistryLocation {
   const [authority = "", ...path] = text.replace(/^https?:\/\//, "").split("/");
   const [host = "", port = ""] = authority.split(":");
   // What a login for a registry as a whole was named after, in the days of its first two protocols.
@@ -49,7 +49,7 @@ function partMatches(pattern: string, part: string): boolean {
 
 /** "*.example.com/team" is for "eu.example.com/team/web" and all else below, not for "a.b.example.com". */
 function isFor(key: string, repository: string): boolean {
-  const [wanted, asked] = [placeOf(key), placeOf(repository)];
+  const [wanted, asked] = [locationOf(key), locationOf(repository)];
   const [patterns, parts] = [wanted.host.split("."), asked.host.split(".")];
   return (
     wanted.port === asked.port &&
@@ -68,7 +68,7 @@ function parse(text: string): unknown {
   }
 }
 
-function loginOf(key: string, entry: z.infer<typeof Entry>): RegistryLogin | undefined {
+function loginOf(key: string, entry: z.infer<typeof Entry>): RegistryCredentials | undefined {
   const decoded = Buffer.from(entry.auth ?? "", "base64").toString("utf8");
   const colon = decoded.indexOf(":");
   const username = entry.username ?? (colon < 0 ? "" : decoded.slice(0, colon));
@@ -82,7 +82,7 @@ const bare = (key: string) => key.replace(/^https?:\/\//, "");
 const descending = (a: string, b: string) => (a === b ? 0 : a < b ? 1 : -1);
 
 /** All logins that fit, in the order in which they are to be tried: the one that names the image most closely first. */
-export function loginsFor(image: string, secrets: readonly Observed<Secret>[]): RegistryLogin[] {
+export function credentialsFor(image: string, secrets: readonly Observed<Secret>[]): RegistryCredentials[] {
   const repository = repositoryOf(image);
   const found = secrets.flatMap(({ data = {} }) => {
     const modern = data[".dockerconfigjson"];

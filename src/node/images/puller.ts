@@ -3,7 +3,12 @@ import type { Clock } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { BackOff } from "../container/back_off.ts";
 import type { AnyContainer } from "../container/environment.ts";
-import { type ContainerRuntime, type ObservedImage, type RegistryLogin, RuntimeError } from "../container/runtime.ts";
+import {
+  type ContainerRuntime,
+  type ObservedImage,
+  type RegistryCredentials,
+  RuntimeError,
+} from "../container/runtime.ts";
 import { isRateLimited } from "../docker/errors.ts";
 import type { Waiting } from "../pod/status.ts";
 import type { ImageExchange } from "./exchange.ts";
@@ -39,7 +44,7 @@ export class ImagePuller {
     event: ImageEvent,
     signal: AbortSignal,
     /** Asked only when there is something to pull; tried one after the other. */
-    logins: (image: string) => Promise<readonly RegistryLogin[]>,
+    logins: (image: string) => Promise<readonly RegistryCredentials[]>,
   ): Promise<ImageOutcome> {
     const image = container.image ?? "";
     const problem = imageNameProblem(image);
@@ -100,7 +105,7 @@ export class ImagePuller {
     present: ObservedImage | undefined,
     event: ImageEvent,
     signal: AbortSignal,
-    logins: (image: string) => Promise<readonly RegistryLogin[]>,
+    logins: (image: string) => Promise<readonly RegistryCredentials[]>,
   ): Promise<ImageOutcome> {
     const startedMs = this.#clock.monotonicMs();
     try {
@@ -136,7 +141,7 @@ export class ImagePuller {
   }
 
   /** Without a login where there is none; else the first one that the registry takes counts, and if none does the last one's error. */
-  async #pullByAny(image: string, signal: AbortSignal, logins: readonly RegistryLogin[]): Promise<void> {
+  async #pullByAny(image: string, signal: AbortSignal, logins: readonly RegistryCredentials[]): Promise<void> {
     const tries = logins.length === 0 ? [undefined] : logins;
     for (const [at, login] of tries.entries()) {
       try {

@@ -11,7 +11,7 @@ export interface AddressLink {
    * What other machines have said since the last look; then it is asked anew who has each of `ask`, for the next look. With `neighbours` they and the
    * routers are asked too, whose answer shows that this machine is on the network.
    */
-  look(ask: readonly string[], neighbours?: readonly string[]): Promise<Heard>;
+  poll(ask: readonly string[], neighbours?: readonly string[]): Promise<ArpObservations>;
   /** Ends the listening. Addresses stay. */
   close(): void;
 }
@@ -22,7 +22,7 @@ export interface HeldAddress {
   readonly isShared: boolean;
 }
 
-export interface Heard {
+export interface ArpObservations {
   /** Addresses that other machines have. */
   readonly addresses: ReadonlySet<string>;
   /** Of `ask`, those that were asked for; the rest is on no network of this machine, or nothing can be heard at all. */

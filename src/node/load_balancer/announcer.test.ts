@@ -6,13 +6,19 @@ import { editable } from "../../kinds/kind.ts";
 import { SimAddresses } from "../../sim/devices/load_balancer_addresses.ts";
 import { FakeApi } from "../../sim/fake_api.ts";
 import { type Simulation, simulate } from "../../sim/simulation.ts";
-import { mayHold, runAddressAnnouncer, type Standing } from "./announcer.ts";
+import { type AnnouncerState, mayHold, runAddressAnnouncer } from "./announcer.ts";
 
 const address = "192.0.2.100";
 
 test("who may hold an address that others could have", () => {
-  const calm: Standing = { role: "holder", isHolding: true, isConnected: true, isOnNetwork: true, silentMs: 5000 };
-  const may = (change: Partial<Standing>) => mayHold({ ...calm, ...change });
+  const calm: AnnouncerState = {
+    role: "holder",
+    isHolding: true,
+    isConnected: true,
+    isOnNetwork: true,
+    silentMs: 5000,
+  };
+  const may = (change: Partial<AnnouncerState>) => mayHold({ ...calm, ...change });
   expect(may({ isHolding: false, silentMs: 0 })).toBe(true);
   // Cut off from the cluster: it keeps what nobody else answers for, if it is on the network at all.
   expect(may({ isConnected: false })).toBe(true);

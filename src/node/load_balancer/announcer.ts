@@ -40,7 +40,7 @@ const retryMs = 1000;
 /** Neighbours are told of an address again after so many ticks: one may have missed it. */
 const tellAgainAt: ReadonlySet<number> = new Set([1, 5, 25]);
 
-export interface Standing {
+export interface AnnouncerState {
   readonly role: "holder" | "standby";
   readonly isHolding: boolean;
   /** Most of the servers are with this one. */
@@ -55,7 +55,7 @@ export interface Standing {
  * Whether this node is to answer for an address that others could have too. The holder does, as long as the cluster stands behind it. Else the network
  * itself decides: who is on it may have an address for which nobody answers, and gives it up to whoever does.
  */
-export function mayHold(standing: Standing): boolean {
+export function mayHold(standing: AnnouncerState): boolean {
   const { role, isHolding, isConnected, isOnNetwork } = standing;
   if (role === "holder" && isConnected) return true;
   if (standing.silentMs === 0 || !(isConnected || isOnNetwork)) return false;
@@ -149,7 +149,7 @@ class AddressWatch {
     if (shared.length === 0) return clock.monotonicMs();
     const doubtful = shared.filter(({ holder }) => !isConnected || holder !== nodeName).map(({ address }) => address);
     const isInDoubt = clock.monotonicMs() - this.#clusterMs >= doubtMs;
-    const heard = await link.look(doubtful, isInDoubt ? neighbours() : undefined);
+    const heard = await link.poll(doubtful, isInDoubt ? neighbours() : undefined);
     const nowMs = clock.monotonicMs();
     if (heard.addresses.size > 0) this.#networkMs = nowMs;
     for (const address of known) {

@@ -25,18 +25,18 @@ import {
 } from "../../kinds/storage/local_path.ts";
 import { type StorageClass, storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
-import { reportFreeSpace } from "./storage_capacity.ts";
-import type { StorageFolders } from "./storage_directories.ts";
+import { reportStorageCapacity } from "./storage_capacity.ts";
+import type { StorageDirectories } from "./storage_directories.ts";
 
 export interface LocalPathOptions {
   readonly client: Client;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
-  readonly folders: StorageFolders;
+  readonly directories: StorageDirectories;
   readonly nodeName: string;
   /** Where volumes of classes lie that name no folder of their own. */
-  readonly baseFolder: string;
+  readonly baseDirectory: string;
   /** Whether a pod on this node still has the PersistentVolume, though the API may have forgotten the pod. */
   readonly isInUse: (volumeName: string) => Promise<boolean>;
 }
@@ -50,7 +50,7 @@ const spaceMs = 3_600_000;
 /** A pod that has just ended is cleared away within a moment. */
 const inUseRetryMs = 500;
 /** The class's parameter, as the provisioner of k3s has it. */
-const folderParameter = "nodePath";
+const directoryParameter = "nodePath";
 
 /**
  * Makes and removes this node's local volumes. The folder is there before its PersistentVolume is, and the object goes after the folder: a volume
@@ -58,7 +58,7 @@ const folderParameter = "nodePath";
  * for one reason only: the volume is released, its policy says Delete at that moment, and no pod has it.
  */
 export async function runLocalPathProvisioner(options: LocalPathOptions, signal: AbortSignal): Promise<void> {
-  const { client, clock, folders, nodeName, baseFolder } = options;
+  const { client, clock, directories, nodeName, baseDirectory } = options;
   const log = options.log.with({ area: "local-path" });
   const informers = new Informers({ ...options, log });
   const claims = informers.of(persistentVolumeClaimKind);
@@ -85,7 +85,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
     },
   });
 
-  const baseOf = ({ parameters }: Observed<StorageClass>) => parameters?.[folderParameter] ?? baseFolder;
+  const baseOf = ({ parameters }: Observed<StorageClass>) => parameters?.[directoryParameter] ?? baseDirectory;
 
   const isThere = (name: string) =>
     client.get(persistentVolumeKind, { name }).then(
@@ -121,8 +121,8 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
     );
     const path = volume.spec?.local?.path ?? "";
     try {
-      await folders.make(path);
-      await folders.limit(path, integerValue(parseQuantity(volume.spec?.capacity?.storage ?? "0")));
+      await directories.make(path);
+      await directories.limit(path, integerValue(parseQuantity(volume.spec?.capacity?.storage ?? "0")));
     } catch (error) {
       fail(describeError(error));
       // Another node may do: the scheduler chooses again.
@@ -137,7 +137,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
       if (!isAlreadyExists(error)) throw error;
       const made = await client.get(persistentVolumeKind, volume.metadata);
       if (localPathPlace(made)?.path !== path || localPathPlace(made)?.nodeName !== nodeName)
-        await folders.removeEmpty(path);
+        await directories.removeEmpty(path);
     }
     queue.add(space);
     events.report(claim, "Normal", "ProvisioningSucceeded", `Successfully provisioned volume ${volume.metadata.name}`);
@@ -159,7 +159,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
     if (isLarger(volume.spec.capacity?.storage)) {
       events.report(claim, "Normal", "Resizing", `External resizer is resizing volume ${volume.metadata.name}`);
       try {
-        await folders.limit(place.path, integerValue(parseQuantity(wanted)));
+        await directories.limit(place.path, integerValue(parseQuantity(wanted)));
       } catch (error) {
         const message = `resize volume "${volume.metadata.name}" by resizer "${localPathProvisioner}" failed: ${describeError(error)}`;
         events.report(claim, "Warning", "VolumeResizeFailed", message);
@@ -186,7 +186,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
     const { uid, resourceVersion } = volume.metadata;
     const passing = passingPath(volume);
     if (passing !== undefined) {
-      await folders.remove(passing);
+      await directories.remove(passing);
       await client.delete(persistentVolumeKind, { name }, { preconditions: { uid } });
       return undefined;
     }
@@ -197,7 +197,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
       if (volume.metadata.deletionTimestamp === undefined)
         await client.delete(persistentVolumeKind, { name }, { preconditions: { uid, resourceVersion } });
       try {
-        await folders.remove(place.path);
+        await directories.remove(place.path);
       } catch (error) {
         events.report(volume, "Warning", "VolumeFailedDelete", describeError(error));
         throw error;
@@ -213,8 +213,8 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
 
   const reportSpace = async () => {
     for (const storageClass of classes.list().filter(isOurs)) {
-      const freeBytes = await folders.freeBytes(baseOf(storageClass));
-      await reportFreeSpace(client, { className: storageClass.metadata.name, nodeName, freeBytes });
+      const freeBytes = await directories.freeBytes(baseOf(storageClass));
+      await reportStorageCapacity(client, { className: storageClass.metadata.name, nodeName, freeBytes });
     }
     return { requeueAfterMs: spaceMs };
   };
@@ -233,13 +233,13 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
 
   /** Folders that were made for a claim which went before it had its volume. They are empty, for nobody ever had them. */
   const clearLeftovers = async () => {
-    for (const base of new Set([baseFolder, ...classes.list().filter(isOurs).map(baseOf)]))
-      for (const folder of await folders.list(base)) {
-        const [volumeName = ""] = folder.split("_");
+    for (const base of new Set([baseDirectory, ...classes.list().filter(isOurs).map(baseOf)]))
+      for (const directory of await directories.list(base)) {
+        const [volumeName = ""] = directory.split("_");
         const isPending = claims.list().some(({ metadata }) => volumeName === `pvc-${metadata.uid}`);
         if (!volumeName.startsWith("pvc-") || isPending || volumes.byKey(volumeName) !== undefined) continue;
-        if (await folders.removeEmpty(`${base}/${folder}`))
-          log.info("an empty folder of no volume was removed", { folder });
+        if (await directories.removeEmpty(`${base}/${directory}`))
+          log.info("an empty folder of no volume was removed", { directory });
       }
   };
 
@@ -284,10 +284,10 @@ function refusalOf({ spec }: Claim, { parameters = {} }: Observed<StorageClass>)
   if (spec.volumeMode === "Block") return "its volumes are folders: want volumeMode Filesystem, not Block";
   if (spec.selector !== undefined) return "claim Selector is not supported";
   if (spec.dataSourceRef !== undefined) return `it cannot copy a ${spec.dataSourceRef.kind}`;
-  const stranger = Object.keys(parameters).find((name) => name !== folderParameter);
-  if (stranger !== undefined) return `the class has an unknown parameter "${stranger}"; known is ${folderParameter}`;
-  const folder = parameters[folderParameter];
-  if (folder !== undefined && (!folder.startsWith("/") || folder.split("/").includes("..")))
-    return `the class's parameter ${folderParameter} is "${folder}": want an absolute path`;
+  const stranger = Object.keys(parameters).find((name) => name !== directoryParameter);
+  if (stranger !== undefined) return `the class has an unknown parameter "${stranger}"; known is ${directoryParameter}`;
+  const directory = parameters[directoryParameter];
+  if (directory !== undefined && (!directory.startsWith("/") || directory.split("/").includes("..")))
+    return `the class's parameter ${directoryParameter} is "${directory}": want an absolute path`;
   return undefined;
 }

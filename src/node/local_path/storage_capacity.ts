@@ -10,7 +10,7 @@ const newsShare = 0.1;
 const mebibyte = 2 ** 20;
 
 /** Says in the API how much is free for volumes of a class on this node, where provisioners of storage drivers say it too. */
-export async function reportFreeSpace(
+export async function reportStorageCapacity(
   client: Client,
   {
     className,

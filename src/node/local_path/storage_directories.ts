@@ -1,5 +1,5 @@
 /** What the provisioner of local volumes needs of its node's disk. Real ones in env/real/, simulated ones in sim/. */
-export interface StorageFolders {
+export interface StorageDirectories {
   /**
    * Makes the folder, open to every user (mode 0777), and those above it, closed to others (0700) where they are new. What is there already
    * stays as it is. When it resolves no power cut takes it away.

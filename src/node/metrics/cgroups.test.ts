@@ -28,7 +28,7 @@ async function cgroupsOf(files: Readonly<Record<string, string>>, look: (cgroups
     let time = 0;
     const rooted = {
       read: (path: string) => realKernelFiles.read(root + path),
-      folders: (path: string) => realKernelFiles.folders(root + path),
+      directories: (path: string) => realKernelFiles.directories(root + path),
     };
     look(
       new Cgroups(rooted, () => {
@@ -42,16 +42,16 @@ async function cgroupsOf(files: Readonly<Record<string, string>>, look: (cgroups
 }
 
 describe("processor and memory of a container are found", () => {
-  const places = {
+  const layouts = {
     "by the driver cgroupfs": `docker/${id}`,
     "by the driver systemd": `system.slice/docker-${id}.scope`,
     "below a parent that somebody chose": `kubepods.slice/kubepods-burstable.slice/docker-${id}.scope`,
     "where the engine runs in a container itself": `docker/${id.replace(/1/g, "2")}/docker/${id}`,
   };
-  for (const [how, place] of Object.entries(places)) {
+  for (const [how, layout] of Object.entries(layouts)) {
     test(`${how}, in cgroups of version 2`, () => {
       const own = Object.entries({ "cgroup.procs": "1\n", ...version2 });
-      const files = Object.fromEntries(own.map(([name, text]) => [`${place}/${name}`, text]));
+      const files = Object.fromEntries(own.map(([name, text]) => [`${layout}/${name}`, text]));
       return cgroupsOf({ "cgroup.controllers": "cpu memory\n", ...files }, (cgroups) => {
         expect(cgroups.processorAndMemory(id)).toEqual({ cpuMicros: 2_500_000, workingSetBytes: 4_000_000 });
       });
@@ -59,7 +59,7 @@ describe("processor and memory of a container are found", () => {
 
     test(`${how}, in cgroups of version 1`, () => {
       const own = Object.entries({ "memory/PATH/cgroup.procs": "1\n", ...version1 });
-      const files = Object.fromEntries(own.map(([name, text]) => [name.replace("PATH", place), text]));
+      const files = Object.fromEntries(own.map(([name, text]) => [name.replace("PATH", layout), text]));
       return cgroupsOf(files, (cgroups) => {
         expect(cgroups.processorAndMemory(id)).toEqual({ cpuMicros: 2_500_000, workingSetBytes: 4_000_000 });
       });

@@ -12,12 +12,12 @@ const containerId = /[0-9a-f]{64}/;
 const walkAgainMs = 5000;
 
 /** Where cgroups lie: in "/system.slice/docker-ID.scope" the texts before and after the id. */
-interface Place {
+interface CgroupLayout {
   readonly before: string;
   readonly after: string;
 }
 
-export interface ProcessorAndMemory {
+export interface CpuAndMemory {
   /** Processor time since the cgroup was made. */
   readonly cpuMicros: number;
   /** Memory that the kernel cannot take back at once: what is in use, without files that nobody read lately. */
@@ -27,7 +27,7 @@ export interface ProcessorAndMemory {
 export class Cgroups {
   readonly #files: KernelFiles;
   readonly #monotonicMs: () => number;
-  readonly #places: Place[] = [
+  readonly #layouts: CgroupLayout[] = [
     { before: "/docker/", after: "" },
     { before: "/system.slice/docker-", after: ".scope" },
   ];
@@ -55,7 +55,7 @@ export class Cgroups {
   }
 
   /** undefined: it does not run. */
-  processorAndMemory(id: string): ProcessorAndMemory | undefined {
+  processorAndMemory(id: string): CpuAndMemory | undefined {
     const cpuMicros = this.processorMicros(id);
     const usage = this.readOf(id, "memory", this.version === 2 ? "memory.current" : "memory.usage_in_bytes");
     if (cpuMicros === undefined || usage === undefined) return undefined;
@@ -93,20 +93,20 @@ export class Cgroups {
   }
 
   #found(id: string): string | undefined {
-    return this.#places
+    return this.#layouts
       .map(({ before, after }) => `${before}${id}${after}`)
       .find((path) => this.read(path, "memory", "cgroup.procs") !== undefined);
   }
 
   /** Learns of every folder where containers lie. */
   #walk(path: string, depth: number): void {
-    const folder = `${root}${this.version === 2 ? "" : "/memory"}${path}`;
-    for (const name of this.#files.folders(folder)) {
+    const directory = `${root}${this.version === 2 ? "" : "/memory"}${path}`;
+    for (const name of this.#files.directories(directory)) {
       const [id = ""] = containerId.exec(name) ?? [];
       if (id !== "") {
         const [before, after] = [`${path}/${name.slice(0, name.indexOf(id))}`, name.slice(name.indexOf(id) + 64)];
-        if (!this.#places.some((place) => place.before === before && place.after === after))
-          this.#places.push({ before, after });
+        if (!this.#layouts.some((layout) => layout.before === before && layout.after === after))
+          this.#layouts.push({ before, after });
       }
       if (depth < deepest) this.#walk(`${path}/${name}`, depth + 1);
     }

@@ -3,35 +3,35 @@
 import { integerValue, milliValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import type { Family, Labels, Sample } from "../../lib/prometheus_text.ts";
 import { vethOf } from "../network/veth_name.ts";
-import { type ContainerFigures, containerFigures } from "./container_stats.ts";
+import { type ContainerStats, containerStats } from "./container_stats.ts";
 import {
-  isOwnLink,
+  hostBlockDevices,
+  hostCpuMicros,
+  hostLinks,
+  hostMemory,
+  hostStartedAtMs,
+  hostWorkingSetBytes,
+  isHostLink,
   type Link,
-  machineDevices,
-  machineLinks,
-  machineMemory,
-  machineProcessorMicros,
-  machineStartedAtMs,
-  machineWorkingSetBytes,
 } from "./host_stats.ts";
 import type { MetricsSources } from "./metrics_sources.ts";
 
-type Samples = (of: ContainerFigures) => readonly (readonly [extra: Labels, value: number])[];
+type Samples = (of: ContainerStats) => readonly (readonly [extra: Labels, value: number])[];
 type Row = readonly [name: string, type: Family["type"], help: string, samples: Samples];
 
 const one =
-  (value: (of: ContainerFigures) => number): Samples =>
+  (value: (of: ContainerStats) => number): Samples =>
   (of) => [[{}, value(of)]];
 const total =
-  (value: (of: ContainerFigures) => number): Samples =>
+  (value: (of: ContainerStats) => number): Samples =>
   (of) => [[{ cpu: "total" }, value(of)]];
 /** Of a container without a limit there are no periods. */
 const limited =
-  (value: (of: ContainerFigures) => number): Samples =>
+  (value: (of: ContainerStats) => number): Samples =>
   (of) =>
     of.periods === 0 ? [] : [[{}, value(of)]];
 const eachDisk =
-  (value: (of: ContainerFigures["disks"][number]) => number): Samples =>
+  (value: (of: ContainerStats["disks"][number]) => number): Samples =>
   ({ disks }) =>
     disks.map((disk) => [{ device: disk.device }, value(disk)]);
 
@@ -179,14 +179,14 @@ const machineLabels = { container: "", id: "/", image: "", name: "", namespace: 
 
 export function* containerMetrics(sources: MetricsSources): Generator<Family> {
   const { files, cgroups, observed, clock } = sources;
-  const devices = machineDevices(files);
+  const devices = hostBlockDevices(files);
   const running = observed
     .containers()
     .filter(({ state }) => state === "running")
     .flatMap((container) => {
-      const figures = containerFigures(cgroups, container.id);
-      if (figures === undefined) return [];
-      const disks = figures.disks.map((disk) => ({ ...disk, device: devices.get(disk.device) ?? disk.device }));
+      const stats = containerStats(cgroups, container.id);
+      if (stats === undefined) return [];
+      const disks = stats.disks.map((disk) => ({ ...disk, device: devices.get(disk.device) ?? disk.device }));
       const { id, name, image, pod, startedAtMs = container.createdAtMs } = container;
       const labels = {
         container: name,
@@ -196,24 +196,24 @@ export function* containerMetrics(sources: MetricsSources): Generator<Family> {
         namespace: pod.namespace,
         pod: pod.name,
       };
-      return [{ labels, figures: { ...figures, disks }, startedAtMs }];
+      return [{ labels, stats: { ...stats, disks }, startedAtMs }];
     });
 
   const ofMachine = new Map<string, Sample>();
   const machine = (name: string, value: number | undefined, extra: Labels = {}) => {
     if (value !== undefined) ofMachine.set(name, { labels: { ...machineLabels, ...extra }, value });
   };
-  const memory = machineMemory(files);
-  const cpuMicros = machineProcessorMicros(files);
+  const memory = hostMemory(files);
+  const cpuMicros = hostCpuMicros(files);
   if (cpuMicros !== undefined) machine("container_cpu_usage_seconds_total", cpuMicros / 1e6, { cpu: "total" });
-  machine("container_memory_working_set_bytes", machineWorkingSetBytes(files));
+  machine("container_memory_working_set_bytes", hostWorkingSetBytes(files));
   machine("container_memory_usage_bytes", (memory.MemTotal ?? 0) - (memory.MemFree ?? 0));
   machine("container_memory_rss", memory.AnonPages);
   machine("container_memory_cache", memory.Cached);
 
   for (const [name, type, help, samplesOf] of rows) {
-    const samples = running.flatMap(({ labels, figures }) =>
-      samplesOf(figures).map(([extra, value]) => ({ labels: { ...labels, ...extra }, value })),
+    const samples = running.flatMap(({ labels, stats }) =>
+      samplesOf(stats).map(([extra, value]) => ({ labels: { ...labels, ...extra }, value })),
     );
     const own = ofMachine.get(name);
     yield { name, type, help, samples: own === undefined ? samples : [own, ...samples] };
@@ -223,7 +223,7 @@ export function* containerMetrics(sources: MetricsSources): Generator<Family> {
     type: "gauge",
     help: "Start time of the container since unix epoch in seconds.",
     samples: [
-      { labels: machineLabels, value: machineStartedAtMs(files) / 1000 },
+      { labels: machineLabels, value: hostStartedAtMs(files) / 1000 },
       ...running.map(({ labels, startedAtMs }) => ({ labels, value: startedAtMs / 1000 })),
     ],
   };
@@ -277,9 +277,9 @@ function* specMetrics({ pods }: MetricsSources, running: readonly { readonly lab
 
 /** A pod's network is its sandbox's. What the machine's end of the pair sends is what the pod receives. */
 function* networkMetrics({ files, cgroups, observed }: MetricsSources): Generator<Family> {
-  const links = machineLinks(files);
+  const links = hostLinks(files);
   const found = [...links]
-    .filter(([name]) => isOwnLink(name))
+    .filter(([name]) => isHostLink(name))
     .map(([name, link]) => ({ labels: { ...machineLabels, interface: name }, link }));
   for (const pod of observed.pods()) {
     const link = links.get(vethOf(pod.uid));
@@ -305,16 +305,16 @@ function* networkMetrics({ files, cgroups, observed }: MetricsSources): Generato
     };
 }
 
-function* machineMetrics({ facts }: MetricsSources): Generator<Family> {
-  const labels = { boot_id: facts.bootId, machine_id: facts.machineId, system_uuid: facts.systemUuid };
+function* machineMetrics({ hostInfo }: MetricsSources): Generator<Family> {
+  const labels = { boot_id: hostInfo.bootId, machine_id: hostInfo.machineId, system_uuid: hostInfo.systemUuid };
   const gauge = (name: string, help: string, value: number, of: Labels = labels): Family => ({
     name,
     type: "gauge",
     help,
     samples: [{ labels: of, value }],
   });
-  yield gauge("machine_cpu_cores", "Number of logical CPU cores.", facts.cpus);
-  yield gauge("machine_memory_bytes", "Amount of memory installed on the machine.", facts.memoryBytes);
+  yield gauge("machine_cpu_cores", "Number of logical CPU cores.", hostInfo.cpus);
+  yield gauge("machine_memory_bytes", "Amount of memory installed on the machine.", hostInfo.memoryBytes);
   yield gauge(
     "cadvisor_version_info",
     "A metric with a constant '1' value labeled by kernel version and OS version.",
@@ -323,8 +323,8 @@ function* machineMetrics({ facts }: MetricsSources): Generator<Family> {
       cadvisorRevision: "",
       cadvisorVersion: "",
       dockerVersion: "",
-      kernelVersion: facts.kernelVersion,
-      osVersion: facts.osImage,
+      kernelVersion: hostInfo.kernelVersion,
+      osVersion: hostInfo.osImage,
     },
   );
 }

@@ -10,7 +10,7 @@ export interface DiskTraffic {
   readonly writtenBytes: number;
 }
 
-export interface ContainerFigures {
+export interface ContainerStats {
   readonly cpuSeconds: number;
   readonly userSeconds: number;
   readonly systemSeconds: number;
@@ -41,7 +41,7 @@ export interface ContainerFigures {
 }
 
 /** undefined: it does not run. */
-export function containerFigures(cgroups: Cgroups, id: string): ContainerFigures | undefined {
+export function containerStats(cgroups: Cgroups, id: string): ContainerStats | undefined {
   const used = cgroups.processorAndMemory(id);
   if (used === undefined) return undefined;
   const read = (controller: string, file: string) => cgroups.readOf(id, controller, file);
@@ -122,20 +122,20 @@ function disksOfVersion2(text: string | undefined): DiskTraffic[] {
     .filter((line) => line !== "")
     .map((line) => {
       const [device = "", ...pairs] = line.split(" ");
-      const figures: Record<string, number> = {};
-      for (const [name = "", value] of pairs.map((pair) => pair.split("="))) figures[name] = Number(value);
-      const { rios = 0, wios = 0, rbytes = 0, wbytes = 0 } = figures;
+      const stats: Record<string, number> = {};
+      for (const [name = "", value] of pairs.map((pair) => pair.split("="))) stats[name] = Number(value);
+      const { rios = 0, wios = 0, rbytes = 0, wbytes = 0 } = stats;
       return { device, reads: rios, writes: wios, readBytes: rbytes, writtenBytes: wbytes };
     });
 }
 
 /** "254:0 Read 3" a device and way. */
 function disksOfVersion1(counts: string | undefined, bytes: string | undefined): DiskTraffic[] {
-  const figures = (text: string | undefined) =>
+  const stats = (text: string | undefined) =>
     new Map(
       [...(text ?? "").matchAll(/^(\S+ (?:Read|Write)) (\d+)$/gm)].map(([, key = "", value]) => [key, Number(value)]),
     );
-  const [counted, moved] = [figures(counts), figures(bytes)];
+  const [counted, moved] = [stats(counts), stats(bytes)];
   return [...new Set([...counted.keys()].map((key) => key.split(" ")[0] ?? ""))].map((device) => ({
     device,
     reads: counted.get(`${device} Read`) ?? 0,

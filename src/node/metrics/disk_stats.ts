@@ -1,5 +1,5 @@
 /** How full disks are, and with what. */
-export interface FileSystemFigures {
+export interface FileSystemStats {
   readonly sizeBytes: number;
   readonly freeBytes: number;
   /** Of the free ones those that others than root may use. */
@@ -9,9 +9,9 @@ export interface FileSystemFigures {
   readonly freeInodes: number;
 }
 
-export interface DiskFigures {
+export interface DiskStats {
   /** Of the file system that holds the path; undefined when there is no such path, or it does not answer. */
-  fileSystem(path: string): Promise<FileSystemFigures | undefined>;
+  fileSystem(path: string): Promise<FileSystemStats | undefined>;
   /** Bytes that each of the paths takes with all below it, without what is mounted there. Those that are gone are left out. */
   taken(paths: readonly string[]): Promise<ReadonlyMap<string, number>>;
 }

@@ -5,7 +5,7 @@ import type { KernelFiles } from "./kernel_files.ts";
 const microsATick = 10_000;
 
 /** Time in which processors worked; undefined where there is no such table. */
-export function machineProcessorMicros(files: KernelFiles): number | undefined {
+export function hostCpuMicros(files: KernelFiles): number | undefined {
   const [line = ""] = (files.read("/proc/stat") ?? "").split("\n", 1);
   if (!line.startsWith("cpu ")) return undefined;
   const [, user = 0, nice = 0, system = 0, , , irq = 0, softIrq = 0] = line.split(/ +/).map(Number);
@@ -13,19 +13,19 @@ export function machineProcessorMicros(files: KernelFiles): number | undefined {
 }
 
 /** Since the epoch. */
-export function machineStartedAtMs(files: KernelFiles): number {
+export function hostStartedAtMs(files: KernelFiles): number {
   return Number(/^btime (\d+)$/m.exec(files.read("/proc/stat") ?? "")?.[1] ?? 0) * 1000;
 }
 
 /** In bytes, by the kernel's names: "MemTotal", "Inactive(file)". */
-export function machineMemory(files: KernelFiles): Readonly<Record<string, number>> {
+export function hostMemory(files: KernelFiles): Readonly<Record<string, number>> {
   const lines = (files.read("/proc/meminfo") ?? "").matchAll(/^(\S+): +(\d+)(?: kB)?$/gm);
   return Object.fromEntries([...lines].map(([, name = "", count]) => [name, Number(count) * 1024]));
 }
 
 /** What the kernel cannot take back at once. */
-export function machineWorkingSetBytes(files: KernelFiles): number | undefined {
-  const { MemTotal: total, MemFree: free = 0, "Inactive(file)": inactive = 0 } = machineMemory(files);
+export function hostWorkingSetBytes(files: KernelFiles): number | undefined {
+  const { MemTotal: total, MemFree: free = 0, "Inactive(file)": inactive = 0 } = hostMemory(files);
   return total === undefined ? undefined : total - free - inactive;
 }
 
@@ -42,18 +42,18 @@ export interface Link {
 }
 
 /** Network links by name, of the node's own network. */
-export function machineLinks(files: KernelFiles): ReadonlyMap<string, Link> {
+export function hostLinks(files: KernelFiles): ReadonlyMap<string, Link> {
   const lines = (files.read("/proc/self/net/dev") ?? "").matchAll(/^ *([^:\s]+): *(.+)$/gm);
   return new Map(
-    [...lines].map(([, name = "", figures = ""]) => {
-      const columns = figures.trim().split(/ +/).map(Number);
+    [...lines].map(([, name = "", stats = ""]) => {
+      const columns = stats.trim().split(/ +/).map(Number);
       return [name, { received: trafficOf(columns.slice(0, 4)), sent: trafficOf(columns.slice(8, 12)) }];
     }),
   );
 }
 
 /** Not one of those that lead to pods and containers. */
-export function isOwnLink(name: string): boolean {
+export function isHostLink(name: string): boolean {
   return !/^(lo|whr|veth|wherry|docker|br-|cni|ifb|dummy)/.test(name);
 }
 
@@ -62,13 +62,13 @@ function trafficOf([bytes = 0, packets = 0, errors = 0, dropped = 0]: readonly n
 }
 
 /** Block devices by the kernel's numbers: "254:0" is "/dev/vda". */
-export function machineDevices(files: KernelFiles): ReadonlyMap<string, string> {
+export function hostBlockDevices(files: KernelFiles): ReadonlyMap<string, string> {
   const lines = (files.read("/proc/partitions") ?? "").matchAll(/^ *(\d+) +(\d+) +\d+ (\S+)$/gm);
   return new Map([...lines].map(([, major, minor, name]) => [`${major}:${minor}`, `/dev/${name}`]));
 }
 
 /** Processes of the machine, and how many there may be. */
-export function machineProcesses(files: KernelFiles): { readonly present: number; readonly most: number } {
+export function hostProcesses(files: KernelFiles): { readonly present: number; readonly most: number } {
   const [, , , running = ""] = (files.read("/proc/loadavg") ?? "").split(" ");
   const threadsMax = Number(files.read("/proc/sys/kernel/threads-max")) || Number.POSITIVE_INFINITY;
   const pidMax = Number(files.read("/proc/sys/kernel/pid_max")) || Number.POSITIVE_INFINITY;

@@ -3,5 +3,5 @@ export interface KernelFiles {
   /** The text, at most 64 KiB of it; undefined when there is no such file (any more). */
   read(path: string): string | undefined;
   /** Names of the folders in a folder; none when it is not there. */
-  folders(path: string): readonly string[];
+  directories(path: string): readonly string[];
 }

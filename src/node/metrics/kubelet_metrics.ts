@@ -2,7 +2,7 @@
 
 import type { Family, Sample } from "../../lib/prometheus_text.ts";
 import { mountedVolumes } from "../volumes/pod_volumes.ts";
-import type { DiskFigures, FileSystemFigures } from "./disk_stats.ts";
+import type { DiskStats, FileSystemStats } from "./disk_stats.ts";
 import type { KubeletMeters } from "./kubelet_meters.ts";
 import { type MeteredStorage, pluginOf } from "./metered_storage.ts";
 import type { MetricsSources } from "./metrics_sources.ts";
@@ -11,12 +11,12 @@ import { processMetrics } from "./process_metrics.ts";
 export interface KubeletMetricsSources extends MetricsSources {
   readonly meters: KubeletMeters;
   readonly storage: MeteredStorage;
-  readonly disks: DiskFigures;
+  readonly disks: DiskStats;
   readonly kubeletVersion: string;
-  requestFigures(): readonly Family[] | Promise<readonly Family[]>;
+  requestMetrics(): readonly Family[] | Promise<readonly Family[]>;
 }
 
-const volumeRows: readonly (readonly [name: string, help: string, value: (of: FileSystemFigures) => number])[] = [
+const volumeRows: readonly (readonly [name: string, help: string, value: (of: FileSystemStats) => number])[] = [
   ["capacity_bytes", "Capacity in bytes of the volume", ({ sizeBytes }) => sizeBytes],
   ["available_bytes", "Number of available bytes in the volume", ({ availableBytes }) => availableBytes],
   ["used_bytes", "Number of used bytes in the volume", ({ sizeBytes, freeBytes }) => sizeBytes - freeBytes],
@@ -61,7 +61,7 @@ export async function kubeletMetrics(sources: KubeletMetricsSources): Promise<re
     storage.operations.family(),
     gauge("volume_manager_total_volumes", "Number of volumes in Volume Manager", ...volumeCounts(sources)),
     ...(await claimMetrics(sources)),
-    ...(await sources.requestFigures()),
+    ...(await sources.requestMetrics()),
     ...processMetrics(files),
   ];
 }
@@ -82,14 +82,14 @@ async function claimMetrics({ storage, disks }: KubeletMetricsSources): Promise<
   const claims = new Map(storage.claims().map((mounted) => [`${mounted.namespace}/${mounted.claim}`, mounted]));
   const found = await Promise.all(
     [...claims.values()].map(async ({ namespace, claim, path }) => {
-      const figures = (await storage.figures(path)) ?? (await disks.fileSystem(path));
-      return figures === undefined ? [] : [{ labels: { namespace, persistentvolumeclaim: claim }, figures }];
+      const stats = (await storage.stats(path)) ?? (await disks.fileSystem(path));
+      return stats === undefined ? [] : [{ labels: { namespace, persistentvolumeclaim: claim }, stats }];
     }),
   );
   return volumeRows.map(([name, help, value]) => ({
     name: `kubelet_volume_stats_${name}`,
     type: "gauge",
     help,
-    samples: found.flat().map(({ labels, figures }) => ({ labels, value: value(figures) })),
+    samples: found.flat().map(({ labels, stats }) => ({ labels, value: value(stats) })),
   }));
 }

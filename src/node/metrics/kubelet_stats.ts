@@ -4,43 +4,43 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { Family } from "../../lib/prometheus_text.ts";
 import type { ContainerRuntime } from "../container/runtime.ts";
-import type { HostFacts, PodFiles } from "../host.ts";
-import type { ObservedPods } from "../pod/runtime_cache.ts";
-import type { DiskFigures } from "./disk_stats.ts";
+import type { HostInfo, PodFiles } from "../host.ts";
+import type { RuntimeCache } from "../pod/runtime_cache.ts";
+import type { DiskStats } from "./disk_stats.ts";
 import type { KernelFiles } from "./kernel_files.ts";
 import type { KubeletMeters } from "./kubelet_meters.ts";
 import type { MeteredStorage } from "./metered_storage.ts";
-import { answerMetrics, type MetricsRoutesSources } from "./metrics_routes.ts";
+import { handleMetricsRequest, type MetricsRoutesSources } from "./metrics_routes.ts";
 import { PodDisks } from "./pod_disk_usage.ts";
-import { UsageBook } from "./usage_tracker.ts";
+import { UsageTracker } from "./usage_tracker.ts";
 
-export interface FiguresOptions {
+export interface KubeletStatsOptions {
   readonly clock: Clock;
   readonly runtime: ContainerRuntime;
-  readonly observed: ObservedPods;
+  readonly observed: RuntimeCache;
   readonly files: PodFiles;
   readonly kernelFiles: KernelFiles;
-  readonly disks: DiskFigures;
-  readonly facts: HostFacts;
+  readonly disks: DiskStats;
+  readonly hostInfo: HostInfo;
   readonly storage: MeteredStorage;
   readonly meters: KubeletMeters;
   readonly nodeName: string;
   readonly kubeletVersion: string;
   readonly dataDir: string;
-  requestFigures(): readonly Family[] | Promise<readonly Family[]>;
+  requestMetrics(): readonly Family[] | Promise<readonly Family[]>;
   readonly traffic?: MetricsRoutesSources["traffic"];
   readonly podsDir: string;
   pods(): readonly Observed<Pod>[];
 }
 
-export class KubeletFigures {
-  readonly usage: UsageBook;
+export class KubeletStats {
+  readonly usage: UsageTracker;
   readonly podDisks: PodDisks;
   /** Where the engine keeps images and containers; undefined until it has said so. */
   readonly engineDir: () => Promise<string | undefined>;
   readonly #sources: MetricsRoutesSources;
 
-  constructor(options: FiguresOptions) {
+  constructor(options: KubeletStatsOptions) {
     const { clock, runtime, observed, kernelFiles } = options;
     let known: string | undefined;
     const engineDir = async () => {
@@ -50,14 +50,14 @@ export class KubeletFigures {
       );
       return known;
     };
-    const usage = new UsageBook({ files: kernelFiles, clock, containers: () => observed.containers() });
+    const usage = new UsageTracker({ files: kernelFiles, clock, containers: () => observed.containers() });
     this.usage = usage;
     this.engineDir = engineDir;
     this.podDisks = new PodDisks({ ...options, engineDir });
     this.#sources = {
       ...options,
       pods: () => options.pods(),
-      requestFigures: () => options.requestFigures(),
+      requestMetrics: () => options.requestMetrics(),
       files: kernelFiles,
       cgroups: usage.cgroups,
       usage: () => usage.report(),
@@ -70,6 +70,6 @@ export class KubeletFigures {
 
   /** undefined: nothing of this kind is there. */
   answer(url: URL): Promise<Response | undefined> {
-    return answerMetrics(this.#sources, url);
+    return handleMetricsRequest(this.#sources, url);
   }
 }

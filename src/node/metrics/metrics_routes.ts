@@ -1,6 +1,5 @@
 /** What the kubelet answers of figures, by path. */
 
-import { exposition, type Family } from "../../lib/prometheus_text.ts";
 import { type NodeTraffic, nodeTrafficPath } from "../../kinds/metrics/traffic_report.ts";
 import {
   type UsageCourse,
@@ -9,6 +8,7 @@ import {
   usageHistoryPath,
   usageReportPath,
 } from "../../kinds/metrics/usage_report.ts";
+import { exposition, type Family } from "../../lib/prometheus_text.ts";
 import { containerMetrics } from "./container_metrics.ts";
 import { type KubeletMetricsSources, kubeletMetrics } from "./kubelet_metrics.ts";
 import { processMetrics } from "./process_metrics.ts";
@@ -23,7 +23,7 @@ export interface MetricsRoutesSources extends KubeletMetricsSources, SummarySour
 }
 
 /** undefined: nothing of this kind is there. */
-export async function answerMetrics(sources: MetricsRoutesSources, url: URL): Promise<Response | undefined> {
+export async function handleMetricsRequest(sources: MetricsRoutesSources, url: URL): Promise<Response | undefined> {
   switch (url.pathname) {
     case usageReportPath:
       return Response.json(sources.usage());

@@ -1,8 +1,8 @@
 import type { Clock } from "../../env/clock.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import type { HostFacts } from "../host.ts";
-import type { ObservedPods } from "../pod/runtime_cache.ts";
+import type { HostInfo } from "../host.ts";
+import type { RuntimeCache } from "../pod/runtime_cache.ts";
 import type { Cgroups } from "./cgroups.ts";
 import type { KernelFiles } from "./kernel_files.ts";
 
@@ -10,9 +10,9 @@ import type { KernelFiles } from "./kernel_files.ts";
 export interface MetricsSources {
   readonly clock: Clock;
   readonly nodeName: string;
-  readonly facts: HostFacts;
+  readonly hostInfo: HostInfo;
   readonly files: KernelFiles;
   readonly cgroups: Cgroups;
-  readonly observed: ObservedPods;
+  readonly observed: RuntimeCache;
   pods(): readonly Observed<Pod>[];
 }

@@ -1,16 +1,16 @@
 /** One figure a minute of processor and memory, for 24 hours: six bytes each, in memory alone. */
 
 /** 24 hours. */
-export const mostMinutes = 1440;
+export const maxMinutes = 1440;
 const absent = 0xffff;
 
-export interface Minute {
+export interface MinuteSample {
   /** Thousandths of a core, up to 65. */
   readonly cpuMillis: number;
   readonly memoryBytes: number;
 }
 
-export class Minutes {
+export class MinuteSamples {
   /** The minute after the last one. */
   #end: number;
   /** Rings, that grow until they hold all minutes that are kept. */
@@ -28,14 +28,14 @@ export class Minutes {
   }
 
   /** `minute` is not before the last one that was noted. */
-  note(minute: number, { cpuMillis, memoryBytes }: Minute): void {
+  note(minute: number, { cpuMillis, memoryBytes }: MinuteSample): void {
     // Minutes in which nobody looked.
     for (; this.#end < minute; this.#end++) this.#put(this.#end, absent, 0);
     this.#put(minute, Math.min(Math.round(cpuMillis), absent - 1), Math.round(memoryBytes / 1024));
     this.#end = minute + 1;
   }
 
-  at(minute: number): Minute | undefined {
+  at(minute: number): MinuteSample | undefined {
     const size = this.#cpu.length;
     if (minute >= this.#end || minute < this.#end - size) return undefined;
     const cpuMillis = this.#cpu[minute % size] ?? absent;
@@ -45,7 +45,7 @@ export class Minutes {
 
   #put(minute: number, cpuMillis: number, kibibytes: number): void {
     const place = minute % this.#cpu.length;
-    if (this.#cpu.length < mostMinutes && this.#cpu[place] !== absent) {
+    if (this.#cpu.length < maxMinutes && this.#cpu[place] !== absent) {
       this.#grow();
       this.#put(minute, cpuMillis, kibibytes);
       return;
@@ -56,7 +56,7 @@ export class Minutes {
 
   #grow(): void {
     const [cpu, kibibytes] = [this.#cpu, this.#kibibytes];
-    const size = Math.min(cpu.length * 2, mostMinutes);
+    const size = Math.min(cpu.length * 2, maxMinutes);
     this.#cpu = new Uint16Array(size).fill(absent);
     this.#kibibytes = new Uint32Array(size);
     for (let minute = Math.max(0, this.#end - cpu.length); minute < this.#end; minute++) {

@@ -6,14 +6,14 @@ import type { Clock } from "../../env/clock.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { PodFiles } from "../host.ts";
-import type { ObservedPods } from "../pod/runtime_cache.ts";
-import type { DiskFigures } from "./disk_stats.ts";
+import type { RuntimeCache } from "../pod/runtime_cache.ts";
+import type { DiskStats } from "./disk_stats.ts";
 
 export interface PodDisksOptions {
   readonly clock: Clock;
-  readonly disks: DiskFigures;
+  readonly disks: DiskStats;
   readonly files: Pick<PodFiles, "readFile">;
-  readonly observed: ObservedPods;
+  readonly observed: RuntimeCache;
   readonly podsDir: string;
   /** Where the engine keeps its files; undefined until it has said so. */
   engineDir(): Promise<string | undefined>;

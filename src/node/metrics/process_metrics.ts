@@ -1,6 +1,6 @@
 /** The figures that every Prometheus client has of its own process. */
 import type { Family } from "../../lib/prometheus_text.ts";
-import { machineStartedAtMs } from "./host_stats.ts";
+import { hostStartedAtMs } from "./host_stats.ts";
 import type { KernelFiles } from "./kernel_files.ts";
 
 const ticksASecond = 100;
@@ -22,7 +22,7 @@ export function* processMetrics(files: KernelFiles): Generator<Family> {
     help,
     samples: [{ value }],
   });
-  const startedAt = machineStartedAtMs(files) / 1000 + startedTicks / ticksASecond;
+  const startedAt = hostStartedAtMs(files) / 1000 + startedTicks / ticksASecond;
   yield one(
     "process_cpu_seconds_total",
     "counter",

@@ -1,6 +1,6 @@
 /** /metrics/resource: processor and memory, which metrics-server asks for. */
 import type { Family, Sample } from "../../lib/prometheus_text.ts";
-import { machineProcessorMicros, machineWorkingSetBytes } from "./host_stats.ts";
+import { hostCpuMicros, hostWorkingSetBytes } from "./host_stats.ts";
 import type { MetricsSources } from "./metrics_sources.ts";
 
 export function* resourceMetrics({ files, cgroups, observed, clock }: MetricsSources): Generator<Family> {
@@ -27,7 +27,7 @@ export function* resourceMetrics({ files, cgroups, observed, clock }: MetricsSou
     sum.workingSetBytes += workingSetBytes;
     pods.set(`${namespace}/${pod}`, sum);
   }
-  const cpuMicros = machineProcessorMicros(files);
+  const cpuMicros = hostCpuMicros(files);
   yield {
     name: "container_cpu_usage_seconds_total",
     type: "counter",
@@ -56,7 +56,7 @@ export function* resourceMetrics({ files, cgroups, observed, clock }: MetricsSou
     name: "node_memory_working_set_bytes",
     type: "gauge",
     help: "[STABLE] Current working set of the node in bytes",
-    samples: own(machineWorkingSetBytes(files)),
+    samples: own(hostWorkingSetBytes(files)),
   };
   yield {
     name: "pod_cpu_usage_seconds_total",

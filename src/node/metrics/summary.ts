@@ -2,24 +2,24 @@
 import { rfc3339 } from "../../env/clock.ts";
 import type { UsageReport } from "../../kinds/metrics/usage_report.ts";
 import { vethOf } from "../network/veth_name.ts";
-import { containerFigures } from "./container_stats.ts";
-import type { DiskFigures, FileSystemFigures } from "./disk_stats.ts";
+import { containerStats } from "./container_stats.ts";
+import type { DiskStats, FileSystemStats } from "./disk_stats.ts";
 import {
-  isOwnLink,
+  hostCpuMicros,
+  hostLinks,
+  hostMemory,
+  hostProcesses,
+  hostStartedAtMs,
+  hostWorkingSetBytes,
+  isHostLink,
   type Link,
-  machineLinks,
-  machineMemory,
-  machineProcesses,
-  machineProcessorMicros,
-  machineStartedAtMs,
-  machineWorkingSetBytes,
 } from "./host_stats.ts";
 import type { MeteredStorage } from "./metered_storage.ts";
 import type { MetricsSources } from "./metrics_sources.ts";
 import type { PodDisks } from "./pod_disk_usage.ts";
 
 export interface SummarySources extends MetricsSources {
-  readonly disks: DiskFigures;
+  readonly disks: DiskStats;
   readonly podDisks: PodDisks;
   readonly storage: MeteredStorage;
   readonly dataDir: string;
@@ -32,7 +32,7 @@ const diskAgeMs = 60_000;
 
 /** `onlyUsage`: processor and memory alone, which costs less. */
 export async function summary(sources: SummarySources, onlyUsage: boolean): Promise<object> {
-  const { files, cgroups, observed, clock, nodeName, disks, podDisks, storage, dataDir, engineDir, facts } = sources;
+  const { files, cgroups, observed, clock, nodeName, disks, podDisks, storage, dataDir, engineDir, hostInfo } = sources;
   const time = rfc3339(clock.now());
   const usage = sources.usage();
   const rates = new Map(
@@ -40,26 +40,26 @@ export async function summary(sources: SummarySources, onlyUsage: boolean): Prom
       containers.map((container) => [`${namespace}/${name}/${container.name}`, container.cpuNanoCores] as const),
     ),
   );
-  const links = machineLinks(files);
-  const memory = machineMemory(files);
-  const cpuMicros = machineProcessorMicros(files) ?? 0;
-  const workingSetBytes = machineWorkingSetBytes(files) ?? 0;
-  const [own, engine, taken] = onlyUsage
+  const links = hostLinks(files);
+  const memory = hostMemory(files);
+  const cpuMicros = hostCpuMicros(files) ?? 0;
+  const workingSetBytes = hostWorkingSetBytes(files) ?? 0;
+  const [own, dockerFs, taken] = onlyUsage
     ? [undefined, undefined, undefined]
     : await Promise.all([
         disks.fileSystem(dataDir),
         engineDir().then((path) => disks.fileSystem(path ?? dataDir)),
         podDisks.usage(diskAgeMs),
       ]);
-  const fs = (figures: FileSystemFigures | undefined, usedBytes?: number) =>
-    figures && {
+  const fs = (stats: FileSystemStats | undefined, usedBytes?: number) =>
+    stats && {
       time,
-      availableBytes: figures.availableBytes,
-      capacityBytes: figures.sizeBytes,
-      usedBytes: usedBytes ?? figures.sizeBytes - figures.freeBytes,
-      inodesFree: figures.freeInodes,
-      inodes: figures.inodes,
-      inodesUsed: figures.inodes - figures.freeInodes,
+      availableBytes: stats.availableBytes,
+      capacityBytes: stats.sizeBytes,
+      usedBytes: usedBytes ?? stats.sizeBytes - stats.freeBytes,
+      inodesFree: stats.freeInodes,
+      inodes: stats.inodes,
+      inodesUsed: stats.inodes - stats.freeInodes,
     };
 
   const pods = await Promise.all(
@@ -69,9 +69,9 @@ export async function summary(sources: SummarySources, onlyUsage: boolean): Prom
       if (sandbox === undefined) return [];
       const disk = taken?.get(uid);
       const found = containers.flatMap((container) => {
-        const figures = container.state === "running" ? containerFigures(cgroups, container.id) : undefined;
-        if (figures === undefined) return [];
-        const { memory: used } = figures;
+        const stats = container.state === "running" ? containerStats(cgroups, container.id) : undefined;
+        if (stats === undefined) return [];
+        const { memory: used } = stats;
         return [
           {
             name: container.name,
@@ -79,7 +79,7 @@ export async function summary(sources: SummarySources, onlyUsage: boolean): Prom
             cpu: {
               time,
               usageNanoCores: rates.get(`${namespace}/${name}/${container.name}`) ?? 0,
-              usageCoreNanoSeconds: Math.round(figures.cpuSeconds * 1e9),
+              usageCoreNanoSeconds: Math.round(stats.cpuSeconds * 1e9),
             },
             memory: {
               time,
@@ -89,8 +89,8 @@ export async function summary(sources: SummarySources, onlyUsage: boolean): Prom
               pageFaults: used.pageFaults,
               majorPageFaults: used.majorPageFaults,
             },
-            rootfs: fs(engine, disk?.layers.get(container.name) ?? 0),
-            logs: fs(engine, disk?.logs.get(container.name) ?? 0),
+            rootfs: fs(dockerFs, disk?.layers.get(container.name) ?? 0),
+            logs: fs(dockerFs, disk?.logs.get(container.name) ?? 0),
           },
         ];
       });
@@ -99,7 +99,7 @@ export async function summary(sources: SummarySources, onlyUsage: boolean): Prom
         ...[...(disk?.volumes ?? [])].map(([volumeName, bytes]) => ({ ...fs(own, bytes), name: volumeName })),
         ...(await Promise.all(
           claims.map(async ({ path, volume: volumeName, namespace: of, claim }) => ({
-            ...fs((await storage.figures(path)) ?? (await disks.fileSystem(path))),
+            ...fs((await storage.stats(path)) ?? (await disks.fileSystem(path))),
             name: volumeName,
             pvcRef: { name: claim, namespace: of },
           })),
@@ -140,17 +140,17 @@ export async function summary(sources: SummarySources, onlyUsage: boolean): Prom
       ];
     }),
   );
-  const interfaces = [...links].filter(([name]) => isOwnLink(name));
+  const interfaces = [...links].filter(([name]) => isHostLink(name));
   const [first] = interfaces;
-  const processes = machineProcesses(files);
+  const processes = hostProcesses(files);
   return {
     node: {
       nodeName,
-      startTime: rfc3339(machineStartedAtMs(files)),
+      startTime: rfc3339(hostStartedAtMs(files)),
       cpu: { time, usageNanoCores: usage.node?.cpuNanoCores ?? 0, usageCoreNanoSeconds: cpuMicros * 1000 },
       memory: {
         time,
-        availableBytes: facts.memoryBytes - workingSetBytes,
+        availableBytes: hostInfo.memoryBytes - workingSetBytes,
         usageBytes: (memory.MemTotal ?? 0) - (memory.MemFree ?? 0),
         workingSetBytes,
         rssBytes: memory.AnonPages ?? 0,
@@ -168,7 +168,7 @@ export async function summary(sources: SummarySources, onlyUsage: boolean): Prom
                 }
               : {}),
             fs: fs(own),
-            runtime: { imageFs: fs(engine), containerFs: fs(engine) },
+            runtime: { imageFs: fs(dockerFs), containerFs: fs(dockerFs) },
             rlimit: { time, maxpid: processes.most, curproc: processes.present },
           }),
     },

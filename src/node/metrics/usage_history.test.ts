@@ -1,12 +1,12 @@
 import { expect, test } from "bun:test";
-import { Minutes } from "./minute_samples.ts";
+import { MinuteSamples } from "./minute_samples.ts";
 import { UsageHistory } from "./usage_history.ts";
 
 const mebibyte = 1 << 20;
 const web = { namespace: "default", pod: "web", container: "nginx" };
 
 test("a day is kept, in order, with the minutes in which nobody looked left out", () => {
-  const minutes = new Minutes(100);
+  const minutes = new MinuteSamples(100);
   for (let minute = 100; minute < 5000; minute++)
     if (minute % 7 !== 0) minutes.note(minute, { cpuMillis: minute, memoryBytes: minute * mebibyte });
   expect(minutes.at(4999)).toEqual({ cpuMillis: 4999, memoryBytes: 4999 * mebibyte });

@@ -1,8 +1,8 @@
 /** What the node and its containers used in the last 24 hours, also those that have ended since. */
 import type { CourseOf, PastUsage, UsageCourse, UsageHistoryReport } from "../../kinds/metrics/usage_report.ts";
-import { type Minute, Minutes, mostMinutes } from "./minute_samples.ts";
+import { type MinuteSample, MinuteSamples, maxMinutes } from "./minute_samples.ts";
 
-export interface ContainerMinute extends Minute {
+export interface ContainerMinute extends MinuteSample {
   readonly namespace: string;
   readonly pod: string;
   readonly container: string;
@@ -12,38 +12,38 @@ export interface ContainerMinute extends Minute {
 const mostContainers = 3000;
 
 export class UsageHistory {
-  readonly #node = new Minutes(0);
+  readonly #node = new MinuteSamples(0);
   /** By namespace, pod and container; those that were noted last come last. */
-  readonly #containers = new Map<string, Minutes>();
+  readonly #containers = new Map<string, MinuteSamples>();
 
   /** `minute`: a number that grows by one a minute. */
-  note(minute: number, node: Minute | undefined, containers: readonly ContainerMinute[]): void {
+  note(minute: number, node: MinuteSample | undefined, containers: readonly ContainerMinute[]): void {
     if (node !== undefined) this.#node.note(minute, node);
     for (const container of containers) {
       const key = `${container.namespace}/${container.pod}/${container.container}`;
-      const minutes = this.#containers.get(key) ?? new Minutes(minute);
+      const minutes = this.#containers.get(key) ?? new MinuteSamples(minute);
       minutes.note(minute, container);
       this.#containers.delete(key);
       this.#containers.set(key, minutes);
     }
     for (const [key, { end }] of this.#containers) {
-      if (end > minute - mostMinutes && this.#containers.size <= mostContainers) break;
+      if (end > minute - maxMinutes && this.#containers.size <= mostContainers) break;
       this.#containers.delete(key);
     }
   }
 
   /** The same minutes in `steps` parts of whole minutes, with the pods of one namespace. */
   course(minute: number, count: number, steps: number, namespace: string | undefined): UsageCourse {
-    const parts = Math.max(1, Math.min(steps, count, mostMinutes));
-    const stepMinutes = Math.ceil(Math.min(count, mostMinutes) / parts);
+    const parts = Math.max(1, Math.min(steps, count, maxMinutes));
+    const stepMinutes = Math.ceil(Math.min(count, maxMinutes) / parts);
     const from = minute - stepMinutes * parts;
-    const pods = new Map<string, Minutes[]>();
+    const pods = new Map<string, MinuteSamples[]>();
     for (const [key, minutes] of this.#containers) {
       const [place, pod = ""] = key.split("/");
       if (place !== namespace || minutes.end <= from) continue;
       pods.set(pod, [...(pods.get(pod) ?? []), minutes]);
     }
-    const course = (all: readonly Minutes[]) => courseOf(all, minute, stepMinutes * parts, parts);
+    const course = (all: readonly MinuteSamples[]) => courseOf(all, minute, stepMinutes * parts, parts);
     return {
       stepMinutes,
       node: course([this.#node]),
@@ -53,8 +53,8 @@ export class UsageHistory {
 
   /** Of the last `count` minutes before `minute`. */
   report(minute: number, count: number): UsageHistoryReport {
-    const from = minute - Math.min(count, mostMinutes) + 1;
-    const pods = new Map<string, { readonly name: string; readonly minutes: Minutes }[]>();
+    const from = minute - Math.min(count, maxMinutes) + 1;
+    const pods = new Map<string, { readonly name: string; readonly minutes: MinuteSamples }[]>();
     for (const [key, minutes] of this.#containers) {
       if (minutes.end <= from) continue;
       const [namespace, pod, name = ""] = key.split("/");
@@ -84,7 +84,7 @@ export class UsageHistory {
 }
 
 /** The averages of `steps` parts of the last `count` minutes before `to`. */
-function courseOf(all: readonly Minutes[], to: number, count: number, steps: number): CourseOf {
+function courseOf(all: readonly MinuteSamples[], to: number, count: number, steps: number): CourseOf {
   const size = count / steps;
   const parts = Array.from({ length: steps }, (_, step) =>
     pastOf(all, to - count + 1 + step * size, to - count + (step + 1) * size),
@@ -96,7 +96,7 @@ function courseOf(all: readonly Minutes[], to: number, count: number, steps: num
 }
 
 /** Of all together; undefined: none of them was there. Both ends belong to it. */
-function pastOf(all: readonly Minutes[], from: number, to: number): PastUsage | undefined {
+function pastOf(all: readonly MinuteSamples[], from: number, to: number): PastUsage | undefined {
   const [cpu, memory] = [
     { sum: 0, highest: 0 },
     { sum: 0, highest: 0 },

@@ -6,11 +6,11 @@ import { type Clock, nextBeat } from "../../env/clock.ts";
 import type { UsageCourse, UsageHistoryReport, UsageReport } from "../../kinds/metrics/usage_report.ts";
 import type { ObservedContainer } from "../container/runtime.ts";
 import { Cgroups } from "./cgroups.ts";
-import { machineProcessorMicros, machineWorkingSetBytes } from "./host_stats.ts";
+import { hostCpuMicros, hostWorkingSetBytes } from "./host_stats.ts";
 import type { KernelFiles } from "./kernel_files.ts";
 import { UsageHistory } from "./usage_history.ts";
 
-export interface UsageBookOptions {
+export interface UsageTrackerOptions {
   readonly files: KernelFiles;
   readonly clock: Clock;
   /** Of this node's pods, sandboxes left out. */
@@ -38,9 +38,9 @@ const minuteMs = 60_000;
 /** No container has this id. */
 const machine = "";
 
-export class UsageBook {
+export class UsageTracker {
   readonly cgroups: Cgroups;
-  readonly #options: UsageBookOptions;
+  readonly #options: UsageTrackerOptions;
   /** By container, the oldest first. */
   readonly #points = new Map<string, Point[]>();
   readonly #history = new UsageHistory();
@@ -48,7 +48,7 @@ export class UsageBook {
   #minute = new Map<string, Point>();
   #last: { readonly atMs: number; readonly report: UsageReport } | undefined;
 
-  constructor(options: UsageBookOptions) {
+  constructor(options: UsageTrackerOptions) {
     this.#options = options;
     this.cgroups = new Cgroups(options.files, () => options.clock.monotonicMs());
   }
@@ -113,7 +113,7 @@ export class UsageBook {
       const rate = this.#rate(id, cpuMicros, startedAtMs);
       return rate && rate.cpuNanoCores / 1e6;
     };
-    const [cpuMicros = 0, memoryBytes = 0] = [machineProcessorMicros(files), machineWorkingSetBytes(files)];
+    const [cpuMicros = 0, memoryBytes = 0] = [hostCpuMicros(files), hostWorkingSetBytes(files)];
     const ofMachine = millisOf(machine, cpuMicros);
     const node = ofMachine === undefined || memoryBytes === 0 ? undefined : { cpuMillis: ofMachine, memoryBytes };
     const containers = this.#running().flatMap(({ id, name: container, pod, startedAtMs }) => {
@@ -128,8 +128,8 @@ export class UsageBook {
 
   #node(): Pick<UsageReport, "node"> {
     const { files, clock } = this.#options;
-    const cpuMicros = machineProcessorMicros(files);
-    const memoryBytes = machineWorkingSetBytes(files);
+    const cpuMicros = hostCpuMicros(files);
+    const memoryBytes = hostWorkingSetBytes(files);
     if (cpuMicros === undefined || memoryBytes === undefined) return {};
     const rate = this.#rate(machine, cpuMicros);
     return rate === undefined ? {} : { node: { atMs: clock.now(), ...rate, memoryBytes } };
@@ -145,7 +145,7 @@ export class UsageBook {
     this.cgroups.keep(ids);
     for (const id of this.#points.keys()) if (id !== machine && !ids.has(id)) this.#points.delete(id);
     for (const { id } of running) this.#note(id, this.cgroups.processorMicros(id));
-    this.#note(machine, machineProcessorMicros(this.#options.files));
+    this.#note(machine, hostCpuMicros(this.#options.files));
   }
 
   #note(id: string, cpuMicros: number | undefined): void {

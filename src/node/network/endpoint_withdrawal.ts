@@ -1,10 +1,10 @@
-import type { WorkedPod } from "../pod/worker_context.ts";
+import type { PodContext } from "../pod/worker_context.ts";
 
 const longestMs = 10_000;
 
 /** No container gets SIGTERM while the proxy may still send it new connections; bounded, so that a pod can always end. */
 export async function withdraw(
-  { context, identity }: WorkedPod,
+  { context, identity }: PodContext,
   address: string,
   graceSeconds: number,
   signal: AbortSignal,

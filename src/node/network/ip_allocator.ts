@@ -1,7 +1,7 @@
 /** Who has which address: what sandboxes hold, and what was given to pods whose sandbox is not there yet. */
 import { nextAddress } from "./ip_pool.ts";
 
-export class AddressBook {
+export class IpAllocator {
   readonly #podCidr: string;
   readonly #held: () => ReadonlyMap<string, string>;
   readonly #given = new Map<string, string>();

@@ -1,10 +1,10 @@
 import { type Clock, nextBeat } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { EndpointGate } from "./endpoint_gate.ts";
-import type { NetworkFindings, PodNetwork } from "./pod_network_link.ts";
+import type { NetworkRepairResult, PodNetwork } from "./pod_network_link.ts";
 import type { PolicyGate } from "./policy_gate.ts";
 
-export interface NetworkUpkeepOptions {
+export interface NetworkRepairOptions {
   readonly podNetwork: Pick<PodNetwork, "restore">;
   readonly policies: Pick<PolicyGate, "restore">;
   readonly gate: Pick<EndpointGate, "problem">;
@@ -20,12 +20,12 @@ const everyMs = 5000;
  * Looks after what the node has put into the machine's kernel: firewalls are loaded anew, links go down and up, people tidy. What is missing is put
  * back within seconds and told once; what cannot be put back is in `problems` for as long as it is so.
  */
-export class NetworkUpkeep {
-  readonly #options: NetworkUpkeepOptions;
+export class NetworkRepair {
+  readonly #options: NetworkRepairOptions;
   #problems: readonly string[] = [];
   #restored = "";
 
-  constructor(options: NetworkUpkeepOptions) {
+  constructor(options: NetworkRepairOptions) {
     this.#options = options;
   }
 
@@ -41,7 +41,7 @@ export class NetworkUpkeep {
     }
   }
 
-  async #look(): Promise<NetworkFindings> {
+  async #look(): Promise<NetworkRepairResult> {
     const { podNetwork, policies, gate } = this.#options;
     try {
       const wiring = await podNetwork.restore();
@@ -56,7 +56,7 @@ export class NetworkUpkeep {
     }
   }
 
-  #tell({ restored, problems }: NetworkFindings): void {
+  #tell({ restored, problems }: NetworkRepairResult): void {
     const { log, changed } = this.#options;
     const text = restored.join(", ");
     // Whatever removes it again and again is told of once.

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { chainChange, cureOf, type FirewallChain, firewallChains, knowsPods } from "./nftables_firewall.ts";
+import { chainChange, type FirewallChain, firewallChains, manualFixFor, mentionsPods } from "./nftables_firewall.ts";
 
 const names = { bridge: "wherry0", proxyAddress: "169.254.43.1", clusterCidr: "10.42.0.0/16", ipv6Ports: [] };
 const missingAccepts = (chain: FirewallChain, shown: string, known = names) => chainChange(chain, shown, known).missing;
@@ -58,8 +58,8 @@ test("rules of earlier versions and duplicates are deleted, and the owner's rule
 });
 
 test("where it cannot be changed, the cure is the firewall's own, and one that was taken is seen", () => {
-  expect(cureOf({ ...forward, table: "firewalld" }, [], names)).toContain("--add-source=10.42.0.0/16");
-  expect(cureOf(input, ["RULE"], names)).toEndWith("in that chain, before what drops: RULE");
-  expect(knowsPods("ip saddr 10.42.0.0/16 accept", names)).toBe(true);
-  expect(knowsPods("ip saddr 192.0.2.0/24 accept", names)).toBe(false);
+  expect(manualFixFor({ ...forward, table: "firewalld" }, [], names)).toContain("--add-source=10.42.0.0/16");
+  expect(manualFixFor(input, ["RULE"], names)).toEndWith("in that chain, before what drops: RULE");
+  expect(mentionsPods("ip saddr 10.42.0.0/16 accept", names)).toBe(true);
+  expect(mentionsPods("ip saddr 192.0.2.0/24 accept", names)).toBe(false);
 });

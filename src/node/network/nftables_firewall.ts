@@ -101,12 +101,12 @@ export function insertRules({ family, table, name }: FirewallChain, rules: reado
 }
 
 /** Whether somebody has thought of pods in that table, from what `nft list table` shows. */
-export function knowsPods(shown: string, { bridge, proxyAddress, clusterCidr }: FirewallNames): boolean {
+export function mentionsPods(shown: string, { bridge, proxyAddress, clusterCidr }: FirewallNames): boolean {
   return [bridge, proxyAddress, clusterCidr].some((name) => shown.includes(name));
 }
 
 /** What to do about a chain that cannot be changed from here: tables can belong to the program that made them. */
-export function cureOf(chain: FirewallChain, rules: readonly string[], { clusterCidr }: FirewallNames): string {
+export function manualFixFor(chain: FirewallChain, rules: readonly string[], { clusterCidr }: FirewallNames): string {
   if (chain.family === "ip6")
     return `the firewall (nft ip6 ${chain.table} ${chain.name}) may block Ingress over IPv6, and cannot be changed by Wherry. Add to that chain: ${rules.join("; ")}`;
   const cut = chain.hook === "input" ? "Services and the API" : "other machines";

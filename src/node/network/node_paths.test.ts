@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
 import {
+  nodePathOf,
   routeText,
   shownRoute,
   vxlanDevice,
   vxlanNeighbours,
   vxlanTargets,
-  wayOf,
   wireguardConfig,
 } from "./node_paths.ts";
 import type { PodNetworkMode } from "./pod_network_mode.ts";
@@ -15,7 +15,7 @@ const route = { nodeName: "b", podCidr: "10.42.1.0/24", via: "198.51.100.2", mod
 const key = { ...route, publicKey: "KEY" };
 const underlay = { isOnLink: true, device: "eth0", mtu: 1500, linkMtu: 1500 };
 const text = (mode: PodNetworkMode, change: Partial<typeof underlay> = {}) =>
-  routeText(wayOf({ ...key, mode }, { ...underlay, ...change }), "10.42.0.0/24");
+  routeText(nodePathOf({ ...key, mode }, { ...underlay, ...change }), "10.42.0.0/24");
 
 test("two nodes on one network need no tunnel, unless one is wished for", () => {
   const direct = "10.42.1.0/24 via 198.51.100.2 proto 199";
@@ -24,7 +24,7 @@ test("two nodes on one network need no tunnel, unless one is wished for", () => 
   expect([text("auto", { isOnLink: false }), text("vxlan")]).toEqual([tunnel, tunnel]);
   expect(text("wireguard")).toBe("10.42.1.0/24 dev wherry-wg src 10.42.0.1 proto 199 mtu 1440");
   expect(() => text("routes", { isOnLink: false })).toThrow("node b (198.51.100.2) is on another network");
-  expect(() => wayOf({ ...route, mode: "wireguard" }, underlay)).toThrow("node b has told no WireGuard key");
+  expect(() => nodePathOf({ ...route, mode: "wireguard" }, underlay)).toThrow("node b has told no WireGuard key");
 });
 
 test("a way that takes less than its first link is limited to that", () => {
@@ -34,20 +34,20 @@ test("a way that takes less than its first link is limited to that", () => {
 });
 
 test("both ends of a tunnel know each other without a word", () => {
-  const way = wayOf({ ...route, mode: "vxlan" }, underlay);
+  const nodePath = nodePathOf({ ...route, mode: "vxlan" }, underlay);
   const other = vxlanDevice("198.51.100.2", "10.42.1.0/24");
   expect(other).toStartWith("link add wherry-vxlan address 0a:58:0a:2a:01:00 type vxlan id 4242 dstport 4789");
-  expect(vxlanNeighbours([way])).toEqual([
+  expect(vxlanNeighbours([nodePath])).toEqual([
     "neigh replace 10.42.1.0 lladdr 0a:58:0a:2a:01:00 dev wherry-vxlan nud permanent",
   ]);
-  expect(vxlanTargets([way])).toEqual([
+  expect(vxlanTargets([nodePath])).toEqual([
     "fdb replace 0a:58:0a:2a:01:00 dev wherry-vxlan dst 198.51.100.2 self permanent",
   ]);
-  expect(shownRoute(way)).toBe("10.42.1.0/24 via 10.42.1.0");
+  expect(shownRoute(nodePath)).toBe("10.42.1.0/24 via 10.42.1.0");
 });
 
 test("WireGuard is told who may send what", () => {
-  const config = wireguardConfig("OWN", [wayOf({ ...key, mode: "wireguard" }, underlay)]);
+  const config = wireguardConfig("OWN", [nodePathOf({ ...key, mode: "wireguard" }, underlay)]);
   expect(config.split("\n")).toEqual([
     "[Interface]",
     "PrivateKey = OWN",

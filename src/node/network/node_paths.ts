@@ -13,7 +13,7 @@ export interface Underlay {
   readonly linkMtu: number;
 }
 
-export type Way = NodeRoute & {
+export type NodePath = NodeRoute & {
   readonly kind: "direct" | "vxlan" | "wireguard";
   readonly mtu: number;
   readonly linkMtu: number;
@@ -26,7 +26,7 @@ const overhead = { direct: 0, vxlan: 20 + 8 + 8 + 14, wireguard: 20 + 8 + 32 } a
 /** The routing protocol that marks our routes to other nodes' pods: one of those that nobody has registered. */
 export const routeProtocol = 199;
 
-export function wayOf(route: NodeRoute, { isOnLink, mtu, linkMtu }: Underlay): Way {
+export function nodePathOf(route: NodeRoute, { isOnLink, mtu, linkMtu }: Underlay): NodePath {
   const { mode } = route;
   if (mode === "routes" && !isOnLink)
     throw new Error(
@@ -42,35 +42,38 @@ export function wayOf(route: NodeRoute, { isOnLink, mtu, linkMtu }: Underlay): W
 const farEnd = ({ podCidr }: NodeRoute) => podCidr.replace(/\/.*/, "");
 
 /** For `ip route replace`. Whoever calls from this node does so from its pods' network, so that the answer takes the tunnel too. */
-export function routeText(way: Way, ownPodCidr: string): string {
-  const { kind, podCidr, via, mtu, linkMtu } = way;
+export function routeText(nodePath: NodePath, ownPodCidr: string): string {
+  const { kind, podCidr, via, mtu, linkMtu } = nodePath;
   const source = `src ${gatewayOf(ownPodCidr)}`;
-  const ways = {
+  const nodePaths = {
     direct: `via ${via}`,
-    vxlan: `via ${farEnd(way)} dev ${vxlan.device} onlink ${source}`,
+    vxlan: `via ${farEnd(nodePath)} dev ${vxlan.device} onlink ${source}`,
     wireguard: `dev ${wireguard.device} ${source}`,
   };
   // A tunnel's device serves nodes behind different networks.
   const limit = kind !== "direct" || mtu < linkMtu ? ` mtu ${mtu}` : "";
-  return `${podCidr} ${ways[kind]} proto ${routeProtocol}${limit}`;
+  return `${podCidr} ${nodePaths[kind]} proto ${routeProtocol}${limit}`;
 }
 
 /** As readKernelRoutes shows it. */
-export function shownRoute(way: Way): string {
-  const { kind, podCidr, via } = way;
-  return `${podCidr} ${kind === "wireguard" ? `dev ${wireguard.device}` : `via ${kind === "direct" ? via : farEnd(way)}`}`;
+export function shownRoute(nodePath: NodePath): string {
+  const { kind, podCidr, via } = nodePath;
+  return `${podCidr} ${kind === "wireguard" ? `dev ${wireguard.device}` : `via ${kind === "direct" ? via : farEnd(nodePath)}`}`;
 }
 
 /** For `ip -batch`: who is at the other ends. Nothing has to be learned or asked for. */
-export function vxlanNeighbours(ways: readonly Way[]): string[] {
-  return ways.map(
-    (way) => `neigh replace ${farEnd(way)} lladdr ${macOf(farEnd(way))} dev ${vxlan.device} nud permanent`,
+export function vxlanNeighbours(nodePaths: readonly NodePath[]): string[] {
+  return nodePaths.map(
+    (nodePath) =>
+      `neigh replace ${farEnd(nodePath)} lladdr ${macOf(farEnd(nodePath))} dev ${vxlan.device} nud permanent`,
   );
 }
 
 /** For `bridge -batch`. */
-export function vxlanTargets(ways: readonly Way[]): string[] {
-  return ways.map((way) => `fdb replace ${macOf(farEnd(way))} dev ${vxlan.device} dst ${way.via} self permanent`);
+export function vxlanTargets(nodePaths: readonly NodePath[]): string[] {
+  return nodePaths.map(
+    (nodePath) => `fdb replace ${macOf(farEnd(nodePath))} dev ${vxlan.device} dst ${nodePath.via} self permanent`,
+  );
 }
 
 /** For `ip`: this node's end. */
@@ -80,8 +83,8 @@ export function vxlanDevice(nodeIp: string, podCidr: string): string {
 }
 
 /** For `wg setconf`. */
-export function wireguardConfig(privateKey: string, ways: readonly Way[]): string {
-  const peers = ways.map(
+export function wireguardConfig(privateKey: string, nodePaths: readonly NodePath[]): string {
+  const peers = nodePaths.map(
     ({ publicKey, podCidr, via }) =>
       `[Peer]\nPublicKey = ${publicKey}\nAllowedIPs = ${podCidr}\nEndpoint = ${via}:${wireguard.port}\n`,
   );

@@ -25,11 +25,16 @@ test("each other node's pods are behind that node; the own ones, and those of no
 });
 
 test("two nodes that wish for different ways do the same at both ends", () => {
-  const wishing = (name: string, wish: string) => {
+  const preferring = (name: string, preference: string) => {
     const plain = node(name, `10.42.${name.slice(1)}.0/24`, "192.0.2.9");
-    return { ...plain, metadata: { ...plain.metadata, annotations: { "wherry.io/pod-network": wish } } };
+    return { ...plain, metadata: { ...plain.metadata, annotations: { "wherry.io/pod-network": preference } } };
   };
-  const nodes = [wishing("n1", "vxlan"), wishing("n2", "wireguard"), wishing("n3", "auto"), wishing("n4", "pigeons")];
+  const nodes = [
+    preferring("n1", "vxlan"),
+    preferring("n2", "wireguard"),
+    preferring("n3", "auto"),
+    preferring("n4", "pigeons"),
+  ];
   const modes = (own: string, mode: PodNetworkMode) => routesOf(nodes, own, mode).map((route) => route.mode);
   expect(modes("n1", "vxlan")).toEqual(["wireguard", "vxlan", "vxlan"]);
   expect(modes("n2", "wireguard")).toEqual(["wireguard", "wireguard", "wireguard"]);

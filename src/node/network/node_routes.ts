@@ -5,7 +5,7 @@ import { describeError, type Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import type { NodeRoute, OwnEnd, PodNetwork } from "./pod_network_link.ts";
+import type { LocalEndpoint, NodeRoute, PodNetwork } from "./pod_network_link.ts";
 import { commonMode, type PodNetworkMode, podNetworkModes } from "./pod_network_mode.ts";
 
 export interface NodeRoutesOptions {
@@ -18,7 +18,7 @@ export interface NodeRoutesOptions {
   readonly random: Random;
   readonly log: Log;
   readonly nodeName: string;
-  readonly own: OwnEnd;
+  readonly own: LocalEndpoint;
   readonly mode: PodNetworkMode;
   /** Resolves when this node's own side of the network is there. */
   readonly prepared: () => Promise<unknown>;

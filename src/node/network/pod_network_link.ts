@@ -14,7 +14,7 @@ export interface PodNetwork {
    * Makes the ways to other nodes' pods true: each of their networks through its node, and no others; by a route or a tunnel. Rejects when one of them
    * cannot be set; the others are. Idempotent.
    */
-  setRoutes(routes: readonly NodeRoute[], own: OwnEnd): Promise<void>;
+  setRoutes(routes: readonly NodeRoute[], own: LocalEndpoint): Promise<void>;
   /** This node's WireGuard key, which the others need to know. Made when it is first asked for. */
   publicKey(): Promise<string>;
   /** Wires the network namespace of process `pid`: loopback up, eth0 with `address`, default route. Idempotent. */
@@ -25,7 +25,7 @@ export interface PodNetwork {
    * Puts back what something else has removed of what the calls above made: bridge, links, rules, routes, kernel settings. Costs next to nothing
    * when all is there. Rejects with what cannot be put back. Does nothing before prepareNode.
    */
-  restore(): Promise<NetworkFindings>;
+  restore(): Promise<NetworkRepairResult>;
   /** Removes everything that prepareNode made. */
   removeNode(): Promise<void>;
 }
@@ -39,7 +39,7 @@ export interface NodeNetworkConfig {
 }
 
 /** This node's end of the ways. */
-export interface OwnEnd {
+export interface LocalEndpoint {
   readonly nodeIp: string;
   readonly podCidr: string;
 }
@@ -56,7 +56,7 @@ export interface NodeRoute {
   readonly publicKey?: string;
 }
 
-export interface NetworkFindings {
+export interface NetworkRepairResult {
   /** What was missing, and is there again. */
   readonly restored: readonly string[];
   /** What keeps pods from the network and is for people to mend; each says how. */

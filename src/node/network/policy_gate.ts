@@ -1,6 +1,6 @@
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import type { NetworkFindings } from "./pod_network_link.ts";
+import type { NetworkRepairResult } from "./pod_network_link.ts";
 
 /** What the kubelet asks of those who carry out NetworkPolicies. */
 export interface PolicyGate {
@@ -12,7 +12,7 @@ export interface PolicyGate {
   /** The pod has no address any more. */
   released(podUid: string): void;
   /** As PodNetwork.restore: for what the calls above made. `look`: something may have changed the kernel's rules. */
-  restore(look: boolean): Promise<NetworkFindings>;
+  restore(look: boolean): Promise<NetworkRepairResult>;
 }
 
 /** For a node on which nobody carries them out. */

@@ -12,20 +12,20 @@ import { integerValue, milliValue } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { PressureCondition } from "../eviction/pressure.ts";
 import { isCritical } from "../eviction/ranking.ts";
-import { mostPods } from "../status/node_status.ts";
-import type { PodShare } from "./resource_allocations.ts";
+import { maxPods } from "../status/node_status.ts";
+import type { PodAllocation } from "./resource_allocations.ts";
 import { forbiddenSysctl } from "./sysctls.ts";
 
-export interface Refusal {
+export interface AdmissionRejection {
   readonly reason: string;
   readonly message: string;
 }
 
 /** A pod that is here already and has not ended. */
-export interface Neighbour {
+export interface AdmittedPod {
   readonly spec: DeepReadonly<PodSpec>;
   /** What it was given. */
-  readonly share: PodShare;
+  readonly share: PodAllocation;
 }
 
 export interface AdmissionInput {
@@ -33,17 +33,17 @@ export interface AdmissionInput {
   readonly pressures: readonly PressureCondition[];
   /** Undefined while there is none: then nothing that it would say counts. */
   readonly node: Observed<Node> | undefined;
-  readonly neighbours: readonly Neighbour[];
-  readonly allocatable: PodShare & { readonly storageBytes: number };
+  readonly neighbours: readonly AdmittedPod[];
+  readonly allocatable: PodAllocation & { readonly storageBytes: number };
   /** Names and patterns that `--allowed-unsafe-sysctls` adds. */
   readonly allowedSysctls: readonly string[];
   readonly hasAppArmor: boolean;
 }
 
-export function refusalOf(input: AdmissionInput): Refusal | undefined {
+export function admissionRejection(input: AdmissionInput): AdmissionRejection | undefined {
   const { pod, node, neighbours } = input;
   const { spec } = pod;
-  if (isTurnedAway(pod, input.pressures))
+  if (isRejected(pod, input.pressures))
     return { reason: "Evicted", message: `The node had condition: [${input.pressures.join(" ")}]. ` };
   const sysctl = forbiddenSysctl(spec, input.allowedSysctls);
   if (sysctl !== undefined) return { reason: "SysctlForbidden", message: sysctl };
@@ -67,23 +67,23 @@ export function refusalOf(input: AdmissionInput): Refusal | undefined {
 }
 
 /** Where memory alone is short, a pod that says what it needs may come. */
-function isTurnedAway(pod: Observed<Pod>, pressures: readonly PressureCondition[]): boolean {
+function isRejected(pod: Observed<Pod>, pressures: readonly PressureCondition[]): boolean {
   if (pressures.length === 0 || isCritical(pod)) return false;
   if (pressures.join() !== "MemoryPressure") return true;
   const taint = { key: "node.kubernetes.io/memory-pressure", effect: "NoSchedule" };
   return pod.status.qosClass === "BestEffort" && !tolerates(pod.spec.tolerations ?? [], taint);
 }
 
-function shortage({ pod, neighbours, allocatable }: AdmissionInput): Refusal | undefined {
+function shortage({ pod, neighbours, allocatable }: AdmissionInput): AdmissionRejection | undefined {
   const asked = podAmountsWithOverhead(pod.spec, "requests");
   const storageOf = (spec: DeepReadonly<PodSpec>) => {
     const quantity = podAmountsWithOverhead(spec, "requests").get("ephemeral-storage");
     return quantity === undefined ? 0 : integerValue(quantity);
   };
-  const sum = (amountOf: (one: Neighbour) => number) => neighbours.reduce((total, one) => total + amountOf(one), 0);
+  const sum = (amountOf: (one: AdmittedPod) => number) => neighbours.reduce((total, one) => total + amountOf(one), 0);
   const [cpu, memory] = [asked.get("cpu"), asked.get("memory")];
   const amounts: readonly (readonly [name: string, requested: number, used: number, capacity: number])[] = [
-    ["pods", 1, neighbours.length, mostPods],
+    ["pods", 1, neighbours.length, maxPods],
     ["cpu", cpu ? milliValue(cpu) : 0, sum(({ share }) => share.cpuMillis), allocatable.cpuMillis],
     ["memory", memory ? integerValue(memory) : 0, sum(({ share }) => share.memoryBytes), allocatable.memoryBytes],
     ["ephemeral-storage", storageOf(pod.spec), sum(({ spec }) => storageOf(spec)), allocatable.storageBytes],
@@ -95,8 +95,8 @@ function shortage({ pod, neighbours, allocatable }: AdmissionInput): Refusal | u
   const short = amounts.find(([, requested, used, capacity]) => requested > 0 && requested > capacity - used);
   if (short === undefined) return undefined;
   const [name, requested, used, capacity] = short;
-  const figures = `requested: ${requested}, used: ${used}, capacity: ${capacity}`;
-  return { reason: `OutOf${name}`, message: `Node didn't have enough resource: ${name}, ${figures}` };
+  const stats = `requested: ${requested}, used: ${used}, capacity: ${capacity}`;
+  return { reason: `OutOf${name}`, message: `Node didn't have enough resource: ${name}, ${stats}` };
 }
 
 function wantsAppArmor({ securityContext, ...spec }: DeepReadonly<PodSpec>): boolean {

@@ -8,20 +8,20 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import type { PressureCondition } from "../eviction/pressure.ts";
-import type { HostFacts } from "../host.ts";
+import type { HostInfo } from "../host.ts";
 import type { NodeSettings } from "../node_settings.ts";
 import { isStaticPod } from "../static_pods/manifest.ts";
 import { allocatableOf } from "../status/node_status.ts";
-import { type Refusal, refusalOf } from "./admission.ts";
-import { podShare } from "./resize.ts";
-import type { NodeRoom } from "./resource_allocations.ts";
+import { type AdmissionRejection, admissionRejection } from "./admission.ts";
+import { podAllocation } from "./resize.ts";
+import type { ResourceAllocations } from "./resource_allocations.ts";
 
 export interface AdmissionOptions {
   readonly client: Client;
   readonly nodeName: string;
-  readonly facts: HostFacts;
+  readonly hostInfo: HostInfo;
   readonly settings: NodeSettings;
-  readonly room: NodeRoom;
+  readonly allocations: ResourceAllocations;
   /** What the node is short of. */
   pressures(): readonly PressureCondition[];
   /** The machine shuts down. */
@@ -30,7 +30,7 @@ export interface AdmissionOptions {
   pods(): readonly Observed<Pod>[];
 }
 
-export class AdmissionDesk {
+export class PodAdmitter {
   readonly #options: AdmissionOptions;
   readonly #admitted = new Set<string>();
   #turn: Promise<unknown> = Promise.resolve();
@@ -49,14 +49,14 @@ export class AdmissionDesk {
   }
 
   /** Rejects when the API does not answer: ask again. */
-  ask(pod: Observed<Pod>): Promise<Refusal | undefined> {
+  ask(pod: Observed<Pod>): Promise<AdmissionRejection | undefined> {
     const answer = this.#turn.then(() => this.#ask(pod));
     this.#turn = answer.catch(() => undefined);
     return answer;
   }
 
-  async #ask(pod: Observed<Pod>): Promise<Refusal | undefined> {
-    const { room, facts, settings } = this.#options;
+  async #ask(pod: Observed<Pod>): Promise<AdmissionRejection | undefined> {
+    const { allocations, hostInfo, settings } = this.#options;
     const { uid } = pod.metadata;
     if (this.#options.isEnding())
       return { reason: "NodeShutdown", message: "Pod was rejected as the node is shutting down." };
@@ -69,20 +69,20 @@ export class AdmissionDesk {
     const neighbours = this.#options.pods().flatMap(({ metadata, spec, status }) => {
       const isOver = status.phase === "Succeeded" || status.phase === "Failed";
       const counts = metadata.uid !== uid && this.#admitted.has(metadata.uid) && !isOver;
-      return counts ? [{ spec, share: room.of(metadata.uid) }] : [];
+      return counts ? [{ spec, share: allocations.of(metadata.uid) }] : [];
     });
-    const refusal = refusalOf({
+    const refusal = admissionRejection({
       pod,
       pressures: this.#options.pressures(),
       node,
       neighbours,
-      allocatable: allocatableOf(facts, settings.eviction.thresholds),
+      allocatable: allocatableOf(hostInfo, settings.eviction.thresholds),
       allowedSysctls: settings.allowedUnsafeSysctls,
-      hasAppArmor: facts.hasAppArmor,
+      hasAppArmor: hostInfo.hasAppArmor,
     });
     if (refusal !== undefined) return refusal;
     this.#admitted.add(uid);
-    room.hold(uid, podShare(pod.spec));
+    allocations.hold(uid, podAllocation(pod.spec));
     return undefined;
   }
 

@@ -12,8 +12,8 @@ import type { MountedStorage } from "../volumes/pod_storage.ts";
 import {
   type AnyVolume,
   isFromApi,
-  makeVolume,
   mountedVolumes,
+  setUpVolume,
   volumeMounts,
   volumeReferences,
 } from "../volumes/pod_volumes.ts";
@@ -21,7 +21,7 @@ import { PodTokens, tokenProjections } from "../volumes/service_account_tokens.t
 import { VolumeError } from "../volumes/volume_error.ts";
 import { hostsFile, resolvConf } from "./dns_files.ts";
 import { readSources, readVolumeSources } from "./sources.ts";
-import type { WorkedPod } from "./worker_context.ts";
+import type { PodContext } from "./worker_context.ts";
 
 export interface PreparedVolumes {
   /** Where each volume lies. */
@@ -52,8 +52,8 @@ function makings(
   return [podIp, metadata.labels, metadata.annotations, spec, versions, tokens];
 }
 
-export class PodFolder {
-  readonly #worked: WorkedPod;
+export class PodDirectory {
+  readonly #podContext: PodContext;
   readonly #tokens: PodTokens;
   #prepared: Promise<PreparedVolumes> | undefined;
   #reloading: Promise<EnvironmentSources> | undefined;
@@ -66,9 +66,9 @@ export class PodFolder {
   /** Of the pod itself, which volumes may show too. */
   #shown: DeepReadonly<ObjectMeta> | undefined;
 
-  constructor(worked: WorkedPod) {
-    this.#worked = worked;
-    this.#tokens = new PodTokens(worked);
+  constructor(podContext: PodContext) {
+    this.#podContext = podContext;
+    this.#tokens = new PodTokens(podContext);
   }
 
   /** A new sandbox is a new address, and sees what the objects say then. */
@@ -90,23 +90,23 @@ export class PodFolder {
   }
 
   async #make(pod: Observed<Pod>, podIp: string): Promise<PreparedVolumes> {
-    const { context, root } = this.#worked;
-    const { files, storage, facts, dns } = context;
+    const { context, root } = this.#podContext;
+    const { files, storage, hostInfo, dns } = context;
     this.#showFrom(pod);
     this.#madeOf = [];
     const sources = await readSources(context, pod, podIp, (of) => this.#tokens.fetch(of));
     const readAtMs = context.clock.monotonicMs();
     const places = new Map<string, MountedStorage>();
     const resolver = resolvConf(pod, dns, await context.nodeResolvConf());
-    for (const complaint of resolver.complaints) this.#worked.event("Warning", "DNSConfigForming", complaint);
-    const hosts = hostsFile(pod, podIp, facts.hosts, dns.clusterDomain);
+    for (const complaint of resolver.complaints) this.#podContext.event("Warning", "DNSConfigForming", complaint);
+    const hosts = hostsFile(pod, podIp, hostInfo.hosts, dns.clusterDomain);
     await Promise.all([
       files.writeFile(`${root}/etc-hosts`, encoder.encode(hosts), 0o644),
       files.writeFile(`${root}/resolv.conf`, encoder.encode(resolver.text), 0o644),
       ...mountedVolumes(pod).map(async (volume) => {
         const place = storage.holds(volume)
-          ? await storage.setUp(pod, volume, root, this.#worked.starting)
-          : { path: await makeVolume(context, root, volume, sources), readOnly: false };
+          ? await storage.setUp(pod, volume, root, this.#podContext.starting)
+          : { path: await setUpVolume(context, root, volume, sources), readOnly: false };
         places.set(volume.name, place);
       }),
     ]);
@@ -120,7 +120,7 @@ export class PodFolder {
   reload(pod: Observed<Pod>, podIp: string): Promise<EnvironmentSources> {
     // Containers that start together share one reload, so that they do not write the same volume concurrently.
     this.#reloading ??= (async () => {
-      const sources = await readSources(this.#worked.context, pod, podIp, (of) => this.#tokens.current(of));
+      const sources = await readSources(this.#podContext.context, pod, podIp, (of) => this.#tokens.current(of));
       await this.#update(pod, podIp, sources);
       return sources;
     })().finally(() => {
@@ -131,14 +131,14 @@ export class PodFolder {
 
   /** Writes the volumes that show API objects, if those changed. A volume whose source is gone keeps its files. */
   async #update(pod: Observed<Pod>, podIp: string, sources: EnvironmentSources): Promise<void> {
-    const { context, root } = this.#worked;
+    const { context, root } = this.#podContext;
     const shown = mountedVolumes(pod).filter(isFromApi);
     const madeOf = makings(pod, podIp, shown, sources);
     if (sameValue(madeOf, this.#madeOf)) return;
     this.#madeOf = [];
     let isComplete = true;
     for (const volume of shown)
-      await makeVolume(context, root, volume, sources).catch((error: unknown) => {
+      await setUpVolume(context, root, volume, sources).catch((error: unknown) => {
         isComplete = false;
         this.#report(error);
       });
@@ -147,7 +147,7 @@ export class PodFolder {
 
   #report(error: unknown): void {
     if (!(error instanceof VolumeError)) throw error;
-    this.#worked.event("Warning", error.reason, error.message);
+    this.#podContext.event("Warning", error.reason, error.message);
   }
 
   /** What one instance of a container mounts; the files and folders are there then. */
@@ -159,7 +159,7 @@ export class PodFolder {
     env: readonly { readonly name: string; readonly value: string }[],
     supportsRecursiveReadOnly: boolean,
   ): Promise<Mount[]> {
-    const { context, root } = this.#worked;
+    const { context, root } = this.#podContext;
     const { files } = context;
     const mounts = await Promise.all(
       volumeMounts(pod, container, places, env, supportsRecursiveReadOnly).map(
@@ -200,7 +200,7 @@ export class PodFolder {
    * gone or cannot be read stays as it is.
    */
   async refresh(pod: Observed<Pod>, podIp: string): Promise<number | undefined> {
-    const { context, root, log, starting } = this.#worked;
+    const { context, root, log, starting } = this.#podContext;
     const shown = mountedVolumes(pod).filter(isFromApi);
     const stored = mountedVolumes(pod).filter((volume) => context.storage.holds(volume));
     if (shown.length + stored.length === 0) return undefined;
@@ -220,21 +220,21 @@ export class PodFolder {
   }
 
   #showFrom({ metadata: { labels, annotations } }: Observed<Pod>): void {
-    const latestMs = this.#worked.context.clock.monotonicMs() + refreshMs;
+    const latestMs = this.#podContext.context.clock.monotonicMs() + refreshMs;
     this.#refreshDueMs = latestMs - (latestMs % refreshBeatMs);
     this.#shown = { labels, annotations };
   }
 
   /** No container of the pod runs any more: storage that outlives it is let go. Its own files stay. */
   async release(): Promise<void> {
-    const { context, root, identity } = this.#worked;
+    const { context, root, identity } = this.#podContext;
     await context.storage.tearDown({ uid: identity.uid, root });
     this.#prepared = undefined;
   }
 
   async remove(): Promise<void> {
     await this.release();
-    const { context, identity } = this.#worked;
-    await context.folder.removePod(context.files, identity.uid);
+    const { context, identity } = this.#podContext;
+    await context.directory.removePod(context.files, identity.uid);
   }
 }

@@ -3,7 +3,7 @@ import type { Client } from "../../client/client.ts";
 import { type ConfigMap, configMapKind } from "../../kinds/core/config_map.ts";
 import { notFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { VirtualClock } from "../../sim/clock.ts";
-import { RecentObjects } from "./object_cache.ts";
+import { ObjectCache } from "./object_cache.ts";
 
 const reading = (get: (name: string) => ConfigMap) => {
   const clock = new VirtualClock();
@@ -14,7 +14,7 @@ const reading = (get: (name: string) => ConfigMap) => {
       return get(name);
     },
   } as unknown as Client;
-  return { clock, asked, recent: new RecentObjects(client, clock) };
+  return { clock, asked, recent: new ObjectCache(client, clock) };
 };
 
 test("an object is asked for once, for all who want it within ten seconds", async () => {

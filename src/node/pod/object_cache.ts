@@ -11,7 +11,7 @@ interface Answer {
 
 const keyOf = ({ kind }: { readonly kind: string }, namespace: string, name: string) => `${kind} ${namespace}/${name}`;
 
-export class RecentObjects {
+export class ObjectCache {
   readonly #client: Client;
   readonly #clock: Clock;
   readonly #maxAgeMs: number;

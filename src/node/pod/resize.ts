@@ -15,7 +15,7 @@ import { integerValue, milliValue } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { AnyContainer } from "../container/environment.ts";
 import type { ObservedContainer } from "../container/runtime.ts";
-import type { PodShare } from "./resource_allocations.ts";
+import type { PodAllocation } from "./resource_allocations.ts";
 
 export type Resources = DeepReadonly<ResourceRequirements>;
 
@@ -26,7 +26,7 @@ export function resourcesLabel({ resources = {} }: AnyContainer): Readonly<Recor
   return { [label]: JSON.stringify(resources) };
 }
 
-export function madeWith({ labels }: ObservedContainer): Resources {
+export function createdWith({ labels }: ObservedContainer): Resources {
   return checkMessage(ResourceRequirements, JSON.parse(labels[label] ?? "{}")).object;
 }
 
@@ -48,31 +48,35 @@ export interface Grant {
   readonly pending?: { readonly reason: "Infeasible" | "Deferred"; readonly message: string };
 }
 
-export interface Room {
-  readonly allocatable: PodShare;
+export interface NodeCapacity {
+  readonly allocatable: PodAllocation;
   /** What the pod was given, and what the node's other pods have. */
-  readonly own: PodShare;
-  readonly others: PodShare;
+  readonly own: PodAllocation;
+  readonly others: PodAllocation;
 }
 
 /** `given`: what the newest instance of a container has; undefined before the first. A pod that is new was fitted in by the scheduler. */
-export function grantResources(pod: Observed<Pod>, given: (name: string) => Resources | undefined, room: Room): Grant {
+export function grantResources(
+  pod: Observed<Pod>,
+  given: (name: string) => Resources | undefined,
+  nodeCapacity: NodeCapacity,
+): Grant {
   const { spec } = pod;
   const isResized = ({ name, resources }: AnyContainer) => {
     const before = given(name);
     return before !== undefined && !sameValue(before, resources);
   };
   if (![...spec.containers, ...(spec.initContainers ?? [])].some(isResized)) return { pod };
-  const pending = shortage(podShare(spec), room);
+  const pending = shortage(podAllocation(spec), nodeCapacity);
   return pending === undefined ? { pod } : { pod: withResources(pod, given), pending };
 }
 
 /** What a pod has of the node as its status tells it. */
-export function toldShare(pod: Observed<Pod>): PodShare {
+export function reportedAllocation(pod: Observed<Pod>): PodAllocation {
   const { phase, containerStatuses = [], initContainerStatuses = [] } = pod.status;
   if (phase === "Succeeded" || phase === "Failed") return { cpuMillis: 0, memoryBytes: 0 };
   const told = new Map([...containerStatuses, ...initContainerStatuses].map((each) => [each.name, each.resources]));
-  return podShare(withResources(pod, (name) => told.get(name)).spec);
+  return podAllocation(withResources(pod, (name) => told.get(name)).spec);
 }
 
 /** The pod with what its containers were given in place of what its spec asks for. */
@@ -84,14 +88,14 @@ function withResources(pod: Observed<Pod>, given: (name: string) => Resources | 
 }
 
 /** What the pod's requests take of the node. */
-export function podShare(spec: DeepReadonly<PodSpec>): PodShare {
+export function podAllocation(spec: DeepReadonly<PodSpec>): PodAllocation {
   const requests = podAmountsWithOverhead(spec, "requests");
   const [cpu, memory] = [requests.get("cpu"), requests.get("memory")];
   return { cpuMillis: cpu ? milliValue(cpu) : 0, memoryBytes: memory ? integerValue(memory) : 0 };
 }
 
 /** The texts are Kubernetes' own. */
-function shortage(asked: PodShare, { allocatable, own, others }: Room): Grant["pending"] {
+function shortage(asked: PodAllocation, { allocatable, own, others }: NodeCapacity): Grant["pending"] {
   for (const [name, field] of [
     ["memory", "memoryBytes"],
     ["cpu", "cpuMillis"],

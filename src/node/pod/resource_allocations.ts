@@ -1,29 +1,29 @@
 /** Processor and memory that this node's pods were given. What they leave is there for one that runs already and wants more (KEP-1287). */
 
-export interface PodShare {
+export interface PodAllocation {
   readonly cpuMillis: number;
   readonly memoryBytes: number;
 }
 
-const none: PodShare = { cpuMillis: 0, memoryBytes: 0 };
+const none: PodAllocation = { cpuMillis: 0, memoryBytes: 0 };
 
 interface Waiting {
   readonly priority: number;
   readonly wake: () => void;
 }
 
-export class NodeRoom {
+export class ResourceAllocations {
   /** By the pod's uid. */
-  readonly #held = new Map<string, PodShare>();
+  readonly #held = new Map<string, PodAllocation>();
   /** Pods that want more than there is, the one that waits longest first. */
   readonly #waiting = new Map<string, Waiting>();
 
-  of(uid: string): PodShare {
+  of(uid: string): PodAllocation {
     return this.#held.get(uid) ?? none;
   }
 
   /** What all pods but this one have. */
-  besides(uid: string): PodShare {
+  besides(uid: string): PodAllocation {
     let [cpuMillis, memoryBytes] = [0, 0];
     for (const [other, share] of this.#held) {
       if (other === uid) continue;
@@ -34,7 +34,7 @@ export class NodeRoom {
   }
 
   /** From now on the pod has this. Where it had more, those that wait look again, the most important one first. */
-  hold(uid: string, share: PodShare): void {
+  hold(uid: string, share: PodAllocation): void {
     const before = this.of(uid);
     this.#held.set(uid, share);
     if (share.cpuMillis >= before.cpuMillis && share.memoryBytes >= before.memoryBytes) return;

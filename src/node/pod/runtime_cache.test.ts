@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { simulate } from "../../sim/simulation.ts";
 import type { ObservedContainer } from "../container/runtime.ts";
-import { ObservedPods } from "./runtime_cache.ts";
+import { RuntimeCache } from "./runtime_cache.ts";
 
 const pod = { namespace: "default", name: "web", uid: "u1" };
 const container = (state: "running" | "exited"): ObservedContainer => ({
@@ -21,7 +21,7 @@ test("a death that the engine tells of before its own list knows is seen as soon
   await simulate(1, async ({ clock, log, signal }) => {
     let state: "running" | "exited" = "running";
     let seen: string | undefined;
-    const observed: ObservedPods = new ObservedPods({
+    const observed: RuntimeCache = new RuntimeCache({
       runtime: {
         list: async () => ({ sandboxes: [], containers: [container(state)] }),
         ping: async () => undefined,
@@ -70,7 +70,7 @@ test("an engine at rest is seldom asked for its list, and one that hangs or keep
     const availability = (is: boolean) => {
       isReachable = is;
     };
-    const observed = new ObservedPods({ runtime: { list, ping, events }, clock, log, changed() {}, availability });
+    const observed = new RuntimeCache({ runtime: { list, ping, events }, clock, log, changed() {}, availability });
     observed.run(signal);
     await clock.advance(605_000);
     expect(lists).toBeWithin(5, 8);

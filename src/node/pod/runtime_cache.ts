@@ -5,7 +5,7 @@ import type { PodIdentity } from "../container/names.ts";
 import type { ContainerRuntime, ObservedContainer, ObservedSandbox } from "../container/runtime.ts";
 import type { PodObservation } from "./actions.ts";
 
-export interface ObservedPodsOptions {
+export interface RuntimeCacheOptions {
   readonly runtime: Pick<ContainerRuntime, "list" | "events" | "ping">;
   readonly clock: Clock;
   readonly log: Log;
@@ -28,8 +28,8 @@ const pollMs = 30_000;
 const listAtRestMs = 120_000;
 const retryMs = 1000;
 
-export class ObservedPods {
-  readonly #options: ObservedPodsOptions;
+export class RuntimeCache {
+  readonly #options: RuntimeCacheOptions;
   #entries = new Map<string, Entry>();
   #listing: Promise<void> | undefined;
   #next: Promise<void> | undefined;
@@ -37,7 +37,7 @@ export class ObservedPods {
   /** When the last list came, if it had nothing new. */
   #unchangedMs: number | undefined;
 
-  constructor(options: ObservedPodsOptions) {
+  constructor(options: RuntimeCacheOptions) {
     this.#options = options;
   }
 

@@ -6,19 +6,19 @@ import { runtimeClassKind } from "../../kinds/node/runtime_class.ts";
 import { ConfigError } from "../container/environment.ts";
 import type { ObservedSandbox } from "../container/runtime.ts";
 import { runningSandbox } from "./actions.ts";
-import type { WorkedPod } from "./worker_context.ts";
+import type { PodContext } from "./worker_context.ts";
 
 /** On the sandbox, so that a pod keeps its handler if its RuntimeClass is deleted or replaced. */
 export const handlerLabel = "io.wherry.runtime-handler";
 
 /** Undefined: the default runtime. Rejects with ConfigError if the RuntimeClass does not exist. */
-export async function runtimeHandlerOf(worked: WorkedPod, pod: Observed<Pod>): Promise<string | undefined> {
+export async function runtimeHandlerOf(podContext: PodContext, pod: Observed<Pod>): Promise<string | undefined> {
   const name = pod.spec.runtimeClassName;
   if (!name) return undefined;
-  const recorded = runningSandbox(worked.observation())?.labels[handlerLabel];
+  const recorded = runningSandbox(podContext.observation())?.labels[handlerLabel];
   if (recorded !== undefined) return recorded;
   try {
-    return (await worked.context.client.get(runtimeClassKind, { name })).handler;
+    return (await podContext.context.client.get(runtimeClassKind, { name })).handler;
   } catch (error) {
     if (isNotFound(error)) throw new ConfigError(`RuntimeClass "${name}" not found`);
     throw error;
@@ -30,14 +30,14 @@ export async function runtimeHandlerOf(worked: WorkedPod, pod: Observed<Pod>): P
  * Resolves to whether that has happened, and whether the container that took it is still running.
  */
 export async function addressState(
-  worked: WorkedPod,
+  podContext: PodContext,
   sandbox: ObservedSandbox | undefined,
 ): Promise<"present" | "held" | "lost"> {
   const address = sandbox?.podAddress?.split("/")[0];
-  if (!worked.pod?.spec.runtimeClassName || sandbox?.pid === undefined || address === undefined) return "present";
-  const table = await worked.context.files.readFile(`/proc/${sandbox.pid}/net/fib_trie`, 65_536);
+  if (!podContext.pod?.spec.runtimeClassName || sandbox?.pid === undefined || address === undefined) return "present";
+  const table = await podContext.context.files.readFile(`/proc/${sandbox.pid}/net/fib_trie`, 65_536);
   if (table === undefined || new TextDecoder().decode(table).includes(`-- ${address}\n`)) return "present";
-  const isInUse = worked
+  const isInUse = podContext
     .observation()
     .containers.some((one) => one.state === "running" && one.sandboxId === sandbox.id);
   return isInUse ? "held" : "lost";
@@ -47,13 +47,13 @@ export async function addressState(
  * Makes sure that the next container to start finds the pod's address. Rejects with ConfigError if another container
  * holds it, because the next one would run without a network.
  */
-export async function ensurePodAddress(worked: WorkedPod, pod: Observed<Pod>): Promise<void> {
+export async function ensurePodAddress(podContext: PodContext, pod: Observed<Pod>): Promise<void> {
   if (!pod.spec.runtimeClassName) return;
-  const { observed, podNetwork } = worked.context;
+  const { observed, podNetwork } = podContext.context;
   await observed.refresh();
-  const sandbox = runningSandbox(worked.observation());
-  const state = await addressState(worked, sandbox);
-  if (state === "lost") await podNetwork.attach(worked.identity.uid, sandbox?.pid ?? 0, sandbox?.podAddress ?? "");
+  const sandbox = runningSandbox(podContext.observation());
+  const state = await addressState(podContext, sandbox);
+  if (state === "lost") await podNetwork.attach(podContext.identity.uid, sandbox?.pid ?? 0, sandbox?.podAddress ?? "");
   if (state === "held")
     throw new ConfigError(
       `the runtime of RuntimeClass "${pod.spec.runtimeClassName}" gives the pod's network to one container at a time, ` +

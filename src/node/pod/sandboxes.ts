@@ -5,9 +5,9 @@ import type { Observed } from "../../kinds/kind.ts";
 import { sandboxConfig } from "../container/config.ts";
 import { ConfigError } from "../container/environment.ts";
 import { addressState, handlerLabel, runtimeHandlerOf } from "./runtime_class.ts";
-import type { WorkedPod } from "./worker_context.ts";
+import type { PodContext } from "./worker_context.ts";
 
-export interface MadeSandbox {
+export interface CreatedSandbox {
   readonly id: string;
   readonly podIp: string;
   /** Resolves when it runs and is wired; containers may be created meanwhile. */
@@ -15,27 +15,27 @@ export interface MadeSandbox {
 }
 
 export class PodSandboxes {
-  readonly #worked: WorkedPod;
+  readonly #podContext: PodContext;
   /** The sandbox whose network this worker knows to be wired. */
   #wired: string | undefined;
 
-  constructor(worked: WorkedPod) {
-    this.#worked = worked;
+  constructor(podContext: PodContext) {
+    this.#podContext = podContext;
   }
 
   isWired(sandboxId: string): boolean {
     return sandboxId === this.#wired;
   }
 
-  async make(pod: Observed<Pod>, attempt: number): Promise<MadeSandbox> {
-    const { context, identity } = this.#worked;
+  async make(pod: Observed<Pod>, attempt: number): Promise<CreatedSandbox> {
+    const { context, identity } = this.#podContext;
     const { runtime, addresses, nodeIp } = context;
     try {
       const address = pod.spec.hostNetwork ? undefined : addresses.take(identity.uid);
       const podIp = address?.split("/")[0] ?? nodeIp;
       const config = sandboxConfig(pod, attempt, address, context.dns.clusterDomain);
       const labels = { ...config.labels, ...(await this.#handlerLabel(pod)) };
-      const id = await this.#worked.inTurn(() => runtime.createPodSandbox({ ...config, labels }));
+      const id = await this.#podContext.queueStart(() => runtime.createPodSandbox({ ...config, labels }));
       return { id, podIp, ready: this.#startAndWire(id, address) };
     } catch (error) {
       addresses.free(identity.uid);
@@ -46,9 +46,9 @@ export class PodSandboxes {
 
   /** Rejects if Docker has no runtime for the pod's RuntimeClass. */
   async #handlerLabel(pod: Observed<Pod>): Promise<Record<string, string>> {
-    const handler = await runtimeHandlerOf(this.#worked, pod);
+    const handler = await runtimeHandlerOf(this.#podContext, pod);
     if (handler === undefined) return {};
-    const names = (await this.#worked.context.runtime.version()).handlers.flatMap(({ name }) => name || []);
+    const names = (await this.#podContext.context.runtime.version()).handlers.flatMap(({ name }) => name || []);
     if (names.includes(handler)) return { [handlerLabel]: handler };
     throw new ConfigError(
       `no runtime for "${handler}" is configured: RuntimeClass "${pod.spec.runtimeClassName}" needs it, and this ` +
@@ -57,10 +57,13 @@ export class PodSandboxes {
   }
 
   async #startAndWire(id: string, address: string | undefined): Promise<void> {
-    const { context, givenUp } = this.#worked;
+    const { context, givenUp } = this.#podContext;
     try {
       const network = Promise.race([context.networkReady(), givenUp]);
-      const [{ pid }] = await Promise.all([this.#worked.inTurn(() => context.runtime.startPodSandbox(id)), network]);
+      const [{ pid }] = await Promise.all([
+        this.#podContext.queueStart(() => context.runtime.startPodSandbox(id)),
+        network,
+      ]);
       await this.wire(id, pid, address);
     } catch (error) {
       this.#sayFailed(error);
@@ -70,15 +73,15 @@ export class PodSandboxes {
 
   /** `address` undefined: the pod is on the node's own network. */
   async wire(sandboxId: string, pid: number, address: string | undefined): Promise<void> {
-    const { context, identity, givenUp } = this.#worked;
+    const { context, identity, givenUp } = this.#podContext;
     if (address !== undefined) {
       await Promise.race([context.networkReady(), givenUp]);
-      const { pod } = this.#worked;
+      const { pod } = this.#podContext;
       if (pod !== undefined)
         await Promise.race([context.policies.guarded(pod, address.split("/")[0] ?? address), givenUp]);
       // Attaching again would replace the link that a runtime with its own network stack is using.
-      const sandbox = this.#worked.observation().sandboxes.find(({ id }) => id === sandboxId);
-      if ((await addressState(this.#worked, sandbox)) !== "held")
+      const sandbox = this.#podContext.observation().sandboxes.find(({ id }) => id === sandboxId);
+      if ((await addressState(this.#podContext, sandbox)) !== "held")
         await context.podNetwork.attach(identity.uid, pid, address);
     }
     this.#wired = sandboxId;
@@ -86,9 +89,9 @@ export class PodSandboxes {
 
   /** Ends them. The pod's wiring and address go too, unless another sandbox of it runs and uses them. */
   async stop(ids: readonly string[]): Promise<void> {
-    const { context, identity } = this.#worked;
+    const { context, identity } = this.#podContext;
     for (const id of ids) await context.runtime.stopPodSandbox(id);
-    const { sandboxes } = this.#worked.observation();
+    const { sandboxes } = this.#podContext.observation();
     if (sandboxes.some(({ id, state }) => state === "running" && !ids.includes(id))) return;
     await context.podNetwork.detach(identity.uid);
     context.policies.released(identity.uid);
@@ -97,6 +100,6 @@ export class PodSandboxes {
 
   #sayFailed(error: unknown): void {
     const text = `Failed to create pod sandbox: ${describeError(error)}`;
-    this.#worked.event("Warning", "FailedCreatePodSandBox", text);
+    this.#podContext.event("Warning", "FailedCreatePodSandBox", text);
   }
 }

@@ -6,27 +6,31 @@ import { type Secret, secretKind } from "../../kinds/core/secret.ts";
 import { type Service, serviceKind } from "../../kinds/core/service.ts";
 import type { Kind, KubeObject, Observed } from "../../kinds/kind.ts";
 import { type EnvironmentSources, environmentReferences } from "../container/environment.ts";
-import type { RegistryLogin } from "../container/runtime.ts";
-import { loginsFor } from "../images/pull_secrets.ts";
+import type { RegistryCredentials } from "../container/runtime.ts";
+import { credentialsFor } from "../images/pull_secrets.ts";
 import { isStaticPod } from "../static_pods/manifest.ts";
 import { volumeReferences } from "../volumes/pod_volumes.ts";
 import { ephemeralContainers } from "./actions.ts";
-import { findObject, type RecentObjects } from "./object_cache.ts";
+import { findObject, type ObjectCache } from "./object_cache.ts";
 
 export interface SourcesOptions {
   readonly client: Client;
-  readonly recent: RecentObjects;
+  readonly recent: ObjectCache;
   readonly nodeIp: string;
   readonly allocatable: EnvironmentSources["allocatable"];
 }
 
 /** The logins for `image` among the pod's imagePullSecrets; a secret that is missing is passed over. */
-export async function readLogins(client: Client, pod: Observed<Pod>, image: string): Promise<readonly RegistryLogin[]> {
+export async function readPullCredentials(
+  client: Client,
+  pod: Observed<Pod>,
+  image: string,
+): Promise<readonly RegistryCredentials[]> {
   const names = (pod.spec.imagePullSecrets ?? []).flatMap(({ name }) => name ?? []);
   const found = await Promise.all(
     names.map((name) => findObject(client, secretKind, pod.metadata.namespace ?? "default", name)),
   );
-  return loginsFor(
+  return credentialsFor(
     image,
     found.filter((secret) => secret !== undefined),
   );

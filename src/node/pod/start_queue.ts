@@ -7,13 +7,13 @@ import type { Clock } from "../../env/clock.ts";
 /** A start that hangs (a mount of a server that is away) must not stand in the way of others. */
 const slotTimeoutMs = 10_000;
 
-export class StartTurns {
+export class StartQueue {
   readonly #clock: Clock;
   readonly #most: number;
   #running = 0;
-  #lastPlace = 0;
+  #lastTicket = 0;
   /** Who came first is the first again with its next step. */
-  readonly #waiting: { readonly place: number; readonly begin: () => void }[] = [];
+  readonly #waiting: { readonly ticket: number; readonly begin: () => void }[] = [];
 
   constructor(clock: Clock, cpus: number) {
     this.#clock = clock;
@@ -22,13 +22,13 @@ export class StartTurns {
   }
 
   /** A pod's place in the queue, for all its steps. */
-  newPlace(): number {
-    return ++this.#lastPlace;
+  newTicket(): number {
+    return ++this.#lastTicket;
   }
 
   /** Does one step of a start when it is its turn. */
-  async take<T>(place: number, step: () => Promise<T>): Promise<T> {
-    if (this.#running >= this.#most) await this.#wait(place);
+  async take<T>(ticket: number, step: () => Promise<T>): Promise<T> {
+    if (this.#running >= this.#most) await this.#wait(ticket);
     else this.#running++;
     let isOver = false;
     const leave = () => {
@@ -54,10 +54,10 @@ export class StartTurns {
   }
 
   /** Until somebody hands on a turn. */
-  #wait(place: number): Promise<void> {
+  #wait(ticket: number): Promise<void> {
     return new Promise((begin) => {
-      const after = this.#waiting.findIndex((other) => other.place > place);
-      this.#waiting.splice(after < 0 ? this.#waiting.length : after, 0, { place, begin });
+      const after = this.#waiting.findIndex((other) => other.ticket > ticket);
+      this.#waiting.splice(after < 0 ? this.#waiting.length : after, 0, { ticket, begin });
     });
   }
 }

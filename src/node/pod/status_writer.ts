@@ -12,7 +12,7 @@ const firstPauseMs = 250;
 const longestPauseMs = 10_000;
 
 /** How one pod's worker tells of it, and what it is told. */
-export interface PodVoice {
+export interface PodStatusReporter {
   /** The newest state of the pod that is known. */
   readonly pod: Observed<Pod>;
   observe(pod: Observed<Pod>): void;
@@ -24,7 +24,7 @@ export interface PodVoice {
   deletePod(): Promise<void>;
 }
 
-export class PodStatusWriter implements PodVoice {
+export class PodStatusWriter implements PodStatusReporter {
   readonly #client: Client;
   readonly #clock: Clock;
   readonly #log: Log;

@@ -26,12 +26,12 @@ import {
   planPod,
   runningSandbox,
 } from "./actions.ts";
-import { PodFolder } from "./directory.ts";
-import { type Grant, grantResources, podShare } from "./resize.ts";
+import { PodDirectory } from "./directory.ts";
+import { type Grant, grantResources, podAllocation } from "./resize.ts";
 import { PodSandboxes } from "./sandboxes.ts";
 import { podStatus, type Verdict } from "./status.ts";
-import type { PodVoice } from "./status_writer.ts";
-import { containerSpec, WorkedPod, type WorkerContext } from "./worker_context.ts";
+import type { PodStatusReporter } from "./status_writer.ts";
+import { containerSpec, PodContext, type WorkerContext } from "./worker_context.ts";
 
 const firstPauseMs = 1000;
 const longestPauseMs = 30_000;
@@ -42,9 +42,9 @@ const longestPauseMs = 30_000;
 const forcedGraceSeconds = 2;
 
 export class PodWorker {
-  readonly #worked: WorkedPod;
+  readonly #podContext: PodContext;
   readonly #context: WorkerContext;
-  readonly #folder: PodFolder;
+  readonly #directory: PodDirectory;
   readonly #sandboxes: PodSandboxes;
   readonly #starts: ContainerStarts;
   readonly #messages: TerminationMessages;
@@ -75,18 +75,23 @@ export class PodWorker {
   #wake: () => void = () => undefined;
 
   /** `pod` undefined: something on the engine whose pod is gone. */
-  constructor(context: WorkerContext, identity: PodIdentity, pod: Observed<Pod> | undefined, voice?: PodVoice) {
-    const worked = new WorkedPod(context, identity, pod, voice);
-    this.#worked = worked;
+  constructor(
+    context: WorkerContext,
+    identity: PodIdentity,
+    pod: Observed<Pod> | undefined,
+    reporter?: PodStatusReporter,
+  ) {
+    const podContext = new PodContext(context, identity, pod, reporter);
+    this.#podContext = podContext;
     this.#context = context;
-    this.#folder = new PodFolder(worked);
-    this.#sandboxes = new PodSandboxes(worked);
-    this.#starts = new ContainerStarts(worked, this.#folder, this.#backOff);
-    this.#messages = new TerminationMessages(worked);
-    this.#resizes = new ContainerResizes(worked);
+    this.#directory = new PodDirectory(podContext);
+    this.#sandboxes = new PodSandboxes(podContext);
+    this.#starts = new ContainerStarts(podContext, this.#directory, this.#backOff);
+    this.#messages = new TerminationMessages(podContext);
+    this.#resizes = new ContainerResizes(podContext);
     this.#gone = pod === undefined;
     // What an earlier life began goes on.
-    this.#isAdmitted = pod?.status.startTime !== undefined || worked.observation().sandboxes.length > 0;
+    this.#isAdmitted = pod?.status.startTime !== undefined || podContext.observation().sandboxes.length > 0;
     if (this.#isAdmitted) context.admission.keep(identity.uid);
     const before = new Map(
       [...(pod?.status.containerStatuses ?? []), ...(pod?.status.initContainerStatuses ?? [])].map((status) => [
@@ -102,8 +107,8 @@ export class PodWorker {
         this.retry();
         this.#tellWhileEnding();
       },
-      warning: (container, message) => worked.event("Warning", "ProbeWarning", message, container),
-      unhealthy: (container, message) => worked.event("Warning", "Unhealthy", message, container),
+      warning: (container, message) => podContext.event("Warning", "ProbeWarning", message, container),
+      unhealthy: (container, message) => podContext.event("Warning", "Unhealthy", message, container),
       lastKnown: (id) => before.get(`docker://${id}`) ?? { ready: false, started: false },
     });
   }
@@ -114,7 +119,7 @@ export class PodWorker {
 
   /** The newest state of the pod that is known. */
   get pod(): Observed<Pod> | undefined {
-    return this.#worked.pod;
+    return this.#podContext.pod;
   }
 
   /** Something may be different: look again, after a failure not before its pause is over. */
@@ -132,10 +137,10 @@ export class PodWorker {
 
   update(pod: Observed<Pod>): void {
     const before = this.pod?.metadata;
-    this.#worked.writer?.observe(pod);
+    this.#podContext.writer?.observe(pod);
     const grace = pod.metadata.deletionGracePeriodSeconds;
     if (grace !== undefined) this.#hurry(Number(grace));
-    if (pod.metadata.deletionTimestamp) this.#worked.giveUpStarting();
+    if (pod.metadata.deletionTimestamp) this.#podContext.giveUpStarting();
     const { generation, deletionTimestamp } = pod.metadata;
     // Not for a status, which may be this worker's own.
     if (generation !== before?.generation || deletionTimestamp !== before?.deletionTimestamp) this.retry();
@@ -145,14 +150,14 @@ export class PodWorker {
   /** Ends the pod for good, whatever its policy. Its object stays, and says why. */
   finish(verdict: Verdict): void {
     this.#verdict ??= verdict;
-    this.#worked.giveUpStarting();
+    this.#podContext.giveUpStarting();
     this.retry();
   }
 
   /** The API object is gone. What runs is ended; what is being ended, sooner. */
   deleted(): void {
     this.#gone = true;
-    this.#worked.giveUpStarting();
+    this.#podContext.giveUpStarting();
     this.#hurry(forcedGraceSeconds);
     this.retry();
   }
@@ -162,7 +167,7 @@ export class PodWorker {
     const endsByMs = this.#inMs(graceSeconds);
     if (endsByMs >= this.#endsByMs) return;
     this.#endsByMs = endsByMs;
-    for (const { id, state } of this.#worked.observation().containers)
+    for (const { id, state } of this.#podContext.observation().containers)
       if (state === "running" && (this.#endingBegun || id === this.#killed))
         this.#context.runtime.stopContainer(id, graceSeconds).catch(() => undefined);
   }
@@ -188,7 +193,7 @@ export class PodWorker {
       } catch (error) {
         if (signal.aborted) break;
         againMs = Math.min(firstPauseMs * 2 ** failures++, longestPauseMs);
-        this.#worked.log.warn("a pod could not be brought to what it should be; trying again", {
+        this.#podContext.log.warn("a pod could not be brought to what it should be; trying again", {
           error: describeError(error),
           againMs,
         });
@@ -211,7 +216,7 @@ export class PodWorker {
       await this.#pause(Number.isFinite(pauseMs) ? pauseMs : undefined, signal);
       const { pod } = this;
       if (signal.aborted || this.#dirty || refreshMs >= leftMs || pod === undefined) return;
-      this.#refreshMs = await this.#folder.refresh(pod, this.#worked.podIp(pod) ?? "");
+      this.#refreshMs = await this.#directory.refresh(pod, this.#podContext.podIp(pod) ?? "");
     }
   }
 
@@ -240,14 +245,14 @@ export class PodWorker {
         reason: "DeadlineExceeded",
         message: "Pod was active on the node longer than the specified deadline",
       };
-      this.#worked.event("Normal", "DeadlineExceeded", this.#verdict.message);
+      this.#podContext.event("Normal", "DeadlineExceeded", this.#verdict.message);
     }
     const phase = pod.status.phase;
     if (this.#verdict || phase === "Succeeded" || phase === "Failed") {
       await this.#stopEverything(pod, signal, this.#verdict?.graceSeconds);
-      this.#context.room.free(this.#worked.identity.uid);
+      this.#context.allocations.free(this.#podContext.identity.uid);
       await this.#look(signal);
-      await this.#folder.release();
+      await this.#directory.release();
       return undefined;
     }
     const plan = this.#plan(pod);
@@ -257,40 +262,40 @@ export class PodWorker {
     let againMs = soonest(plan.againMs, deadline);
     for (const { id, name, message, replace, graceSeconds } of plan.kill) {
       const spec = containerSpec(pod, name);
-      if (replace) this.#worked.replace(id);
-      this.#worked.event("Normal", "Killing", message, name);
+      if (replace) this.#podContext.replace(id);
+      this.#podContext.event("Normal", "Killing", message, name);
       this.#killed = id;
       this.#endsByMs = this.#inMs(graceSeconds);
-      await stopContainer(this.#worked, pod, spec, id, graceSeconds);
+      await stopContainer(this.#podContext, pod, spec, id, graceSeconds);
     }
     if (plan.finished) {
       await this.#stopEverything(pod, signal);
-      this.#context.room.free(this.#worked.identity.uid);
+      this.#context.allocations.free(this.#podContext.identity.uid);
       await this.#look(signal);
-      await this.#folder.release();
+      await this.#directory.release();
       return undefined;
     }
     if (plan.stopSandboxes.length > 0) {
-      this.#worked.event("Normal", "SandboxChanged", "Pod sandbox changed, it will be killed and re-created.");
+      this.#podContext.event("Normal", "SandboxChanged", "Pod sandbox changed, it will be killed and re-created.");
       this.#prober.stop();
       await this.#sandboxes.stop(plan.stopSandboxes);
     }
     for (const id of plan.discard) await this.#context.runtime.removeContainer(id);
     // Before the next is made: where none can be started, they and their addresses must not become more and more.
     for (const id of plan.removeSandboxes) await this.#context.runtime.removePodSandbox(id);
-    const current = runningSandbox(this.#worked.observation());
+    const current = runningSandbox(this.#podContext.observation());
     const unwired = current !== undefined && !this.#sandboxes.isWired(current.id);
     if (plan.createSandbox !== undefined || plan.start.length > 0 || unwired) {
       const later = await this.#start(pod, plan, signal);
       againMs = soonest(againMs, later);
     }
-    if (runningSandbox(this.#worked.observation()) !== undefined)
-      this.#refreshMs = await this.#folder.refresh(pod, this.#worked.podIp(pod) ?? "");
+    if (runningSandbox(this.#podContext.observation()) !== undefined)
+      this.#refreshMs = await this.#directory.refresh(pod, this.#podContext.podIp(pod) ?? "");
     for (const id of plan.removeContainers) {
       await this.#context.runtime.removeContainer(id);
       this.#messages.forget(id);
       this.#resizes.forget(id);
-      this.#worked.forget(id);
+      this.#podContext.forget(id);
     }
     againMs = soonest(againMs, await this.#resizes.carryOut(pod, plan.resize));
     await this.#look(
@@ -306,7 +311,7 @@ export class PodWorker {
     if (refusal === undefined) return;
     const { reason, message } = refusal;
     this.#verdict = { reason, message: `Pod was rejected: ${message}`, isRefusal: true };
-    this.#worked.event("Warning", reason, message);
+    this.#podContext.event("Warning", reason, message);
   }
 
   /** Milliseconds left of activeDeadlineSeconds. */
@@ -323,7 +328,7 @@ export class PodWorker {
     if (changed) await observed.refresh();
     const pod = this.pod;
     if (pod === undefined) return;
-    const observation = this.#worked.observation();
+    const observation = this.#podContext.observation();
     await this.#messages.read(pod);
     const sandbox = runningSandbox(observation);
     const running = sandbox
@@ -337,7 +342,7 @@ export class PodWorker {
         })
       : [];
     for (const { spec } of running) this.#starts.waitsNoMore(spec.name);
-    this.#prober.sync(running, this.#worked.podIp(pod) ?? "");
+    this.#prober.sync(running, this.#podContext.podIp(pod) ?? "");
     this.#publish(signal);
   }
 
@@ -353,25 +358,25 @@ export class PodWorker {
       const [latest] = instancesOf(observed, name);
       return latest && this.#resizes.given(latest);
     };
-    const { allocatable, room } = this.#context;
-    const { uid } = this.#worked.identity;
-    return grantResources(pod, given, { allocatable, own: room.of(uid), others: room.besides(uid) });
+    const { allocatable, allocations } = this.#context;
+    const { uid } = this.#podContext.identity;
+    return grantResources(pod, given, { allocatable, own: allocations.of(uid), others: allocations.besides(uid) });
   }
 
   /** Takes what the pod may have, so that no other pod gets it, and sees to it that this one hears of room that it lacks. */
   #take({ pod, pending }: Grant): Observed<Pod> {
-    const { room } = this.#context;
-    const { uid } = this.#worked.identity;
+    const { allocations } = this.#context;
+    const { uid } = this.#podContext.identity;
     if (pending?.reason === "Deferred")
-      room.wait(uid, { priority: pod.spec.priority ?? 0, wake: () => this.trigger() });
-    else room.waitsNoMore(uid);
-    room.hold(uid, podShare(pod.spec));
+      allocations.wait(uid, { priority: pod.spec.priority ?? 0, wake: () => this.trigger() });
+    else allocations.waitsNoMore(uid);
+    allocations.hold(uid, podAllocation(pod.spec));
     return pod;
   }
 
   #plan(pod: Observed<Pod>): PodPlan {
     const nowMs = this.#context.clock.now();
-    const observed = this.#worked.observation();
+    const observed = this.#podContext.observation();
     return planPod({
       pod: this.#take(this.#grant(pod, observed)),
       observed,
@@ -383,20 +388,20 @@ export class PodWorker {
   }
 
   #reportBackOff(pod: Observed<Pod>, plan: PodPlan): void {
-    const { name, namespace, uid } = this.#worked.identity;
+    const { name, namespace, uid } = this.#podContext.identity;
     for (const container of plan.backingOff) {
       const where = `${container} in pod ${name}_${namespace}(${uid})`;
-      this.#worked.event("Warning", "BackOff", `Back-off restarting failed container ${where}`, container);
+      this.#podContext.event("Warning", "BackOff", `Back-off restarting failed container ${where}`, container);
       this.#starts.waitsNoMore(container);
     }
-    if (pod.spec.containers.length === 0) this.#worked.log.warn("a pod has no containers");
+    if (pod.spec.containers.length === 0) this.#podContext.log.warn("a pod has no containers");
   }
 
   #status(): PodStatus {
     const pod = this.pod;
     if (pod === undefined) throw new Error("a pod that the API does not have has no status");
-    const podIp = this.#worked.podIp(pod);
-    const observed = this.#worked.observation();
+    const podIp = this.#podContext.podIp(pod);
+    const observed = this.#podContext.observation();
     const grant = this.#grant(pod, observed);
     return podStatus({
       pod: grant.pod,
@@ -416,7 +421,7 @@ export class PodWorker {
   }
 
   #publish(signal: AbortSignal): void {
-    if (!this.#gone) this.#worked.writer?.write(() => this.#status(), signal);
+    if (!this.#gone) this.#podContext.writer?.write(() => this.#status(), signal);
   }
 
   // Starting
@@ -424,12 +429,12 @@ export class PodWorker {
   /** Milliseconds after which to try again what could not be started. */
   async #start(pod: Observed<Pod>, plan: PodPlan, signal: AbortSignal): Promise<number | undefined> {
     const { runtime } = this.#context;
-    const found = runningSandbox(this.#worked.observation());
+    const found = runningSandbox(this.#podContext.observation());
     let sandboxId = found?.id;
-    let podIp = this.#worked.podIp(pod);
+    let podIp = this.#podContext.podIp(pod);
     let ready: Promise<void> = Promise.resolve();
     if (plan.createSandbox !== undefined) {
-      this.#folder.renew();
+      this.#directory.renew();
       const made = await this.#sandboxes.make(pod, plan.createSandbox);
       sandboxId = made.id;
       podIp = made.podIp;
@@ -455,7 +460,7 @@ export class PodWorker {
     for (const outcome of outcomes) {
       if (outcome === undefined) continue;
       if ("againMs" in outcome) againMs = soonest(againMs, outcome.againMs);
-      else if (!signal.aborted && !this.#worked.starting.aborted) await this.#starts.start(pod, outcome, address);
+      else if (!signal.aborted && !this.#podContext.starting.aborted) await this.#starts.start(pod, outcome, address);
     }
     return againMs;
   }
@@ -471,8 +476,8 @@ export class PodWorker {
     this.#endingBegun = true;
     this.#endsByMs = this.#inMs(graceSeconds);
     this.#tellWhileEnding = () => this.#publish(signal);
-    const sandboxes = this.#worked.observation().sandboxes.filter(({ state }) => state !== "exited");
-    await stopContainers(this.#worked, pod, graceSeconds);
+    const sandboxes = this.#podContext.observation().sandboxes.filter(({ state }) => state !== "exited");
+    await stopContainers(this.#podContext, pod, graceSeconds);
     this.#prober.stop();
     if (sandboxes.length === 0) return;
     await this.#context.observed.refresh();
@@ -486,32 +491,32 @@ export class PodWorker {
 
   async #end(signal: AbortSignal): Promise<void> {
     const { runtime, addresses, puller, observed } = this.#context;
-    const { uid } = this.#worked.identity;
+    const { uid } = this.#podContext.identity;
     const pod = this.pod;
-    this.#worked.giveUpStarting();
+    this.#podContext.giveUpStarting();
     // What was made since the last list that came through must be ended too.
     await observed.refresh();
-    const address = pod && !pod.spec.hostNetwork ? this.#worked.podIp(pod) : undefined;
+    const address = pod && !pod.spec.hostNetwork ? this.#podContext.podIp(pod) : undefined;
     const graceOf = (now = this.pod) =>
       now?.metadata.deletionGracePeriodSeconds ?? now?.spec.terminationGracePeriodSeconds;
-    if (address !== undefined && this.#worked.observation().containers.some(({ state }) => state === "running"))
-      await withdraw(this.#worked, address, Number(graceOf() ?? 30), signal);
+    if (address !== undefined && this.#podContext.observation().containers.some(({ state }) => state === "running"))
+      await withdraw(this.#podContext, address, Number(graceOf() ?? 30), signal);
     if (signal.aborted) return;
     const hurried = this.#gone && pod !== undefined ? forcedGraceSeconds : graceOf();
     await this.#stopEverything(pod, signal, hurried);
-    const { sandboxes, containers } = this.#worked.observation();
+    const { sandboxes, containers } = this.#podContext.observation();
     if (pod !== undefined && !this.#gone) {
       await this.#look(signal, false);
       // Whoever comes after this pod may count on its storage being free.
-      await this.#folder.release();
-      await this.#worked.writer?.flushed();
-      await this.#worked.writer?.deletePod();
+      await this.#directory.release();
+      await this.#podContext.writer?.flushed();
+      await this.#podContext.writer?.deletePod();
     }
     await Promise.all(containers.map(({ id }) => runtime.removeContainer(id)));
     await Promise.all(sandboxes.map(({ id }) => runtime.removePodSandbox(id)));
-    await this.#folder.remove();
+    await this.#directory.remove();
     addresses.free(uid);
-    this.#context.room.free(uid);
+    this.#context.allocations.free(uid);
     puller.forget(uid);
     await observed.refresh();
     this.#done = true;

@@ -7,36 +7,36 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { AnyContainer } from "../container/environment.ts";
 import type { PodIdentity } from "../container/names.ts";
-import { withVanished } from "../container/removed_containers.ts";
+import { withRemovedContainers } from "../container/removed_containers.ts";
 import type { ContainerRuntime, ObservedContainer } from "../container/runtime.ts";
-import type { HostFacts, PodFiles } from "../host.ts";
+import type { HostInfo, PodFiles } from "../host.ts";
 import type { ImagePuller } from "../images/puller.ts";
-import type { KubeletFolder } from "../kubelet_root.ts";
+import type { KubeletRoot } from "../kubelet_root.ts";
 import type { KubeletMeters } from "../metrics/kubelet_meters.ts";
 import type { EndpointGate } from "../network/endpoint_gate.ts";
-import type { AddressBook } from "../network/ip_allocator.ts";
+import type { IpAllocator } from "../network/ip_allocator.ts";
 import type { PodNetwork } from "../network/pod_network_link.ts";
 import type { PolicyGate } from "../network/policy_gate.ts";
 import type { NodeSettings } from "../node_settings.ts";
 import type { ProbeEffects } from "../probes/handlers.ts";
 import type { PodStorage } from "../volumes/pod_storage.ts";
 import { ephemeralContainers, type PodObservation, runningSandbox } from "./actions.ts";
-import type { AdmissionDesk } from "./admitter.ts";
+import type { PodAdmitter } from "./admitter.ts";
 import type { DnsSettings } from "./dns_files.ts";
-import type { NodeRoom } from "./resource_allocations.ts";
-import type { ObservedPods } from "./runtime_cache.ts";
+import type { ResourceAllocations } from "./resource_allocations.ts";
+import type { RuntimeCache } from "./runtime_cache.ts";
 import type { SourcesOptions } from "./sources.ts";
-import type { StartTurns } from "./start_queue.ts";
-import { PodStatusWriter, type PodVoice } from "./status_writer.ts";
+import type { StartQueue } from "./start_queue.ts";
+import { type PodStatusReporter, PodStatusWriter } from "./status_writer.ts";
 
 /** What all workers of a node share. */
 export interface WorkerContext extends SourcesOptions {
-  readonly admission: AdmissionDesk;
+  readonly admission: PodAdmitter;
   readonly client: Client;
   readonly runtime: ContainerRuntime;
   readonly podNetwork: PodNetwork;
-  readonly observed: ObservedPods;
-  readonly addresses: AddressBook;
+  readonly observed: RuntimeCache;
+  readonly addresses: IpAllocator;
   readonly puller: ImagePuller;
   readonly files: PodFiles;
   readonly storage: PodStorage;
@@ -47,40 +47,45 @@ export interface WorkerContext extends SourcesOptions {
   readonly events: EventRecorder;
   readonly clock: Clock;
   readonly log: Log;
-  readonly facts: HostFacts;
-  readonly room: NodeRoom;
+  readonly hostInfo: HostInfo;
+  readonly allocations: ResourceAllocations;
   readonly settings: NodeSettings;
-  readonly turns: StartTurns;
+  readonly startQueue: StartQueue;
   readonly dns: DnsSettings;
   /** The node's resolv.conf as it is now, with servers that a pod can reach. */
   readonly nodeResolvConf: () => Promise<string>;
-  readonly folder: KubeletFolder;
+  readonly directory: KubeletRoot;
   /** Where localhost seccomp profiles lie. */
   readonly profileRoot: string;
   /** Resolves when the node's side of the pod network is there. */
   networkReady(): Promise<void>;
 }
 
-export class WorkedPod {
+export class PodContext {
   readonly context: WorkerContext;
   readonly identity: PodIdentity;
   readonly log: Log;
   /** Absent for something on the engine whose pod is gone. */
-  readonly writer: PodVoice | undefined;
+  readonly writer: PodStatusReporter | undefined;
   /** Rejects when the pod is to end: for what a start waits on. */
   readonly givenUp: Promise<never>;
   /** Instances that were ended so that others follow. */
   readonly #replaced = new Set<string>();
   readonly #starting = new AbortController();
-  readonly #place: number;
+  readonly #ticket: number;
 
   /** `voice`: of a pod that the API does not decide about. */
-  constructor(context: WorkerContext, identity: PodIdentity, pod: Observed<Pod> | undefined, voice?: PodVoice) {
+  constructor(
+    context: WorkerContext,
+    identity: PodIdentity,
+    pod: Observed<Pod> | undefined,
+    reporter?: PodStatusReporter,
+  ) {
     this.context = context;
     this.identity = identity;
-    this.#place = context.turns.newPlace();
+    this.#ticket = context.startQueue.newTicket();
     this.log = context.log.with({ pod: `${identity.namespace}/${identity.name}` });
-    this.writer = voice ?? (pod && new PodStatusWriter(context.client, context.clock, this.log, pod));
+    this.writer = reporter ?? (pod && new PodStatusWriter(context.client, context.clock, this.log, pod));
     // Of an earlier life the status tells: it waits for the next instance.
     for (const { state, lastState } of pod?.status.containerStatuses ?? [])
       if (state?.waiting && lastState?.terminated?.containerID)
@@ -106,19 +111,19 @@ export class WorkedPod {
   }
 
   /** A step of a start on the engine, when it is this pod's turn. */
-  inTurn<T>(step: () => Promise<T>): Promise<T> {
-    return this.context.turns.take(this.#place, step);
+  queueStart<T>(step: () => Promise<T>): Promise<T> {
+    return this.context.startQueue.take(this.#ticket, step);
   }
 
   /** Where the pod's files lie. */
   get root(): string {
-    return `${this.context.folder.pods}/${this.identity.uid}`;
+    return `${this.context.directory.pods}/${this.identity.uid}`;
   }
 
   /** What the engine has of the pod, and what it had as far as the pod's status knows. */
   observation(): PodObservation {
     const listed = this.context.observed.of(this.identity.uid);
-    const observed = this.pod ? withVanished(this.pod, listed) : listed;
+    const observed = this.pod ? withRemovedContainers(this.pod, listed) : listed;
     if (this.#replaced.size === 0) return observed;
     const marked = (container: ObservedContainer) =>
       this.#replaced.has(container.id) ? { ...container, replaced: true } : container;

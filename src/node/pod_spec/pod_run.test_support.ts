@@ -66,7 +66,7 @@ export async function runPod(spec: PodSpec): Promise<PodRun> {
   const runtime = engine.forCluster("cluster");
   engine.forCluster = () => runtime;
   record(runtime, "startContainer", "stopContainer", "exec", "pullImage", "logs");
-  record(node.files, "writeFile", "writeFolder", "makeDirectory", "mountMemory", "mountNetwork", "mountInside");
+  record(node.files, "writeFile", "writeDirectory", "makeDirectory", "mountMemory", "mountNetwork", "mountInside");
   record(node.dialer, "connect", "callGrpc");
   record(node.client, "requestToken");
   record(node, "fetch");

@@ -3,7 +3,7 @@ import { VirtualClock } from "../../sim/clock.ts";
 import { SimDialer } from "../../sim/devices/host.ts";
 import { SimEngine } from "../../sim/devices/runtime.ts";
 import { SeededRandom } from "../../sim/random.ts";
-import { tryHandler, withVariables } from "./handlers.ts";
+import { runHandler, withVariables } from "./handlers.ts";
 
 test("a probe by HTTP follows redirects of its host, and is content with one that leads elsewhere", async () => {
   const answers: Readonly<Record<string, number | string>> = {
@@ -26,7 +26,7 @@ test("a probe by HTTP follows redirects of its host, and is content with one tha
   const runtime = new SimEngine({ clock, random: new SeededRandom(1), images: [] }).forCluster("c");
   const target = { container: { name: "main", image: "x" }, containerId: "c", podIp: "192.0.2.7" };
   const probe = (path: string) =>
-    tryHandler({ http, clock, runtime, dialer: new SimDialer() }, { httpGet: { path, port: 8080 } }, target, 1000);
+    runHandler({ http, clock, runtime, dialer: new SimDialer() }, { httpGet: { path, port: 8080 } }, target, 1000);
   expect(await probe("/moved")).toEqual({ ok: true, message: "" });
   expect(await probe("/broken")).toEqual({ ok: false, message: "HTTP probe failed with statuscode: 500" });
   expect(await probe("/away")).toEqual({ ok: true, message: "Probe terminated redirects", isWarning: true });

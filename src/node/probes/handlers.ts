@@ -53,7 +53,7 @@ export function withVariables(probe: AnyProbe, { env = [] }: AnyContainer): AnyP
 }
 
 /** Never rejects: what cannot be tried has failed. */
-export async function tryHandler(
+export async function runHandler(
   effects: ProbeEffects,
   handler: Pick<AnyProbe, "exec" | "httpGet" | "tcpSocket" | "grpc"> & Pick<AnyHandler, "sleep">,
   target: ProbeTarget,

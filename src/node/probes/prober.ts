@@ -3,7 +3,7 @@ import { sleep } from "../../env/clock.ts";
 import type { AnyContainer } from "../container/environment.ts";
 import type { ObservedContainer } from "../container/runtime.ts";
 import type { ProbeState } from "../pod/actions.ts";
-import { type AnyProbe, type ProbeEffects, type ProbeTarget, tryHandler, withVariables } from "./handlers.ts";
+import { type AnyProbe, type ProbeEffects, type ProbeTarget, runHandler, withVariables } from "./handlers.ts";
 
 export interface ProberOptions {
   readonly effects: ProbeEffects;
@@ -121,7 +121,7 @@ export class Prober {
     let last: boolean | undefined;
     let inRow = 0;
     while (!signal.aborted) {
-      const { ok, message, isWarning } = await tryHandler(effects, handler, target, (probe.timeoutSeconds ?? 1) * 1000);
+      const { ok, message, isWarning } = await runHandler(effects, handler, target, (probe.timeoutSeconds ?? 1) * 1000);
       if (signal.aborted) return;
       this.#options.tried(target.container.name, title, ok);
       inRow = ok === last ? inRow + 1 : 1;

@@ -11,7 +11,7 @@ import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { statusPatch } from "../pod/status.ts";
-import type { PodVoice } from "../pod/status_writer.ts";
+import type { PodStatusReporter } from "../pod/status_writer.ts";
 
 /** On a mirror pod: the uid of the pod that it shows. */
 export const mirrorAnnotation = "kubernetes.io/config.mirror";
@@ -40,7 +40,7 @@ export interface MirrorOptions {
   readonly nodeName: string;
 }
 
-export class MirrorPod implements PodVoice {
+export class MirrorPod implements PodStatusReporter {
   readonly #options: MirrorOptions;
   #pod: Observed<Pod>;
   /** As the API has it, as far as is known: a node may not ask for a pod that is not there. */

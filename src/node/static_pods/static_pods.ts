@@ -13,7 +13,7 @@ import { nodeKind } from "../../kinds/core/node.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { PodFiles } from "../host.ts";
-import type { PodVoice } from "../pod/status_writer.ts";
+import type { PodStatusReporter } from "../pod/status_writer.ts";
 import { readManifest } from "./manifest.ts";
 import { deleteMirror, MirrorPod, mirroredUid } from "./mirror_pod.ts";
 
@@ -25,9 +25,12 @@ export interface StaticPodsOptions {
   readonly log: Log;
   readonly nodeName: string;
   /** Undefined: there are none, and mirrors of earlier ones go. */
-  readonly folder: string | undefined;
+  readonly directory: string | undefined;
   /** Starts a pod's worker; `over` resolves to true when nothing of the pod is left, to false when the kubelet ends before. */
-  begin(pod: Observed<Pod>, voice: PodVoice): { readonly over: Promise<boolean>; end(pod: Observed<Pod>): void };
+  begin(
+    pod: Observed<Pod>,
+    reporter: PodStatusReporter,
+  ): { readonly over: Promise<boolean>; end(pod: Observed<Pod>): void };
 }
 
 interface Running {
@@ -59,7 +62,7 @@ export class StaticPods {
   /** What is wrong with files, for events. */
   readonly #untold: string[] = [];
   #isKnown = false;
-  #folderProblem = "";
+  #directoryProblem = "";
 
   constructor(options: StaticPodsOptions) {
     this.#options = options;
@@ -105,16 +108,16 @@ export class StaticPods {
 
   /** Begins the pods whose files are there; resolves when that is done, or the folder could not be read. */
   async look(): Promise<void> {
-    const { folder } = this.#options;
+    const { directory } = this.#options;
     const before = this.#files;
     try {
-      this.#files = folder === undefined ? new Map() : await this.#read(folder);
-      this.#folderProblem = "";
+      this.#files = directory === undefined ? new Map() : await this.#read(directory);
+      this.#directoryProblem = "";
     } catch (error) {
       const problem = describeError(error);
-      if (problem !== this.#folderProblem)
-        this.#options.log.warn("the folder of static pods cannot be read; what runs goes on", { folder, problem });
-      this.#folderProblem = problem;
+      if (problem !== this.#directoryProblem)
+        this.#options.log.warn("the folder of static pods cannot be read; what runs goes on", { directory, problem });
+      this.#directoryProblem = problem;
       return;
     }
     if (this.#isKnown && sameFiles(before, this.#files)) return;
@@ -125,20 +128,20 @@ export class StaticPods {
 
   /** Until `signal` is aborted. Never rejects. */
   async run(signal: AbortSignal): Promise<void> {
-    const { clock, folder } = this.#options;
-    while (!signal.aborted && (folder !== undefined || !this.#isKnown)) {
+    const { clock, directory } = this.#options;
+    while (!signal.aborted && (directory !== undefined || !this.#isKnown)) {
       await this.look();
       void this.#tell();
       await sleep(clock, lookMs, signal);
     }
   }
 
-  async #read(folder: string): Promise<Map<string, ReadFile>> {
+  async #read(directory: string): Promise<Map<string, ReadFile>> {
     const { files, clock, nodeName } = this.#options;
     const read = new Map<string, ReadFile>();
-    for (const name of await files.list(folder)) {
+    for (const name of await files.list(directory)) {
       if (name.startsWith(".")) continue;
-      const path = `${folder}/${name}`;
+      const path = `${directory}/${name}`;
       if ((await files.kindOf(path)) !== "file") continue;
       const bytes = await files.readFile(path, longestFile);
       if (bytes === undefined) continue;

@@ -4,7 +4,7 @@ import { machineReportOf } from "../../kinds/core/host_report.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { FakeApi } from "../../sim/fake_api.ts";
 import { simulate } from "../../sim/simulation.ts";
-import { runMachineReport } from "./host_report.ts";
+import { runHostReport } from "./host_report.ts";
 
 test("a Node says where programs of its machine are reached, and writes only what is new", () =>
   simulate(1, async (sim) => {
@@ -26,7 +26,7 @@ test("a Node says where programs of its machine are reached, and writes only wha
       life = new AbortController();
       const machine = { machinePorts: async () => ports, machineNetworks: () => ["192.0.2.0/24"] };
       const until = AbortSignal.any([signal, life.signal]);
-      runMachineReport({ client, clock, log, nodeName: "a", nodeIp: "192.0.2.7", ...machine }, until);
+      runHostReport({ client, clock, log, nodeName: "a", nodeIp: "192.0.2.7", ...machine }, until);
     };
     start();
     await clock.advance(5000);

@@ -11,7 +11,7 @@ interface MachinePort {
   readonly port: number;
 }
 
-export interface MachineReportOptions {
+export interface HostReportOptions {
   /** Writes to the own Node. */
   readonly client: Client;
   readonly machinePorts: () => Promise<readonly MachinePort[]>;
@@ -45,7 +45,7 @@ const inOrder = (ports: Iterable<string>) =>
  * Tells the cluster on which networks this machine is, and where its programs listen, above all its SSH server: no load balancer is to take their
  * callers. Writes only what is new.
  */
-export async function runMachineReport(options: MachineReportOptions, signal: AbortSignal): Promise<void> {
+export async function runHostReport(options: HostReportOptions, signal: AbortSignal): Promise<void> {
   const { client, machinePorts, machineNetworks, clock, log, nodeName, nodeIp } = options;
   /** By port, until when it is kept. */
   const kept = new Map<string, number>();

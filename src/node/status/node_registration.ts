@@ -10,7 +10,7 @@ import { isNotFound } from "../../kinds/meta/status_error.ts";
 import type { ContainerRuntime, RuntimeVersion } from "../container/runtime.ts";
 import type { PressureCondition } from "../eviction/pressure.ts";
 import type { Threshold } from "../eviction/thresholds.ts";
-import type { HostFacts } from "../host.ts";
+import type { HostInfo } from "../host.ts";
 import { differs, networkProblem, nodeLabels, nodeStatus } from "./node_status.ts";
 
 export interface RegistrationOptions {
@@ -24,7 +24,7 @@ export interface RegistrationOptions {
   readonly podCidr: string;
   readonly kubeletPort: number;
   readonly kubeletVersion: string;
-  readonly facts: HostFacts;
+  readonly hostInfo: HostInfo;
   /** Why this node cannot run pods, as far as its parts say; empty when it can. */
   problems(): readonly string[];
   /** What is wrong with its network though it runs pods. */
@@ -141,7 +141,7 @@ export class NodeRegistration {
   }
 
   async #reportOnce(force: boolean): Promise<Reported> {
-    const { client, runtime, clock, facts, nodeIp, nodeName, kubeletPort, kubeletVersion, podCidr } = this.#options;
+    const { client, runtime, clock, hostInfo, nodeIp, nodeName, kubeletPort, kubeletVersion, podCidr } = this.#options;
     const problems = [...this.#options.problems()];
     // Reloading Docker's configuration can add runtimes.
     if (force && problems.length === 0 && this.#version !== undefined)
@@ -168,7 +168,7 @@ export class NodeRegistration {
     }));
     const status = nodeStatus(
       {
-        facts,
+        hostInfo,
         nodeIp,
         nodeName,
         kubeletPort,
@@ -184,7 +184,7 @@ export class NodeRegistration {
       before,
     );
     if (node === undefined) {
-      const labels = nodeLabels(nodeName, facts);
+      const labels = nodeLabels(nodeName, hostInfo);
       const spec = { podCIDR: podCidr, podCIDRs: [podCidr] };
       return {
         node: await client.create(nodeKind, { metadata: { name: nodeName, labels }, spec, status }),
@@ -205,8 +205,8 @@ export class NodeRegistration {
 
   /** The Node with our labels; undefined when there is none yet. */
   async #find(): Promise<Observed<Node> | undefined> {
-    const { client, nodeName, facts } = this.#options;
-    const labels = nodeLabels(nodeName, facts);
+    const { client, nodeName, hostInfo } = this.#options;
+    const labels = nodeLabels(nodeName, hostInfo);
     let node: Observed<Node>;
     try {
       node = await client.get(nodeKind, { name: nodeName });

@@ -10,7 +10,7 @@ test("quantities are in the form in which the API gives them back, so that a loo
     [4_028_560 * 1024, 41_943_040_000],
     [2 ** 30 + 1, 10 ** 12],
   ] as const) {
-    const facts = { ...simHostFacts, memoryBytes, storageBytes };
+    const hostInfo = { ...simHostFacts, memoryBytes, storageBytes };
     const fixed = {
       nodeIp: "192.0.2.7",
       nodeName: "boat",
@@ -21,7 +21,7 @@ test("quantities are in the form in which the API gives them back, so that a loo
     const { capacity, allocatable } = nodeStatus(
       {
         ...fixed,
-        facts,
+        hostInfo,
         images: [],
         problems: [],
         networkProblems: [],

@@ -6,10 +6,10 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { ObservedImage, RuntimeVersion } from "../container/runtime.ts";
 import type { PressureCondition } from "../eviction/pressure.ts";
 import { amountOf, type Signal, type Threshold } from "../eviction/thresholds.ts";
-import type { HostFacts } from "../host.ts";
+import type { HostInfo } from "../host.ts";
 
 export interface NodeStatusInput {
-  readonly facts: HostFacts;
+  readonly hostInfo: HostInfo;
   readonly nodeIp: string;
   readonly nodeName: string;
   readonly kubeletPort: number;
@@ -29,7 +29,7 @@ export interface NodeStatusInput {
 
 /** A condition of our own, there only while it holds. */
 export const networkProblem = "NetworkProblem";
-export const mostPods = 110;
+export const maxPods = 110;
 const mostImages = 50;
 
 export interface Allocatable {
@@ -39,26 +39,26 @@ export interface Allocatable {
 }
 
 /** What pods may have before the node would begin to evict them. */
-export function allocatableOf(facts: HostFacts, thresholds: readonly Threshold[]): Allocatable {
+export function allocatableOf(hostInfo: HostInfo, thresholds: readonly Threshold[]): Allocatable {
   const above = (signal: Signal, capacity: number) => {
     const hard = thresholds.find((threshold) => threshold.signal === signal && threshold.graceMs === 0);
     return Math.max(0, capacity - (hard === undefined ? 0 : amountOf(hard.least, capacity)));
   };
   return {
-    cpuMillis: facts.cpus * 1000,
-    memoryBytes: above("memory.available", facts.memoryBytes),
-    storageBytes: above("nodefs.available", facts.storageBytes),
+    cpuMillis: hostInfo.cpus * 1000,
+    memoryBytes: above("memory.available", hostInfo.memoryBytes),
+    storageBytes: above("nodefs.available", hostInfo.storageBytes),
   };
 }
 
 /** In the form in which the API gives it back: 8Gi, not 8388608Ki, else every look at the status would find a difference. */
 const kibibytes = (bytes: number) => canonicalQuantity(`${Math.floor(bytes / 1024)}Ki`);
 
-export function nodeLabels(nodeName: string, facts: HostFacts): Record<string, string> {
+export function nodeLabels(nodeName: string, hostInfo: HostInfo): Record<string, string> {
   return {
-    "beta.kubernetes.io/arch": facts.architecture,
+    "beta.kubernetes.io/arch": hostInfo.architecture,
     "beta.kubernetes.io/os": "linux",
-    "kubernetes.io/arch": facts.architecture,
+    "kubernetes.io/arch": hostInfo.architecture,
     "kubernetes.io/hostname": nodeName,
     "kubernetes.io/os": "linux",
   };
@@ -85,7 +85,7 @@ const pressureWords: readonly (readonly [PressureCondition, short: Words, enough
 
 /** Conditions and parts of the status that others wrote are kept. */
 export function nodeStatus(input: NodeStatusInput, old: DeepReadonly<NodeStatus>): NodeStatus {
-  const { facts } = input;
+  const { hostInfo } = input;
   const now = rfc3339(input.nowMs);
   const before = new Map((old.conditions ?? []).map((condition) => [condition.type, condition]));
   const condition = (type: string, holds: boolean, reason: string, message: string): NodeCondition => {
@@ -117,7 +117,7 @@ export function nodeStatus(input: NodeStatusInput, old: DeepReadonly<NodeStatus>
   if (input.networkProblems.length > 0)
     own.push(condition(networkProblem, true, networkProblem, input.networkProblems.join("; ")));
   else before.delete(networkProblem);
-  const allocatable = allocatableOf(facts, input.thresholds);
+  const allocatable = allocatableOf(hostInfo, input.thresholds);
   const runtime = input.runtime;
   const handlers =
     runtime?.handlers.map(({ name, recursiveReadOnly }) => ({
@@ -127,16 +127,16 @@ export function nodeStatus(input: NodeStatusInput, old: DeepReadonly<NodeStatus>
   const known = old.nodeInfo?.containerRuntimeVersion;
   return {
     capacity: {
-      cpu: String(facts.cpus),
-      "ephemeral-storage": kibibytes(facts.storageBytes),
-      memory: kibibytes(facts.memoryBytes),
-      pods: String(mostPods),
+      cpu: String(hostInfo.cpus),
+      "ephemeral-storage": kibibytes(hostInfo.storageBytes),
+      memory: kibibytes(hostInfo.memoryBytes),
+      pods: String(maxPods),
     },
     allocatable: {
-      cpu: String(facts.cpus),
+      cpu: String(hostInfo.cpus),
       "ephemeral-storage": canonicalQuantity(String(allocatable.storageBytes)),
       memory: kibibytes(allocatable.memoryBytes),
-      pods: String(mostPods),
+      pods: String(maxPods),
     },
     conditions: [...own, ...[...before.values()].map((other) => ({ ...other }))],
     addresses: [
@@ -152,16 +152,16 @@ export function nodeStatus(input: NodeStatusInput, old: DeepReadonly<NodeStatus>
       .slice(0, mostImages)
       .map(({ tags, sizeBytes }) => ({ names: [...tags], sizeBytes })),
     nodeInfo: {
-      machineID: facts.machineId,
-      systemUUID: facts.systemUuid,
-      bootID: facts.bootId,
-      kernelVersion: facts.kernelVersion,
-      osImage: facts.osImage,
+      machineID: hostInfo.machineId,
+      systemUUID: hostInfo.systemUuid,
+      bootID: hostInfo.bootId,
+      kernelVersion: hostInfo.kernelVersion,
+      osImage: hostInfo.osImage,
       containerRuntimeVersion: runtime ? `${runtime.name}://${runtime.version}` : (known ?? "docker://unknown"),
       kubeletVersion: input.kubeletVersion,
       kubeProxyVersion: "",
       operatingSystem: "linux",
-      architecture: facts.architecture,
+      architecture: hostInfo.architecture,
     },
   };
 }

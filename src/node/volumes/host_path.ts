@@ -2,7 +2,7 @@
 import type { HostPathVolumeSource } from "../../kinds/core/pod/volume.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { PodFiles } from "../host.ts";
-import type { KubeletFolder } from "../kubelet_root.ts";
+import type { KubeletRoot } from "../kubelet_root.ts";
 import type { StoragePlugin } from "./storage_plugin.ts";
 import { VolumeError } from "./volume_error.ts";
 
@@ -15,19 +15,19 @@ const hostPathKinds: Readonly<Record<string, { readonly kind: string; readonly s
 };
 
 /** What paths of the machine are looked for with. */
-export interface MachinePaths {
+export interface HostPaths {
   readonly files: PodFiles;
-  readonly folder: KubeletFolder;
+  readonly directory: KubeletRoot;
 }
 
 /** Resolves to the path on this machine, which is of the type that was asked for; made where the type says so. */
 export async function checkHostPath(
-  { files, folder }: MachinePaths,
+  { files, directory }: HostPaths,
   name: string,
   source: DeepReadonly<HostPathVolumeSource>,
 ): Promise<string> {
   const { type = "" } = source;
-  const path = folder.onMachine(source.path);
+  const path = directory.onHost(source.path);
   if (type === "" || type === "DirectoryOrCreate") {
     const kind = await files.kindOf(path);
     if (kind === undefined) await files.makeDirectory(path, 0o755);
@@ -46,7 +46,7 @@ export async function checkHostPath(
   return path;
 }
 
-export function hostPathStorage(paths: MachinePaths): StoragePlugin {
+export function hostPathStorage(paths: HostPaths): StoragePlugin {
   return {
     source: "hostPath",
     async setUp({ name, persistent }) {

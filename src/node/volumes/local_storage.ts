@@ -1,10 +1,10 @@
 /** `local` PersistentVolumes, including those of the local-path provisioner. */
 import { describeError } from "../../env/log.ts";
 import { localPathPlace } from "../../kinds/storage/local_path.ts";
-import { Turns } from "../csi/keyed_mutex.ts";
+import { KeyedMutex } from "../csi/keyed_mutex.ts";
 import type { PodFiles } from "../host.ts";
 import { fsGroupOf } from "./pod_volumes.ts";
-import type { StoragePlugin, WantedStorage } from "./storage_plugin.ts";
+import type { StoragePlugin, VolumeRequest } from "./storage_plugin.ts";
 import { VolumeError } from "./volume_error.ts";
 
 /** An empty directory for each volume that the pod's containers may be using. */
@@ -14,22 +14,22 @@ const mountsDir = (root: string) => `${root}/volumes/kubernetes.io~local-volume`
 /** Where the kubelet links block devices. */
 const devicesDir = (root: string) => `${root}/volumeDevices/kubernetes.io~local-volume`;
 
-const pathOf = ({ persistent }: WantedStorage) => persistent?.volume.spec.local?.path ?? "";
-const optionsOf = ({ persistent }: WantedStorage) => persistent?.volume.spec.mountOptions ?? [];
+const pathOf = ({ persistent }: VolumeRequest) => persistent?.volume.spec.local?.path ?? "";
+const optionsOf = ({ persistent }: VolumeRequest) => persistent?.volume.spec.mountOptions ?? [];
 
 /** A missing path is never created, because its disk may only be unmounted. */
 export function localStorage(files: PodFiles): StoragePlugin {
   /** By pod directory: a mount that is in flight must finish before the directory is cleaned up. */
-  const queue = new Turns();
+  const queue = new KeyedMutex();
 
-  async function checkedKind(wanted: WantedStorage) {
+  async function checkedKind(wanted: VolumeRequest) {
     const kind = await files.kindOf(pathOf(wanted));
     if (kind !== undefined) return kind;
     const step = "MountVolume.NewMounter initialization failed";
     throw new VolumeError(wanted.name, `path "${pathOf(wanted)}" does not exist`, undefined, step);
   }
 
-  async function applyFsGroup(wanted: WantedStorage): Promise<void> {
+  async function applyFsGroup(wanted: VolumeRequest): Promise<void> {
     const { pod, name, persistent, root, readOnly } = wanted;
     const group = fsGroupOf(pod);
     if (group === undefined || readOnly) return;
@@ -39,11 +39,11 @@ export function localStorage(files: PodFiles): StoragePlugin {
     // only once.
     const isProvisioned = persistent !== undefined && localPathPlace(persistent.volume) !== undefined;
     const { fsGroupChangePolicy = isProvisioned ? "OnRootMismatch" : "Always" } = pod.spec.securityContext ?? {};
-    await files.giveToGroup(pathOf(wanted), group, fsGroupChangePolicy === "OnRootMismatch");
+    await files.applyFsGroup(pathOf(wanted), group, fsGroupChangePolicy === "OnRootMismatch");
   }
 
   /** Marks the volume as in use and shows it in the pod's directory. Resolves to the error if the mount fails. */
-  function publish(wanted: WantedStorage, kind: string): Promise<VolumeError | undefined> {
+  function publish(wanted: VolumeRequest, kind: string): Promise<VolumeError | undefined> {
     const { name, root, signal } = wanted;
     return queue.take(root, async () => {
       signal.throwIfAborted();

@@ -1,7 +1,7 @@
 import type { PodFiles } from "../host.ts";
 import type { StoragePlugin } from "./storage_plugin.ts";
 
-const folder = (root: string) => `${root}/volumes/kubernetes.io~nfs`;
+const directory = (root: string) => `${root}/volumes/kubernetes.io~nfs`;
 
 /** Exports of NFS servers, mounted once for each pod. */
 export function nfsStorage(files: PodFiles): StoragePlugin {
@@ -9,7 +9,7 @@ export function nfsStorage(files: PodFiles): StoragePlugin {
     source: "nfs",
     async setUp({ name, volume, persistent, readOnly, root, signal }) {
       const { server, path } = persistent?.volume.spec.nfs ?? volume.nfs ?? { server: "", path: "" };
-      const target = `${folder(root)}/${name}`;
+      const target = `${directory(root)}/${name}`;
       const options = [...(persistent?.volume.spec.mountOptions ?? []), ...(readOnly ? ["ro"] : [])];
       // An IPv6 address stands in brackets.
       const host = server.includes(":") && !server.startsWith("[") ? `[${server}]` : server;
@@ -18,7 +18,7 @@ export function nfsStorage(files: PodFiles): StoragePlugin {
       return target;
     },
     async tearDown({ root }) {
-      for (const name of await files.list(folder(root))) await files.unmount(`${folder(root)}/${name}`);
+      for (const name of await files.list(directory(root))) await files.unmount(`${directory(root)}/${name}`);
     },
   };
 }

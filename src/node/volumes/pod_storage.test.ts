@@ -79,7 +79,7 @@ test("what lies in a volume of the default class keeps its modes once the group 
     [{ local: { path: "/srv/data" } }, {}],
   ] as const) {
     await started();
-    node.files.giveToGroup = async (_path, _group, lazily) => void wanted.push(lazily);
+    node.files.applyFsGroup = async (_path, _group, lazily) => void wanted.push(lazily);
     await node.files.makeDirectory(spec.local.path, 0o777);
     await bind(spec, annotations);
     const securityContext = { fsGroup: 999 };
@@ -192,7 +192,7 @@ test.each(["giveToGroup", "bindMount"] as const)("a pod deleted during %s leaves
     await sleep(node.clock, 5000);
   };
   const bindMount = node.files.bindMount.bind(node.files);
-  if (step === "giveToGroup") node.files.giveToGroup = slowly;
+  if (step === "giveToGroup") node.files.applyFsGroup = slowly;
   else node.files.bindMount = (...args) => slowly().then(() => bindMount(...args));
   await node.createPod("web", { securityContext: { fsGroup: 9 }, containers: [mounting], volumes: [claimed] });
   await node.until(() => isRunning, step);

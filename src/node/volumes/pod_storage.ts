@@ -9,8 +9,8 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import type { FileSystemFigures } from "../metrics/disk_stats.ts";
-import type { StoragePlugin, WantedStorage } from "./storage_plugin.ts";
+import type { FileSystemStats } from "../metrics/disk_stats.ts";
+import type { StoragePlugin, VolumeRequest } from "./storage_plugin.ts";
 import { ClaimError, VolumeError } from "./volume_error.ts";
 
 export interface MountedStorage {
@@ -63,10 +63,10 @@ export class PodStorage {
   }
 
   /** What the storage itself says of the room at a path that it gave; undefined: nothing. */
-  async figures(path: string): Promise<FileSystemFigures | undefined> {
+  async stats(path: string): Promise<FileSystemStats | undefined> {
     for (const plugin of this.#plugins) {
-      const figures = await plugin.figures?.(path);
-      if (figures !== undefined) return figures;
+      const stats = await plugin.stats?.(path);
+      if (stats !== undefined) return stats;
     }
     return undefined;
   }
@@ -95,7 +95,7 @@ export class PodStorage {
     pod: Observed<Pod>,
     volume: DeepReadonly<Volume>,
     root: string,
-  ): Promise<Omit<WantedStorage, "signal">> {
+  ): Promise<Omit<VolumeRequest, "signal">> {
     const { namespace = "", name: podName, uid } = pod.metadata;
     const claimName = claimNameOf(volume, podName);
     if (claimName === undefined) {

@@ -10,14 +10,14 @@ import {
   type AnyContainer,
   ConfigError,
   type EnvironmentSources,
-  expandWhole,
+  expandStrict,
   fieldOf,
   resourceOf,
 } from "../container/environment.ts";
 import type { Mount } from "../container/runtime.ts";
 import type { PodFile } from "../host.ts";
 import { ephemeralContainers } from "../pod/actions.ts";
-import { checkHostPath, type MachinePaths } from "./host_path.ts";
+import { checkHostPath, type HostPaths } from "./host_path.ts";
 import type { MountedStorage } from "./pod_storage.ts";
 import { VolumeError } from "./volume_error.ts";
 
@@ -229,8 +229,8 @@ function memorySize({ pod, allocatable }: EnvironmentSources, sizeLimit: string 
 }
 
 /** Makes the volume true under `root`, also where it is there and the API says something else by now, and resolves to the path that containers mount. Rejects with VolumeError. */
-export async function makeVolume(
-  paths: MachinePaths,
+export async function setUpVolume(
+  paths: HostPaths,
   root: string,
   volume: AnyVolume,
   sources: EnvironmentSources,
@@ -256,10 +256,10 @@ export async function makeVolume(
       // Where earlier versions had it: containers that run since then look there.
       const before = `${root}/volumes/kubernetes.io~projected/${volume.name}`;
       const isOlder = (await files.kindOf(before)) !== undefined;
-      const path = isOlder ? before : `${paths.folder.memoryOf(sources.pod.metadata.uid)}/${volume.name}`;
+      const path = isOlder ? before : `${paths.directory.memoryOf(sources.pod.metadata.uid)}/${volume.name}`;
       // As Kubernetes' kubelet has them: a ConfigMap's lies on the disk there, the others' in memory. Containers cannot write in any case.
       const mode = volume.configMap === undefined ? 0o1777 : 0o777;
-      await files.writeFolder(path, content, group === undefined ? mode : mode | 0o2000, group);
+      await files.writeDirectory(path, content, group === undefined ? mode : mode | 0o2000, group);
       return path;
     }
   } catch (error) {
@@ -311,7 +311,7 @@ export function volumeMounts(
     if (place === undefined || volume === undefined)
       throw new ConfigError(`cannot find volume "${mount.name}" to mount into container "${container.name}"`);
     const base = place.path;
-    const subPath = mount.subPathExpr === undefined ? mount.subPath : expandWhole(mount.subPathExpr, variables);
+    const subPath = mount.subPathExpr === undefined ? mount.subPath : expandStrict(mount.subPathExpr, variables);
     if (subPath?.split("/").includes("..") || subPath?.startsWith("/"))
       throw new ConfigError(`subPath "${subPath}" of the volume "${mount.name}" leaves the volume`);
     const fromApi = isFromApi(volume);

@@ -3,7 +3,7 @@ import { describeError } from "../../env/log.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { EnvironmentSources, TokenProjection } from "../container/environment.ts";
-import type { WorkedPod } from "../pod/worker_context.ts";
+import type { PodContext } from "../pod/worker_context.ts";
 import type { AnyVolume } from "./pod_volumes.ts";
 
 /** Of the time that a token is asked for: then it is fetched anew, as by Kubernetes' kubelet. */
@@ -22,20 +22,20 @@ const keyOf = ({ audience = "", expirationSeconds = defaultSeconds }: TokenProje
   `${expirationSeconds} ${audience}`;
 
 export class PodTokens {
-  readonly #worked: WorkedPod;
+  readonly #podContext: PodContext;
   /** What was fetched last; undefined: an earlier life of the kubelet did, if anybody. */
   #last: EnvironmentSources["token"] | undefined;
   /** Monotonic. */
   #dueMs = 0;
 
-  constructor(worked: WorkedPod) {
-    this.#worked = worked;
+  constructor(podContext: PodContext) {
+    this.#podContext = podContext;
   }
 
   /** New tokens for all volumes of the pod. Rejects with StatusError. */
   async fetch(pod: Observed<Pod>): Promise<EnvironmentSources["token"]> {
-    const { client, clock } = this.#worked.context;
-    const { namespace, name, uid } = this.#worked.identity;
+    const { client, clock } = this.#podContext.context;
+    const { namespace, name, uid } = this.#podContext.identity;
     const wanted = new Map(tokenProjections(pod.spec.volumes ?? []).map((each) => [keyOf(each), each]));
     const seconds = [...wanted.values()].map(({ expirationSeconds = defaultSeconds }) => expirationSeconds);
     const dueMs = clock.monotonicMs() + Math.min(longestMs, ...seconds.map((each) => Number(each) * 1000 * renewAfter));
@@ -58,14 +58,14 @@ export class PodTokens {
 
   /** The last ones, or new ones when it is time for them. Where those cannot be had the last ones still count, if there are any. */
   async current(pod: Observed<Pod>): Promise<EnvironmentSources["token"]> {
-    const now = this.#worked.context.clock.monotonicMs();
+    const now = this.#podContext.context.clock.monotonicMs();
     if (this.#last !== undefined && this.#dueMs > now) return this.#last;
     try {
       return await this.fetch(pod);
     } catch (error) {
       if (this.#last === undefined) throw error;
       this.#dueMs = now + retryMs;
-      this.#worked.log.warn("the pod's tokens could not be renewed: it is tried again", {
+      this.#podContext.log.warn("the pod's tokens could not be renewed: it is tried again", {
         error: describeError(error),
       });
       return this.#last;

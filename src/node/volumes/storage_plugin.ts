@@ -8,10 +8,10 @@ import type { Volume } from "../../kinds/core/pod/volume.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import type { FileSystemFigures } from "../metrics/disk_stats.ts";
+import type { FileSystemStats } from "../metrics/disk_stats.ts";
 
 /** One volume that one pod wants. */
-export interface WantedStorage {
+export interface VolumeRequest {
   readonly pod: Observed<Pod>;
   /** The pod's folder on this node: "/var/lib/wherry/kubelet/pods/UID". What is mounted for it lies below `volumes/kubernetes.io~SOURCE/`. */
   readonly root: string;
@@ -38,14 +38,14 @@ export interface StoragePlugin {
    * containers are made, and again after a restart of Wherry or of the pod's sandbox: what is there already is no error.
    * Rejects with VolumeError, whose text reaches the pod's events; then it is called again after a pause.
    */
-  setUp(wanted: WantedStorage): Promise<string>;
+  setUp(wanted: VolumeRequest): Promise<string>;
   /**
    * For a pod that runs: called about once a minute, to do what has become due (a volume that has grown). Rejects with VolumeError, whose text reaches the
    * pod's events; nothing is taken from the pod then.
    */
-  refresh?(wanted: WantedStorage): Promise<void>;
+  refresh?(wanted: VolumeRequest): Promise<void>;
   /** What the storage says of the room in it, by a path that `setUp` gave; undefined: the file system there knows as much. Never rejects. */
-  figures?(path: string): Promise<FileSystemFigures | undefined>;
+  stats?(path: string): Promise<FileSystemStats | undefined>;
   /**
    * Takes back what `setUp` did for the pod, once all of its containers have ended and before its folder is removed. Neither pod nor volume need be in
    * the API by then, and Wherry may have been restarted: all that is needed lies in the pod's folder. No error when nothing is there.

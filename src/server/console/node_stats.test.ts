@@ -24,7 +24,7 @@ function node() {
     kernelFiles: {
       read: (path) =>
         path === "/proc/self/io" ? `write_bytes: ${now.writtenBytes}\ncancelled_write_bytes: 1\n` : undefined,
-      folders: () => [],
+      directories: () => [],
     },
     diskFigures: {
       fileSystem: async (path) =>

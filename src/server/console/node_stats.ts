@@ -16,7 +16,7 @@ import {
   type NodeOutlook,
 } from "../../kinds/metrics/forecast.ts";
 import { type UsageCourse, usageCoursePath } from "../../kinds/metrics/usage_report.ts";
-import type { DiskFigures, FileSystemFigures } from "../../node/metrics/disk_stats.ts";
+import type { DiskStats, FileSystemStats } from "../../node/metrics/disk_stats.ts";
 import type { KernelFiles } from "../../node/metrics/kernel_files.ts";
 import { DayCounts, dayMinutes } from "./day_counts.ts";
 import { DiskGrowth } from "./disk_growth.ts";
@@ -25,7 +25,7 @@ export interface NodeDiaryOptions {
   readonly clock: Clock;
   readonly kubelet: KubeletLink;
   readonly kernelFiles: KernelFiles;
-  readonly diskFigures: Pick<DiskFigures, "fileSystem">;
+  readonly diskFigures: Pick<DiskStats, "fileSystem">;
   /** Where the store, images and volumes lie. */
   readonly folders: () => Promise<readonly string[]>;
   /** This node's; undefined: not known yet. */
@@ -47,7 +47,7 @@ export class NodeDiary {
   readonly #written = new DayCounts();
   /** By the size of the file system. */
   readonly #growth = new Map<number, DiskGrowth>();
-  #disks: readonly (FileSystemFigures & { readonly path: string })[] = [];
+  #disks: readonly (FileSystemStats & { readonly path: string })[] = [];
   #looking: Promise<void> | undefined;
   #lookedMs = Number.NEGATIVE_INFINITY;
 
@@ -142,7 +142,7 @@ export class NodeDiary {
   /** Folders on file systems of the same size to the byte are taken to lie on one. */
   async #fileSystems() {
     const { folders, diskFigures } = this.#options;
-    const found = new Map<number, FileSystemFigures & { readonly path: string }>();
+    const found = new Map<number, FileSystemStats & { readonly path: string }>();
     for (const path of await folders()) {
       const figures = await diskFigures.fileSystem(path);
       if (figures?.sizeBytes && !found.has(figures.sizeBytes)) found.set(figures.sizeBytes, { path, ...figures });

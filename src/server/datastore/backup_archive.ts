@@ -1,4 +1,4 @@
-import { type BackupFacts, type Credentials, writeArchive } from "../../backup/archive.ts";
+import { type BackupInfo, type Credentials, writeArchive } from "../../backup/archive.ts";
 import type { Client } from "../../client/client.ts";
 import { type Clock, rfc3339 } from "../../env/clock.ts";
 import type { KeyPair } from "../../env/pki.ts";
@@ -24,7 +24,7 @@ export interface BackupSource {
 export async function* backupArchive(source: BackupSource): AsyncGenerator<Uint8Array> {
   const { store, clock, client, config, authority, adminToken, encryption, version } = source;
   const { metadata } = await client.get(namespaceKind, { name: "kube-system" });
-  const facts: BackupFacts = {
+  const facts: BackupInfo = {
     created: rfc3339(clock.now()),
     clusterUid: metadata.uid,
     wherry: version,

@@ -1,8 +1,8 @@
 /** One scheduled backup: write, verify, then prune. */
 import { ownerOf } from "../../backup/names.ts";
-import { type Pruned, prune } from "../../backup/prune.ts";
+import { type PruneResult, prune } from "../../backup/prune.ts";
 import { saveBackup } from "../../backup/save.ts";
-import { type BackupSchedule, placeAt, scheduleIdOf } from "../../backup/schedule.ts";
+import { type BackupSchedule, destinationAt, scheduleIdOf } from "../../backup/schedule.ts";
 import type { Client } from "../../client/client.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
@@ -27,7 +27,7 @@ export interface Attempt {
 
 export interface BackupResult {
   readonly name: string;
-  readonly pruned?: Pruned;
+  readonly pruned?: PruneResult;
 }
 
 /** For scrypt: a tenth of a second and 32 MiB, because the server has other work to do. */
@@ -40,14 +40,14 @@ export async function runScheduledBackup(sources: BackupSources, attempt: Attemp
   const incarnation = sources.incarnation();
   const { metadata } = await client.get(namespaceKind, { name: "kube-system" });
   const owner = ownerOf(metadata.uid, incarnation, scheduleIdOf(schedule));
-  const place = placeAt(to, s3, sources, signal);
+  const place = destinationAt(to, s3, sources, signal);
   const { name } = await saveBackup({
     archive: sources.archive(),
-    seal: "passphrase" in seal ? { ...seal, workFactor } : seal,
-    place,
+    encryption: "passphrase" in seal ? { ...seal, workFactor } : seal,
+    destination: place,
     nowMs: clock.now(),
     owner,
-    rest: () => {
+    yieldToOthers: () => {
       signal.throwIfAborted();
       attempt.progressed();
       return sleep(clock, 0);

@@ -13,7 +13,7 @@ import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import { ImageVolumes } from "../../node/image_volumes/image_volumes.ts";
 import { reclaimImageVolumes } from "../../node/image_volumes/reclaim.ts";
 import { createKubelet } from "../../node/kubelet.ts";
-import { KubeletFolder } from "../../node/kubelet_root.ts";
+import { KubeletRoot } from "../../node/kubelet_root.ts";
 import { runLocalPathProvisioner } from "../../node/local_path/provisioner.ts";
 import { noEndpointGate } from "../../node/network/endpoint_gate.ts";
 import { bridgeName } from "../../node/network/pod_rules.ts";
@@ -90,7 +90,7 @@ export async function startKubelet(
     clock: env.clock,
     random: env.random,
     log: env.log,
-    facts: await env.hostFacts(),
+    hostInfo: await env.hostFacts(),
     resolvConf: async () => (await env.hostFacts()).resolvConf,
     kernelFiles: env.kernelFiles,
     disks: env.diskFigures,
@@ -105,7 +105,7 @@ export async function startKubelet(
     clusterDomain: config.clusterDomain,
     settings: config.node,
     // A proxy that is being replaced tells nothing for a moment.
-    requestFigures: async () => [
+    requestMetrics: async () => [
       ...api.requests.families(),
       ...httpFamilies((await httpFigures?.().catch(() => undefined)) ?? {}),
     ],
@@ -193,16 +193,16 @@ function followPolicies(
 /** Volumes on this node's own disk. */
 export function startLocalStorage(api: ApiServer, config: Config, env: ServerEnv, parts: Parts): void {
   const { clock, random, log, podFiles, storageFolders } = env;
-  const { pods: podsDir } = new KubeletFolder(config.dataDir);
+  const { pods: podsDir } = new KubeletRoot(config.dataDir);
   const running = runLocalPathProvisioner(
     {
       client: api.clientOf("system:wherry:local-path"),
       clock,
       random,
       log,
-      folders: storageFolders,
+      directories: storageFolders,
       nodeName: config.nodeName,
-      baseFolder: config.localStoragePath,
+      baseDirectory: config.localStoragePath,
       isInUse: (volumeName) => isLocalVolumeInUse(podFiles, podsDir, volumeName),
     },
     parts.ending,

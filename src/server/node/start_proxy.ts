@@ -9,7 +9,7 @@ import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import { runAddressAnnouncer } from "../../node/load_balancer/announcer.ts";
-import { runMachineReport } from "../../node/status/host_report.ts";
+import { runHostReport } from "../../node/status/host_report.ts";
 import { type ProxyController, startProxyController } from "../../proxy/controller.ts";
 import { tellingHttpPorts } from "../../proxy/http_ports.ts";
 import type { DnsOptions } from "../../proxy/observed_dns.ts";
@@ -96,7 +96,7 @@ export function announceAddresses(
   parts.keep("load balancer addresses", announcing);
   const { machinePorts, machineNetworks, clock, log } = env;
   const machine = { machinePorts, machineNetworks, clock, log, nodeName: config.nodeName, nodeIp: config.nodeIp };
-  parts.keep("host information", runMachineReport({ ...machine, client: nodeClient(api, config) }, parts.ending));
+  parts.keep("host information", runHostReport({ ...machine, client: nodeClient(api, config) }, parts.ending));
 }
 
 /** What has a name in the cluster besides Services: the proxy is its DNS server too. */

@@ -1,5 +1,5 @@
 /** The rest of a simulated machine: pods' files in memory, connections that tests decide about, facts. */
-import type { Connection, Dialer, GrpcAnswer, HostFacts, MachinePower, PodFile, PodFiles } from "../../node/host.ts";
+import type { Connection, Dialer, GrpcResponse, HostInfo, PodFile, PodFiles, ShutdownInhibitor } from "../../node/host.ts";
 
 type Kind = "file" | "directory" | "socket" | "characterDevice" | "blockDevice";
 
@@ -37,7 +37,7 @@ export class SimPodFiles implements PodFiles {
     this.directories.set(path, mode);
   }
 
-  async writeFolder(path: string, files: readonly PodFile[]): Promise<void> {
+  async writeDirectory(path: string, files: readonly PodFile[]): Promise<void> {
     await this.removeTree(path);
     await this.makeDirectory(path, 0o755);
     for (const file of files) await this.writeFile(`${path}/${file.path}`, file.content, file.mode);
@@ -89,7 +89,7 @@ export class SimPodFiles implements PodFiles {
     return this.mounts.has(path);
   }
 
-  async giveToGroup(path: string, group: number, _lazily: boolean): Promise<void> {
+  async applyFsGroup(path: string, group: number, _lazily: boolean): Promise<void> {
     this.groups.set(path, group);
   }
 
@@ -102,7 +102,7 @@ export class SimPodFiles implements PodFiles {
     return !this.privateMounts.has(path);
   }
 
-  async moveFolder(from: string, to: string): Promise<void> {
+  async moveDirectory(from: string, to: string): Promise<void> {
     const move = <T>(map: Map<string, T>) => {
       for (const [path, value] of [...map])
         if (path === from || path.startsWith(`${from}/`)) {
@@ -127,7 +127,7 @@ export class SimPodFiles implements PodFiles {
 }
 
 /** A machine that is shut down when a test says so. */
-export class SimPower implements MachinePower {
+export class SimPower implements ShutdownInhibitor {
   /** Whether somebody waits to hear of the end. */
   isFollowed = false;
   /** Whether nothing delays it any more. */
@@ -151,14 +151,14 @@ export class SimPower implements MachinePower {
 export class SimDialer implements Dialer {
   readonly open = new Set<string>();
   /** What gRPC servers answer, by "address:port/SERVICE/METHOD". */
-  readonly grpc = new Map<string, GrpcAnswer>();
+  readonly grpc = new Map<string, GrpcResponse>();
   readonly #accepts: (address: string, port: number) => boolean;
 
   constructor(accepts: (address: string, port: number) => boolean = () => false) {
     this.#accepts = accepts;
   }
 
-  async callGrpc(address: string, port: number, method: string): Promise<GrpcAnswer> {
+  async callGrpc(address: string, port: number, method: string): Promise<GrpcResponse> {
     const answer = this.grpc.get(`${address}:${port}${method}`);
     if (answer === undefined) throw new Error(`dial tcp ${address}:${port}: connect: connection refused`);
     return answer;
@@ -201,7 +201,7 @@ export class SimDialer implements Dialer {
   }
 }
 
-export const simHostFacts: HostFacts = {
+export const simHostFacts: HostInfo = {
   cpus: 4,
   memoryBytes: 8 * 2 ** 30,
   storageBytes: 100 * 2 ** 30,

@@ -1,6 +1,6 @@
 /** What a simulated kernel counts: cgroups of version 2 for the engine's containers, which use what a test says. */
 import type { Clock } from "../../env/clock.ts";
-import type { DiskFigures, FileSystemFigures } from "../../node/metrics/disk_stats.ts";
+import type { DiskStats, FileSystemStats } from "../../node/metrics/disk_stats.ts";
 import type { KernelFiles } from "../../node/metrics/kernel_files.ts";
 import type { SimEngine } from "./runtime.ts";
 
@@ -48,7 +48,7 @@ export class SimKernelFiles implements KernelFiles {
     return file === "memory.stat" ? "inactive_file 0\n" : file === "cgroup.procs" ? "1\n" : undefined;
   }
 
-  folders(): readonly string[] {
+  directories(): readonly string[] {
     return [];
   }
 
@@ -68,8 +68,8 @@ export class SimKernelFiles implements KernelFiles {
 }
 
 /** A disk that is as full as a test says. */
-export class SimDiskFigures implements DiskFigures {
-  figures: FileSystemFigures = {
+export class SimDiskFigures implements DiskStats {
+  figures: FileSystemStats = {
     sizeBytes: 2 ** 36,
     freeBytes: 2 ** 35,
     availableBytes: 2 ** 35,
@@ -79,7 +79,7 @@ export class SimDiskFigures implements DiskFigures {
   /** Bytes that lie below a path. */
   readonly bytes = new Map<string, number>();
 
-  async fileSystem(): Promise<FileSystemFigures> {
+  async fileSystem(): Promise<FileSystemStats> {
     return this.figures;
   }
 

@@ -1,5 +1,5 @@
 /** One network that all machines share, as load balancers' addresses see it: who answers for which. */
-import type { AddressLink, Heard, HeldAddress } from "../../node/load_balancer/address_link.ts";
+import type { AddressLink, ArpObservations, HeldAddress } from "../../node/load_balancer/address_link.ts";
 
 export interface Neighbour {
   /** Its own one. */
@@ -32,7 +32,7 @@ export class SimAddresses implements AddressLink {
     for (const { addresses } of this.#others()) addresses.#answers.add(address);
   }
 
-  async look(ask: readonly string[], neighbours: readonly string[] = []): Promise<Heard> {
+  async poll(ask: readonly string[], neighbours: readonly string[] = []): Promise<ArpObservations> {
     const addresses = this.#answers;
     this.#answers = new Set();
     for (const { address, addresses: other } of this.#others())

@@ -1,6 +1,11 @@
 /** The wiring of pods as it is remembered: who has which address, and that nobody has another's. */
 import { type Clock, sleep } from "../../env/clock.ts";
-import type { NetworkFindings, NodeNetworkConfig, NodeRoute, PodNetwork } from "../../node/network/pod_network_link.ts";
+import type {
+  NetworkRepairResult,
+  NodeNetworkConfig,
+  NodeRoute,
+  PodNetwork,
+} from "../../node/network/pod_network_link.ts";
 
 export class SimPodNetwork implements PodNetwork {
   readonly #clock: Clock;
@@ -51,7 +56,7 @@ export class SimPodNetwork implements PodNetwork {
     return Promise.reject(new Error("There is no WireGuard in the simulator"));
   }
 
-  async restore(): Promise<NetworkFindings> {
+  async restore(): Promise<NetworkRepairResult> {
     if (this.trouble !== undefined) throw new Error(this.trouble);
     return { restored: this.removed.splice(0), problems: [] };
   }

@@ -15,7 +15,7 @@ containerRuntimeContract("the simulated engine", async () => {
     programs: {
       image: "busybox:latest",
       forever: ["sim"],
-      deaf: ["sim", "deaf"],
+      ignoresSigterm: ["sim", "deaf"],
       tell: (out, err, code) => ["sim", "print", out, "print-error", err, "exit", String(code)],
       copy: ["sim", "copy"],
       absent: ["/no/such/program"],

@@ -1,8 +1,8 @@
-import type { StorageFolders } from "../../node/local_path/storage_directories.ts";
+import type { StorageDirectories } from "../../node/local_path/storage_directories.ts";
 import type { SimPodFiles } from "./host.ts";
 
 /** A simulated machine's folders of local volumes, on the same disk as its pods' files. */
-export class SimStorageFolders implements StorageFolders {
+export class SimStorageFolders implements StorageDirectories {
   readonly #files: SimPodFiles;
   /** Bytes by folder; none are set without `hasQuotas`. */
   readonly limits = new Map<string, number>();

@@ -24,7 +24,7 @@ export function define(cli: Cli) {
       await place.list();
       const seal = await sealOf(cli, flags);
       const archive = await api.stream({ method: "GET", path: "/wherry/v1/backup", accept: "*/*" });
-      const saved = await saveBackup({ archive, seal, place, nowMs: cli.env.clock.now() });
+      const saved = await saveBackup({ archive, encryption: seal, destination: place, nowMs: cli.env.clock.now() });
       await cli.print(`${place.name}/${saved.name} ${megabytes(saved.bytes)}, read back and verified`);
     });
 }

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import { mkdir, mkdtemp, readdir, readFile, readlink, rm, stat, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { writeFolder } from "./atomic_directory.ts";
+import { writeDirectory } from "./atomic_directory.ts";
 
 let folder = "";
 beforeEach(async () => {
@@ -14,21 +14,21 @@ const file = (path: string, text: string, mode = 0o644) => ({ path, content: new
 const read = (path: string) => readFile(join(folder, path), "utf8");
 
 test("files come, change and go together, by their modes, and the link says so once", async () => {
-  await writeFolder(folder, [file("a", "1"), file("deep/er/b", "2", 0o400)]);
+  await writeDirectory(folder, [file("a", "1"), file("deep/er/b", "2", 0o400)]);
   expect([await read("a"), await read("deep/er/b")]).toEqual(["1", "2"]);
   expect((await stat(join(folder, "deep/er/b"))).mode & 0o777).toBe(0o400);
   const first = await readlink(join(folder, "..data"));
 
-  await writeFolder(folder, [file("a", "1"), file("deep/er/b", "2", 0o400)]);
+  await writeDirectory(folder, [file("a", "1"), file("deep/er/b", "2", 0o400)]);
   expect(await readlink(join(folder, "..data"))).toBe(first);
 
-  await writeFolder(folder, [file("a", "3"), file("c", "4")]);
+  await writeDirectory(folder, [file("a", "3"), file("c", "4")]);
   expect([await read("a"), await read("c")]).toEqual(["3", "4"]);
   const second = await readlink(join(folder, "..data"));
   expect(second).not.toBe(first);
   expect((await readdir(folder)).sort()).toEqual(["..data", second, "a", "c"].sort());
 
-  await writeFolder(folder, []);
+  await writeDirectory(folder, []);
   expect(await readdir(folder)).toHaveLength(2);
 });
 
@@ -36,20 +36,20 @@ test("what lay there before it was kept in this way gives place", async () => {
   await mkdir(join(folder, "deep"));
   await writeFile(join(folder, "deep/old"), "old");
   await writeFile(join(folder, "a"), "old");
-  await writeFolder(folder, [file("a", "new"), file("deep/b", "new")]);
+  await writeDirectory(folder, [file("a", "new"), file("deep/b", "new")]);
   expect([await read("a"), await read("deep/b"), await readdir(join(folder, "deep"))]).toEqual(["new", "new", ["b"]]);
 });
 
 test("names that a crash has left out are there after the next time", async () => {
-  await writeFolder(folder, [file("a", "1")]);
+  await writeDirectory(folder, [file("a", "1")]);
   await rm(join(folder, "a"));
-  await writeFolder(folder, [file("a", "1")]);
+  await writeDirectory(folder, [file("a", "1")]);
   expect(await read("a")).toBe("1");
 });
 
 test("what could not be written leaves nothing behind", async () => {
-  await writeFolder(folder, [file("a", "1")]);
+  await writeDirectory(folder, [file("a", "1")]);
   const before = await readdir(folder);
-  await expect(writeFolder(folder, [file("a", "2"), file("a/b", "2")])).rejects.toThrow();
+  await expect(writeDirectory(folder, [file("a", "2"), file("a/b", "2")])).rejects.toThrow();
   expect([await read("a"), await readdir(folder)]).toEqual(["1", before]);
 });

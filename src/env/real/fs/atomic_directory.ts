@@ -30,7 +30,7 @@ const current = "..data";
  * Makes `folder` hold these files and no others, all at once: who reads sees the old ones or the new ones. They lie in a folder of their
  * own, the link `..data` leads there, and each name leads through it. Nothing is touched when all of it is there already.
  */
-export async function writeFolder(folder: string, files: readonly FolderFile[], group?: number): Promise<void> {
+export async function writeDirectory(folder: string, files: readonly FolderFile[], group?: number): Promise<void> {
   const wanted = new Map(files.map((file) => [file.path, file]));
   const link = join(folder, current);
   let shown = await readlink(link).catch(() => undefined);

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { chmodSync, lstatSync, mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { giveToGroup } from "./group_ownership.ts";
+import { applyFsGroup } from "./group_ownership.ts";
 
 const of = (path: string) => {
   const { gid, mode } = lstatSync(path);
@@ -20,7 +20,7 @@ test("a volume's files belong to the group, links lead nowhere, and what is righ
     chmodSync(inner ?? "", 0o700);
     chmodSync(program ?? "", 0o500);
     symlinkSync(outside, join(volume, "link"));
-    await giveToGroup(volume, 4711, true);
+    await applyFsGroup(volume, 4711, true);
     expect([volume, inner, file, program].map((path) => of(path ?? ""))).toEqual([
       "4711 2775",
       "4711 2770",
@@ -29,9 +29,9 @@ test("a volume's files belong to the group, links lead nowhere, and what is righ
     ]);
     expect(statSync(outside).gid).toBe(0);
     writeFileSync(join(volume, "late"), "", { mode: 0o600 });
-    await giveToGroup(volume, 4711, true);
+    await applyFsGroup(volume, 4711, true);
     expect(of(join(volume, "late"))).toBe("4711 600");
-    await giveToGroup(volume, 4711, false);
+    await applyFsGroup(volume, 4711, false);
     expect(of(join(volume, "late"))).toBe("4711 660");
   } finally {
     rmSync(top, { recursive: true });

@@ -10,7 +10,7 @@ const groupOfFolder = setGroupId | 0o770;
  * Gives `path` and all below to the group, to read and write; with `lazily` nothing is done when `path` itself is so already. What is right is left
  * alone, links are not followed. For volumes that were just mounted, before programs have them.
  */
-export async function giveToGroup(path: string, group: number, lazily: boolean): Promise<void> {
+export async function applyFsGroup(path: string, group: number, lazily: boolean): Promise<void> {
   const { gid, mode } = await lstat(path);
   if (lazily && gid === group && (mode & groupOfFolder) === groupOfFolder) return;
   await give(path, group);

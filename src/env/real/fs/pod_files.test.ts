@@ -35,7 +35,7 @@ test("mounts in a shared folder are handed on, once it was asked for and not twi
     await realPodFiles.shareMounts(folder);
     await realPodFiles.shareMounts(join(folder, "pods"));
     // As at every later start.
-    await realPodFiles.moveFolder(join(top, "none"), join(folder, "pods"));
+    await realPodFiles.moveDirectory(join(top, "none"), join(folder, "pods"));
     expect(mountsAt(folder)).toHaveLength(1);
     expect(mountsAt(folder)[0]).toContain(" shared:");
     expect(mountsAt(join(folder, "pods"))).toEqual([]);
@@ -69,8 +69,8 @@ test("a folder moves with what is mounted in it (needs root)", async () => {
   expect(spawnSync("mount", ["-t", "tmpfs", "tmpfs", join(from, "memory")]).status).toBe(0);
   writeFileSync(join(from, "memory", "file"), "here");
   try {
-    await realPodFiles.moveFolder(from, to);
-    await realPodFiles.moveFolder(from, to);
+    await realPodFiles.moveDirectory(from, to);
+    await realPodFiles.moveDirectory(from, to);
     expect(readFileSync(join(to, "memory", "file"), "utf8")).toBe("here");
   } finally {
     spawnSync("umount", [join(to, "memory")]);

@@ -15,8 +15,8 @@ import {
 } from "node:fs/promises";
 import { dirname, join } from "node:path";
 
-import { type FolderFile, writeFolder } from "./atomic_directory.ts";
-import { giveToGroup } from "./group_ownership.ts";
+import { type FolderFile, writeDirectory } from "./atomic_directory.ts";
+import { applyFsGroup } from "./group_ownership.ts";
 import { removeUnlessMounted } from "./mount_safe_remove.ts";
 import { canFollowMounts, handsMountsOn, isMountPoint, mount, mountsBelow, unmountAll } from "./mounts.ts";
 import { openInside } from "./open_beneath.ts";
@@ -71,9 +71,9 @@ export const realPodFiles = {
     await chmod(path, mode);
   },
 
-  async writeFolder(path: string, files: readonly FolderFile[], mode: number, group?: number): Promise<void> {
+  async writeDirectory(path: string, files: readonly FolderFile[], mode: number, group?: number): Promise<void> {
     await this.makeDirectory(path, mode, group);
-    await writeFolder(path, files, group);
+    await writeDirectory(path, files, group);
   },
 
   async readFile(path: string, limit: number): Promise<Uint8Array | undefined> {
@@ -181,7 +181,7 @@ export const realPodFiles = {
 
   isMounted: isMountPoint,
 
-  giveToGroup,
+  applyFsGroup,
 
   canFollowMounts,
 
@@ -194,7 +194,7 @@ export const realPodFiles = {
     await mount(["--make-shared"], path);
   },
 
-  async moveFolder(from: string, to: string): Promise<void> {
+  async moveDirectory(from: string, to: string): Promise<void> {
     // Asked first: between two mounts the kernel refuses also what is not there.
     if ((await this.kindOf(from)) !== undefined) await rename(from, to);
   },

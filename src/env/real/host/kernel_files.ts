@@ -29,7 +29,7 @@ export const realKernelFiles = {
     }
   },
 
-  folders(path: string): readonly string[] {
+  directories(path: string): readonly string[] {
     try {
       return readdirSync(path, { withFileTypes: true }).flatMap((entry) => (entry.isDirectory() ? [entry.name] : []));
     } catch {

@@ -149,7 +149,7 @@ export class HeldAddresses {
     if (at !== undefined) this.#socket?.announce(at, address);
   }
 
-  async look(
+  async poll(
     ask: readonly string[],
     neighbours?: readonly string[],
   ): Promise<{ readonly addresses: ReadonlySet<string>; readonly asked: ReadonlySet<string> }> {

@@ -1,7 +1,7 @@
 import { Duplex, Readable } from "node:stream";
 import Docker from "dockerode";
 import type { Clock } from "../../../env/clock.ts";
-import type { RegistryLogin } from "../../container/runtime.ts";
+import type { RegistryCredentials } from "../../container/runtime.ts";
 import { statusOf } from "../errors.ts";
 import { Version } from "../responses.ts";
 
@@ -25,7 +25,7 @@ interface Call {
   readonly signal?: AbortSignal;
   /** For the answer to begin. Default 30 s. */
   readonly timeoutMs?: number;
-  readonly login?: RegistryLogin;
+  readonly login?: RegistryCredentials;
 }
 
 const accepted = { 101: true, 200: true, 201: true, 204: true, 304: true };
@@ -157,7 +157,7 @@ export class DockerConnection {
   }
 }
 
-function authOf({ username, password, serverAddress, identityToken }: RegistryLogin): Record<string, string> {
+function authOf({ username, password, serverAddress, identityToken }: RegistryCredentials): Record<string, string> {
   const secret = identityToken === undefined ? { password } : { identitytoken: identityToken };
   return { username, ...secret, serveraddress: serverAddress };
 }

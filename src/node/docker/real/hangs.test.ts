@@ -94,9 +94,9 @@ test("a container whose start hangs keeps no list waiting twice, and is in each 
       ];
     return url.includes("/containers/good/json") ? inspected("good") : undefined;
   };
-  const engineClient = runtime();
+  const dockerClient = runtime();
   for (let turn = 0; turn < 3; turn++) {
-    const { containers } = await engineClient.list();
+    const { containers } = await dockerClient.list();
     expect(containers.map(({ id, state }) => `${id} ${state}`)).toEqual(["good running", "stuck created"]);
     expect(containers[1]).toMatchObject({
       name: "web",

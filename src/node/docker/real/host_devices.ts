@@ -5,13 +5,13 @@ import { join } from "node:path";
 /** Terminals and what each container has of its own: the Engine leaves them out too. */
 const notTheirs: readonly string[] = ["pts", "shm", "fd", "mqueue", "console", "ptmx"];
 
-export async function machineDevices(folder = "/dev"): Promise<string[]> {
-  const entries = await readdir(folder, { withFileTypes: true }).catch(() => []);
+export async function hostDevices(directory = "/dev"): Promise<string[]> {
+  const entries = await readdir(directory, { withFileTypes: true }).catch(() => []);
   const found = await Promise.all(
     entries.map(async (entry) => {
-      const path = join(folder, entry.name);
+      const path = join(directory, entry.name);
       if (notTheirs.includes(entry.name)) return [];
-      if (entry.isDirectory()) return machineDevices(path);
+      if (entry.isDirectory()) return hostDevices(path);
       return entry.isBlockDevice() || entry.isCharacterDevice() ? [path] : [];
     }),
   );

@@ -5,7 +5,7 @@ import { abortAfter, type Clock } from "../../../env/clock.ts";
 import { readTar } from "../../../lib/tar.ts";
 import { labels } from "../../container/names.ts";
 import type { ImageAccounts } from "../../container/runtime.ts";
-import { engineError, statusOf } from "../errors.ts";
+import { dockerError, statusOf } from "../errors.ts";
 import { Created, type Summary } from "../responses.ts";
 
 const timeoutMs = 60_000;
@@ -39,7 +39,7 @@ export class DockerAccounts {
     if (cached !== undefined) return cached;
     const accounts = this.#read(imageId).catch((error: unknown) => {
       this.#cache.delete(imageId);
-      throw engineError(`read /etc/passwd and /etc/group of the image ${imageId}`, error);
+      throw dockerError(`read /etc/passwd and /etc/group of the image ${imageId}`, error);
     });
     this.#cache.set(imageId, accounts);
     const [oldest] = this.#cache.keys();

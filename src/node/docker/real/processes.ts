@@ -8,8 +8,8 @@ import {
   type RuntimeLogOptions,
   type RuntimeStream,
 } from "../../container/runtime.ts";
-import { engineError } from "../errors.ts";
-import { withOneStamp } from "../partial_log_lines.ts";
+import { dockerError } from "../errors.ts";
+import { withOneTimestampPerLine } from "../partial_log_lines.ts";
 import { Created, type Inspected, InspectedExec } from "../responses.ts";
 import { asStdout, demultiplex } from "../streams.ts";
 import type { DockerConnection } from "./connection.ts";
@@ -50,9 +50,9 @@ export class DockerProcesses {
       });
       const bytes = untilAborted(stream, signal);
       const chunks = inspected.Config.Tty ? asStdout(bytes) : demultiplex(bytes);
-      return options.timestamps ? withOneStamp(chunks) : chunks;
+      return options.timestamps ? withOneTimestampPerLine(chunks) : chunks;
     } catch (error) {
-      throw engineError(`read the logs of the container ${containerId}`, error);
+      throw dockerError(`read the logs of the container ${containerId}`, error);
     }
   }
 
@@ -82,7 +82,7 @@ export class DockerProcesses {
       };
       return { ...stream, close };
     } catch (error) {
-      throw engineError(action, error);
+      throw dockerError(action, error);
     }
   }
 
@@ -154,7 +154,7 @@ export class DockerProcesses {
       );
       return keepsInput ? { ...stream, endStdin: () => undefined } : stream;
     } catch (error) {
-      throw engineError(`attach to the container ${containerId}`, error);
+      throw dockerError(`attach to the container ${containerId}`, error);
     }
   }
 
@@ -162,7 +162,7 @@ export class DockerProcesses {
     try {
       await this.#connection.request("POST", path, { query: { w: columns, h: rows } });
     } catch (error) {
-      throw engineError("resize the terminal", error);
+      throw dockerError("resize the terminal", error);
     }
   }
 
@@ -177,7 +177,7 @@ export class DockerProcesses {
       writeStdin: (bytes) =>
         new Promise((resolve, reject) => {
           socket.write(bytes, (error) => {
-            if (error) reject(engineError("write to the process's standard input", error));
+            if (error) reject(dockerError("write to the process's standard input", error));
             else resolve();
           });
         }),

@@ -150,7 +150,7 @@ describe.skipIf(!answers)("a real runtime (needs Docker)", () => {
       programs: {
         image: "busybox:latest",
         forever: ["sh", "-c", "trap 'exit 0' TERM; while :; do sleep 1 & wait $!; done"],
-        deaf: ["sh", "-c", "trap '' TERM; while :; do sleep 1; done"],
+        ignoresSigterm: ["sh", "-c", "trap '' TERM; while :; do sleep 1; done"],
         tell: (out, err, code) => ["sh", "-c", `echo "${out}"; echo "${err}" >&2; exit ${code}`],
         copy: ["cat"],
         absent: ["/no/such/program"],
@@ -286,11 +286,13 @@ describe.skipIf(!answers)("a real runtime (needs Docker)", () => {
       const limits = { memoryBytes: 64 * 2 ** 20, cpuQuotaMicros: 20_000 };
       const { runtime, pod, sandboxId } = await startSandbox("bounded", { limits });
       const { id } = await outputOf(runtime, sandboxId, pod, "true");
-      const folders = ["", "memory/", "cpu/", "cpu,cpuacct/"].map((at) => `/sys/fs/cgroup/${at}wherry/pod${pod.uid}`);
-      const present = () => folders.filter((folder) => existsSync(folder));
+      const directories = ["", "memory/", "cpu/", "cpu,cpuacct/"].map(
+        (at) => `/sys/fs/cgroup/${at}wherry/pod${pod.uid}`,
+      );
+      const present = () => directories.filter((directory) => existsSync(directory));
       const read = (...names: string[]) =>
         present()
-          .flatMap((folder) => names.map((name) => `${folder}/${name}`))
+          .flatMap((directory) => names.map((name) => `${directory}/${name}`))
           .filter((file) => existsSync(file))
           .map((file) => readFileSync(file, "utf8").trim());
       // systemd has names of its own for them.

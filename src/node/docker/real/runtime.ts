@@ -15,7 +15,7 @@ import {
   type ObservedContainer,
   type ObservedImage,
   type ObservedSandbox,
-  type RegistryLogin,
+  type RegistryCredentials,
   RuntimeError,
   type RuntimeEvent,
   type RuntimeExecOptions,
@@ -25,12 +25,12 @@ import {
   type SandboxConfig,
 } from "../../container/runtime.ts";
 import { capabilitiesMissing } from "../capabilities.ts";
-import { engineError, pullError, statusOf } from "../errors.ts";
+import { dockerError, pullError, statusOf } from "../errors.ts";
 import { pauseArchive, pauseImage } from "../pause_image.ts";
-import { containerBody, type EngineLimits, limitsBody, type SandboxNamespaces, sandboxBody } from "../requests.ts";
+import { containerBody, type DockerLimits, limitsBody, type SandboxNamespaces, sandboxBody } from "../requests.ts";
 import {
   Created,
-  EngineEvent,
+  DockerEvent,
   ImageSummaries,
   Info,
   Inspected,
@@ -45,10 +45,10 @@ import {
   type Summary,
 } from "../responses.ts";
 import { runtimeHandlers } from "../runtime_handlers.ts";
-import { confines, seLinuxRefusal } from "../selinux.ts";
+import { confines, seLinuxUnsupportedMessage } from "../selinux.ts";
 import { jsonLines } from "../streams.ts";
 import { DockerConnection } from "./connection.ts";
-import { machineDevices } from "./host_devices.ts";
+import { hostDevices } from "./host_devices.ts";
 import { DockerAccounts } from "./image_accounts.ts";
 import { limitPod, podCgroup, removePodCgroup } from "./pod_cgroups.ts";
 import { DockerProcesses } from "./processes.ts";
@@ -74,7 +74,7 @@ class DockerRuntime implements ContainerRuntime {
   readonly #connection: DockerConnection;
   readonly #processes: DockerProcesses;
   readonly #accounts: DockerAccounts;
-  #limits: EngineLimits | undefined;
+  #limits: DockerLimits | undefined;
   #driver: RuntimeVersion["cgroupDriver"] | undefined;
   /** A container's states follow each other once, so what was inspected in one state stays true. */
   readonly #inspected = new Map<string, Inspected>();
@@ -114,7 +114,7 @@ class DockerRuntime implements ContainerRuntime {
 
   async ping(): Promise<void> {
     await this.#connection.request("GET", "/_ping").catch((error: unknown) => {
-      throw engineError(`reach the Docker Engine at ${this.#options.dockerHost}`, error);
+      throw dockerError(`reach the Docker Engine at ${this.#options.dockerHost}`, error);
     });
   }
 
@@ -122,14 +122,14 @@ class DockerRuntime implements ContainerRuntime {
     try {
       return Info.parse(await this.#connection.request("GET", "/info", signal ? { signal } : {}));
     } catch (error) {
-      throw engineError(`reach the Docker Engine at ${this.#options.dockerHost}`, error);
+      throw dockerError(`reach the Docker Engine at ${this.#options.dockerHost}`, error);
     }
   }
 
   async createPodSandbox(config: SandboxConfig): Promise<string> {
     const name = containerNameOf(sandboxName, config.pod, config.attempt);
     const parent = config.limits && podCgroup(await this.#cgroupDriver(), config.pod.uid);
-    const body = sandboxBody(config, this.#options.clusterUid, await this.#engineLimits(), parent);
+    const body = sandboxBody(config, this.#options.clusterUid, await this.#dockerLimits(), parent);
     const create = () => this.#create(name, body, { [labels.podAddress]: config.podAddress });
     let id: string;
     try {
@@ -153,14 +153,14 @@ class DockerRuntime implements ContainerRuntime {
     return this.#driver;
   }
 
-  async #limitsOf({ security }: ContainerConfig): Promise<EngineLimits> {
-    const limits = await this.#engineLimits();
+  async #limitsOf({ security }: ContainerConfig): Promise<DockerLimits> {
+    const limits = await this.#dockerLimits();
     const isPlain = !security.privileged || limits.missingCapabilities.length === 0;
-    return isPlain ? limits : { ...limits, devices: await machineDevices() };
+    return isPlain ? limits : { ...limits, devices: await hostDevices() };
   }
 
   /** Ours stand for the Engine's: it runs on this machine, as root, where such limits matter (in a container, a small VM). */
-  async #engineLimits(): Promise<EngineLimits> {
+  async #dockerLimits(): Promise<DockerLimits> {
     if (this.#limits) return this.#limits;
     let lowestOomScore = -1000;
     let missingCapabilities: readonly string[] = [];
@@ -180,7 +180,7 @@ class DockerRuntime implements ContainerRuntime {
     try {
       await this.#load([Buffer.from(pauseArchive(await this.#connection.architecture()))], { timeoutMs: longMs });
     } catch (error) {
-      throw engineError(`load the image ${pauseImage}`, error);
+      throw dockerError(`load the image ${pauseImage}`, error);
     }
   }
 
@@ -202,15 +202,15 @@ class DockerRuntime implements ContainerRuntime {
     try {
       return await create();
     } catch (error) {
-      if (statusOf(error) !== 409) throw engineError(`create the container ${name}`, error);
+      if (statusOf(error) !== 409) throw dockerError(`create the container ${name}`, error);
       const existing = await this.#inspect(name);
       const own = existing?.Config.Labels ?? {};
       if (existing === undefined || own[labels.cluster] !== this.#options.clusterUid)
-        throw engineError(`create the container ${name}, whose name another container holds that is not ours`, error);
+        throw dockerError(`create the container ${name}, whose name another container holds that is not ours`, error);
       if (Object.entries(place).every(([label, value]) => own[label] === value)) return existing.Id;
       await this.removeContainer(existing.Id);
       return await create().catch((again: unknown) => {
-        throw engineError(`create the container ${name} in place of an older one`, again);
+        throw dockerError(`create the container ${name} in place of an older one`, again);
       });
     }
   }
@@ -220,7 +220,7 @@ class DockerRuntime implements ContainerRuntime {
       return Inspected.parse(await this.#connection.request("GET", `/containers/${idOrName}/json`));
     } catch (error) {
       if (statusOf(error) === 404) return undefined;
-      throw engineError(`inspect the container ${idOrName}`, error);
+      throw dockerError(`inspect the container ${idOrName}`, error);
     }
   }
 
@@ -256,7 +256,7 @@ class DockerRuntime implements ContainerRuntime {
     } catch (error) {
       const status = statusOf(error);
       // 409: it does not run; 404: it is gone.
-      if (status !== 404 && status !== 409) throw engineError(`kill the container ${id}`, error);
+      if (status !== 404 && status !== 409) throw dockerError(`kill the container ${id}`, error);
     }
   }
 
@@ -310,7 +310,7 @@ class DockerRuntime implements ContainerRuntime {
 
   async #refuseUnenforced(label: readonly string[]): Promise<void> {
     if (!confines(label) || (await this.#info()).SecurityOptions?.includes("name=selinux")) return;
-    throw new RuntimeError("InvalidArgument", `Cannot create the container: ${seLinuxRefusal(label)}`);
+    throw new RuntimeError("InvalidArgument", `Cannot create the container: ${seLinuxUnsupportedMessage(label)}`);
   }
 
   async #seccompFile(path: string): Promise<string> {
@@ -331,8 +331,8 @@ class DockerRuntime implements ContainerRuntime {
       await this.#connection.request("POST", `/containers/${containerId}/start`, { timeoutMs: longMs });
     } catch (error) {
       if (statusOf(error) === 404 && /no such container/i.test(describeError(error)))
-        throw engineError(`start the container ${containerId}`, error);
-      throw engineError(`start the container ${containerId}`, error, "start");
+        throw dockerError(`start the container ${containerId}`, error);
+      throw dockerError(`start the container ${containerId}`, error, "start");
     }
   }
 
@@ -343,7 +343,7 @@ class DockerRuntime implements ContainerRuntime {
         timeoutMs: graceSeconds * 1000 + longMs,
       });
     } catch (error) {
-      if (statusOf(error) !== 404) throw engineError(`stop the container ${containerId}`, error);
+      if (statusOf(error) !== 404) throw dockerError(`stop the container ${containerId}`, error);
     }
   }
 
@@ -357,7 +357,7 @@ class DockerRuntime implements ContainerRuntime {
     } catch (error) {
       const status = statusOf(error);
       // 409: its removal is under way.
-      if (status !== 404 && status !== 409) throw engineError(`remove the container ${containerId}`, error);
+      if (status !== 404 && status !== 409) throw dockerError(`remove the container ${containerId}`, error);
     }
     for (const state of ["created", "running", "exited"]) this.#inspected.delete(`${containerId} ${state}`);
   }
@@ -376,7 +376,7 @@ class DockerRuntime implements ContainerRuntime {
         );
       await this.#connection.request("POST", `/containers/${containerId}/update`, { body: limitsBody(resources) });
     } catch (error) {
-      throw engineError(action, error);
+      throw dockerError(action, error);
     }
   }
 
@@ -390,8 +390,8 @@ class DockerRuntime implements ContainerRuntime {
     try {
       const groups = await readFile(`/proc/${pid}/cgroup`, "utf8");
       const first = /^\d+:memory:(.*)$/m.exec(groups)?.[1];
-      const folder = first === undefined ? (/^0::(.*)$/m.exec(groups)?.[1] ?? "") : `/memory${first}`;
-      const read = (file: string) => readFile(`/sys/fs/cgroup${folder}/${file}`, "utf8");
+      const directory = first === undefined ? (/^0::(.*)$/m.exec(groups)?.[1] ?? "") : `/memory${first}`;
+      const read = (file: string) => readFile(`/sys/fs/cgroup${directory}/${file}`, "utf8");
       const used = Number(await read(first === undefined ? "memory.current" : "memory.usage_in_bytes"));
       return used - Number(/^inactive_file (\d+)$/m.exec(await read("memory.stat"))?.[1] ?? 0);
     } catch (error) {
@@ -407,7 +407,7 @@ class DockerRuntime implements ContainerRuntime {
         await this.#connection.request("GET", "/containers/json", { query: { all: true, filters: { label } } }),
       );
     } catch (error) {
-      throw engineError("list the containers", error);
+      throw dockerError("list the containers", error);
     }
   }
 
@@ -470,7 +470,7 @@ class DockerRuntime implements ContainerRuntime {
         yield { type: "other", podUid: "" };
         delayMs = 100;
         for await (const value of jsonLines(stream)) {
-          const event = EngineEvent.parse(value);
+          const event = DockerEvent.parse(value);
           const type = types[event.Action ?? event.status ?? ""];
           // Of an exec or an oom nothing follows for the kubelet: `die` comes too.
           if (type !== undefined) {
@@ -492,7 +492,7 @@ class DockerRuntime implements ContainerRuntime {
       return observedImage(inspected, this.#connection.tellsOrigins);
     } catch (error) {
       if (statusOf(error) === 404) return undefined;
-      throw engineError(`inspect the image ${image}`, error);
+      throw dockerError(`inspect the image ${image}`, error);
     }
   }
 
@@ -500,7 +500,7 @@ class DockerRuntime implements ContainerRuntime {
     return this.#accounts.of(imageId);
   }
 
-  async pullImage(image: string, signal?: AbortSignal, login?: RegistryLogin): Promise<void> {
+  async pullImage(image: string, signal?: AbortSignal, login?: RegistryCredentials): Promise<void> {
     // Without a tag the Engine would pull every tag.
     const digest = image.indexOf("@");
     const colon = image.lastIndexOf(":");
@@ -522,8 +522,8 @@ class DockerRuntime implements ContainerRuntime {
       }
     } catch (error) {
       if (error instanceof RuntimeError) throw error;
-      if (statusOf(error) === undefined) throw engineError(`pull the image "${image}"`, error);
-      throw pullError(image, engineError("", error).message.replace(/^Cannot : /, ""), error);
+      if (statusOf(error) === undefined) throw dockerError(`pull the image "${image}"`, error);
+      throw pullError(image, dockerError("", error).message.replace(/^Cannot : /, ""), error);
     }
   }
 
@@ -531,7 +531,7 @@ class DockerRuntime implements ContainerRuntime {
     try {
       return await this.#connection.stream("GET", `/images/${tag}/get`, { signal, timeoutMs: longMs });
     } catch (error) {
-      throw engineError(`save the image ${tag}`, error);
+      throw dockerError(`save the image ${tag}`, error);
     }
   }
 
@@ -539,7 +539,7 @@ class DockerRuntime implements ContainerRuntime {
     try {
       await this.#load(archive, { signal, timeoutMs: loadingMs });
     } catch (error) {
-      throw engineError("load the image", error);
+      throw dockerError("load the image", error);
     }
   }
 
@@ -562,7 +562,7 @@ class DockerRuntime implements ContainerRuntime {
       const images = ImageSummaries.parse(await this.#connection.request("GET", "/images/json"));
       return images.map((image) => observedImage(image, false));
     } catch (error) {
-      throw engineError("list the images", error);
+      throw dockerError("list the images", error);
     }
   }
 
@@ -571,7 +571,7 @@ class DockerRuntime implements ContainerRuntime {
       await this.#connection.request("DELETE", `/images/${imageId}`);
     } catch (error) {
       if (statusOf(error) === 409) return false;
-      if (statusOf(error) !== 404) throw engineError(`remove the image ${imageId}`, error);
+      if (statusOf(error) !== 404) throw dockerError(`remove the image ${imageId}`, error);
     }
     return true;
   }

@@ -66,7 +66,7 @@ export function admittedIpv6(shown: string): number[] {
   return [...new Set([...rules].map(([, port]) => Number(port)))];
 }
 
-export async function forgetAdmitted(): Promise<void> {
+export async function removeAdmitted(): Promise<void> {
   for (const zone of await zones()) {
     const rules = ((await ask(`--zone=${zone}`, "--list-rich-rules")) ?? "").split("\n");
     const ours = rules.filter((rule) => rule.startsWith(ownRule)).map((rule) => `--remove-rich-rule=${rule}`);

@@ -16,10 +16,10 @@ import {
 import {
   chainChange,
   changeScript,
-  cureOf,
   type FirewallNames,
   firewallComment,
-  knowsPods,
+  manualFixFor,
+  mentionsPods,
   publishedPorts,
   unreadableTables,
 } from "../nftables_firewall.ts";
@@ -64,9 +64,9 @@ export async function openForPods(network: Omit<FirewallNames, "ipv6Ports">): Pr
       continue;
     }
     isFirewalldLocked ||= table === firewalldTable;
-    if (knowsPods((await run("nft", ["list", "table", family, table])).stdout, names)) continue;
+    if (mentionsPods((await run("nft", ["list", "table", family, table])).stdout, names)) continue;
     if (table === firewalldTable && (await trust(names.clusterCidr))) opened.push("pods in firewalld's zone trusted");
-    else problems.push(cureOf(chain, change.missing, names));
+    else problems.push(manualFixFor(chain, change.missing, names));
   }
   if (isFirewalldLocked && (await openFirewalldIpv6(names.ipv6Ports))) opened.push("IPv6 ports in firewalld");
   return result;

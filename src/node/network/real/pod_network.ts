@@ -13,7 +13,13 @@ import { hasLegacyTables } from "../../../env/real/net/iptables.ts";
 import { readKernelRoutes } from "../../../env/real/net/kernel_routes.ts";
 import { RulesWatch } from "../../../env/real/net/rules_monitor.ts";
 import { gatewayOf, macOf } from "../ip_pool.ts";
-import type { NetworkFindings, NodeNetworkConfig, NodeRoute, OwnEnd, PodNetwork } from "../pod_network_link.ts";
+import type {
+  LocalEndpoint,
+  NetworkRepairResult,
+  NodeNetworkConfig,
+  NodeRoute,
+  PodNetwork,
+} from "../pod_network_link.ts";
 import { addressRules, bridgeName, bridgeRules, podTable } from "../pod_rules.ts";
 import { sourceTable } from "../source_rules.ts";
 import { vethOf } from "../veth_name.ts";
@@ -130,7 +136,7 @@ class LinuxPodNetwork implements PodNetwork {
     }
   }
 
-  async restore(): Promise<NetworkFindings> {
+  async restore(): Promise<NetworkRepairResult> {
     const config = this.#node;
     if (config === undefined) return { restored: [], problems: [] };
     const round = this.#round++;
@@ -203,7 +209,7 @@ class LinuxPodNetwork implements PodNetwork {
     return missing;
   }
 
-  async setRoutes(routes: readonly NodeRoute[], own: OwnEnd): Promise<void> {
+  async setRoutes(routes: readonly NodeRoute[], own: LocalEndpoint): Promise<void> {
     const before = [this.#nodeIp, ...this.#routes.neighbours].join();
     this.#nodeIp = own.nodeIp;
     try {

@@ -4,6 +4,8 @@ import { describeError, type Log } from "../../../env/log.ts";
 import { batch, must, run } from "../../../env/real/host/run_tool.ts";
 import { measurePathMtu } from "../../../env/real/net/path_mtu.ts";
 import {
+  type NodePath,
+  nodePathOf,
   routeProtocol,
   routeText,
   shownRoute,
@@ -12,12 +14,10 @@ import {
   vxlanDevice,
   vxlanNeighbours,
   vxlanTargets,
-  type Way,
-  wayOf,
   wireguard,
   wireguardConfig,
 } from "../node_paths.ts";
-import type { NodeRoute, OwnEnd } from "../pod_network_link.ts";
+import type { LocalEndpoint, NodeRoute } from "../pod_network_link.ts";
 import { closeForTunnels, openForTunnels } from "./tunnel_firewall.ts";
 import { ownPrivateKey } from "./wireguard_key.ts";
 
@@ -27,8 +27,8 @@ const measuredForMs = 600_000;
 export class PodRoutes {
   readonly #log: Log;
   readonly #keyFile: string;
-  #own: OwnEnd | undefined;
-  #ways: readonly Way[] = [];
+  #own: LocalEndpoint | undefined;
+  #nodePaths: readonly NodePath[] = [];
   /** By node's address and device: the largest packet that arrives. */
   readonly #pathMtu = new Map<string, { readonly mtu: number; readonly atMs: number }>();
   #firewallProblems: readonly string[] = [];
@@ -40,7 +40,7 @@ export class PodRoutes {
   }
 
   /** Rejects when one of them cannot be set; the others are. */
-  async set(routes: readonly NodeRoute[], own: OwnEnd): Promise<void> {
+  async set(routes: readonly NodeRoute[], own: LocalEndpoint): Promise<void> {
     const failures: string[] = [];
     const attempt = async <T>(name: string, work: () => T | Promise<T>): Promise<T | undefined> => {
       try {
@@ -50,32 +50,32 @@ export class PodRoutes {
         return undefined;
       }
     };
-    let ways: Way[] = [];
+    let nodePaths: NodePath[] = [];
     for (const route of routes) {
-      const way = await attempt(route.podCidr, async () => wayOf(route, await this.#underlay(route)));
-      if (way !== undefined) ways.push(way);
+      const nodePath = await attempt(route.podCidr, async () => nodePathOf(route, await this.#underlay(route)));
+      if (nodePath !== undefined) nodePaths.push(nodePath);
     }
     // Before anything can come in.
-    this.#ways = ways;
+    this.#nodePaths = nodePaths;
     await attempt("firewall", () => this.openFirewalls());
     for (const kind of ["vxlan", "wireguard"] as const) {
-      const through = ways.filter((way) => way.kind === kind);
+      const through = nodePaths.filter((nodePath) => nodePath.kind === kind);
       const prepare = () => (kind === "vxlan" ? this.#prepareVxlan(through, own) : this.#prepareWireguard(through));
       const isThere = await attempt(kind, () => prepare().then(() => true));
       // Never in the clear instead.
-      if (!isThere) ways = ways.filter((way) => way.kind !== kind);
+      if (!isThere) nodePaths = nodePaths.filter((nodePath) => nodePath.kind !== kind);
     }
     const shown = await run("ip", ["-4", "route", "show", "proto", String(routeProtocol)]);
     for (const [, podCidr = ""] of shown.stdout.matchAll(/^(\S+) /gm))
-      if (!ways.some((way) => way.podCidr === podCidr))
+      if (!nodePaths.some((nodePath) => nodePath.podCidr === podCidr))
         await run("ip", ["route", "del", podCidr, "proto", String(routeProtocol)]);
-    const set: Way[] = [];
-    for (const way of ways) {
-      const text = routeText(way, own.podCidr);
+    const set: NodePath[] = [];
+    for (const nodePath of nodePaths) {
+      const text = routeText(nodePath, own.podCidr);
       const isSet = await attempt(text, () => must("ip", ["route", "replace", ...text.split(" ")]).then(() => true));
-      if (isSet) set.push(way);
+      if (isSet) set.push(nodePath);
     }
-    this.#ways = set;
+    this.#nodePaths = set;
     this.#own = own;
     if (failures.length > 0) throw new Error(`Cannot set the ways to other nodes' pods: ${failures.join("; ")}`);
     void this.#measure(set, own);
@@ -92,52 +92,55 @@ export class PodRoutes {
   }
 
   /** Finds out which packets arrive whole, and corrects what was set. Never rejects. */
-  async #measure(ways: readonly Way[], own: OwnEnd): Promise<void> {
+  async #measure(nodePaths: readonly NodePath[], own: LocalEndpoint): Promise<void> {
     const nowMs = performance.now();
-    for (const way of ways)
+    for (const nodePath of nodePaths)
       try {
-        const { device, linkMtu, mtu: before } = await this.#underlay(way);
-        const key = `${way.via} ${device}`;
+        const { device, linkMtu, mtu: before } = await this.#underlay(nodePath);
+        const key = `${nodePath.via} ${device}`;
         if (nowMs - (this.#pathMtu.get(key)?.atMs ?? Number.NEGATIVE_INFINITY) < measuredForMs) continue;
-        const mtu = (await measurePathMtu(way.via, linkMtu)) ?? linkMtu;
+        const mtu = (await measurePathMtu(nodePath.via, linkMtu)) ?? linkMtu;
         this.#pathMtu.set(key, { mtu, atMs: nowMs });
         if (mtu === before || this.#own !== own) continue;
         this.#log.info("packets on the way to another node have to be smaller than this node's link takes", {
-          node: way.nodeName,
+          node: nodePath.nodeName,
           bytes: mtu,
           link: linkMtu,
         });
-        const right = wayOf(way, await this.#underlay(way));
+        const right = nodePathOf(nodePath, await this.#underlay(nodePath));
         await must("ip", ["route", "replace", ...routeText(right, own.podCidr).split(" ")]);
       } catch (error) {
-        this.#log.debug("a way to another node could not be measured", { via: way.via, error: describeError(error) });
+        this.#log.debug("a way to another node could not be measured", {
+          via: nodePath.via,
+          error: describeError(error),
+        });
       }
   }
 
-  async #prepareVxlan(ways: readonly Way[], { nodeIp, podCidr }: OwnEnd): Promise<void> {
+  async #prepareVxlan(nodePaths: readonly NodePath[], { nodeIp, podCidr }: LocalEndpoint): Promise<void> {
     const { device } = vxlan;
     const isThere = await hasDevice(device);
-    if (ways.length === 0) {
+    if (nodePaths.length === 0) {
       if (isThere) await run("ip", ["link", "del", device]);
       return;
     }
     const shown = isThere ? (await run("ip", ["-d", "link", "show", "dev", device])).stdout : "";
     const isRight = shown.includes(` id ${vxlan.vni} local ${nodeIp} `);
-    const mtu = Math.max(...ways.map((way) => way.mtu));
+    const mtu = Math.max(...nodePaths.map((nodePath) => nodePath.mtu));
     const lines = [
       ...(isThere && !isRight ? [`link del ${device}`] : []),
       ...(isRight ? [] : [vxlanDevice(nodeIp, podCidr)]),
       `link set ${device} mtu ${mtu} up`,
-      ...vxlanNeighbours(ways),
+      ...vxlanNeighbours(nodePaths),
     ];
     await must("ip", ["-batch", "-"], batch(lines));
-    await must("bridge", ["-batch", "-"], batch(vxlanTargets(ways)));
+    await must("bridge", ["-batch", "-"], batch(vxlanTargets(nodePaths)));
   }
 
-  async #prepareWireguard(ways: readonly Way[]): Promise<void> {
+  async #prepareWireguard(nodePaths: readonly NodePath[]): Promise<void> {
     const { device } = wireguard;
     const isThere = await hasDevice(device);
-    if (ways.length === 0) {
+    if (nodePaths.length === 0) {
       if (isThere) await run("ip", ["link", "del", device]);
       return;
     }
@@ -149,7 +152,7 @@ export class PodRoutes {
             "Install the distribution's own kernel, or start all servers with --pod-network auto, which does not encrypt",
         );
     }
-    const config = wireguardConfig(await ownPrivateKey(this.#keyFile), ways);
+    const config = wireguardConfig(await ownPrivateKey(this.#keyFile), nodePaths);
     try {
       await must("wg", ["syncconf", device, "/dev/stdin"], config);
     } catch (error) {
@@ -158,26 +161,33 @@ export class PodRoutes {
         throw new Error("there is no tool wg: install the package wireguard-tools");
       throw new Error("wg refuses this node's configuration");
     }
-    await must("ip", ["link", "set", device, "mtu", String(Math.max(...ways.map((way) => way.mtu))), "up"]);
+    await must("ip", [
+      "link",
+      "set",
+      device,
+      "mtu",
+      String(Math.max(...nodePaths.map((nodePath) => nodePath.mtu))),
+      "up",
+    ]);
   }
 
   /** What something else has removed, in words. `kernel`: by readKernelRoutes. */
   missing(kernel: ReadonlySet<string>): string[] {
-    return this.#ways.map(shownRoute).flatMap((route) => (kernel.has(route) ? [] : `route ${route}`));
+    return this.#nodePaths.map(shownRoute).flatMap((route) => (kernel.has(route) ? [] : `route ${route}`));
   }
 
   /** Addresses of nodes to whose pods no tunnel leads. */
   get neighbours(): readonly string[] {
-    return this.#ways.filter(({ kind }) => kind === "direct").map(({ via }) => via);
+    return this.#nodePaths.filter(({ kind }) => kind === "direct").map(({ via }) => via);
   }
 
   async restore(): Promise<void> {
-    if (this.#own !== undefined) await this.set(this.#ways, this.#own);
+    if (this.#own !== undefined) await this.set(this.#nodePaths, this.#own);
   }
 
   /** Resolves with what was opened for tunnels. */
   async openFirewalls(): Promise<readonly string[]> {
-    const { opened, problems } = await openForTunnels(this.#ways);
+    const { opened, problems } = await openForTunnels(this.#nodePaths);
     this.#firewallProblems = problems;
     return opened;
   }
@@ -188,7 +198,7 @@ export class PodRoutes {
   }
 
   async remove(): Promise<void> {
-    this.#ways = [];
+    this.#nodePaths = [];
     this.#own = undefined;
     await run("ip", ["-4", "route", "flush", "proto", String(routeProtocol)]);
     for (const { device } of [vxlan, wireguard]) if (await hasDevice(device)) await run("ip", ["link", "del", device]);

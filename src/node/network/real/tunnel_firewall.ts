@@ -7,9 +7,9 @@ import { batch, must, run } from "../../../env/real/host/run_tool.ts";
 import type { IptablesTool } from "../../../env/real/net/iptables.ts";
 import { changeRules, iptablesTools, savedRules } from "../../../env/real/net/iptables.ts";
 import { type FirewallChain, insertRules } from "../nftables_firewall.ts";
-import { vxlan, type Way, wireguard } from "../node_paths.ts";
+import { type NodePath, vxlan, wireguard } from "../node_paths.ts";
 import { listedChains, removeRules } from "./firewall_rules.ts";
-import { admitUdp, firewalldTable, forgetAdmitted } from "./firewalld.ts";
+import { admitUdp, firewalldTable, removeAdmitted } from "./firewalld.ts";
 
 const tableName = "wherry_tunnel";
 const comment = "wherry tunnel";
@@ -19,14 +19,17 @@ interface Entry {
   readonly port: number;
 }
 
-const entriesOf = (ways: readonly Way[]): Entry[] =>
-  ways.flatMap(({ kind, via }) => (kind === "direct" ? [] : [{ address: via, port: { vxlan, wireguard }[kind].port }]));
+const entriesOf = (nodePaths: readonly NodePath[]): Entry[] =>
+  nodePaths.flatMap(({ kind, via }) =>
+    kind === "direct" ? [] : [{ address: via, port: { vxlan, wireguard }[kind].port }],
+  );
 
-const nodesOf = (ways: readonly Way[]) => ways.filter(({ kind }) => kind === "vxlan").map(({ via }) => via);
+const nodesOf = (nodePaths: readonly NodePath[]) =>
+  nodePaths.filter(({ kind }) => kind === "vxlan").map(({ via }) => via);
 
 /** Drops what comes to our own tunnel from others than these nodes; other programs' tunnels have other numbers. */
-function guardRules(ways: readonly Way[]): string {
-  const peers = nodesOf(ways);
+function guardRules(nodePaths: readonly NodePath[]): string {
+  const peers = nodesOf(nodePaths);
   const isOurs = `udp dport ${vxlan.port} @th,96,24 ${vxlan.vni}`;
   return batch([
     `table ip ${tableName}`,
@@ -41,8 +44,8 @@ function guardRules(ways: readonly Way[]): string {
 }
 
 /** Resolves with whether it had to be made. */
-async function guard(ways: readonly Way[]): Promise<boolean> {
-  const nodes = nodesOf(ways);
+async function guard(nodePaths: readonly NodePath[]): Promise<boolean> {
+  const nodes = nodesOf(nodePaths);
   const { stdout: shown } = await run("nft", ["list", "chain", "ip", tableName, "input"]);
   if (nodes.length === 0) {
     if (shown !== "") await run("nft", ["delete", "table", "ip", tableName]);
@@ -51,14 +54,16 @@ async function guard(ways: readonly Way[]): Promise<boolean> {
   // One address stands there without its braces.
   const listed = new Set(/ip saddr != (.*) drop/.exec(shown)?.[1]?.match(/[\d.]+/g));
   if (listed.size === nodes.length && nodes.every((node) => listed.has(node))) return false;
-  await must("nft", ["-f", "-"], guardRules(ways));
+  await must("nft", ["-f", "-"], guardRules(nodePaths));
   return true;
 }
 
 /** Lets the nodes' packets through whatever could drop them. Resolves with what was opened, and with what cannot be. */
-export async function openForTunnels(ways: readonly Way[]): Promise<{ opened: string[]; problems: string[] }> {
-  const entries = entriesOf(ways);
-  const [opened, problems]: [string[], string[]] = [(await guard(ways)) ? [`nft table ${tableName}`] : [], []];
+export async function openForTunnels(
+  nodePaths: readonly NodePath[],
+): Promise<{ opened: string[]; problems: string[] }> {
+  const entries = entriesOf(nodePaths);
+  const [opened, problems]: [string[], string[]] = [(await guard(nodePaths)) ? [`nft table ${tableName}`] : [], []];
   if (entries.length === 0) return { opened, problems };
   for (const chain of await listedChains()) {
     if (chain.hook !== "input" || chain.family === "ip6") continue;
@@ -108,5 +113,5 @@ export async function closeForTunnels(): Promise<void> {
   await run("nft", ["delete", "table", "ip", tableName]);
   const chains = await listedChains();
   await removeRules(comment, chains);
-  if (chains.some(({ table }) => table === firewalldTable)) await forgetAdmitted();
+  if (chains.some(({ table }) => table === firewalldTable)) await removeAdmitted();
 }

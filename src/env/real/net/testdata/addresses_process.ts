@@ -8,7 +8,7 @@ const link = new HeldAddresses(log);
 for await (const line of createInterface({ input: process.stdin })) {
   const [verb, ...addresses] = line.split(" ");
   if (verb === "look") {
-    const heard = await link.look(addresses);
+    const heard = await link.poll(addresses);
     const unasked = addresses.filter((address) => !heard.asked.has(address));
     console.log(unasked.length > 0 ? `not asked: ${unasked}` : [...heard.addresses].join());
   } else {
