@@ -42,7 +42,7 @@ async function dataPlane([flag, directory]: readonly string[]): Promise<number> 
     clock: realClock,
     random: (await import("./env/real/random.ts")).realRandom,
     log: await textLog("info"),
-    dnsServers: (await import("./env/real/net/dns_servers.ts")).machineDnsServers(realClock),
+    dnsServers: (await import("./env/real/net/dns_servers.ts")).hostDnsServers(realClock),
     signal: ending.signal,
   });
   return 0;
@@ -56,8 +56,8 @@ async function innerDoor([path]: readonly string[]): Promise<number> {
     );
     return 2;
   }
-  const { runInnerDoor } = await import("./env/real/net/netns_dialer.ts");
-  await runInnerDoor(path, (await import("./env/real/clock.ts")).realClock);
+  const { runNetnsHelper } = await import("./env/real/net/netns_dialer.ts");
+  await runNetnsHelper(path, (await import("./env/real/clock.ts")).realClock);
   return 0;
 }
 
@@ -77,7 +77,7 @@ async function commandLine(): Promise<number> {
   const { realHttpClient } = await import("./env/real/http/client.ts");
   const { realPki } = await import("./env/real/pki/pki.ts");
   const { realRandom } = await import("./env/real/random.ts");
-  const { realPrograms } = await import("./env/real/host/command_runner.ts");
+  const { realCommandRunner } = await import("./env/real/host/command_runner.ts");
   const { realTerminal } = await import("./env/real/terminal.ts");
   return runCommandLine(process.argv.slice(2), {
     clock: realClock,
@@ -105,17 +105,17 @@ async function commandLine(): Promise<number> {
     },
     comparer: {
       compare: async (command, live, merged) =>
-        (await import("./env/real/diff_tool.ts")).realComparer.compare(command, live, merged),
+        (await import("./env/real/diff_tool.ts")).realDiffTool.compare(command, live, merged),
     },
     tcpServer: {
       listen: async (address, port, accept) =>
         (await import("./env/real/net/tcp_server.ts")).realTcpServer.listen(address, port, accept),
     },
     files: realLocalFiles,
-    programs: realPrograms,
+    programs: realCommandRunner,
     machine: {
-      inspect: async (where) => (await import("./env/real/host/inspector.ts")).realMachineInspector.inspect(where),
-      run: async (line) => (await import("./env/real/host/inspector.ts")).realMachineInspector.run(line),
+      inspect: async (where) => (await import("./env/real/host/inspector.ts")).realHostInspector.inspect(where),
+      run: async (line) => (await import("./env/real/host/inspector.ts")).realHostInspector.run(line),
     },
     environment: process.env,
     workingDirectory: process.cwd(),

@@ -3,7 +3,7 @@ import { connect } from "node:tls";
 import { realClock } from "../../src/env/real/clock.ts";
 import { Http2Connection, type StreamOwner } from "../../src/protocols/http2/connection.ts";
 import { encodeHeaders } from "../../src/protocols/http2/hpack.ts";
-import { afterTurn, SocketBytes } from "../../src/protocols/http2/socket_duplex.ts";
+import { afterTick, SocketDuplex } from "../../src/protocols/http2/socket_duplex.ts";
 
 export interface Server {
   readonly port: number;
@@ -26,10 +26,10 @@ export class ApiConnection {
     return new Promise((resolve, reject) => {
       const { port, ca } = server;
       const socket = connect({ host: "127.0.0.1", port, ca, ALPNProtocols: ["h2"] }, () => {
-        const bytes = new SocketBytes(socket, realClock);
+        const bytes = new SocketDuplex(socket, realClock);
         const http2 = new Http2Connection(
           bytes,
-          { role: "client", defer: afterTurn, monotonicMs: realClock.monotonicMs },
+          { role: "client", defer: afterTick, monotonicMs: realClock.monotonicMs },
           {
             opened: () => {
               throw new Error("the server unexpectedly opened a stream");

@@ -33,7 +33,7 @@ const pki = realPki(realClock, realRandom);
 const nothing = () => ({});
 
 export async function makeCredentials(directory: string): Promise<Credentials> {
-  const authority = await pki.createAuthority("bench", 1);
+  const authority = await pki.createCa("bench", 1);
   const { certificatePem, privateKeyPem } = await pki.issue(authority, {
     commonName: "bench",
     dnsNames: ["localhost"],

@@ -5,7 +5,7 @@
 import { z } from "zod";
 import { realClock } from "../../src/env/real/clock.ts";
 import { realDisk } from "../../src/env/real/fs/disk.ts";
-import { giveBackAtRest } from "../../src/env/real/host/idle_memory.ts";
+import { releaseMemoryWhenIdle } from "../../src/env/real/host/idle_memory.ts";
 import { createLog } from "../../src/env/real/log.ts";
 import { realPeerLink } from "../../src/env/real/peer/link.ts";
 import { realRandom } from "../../src/env/real/random.ts";
@@ -62,7 +62,7 @@ const server =
         clock: realClock,
         log,
       });
-giveBackAtRest(realClock);
+releaseMemoryWhenIdle(realClock);
 const loader = new Loader(async () => storeTarget(store));
 await serveCommands(async (text) => {
   const question = Question.parse(text);

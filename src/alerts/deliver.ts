@@ -1,6 +1,6 @@
 /** Sends one message to one target. */
 import type { Clock } from "../env/clock.ts";
-import { AnswerTooLong, type HttpClient } from "../env/http.ts";
+import { type HttpClient, ResponseTooLarge } from "../env/http.ts";
 import type { Mailer } from "../env/mailer.ts";
 import { OutboundError, retryAfterMs } from "../env/outbound.ts";
 import type { MessageText } from "./message_text.ts";
@@ -89,7 +89,7 @@ async function call(
   const limits = { totalMs: limitMs, attempts: 3, maxBytes: 1 << 20, stream: true, retry } as const;
   const response = await httpClient.fetch(url, { ...init, isOutside: true, limits }).catch((error: unknown) => {
     // The messages of other errors may contain the whole URL.
-    if (error instanceof OutboundError || error instanceof AnswerTooLong) throw error;
+    if (error instanceof OutboundError || error instanceof ResponseTooLarge) throw error;
     throw new Error(`${host} does not respond`);
   });
   const { ok, status, headers } = response;

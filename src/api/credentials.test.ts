@@ -68,7 +68,7 @@ test("a clock that was ahead at the first start leaves nothing that is not valid
 test("a certificate of another authority is made again", async () => {
   const load = async (authority: KeyPair) =>
     loadServerCertificate(pki, authority, names, { ...options(), nowMs: realClock.now() });
-  const [old, next] = [await pki.createAuthority("one", 1), await pki.createAuthority("one", 1)];
+  const [old, next] = [await pki.createCa("one", 1), await pki.createCa("one", 1)];
   const first = await load(old);
   expect(await pki.isIssuedBy(first.certificatePem, next.certificatePem)).toBe(false);
   expect(await pki.isIssuedBy((await load(next)).certificatePem, next.certificatePem)).toBe(true);
@@ -111,7 +111,7 @@ test("an authority that clients trust is never replaced: what is damaged is name
     return error.message;
   };
 
-  writeFileSync(file("ca.key"), (await pki.createAuthority("another", 1)).privateKeyPem);
+  writeFileSync(file("ca.key"), (await pki.createCa("another", 1)).privateKeyPem);
   expect(await failure()).toContain(`${file("ca.crt")} does not belong to ${file("ca.key")}`);
   rmSync(file("ca.key"));
   expect(await failure()).toContain("Restore both files from a backup");

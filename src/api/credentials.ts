@@ -63,7 +63,7 @@ export async function loadAuthority(pki: Pki, options: CredentialOptions): Promi
 
 /** Throws AuthorityError while the machine's clock is not set. */
 export async function makeAuthority(pki: Pki, commonName: string): Promise<KeyPair> {
-  const made = await pki.createAuthority(commonName, authorityDays);
+  const made = await pki.createCa(commonName, authorityDays);
   const madeMs = (await pki.inspect(made.certificatePem)).notAfter - authorityDays * dayMs;
   // A machine without a battery starts in 1970: an authority of then has ended when the clock is set, and is never replaced.
   if (madeMs < clockIsSetMs)

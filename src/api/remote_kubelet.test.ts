@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { type WebSocketClientConnection, WebSocketRefused } from "../env/http.ts";
+import { type WebSocketClientConnection, WebSocketRejected } from "../env/http.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
 import { remoteKubelet } from "./remote_kubelet.ts";
 
@@ -100,7 +100,7 @@ test("a server that does not answer is told with its node and the reason; one th
   const link = remoteKubelet({
     ...options,
     httpClient: { fetch: refused },
-    webSocketClient: { connect: (url) => Promise.reject(new WebSocketRefused(url, 400, body)) },
+    webSocketClient: { connect: (url) => Promise.reject(new WebSocketRejected(url, 400, body)) },
     connect: refused,
   });
   const { signal } = new AbortController();

@@ -3,7 +3,7 @@ import {
   type HttpClient,
   type WebSocketClient,
   type WebSocketClientConnection,
-  WebSocketRefused,
+  WebSocketRejected,
 } from "../env/http.ts";
 import { describeError } from "../env/log.ts";
 import { readStatus } from "../kinds/meta/read_status.ts";
@@ -43,7 +43,7 @@ export function remoteKubelet(options: RemoteKubeletOptions): KubeletLink {
     try {
       return await answer;
     } catch (error) {
-      if (error instanceof WebSocketRefused) throw statusOf(error.status, error.body);
+      if (error instanceof WebSocketRejected) throw statusOf(error.status, error.body);
       const node = JSON.stringify(options.nodeName);
       throw new StatusError(
         503,

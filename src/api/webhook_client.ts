@@ -1,5 +1,5 @@
 import { type Clock, sleep } from "../env/clock.ts";
-import { AnswerTooLong, type ClientTls, type HttpClient, textOf } from "../env/http.ts";
+import { type ClientTls, type HttpClient, ResponseTooLarge, readBodyText } from "../env/http.ts";
 import type { WebhookClientConfig } from "../kinds/admissionregistration/webhook.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 import { parseJson, stringifyJson } from "../lib/json/text.ts";
@@ -57,7 +57,7 @@ export class WebhookClient {
       answer.catch(() => undefined);
       return await Promise.race([answer, late]);
     } catch (error) {
-      if (error instanceof RefusedAnswer || error instanceof AnswerTooLong) throw error;
+      if (error instanceof RefusedAnswer || error instanceof ResponseTooLarge) throw error;
       throw new Error(`Post "https://${target.host}${target.path}${query}": ${reasonOf(error, target.host)}`, {
         cause: error,
       });
@@ -99,7 +99,7 @@ class RefusedAnswer extends Error {
 }
 
 async function readAnswer(response: Response): Promise<unknown> {
-  const text = await textOf(response.body, answerLimit);
+  const text = await readBodyText(response.body, answerLimit);
   if (response.status === 404) throw new RefusedAnswer("the server could not find the requested resource");
   if (!response.ok)
     throw new RefusedAnswer(

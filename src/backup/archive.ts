@@ -8,7 +8,7 @@
  */
 import { createHash } from "node:crypto";
 import { z } from "zod";
-import { ArchiveCut, readTar, type TarHeader, tarEnd, tarHeader, tarPadding } from "../lib/tar.ts";
+import { readTar, type TarHeader, TruncatedArchive, tarEnd, tarHeader, tarPadding } from "../lib/tar.ts";
 import { type LoadedSnapshot, SnapshotDecoder, type SnapshotState } from "../store/snapshot/format.ts";
 import { BackupError } from "./backup_error.ts";
 
@@ -129,7 +129,7 @@ export async function readArchive(
       if (file !== path && isCredential(file)) found[file] = bytes;
     }
   } catch (cause) {
-    if (cause instanceof ArchiveCut)
+    if (cause instanceof TruncatedArchive)
       throw new BackupError(`${name} is truncated: use another copy of the backup`, { cause });
     throw cause;
   }

@@ -1,4 +1,4 @@
-import { exact } from "../lib/json/text.ts";
+import { narrowInteger } from "../lib/json/text.ts";
 import { durationText, parseDuration, parseTimestamp, timestampText } from "./time.ts";
 import { dyn, type ListType, type ObjectType, type Type } from "./types.ts";
 import {
@@ -169,7 +169,7 @@ export function toJson(value: Value): unknown {
 }
 
 function integer(value: bigint | Uint): number | bigint | CelError {
-  const written = exact(typeof value === "bigint" ? value : value.value);
+  const written = narrowInteger(typeof value === "bigint" ? value : value.value);
   if (typeof written === "bigint" || Number.isSafeInteger(written)) return written;
   return new CelError(`integer ${written} is too large for JSON`);
 }

@@ -1,4 +1,4 @@
-import { doubleText } from "../lib/go_number.ts";
+import { formatGoFloat } from "../lib/go_number.ts";
 import { type CostRule, comparison, equality, exactly, plus, scaled, times, unknownSize, walk } from "./cost.ts";
 import { Library } from "./functions.ts";
 import { intOf, intOverflow, parseDouble, uintOf, uintOverflow } from "./numbers.ts";
@@ -226,7 +226,7 @@ const conversions = new Library()
   .add("string(bool) -> string", String)
   .add("string(int) -> string", String)
   .add("string(uint) -> string", ({ value }: Uint) => String(value))
-  .add("string(double) -> string", doubleText)
+  .add("string(double) -> string", formatGoFloat)
   .add("string(timestamp) -> string", timestampText)
   .add("string(duration) -> string", durationText)
   .add(

@@ -1,9 +1,9 @@
 import type { Clock } from "../env/clock.ts";
-import type { Programs } from "../env/command_runner.ts";
-import type { Comparer } from "../env/diff_tool.ts";
+import type { CommandRunner } from "../env/command_runner.ts";
+import type { DiffTool } from "../env/diff_tool.ts";
 import type { Disk } from "../env/disk.ts";
 import type { Editor } from "../env/editor.ts";
-import type { MachineInspector } from "../env/host_inspector.ts";
+import type { HostInspector } from "../env/host_inspector.ts";
 import type { HttpClient, HttpRelay, HttpServer, WebSocketClient } from "../env/http.ts";
 import type { LocalFiles } from "../env/local_files.ts";
 import type { Pki } from "../env/pki.ts";
@@ -26,11 +26,11 @@ export interface CliEnv {
   readonly httpRelay: HttpRelay;
   readonly httpServer: HttpServer;
   readonly editor: Editor;
-  readonly comparer: Comparer;
+  readonly comparer: DiffTool;
   readonly tcpServer: TcpServer;
   readonly files: LocalFiles;
-  readonly machine: MachineInspector;
-  readonly programs: Programs;
+  readonly machine: HostInspector;
+  readonly programs: CommandRunner;
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly workingDirectory: string;
   /** "0.1.0". */

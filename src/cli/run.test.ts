@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { headerOf } from "../env/http.ts";
+import { joinHeaderValues } from "../env/http.ts";
 import { wherry } from "./cluster.test_support.ts";
 
 describe("the command line", () => {
@@ -109,7 +109,7 @@ describe("the command line", () => {
     const words = "get pods --as=joe --as-group a --as-group b --as-uid=7 --as-user-extra=ship=wherry".split(" ");
     const { requests } = await wherry(words);
     const sent = ["user", "group", "uid", "extra-ship"].map((what) => requests[0]?.headers.get(`impersonate-${what}`));
-    expect(sent).toEqual(["joe", headerOf(["a", "b"]), "7", "wherry"]);
+    expect(sent).toEqual(["joe", joinHeaderValues(["a", "b"]), "7", "wherry"]);
     const nobody = await wherry(["--as-group", "a", "get", "pods"]);
     expect(nobody).toMatchObject({ code: 2, err: expect.stringContaining("require --as USER") });
     const extra = await wherry(["get", "pods", "--as=joe", "--as-user-extra=ship"]);

@@ -1,6 +1,6 @@
 import { DiskError } from "../env/disk.ts";
 import { describeError } from "../env/log.ts";
-import { yamlProblem } from "../lib/yaml/error_message.ts";
+import { yamlErrorMessage } from "../lib/yaml/error_message.ts";
 import type { CliEnv, GlobalFlags, Session } from "./cli.ts";
 import { httpConnection } from "./client/http_connection.ts";
 import { UsageError } from "./errors.ts";
@@ -55,7 +55,7 @@ export async function readKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<O
     const content: unknown = parse(text);
     return { path, content, readText };
   } catch (cause) {
-    throw new UsageError(`the kubeconfig ${path} is not YAML: ${yamlProblem(describeError(cause))}`);
+    throw new UsageError(`the kubeconfig ${path} is not YAML: ${yamlErrorMessage(describeError(cause))}`);
   }
 }
 

@@ -1,4 +1,4 @@
-import type { RunningProgram } from "../env/command_runner.ts";
+import type { RunningCommand } from "../env/command_runner.ts";
 import type { Cli } from "./cli.ts";
 import { UsageError } from "./errors.ts";
 
@@ -11,7 +11,7 @@ export function onServer(
   target: string,
   line: string,
   input?: AsyncIterable<Uint8Array>,
-): RunningProgram {
+): RunningCommand {
   return env.programs.start("ssh", ["--", checkedTarget(target), asRoot + line], input);
 }
 
@@ -21,7 +21,7 @@ function checkedTarget(target: string): string {
 }
 
 /** All that a program prints. Rejects with its own words when it fails. */
-export async function textOf(running: RunningProgram, doing: string): Promise<string> {
+export async function textOf(running: RunningCommand, doing: string): Promise<string> {
   const decoder = new TextDecoder();
   let text = "";
   for await (const chunk of running.output) text += decoder.decode(chunk, { stream: true });
@@ -29,7 +29,7 @@ export async function textOf(running: RunningProgram, doing: string): Promise<st
   return text;
 }
 
-export async function succeeded({ ended }: RunningProgram, doing: string): Promise<void> {
+export async function succeeded({ ended }: RunningCommand, doing: string): Promise<void> {
   const { code, errors } = await ended;
   if (code !== 0)
     throw new Error(`cannot ${doing}: ${errors === "" ? `the command exited with code ${code}` : errors}`);

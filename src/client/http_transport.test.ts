@@ -31,7 +31,7 @@ let stranger: Transport;
 
 beforeAll(async () => {
   const pki = realPki(realClock, realRandom);
-  const authority = await pki.createAuthority("test-ca", 1);
+  const authority = await pki.createCa("test-ca", 1);
   const certificate = await pki.issue(authority, {
     commonName: "kube-apiserver",
     ipAddresses: ["127.0.0.1"],

@@ -1,9 +1,9 @@
-import type { DiskFacts, MachineFacts } from "../env/host_inspector.ts";
+import type { DiskDiagnostics, HostDiagnostics } from "../env/host_inspector.ts";
 import { parseCidr } from "../lib/ip.ts";
 import type { Finding, Severity } from "./finding.ts";
 
 /** Checks one host. `sharedPorts` are the host ports that Services and pods use. */
-export function machineFindings(facts: MachineFacts, sharedPorts: readonly number[] = []): Finding[] {
+export function machineFindings(facts: HostDiagnostics, sharedPorts: readonly number[] = []): Finding[] {
   return [
     ...facts.disks.flatMap(diskFindings),
     ...memoryFindings(facts),
@@ -23,7 +23,7 @@ const ranges = [
 ] as const;
 
 /** What else matters before there is a node on the machine. */
-export function beforeInstallFindings(facts: MachineFacts): Finding[] {
+export function beforeInstallFindings(facts: HostDiagnostics): Finding[] {
   const taken = ranges.flatMap(([range, flag, other, what]): Finding[] => {
     const route = facts.routes.find((one) => overlap(one, range));
     if (route === undefined) return [];
@@ -68,7 +68,7 @@ function severityOf(free: number, high: number, medium: number): Severity | unde
 }
 
 /** Below the first share of free room the kubelet has begun to end pods, or soon will. */
-export function diskFindings({ path, sizeBytes, availableBytes, inodes, freeInodes }: DiskFacts): Finding[] {
+export function diskFindings({ path, sizeBytes, availableBytes, inodes, freeInodes }: DiskDiagnostics): Finding[] {
   // What people built and brought here themselves `docker image prune` would take too.
   const clear = (counting: string) => ({
     command: `wherry images prune   # then check: du ${counting} --max-depth=2 ${path} | sort -h | tail`,
@@ -104,7 +104,7 @@ export function diskFindings({ path, sizeBytes, availableBytes, inodes, freeInod
   ];
 }
 
-function memoryFindings({ memory }: MachineFacts): Finding[] {
+function memoryFindings({ memory }: HostDiagnostics): Finding[] {
   if (memory === undefined) return [];
   const severity = severityOf(memory.availableBytes / memory.totalBytes, 0.05, 0.1);
   const command = { command: "wherry top pods -A --sort-by=memory", autoFixable: false };
@@ -130,7 +130,7 @@ function memoryFindings({ memory }: MachineFacts): Finding[] {
   ];
 }
 
-function clockFindings({ clockSynchronised }: MachineFacts): Finding[] {
+function clockFindings({ clockSynchronised }: HostDiagnostics): Finding[] {
   if (clockSynchronised !== false) return [];
   return [
     {
@@ -146,7 +146,7 @@ function clockFindings({ clockSynchronised }: MachineFacts): Finding[] {
 
 const installDocker = "apt-get install -y docker.io";
 
-function dockerFindings({ docker, dockerSettings, units }: MachineFacts): Finding[] {
+function dockerFindings({ docker, dockerSettings, units }: HostDiagnostics): Finding[] {
   if ("problem" in docker)
     return [
       {
@@ -202,7 +202,7 @@ function withLiveRestore(settings: string): string | undefined {
   }
 }
 
-function bootFindings({ units }: MachineFacts): Finding[] {
+function bootFindings({ units }: HostDiagnostics): Finding[] {
   return (["docker", "wherry"] as const).flatMap((unit): Finding[] => {
     if (units === undefined || units[unit] !== "disabled") return [];
     return [
@@ -218,7 +218,7 @@ function bootFindings({ units }: MachineFacts): Finding[] {
   });
 }
 
-function inotifyFindings({ inotify }: MachineFacts): Finding[] {
+function inotifyFindings({ inotify }: HostDiagnostics): Finding[] {
   if (inotify === undefined || inotify.used < 0.7 * inotify.limit) return [];
   return [
     {
@@ -242,7 +242,7 @@ const ownPorts: readonly (readonly [port: number, what: string])[] = [
 /** As the kernel names Wherry's processes, and the program by which the sources are run. */
 const ownPrograms = /wherry|^bun/;
 
-function portFindings({ listening }: MachineFacts, sharedPorts: readonly number[]): Finding[] {
+function portFindings({ listening }: HostDiagnostics, sharedPorts: readonly number[]): Finding[] {
   const others = listening.filter(({ protocol, program }) => protocol === "TCP" && !ownPrograms.test(program ?? ""));
   return others.flatMap(({ port, program = "another process" }): Finding[] => {
     const own = ownPorts.find(([wanted]) => wanted === port)?.[1];

@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
-import { untilBeatMs } from "./clock.ts";
+import { untilNextTickMs } from "./clock.ts";
 
 test("loops of different paces wake at the same moments, and once for a beat whose timer came early", () => {
   const at = (nowMs: number, everyMs: number) =>
-    nowMs + untilBeatMs({ now: () => 0, monotonicMs: () => nowMs, schedule: () => ({ cancel() {} }) }, everyMs);
+    nowMs + untilNextTickMs({ now: () => 0, monotonicMs: () => nowMs, schedule: () => ({ cancel() {} }) }, everyMs);
   expect([at(8100, 2000), at(5003, 5000), at(700, 10_000)]).toEqual([10_000, 10_000, 10_000]);
   expect([at(9999.5, 5000), at(10_000, 5000)]).toEqual([15_000, 15_000]);
 });

@@ -36,14 +36,14 @@ export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
  * For what looks again and again: the time to the next multiple of `everyMs`. So all such loops of a process wake it together, and waking costs more than
  * most looks do.
  */
-export function untilBeatMs(clock: Clock, everyMs: number): number {
+export function untilNextTickMs(clock: Clock, everyMs: number): number {
   const leftMs = everyMs - (clock.monotonicMs() % everyMs);
   // A timer that came a moment early was this beat's.
   return leftMs < everyMs / 100 ? leftMs + everyMs : leftMs;
 }
 
-export function nextBeat(clock: Clock, everyMs: number, signal?: AbortSignal): Promise<void> {
-  return sleep(clock, untilBeatMs(clock, everyMs), signal);
+export function nextAlignedTick(clock: Clock, everyMs: number, signal?: AbortSignal): Promise<void> {
+  return sleep(clock, untilNextTickMs(clock, everyMs), signal);
 }
 
 /** A signal that is aborted after `delayMs` milliseconds, unless it is cancelled before. */

@@ -1,5 +1,5 @@
 /** An external diff tool as an effect, for the CLI. */
-export interface Comparer {
+export interface DiffTool {
   /**
    * Writes two folders of files, runs `command` (a line for the shell, to which both folders' paths are added) with our standard output, and
    * removes them again. Resolves to its exit code: diff's is 0 for no differences, 1 for some.

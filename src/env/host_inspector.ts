@@ -1,23 +1,23 @@
 /** Diagnostic information about the host, as an effect. */
-export interface MachineInspector {
+export interface HostInspector {
   inspect(where: {
     /** Of the node, whether or not it runs. */
     readonly dataDir: string;
     /** "unix:///var/run/docker.sock" */
     readonly dockerHost: string;
-  }): Promise<MachineFacts>;
+  }): Promise<HostDiagnostics>;
   /** Runs a line of shell with our own streams; resolves to its exit code. */
   run(line: string): Promise<number>;
 }
 
 /** undefined: it cannot be told on this machine, or not by this user. */
-export interface MachineFacts {
+export interface HostDiagnostics {
   readonly hostName: string;
-  readonly disks: readonly DiskFacts[];
-  readonly memory: MemoryFacts | undefined;
+  readonly disks: readonly DiskDiagnostics[];
+  readonly memory: MemoryDiagnostics | undefined;
   /** Whether something keeps the clock right. */
   readonly clockSynchronised: boolean | undefined;
-  readonly docker: DockerFacts | { readonly problem: string };
+  readonly docker: DockerDiagnostics | { readonly problem: string };
   /** The text of /etc/docker/daemon.json; "" when there is none. */
   readonly dockerSettings: string;
   readonly inotify: { readonly used: number; readonly limit: number } | undefined;
@@ -32,7 +32,7 @@ export interface MachineFacts {
   readonly firewall: "firewalld" | "ufw" | undefined;
 }
 
-export interface DiskFacts {
+export interface DiskDiagnostics {
   readonly path: string;
   readonly sizeBytes: number;
   readonly availableBytes: number;
@@ -41,14 +41,14 @@ export interface DiskFacts {
   readonly freeInodes: number;
 }
 
-export interface MemoryFacts {
+export interface MemoryDiagnostics {
   readonly totalBytes: number;
   readonly availableBytes: number;
   readonly swapBytes: number;
   readonly freeSwapBytes: number;
 }
 
-export interface DockerFacts {
+export interface DockerDiagnostics {
   readonly version: string;
   readonly liveRestore: boolean;
   readonly rootDir: string;

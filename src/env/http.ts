@@ -55,12 +55,12 @@ const between = "\u001f";
  * Several values of one header, for a request's Headers: those would join them by commas, which a value may contain too (a group such as
  * "cn=ops,o=example"). Clients send them as several headers, and servers hand on several `Impersonate-` headers in this form.
  */
-export function headerOf(values: readonly string[]): string {
+export function joinHeaderValues(values: readonly string[]): string {
   return values.join(between);
 }
 
 /** None when the header is absent. */
-export function valuesOf(header: string | null): readonly string[] {
+export function splitHeaderValues(header: string | null): readonly string[] {
   return header === null ? [] : header.split(between);
 }
 
@@ -68,11 +68,11 @@ export function valuesOf(header: string | null): readonly string[] {
 export function addHeader(headers: Headers, name: string, value: string): void {
   const before = name.startsWith("impersonate-") ? headers.get(name) : null;
   if (before === null) headers.append(name, value);
-  else headers.set(name, headerOf([before, value]));
+  else headers.set(name, joinHeaderValues([before, value]));
 }
 
 /** For clients: what node:http sends as one header or as several. */
-export function sentHeader(value: string): string | string[] {
+export function toNodeHeader(value: string): string | string[] {
   return value.includes(between) ? value.split(between) : value;
 }
 
@@ -91,19 +91,19 @@ export function whenWritten(response: Response, callback: () => void): void {
 }
 
 /** For servers: nothing more of it will be written. */
-export function wasWritten(response: Response): void {
+export function notifyWritten(response: Response): void {
   written.get(response)?.();
   written.delete(response);
   cuts.delete(response);
 }
 
 /** For servers, where they begin to write it: how its client is cut off. */
-export function canBeCutOff(response: Response, cut: () => void): void {
+export function setResponseAborter(response: Response, cut: () => void): void {
   cuts.set(response, cut);
 }
 
 /** The rest of the response will not be waited for: its client takes nothing. Over HTTP/2 its other requests go on. */
-export function cutOff(response: Response): void {
+export function abortResponse(response: Response): void {
   cuts.get(response)?.();
 }
 
@@ -196,7 +196,7 @@ export interface RelayedRequest {
   readonly signal: AbortSignal;
 }
 
-export interface RelayedAnswer {
+export interface RelayedResponse {
   readonly status: number;
   readonly headers: Headers;
   readonly body: ReadableStream<Uint8Array> | null;
@@ -207,12 +207,12 @@ export interface RelayedAnswer {
 /** What a proxy sends requests by. */
 export interface HttpRelay {
   /** Rejects with a text that says why: "dial tcp 10.42.0.7:80: connect: connection refused". */
-  send(request: RelayedRequest): Promise<RelayedAnswer>;
+  send(request: RelayedRequest): Promise<RelayedResponse>;
 }
 
 /** The client's side of a WebSocket: exec, attach and port-forward of the command line. */
 export interface WebSocketClient {
-  /** Rejects with WebSocketRefused when the server answers the handshake with an ordinary response. */
+  /** Rejects with WebSocketRejected when the server answers the handshake with an ordinary response. */
   connect(url: string, options: WebSocketConnectOptions): Promise<WebSocketClientConnection>;
 }
 
@@ -227,8 +227,8 @@ export interface WebSocketClientConnection extends WebSocketConnection {
   readonly closed: Promise<{ readonly code: number; readonly reason: string }>;
 }
 
-export class WebSocketRefused extends Error {
-  override readonly name = "WebSocketRefused";
+export class WebSocketRejected extends Error {
+  override readonly name = "WebSocketRejected";
   readonly status: number;
   readonly body: string;
 
@@ -254,17 +254,17 @@ export async function* bodyChunks(body: ReadableStream<Uint8Array> | null): Asyn
   }
 }
 
-export class AnswerTooLong extends Error {
-  override readonly name = "AnswerTooLong";
+export class ResponseTooLarge extends Error {
+  override readonly name = "ResponseTooLarge";
 }
 
-/** The whole of a body as text. Rejects with AnswerTooLong as soon as it is longer than `maxBytes`, however short it was when it was compressed. */
-export async function textOf(body: ReadableStream<Uint8Array> | null, maxBytes: number): Promise<string> {
+/** The whole of a body as text. Rejects with ResponseTooLarge as soon as it is longer than `maxBytes`, however short it was when it was compressed. */
+export async function readBodyText(body: ReadableStream<Uint8Array> | null, maxBytes: number): Promise<string> {
   const decoder = new TextDecoder();
   let [text, bytes] = ["", 0];
   for await (const chunk of bodyChunks(body)) {
     bytes += chunk.length;
-    if (bytes > maxBytes) throw new AnswerTooLong(`the response is longer than ${maxBytes} bytes`);
+    if (bytes > maxBytes) throw new ResponseTooLarge(`the response is longer than ${maxBytes} bytes`);
     text += decoder.decode(chunk, { stream: true });
   }
   return text + decoder.decode();

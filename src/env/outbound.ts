@@ -1,7 +1,7 @@
 /** The policy for HTTP calls to targets outside the cluster: deadline, size limit, redirects, retries and logging. */
 import { abortedWith } from "../lib/abort.ts";
 import { type Clock, sleep } from "./clock.ts";
-import { AnswerTooLong, bodyChunks, type ClientInit, type HttpClient, type OutboundLimits } from "./http.ts";
+import { bodyChunks, type ClientInit, type HttpClient, type OutboundLimits, ResponseTooLarge } from "./http.ts";
 import { describeError, type Log } from "./log.ts";
 import type { Random } from "./random.ts";
 
@@ -174,7 +174,7 @@ async function buffered(response: Response, host: string, maxBytes: number): Pro
   const body = isGzip ? response.body.pipeThrough(new DecompressionStream("gzip")) : response.body;
   for await (const chunk of bodyChunks(body)) {
     bytes += chunk.length;
-    if (bytes > maxBytes) throw new AnswerTooLong(`the response of ${host} is longer than ${maxBytes} bytes`);
+    if (bytes > maxBytes) throw new ResponseTooLarge(`the response of ${host} is longer than ${maxBytes} bytes`);
     chunks.push(chunk);
   }
   return new Response(Buffer.concat(chunks), { status: response.status, headers: response.headers });

@@ -15,7 +15,7 @@ export interface CertificateRequest {
 }
 
 /** What a certificate says, read back. Times in milliseconds since the epoch. */
-export interface CertificateFacts {
+export interface CertificateInfo {
   readonly commonName: string;
   readonly organizations: readonly string[];
   readonly dnsNames: readonly string[];
@@ -41,7 +41,7 @@ export interface RequestedNames {
   readonly otherNames: readonly string[];
 }
 
-export interface Certification {
+export interface SigningOptions {
   readonly usages: readonly ("server" | "client")[];
   /** For keys of RSA, besides signatures. */
   readonly keyEncipherment: boolean;
@@ -51,17 +51,17 @@ export interface Certification {
 /** Certificates as an effect: asynchronous, and never on a simulated path. ECDSA P-256. */
 export interface Pki {
   /** Valid since long ago: a clock that is ahead now makes none that is not valid yet when it is set. */
-  createAuthority(commonName: string, validDays: number): Promise<KeyPair>;
+  createCa(commonName: string, validDays: number): Promise<KeyPair>;
   issue(authority: KeyPair, request: CertificateRequest): Promise<KeyPair>;
   /** What a member proves itself by to its peers: self-signed, valid from 1970 to 9999, so that no clock matters. */
   createPeerIdentity(commonName: string): Promise<PeerIdentity>;
-  inspect(certificatePem: string): Promise<CertificateFacts>;
+  inspect(certificatePem: string): Promise<CertificateInfo>;
   /** A new key, and a request for a certificate of these names by which another authority can be asked. Both PEM. */
   createRequest(dnsNames: readonly string[]): Promise<{ readonly requestPem: string; readonly privateKeyPem: string }>;
   /** Rejects when the request cannot be read, or is not signed by the key that it is for. */
   readRequest(requestPem: string): Promise<RequestedNames>;
   /** A certificate for the subject, the names and the key of a request that was read before. PEM. */
-  certify(authority: KeyPair, requestPem: string, certification: Certification): Promise<string>;
+  certify(authority: KeyPair, requestPem: string, certification: SigningOptions): Promise<string>;
   /** Whether that authority has signed the certificate. Also false when one of them cannot be read. */
   isIssuedBy(certificatePem: string, authorityPem: string): Promise<boolean>;
   /** Whether the key is the certificate's. Also false when one of them cannot be read. */

@@ -1,7 +1,7 @@
 import { Buffer } from "node:buffer";
 
 /** All of them in one piece. No Buffer, of which `slice` would be a view. */
-export function joined(parts: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
+export function concatBytes(parts: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
   const { buffer, byteOffset, length } = Buffer.concat(parts);
   return new Uint8Array(buffer, byteOffset, length);
 }

@@ -1,5 +1,5 @@
 /** Go's %g: "1.5", "1e+06", "+Inf". */
-export function doubleText(value: number): string {
+export function formatGoFloat(value: number): string {
   if (Number.isNaN(value)) return "NaN";
   if (!Number.isFinite(value)) return value > 0 ? "+Inf" : "-Inf";
   const [mantissa = "", exponentText = "0"] = value.toExponential().split("e");

@@ -4,7 +4,7 @@
  * request allocated, until the next full garbage collection. Minor collections then free almost nothing and get slower
  * each time.
  */
-export class UnderWay<Item> {
+export class InFlightMap<Item> {
   #numbers: number[] = [];
   #items: Item[] = [];
 
@@ -14,18 +14,18 @@ export class UnderWay<Item> {
 
   /** None has this number yet. */
   add(number: number, item: Item): void {
-    const place = this.#placeOf(number);
+    const place = this.#indexOf(number);
     this.#numbers.splice(place, 0, number);
     this.#items.splice(place, 0, item);
   }
 
   get(number: number): Item | undefined {
-    const place = this.#placeOf(number);
+    const place = this.#indexOf(number);
     return this.#numbers[place] === number ? this.#items[place] : undefined;
   }
 
   delete(number: number): void {
-    const place = this.#placeOf(number);
+    const place = this.#indexOf(number);
     if (this.#numbers[place] !== number) return;
     this.#numbers.splice(place, 1);
     this.#items.splice(place, 1);
@@ -42,7 +42,7 @@ export class UnderWay<Item> {
   }
 
   /** Of the first one with this number or a higher one. */
-  #placeOf(number: number): number {
+  #indexOf(number: number): number {
     let [low, high] = [0, this.#numbers.length];
     while (low < high) {
       const middle = (low + high) >> 1;

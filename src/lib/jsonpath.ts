@@ -1,5 +1,5 @@
 import { goJson } from "./json/go_json.ts";
-import { exact, orderOf } from "./json/text.ts";
+import { compareScalars, narrowInteger } from "./json/text.ts";
 
 /**
  * kubectl's JSONPath templates: text with {expressions}. Paths (.a.b, ["a.b"], [0], [-1], [1:3], [::2], [0,2], ["a","b"], [*],
@@ -259,7 +259,7 @@ class Parser {
     if (word === undefined) this.#fail("needs a value or a path");
     this.#at += word.length;
     if (word === "true" || word === "false") return { type: "value", value: word === "true" };
-    if (/^-?\d+$/.test(word)) return { type: "value", value: exact(BigInt(word)) };
+    if (/^-?\d+$/.test(word)) return { type: "value", value: narrowInteger(BigInt(word)) };
     if (!Number.isNaN(Number(word))) return { type: "value", value: Number(word) };
     return this.#fail(`has ${word}, which is not a number: quote it`);
   }
@@ -377,7 +377,7 @@ function holds(filter: Extract<Step, { type: "filter" }>, item: unknown, root: u
     case "!=":
       return a !== b;
     default: {
-      const order = orderOf(a, b);
+      const order = compareScalars(a, b);
       if (order === undefined) return false;
       if (filter.operator === "<") return order < 0;
       if (filter.operator === "<=") return order <= 0;

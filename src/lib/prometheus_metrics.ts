@@ -37,7 +37,7 @@ export const commonBuckets: readonly number[] = [0.005, 0.01, 0.025, 0.05, 0.1, 
 export class Histogram {
   readonly #about: About;
   readonly #buckets: readonly number[];
-  readonly #figures = new Map<string, { readonly labels: Labels; readonly counts: number[]; sum: number }>();
+  readonly #series = new Map<string, { readonly labels: Labels; readonly counts: number[]; sum: number }>();
 
   /** `buckets`: upper bounds in seconds, the smallest first. */
   constructor(name: string, help: string, buckets: readonly number[] = commonBuckets) {
@@ -47,8 +47,8 @@ export class Histogram {
 
   observe(seconds: number, labels: Labels = {}): void {
     const key = Object.values(labels).join("\n");
-    const figures = this.#figures.get(key) ?? { labels, counts: new Array(this.#buckets.length + 1).fill(0), sum: 0 };
-    this.#figures.set(key, figures);
+    const figures = this.#series.get(key) ?? { labels, counts: new Array(this.#buckets.length + 1).fill(0), sum: 0 };
+    this.#series.set(key, figures);
     const at = this.#buckets.findIndex((bound) => seconds <= bound);
     const place = at < 0 ? this.#buckets.length : at;
     figures.counts[place] = (figures.counts[place] ?? 0) + 1;
@@ -57,7 +57,7 @@ export class Histogram {
 
   family(): Family {
     const samples: Sample[] = [];
-    for (const { labels, counts, sum } of this.#figures.values()) {
+    for (const { labels, counts, sum } of this.#series.values()) {
       let total = 0;
       for (const [at, count] of counts.entries()) {
         total += count;

@@ -98,11 +98,11 @@ export interface ReadEntry extends TarHeader {
 }
 
 /** An archive ends before its end: whoever makes it knows why. */
-export class ArchiveCut extends Error {
-  override readonly name = "ArchiveCut";
+export class TruncatedArchive extends Error {
+  override readonly name = "TruncatedArchive";
 }
 
-/** The entries of an archive as they come; other things than files, folders and symlinks are left out. Rejects with ArchiveCut where it is cut off. */
+/** The entries of an archive as they come; other things than files, folders and symlinks are left out. Rejects with TruncatedArchive where it is cut off. */
 export async function* readTar(archive: AsyncIterable<Uint8Array>): AsyncGenerator<ReadEntry> {
   const chunks = archive[Symbol.asyncIterator]();
   let rest: Uint8Array = new Uint8Array();
@@ -111,7 +111,7 @@ export async function* readTar(archive: AsyncIterable<Uint8Array>): AsyncGenerat
     while (part.left > 0) {
       if (rest.length === 0) {
         const { done, value } = await chunks.next();
-        if (done === true) throw new ArchiveCut("the archive ends in the middle of an entry");
+        if (done === true) throw new TruncatedArchive("the archive ends in the middle of an entry");
         rest = value;
       }
       const piece = rest.subarray(0, part.left);

@@ -38,7 +38,7 @@ const at = (path: string) => calls.filter((call) => call.path === path);
 
 beforeAll(async () => {
   const pki = realPki(realClock, realRandom);
-  const authority = await pki.createAuthority("mail-ca", 1);
+  const authority = await pki.createCa("mail-ca", 1);
   const names = { commonName: "mail", ipAddresses: ["127.0.0.1"] };
   const own = await pki.issue(authority, { ...names, usages: ["server"], validDays: 1 });
   mail = await startMailServer({ cert: own.certificatePem, key: own.privateKeyPem }, false);

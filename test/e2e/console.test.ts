@@ -190,7 +190,7 @@ test("a browser whose network changes loses answers, and signs in all the same",
 });
 
 test("the overview shows failures tolerated, certificate expiry, each disk, bytes written", async () => {
-  const authority = await realPki(realClock, realRandom).createAuthority("shop.test", 10);
+  const authority = await realPki(realClock, realRandom).createCa("shop.test", 10);
   const stringData = { "tls.crt": authority.certificatePem, "tls.key": authority.privateKeyPem };
   await apply({
     apiVersion: "v1",

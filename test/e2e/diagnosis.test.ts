@@ -103,7 +103,7 @@ describe("doctor finds", () => {
 
   test("a certificate that ends, a port that is taken, a disk that is nearly full", async () => {
     const pki = realPki(realClock, realRandom);
-    const soon = await pki.issue(await pki.createAuthority("test", 1), {
+    const soon = await pki.issue(await pki.createCa("test", 1), {
       commonName: "soon",
       usages: ["server"],
       validDays: 5,

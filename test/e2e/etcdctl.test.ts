@@ -331,7 +331,7 @@ describe("one server", () => {
 
   test("without a certificate, or with one of another authority, nobody gets in", async () => {
     const pki = realPki(realClock, realRandom);
-    const stranger = await pki.issue(await pki.createAuthority("wherry-etcd-ca", 1), {
+    const stranger = await pki.issue(await pki.createCa("wherry-etcd-ca", 1), {
       commonName: "wherry-etcd-client",
       usages: ["client"],
       validDays: 1,

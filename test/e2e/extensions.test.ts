@@ -19,7 +19,7 @@ const apply = (...objects: object[]) =>
 beforeAll(async () => {
   await programImage("extension_server");
   node = await NodeUnderTest.start();
-  const authority = await pki.createAuthority("harbour", 1);
+  const authority = await pki.createCa("harbour", 1);
   const { certificatePem, privateKeyPem } = await pki.issue(authority, {
     commonName: "harbour.default.svc",
     dnsNames: ["harbour.default.svc"],

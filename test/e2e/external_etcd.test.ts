@@ -28,9 +28,9 @@ beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), "wherry-external-"));
   const pki = realPki(realClock, realRandom);
   const write = (name: string, content: string) => writeFile(file(name), content, { mode: 0o600 });
-  const authority = await pki.createAuthority("etcd-ca", 30);
+  const authority = await pki.createCa("etcd-ca", 30);
   await write("ca.crt", authority.certificatePem);
-  await write("other.crt", (await pki.createAuthority("other-ca", 30)).certificatePem);
+  await write("other.crt", (await pki.createCa("other-ca", 30)).certificatePem);
   const common = { validDays: 30, ipAddresses: ["127.0.0.1"] };
   for (const [name, usages] of [
     ["server", ["server", "client"]],

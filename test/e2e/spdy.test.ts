@@ -51,7 +51,7 @@ beforeAll(async () => {
   });
   core.answer = () => ({ code: 200, object: pod("web"), warnings: [] });
   const pki = realPki(realClock, realRandom);
-  const authority = await pki.createAuthority("old-streams", 1);
+  const authority = await pki.createCa("old-streams", 1);
   const own = await pki.issue(authority, {
     commonName: "a",
     ipAddresses: ["127.0.0.1"],

@@ -167,7 +167,7 @@ async function addServiceListeners(): Promise<void> {
 }
 
 async function addApiListener(): Promise<void> {
-  const ca = await pki.createAuthority("soak", 1);
+  const ca = await pki.createCa("soak", 1);
   const pair = await pki.issue(ca, { commonName: "api", usages: ["server"], validDays: 1 });
   const watch = () =>
     new ReadableStream({

@@ -25,7 +25,7 @@ export class WebhookServer {
   }
 
   static async start(): Promise<WebhookServer> {
-    const authority = await pki.createAuthority("webhooks", 1);
+    const authority = await pki.createCa("webhooks", 1);
     const certificate = await pki.issue(authority, {
       commonName: "hook.default.svc",
       dnsNames: ["hook.default.svc"],

@@ -65,7 +65,7 @@ let caPem = "";
 let asked = 0;
 
 beforeAll(async () => {
-  const [authority, frontProxy] = [await pki.createAuthority("boats-ca", 1), await pki.createAuthority("front", 1)];
+  const [authority, frontProxy] = [await pki.createCa("boats-ca", 1), await pki.createCa("front", 1)];
   const dnsNames = ["boats.harbour.svc"];
   const own = await pki.issue(authority, { commonName: "boats", dnsNames, usages: ["server"], validDays: 1 });
   credentials = await pki.issue(frontProxy, { commonName: "front-proxy-client", usages: ["client"], validDays: 1 });

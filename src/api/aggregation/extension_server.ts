@@ -3,9 +3,9 @@ import { abortAfter, type Clock } from "../../env/clock.ts";
 import {
   type HttpRelay,
   type ProtocolSwitch,
-  type RelayedAnswer,
   type RelayedRequest,
-  textOf,
+  type RelayedResponse,
+  readBodyText,
 } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
 import type { KeyPair } from "../../env/pki.ts";
@@ -69,7 +69,7 @@ export async function readExtension(
   path: string,
 ): Promise<unknown> {
   return ask(options, apiService, path, async ({ status, body }) => {
-    const text = await textOf(body, longestAnswer);
+    const text = await readBodyText(body, longestAnswer);
     if (status === 200) return JSON.parse(text);
     throw readStatus(status, text);
   });
@@ -114,7 +114,7 @@ async function ask<T>(
   options: ExtensionOptions,
   apiService: Observed<APIService>,
   path: string,
-  take: (answer: RelayedAnswer, url: string) => Promise<T>,
+  take: (answer: RelayedResponse, url: string) => Promise<T>,
 ): Promise<T> {
   const { origin, tls } = await reach(options, apiService);
   const url = `${origin}${path}`;

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { canBeCutOff, wasWritten } from "../../env/http.ts";
+import { notifyWritten, setResponseAborter } from "../../env/http.ts";
 import type { Log } from "../../env/log.ts";
 import { badRequest, notFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { VirtualClock } from "../../sim/clock.ts";
@@ -383,7 +383,7 @@ describe("watches", () => {
     let cuts = 0;
     const watch = async () => {
       const response = await clock.complete(server.fetch(`${pods}?watch=true`), 1000);
-      canBeCutOff(response, () => cuts++);
+      setResponseAborter(response, () => cuts++);
       return response;
     };
     await watch();
@@ -396,7 +396,7 @@ describe("watches", () => {
     expect(cuts).toBe(1);
     const quick = await watch();
     server.core.watches[1]?.request.dropped?.();
-    wasWritten(quick);
+    notifyWritten(quick);
     await clock.advance(60_000);
     expect(cuts).toBe(1);
   });

@@ -1,5 +1,5 @@
 import { sleep } from "../../env/clock.ts";
-import { wasWritten } from "../../env/http.ts";
+import { notifyWritten } from "../../env/http.ts";
 import { realClock } from "../../env/real/clock.ts";
 import { allKinds } from "../../kinds/all.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
@@ -64,7 +64,7 @@ export function testServer(options: Partial<HttpOptions> = {}) {
   const url = (path: string) => `https://localhost:6443${path}`;
   const answerTo = async (request: Request) => {
     const response = await handler.fetch(request, peer);
-    wasWritten(response);
+    notifyWritten(response);
     return response;
   };
   return {

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { headerOf } from "../../env/http.ts";
+import { joinHeaderValues } from "../../env/http.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Attributes, Authorizer } from "../authorization.ts";
 import type { Identity } from "../core.ts";
@@ -35,7 +35,7 @@ test("each thing that is claimed needs its own right", () => {
   const all = authorizer("*");
   const headers = {
     "Impersonate-User": "jane",
-    "Impersonate-Group": headerOf(["clerks", "cn=night, o=shop"]),
+    "Impersonate-Group": joinHeaderValues(["clerks", "cn=night, o=shop"]),
     "Impersonate-Uid": "7",
     "Impersonate-Extra-Example.com%2fReason": "audit",
   };

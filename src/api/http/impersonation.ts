@@ -1,4 +1,4 @@
-import { valuesOf } from "../../env/http.ts";
+import { splitHeaderValues } from "../../env/http.ts";
 import { badRequest } from "../../kinds/meta/status_error.ts";
 import { withAuthenticated } from "../authentication/bearer_tokens.ts";
 import { serviceAccountGroups } from "../authentication/service_account_tokens.ts";
@@ -30,14 +30,14 @@ export function spokenFor({ headers }: Request, identity: Identity, authorizer: 
   const [, namespace, account] = serviceAccountName.exec(user) ?? [];
   if (namespace !== undefined && account !== undefined) ask("serviceaccounts", account, { namespace });
   else ask("users", user);
-  const groups = valuesOf(group);
+  const groups = splitHeaderValues(group);
   for (const each of groups) ask("groups", each);
   const review = "authentication.k8s.io";
   const extra: Record<string, string[]> = {};
   for (const [header, value] of headers) {
     if (!header.startsWith(extraPrefix)) continue;
     const key = decoded(header.slice(extraPrefix.length));
-    extra[key] = [...valuesOf(value)];
+    extra[key] = [...splitHeaderValues(value)];
     for (const each of extra[key]) ask("userextras", each, { group: review, subresource: key });
   }
   if (uid !== null) ask("uids", uid, { group: review });

@@ -1,4 +1,4 @@
-import { exact } from "../../lib/json/text.ts";
+import { narrowInteger } from "../../lib/json/text.ts";
 
 /** Protobuf's wire format, read with bounds checked. Every malformed input is a ProtobufError. */
 export class ProtobufError extends Error {
@@ -46,7 +46,7 @@ export class ProtobufReader {
 
   /** Signed, 64 bits; a bigint where no number is exact, as everywhere. */
   int64(): number | bigint {
-    return exact(BigInt.asIntN(64, this.varint()));
+    return narrowInteger(BigInt.asIntN(64, this.varint()));
   }
 
   int32(): number {

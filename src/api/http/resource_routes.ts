@@ -1,7 +1,7 @@
 import { scaleColumns } from "../../kinds/autoscaling/scale.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import { selectedName } from "../../kinds/meta/field_selector.ts";
-import { joined } from "../../lib/bytes.ts";
+import { concatBytes } from "../../lib/bytes.ts";
 import { stringifyJson } from "../../lib/json/text.ts";
 import { authorize, type ResourceAttributes } from "../authorization.ts";
 import type { CoreEvent, CoreRequest, Identity } from "../core.ts";
@@ -91,7 +91,7 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
       );
     const bytes = isItemList(object)
       ? wholeList(object, options.jsonBytes, form)
-      : joined([options.jsonBytes(object), lineEnd]);
+      : concatBytes([options.jsonBytes(object), lineEnd]);
     const whole = answer({ code: answered.code, contentType: "application/json", bytes, warnings: answered.warnings });
     return compressed(request, await readable(url, whole));
   }

@@ -3,12 +3,12 @@ import type { ObjectMeta } from "../../kinds/meta/meta.ts";
 import { copyJson } from "../../lib/json/fields.ts";
 
 export {
+  canonicalJson as jsonText,
   copyJson,
   deepFreeze,
   equalJson,
   type Fields,
   isFields,
-  jsonText,
   ownField,
   setField,
 } from "../../lib/json/fields.ts";

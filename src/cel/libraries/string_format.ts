@@ -1,4 +1,4 @@
-import { doubleText } from "../../lib/go_number.ts";
+import { formatGoFloat } from "../../lib/go_number.ts";
 import { durationText, timestampText } from "../time.ts";
 import {
   CelError,
@@ -95,7 +95,7 @@ function hex(value: Value): string | undefined {
 function textOf(value: Value, run: Meter): string {
   run.work(1);
   if (value === null) return "null";
-  if (typeof value === "number") return Number.isFinite(value) ? doubleText(value) : special(value);
+  if (typeof value === "number") return Number.isFinite(value) ? formatGoFloat(value) : special(value);
   if (typeof value !== "object") return String(value);
   if (value instanceof Uint) return String(value.value);
   if (value instanceof Uint8Array) return new TextDecoder().decode(value);

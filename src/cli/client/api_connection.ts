@@ -1,4 +1,4 @@
-import type { RelayedAnswer, RelayedRequest, WebSocketClientConnection } from "../../env/http.ts";
+import type { RelayedRequest, RelayedResponse, WebSocketClientConnection } from "../../env/http.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 
 /** API access that commands need beyond the typed client: Tables, streams, WebSockets and arbitrary paths. */
@@ -8,7 +8,7 @@ export interface ApiConnection {
   /** The answer's bytes as they come: logs, watches. Rejects as `json` does. */
   stream(request: ApiRequest, signal?: AbortSignal): Promise<AsyncIterable<Uint8Array>>;
   /** Hands a request on as it is, with our credentials in place of its own. Rejects with a text that says why there is no answer. */
-  relay(request: RelayedApiRequest): Promise<RelayedAnswer>;
+  relay(request: RelayedApiRequest): Promise<RelayedResponse>;
   webSocket(path: string, query: Query, protocols: readonly string[]): Promise<WebSocketClientConnection>;
   /** "https://127.0.0.1:6443". */
   readonly server: string;

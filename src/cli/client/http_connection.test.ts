@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { Clock } from "../../env/clock.ts";
 import type { HttpClient } from "../../env/http.ts";
-import { valuesOf } from "../../env/http.ts";
+import { splitHeaderValues } from "../../env/http.ts";
 import type { SpokenFor } from "../cli.ts";
 import { httpConnection } from "./http_connection.ts";
 import { watchEvents } from "./watch.ts";
@@ -109,6 +109,6 @@ test("who is spoken for goes with each request, extra keys in a header's letters
   ).json(request);
   expect(sent.get("impersonate-user")).toBe("joe");
   expect(sent.get("impersonate-uid")).toBe("7");
-  expect(valuesOf(sent.get("impersonate-group"))).toEqual(["crew", "cn=night,o=shop"]);
-  expect(valuesOf(sent.get("impersonate-extra-example.com%2Fship%20%28old%29"))).toEqual(["Wherry", "a,b"]);
+  expect(splitHeaderValues(sent.get("impersonate-group"))).toEqual(["crew", "cn=night,o=shop"]);
+  expect(splitHeaderValues(sent.get("impersonate-extra-example.com%2Fship%20%28old%29"))).toEqual(["Wherry", "a,b"]);
 });

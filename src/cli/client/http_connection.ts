@@ -3,10 +3,10 @@ import {
   bodyChunks,
   type HttpClient,
   type HttpRelay,
-  headerOf,
-  valuesOf,
+  joinHeaderValues,
+  splitHeaderValues,
   type WebSocketClient,
-  WebSocketRefused,
+  WebSocketRejected,
 } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
@@ -123,7 +123,8 @@ export function httpConnection({
       const merged = new Headers(given);
       const repeated: Record<string, readonly string[]> = {};
       for (const name of [...merged.keys()]) if (/^(authorization|impersonate-.*)$/.test(name)) merged.delete(name);
-      for (const [name, value] of Object.entries(headers)) if (name !== "user-agent") repeated[name] = valuesOf(value);
+      for (const [name, value] of Object.entries(headers))
+        if (name !== "user-agent") repeated[name] = splitHeaderValues(value);
       return httpRelay.send({ ...request, url: access.server + path, headers: merged, repeated, tls: access.tls });
     },
     webSocket: async (path, query, protocols) => {
@@ -131,7 +132,7 @@ export function httpConnection({
       try {
         return await webSocketClient.connect(url, { protocols, headers, tls: access.tls });
       } catch (cause) {
-        if (cause instanceof WebSocketRefused) throw readStatus(cause.status, cause.body);
+        if (cause instanceof WebSocketRejected) throw readStatus(cause.status, cause.body);
         throw noAnswer(access.server, cause);
       }
     },
@@ -141,13 +142,13 @@ export function httpConnection({
 function speakingFor({ user, groups, uid, extra }: SpokenFor): Record<string, string> {
   return {
     "impersonate-user": user,
-    ...(groups.length === 0 ? {} : { "impersonate-group": headerOf(groups) }),
+    ...(groups.length === 0 ? {} : { "impersonate-group": joinHeaderValues(groups) }),
     ...(uid === undefined ? {} : { "impersonate-uid": uid }),
     ...Object.fromEntries(
       Object.entries(extra).map(([key, values]) => [
         // What a header's name may not hold; the server decodes it.
         `impersonate-extra-${encodeURIComponent(key).replace(/[()]/g, (c) => `%${c.charCodeAt(0).toString(16)}`)}`,
-        headerOf(values),
+        joinHeaderValues(values),
       ]),
     ),
   };

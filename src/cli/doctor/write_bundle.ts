@@ -2,14 +2,14 @@ import type { ClusterFacts } from "../../diagnosis/cluster_findings.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
 import { lastSeenMs, statusesOf } from "../../diagnosis/pod_view.ts";
 import { rfc3339 } from "../../env/clock.ts";
-import type { MachineFacts } from "../../env/host_inspector.ts";
+import type { HostDiagnostics } from "../../env/host_inspector.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import type { Cli } from "../cli.ts";
 import { readList } from "../client/object.ts";
 
 interface Found {
   readonly findings: readonly Finding[];
-  readonly machine: MachineFacts | undefined;
+  readonly machine: HostDiagnostics | undefined;
   /** A string is the reason why the cluster could not be read. */
   readonly cluster: ClusterFacts | string;
 }

@@ -1,4 +1,4 @@
-import type { RunningProgram } from "../../env/command_runner.ts";
+import type { RunningCommand } from "../../env/command_runner.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import type { Cli } from "../cli.ts";
 import { readList } from "../client/object.ts";
@@ -10,7 +10,7 @@ import { readArchive } from "./layers.ts";
 /** The Docker daemon of a local or remote node. */
 export interface NodeEngine {
   readonly name: string;
-  docker(words: readonly string[], input?: AsyncIterable<Uint8Array>): RunningProgram;
+  docker(words: readonly string[], input?: AsyncIterable<Uint8Array>): RunningCommand;
   /** The paths in the archive that `docker save` writes there. The archive itself stays on the node. */
   savedPaths(image: string): Promise<readonly string[]>;
 }

@@ -1,4 +1,4 @@
-import { orderOf, stringifyJson } from "../../lib/json/text.ts";
+import { compareScalars, stringifyJson } from "../../lib/json/text.ts";
 import { isRecord } from "../client/object.ts";
 import { UsageError } from "../errors.ts";
 import { goValue } from "./go_value.ts";
@@ -91,7 +91,7 @@ function item(value: unknown, key: unknown): unknown {
 }
 
 function order(name: string, a: unknown, b: unknown): number {
-  return orderOf(a, b) ?? failed(name, `incompatible types for comparison: ${goValue(a)} and ${goValue(b)}`);
+  return compareScalars(a, b) ?? failed(name, `incompatible types for comparison: ${goValue(a)} and ${goValue(b)}`);
 }
 
 /** Go's verbs %s %d %v %q %t %f and %%, with "-", "0", a width and a precision. */

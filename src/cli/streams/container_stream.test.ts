@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { type WebSocketClientConnection, WebSocketRefused } from "../../env/http.ts";
+import { type WebSocketClientConnection, WebSocketRejected } from "../../env/http.ts";
 import { badRequest } from "../../kinds/meta/status_error.ts";
 import { type Answer, wherry } from "../cluster.test_support.ts";
 
@@ -131,7 +131,7 @@ test("run -i shows the log of a container that ended before anybody was attached
   const refusal = JSON.stringify(badRequest("it is not running").toStatus());
   const refusals = [
     (url: string): WebSocketClientConnection => {
-      throw new WebSocketRefused(url, 400, refusal);
+      throw new WebSocketRejected(url, 400, refusal);
     },
     container([encode(3, refusal)]).webSocket,
   ];

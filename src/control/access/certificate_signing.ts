@@ -1,7 +1,7 @@
 import { type ControllerOptions, runController } from "../../client/controller.ts";
 import { keyOf } from "../../client/object.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
-import type { Certification, RequestedNames } from "../../env/pki.ts";
+import type { RequestedNames, SigningOptions } from "../../env/pki.ts";
 import { subjectAccessReviewKind } from "../../kinds/authorization/subject_access_review.ts";
 import {
   approvalTypes,
@@ -15,7 +15,7 @@ import type { ControlContext } from "../context.ts";
 /** Signs certificates with the cluster CA. See Pki. */
 export interface CertificateAuthority {
   readRequest(requestPem: string): Promise<RequestedNames>;
-  certify(requestPem: string, certification: Certification): Promise<string>;
+  certify(requestPem: string, certification: SigningOptions): Promise<string>;
 }
 
 export interface CertificateSigningContext extends ControlContext {
@@ -90,7 +90,7 @@ function endsAtMs({ metadata, status }: Request): number {
   return Date.parse(metadata.creationTimestamp) + 24 * hourMs;
 }
 
-function certificationOf({ usages = [], expirationSeconds = longestSeconds }: Request["spec"]): Certification {
+function certificationOf({ usages = [], expirationSeconds = longestSeconds }: Request["spec"]): SigningOptions {
   return {
     usages: usages.includes("server auth") ? ["server"] : ["client"],
     keyEncipherment: usages.includes("key encipherment"),

@@ -28,7 +28,7 @@ export const dayMs = 86_400_000;
 /** A certificate for `hosts` that was issued `ageDays` ago. */
 export async function certificateFor(hosts: readonly string[], ageDays: number, validDays = 90): Promise<KeyPair> {
   const past = realPki({ ...realClock, now: () => realClock.now() - ageDays * dayMs }, realRandom);
-  const ca = await past.createAuthority("Earlier CA", 3650);
+  const ca = await past.createCa("Earlier CA", 3650);
   return past.issue(ca, { commonName: hosts[0] ?? "", dnsNames: hosts, usages: ["server"], validDays });
 }
 

@@ -12,7 +12,7 @@ const certificateDays = 90;
 /** Issues a certificate from the cluster's internal CA. The CA is created on first use and stored in a Secret. */
 export async function issueInternally(
   client: Client,
-  pki: Pick<Pki, "createAuthority" | "issue">,
+  pki: Pick<Pki, "createCa" | "issue">,
   hosts: readonly string[],
 ): Promise<KeyPair> {
   const authority = await ensureAuthority(client, pki);
@@ -26,13 +26,11 @@ export async function issueInternally(
   return { certificatePem: certificatePem + authority.certificatePem, privateKeyPem };
 }
 
-async function ensureAuthority(client: Client, pki: Pick<Pki, "createAuthority">): Promise<KeyPair> {
+async function ensureAuthority(client: Client, pki: Pick<Pki, "createCa">): Promise<KeyPair> {
   const secret = await readSecret(client, authorityAt);
   const [certificatePem, privateKeyPem] = [textIn(secret, "tls.crt"), textIn(secret, "tls.key")];
   const isThere = certificatePem !== undefined && privateKeyPem !== undefined;
-  const pair = isThere
-    ? { certificatePem, privateKeyPem }
-    : await pki.createAuthority("Wherry internal", authorityDays);
+  const pair = isThere ? { certificatePem, privateKeyPem } : await pki.createCa("Wherry internal", authorityDays);
   if (!isThere) {
     const texts = { "tls.crt": pair.certificatePem, "tls.key": pair.privateKeyPem };
     await keepInSecret(client, authorityAt, texts, { type: "kubernetes.io/tls" });

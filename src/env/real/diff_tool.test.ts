@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { realComparer } from "./diff_tool.ts";
+import { realDiffTool } from "./diff_tool.ts";
 
 test("the program sees both folders, its code is told, and no copy of what may be a Secret is left", async () => {
   const before = process.env.TMPDIR;
@@ -18,9 +18,9 @@ test("the program sees both folders, its code is told, and no copy of what may b
     ];
     const out = join(folder, "out");
     const show = `sh -c 'cat "$0"/* "$1"/* > ${out}; exit 1'`;
-    expect(await realComparer.compare(show, live, merged)).toBe(1);
+    expect(await realDiffTool.compare(show, live, merged)).toBe(1);
     expect(readFileSync(out, "utf8")).toBe("old\nnew\nfresh\n");
-    expect(await realComparer.compare("diff -rq >/dev/null", live, live)).toBe(0);
+    expect(await realDiffTool.compare("diff -rq >/dev/null", live, live)).toBe(0);
     expect(readdirSync(folder)).toEqual(["out"]);
   } finally {
     if (before === undefined) delete process.env.TMPDIR;

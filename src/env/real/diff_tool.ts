@@ -2,9 +2,9 @@ import { spawn } from "node:child_process";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Comparer, FileTexts } from "../diff_tool.ts";
+import type { DiffTool, FileTexts } from "../diff_tool.ts";
 
-export const realComparer: Comparer = {
+export const realDiffTool: DiffTool = {
   async compare(command, live, merged) {
     const folders: string[] = [];
     try {

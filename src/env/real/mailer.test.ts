@@ -19,7 +19,7 @@ const mail = {
 };
 
 async function identity() {
-  const authority = await pki.createAuthority("mail-ca", 1);
+  const authority = await pki.createCa("mail-ca", 1);
   const names = { commonName: "mail", dnsNames: ["localhost"], ipAddresses: ["127.0.0.1"] };
   const { certificatePem: cert, privateKeyPem: key } = await pki.issue(authority, {
     ...names,

@@ -1,7 +1,7 @@
 /** Sends mail over SMTP. The library is loaded on first use. */
 import { connect } from "node:net";
 import type { Mailer } from "../mailer.ts";
-import { trustIn } from "./pki/trust.ts";
+import { caOptions } from "./pki/trust.ts";
 
 export const realMailer: Mailer = {
   async send({ server, from, to, subject, text, mustEncrypt, user, password = "", caPem, limitMs }) {
@@ -21,7 +21,7 @@ export const realMailer: Mailer = {
       connection: socket,
       secure,
       requireTLS: !secure && mustEncrypt,
-      tls: trustIn(caPem),
+      tls: caOptions(caPem),
       ...(user === undefined ? {} : { auth: { user, pass: password } }),
     });
     try {

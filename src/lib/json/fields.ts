@@ -50,13 +50,13 @@ export function equalJson(a: unknown, b: unknown): boolean {
 }
 
 /** The same text for what `equalJson` takes for equal, and for nothing else: what is to be found again among many is found by it. */
-export function jsonText(value: unknown): string {
-  if (Array.isArray(value)) return `[${value.map(jsonText).join(",")}]`;
+export function canonicalJson(value: unknown): string {
+  if (Array.isArray(value)) return `[${value.map(canonicalJson).join(",")}]`;
   if (!isFields(value)) return stringifyJson(value) ?? "undefined";
   const members = Object.keys(value).filter((key) => value[key] !== undefined);
   return `{${members
     .sort()
-    .map((key) => `${JSON.stringify(key)}:${jsonText(value[key])}`)
+    .map((key) => `${JSON.stringify(key)}:${canonicalJson(value[key])}`)
     .join(",")}}`;
 }
 

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { exact, parseJson, stringifyJson } from "./text.ts";
+import { narrowInteger, parseJson, stringifyJson } from "./text.ts";
 
 test("what is read is written as it was, beyond what a double can hold", () => {
   for (const text of [
@@ -13,7 +13,7 @@ test("what is read is written as it was, beyond what a double can hold", () => {
 test("what Go has no integer for is a double, as there", () => {
   expect(parseJson("[9223372036854775808,1e+300,1000000000000000000000]")).toEqual([2 ** 63, 1e300, 1e21]);
   expect(parseJson("[1234567890123456]")).toEqual([1234567890123456]);
-  expect([5n, 2n ** 60n, 2n ** 70n].map(exact)).toEqual([5, 2n ** 60n, 2 ** 70]);
+  expect([5n, 2n ** 60n, 2n ** 70n].map(narrowInteger)).toEqual([5, 2n ** 60n, 2 ** 70]);
 });
 
 test("it fails as JSON.parse does", () => {

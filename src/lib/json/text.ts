@@ -28,7 +28,9 @@ function mayHoldLongIntegers(text: string): boolean {
 export function parseJson(text: string): unknown {
   if (!mayHoldLongIntegers(text)) return JSON.parse(text);
   return json.parse(text, (_, value, { source = "" }) =>
-    typeof value === "number" && !Number.isSafeInteger(value) && /^-?\d+$/.test(source) ? exact(BigInt(source)) : value,
+    typeof value === "number" && !Number.isSafeInteger(value) && /^-?\d+$/.test(source)
+      ? narrowInteger(BigInt(source))
+      : value,
   );
 }
 
@@ -47,13 +49,13 @@ export function stringifyJson(value: unknown, indent?: string): string {
 }
 
 /** A number where that is exact, or where Go has no integer for it either. */
-export function exact(integer: bigint): bigint | number {
+export function narrowInteger(integer: bigint): bigint | number {
   const number = Number(integer);
   return Number.isSafeInteger(number) || BigInt.asIntN(64, integer) !== integer ? number : integer;
 }
 
 /** Below, at or above 0, for two numbers, of whichever sort, or two texts; undefined: nothing orders them. */
-export function orderOf(a: unknown, b: unknown): number | undefined {
+export function compareScalars(a: unknown, b: unknown): number | undefined {
   const order = <T extends number | bigint | string>(left: T, right: T) => (left < right ? -1 : left > right ? 1 : 0);
   if (typeof a === "string" && typeof b === "string") return order(a, b);
   return isNumber(a) && isNumber(b) ? order(a, b) : undefined;

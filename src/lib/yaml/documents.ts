@@ -1,6 +1,6 @@
 import { parseJson, stringifyJson } from "../json/text.ts";
+import { yamlErrorMessage } from "./error_message.ts";
 import { kubernetesTags } from "./numbers.ts";
-import { yamlProblem } from "./error_message.ts";
 import { withLineFeeds } from "./text.ts";
 
 export type YamlDocument = { readonly value: unknown } | { readonly problem: string };
@@ -20,7 +20,7 @@ export async function yamlDocuments(text: string): Promise<YamlDocument[]> {
       },
     });
     const [problem] = document.errors;
-    const cause = fence(text) ?? odd ?? (problem && yamlProblem(problem.message));
+    const cause = fence(text) ?? odd ?? (problem && yamlErrorMessage(problem.message));
     if (cause !== undefined) return [...documents, { problem: cause }];
     const read: unknown = document.toJS({ maxAliasCount: 100 });
     documents.push({ value: parseJson(stringifyJson(read) ?? "null") });

@@ -1,5 +1,5 @@
-import { doubleText } from "../go_number.ts";
-import { numberOf } from "./numbers.ts";
+import { formatGoFloat } from "../go_number.ts";
+import { parseYamlNumber } from "./numbers.ts";
 
 /**
  * Writes YAML byte for byte as kubectl does: go-yaml's key order, its choice between plain, quoted and literal strings,
@@ -16,7 +16,7 @@ const widthLimit = 80;
 /** Longer keys are written as "? key". */
 const keyLimit = 128;
 
-type Place = "document" | "value" | "item";
+type NodeContext = "document" | "value" | "item";
 
 class Writer {
   #text = "";
@@ -40,7 +40,7 @@ class Writer {
   }
 
   /** What stands before it is written, but for a space: "key:", "-". `indent`: of the mapping or list that it is in. */
-  node(value: unknown, indent: number, place: Place): void {
+  node(value: unknown, indent: number, place: NodeContext): void {
     const space = place === "document" ? "" : " ";
     if (Array.isArray(value)) {
       if (value.length === 0) {
@@ -216,12 +216,12 @@ function isOtherType(text: string): boolean {
   if (words.test(text) && text === text[0]?.toUpperCase() + text.slice(1).toLowerCase()) return true;
   if (/^[-+]?\.(?:inf|Inf|INF)$|^\.(?:nan|NaN|NAN)$/.test(text)) return true;
   if (!/^[-+.\d]/.test(text)) return false;
-  return numberOf(text) !== undefined || sexagesimal.test(text) || time.test(text);
+  return parseYamlNumber(text) !== undefined || sexagesimal.test(text) || time.test(text);
 }
 
 /** Whole ones as they are, others as Go's %g. */
 function numberText(value: number): string {
-  return Number.isInteger(value) && Math.abs(value) < 1e21 ? String(value) : doubleText(value);
+  return Number.isInteger(value) && Math.abs(value) < 1e21 ? String(value) : formatGoFloat(value);
 }
 
 const isLetter = (char: string) => /^\p{L}$/u.test(char);

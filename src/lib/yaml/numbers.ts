@@ -1,5 +1,5 @@
 import type { ScalarTag, Tags } from "yaml";
-import { exact } from "../json/text.ts";
+import { narrowInteger } from "../json/text.ts";
 
 /**
  * Tags that make the yaml package read YAML 1.1 scalars (`yes`, `0755`) as Kubernetes does. Dates, times and 1:30 are
@@ -22,18 +22,18 @@ function numberTag(name: "int" | "float"): ScalarTag {
     tag: `tag:yaml.org,2002:${name}`,
     default: true,
     test: /^[-+.\d]/,
-    resolve: (text) => numberOf(text) ?? text,
+    resolve: (text) => parseYamlNumber(text) ?? text,
   };
 }
 
 /** What go-yaml takes for a number when it stands without quotes; undefined: a text. Integers of 64 bits are exact. */
-export function numberOf(text: string): number | bigint | undefined {
+export function parseYamlNumber(text: string): number | bigint | undefined {
   const plain = text.startsWith(".") ? text : text.replaceAll("_", "");
   const [, sign = "", digits = ""] = /^([-+]?)(\d[\da-zA-Z]*)$/.exec(plain) ?? [];
   const integer = digits === "" ? undefined : integerOf(digits);
   if (integer !== undefined) {
     const signed = sign === "-" ? -integer : integer;
-    if (BigInt.asIntN(64, signed) === signed || BigInt.asUintN(64, signed) === signed) return exact(signed);
+    if (BigInt.asIntN(64, signed) === signed || BigInt.asUintN(64, signed) === signed) return narrowInteger(signed);
   }
   if (!/^[-+]?(?:\.\d+|\d+(?:\.\d*)?)(?:[eE][-+]?\d+)?$/.test(plain)) return undefined;
   const value = Number(plain);

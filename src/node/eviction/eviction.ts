@@ -4,7 +4,7 @@
  * follows from pure functions beside this file; this one measures, waits and carries out.
  */
 import type { EventRecorder, EventSubject } from "../../client/events.ts";
-import { type Clock, nextBeat, sleep } from "../../env/clock.ts";
+import { type Clock, nextAlignedTick, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -94,7 +94,7 @@ export class Eviction {
       } catch (error) {
         log.warn("what the node has left could not be looked at", { error: describeError(error) });
       }
-      await (pauseMs === paceMs ? nextBeat : sleep)(clock, pauseMs, signal);
+      await (pauseMs === paceMs ? nextAlignedTick : sleep)(clock, pauseMs, signal);
     }
   }
 

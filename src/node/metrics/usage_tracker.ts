@@ -2,7 +2,7 @@
  * What containers and the node use now. Processor time is a counter: its rate is taken since a point some seconds ago, so a point of each
  * container is noted at a slow pace, and whenever somebody asks. All else is read when it is asked for.
  */
-import { type Clock, nextBeat } from "../../env/clock.ts";
+import { type Clock, nextAlignedTick } from "../../env/clock.ts";
 import type { UsageCourse, UsageHistoryReport, UsageReport } from "../../kinds/metrics/usage_report.ts";
 import type { ObservedContainer } from "../container/runtime.ts";
 import { Cgroups } from "./cgroups.ts";
@@ -61,7 +61,7 @@ export class UsageTracker {
       const minute = this.#minuteNow();
       if (minute !== noted) this.#noteMinute(minute);
       noted = minute;
-      await nextBeat(this.#options.clock, paceMs, signal);
+      await nextAlignedTick(this.#options.clock, paceMs, signal);
     }
   }
 

@@ -1,4 +1,4 @@
-import { type Clock, nextBeat } from "../../env/clock.ts";
+import { type Clock, nextAlignedTick } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { EndpointGate } from "./endpoint_gate.ts";
 import type { NetworkRepairResult, PodNetwork } from "./pod_network_link.ts";
@@ -36,7 +36,7 @@ export class NetworkRepair {
   /** Never rejects; returns after `signal`. */
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
-      await nextBeat(this.#options.clock, everyMs, signal);
+      await nextAlignedTick(this.#options.clock, everyMs, signal);
       if (!signal.aborted) this.#tell(await this.#look());
     }
   }

@@ -1,5 +1,5 @@
 /** One view of the engine for all workers: listed after each of its events, coalesced, and now and then without. */
-import { type Clock, nextBeat, sleep } from "../../env/clock.ts";
+import { type Clock, nextAlignedTick, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { PodIdentity } from "../container/names.ts";
 import type { ContainerRuntime, ObservedContainer, ObservedSandbox } from "../container/runtime.ts";
@@ -165,7 +165,7 @@ export class RuntimeCache {
         () => true,
         () => false,
       );
-      await (well ? nextBeat(clock, pollMs, signal) : sleep(clock, retryMs, signal));
+      await (well ? nextAlignedTick(clock, pollMs, signal) : sleep(clock, retryMs, signal));
     }
   }
 }

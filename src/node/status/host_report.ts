@@ -1,5 +1,5 @@
 import type { Client } from "../../client/client.ts";
-import { type Clock, nextBeat, sleep } from "../../env/clock.ts";
+import { type Clock, nextAlignedTick, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { type MachineReport, machineReportOf, reportAnnotations } from "../../kinds/core/host_report.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
@@ -67,7 +67,7 @@ export async function runHostReport(options: HostReportOptions, signal: AbortSig
         await client.patch(nodeKind, { name: nodeName }, "application/merge-patch+json", body);
         told = JSON.stringify(report);
       }
-      await nextBeat(clock, lookEveryMs, signal);
+      await nextAlignedTick(clock, lookEveryMs, signal);
     } catch (error) {
       log.debug("what this machine is could not be told: trying again", { error: describeError(error) });
       await sleep(clock, tryAgainMs, signal);

@@ -1,7 +1,7 @@
 /** Keeps the Node object and its Lease at what this kubelet knows: few writes, and at once when it matters. */
 import type { Client } from "../../client/client.ts";
 import type { EventRecorder } from "../../client/events.ts";
-import { type Clock, nextBeat, rfc3339Micro, sleep } from "../../env/clock.ts";
+import { type Clock, nextAlignedTick, rfc3339Micro, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { type Lease, leaseKind } from "../../kinds/coordination/lease.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
@@ -117,7 +117,7 @@ export class NodeRegistration {
       const stop = () => over.abort();
       this.#wake = stop;
       signal.addEventListener("abort", stop, { once: true });
-      if (!this.#dirty) await (pauseMs === checkMs ? nextBeat : sleep)(clock, pauseMs, over.signal);
+      if (!this.#dirty) await (pauseMs === checkMs ? nextAlignedTick : sleep)(clock, pauseMs, over.signal);
       signal.removeEventListener("abort", stop);
     }
   }
@@ -232,7 +232,7 @@ export class NodeRegistration {
         pauseMs = retryMs;
         log.debug("the node's lease could not be renewed; trying again", { error: describeError(error) });
       }
-      await (lease === undefined ? sleep : nextBeat)(clock, pauseMs, signal);
+      await (lease === undefined ? sleep : nextAlignedTick)(clock, pauseMs, signal);
     }
   }
 

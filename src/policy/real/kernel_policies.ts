@@ -1,5 +1,5 @@
 /** Applies NetworkPolicies to this host's kernel by running nft. */
-import { must, run } from "../../env/real/host/run_tool.ts";
+import { run, runOrThrow } from "../../env/real/host/run_tool.ts";
 import { changedTable, policyTable, removeTable, wholeTable } from "../kernel_table.ts";
 import type { PolicyLink, PolicyView } from "../policy_view.ts";
 
@@ -10,13 +10,13 @@ export class KernelPolicies implements PolicyLink {
   async apply(view: PolicyView | undefined): Promise<void> {
     const current = this.#current;
     if (view === undefined) {
-      if (current !== "nothing") await must("nft", ["-f", "-"], removeTable);
-    } else if (current === undefined || current === "nothing") await must("nft", ["-f", "-"], wholeTable(view));
+      if (current !== "nothing") await runOrThrow("nft", ["-f", "-"], removeTable);
+    } else if (current === undefined || current === "nothing") await runOrThrow("nft", ["-f", "-"], wholeTable(view));
     else {
       const change = changedTable(current, view);
       // The table may be gone, or not be what it was: then all of it.
       if (change !== "" && (await run("nft", ["-f", "-"], change)).code !== 0)
-        await must("nft", ["-f", "-"], wholeTable(view));
+        await runOrThrow("nft", ["-f", "-"], wholeTable(view));
     }
     this.#current = view ?? "nothing";
   }
@@ -26,7 +26,7 @@ export class KernelPolicies implements PolicyLink {
     if (view === undefined || view === "nothing") return [];
     const shown = await run("nft", ["list", "chain", "ip", policyTable, "forward"]);
     if (shown.stdout.includes("vmap @ingress") || this.#current !== view) return [];
-    await must("nft", ["-f", "-"], wholeTable(view));
+    await runOrThrow("nft", ["-f", "-"], wholeTable(view));
     return [`nft table ${policyTable}`];
   }
 }

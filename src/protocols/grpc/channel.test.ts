@@ -1,15 +1,15 @@
 import { afterEach, expect, test } from "bun:test";
 import { createServer, type Server, type Socket } from "node:net";
 import { createServer as createTlsServer } from "node:tls";
-import { silentLog } from "../../store/log.test_support.ts";
-import { frame, prefixed, settingsPayload, uint32 } from "../http2/http2.test_support.ts";
-import { errorCode, frameType, preface, setting } from "../http2/frames.ts";
 import { realClock } from "../../env/real/clock.ts";
 import { until } from "../../env/real/real.test_support.ts";
+import { silentLog } from "../../store/log.test_support.ts";
+import { errorCode, frameType, preface, setting } from "../http2/frames.ts";
+import { frame, prefixed, settingsPayload, uint32 } from "../http2/http2.test_support.ts";
 import { openChannel } from "./channel.ts";
 import { bytes, failure, startServer, type TestServer, testPki, text } from "./grpc.test_support.ts";
 import { type GrpcChannel, type GrpcError, grpcCodes, type OpenChannelOptions } from "./grpc.ts";
-import { answerHeaders, okTrailers } from "./status.ts";
+import { okTrailers, responseHeaders } from "./status.ts";
 
 const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
@@ -60,7 +60,7 @@ const settingsFrame = frame(frameType.settings, 0, 0);
 const { goaway, rstStream, headers, data } = frameType;
 const answer = (id: number, message: string) =>
   Buffer.concat([
-    frame(headers, 4, id, answerHeaders),
+    frame(headers, 4, id, responseHeaders),
     frame(data, 0, id, prefixed(bytes(message))),
     frame(headers, 5, id, okTrailers),
   ]);
@@ -200,15 +200,15 @@ test("no more calls are open than the server allows; the others wait, and may ex
 test.each<[string, Uint8Array, number, string]>([
   [
     "no status",
-    Buffer.concat([frame(headers, 4, 1, answerHeaders), frame(data, 1, 1, prefixed(bytes("x")))]),
+    Buffer.concat([frame(headers, 4, 1, responseHeaders), frame(data, 1, 1, prefixed(bytes("x")))]),
     grpcCodes.internal,
     "ends without a status",
   ],
-  ["no message", frame(headers, 5, 1, Buffer.concat([answerHeaders, okTrailers])), grpcCodes.internal, "is empty"],
+  ["no message", frame(headers, 5, 1, Buffer.concat([responseHeaders, okTrailers])), grpcCodes.internal, "is empty"],
   [
     "two messages",
     Buffer.concat([
-      frame(headers, 4, 1, answerHeaders),
+      frame(headers, 4, 1, responseHeaders),
       frame(data, 0, 1, Buffer.concat([prefixed(bytes("x")), prefixed(bytes("y"))])),
     ]),
     grpcCodes.internal,
@@ -217,7 +217,7 @@ test.each<[string, Uint8Array, number, string]>([
   [
     "half a message",
     Buffer.concat([
-      frame(headers, 4, 1, answerHeaders),
+      frame(headers, 4, 1, responseHeaders),
       frame(data, 0, 1, prefixed(bytes("xyz")).subarray(0, 7)),
       frame(headers, 5, 1, okTrailers),
     ]),
@@ -233,7 +233,7 @@ test.each<[string, Uint8Array, number, string]>([
   ],
   [
     "a compressed message",
-    Buffer.concat([frame(headers, 4, 1, answerHeaders), frame(data, 0, 1, Buffer.from("\x01\0\0\0\x01x", "latin1"))]),
+    Buffer.concat([frame(headers, 4, 1, responseHeaders), frame(data, 0, 1, Buffer.from("\x01\0\0\0\x01x", "latin1"))]),
     grpcCodes.unimplemented,
     "compressed",
   ],

@@ -1,7 +1,6 @@
 import { Buffer } from "node:buffer";
 import type { Timer } from "../../env/clock.ts";
-import { decodeMessage } from "./status_message.ts";
-import { encodeHeaders } from "../http2/hpack.ts";
+import { describeError } from "../../env/log.ts";
 import {
   type HeaderList,
   Http2Connection,
@@ -10,8 +9,8 @@ import {
   type StreamOwner,
 } from "../http2/connection.ts";
 import { errorCode } from "../http2/frames.ts";
-import { afterTurn } from "../http2/socket_duplex.ts";
-import { describeError } from "../../env/log.ts";
+import { encodeHeaders } from "../http2/hpack.ts";
+import { afterTick } from "../http2/socket_duplex.ts";
 import {
   type ClientReceiver,
   type ClientStream,
@@ -25,6 +24,7 @@ import {
 import { ByteBudget, isOneMessage, MessageReader, prefixBytes } from "./message_reader.ts";
 import { connectSocket, type Endpoint, parseEndpoint } from "./sockets.ts";
 import { codeOfHttpStatus, codeOfReset, contentType, grpcCode } from "./status.ts";
+import { decodeMessage } from "./status_message.ts";
 import { Deadlines, type Expiring, formatTimeout } from "./timeouts.ts";
 
 const defaultConnectTimeoutMs = 5000;
@@ -237,7 +237,7 @@ class Link implements Http2ConnectionOwner {
   knownHeaders: HeaderList | undefined;
   knownTrailers: HeaderList | undefined;
   readonly #endpoint: Endpoint;
-  readonly #told: { greeted(): void; refused(reason: string): void };
+  readonly #callbacks: { greeted(): void; refused(reason: string): void };
   readonly #blocks = new Map<string, Uint8Array>();
   #hasGreeted = false;
   #keepAlive: Timer | undefined;
@@ -251,13 +251,13 @@ class Link implements Http2ConnectionOwner {
   ) {
     this.channel = channel;
     this.#endpoint = endpoint;
-    this.#told = told;
+    this.#callbacks = told;
     const { clock } = channel.options;
     this.http2 = new Http2Connection(
       bytes,
       {
         role: "client",
-        defer: afterTurn,
+        defer: afterTick,
         monotonicMs: () => clock.monotonicMs(),
         streamWindowBytes,
         connectionWindowBytes,
@@ -278,7 +278,7 @@ class Link implements Http2ConnectionOwner {
     if (!this.#hasGreeted) {
       if (!this.http2.hasGreeted) return;
       this.#hasGreeted = true;
-      this.#told.greeted();
+      this.#callbacks.greeted();
     }
     this.channel.changed(this);
   }
@@ -291,7 +291,7 @@ class Link implements Http2ConnectionOwner {
         reason,
       });
     if (this.#hasGreeted) this.channel.ended(this);
-    else this.#told.refused(reason);
+    else this.#callbacks.refused(reason);
   }
 
   /** The headers of a request, as a block. */
@@ -320,7 +320,7 @@ class Link implements Http2ConnectionOwner {
   /** While calls are open, silence is looked into. */
   keepAlive(): void {
     if (this.#keepAlive !== undefined) return;
-    this.http2.takeSignOfLife();
+    this.http2.takeActivityFlag();
     this.#quietTicks = 0;
     this.#tick();
   }
@@ -334,7 +334,7 @@ class Link implements Http2ConnectionOwner {
     this.#keepAlive = clock.schedule(tickMs, () => {
       this.#keepAlive = undefined;
       if (this.http2.isOver || this.http2.size === 0) return;
-      this.#quietTicks = this.http2.takeSignOfLife() ? 0 : this.#quietTicks + 1;
+      this.#quietTicks = this.http2.takeActivityFlag() ? 0 : this.#quietTicks + 1;
       if (this.#quietTicks >= endAfter) {
         this.end(`silent for ${keepAliveMs + keepAliveTimeoutMs} ms`);
         return;
@@ -346,7 +346,7 @@ class Link implements Http2ConnectionOwner {
 }
 
 /** What comes back on a stream. */
-abstract class AnswerReader implements Call, StreamOwner {
+abstract class ResponseReader implements Call, StreamOwner {
   isOver = false;
   protected readonly channel: Channel;
   protected readonly path: string;
@@ -500,13 +500,13 @@ function noGrpc(path: string, status = "none", type = "none"): GrpcError {
   );
 }
 
-class UnaryCall extends AnswerReader implements Expiring {
+class UnaryCall extends ResponseReader implements Expiring {
   readonly deadlineMs: number;
   readonly #request: Uint8Array;
   readonly #timeoutMs: number | undefined;
   readonly #resolve: (answer: Uint8Array) => void;
   readonly #reject: (error: GrpcError) => void;
-  #answer: Uint8Array | undefined;
+  #response: Uint8Array | undefined;
 
   constructor(
     channel: Channel,
@@ -536,8 +536,8 @@ class UnaryCall extends AnswerReader implements Expiring {
   }
 
   protected override message(message: Uint8Array): void {
-    if (this.#answer !== undefined) throw new GrpcError(grpcCodes.internal, "The response has more than one message");
-    this.#answer = message;
+    if (this.#response !== undefined) throw new GrpcError(grpcCodes.internal, "The response has more than one message");
+    this.#response = message;
   }
 
   protected override settle(): void {
@@ -547,12 +547,12 @@ class UnaryCall extends AnswerReader implements Expiring {
 
   protected override over(error: GrpcError | undefined): void {
     if (error !== undefined) this.#reject(error);
-    else if (this.#answer !== undefined) this.#resolve(this.#answer);
+    else if (this.#response !== undefined) this.#resolve(this.#response);
     else this.#reject(new GrpcCallError(grpcCodes.internal, `The response to ${this.path} is empty`, { sent: true }));
   }
 }
 
-class StreamCall extends AnswerReader implements ClientStream {
+class StreamCall extends ResponseReader implements ClientStream {
   readonly #receiver: ClientReceiver;
   /** What was sent before there was a connection. */
   #early: Uint8Array[] = [];

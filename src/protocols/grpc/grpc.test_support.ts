@@ -37,7 +37,7 @@ let made: Promise<TestPki> | undefined;
 /** The same for all tests of a file. */
 export function testPki(): Promise<TestPki> {
   made ??= (async () => {
-    const [ours, foreign] = [await pki.createAuthority("ours", 1), await pki.createAuthority("foreign", 1)];
+    const [ours, foreign] = [await pki.createCa("ours", 1), await pki.createCa("foreign", 1)];
     const server = await pki.issue(ours, {
       commonName: "etcd",
       dnsNames: ["localhost", "etcd.example"],
@@ -58,7 +58,7 @@ export function testPki(): Promise<TestPki> {
 }
 
 /** What the methods below were told, and those that wait for the test. */
-export interface Witness {
+export interface CallRecord {
   readonly lines: string[];
   readonly log: string[];
   readonly held: { resolve(answer: Uint8Array): void; reject(error: Error): void }[];
@@ -73,7 +73,7 @@ export const bytes = (message: string) => new Uint8Array(Buffer.from(message));
  * (waits for the test), Stream (echoes each message, ends at the half-close), Give (as many messages as the first one says), Keep
  * (a stream that is the test's), Reject (opens with an error), Trip (a stream whose receiver throws).
  */
-export function testMethods(witness: Witness): GrpcMethods {
+export function testMethods(witness: CallRecord): GrpcMethods {
   return new Map<string, UnaryMethod | StreamMethod>([
     ["/t.T/Echo", { kind: "unary", handle: (request) => request }],
     ["/t.T/EchoLater", { kind: "unary", handle: async (request) => request }],
@@ -172,7 +172,7 @@ export function testMethods(witness: Witness): GrpcMethods {
   ]);
 }
 
-export interface TestServer extends Witness {
+export interface TestServer extends CallRecord {
   readonly server: GrpcServer;
   readonly url: string;
   open(options?: Partial<OpenChannelOptions>): GrpcChannel;
@@ -184,7 +184,7 @@ export async function startServer(
   options: Partial<ServeGrpcOptions> & { readonly isSecure?: boolean } = {},
 ): Promise<TestServer> {
   const { isSecure = false, ...more } = options;
-  const witness: Witness = { lines: [], log: [], held: [], streams: [] };
+  const witness: CallRecord = { lines: [], log: [], held: [], streams: [] };
   const log = createLog({ level: "debug", format: "text", clock: realClock, write: (line) => witness.log.push(line) });
   const credentials = await testPki();
   const server = await serveGrpc({

@@ -2,13 +2,13 @@ import { afterEach, describe, expect, test } from "bun:test";
 import { connect } from "node:net";
 import { connect as connectTls } from "node:tls";
 import fc from "fast-check";
-import { silentLog } from "../../store/log.test_support.ts";
-import { encodeHeaders } from "../http2/hpack.ts";
-import { frame, prefixed, uint32 } from "../http2/http2.test_support.ts";
-import type { ByteDuplex } from "../http2/connection.ts";
-import { frameType, preface } from "../http2/frames.ts";
 import { realClock } from "../../env/real/clock.ts";
 import { fastClock, pki, until } from "../../env/real/real.test_support.ts";
+import { silentLog } from "../../store/log.test_support.ts";
+import type { ByteDuplex } from "../http2/connection.ts";
+import { frameType, preface } from "../http2/frames.ts";
+import { encodeHeaders } from "../http2/hpack.ts";
+import { frame, prefixed, uint32 } from "../http2/http2.test_support.ts";
 import { bytes, type Credentials, failure, startServer, type TestServer, testPki, text } from "./grpc.test_support.ts";
 import { type GrpcError, grpcCodes } from "./grpc.ts";
 import { Listener } from "./sockets.ts";
@@ -308,7 +308,7 @@ describe("TLS", () => {
   test("a client refuses a server of another authority, or of another name", async () => {
     const { open, url, server } = await serve({ isSecure: true });
     const { client } = await testPki();
-    const foreign = (await pki.createAuthority("unknown", 1)).certificatePem;
+    const foreign = (await pki.createCa("unknown", 1)).certificatePem;
     for (const tls of [
       { ...client, authority: foreign },
       { ...client, serverName: "other.example" },
@@ -328,7 +328,7 @@ describe("TLS", () => {
     const { client } = await testPki();
     const old = open();
     await old.unary("/t.T/Echo", bytes(""));
-    const authority = await pki.createAuthority("next", 1);
+    const authority = await pki.createCa("next", 1);
     const next = await pki.issue(authority, {
       commonName: "next",
       ipAddresses: ["127.0.0.1"],

@@ -1,19 +1,19 @@
 import type { Timer } from "../../env/clock.ts";
+import { describeError } from "../../env/log.ts";
 import {
   type ByteDuplex,
+  discardingOwner,
   type HeaderList,
   Http2Connection,
   type Http2ConnectionOwner,
   type Http2Stream,
   highWaterBytes,
-  nobody,
   oversizedHeaders,
   type StreamOwner,
 } from "../http2/connection.ts";
 import { errorCode } from "../http2/frames.ts";
 import { readRequestHead } from "../http2/request_head.ts";
-import { afterTurn, type ByteReceiver } from "../http2/socket_duplex.ts";
-import { describeError } from "../../env/log.ts";
+import { afterTick, type ByteReceiver } from "../http2/socket_duplex.ts";
 import {
   GrpcError,
   type GrpcMethods,
@@ -29,7 +29,14 @@ import {
 } from "./grpc.ts";
 import { ByteBudget, isOneMessage, MessageReader, prefixBytes } from "./message_reader.ts";
 import { Listener } from "./sockets.ts";
-import { answerHeaders, contentType, errorAnswer, errorTrailers, httpAnswer, okTrailers } from "./status.ts";
+import {
+  contentType,
+  errorTrailers,
+  httpErrorResponse,
+  okTrailers,
+  responseHeaders,
+  trailersOnlyResponse,
+} from "./status.ts";
 import { Deadlines, type Expiring, parseTimeout } from "./timeouts.ts";
 
 /** etcd's limit is 1.5 MiB, and its client's is 2. */
@@ -158,7 +165,7 @@ class ServerConnection implements Http2ConnectionOwner {
       bytes,
       {
         role: "server",
-        defer: afterTurn,
+        defer: afterTick,
         monotonicMs: () => clock.monotonicMs(),
         ...(maxConcurrentCalls === undefined ? {} : { maxStreams: maxConcurrentCalls }),
       },
@@ -177,7 +184,7 @@ class ServerConnection implements Http2ConnectionOwner {
       if (head.refusal === undefined)
         this.http2.reset(stream, head.isForHttp1 ? errorCode.http11Required : errorCode.protocolError);
       else this.http2.finish(stream, head.refusal);
-      return nobody;
+      return discardingOwner;
     }
     const call =
       method.kind === "unary"
@@ -202,7 +209,7 @@ class ServerConnection implements Http2ConnectionOwner {
 
   /** Ticks are counted, not milliseconds: a stall of our own process is no silence of the client's. */
   tick(): void {
-    if (this.http2.takeSignOfLife()) {
+    if (this.http2.takeActivityFlag()) {
       this.#quietTicks = 0;
       return;
     }
@@ -216,7 +223,7 @@ class ServerConnection implements Http2ConnectionOwner {
     if (headers === oversizedHeaders)
       return {
         ...malformed,
-        refusal: errorAnswer(new GrpcError(grpcCodes.resourceExhausted, "The headers are too large")),
+        refusal: trailersOnlyResponse(new GrpcError(grpcCodes.resourceExhausted, "The headers are too large")),
       };
     const head = readRequestHead(headers);
     if (head === undefined) return malformed;
@@ -231,14 +238,14 @@ class ServerConnection implements Http2ConnectionOwner {
         if (timeoutMs === undefined)
           return {
             ...malformed,
-            refusal: errorAnswer(new GrpcError(grpcCodes.internal, `"${value}" is not a valid grpc-timeout`)),
+            refusal: trailersOnlyResponse(new GrpcError(grpcCodes.internal, `"${value}" is not a valid grpc-timeout`)),
           };
       }
     }
     const isGrpc = type === contentType || /^application\/grpc[+;]/.test(type);
     if (!isGrpc && this.shared.options.http1 !== undefined) return { ...malformed, path, isForHttp1: true };
-    if (httpMethod !== "POST") return { ...malformed, path, refusal: httpAnswer(405) };
-    if (!isGrpc) return { ...malformed, path, refusal: httpAnswer(415) };
+    if (httpMethod !== "POST") return { ...malformed, path, refusal: httpErrorResponse(405) };
+    if (!isGrpc) return { ...malformed, path, refusal: httpErrorResponse(415) };
     const method = this.shared.methods.get(path);
     return { path, method, timeoutMs, headers, refusal: method === undefined ? this.#unknown(path) : undefined };
   }
@@ -248,7 +255,7 @@ class ServerConnection implements Http2ConnectionOwner {
     const what = this.shared.services.has(service)
       ? `unknown method ${method} for service ${service}`
       : `unknown service ${service}`;
-    return errorAnswer(new GrpcError(grpcCodes.unimplemented, what));
+    return trailersOnlyResponse(new GrpcError(grpcCodes.unimplemented, what));
   }
 }
 
@@ -397,13 +404,13 @@ class UnaryServerCall extends ServerCall implements UnaryCall {
     if (request === undefined) throw new GrpcError(grpcCodes.internal, "The request has no message");
     const answer = this.#method.handle(request, this);
     if (answer instanceof Uint8Array) {
-      this.#answer(answer);
+      this.#respond(answer);
       return;
     }
     this.#isRunning = true;
     answer.then(
       (message) => {
-        if (this.#hasStopped()) this.#answer(message);
+        if (this.#hasStopped()) this.#respond(message);
       },
       (error: unknown) => {
         if (this.#hasStopped()) this.failUnexpected(error);
@@ -411,14 +418,14 @@ class UnaryServerCall extends ServerCall implements UnaryCall {
     );
   }
 
-  #answer(message: Uint8Array): void {
+  #respond(message: Uint8Array): void {
     this.settle();
-    this.connection.http2.answer(this.stream, answerHeaders, message, okTrailers);
+    this.connection.http2.answer(this.stream, responseHeaders, message, okTrailers);
   }
 
   protected override fail(error: GrpcError): void {
     this.settle();
-    this.connection.http2.finish(this.stream, errorAnswer(error));
+    this.connection.http2.finish(this.stream, trailersOnlyResponse(error));
   }
 
   protected override cancelled(): void {
@@ -486,7 +493,7 @@ class StreamCall extends ServerCall implements ServerStream {
     if (error === undefined) this.#sendHeaders();
     http2.finish(
       this.stream,
-      error === undefined ? okTrailers : this.#hasHeaders ? errorTrailers(error) : errorAnswer(error),
+      error === undefined ? okTrailers : this.#hasHeaders ? errorTrailers(error) : trailersOnlyResponse(error),
     );
   }
 
@@ -521,6 +528,6 @@ class StreamCall extends ServerCall implements ServerStream {
   #sendHeaders(): void {
     if (this.#hasHeaders) return;
     this.#hasHeaders = true;
-    this.connection.http2.sendHeaders(this.stream, answerHeaders);
+    this.connection.http2.sendHeaders(this.stream, responseHeaders);
   }
 }

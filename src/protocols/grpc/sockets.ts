@@ -2,9 +2,9 @@ import { createServer as createHttpServer, type IncomingMessage, type ServerResp
 import { connect as connectTcp, createServer as createTcpServer, isIP, type Server, type Socket } from "node:net";
 import { connect as connectTls, createServer as createTlsServer, TLSSocket } from "node:tls";
 import type { Clock, Timer } from "../../env/clock.ts";
-import type { ByteDuplex } from "../http2/connection.ts";
-import { type ByteReceiver, SocketBytes } from "../http2/socket_duplex.ts";
 import { describeError, type Log } from "../../env/log.ts";
+import type { ByteDuplex } from "../http2/connection.ts";
+import { type ByteReceiver, SocketDuplex } from "../http2/socket_duplex.ts";
 import type { GrpcServerTls, OpenChannelOptions, ServeGrpcOptions } from "./grpc.ts";
 import { connectUnix } from "./unix_socket.ts";
 
@@ -184,7 +184,7 @@ export class Listener {
     this.#hasGreeted(socket);
     socket.setNoDelay(true);
     socket.setKeepAlive(true, kernelKeepAliveMs);
-    const bytes = new SocketBytes(socket, this.#options.clock);
+    const bytes = new SocketDuplex(socket, this.#options.clock);
     bytes.feed(this.#options.accept(bytes), first);
   }
 
@@ -283,7 +283,7 @@ export function connectSocket(
   tls: OpenChannelOptions["tls"],
   limitMs: number,
   clock: Clock,
-  connected: (bytes: SocketBytes) => void,
+  connected: (bytes: SocketDuplex) => void,
   failed: (reason: string) => void,
 ): () => void {
   const socket = connect(endpoint, tls);
@@ -314,7 +314,7 @@ export function connectSocket(
       socket.setNoDelay(true);
       socket.setKeepAlive(true, kernelKeepAliveMs);
     }
-    connected(new SocketBytes(socket, clock));
+    connected(new SocketDuplex(socket, clock));
   };
   socket.on(endpoint.isSecure ? "secureConnect" : "connect", ready);
   socket.on("error", broken).on("close", closed);

@@ -1,13 +1,13 @@
-import { encodeMessage } from "./status_message.ts";
-import { encodeHeaders } from "../http2/hpack.ts";
 import { errorCode } from "../http2/frames.ts";
+import { encodeHeaders } from "../http2/hpack.ts";
 import { type GrpcCode, type GrpcError, grpcCodes } from "./grpc.ts";
+import { encodeMessage } from "./status_message.ts";
 
 /** Encodes and decodes a call's status (PROTOCOL-HTTP2.md, "Responses" and "Errors"). */
 
 export const contentType = "application/grpc";
 
-export const answerHeaders = encodeHeaders([
+export const responseHeaders = encodeHeaders([
   [":status", "200"],
   ["content-type", contentType],
 ]);
@@ -24,12 +24,12 @@ export function errorTrailers(error: GrpcError): Uint8Array {
 }
 
 /** "Trailers-Only": an answer that is nothing but its end. */
-export function errorAnswer(error: GrpcError): Uint8Array {
+export function trailersOnlyResponse(error: GrpcError): Uint8Array {
   return encodeHeaders([[":status", "200"], ["content-type", contentType], ...statusHeaders(error)]);
 }
 
 /** Answers what is no gRPC. */
-export function httpAnswer(status: number): Uint8Array {
+export function httpErrorResponse(status: number): Uint8Array {
   return encodeHeaders([
     [":status", String(status)],
     ["content-length", "0"],

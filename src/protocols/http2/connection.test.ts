@@ -1,5 +1,13 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
+import {
+  type ByteDuplex,
+  defaultHeaderListBytes,
+  Http2Connection,
+  type Http2ConnectionOwner,
+  type Http2Stream,
+} from "./connection.ts";
+import { errorCode, flag, frameType, preface, readUint32, setting } from "./frames.ts";
 import { encodeHeaders } from "./hpack.ts";
 import {
   EchoOwner,
@@ -10,18 +18,10 @@ import {
   rawServer,
   requestHeaders,
   settingsPayload,
-  Turns,
+  TickQueue,
   uint32,
   Wire,
 } from "./http2.test_support.ts";
-import {
-  type ByteDuplex,
-  defaultHeaderListBytes,
-  Http2Connection,
-  type Http2ConnectionOwner,
-  type Http2Stream,
-} from "./connection.ts";
-import { errorCode, flag, frameType, preface, readUint32, setting } from "./frames.ts";
 
 const { data, headers, priority, rstStream, settings, pushPromise, ping, goaway, windowUpdate, continuation } =
   frameType;
@@ -547,7 +547,7 @@ function pair(
   options: { serverWindow: number; clientWindow: number; connectionWindow: number },
   choose: (below: number) => number,
 ) {
-  const turns = new Turns();
+  const turns = new TickQueue();
   const queue = { toServer: [] as Uint8Array[], toClient: [] as Uint8Array[] };
   const duplex = (bytes: Uint8Array[]): ByteDuplex => ({
     write: (chunk) => void bytes.push(chunk),
@@ -666,7 +666,7 @@ test("a client and a server understand each other, whatever the windows and howe
 describe("a client", () => {
   function rawClient() {
     const wire = new Wire(preface.length);
-    const turns = new Turns();
+    const turns = new TickQueue();
     const told: string[] = [];
     const connection = new Http2Connection(
       wire,
@@ -783,7 +783,7 @@ describe("any bytes", () => {
     fc.assert(
       fc.property(fc.array(fc.oneof(usual, anyFrame), { maxLength: 40 }), (frames) => {
         const wire = new Wire(preface.length);
-        const turns = new Turns();
+        const turns = new TickQueue();
         const endings: string[] = [];
         const connection = new Http2Connection(
           wire,

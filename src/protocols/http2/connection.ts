@@ -1,8 +1,9 @@
 import { Buffer } from "node:buffer";
 import type { Clock } from "../../env/clock.ts";
-import { UnderWay } from "../../lib/in_flight_map.ts";
+import { InFlightMap } from "../../lib/in_flight_map.ts";
+import { TokenBucket } from "../../lib/token_bucket.ts";
+import { acquireBuffer, pooledBufferBytes, releaseBuffer } from "./buffer_pool.ts";
 import { ClosedStreams } from "./closed_streams.ts";
-import { emptyTable, entryOverheadBytes, type HeaderList, type HeaderSink, HpackDecoder, HpackError } from "./hpack.ts";
 import {
   defaultFrameBytes,
   defaultWindowBytes,
@@ -22,9 +23,8 @@ import {
   readUint32,
   setting,
 } from "./frames.ts";
-import { giveLongBuffer, longBytes, takeLongBuffer } from "./buffer_pool.ts";
+import { emptyTable, entryOverheadBytes, type HeaderList, type HeaderSink, HpackDecoder, HpackError } from "./hpack.ts";
 import { declaredLength, hasPseudoHeader } from "./request_head.ts";
-import { TokenBucket } from "../../lib/token_bucket.ts";
 
 /** The transport under a connection. Its owner feeds `receive`, `drained` and `lost`. */
 export interface ByteDuplex {
@@ -158,7 +158,7 @@ export class Http2Stream {
 }
 
 /** Of a stream that nobody asks for any more. */
-export const nobody: StreamOwner = {
+export const discardingOwner: StreamOwner = {
   headers: () => undefined,
   data: () => undefined,
   closed: () => undefined,
@@ -175,7 +175,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   readonly #isServer: boolean;
   readonly #reader = new FrameReader();
   readonly #decoder = new HpackDecoder();
-  readonly #streams = new UnderWay<Http2Stream>();
+  readonly #streams = new InFlightMap<Http2Stream>();
   readonly #maxStreams: number;
   readonly #streamWindow: number;
   readonly #connectionWindow: number;
@@ -298,7 +298,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   /** Whether anything has come in since this was asked last. */
-  takeSignOfLife(): boolean {
+  takeActivityFlag(): boolean {
     const had = this.#hasReceived;
     this.#hasReceived = false;
     return had;
@@ -490,13 +490,13 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   #grow(size: number): void {
-    if (this.#outBytes + size > longBytes) this.#handOver();
+    if (this.#outBytes + size > pooledBufferBytes) this.#handOver();
     const needed = this.#outBytes + size;
     // As much as the last time, as a rule.
     let length = Math.max(256, this.#lastOutBytes, this.#out.length * 2);
     while (length < needed) length *= 2;
     // No frame is longer than a long buffer.
-    const out = length > longBytes / 2 ? takeLongBuffer() : Buffer.allocUnsafe(length);
+    const out = length > pooledBufferBytes / 2 ? acquireBuffer() : Buffer.allocUnsafe(length);
     if (this.#outBytes > 0) out.set(this.#out.subarray(0, this.#outBytes));
     this.#out = out;
   }
@@ -508,7 +508,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#lastOutBytes = this.#outBytes;
     this.#out = nothing;
     this.#outBytes = 0;
-    if (buffer.length === longBytes) this.#bytes.write(out, () => giveLongBuffer(buffer));
+    if (buffer.length === pooledBufferBytes) this.#bytes.write(out, () => releaseBuffer(buffer));
     else this.#bytes.write(out);
   }
 
@@ -588,7 +588,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     stream.localEnded = true;
     if (stream.remoteEnded) this.#forget(stream);
     else if (this.#isServer) this.#discardUpload(stream);
-    else this.#tellSent(stream);
+    else this.#notifySent(stream);
   }
 
   /**
@@ -601,12 +601,12 @@ export class Http2Connection implements FrameSink, HeaderSink {
       this.reset(stream, errorCode.noError);
       return;
     }
-    const standIn = new Http2Stream(stream.id, nobody, stream.sendWindow, stream.receiveWindow);
+    const standIn = new Http2Stream(stream.id, discardingOwner, stream.sendWindow, stream.receiveWindow);
     standIn.localEnded = true;
     standIn.expectedBytes = stream.expectedBytes;
     const timer = clock.schedule(discardMs, () => this.reset(standIn, errorCode.noError));
     standIn.whenSent = () => timer.cancel();
-    standIn.owner = { ...nobody, data: () => this.hasRead(standIn, standIn.unreadBytes) };
+    standIn.owner = { ...discardingOwner, data: () => this.hasRead(standIn, standIn.unreadBytes) };
     // After a 2xx response curl 7.88 goes on uploading but reads no more frames, so it gets all its credit now.
     if (standIn.receiveWindow < this.#connectionWindow) {
       this.#sendWindowUpdate(standIn.id, this.#connectionWindow - standIn.receiveWindow);
@@ -616,7 +616,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#reopen(0);
   }
 
-  #tellSent(stream: Http2Stream): void {
+  #notifySent(stream: Http2Stream): void {
     const { whenSent } = stream;
     stream.whenSent = undefined;
     whenSent?.();
@@ -731,7 +731,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
       this.#unreadBytes -= stream.unreadBytes;
       this.#reopen();
     }
-    this.#tellSent(stream);
+    this.#notifySent(stream);
   }
 
   #dropped(): void {
@@ -784,7 +784,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
       stream.waitingBytes = 0;
     }
     for (const stream of streams) {
-      this.#tellSent(stream);
+      this.#notifySent(stream);
       stream.owner.closed(code, reason, true);
     }
     this.#owner.ended(reason, isFault);
@@ -812,7 +812,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     else if (type === frameType.rstStream) this.#rstStream(streamId, bytes, from, to);
     else if (type === frameType.ping) this.#ping(flags, streamId, bytes, from, to);
     else if (type === frameType.settings) this.#settings(flags, streamId, bytes, from, to);
-    else if (type === frameType.goaway) this.#goneAway(streamId, bytes, from, to);
+    else if (type === frameType.goaway) this.#goawayReceived(streamId, bytes, from, to);
     else if (type === frameType.pushPromise)
       throw new Http2Error(errorCode.protocolError, "PUSH_PROMISE, but push is disabled");
     else if (type === frameType.priority) this.#priority(streamId, bytes, from, to);
@@ -926,7 +926,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if ((flags & flag.priority) !== 0) checkDependency(streamId, bytes, start - priorityBytes);
     const isEnd = (flags & flag.endStream) !== 0;
     if ((flags & flag.endHeaders) !== 0) {
-      this.#headersWhole(streamId, isEnd, bytes, start, end);
+      this.#headersComplete(streamId, isEnd, bytes, start, end);
       return;
     }
     this.#blockStream = streamId;
@@ -947,10 +947,10 @@ export class Http2Connection implements FrameSink, HeaderSink {
     const block = Buffer.concat(this.#block);
     this.#blockStream = 0;
     this.#block = [];
-    this.#headersWhole(streamId, this.#blockIsEnd, block, 0, block.length);
+    this.#headersComplete(streamId, this.#blockIsEnd, block, 0, block.length);
   }
 
-  #headersWhole(streamId: number, isEnd: boolean, bytes: Uint8Array, from: number, to: number): void {
+  #headersComplete(streamId: number, isEnd: boolean, bytes: Uint8Array, from: number, to: number): void {
     const headers = this.#decode(bytes, from, to);
     const stream = this.#streams.get(streamId);
     if (stream !== undefined) {
@@ -983,7 +983,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
       this.#resetFrame(streamId, errorCode.refusedStream);
       return;
     }
-    const opened = new Http2Stream(streamId, nobody, this.#peerStreamWindow, this.#newWindow);
+    const opened = new Http2Stream(streamId, discardingOwner, this.#peerStreamWindow, this.#newWindow);
     opened.remoteEnded = isEnd;
     if (!isEnd) opened.expectedBytes = declaredLength(headers);
     this.#streams.add(streamId, opened);
@@ -1105,14 +1105,14 @@ export class Http2Connection implements FrameSink, HeaderSink {
     } else if (name === setting.maxFrameSize) {
       if (value < defaultFrameBytes || value >= 2 ** 24)
         throw new Http2Error(errorCode.protocolError, `SETTINGS_MAX_FRAME_SIZE of ${value}`);
-      this.#peerFrameBytes = Math.min(value, longBytes - frameHeaderBytes);
+      this.#peerFrameBytes = Math.min(value, pooledBufferBytes - frameHeaderBytes);
     } else if (name === setting.headerTableSize) this.#owesTableSize = true;
     else if (name === setting.maxConcurrentStreams) this.#peerMaxStreams = value;
     else if (name === setting.enablePush && (value > 1 || (value === 1 && !this.#isServer)))
       throw new Http2Error(errorCode.protocolError, `SETTINGS_ENABLE_PUSH of ${value}`);
   }
 
-  #goneAway(streamId: number, bytes: Uint8Array, from: number, to: number): void {
+  #goawayReceived(streamId: number, bytes: Uint8Array, from: number, to: number): void {
     if (streamId !== 0) throw new Http2Error(errorCode.protocolError, "GOAWAY on a stream");
     if (to - from < 8) throw new Http2Error(errorCode.frameSizeError, "GOAWAY too short");
     this.#nuisance();

@@ -180,11 +180,11 @@ export class HpackDecoder {
 }
 
 /** Where names, and names with their values, are first in the static table. */
-const staticPlaces = new Map<string, { readonly index: number; readonly values: Map<string, number> }>();
+const staticIndex = new Map<string, { readonly index: number; readonly values: Map<string, number> }>();
 for (const [at, [name, value]] of staticTable.entries()) {
-  const place = staticPlaces.get(name) ?? { index: at + 1, values: new Map<string, number>() };
+  const place = staticIndex.get(name) ?? { index: at + 1, values: new Map<string, number>() };
   place.values.set(value, at + 1);
-  staticPlaces.set(name, place);
+  staticIndex.set(name, place);
 }
 
 /**
@@ -204,7 +204,7 @@ export function encodeHeaderList(list: readonly string[]): Uint8Array {
   let at = 0;
   for (let item = 0; item < list.length; item += 2) {
     const [name, value] = [list[item] ?? "", list[item + 1] ?? ""];
-    const place = staticPlaces.get(name);
+    const place = staticIndex.get(name);
     const whole = place?.values.get(value);
     if (whole !== undefined) {
       at = putInteger(bytes, at, 0x80, 0x7f, whole);

@@ -1,6 +1,5 @@
 /** HTTP/2 connections without sockets: over bytes in memory, in turns that the test decides. */
 
-import { encodeHeaders, HpackDecoder } from "./hpack.ts";
 import {
   type ByteDuplex,
   type HeaderList,
@@ -11,6 +10,7 @@ import {
   type StreamOwner,
 } from "./connection.ts";
 import { FrameReader, frameType, preface, readUint32 } from "./frames.ts";
+import { encodeHeaders, HpackDecoder } from "./hpack.ts";
 
 export function frame(type: number, flags: number, streamId: number, payload: Uint8Array = new Uint8Array()): Buffer {
   const bytes = Buffer.alloc(9 + payload.length);
@@ -117,7 +117,7 @@ export class Wire implements ByteDuplex {
 }
 
 /** Callbacks that wait for the end of a turn. */
-export class Turns {
+export class TickQueue {
   #callbacks: (() => void)[] = [];
   readonly defer = (callback: () => void): void => void this.#callbacks.push(callback);
   run(): void {
@@ -162,7 +162,7 @@ export class EchoOwner implements Http2ConnectionOwner {
 export function rawServer(options: Partial<Http2Options> = {}) {
   const wire = new Wire();
   const owner = new EchoOwner();
-  const turns = new Turns();
+  const turns = new TickQueue();
   const time = { now: 0 };
   const connection = new Http2Connection(
     wire,

@@ -4,14 +4,14 @@ import { once } from "node:events";
 import { type ClientHttp2Session, connect } from "node:http2";
 import { createServer, type Server } from "node:net";
 import fc from "fast-check";
-import { VirtualClock } from "../../sim/clock.ts";
 import { realClock } from "../../env/real/clock.ts";
+import { VirtualClock } from "../../sim/clock.ts";
+import { discardingOwner, Http2Connection } from "./connection.ts";
+import { flag, frameType } from "./frames.ts";
 import { encodeHeaderList, HpackDecoder, HpackError } from "./hpack.ts";
 import { frame, greetedServer, requestHeaders, settingsPayload, uint32 } from "./http2.test_support.ts";
-import { Http2Connection, nobody } from "./connection.ts";
-import { flag, frameType } from "./frames.ts";
 import { huffmanCodes } from "./huffman.ts";
-import { afterTurn, SocketBytes } from "./socket_duplex.ts";
+import { afterTick, SocketDuplex } from "./socket_duplex.ts";
 
 const seed = 21;
 const { data, headers, continuation, rstStream, windowUpdate, settings, ping, priority } = frameType;
@@ -196,8 +196,8 @@ describe("with node:http2 as the client", () => {
   /** Echoes the x- headers, the body and the trailers. */
   beforeAll(async () => {
     server = createServer({ noDelay: true }, (socket) => {
-      const bytes = new SocketBytes(socket, realClock);
-      const options = { defer: afterTurn, monotonicMs: realClock.monotonicMs, maxHeaderListBytes: 60_000 };
+      const bytes = new SocketDuplex(socket, realClock);
+      const options = { defer: afterTick, monotonicMs: realClock.monotonicMs, maxHeaderListBytes: 60_000 };
       const connection: Http2Connection = new Http2Connection(
         bytes,
         { ...options, role: "server", isPaced: true, streamWindowBytes: 65_535 },
@@ -206,7 +206,7 @@ describe("with node:http2 as the client", () => {
             const custom = list.filter((_, at) => list[at - (at % 2)]?.startsWith("x-"));
             connection.sendHeaders(stream, encodeHeaderList([":status", "200", ...custom]));
             return {
-              ...nobody,
+              ...discardingOwner,
               headers: (trailers) => connection.finish(stream, encodeHeaderList(trailers)),
               data(chunk, from, to) {
                 connection.send(stream, Uint8Array.from(chunk.subarray(from, to)));

@@ -13,10 +13,10 @@ export interface ByteReceiver {
 }
 
 /** Runs the callback when this turn of the event loop and the microtasks that it led to are done. */
-export const afterTurn = (callback: () => void): void => process.nextTick(callback);
+export const afterTick = (callback: () => void): void => process.nextTick(callback);
 
 /** A socket of TCP or TLS under an HTTP/2 connection. */
-export class SocketBytes implements ByteDuplex {
+export class SocketDuplex implements ByteDuplex {
   readonly #socket: Duplex;
   readonly #clock: Clock;
 

@@ -122,14 +122,14 @@ const maxDepth = 100;
 const shared = new WireWriter();
 
 /** Writes a message's fields, the last one first, by hand: for what is sent a hundred times in an answer. See `fieldWriters`. */
-export type HandWriter = (writer: WireWriter, value: Readonly<Record<string, unknown>>) => void;
+export type CustomWriter = (writer: WireWriter, value: Readonly<Record<string, unknown>>) => void;
 
 export function message<F extends FieldsOf<F>>(
   name: string,
   fields: F,
-  byHand?: HandWriter,
+  byHand?: CustomWriter,
 ): Message<{ readonly [K in keyof F]: ValueOf<F[K]> }, { readonly [K in keyof F]?: InputOf<F[K]> | undefined }>;
-export function message(name: string, fields: Readonly<Record<string, Field>>, byHand?: HandWriter): Message {
+export function message(name: string, fields: Readonly<Record<string, Field>>, byHand?: CustomWriter): Message {
   const codec = tableCodec(name, fields, byHand);
   const finish = (frame: boolean, value: unknown): Uint8Array => {
     try {
@@ -325,7 +325,7 @@ function messageCodec(message: () => Message): ValueCodec {
   };
 }
 
-function tableCodec(name: string, fields: Readonly<Record<string, Field>>, byHand?: HandWriter): Codec {
+function tableCodec(name: string, fields: Readonly<Record<string, Field>>, byHand?: CustomWriter): Codec {
   const entries = Object.entries(fields)
     .map(([member, field]) => {
       const value = codecOf(field.of);

@@ -2,7 +2,7 @@
  * The part of SPDY/3.1 that Kubernetes' clients use for port-forward: they open streams with headers, both sides send data
  * and half-close. Server's side only; no priorities, and no flow control, which those clients do not do either.
  */
-import { joined } from "../../lib/bytes.ts";
+import { concatBytes } from "../../lib/bytes.ts";
 import { EmptyHeaderWriter, HeaderReader } from "./headers.ts";
 
 export class SpdyError extends Error {
@@ -59,7 +59,7 @@ export class SpdySession {
       this.#waiting += bytes.length;
       return;
     }
-    const input = this.#waiting === 0 ? bytes : joined([this.#next.subarray(0, this.#waiting), bytes]);
+    const input = this.#waiting === 0 ? bytes : concatBytes([this.#next.subarray(0, this.#waiting), bytes]);
     let wanted = headBytes;
     let at = 0;
     while (input.length - at >= headBytes) {

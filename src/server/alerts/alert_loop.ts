@@ -7,7 +7,7 @@ import { noAlerts } from "../../alerts/state.ts";
 import type { Client } from "../../client/client.ts";
 import { EventRecorder } from "../../client/events.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
-import { nextBeat, sleep } from "../../env/clock.ts";
+import { nextAlignedTick, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { type Secret, secretKind } from "../../kinds/core/secret.ts";
@@ -42,7 +42,7 @@ export async function keepAlerts(options: AlertOptions, signal: AbortSignal): Pr
       if (why !== failure) log.warn("cannot evaluate or send alerts; retrying", { error: why });
       failure = why;
     }
-    await nextBeat(clock, syncIntervalMs, signal);
+    await nextAlignedTick(clock, syncIntervalMs, signal);
   }
 }
 

@@ -4,7 +4,7 @@
  */
 import { type HttpTransportOptions, httpTransport } from "../../client/http_transport.ts";
 import type { ApiCall, Transport, TransportEvent, WatchCall } from "../../client/transport.ts";
-import { abortAfter, nextBeat } from "../../env/clock.ts";
+import { abortAfter, nextAlignedTick } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Servers } from "../members/membership.ts";
@@ -60,7 +60,7 @@ export class ApiFailover {
         previous = url;
       }
       for (const [watch, source] of this.#watches) if (source !== url) watch.abort();
-      await nextBeat(clock, servers.others().length === 0 ? checkAloneEveryMs : checkEveryMs, signal);
+      await nextAlignedTick(clock, servers.others().length === 0 ? checkAloneEveryMs : checkEveryMs, signal);
     }
   }
 

@@ -4,7 +4,7 @@ import { type BackupSchedule, BackupState, readSchedule, scheduleObject } from "
 import type { Client } from "../../client/client.ts";
 import { EventRecorder } from "../../client/events.ts";
 import { nextTime } from "../../control/workloads/cron_job/schedule_times.ts";
-import { nextBeat, rfc3339 } from "../../env/clock.ts";
+import { nextAlignedTick, rfc3339 } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { parseSchedule } from "../../kinds/batch/cron_schedule.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
@@ -46,7 +46,7 @@ export async function keepBackups(options: ScheduledBackupsOptions, signal: Abor
     } catch (error) {
       options.log.warn("cannot process the backup schedule; retrying", { error: describeError(error) });
     }
-    await nextBeat(options.clock, pollMs, signal);
+    await nextAlignedTick(options.clock, pollMs, signal);
   }
 }
 
@@ -115,7 +115,7 @@ class Scheduler {
       });
     try {
       for (;;) {
-        await nextBeat(clock, pollMs, signal);
+        await nextAlignedTick(clock, pollMs, signal);
         if (this.#signal.aborted) return undefined;
         if (outcome !== undefined) return outcome;
         // A short API outage is no reason to give up an upload.

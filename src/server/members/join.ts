@@ -3,7 +3,7 @@ import type { z } from "zod";
 import { type Applicant, type ClusterSettings, JoinGrant, type PlaceGrant } from "../../api/cluster_service.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
-import { textOf } from "../../env/http.ts";
+import { readBodyText } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
 import { authorityHash, parseJoinToken } from "../../kinds/core/bootstrap_token.ts";
 import { abortedWith } from "../../lib/abort.ts";
@@ -79,7 +79,7 @@ export async function askToJoin<T>(
         signal: attempt.signal,
       });
       // Anybody may answer here.
-      const caPem = await textOf(authority.body, longestAuthority);
+      const caPem = await readBodyText(authority.body, longestAuthority);
       if (authority.status >= 500) throw new Error(`/cacerts returned HTTP status ${authority.status}`);
       if (!authority.ok)
         throw new JoinError(

@@ -5,7 +5,7 @@
 
 import type { ClusterDesk, PlaceGrant } from "../../api/cluster_service.ts";
 import type { Client } from "../../client/client.ts";
-import { nextBeat, rfc3339, sleep } from "../../env/clock.ts";
+import { nextAlignedTick, rfc3339, sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import {
@@ -177,7 +177,7 @@ export async function tellLead(
         });
       }
     }
-    await nextBeat(clock, members.length === 1 ? lookAloneEveryMs : lookForServersEveryMs, signal);
+    await nextAlignedTick(clock, members.length === 1 ? lookAloneEveryMs : lookForServersEveryMs, signal);
   }
 }
 
@@ -282,7 +282,7 @@ export async function keepApiAddresses(
         env.log.debug("cannot update the API server's endpoints; retrying", { error: describeError(error) });
       }
     const isAlone = written !== "" && servers.others().length === 0;
-    await nextBeat(env.clock, isAlone ? lookAloneEveryMs : lookForServersEveryMs, signal);
+    await nextAlignedTick(env.clock, isAlone ? lookAloneEveryMs : lookForServersEveryMs, signal);
   }
 }
 

@@ -1,6 +1,6 @@
 /** A member that was removed from its cluster has nothing left to do: its process ends, and says what becomes of its machine. */
 
-import { nextBeat, sleep } from "../../env/clock.ts";
+import { nextAlignedTick, sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import type { ClusterStore, Member } from "../../store/cluster.ts";
 import type { Config } from "../process/config.ts";
@@ -24,7 +24,7 @@ export async function untilRemoved(
   while (looks < (member.hasReadOfRemoval() ? sureOnceReadAfterLooks : sureAfterLooks)) {
     // The beat after a look that came late is near, and looks that count are a whole second apart.
     if (looks > 0) await sleep(clock, lookEveryMs, signal);
-    else await nextBeat(clock, member.connections().length > 0 ? lookEveryMs : lookAloneEveryMs, signal);
+    else await nextAlignedTick(clock, member.connections().length > 0 ? lookEveryMs : lookAloneEveryMs, signal);
     if (signal.aborted) return false;
     looks = member.wasRemoved() ? looks + 1 : 0;
   }

@@ -4,7 +4,7 @@ import { mkdir, readdir, readFile, readlink, rename, rm, stat, symlink } from "n
 import { connect, createServer } from "node:net";
 import { hostname, networkInterfaces } from "node:os";
 import { join } from "node:path";
-import { type Clock, nextBeat, sleep } from "../../env/clock.ts";
+import { type Clock, nextAlignedTick, sleep } from "../../env/clock.ts";
 import { isReachable } from "./reachable_address.ts";
 import { NoAddressYet } from "./settings.ts";
 
@@ -65,7 +65,7 @@ export async function untilAddressIsOther(
     gone = others.includes(present) ? 0 : gone + 1;
     // Between the two it may have a third one for a moment.
     if (gone > 1 && others[0] !== undefined) return others[0];
-    await nextBeat(clock, followAddressMs);
+    await nextAlignedTick(clock, followAddressMs);
   }
 }
 

@@ -9,7 +9,7 @@ import { unmountAll } from "../../env/real/fs/mounts.ts";
 import { realPodFiles } from "../../env/real/fs/pod_files.ts";
 import { installedFiles, removeInstallation, stopService } from "../../env/real/host/installation.ts";
 import { logindSettings, oldLogindSettings } from "../../env/real/host/shutdown_inhibitor.ts";
-import { HeldAddresses } from "../../env/real/net/load_balancer_addresses.ts";
+import { LoadBalancerAddresses } from "../../env/real/net/load_balancer_addresses.ts";
 import { removeBrokenLogLinks } from "../../node/container/log_links.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import { createDockerRuntime } from "../../node/docker/real/runtime.ts";
@@ -114,7 +114,7 @@ async function removeFromMachine(
   await stopProxy(join(dataDir, "proxy"), { clock, log });
   await say("Removed the proxy and its rules.");
   await createPodNetwork(log, defaultPrivateAddress, join(dataDir, "wireguard.key")).removeNode();
-  await new HeldAddresses(log).hold([]);
+  await new LoadBalancerAddresses(log).hold([]);
   await removePolicies();
   await say("Removed the pod network.");
   await unmountBelow(dataDir);

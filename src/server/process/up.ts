@@ -6,19 +6,19 @@ import { parse as parseYaml } from "yaml";
 import { describeError } from "../../env/log.ts";
 import { realClock } from "../../env/real/clock.ts";
 import { realEnv } from "../../env/real/env.ts";
-import { realDiskFigures } from "../../env/real/fs/disk_stats.ts";
+import { realDiskStats } from "../../env/real/fs/disk_stats.ts";
 import { realPodFiles } from "../../env/real/fs/pod_files.ts";
-import { realStorageFolders } from "../../env/real/fs/volume_directories.ts";
-import { readHostFacts } from "../../env/real/host/host_info.ts";
-import { giveBackAtRest } from "../../env/real/host/idle_memory.ts";
-import { compileLaterAtStart } from "../../env/real/host/jit_delay.ts";
+import { realVolumeDirectories } from "../../env/real/fs/volume_directories.ts";
+import { readHostInfo } from "../../env/real/host/host_info.ts";
+import { releaseMemoryWhenIdle } from "../../env/real/host/idle_memory.ts";
+import { delayJitDuringStartup } from "../../env/real/host/jit_delay.ts";
 import { realKernelFiles } from "../../env/real/host/kernel_files.ts";
-import { createMachinePower } from "../../env/real/host/shutdown_inhibitor.ts";
+import { createShutdownInhibitor } from "../../env/real/host/shutdown_inhibitor.ts";
 import { callGrpc } from "../../env/real/net/grpc_call.ts";
-import { recentInterfaces } from "../../env/real/net/interfaces.ts";
-import { readMachinePorts } from "../../env/real/net/listening_ports.ts";
-import { HeldAddresses, machineNetworks } from "../../env/real/net/load_balancer_addresses.ts";
-import { InnerDoors } from "../../env/real/net/netns_dialer.ts";
+import { cachedInterfaces } from "../../env/real/net/interfaces.ts";
+import { readListeningPorts } from "../../env/real/net/listening_ports.ts";
+import { hostNetworks, LoadBalancerAddresses } from "../../env/real/net/load_balancer_addresses.ts";
+import { NetnsDialer } from "../../env/real/net/netns_dialer.ts";
 import { createPluginSockets } from "../../env/real/net/plugin_sockets.ts";
 import { realDialer } from "../../env/real/net/pod_dialer.ts";
 import { publicAddressesOf } from "../../env/real/net/public_addresses.ts";
@@ -56,7 +56,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     process.stdout.write(serverHelp(upCommand, process.stdout.columns));
     return 0;
   }
-  compileLaterAtStart(realClock);
+  delayJitDuringStartup(realClock);
   const sources = {
     argv,
     environment: process.env,
@@ -93,8 +93,8 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     return 1;
   }
 
-  const doors = new InnerDoors(selfCommand("inner-door"));
-  giveBackAtRest(env.clock);
+  const doors = new NetnsDialer(selfCommand("inner-door"));
+  releaseMemoryWhenIdle(env.clock);
   const ended = Promise.withResolvers<number>();
   for (const signal of ["SIGTERM", "SIGINT"] as const) process.on(signal, () => ended.resolve(0));
   // A terminal that closes does not end a node, nor does the end of whoever reads its log.
@@ -107,7 +107,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     ended.resolve(1);
   });
 
-  const addressLink = new HeldAddresses(env.log.with({ area: "load-balancer" }));
+  const addressLink = new LoadBalancerAddresses(env.log.with({ area: "load-balancer" }));
   const podNetwork = createPodNetwork(
     env.log.with({ area: "pod-network" }),
     defaultPrivateAddress,
@@ -132,22 +132,22 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       podNetwork,
       addressLink,
       policyLink: new KernelPolicies(),
-      machinePower: createMachinePower({ clock: env.clock, log: env.log.with({ area: "power" }) }),
+      machinePower: createShutdownInhibitor({ clock: env.clock, log: env.log.with({ area: "power" }) }),
       podFiles: realPodFiles,
       plugins: createPluginSockets(env),
       dialer: { ...realDialer, callGrpc, connectInside: (...where) => doors.connect(...where) },
-      storageFolders: realStorageFolders,
+      storageFolders: realVolumeDirectories,
       webSocketClient: {
         // Loaded when it is needed first: logs and streams of pods on other nodes.
         connect: async (url, options) =>
           (await import("../../env/real/http/websocket_client.ts")).realWebSocketClient.connect(url, options),
       },
-      hostFacts: () => readHostFacts(config.dataDir),
+      hostFacts: () => readHostInfo(config.dataDir),
       kernelFiles: realKernelFiles,
-      diskFigures: realDiskFigures,
-      machinePorts: readMachinePorts,
+      diskFigures: realDiskStats,
+      machinePorts: readListeningPorts,
       readFlows: readKernelFlows,
-      machineNetworks,
+      machineNetworks: hostNetworks,
       addressesOf: publicAddressesOf,
       openEtcdStore: async (options) => (await import("../../store/etcd/client/store.ts")).openEtcdStore(options),
       startEtcdFace: async (options) => (await import("../../store/etcd/server/server.ts")).startEtcdFace(options),
@@ -181,7 +181,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       );
       const moved = config.isNodeIpGiven
         ? ended.promise
-        : untilAddressIsOther(present.nodeIp, env.clock, recentInterfaces);
+        : untilAddressIsOther(present.nodeIp, env.clock, cachedInterfaces);
       const next = await Promise.race([ended.promise, moved]);
       if (typeof next === "number") return next;
       env.log.warn("the host's IP address has changed; restarting the server with the new address", {

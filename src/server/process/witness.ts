@@ -7,7 +7,7 @@ import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import { realClock } from "../../env/real/clock.ts";
 import { realEnv } from "../../env/real/env.ts";
-import { giveBackAtRest } from "../../env/real/host/idle_memory.ts";
+import { releaseMemoryWhenIdle } from "../../env/real/host/idle_memory.ts";
 import type { Place } from "../../store/cluster.ts";
 import { holdsWitness, startWitness, type Witness, WitnessRemoved } from "../../store/witness/witness.ts";
 import { alsoElsewhere } from "../members/fallback_addresses.ts";
@@ -43,7 +43,7 @@ export async function witness(argv: readonly string[], version: string): Promise
   }
 
   const env = realEnv({ logLevel: config.logLevel, logFormat: config.logFormat });
-  giveBackAtRest(env.clock);
+  releaseMemoryWhenIdle(env.clock);
   const ending = new AbortController();
   const ended = Promise.withResolvers<number>();
   for (const signal of ["SIGTERM", "SIGINT"] as const)

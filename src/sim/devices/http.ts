@@ -5,8 +5,8 @@ import {
   type HttpServer,
   type Listening,
   type ListenOptions,
+  notifyWritten,
   type Peer,
-  wasWritten,
 } from "../../env/http.ts";
 
 /** HTTP without a network: requests are function calls. Hono settles on microtasks alone, so virtual time suffices. */
@@ -46,7 +46,7 @@ export class SimulatedHttp implements HttpServer {
     request.signal.addEventListener("abort", abort, { once: true });
     let answered: Response | undefined;
     const over = () => {
-      if (answered) wasWritten(answered);
+      if (answered) notifyWritten(answered);
       this.#connections.delete(reject);
       request.signal.removeEventListener("abort", abort);
     };

@@ -9,7 +9,7 @@ import {
   type PeerStatus,
   type PeerTarget,
 } from "../../env/peer_link.ts";
-import type { CertificateFacts } from "../../env/pki.ts";
+import type { CertificateInfo } from "../../env/pki.ts";
 import { type EndOwner, PeerEnd, type Place, type Wires } from "./peer_connection.ts";
 
 /** What a connection attempt waits for an answer. */
@@ -56,7 +56,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     handler: PeerHandler,
     onEnd: () => void,
   ) {
-    const facts: CertificateFacts = JSON.parse(options.identity.certificatePem);
+    const facts: CertificateInfo = JSON.parse(options.identity.certificatePem);
     this.publicKey = facts.publicKeySha256;
     this.#holdsKey = options.identity.privateKeyPem === this.publicKey;
     this.build = options.build;

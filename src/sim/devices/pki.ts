@@ -2,13 +2,13 @@ import { sha256 } from "@noble/hashes/sha2.js";
 import { utf8ToBytes } from "@noble/hashes/utils.js";
 import type { Clock } from "../../env/clock.ts";
 import type {
-  CertificateFacts,
+  CertificateInfo,
   CertificateRequest,
-  Certification,
   KeyPair,
   PeerIdentity,
   Pki,
   RequestedNames,
+  SigningOptions,
 } from "../../env/pki.ts";
 
 const dayMs = 86_400_000;
@@ -22,7 +22,7 @@ export class SimulatedPki implements Pki {
     this.#clock = clock;
   }
 
-  async createAuthority(commonName: string, validDays: number): Promise<KeyPair> {
+  async createCa(commonName: string, validDays: number): Promise<KeyPair> {
     return this.#pair({ commonName, validDays, usages: [] });
   }
 
@@ -33,7 +33,7 @@ export class SimulatedPki implements Pki {
   async createPeerIdentity(commonName: string): Promise<PeerIdentity> {
     const name = `${commonName} ${this.#clock.now()} ${++this.#identities}`;
     const publicKeySha256 = Buffer.from(sha256(utf8ToBytes(name))).toString("base64");
-    const facts: CertificateFacts = {
+    const facts: CertificateInfo = {
       commonName,
       organizations: [],
       dnsNames: [],
@@ -45,8 +45,8 @@ export class SimulatedPki implements Pki {
     return { certificatePem: JSON.stringify(facts), privateKeyPem: publicKeySha256, publicKeySha256 };
   }
 
-  async inspect(certificatePem: string): Promise<CertificateFacts> {
-    const facts: CertificateFacts = JSON.parse(certificatePem);
+  async inspect(certificatePem: string): Promise<CertificateInfo> {
+    const facts: CertificateInfo = JSON.parse(certificatePem);
     return facts;
   }
 
@@ -67,7 +67,7 @@ export class SimulatedPki implements Pki {
     return names;
   }
 
-  async certify(_authority: KeyPair, requestPem: string, certification: Certification): Promise<string> {
+  async certify(_authority: KeyPair, requestPem: string, certification: SigningOptions): Promise<string> {
     const { usages, validSeconds } = certification;
     const request = { ...(await this.readRequest(requestPem)), usages, validDays: (validSeconds * 1000) / dayMs };
     return this.#pair(request).certificatePem;
@@ -84,7 +84,7 @@ export class SimulatedPki implements Pki {
 
   #pair(request: CertificateRequest): KeyPair {
     const key = `${request.commonName} ${this.#clock.now()}`;
-    const facts: CertificateFacts = {
+    const facts: CertificateInfo = {
       commonName: request.commonName,
       organizations: request.organizations ?? [],
       dnsNames: request.dnsNames ?? [],

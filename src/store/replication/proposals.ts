@@ -1,4 +1,4 @@
-import { UnderWay } from "../../lib/in_flight_map.ts";
+import { InFlightMap } from "../../lib/in_flight_map.ts";
 import type { Outcome } from "../mvcc/state_machine.ts";
 import { StoreError } from "../store.ts";
 import type { ForwardedProposal } from "./peer_message.ts";
@@ -25,7 +25,7 @@ export interface Proposal {
  * counts, and may be handed out again. So a change of leader costs a client time, not certainty.
  */
 export class Proposals {
-  readonly #all = new UnderWay<Proposal>();
+  readonly #all = new InFlightMap<Proposal>();
   readonly #unplaced = new Set<Proposal>();
   #lowestTerm = Number.POSITIVE_INFINITY;
   #nextOffer = 1;

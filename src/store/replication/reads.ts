@@ -1,4 +1,4 @@
-import { UnderWay } from "../../lib/in_flight_map.ts";
+import { InFlightMap } from "../../lib/in_flight_map.ts";
 import type { ReadState } from "../../raft/types.ts";
 import { StoreError } from "../store.ts";
 
@@ -17,7 +17,7 @@ export class Reads {
   readonly #ask: (context: number) => boolean;
   /** What the reads of this turn wait for. */
   #collecting: Read | undefined;
-  readonly #asked = new UnderWay<Read>();
+  readonly #asked = new InFlightMap<Read>();
   /** The index is known and not applied yet. */
   #confirmed: { readonly index: number; readonly read: Read }[] = [];
   #nextContext = 1;

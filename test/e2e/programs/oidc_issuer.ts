@@ -51,7 +51,7 @@ function redeem(form: URLSearchParams): Response {
 }
 
 const pki = realPki(realClock, realRandom);
-const authority = await pki.createAuthority("the test's issuer", 2);
+const authority = await pki.createCa("the test's issuer", 2);
 const own = await pki.issue(authority, {
   commonName: "issuer",
   ipAddresses: ["127.0.0.1"],

@@ -6,7 +6,7 @@ import { checkMessage } from "../../../kinds/machinery/check.ts";
 import { omitsZero } from "../../../kinds/machinery/omitted_zeroes.ts";
 import { durationMs } from "../../../kinds/meta/timestamp.ts";
 import { fieldType, type Message, type Type } from "../../../kinds/schema.ts";
-import { joined } from "../../../lib/bytes.ts";
+import { concatBytes } from "../../../lib/bytes.ts";
 import { isRecord } from "./json_value.ts";
 import { decodeMessage } from "./protobuf.ts";
 import { field } from "./protobuf_writer.ts";
@@ -17,12 +17,12 @@ function varint(value: bigint): Uint8Array {
   for (; rest >= 0x80n; rest >>= 7n) bytes.push(Number(rest & 0x7fn) | 0x80);
   return Uint8Array.from([...bytes, Number(rest)]);
 }
-const number = (at: number, value: number | bigint) => joined([varint(BigInt(at << 3)), varint(BigInt(value))]);
+const number = (at: number, value: number | bigint) => concatBytes([varint(BigInt(at << 3)), varint(BigInt(value))]);
 
 function double(at: number, value: number): Uint8Array {
   const bytes = new Uint8Array(8);
   new DataView(bytes.buffer).setFloat64(0, value, true);
-  return joined([varint(BigInt((at << 3) | 1)), bytes]);
+  return concatBytes([varint(BigInt((at << 3) | 1)), bytes]);
 }
 
 /** A value as field `at`, the way Go writes it. */
@@ -31,13 +31,13 @@ function written(at: number, type: Type, value: unknown): Uint8Array {
     case "message":
       return field(at, encoded(type, value));
     case "list":
-      return joined((Array.isArray(value) ? value : []).map((item) => written(at, type.item, item)));
+      return concatBytes((Array.isArray(value) ? value : []).map((item) => written(at, type.item, item)));
     case "map":
-      return joined(
+      return concatBytes(
         Object.entries(isRecord(value) ? value : {}).map(([key, member]) => {
           // A list in a map has a message around it.
           const inner = written(type.value.type === "list" ? 1 : 2, type.value, member);
-          return field(at, joined([field(1, key), type.value.type === "list" ? field(2, inner) : inner]));
+          return field(at, concatBytes([field(1, key), type.value.type === "list" ? field(2, inner) : inner]));
         }),
       );
     case "int32":
@@ -52,11 +52,14 @@ function written(at: number, type: Type, value: unknown): Uint8Array {
     case "quantity":
       return field(at, field(1, String(value)));
     case "intOrString":
-      return field(at, typeof value === "number" ? number(2, value) : joined([number(1, 1), field(3, String(value))]));
+      return field(
+        at,
+        typeof value === "number" ? number(2, value) : concatBytes([number(1, 1), field(3, String(value))]),
+      );
     case "time":
     case "microTime": {
       const ms = Date.parse(String(value));
-      return field(at, joined([number(1, Math.floor(ms / 1000)), number(2, (ms % 1000) * 1_000_000)]));
+      return field(at, concatBytes([number(1, Math.floor(ms / 1000)), number(2, (ms % 1000) * 1_000_000)]));
     }
     case "duration":
       return field(at, number(1, (durationMs(String(value)) ?? 0) * 1_000_000));
@@ -79,7 +82,7 @@ function encoded(message: Message, value: unknown): Uint8Array {
     const bytes = written(last ?? first, fieldType(of), member);
     return [[...(last === undefined ? [] : [first, ...inner])].reduceRight((body, at) => field(at, body), bytes)];
   });
-  return joined(parts);
+  return concatBytes(parts);
 }
 
 /** As JSON would have it: without what is empty and without the zeroes that say nothing. */

@@ -1,4 +1,4 @@
-import { joined } from "../../../lib/bytes.ts";
+import { concatBytes } from "../../../lib/bytes.ts";
 
 /** Protobuf's wire format, written: a message is what its fields are, one after the other. */
 const encoder = new TextEncoder();
@@ -7,7 +7,7 @@ const bytesWire = 2;
 /** A text, a nested message or a list of strings as field `number`: tag, length, bytes. */
 export function field(number: number, value: string | Uint8Array): Uint8Array {
   const bytes = typeof value === "string" ? encoder.encode(value) : value;
-  return joined([varint((number << 3) | bytesWire), varint(bytes.length), bytes]);
+  return concatBytes([varint((number << 3) | bytesWire), varint(bytes.length), bytes]);
 }
 
 /** Of a whole number below 2^31. */

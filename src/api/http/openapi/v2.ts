@@ -1,5 +1,5 @@
 import type { AnyKind } from "../../../kinds/kind.ts";
-import { joined } from "../../../lib/bytes.ts";
+import { concatBytes } from "../../../lib/bytes.ts";
 import { stringifyJson } from "../../../lib/json/text.ts";
 import { verbsOf } from "../api_resources.ts";
 import { isRecord } from "../codec/json_value.ts";
@@ -40,7 +40,7 @@ export const jsonForm: DocumentForm = {
     const head = JSON.stringify({ swagger, info: { title, version }, paths: {} }).slice(0, -1);
     const comma = encoder.encode(",");
     const parts = written.filter(({ length }) => length > 0).flatMap((part, at) => (at === 0 ? [part] : [comma, part]));
-    return joined([encoder.encode(`${head},"definitions":{`), ...parts, encoder.encode("}}")]);
+    return concatBytes([encoder.encode(`${head},"definitions":{`), ...parts, encoder.encode("}}")]);
   },
 };
 
@@ -49,25 +49,27 @@ export const protobufForm: DocumentForm = {
   contentType: "application/com.github.proto-openapi.spec.v2.v1.0+protobuf",
   write: namedSchemas,
   document: (version, written) =>
-    joined([
+    concatBytes([
       field(1, swagger),
-      field(2, joined([field(1, title), field(2, version)])),
+      field(2, concatBytes([field(1, title), field(2, version)])),
       field(8, ""),
-      field(9, joined(written)),
+      field(9, concatBytes(written)),
     ]),
 };
 
 /** Definitions and Properties alike: repeated NamedSchema. */
 function namedSchemas(schemas: Readonly<Record<string, unknown>>): Uint8Array {
-  return joined(
-    Object.entries(schemas).map(([name, schema]) => field(1, joined([field(1, name), field(2, encodeSchema(schema))]))),
+  return concatBytes(
+    Object.entries(schemas).map(([name, schema]) =>
+      field(1, concatBytes([field(1, name), field(2, encodeSchema(schema))])),
+    ),
   );
 }
 
 /** openapi.v2.Schema, of the keywords that schemas.ts writes. */
 function encodeSchema(schema: unknown): Uint8Array {
   if (!isRecord(schema)) return new Uint8Array(0);
-  return joined(Object.entries(schema).flatMap(([keyword, value]) => encodeKeyword(keyword, value)));
+  return concatBytes(Object.entries(schema).flatMap(([keyword, value]) => encodeKeyword(keyword, value)));
 }
 
 function encodeKeyword(keyword: string, value: unknown): Uint8Array[] {
@@ -97,7 +99,7 @@ function encodeKeyword(keyword: string, value: unknown): Uint8Array[] {
       return isRecord(value) && Object.keys(value).length > 0 ? [field(25, namedSchemas(value))] : [];
     default:
       if (judging.has(keyword)) return [];
-      if (keyword.startsWith("x-")) return [field(31, joined([field(1, keyword), field(2, anyValue(value))]))];
+      if (keyword.startsWith("x-")) return [field(31, concatBytes([field(1, keyword), field(2, anyValue(value))]))];
       throw new Error(`Cannot write the keyword "${keyword}" of an OpenAPI v2 schema: add its field number here`);
   }
 }

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { RelayedAnswer, RelayedRequest } from "../../../env/http.ts";
+import type { RelayedRequest, RelayedResponse } from "../../../env/http.ts";
 import { notFound } from "../../../kinds/meta/status_error.ts";
 import { pod, testServer } from "../http.test_support.ts";
 import { rewriteLink } from "./rewrite.ts";
@@ -31,10 +31,10 @@ const slice = {
   endpoints: [endpoint("192.0.2.1", undefined), endpoint(ip, { kind: "Pod", name: "web" })],
 };
 
-function proxyServer(answer: Partial<RelayedAnswer> = {}) {
+function proxyServer(answer: Partial<RelayedResponse> = {}) {
   const sent: RelayedRequest[] = [];
   const relay = {
-    send: async (request: RelayedRequest): Promise<RelayedAnswer> => {
+    send: async (request: RelayedRequest): Promise<RelayedResponse> => {
       sent.push(request);
       return { status: 200, headers: new Headers(), body: null, ...answer };
     },

@@ -1,7 +1,7 @@
 /** A request handed on to another server, as a reverse proxy does: for the proxy subresources and for aggregated APIs. */
 
 import { splice, wantsUpgrade, withoutHopByHop } from "../../../env/hop_by_hop.ts";
-import type { HttpRelay, ProtocolSwitch, RelayedAnswer, RelayedRequest } from "../../../env/http.ts";
+import type { HttpRelay, ProtocolSwitch, RelayedRequest, RelayedResponse } from "../../../env/http.ts";
 import { badRequest, StatusError } from "../../../kinds/meta/status_error.ts";
 
 export interface Onward {
@@ -15,7 +15,7 @@ export interface Onward {
   /** Who asks, to a server that believes it: X-Remote-User and its kin, which no client may send on. */
   readonly identity?: Readonly<Record<string, readonly string[]>>;
   /** Changes an answer that is no switch. */
-  readonly rewrite?: (answer: RelayedAnswer) => RelayedAnswer | Promise<RelayedAnswer>;
+  readonly rewrite?: (answer: RelayedResponse) => RelayedResponse | Promise<RelayedResponse>;
 }
 
 /** The server's answer. Throws StatusError 503, in Kubernetes' words, when it cannot be reached. */
@@ -30,7 +30,7 @@ export async function relay(relays: HttpRelay, request: Request, onward: Onward)
     headers.set("connection", "Upgrade");
     headers.set("upgrade", upgrade);
   }
-  let answer: RelayedAnswer;
+  let answer: RelayedResponse;
   try {
     const { method, signal } = request;
     const body = reads ? null : request.body;

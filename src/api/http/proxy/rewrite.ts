@@ -3,7 +3,7 @@
  * with "/", get the proxy's path before them, as Kubernetes does it.
  */
 import { pipeline, Readable } from "node:stream";
-import { bodyChunks, type RelayedAnswer } from "../../../env/http.ts";
+import { bodyChunks, type RelayedResponse } from "../../../env/http.ts";
 
 export interface ProxyPlace {
   /** "/api/v1/namespaces/default/pods/web/proxy" */
@@ -49,7 +49,7 @@ export function rewriteLink(link: string, { prefix, host, askedHost }: ProxyPlac
   return within ? path : prefix + path;
 }
 
-export async function rewriteAnswer(answer: RelayedAnswer, place: ProxyPlace): Promise<RelayedAnswer> {
+export async function rewriteAnswer(answer: RelayedResponse, place: ProxyPlace): Promise<RelayedResponse> {
   const { headers, body } = answer;
   // Pages are now of this server's origin: what their own server allows others does not hold for it.
   for (const name of [...headers.keys()]) if (name.startsWith("access-control-")) headers.delete(name);

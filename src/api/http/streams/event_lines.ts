@@ -1,4 +1,4 @@
-import { joined } from "../../../lib/bytes.ts";
+import { concatBytes } from "../../../lib/bytes.ts";
 import type { CoreEvent, JsonBytes } from "../../core.ts";
 
 const encoder = new TextEncoder();
@@ -26,7 +26,7 @@ export function eventLine({ type, object }: CoreEvent, jsonBytes: JsonBytes): Ui
   linesOf.set(jsonBytes, lines);
   const known = lines.findLast((line) => line.object === object && line.type === type);
   if (known) return known.bytes;
-  const bytes = joined([heads[type], jsonBytes(object), lineEnd]);
+  const bytes = concatBytes([heads[type], jsonBytes(object), lineEnd]);
   lines.push({ type, object, bytes });
   if (lines.length > keptLines) lines.shift();
   return bytes;

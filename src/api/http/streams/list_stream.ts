@@ -1,4 +1,4 @@
-import { joined } from "../../../lib/bytes.ts";
+import { concatBytes } from "../../../lib/bytes.ts";
 import { stringifyJson } from "../../../lib/json/text.ts";
 import type { JsonBytes } from "../../core.ts";
 import { isList, isRecord } from "../codec/json_value.ts";
@@ -37,7 +37,7 @@ export function wholeList({ items, ...rest }: ItemList, jsonBytes: JsonBytes, fo
     if (index > 0) parts.push(comma);
     parts.push(...itemParts(jsonBytes(one), form));
   }
-  return joined([...parts, end]);
+  return concatBytes([...parts, end]);
 }
 
 const headOf = (rest: object) => encoder.encode(`${stringifyJson(rest).slice(0, -1)},"items":[`);
@@ -86,7 +86,7 @@ async function* chunksOf(
       const item = jsonBytes(one);
       size += item.length + comma.length;
       if (size > chunkBytes && parts.length > 1) {
-        yield joined(parts);
+        yield concatBytes(parts);
         parts = [];
         size = item.length + comma.length;
       }
@@ -94,7 +94,7 @@ async function* chunksOf(
       isFirst = false;
       parts.push(...itemParts(item, form));
     }
-  yield joined([...parts, end]);
+  yield concatBytes([...parts, end]);
 }
 
 async function* pagesOf(

@@ -1,5 +1,5 @@
 import type { Clock } from "../../../env/clock.ts";
-import { cutOff } from "../../../env/http.ts";
+import { abortResponse } from "../../../env/http.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { CoreEvent } from "../../core.ts";
@@ -41,7 +41,7 @@ export async function watchResponse(options: WatchStreamOptions): Promise<Respon
     if (isOver) return;
     isOver = true;
     // Where it was written meanwhile, nothing happens.
-    clock.schedule(restMs, () => response && cutOff(response));
+    clock.schedule(restMs, () => response && abortResponse(response));
   };
   const end = () => stop.abort();
   const timer = clock.schedule(Math.min((options.timeoutSeconds ?? 3600) * 1000, longestMs), () => {

@@ -2,7 +2,12 @@
  * What Kubernetes sends in frames of text, for browsers: watches, and the base64 forms of the protocols of pods. There a frame of a
  * channel begins with its number as a digit, and all else is base64.
  */
-import { canBeCutOff, type WebSocketAccept, type WebSocketConnection, wasWritten } from "../../../env/http.ts";
+import {
+  notifyWritten,
+  setResponseAborter,
+  type WebSocketAccept,
+  type WebSocketConnection,
+} from "../../../env/http.ts";
 
 const base64Protocol = "base64.binary.k8s.io";
 /** Of logs. */
@@ -19,13 +24,13 @@ export function bodyFrames(answer: Response, protocol: string, form: "bytes" | "
     protocol,
     sendsText: isBase64 || form === "text",
     async serve(connection) {
-      canBeCutOff(answer, () => connection.close(1013, "the client is not reading"));
+      setResponseAborter(answer, () => connection.close(1013, "the client is not reading"));
       void ignore(connection.messages);
       // Ends with the connection, by the request's signal.
       for await (const piece of answer.body ?? [])
         await connection.send(isBase64 ? encoder.encode(piece.toBase64()) : piece);
       connection.close(1000);
-      wasWritten(answer);
+      notifyWritten(answer);
     },
   };
 }

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { MachineFacts } from "../../../env/host_inspector.ts";
+import type { HostDiagnostics } from "../../../env/host_inspector.ts";
 import { SimulatedPki } from "../../../sim/devices/pki.ts";
 import { type Answer, nowMs, type Situation, wherry } from "../../cluster.test_support.ts";
 
@@ -24,7 +24,7 @@ const lists: Readonly<Record<string, readonly object[]>> = {
   nodes: [node("a"), node("b"), node("c")],
   leases: ["a", "b", "c"].map((name) => ({ metadata: { name }, spec: { renewTime: at(0) } })),
 };
-const well: MachineFacts = {
+const well: HostDiagnostics = {
   hostName: "a",
   disks: [{ path: "/var/lib/wherry", sizeBytes: 100e9, availableBytes: 60e9, inodes: 1e6, freeInodes: 9e5 }],
   memory: { totalBytes: 4e9, availableBytes: 2e9, swapBytes: 0, freeSwapBytes: 0 },
@@ -40,7 +40,7 @@ const well: MachineFacts = {
 };
 
 interface Fault {
-  readonly machine?: Partial<MachineFacts>;
+  readonly machine?: Partial<HostDiagnostics>;
   readonly lists?: Readonly<Record<string, readonly object[]>>;
   readonly members?: readonly object[];
   readonly backup?: object | "none";
@@ -246,7 +246,7 @@ test("doctor --bundle writes how all is, and nothing that is secret", async () =
 test("doctor finds certificates that end soon, or have ended, the node's and those of applications", async () => {
   const clock = { now: () => nowMs, monotonicMs: () => 0, schedule: () => ({ cancel: () => undefined }) };
   const pki = new SimulatedPki(clock);
-  const authority = await pki.createAuthority("boat", 3650);
+  const authority = await pki.createCa("boat", 3650);
   const valid = async (validDays: number) =>
     (await pki.issue(authority, { commonName: "shop", usages: ["server"], validDays })).certificatePem;
   const tls = {

@@ -3,7 +3,7 @@ import { closedRouteFindings } from "../../../diagnosis/closed_routes.ts";
 import { type ClusterFacts, clusterFindings, sharedPorts } from "../../../diagnosis/cluster_findings.ts";
 import { type Finding, severities } from "../../../diagnosis/finding.ts";
 import { beforeInstallFindings, machineFindings } from "../../../diagnosis/host_findings.ts";
-import type { MachineFacts } from "../../../env/host_inspector.ts";
+import type { HostDiagnostics } from "../../../env/host_inspector.ts";
 import type { Cli } from "../../cli.ts";
 import { mendAll } from "../../doctor/auto_fix.ts";
 import { readClosedRoutes } from "../../doctor/closed_routes.ts";
@@ -66,11 +66,11 @@ async function checkBeforeInstall(cli: Cli, dataDir: string, dockerHost: string 
 }
 
 /** Undefined: there is no node on this machine, whose state then matters to nobody. */
-async function machineFacts(cli: Cli, dataDir: string, dockerHost?: string): Promise<MachineFacts | undefined> {
+async function machineFacts(cli: Cli, dataDir: string, dockerHost?: string): Promise<HostDiagnostics | undefined> {
   return (await cli.env.disk.exists(dataDir)) ? inspect(cli, dataDir, dockerHost) : undefined;
 }
 
-function inspect(cli: Cli, dataDir: string, dockerHost: string | undefined): Promise<MachineFacts> {
+function inspect(cli: Cli, dataDir: string, dockerHost: string | undefined): Promise<HostDiagnostics> {
   const { environment, machine } = cli.env;
   const host = dockerHost ?? (environment.WHERRY_DOCKER_HOST || environment.DOCKER_HOST);
   return machine.inspect({ dataDir, dockerHost: host || "unix:///var/run/docker.sock" });
@@ -84,7 +84,7 @@ async function dataDirectory({ env }: Cli, named: string | undefined): Promise<s
 }
 
 function allFindings(
-  machine: MachineFacts | undefined,
+  machine: HostDiagnostics | undefined,
   cluster: ClusterFacts | string,
   own: ClusterFacts["certificates"],
 ): Finding[] {
@@ -105,7 +105,7 @@ function bySeverity(found: readonly Finding[]): Finding[] {
   return severities.flatMap((severity) => found.filter((finding) => finding.severity === severity));
 }
 
-function unreachable(why: string, machine: MachineFacts | undefined): Finding {
+function unreachable(why: string, machine: HostDiagnostics | undefined): Finding {
   return {
     id: "ApiAway",
     severity: "high",
@@ -116,7 +116,7 @@ function unreachable(why: string, machine: MachineFacts | undefined): Finding {
   };
 }
 
-function summary(findings: readonly Finding[], machine: MachineFacts | undefined): string {
+function summary(findings: readonly Finding[], machine: HostDiagnostics | undefined): string {
   const where = machine === undefined ? "the cluster (there is no node on this host)" : "the cluster and this host";
   if (findings.length === 0) return `Checked ${where}: no problems found.`;
   const count = (wanted: Finding["severity"]) => findings.filter(({ severity }) => severity === wanted).length;

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { valuesOf } from "../../../env/http.ts";
+import { splitHeaderValues } from "../../../env/http.ts";
 import { type Answer, wherry } from "../../cluster.test_support.ts";
 
 describe("auth can-i", () => {
@@ -35,7 +35,7 @@ describe("auth can-i", () => {
       },
     });
     expect(requests[0]?.headers.get("impersonate-user")).toBe("joe");
-    expect(valuesOf(requests[0]?.headers.get("impersonate-group") ?? null)).toEqual(["a", "b"]);
+    expect(splitHeaderValues(requests[0]?.headers.get("impersonate-group") ?? null)).toEqual(["a", "b"]);
   });
 
   test("no is exit code 1, with the reason; -q says nothing", async () => {

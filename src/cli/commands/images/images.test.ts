@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { Programs } from "../../../env/command_runner.ts";
+import type { CommandRunner } from "../../../env/command_runner.ts";
 import { readTar, tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
 import { type Answer, type Situation, wherry } from "../../cluster.test_support.ts";
 import { commonLayers } from "../../images/layers.ts";
@@ -45,7 +45,7 @@ function machines(overrides: readonly (readonly [RegExp, string | Uint8Array])[]
     [/^ssh .*image' 'load'/, "Loaded image: shop:2\n"],
     [/^ssh .*wherry kubeconfig/, `192.0.2.200 40000 192.0.2.11 22\n${theirs}`],
   ];
-  const programs: Programs = {
+  const programs: CommandRunner = {
     start(program, args, input) {
       const line = [program, ...args].join(" ");
       const files: string[] = [];

@@ -2,7 +2,7 @@ import { Command, Option } from "@commander-js/extra-typings";
 import type { AnyKind } from "../../../kinds/kind.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import { ageOf } from "../../../lib/duration.ts";
-import { orderOf } from "../../../lib/json/text.ts";
+import { compareScalars } from "../../../lib/json/text.ts";
 import { jsonPathValues } from "../../../lib/jsonpath.ts";
 import type { Cli, Session } from "../../cli.ts";
 import { type ApiRequest, query, resourcePath } from "../../client/api_connection.ts";
@@ -170,7 +170,7 @@ function sortRows(rows: Table["rows"], path: string): Table["rows"] {
   const key = (row: Table["rows"][number]) => jsonPathValues(path, rowObject(row))[0];
   return [...rows].sort((a, b) => {
     const [left, right] = [key(a), key(b)];
-    return orderOf(left, right) ?? orderOf(String(left ?? ""), String(right ?? "")) ?? 0;
+    return compareScalars(left, right) ?? compareScalars(String(left ?? ""), String(right ?? "")) ?? 0;
   });
 }
 

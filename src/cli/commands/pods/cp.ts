@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { bodyChunks } from "../../../env/http.ts";
 import type { Terminal } from "../../../env/terminal.ts";
-import { ArchiveCut, readTar, tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
+import { readTar, TruncatedArchive, tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitWith, UsageError } from "../../errors.ts";
 import { absolutePath, baseName, directoryOf } from "../../path.ts";
@@ -118,7 +118,7 @@ async function copyOut(
     await unpackEntries(cli, bodyChunks(archive.readable), path, destination);
   } catch (error) {
     // Why the container's tar ended says more than that it did.
-    if (error instanceof ArchiveCut) await packing;
+    if (error instanceof TruncatedArchive) await packing;
     throw error;
   }
   await packing;

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { type RawConnection, type WebSocketClientConnection, WebSocketRefused } from "../../../env/http.ts";
+import { type RawConnection, type WebSocketClientConnection, WebSocketRejected } from "../../../env/http.ts";
 import { notFound } from "../../../kinds/meta/status_error.ts";
 import { type Answer, wherry } from "../../cluster.test_support.ts";
 
@@ -58,7 +58,7 @@ function harbour(said: string, frames: readonly Uint8Array[], protocol = "v5.cha
     webSocket: (url: string): WebSocketClientConnection => {
       heard.urls.push(url);
       const gone = notFound({ group: "", plural: "pods" }, "web-1").toStatus();
-      if (heard.urls.length > 1) throw new WebSocketRefused(url, 404, JSON.stringify(gone));
+      if (heard.urls.length > 1) throw new WebSocketRejected(url, 404, JSON.stringify(gone));
       return {
         protocol,
         closed: Promise.resolve({ code: 1000, reason: "" }),

@@ -39,7 +39,7 @@ export async function startAuthority(
   days = 90,
 ): Promise<TestAuthority> {
   const pki = realPki(realClock, realRandom);
-  const authority = await pki.createAuthority("Test authority", 3650);
+  const authority = await pki.createCa("Test authority", 3650);
   const nonces = new Set<string>();
   const accounts = new Map<string, JsonWebKey>();
   const orders: { hosts: string[]; state: Record<string, string>; certificate?: string }[] = [];

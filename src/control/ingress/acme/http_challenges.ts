@@ -1,6 +1,6 @@
 /** Serves HTTP-01 challenges from the nodes, and checks them before the CA does. */
 import { abortAfter, sleep } from "../../../env/clock.ts";
-import { type HttpClient, textOf } from "../../../env/http.ts";
+import { type HttpClient, readBodyText } from "../../../env/http.ts";
 import { nameSuffix } from "../../../env/random.ts";
 import { type Challenge, challengePath, challengeSecret } from "../../../ingress/managed_tls.ts";
 import { ingressReady } from "../../../ingress/node_condition.ts";
@@ -134,7 +134,7 @@ async function probe(
   const url = `http://${isIpv6(address) ? `[${address}]` : address}${challengePath}${token}`;
   try {
     const response = await http.fetch(url, { headers: { host }, redirect: "manual", signal: timeout.signal });
-    return (await textOf(response.body, 1024).catch(() => "")) === answer ? "served" : response.status;
+    return (await readBodyText(response.body, 1024).catch(() => "")) === answer ? "served" : response.status;
   } catch {
     return "unreachable";
   } finally {

@@ -36,7 +36,7 @@ async function startPebble(cluster: CertificateCluster, config: object = {}) {
     response.end(cluster.responseTo(headers.host?.split(":")[0] ?? "", url)),
   );
   const [listenAddress, managementListenAddress, dns] = [await freeAddress(), await freeAddress(), await freeAddress()];
-  const ca = await pki.createAuthority("Pebble HTTPS", 1);
+  const ca = await pki.createCa("Pebble HTTPS", 1);
   const own = await pki.issue(ca, {
     commonName: "pebble",
     ipAddresses: ["127.0.0.1"],

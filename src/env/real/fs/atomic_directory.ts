@@ -14,7 +14,7 @@ import {
 } from "node:fs/promises";
 import { dirname, join, relative } from "node:path";
 
-export interface FolderFile {
+export interface DirectoryFile {
   /** Relative to the directory. */
   readonly path: string;
   readonly content: Uint8Array;
@@ -30,7 +30,7 @@ const current = "..data";
  * Makes `folder` hold these files and no others, all at once: who reads sees the old ones or the new ones. They lie in a folder of their
  * own, the link `..data` leads there, and each name leads through it. Nothing is touched when all of it is there already.
  */
-export async function writeDirectory(folder: string, files: readonly FolderFile[], group?: number): Promise<void> {
+export async function writeDirectory(folder: string, files: readonly DirectoryFile[], group?: number): Promise<void> {
   const wanted = new Map(files.map((file) => [file.path, file]));
   const link = join(folder, current);
   let shown = await readlink(link).catch(() => undefined);
@@ -66,7 +66,7 @@ export async function writeDirectory(folder: string, files: readonly FolderFile[
       await rm(join(folder, name), { recursive: true, force: true });
 }
 
-async function fill(folder: string, files: Iterable<FolderFile>, group: number | undefined): Promise<void> {
+async function fill(folder: string, files: Iterable<DirectoryFile>, group: number | undefined): Promise<void> {
   const own = async (path: string, mode: number, owner = -1) => {
     if (group !== undefined || owner !== -1) await chown(path, owner, group ?? -1);
     await chmod(path, mode);
@@ -89,7 +89,7 @@ function foldersBetween(top: string, path: string): string[] {
   return folders;
 }
 
-async function holds(folder: string, wanted: ReadonlyMap<string, FolderFile>): Promise<boolean> {
+async function holds(folder: string, wanted: ReadonlyMap<string, DirectoryFile>): Promise<boolean> {
   try {
     const entries = await readdir(folder, { recursive: true, withFileTypes: true });
     if (entries.filter((entry) => entry.isFile()).length !== wanted.size) return false;

@@ -2,7 +2,7 @@
 import { spawn } from "node:child_process";
 import { statfs } from "node:fs/promises";
 
-interface FileSystemFigures {
+interface FileSystemStats {
   readonly sizeBytes: number;
   readonly freeBytes: number;
   readonly availableBytes: number;
@@ -11,10 +11,10 @@ interface FileSystemFigures {
 }
 
 /** A file system that hangs (a server that is away) holds one thread, not one more with each question. */
-const asked = new Map<string, Promise<FileSystemFigures | undefined>>();
+const asked = new Map<string, Promise<FileSystemStats | undefined>>();
 const statfsTimeoutMs = 1000;
 
-function fileSystem(path: string): Promise<FileSystemFigures | undefined> {
+function fileSystem(path: string): Promise<FileSystemStats | undefined> {
   const known = asked.get(path);
   if (known) return inTime(known);
   const asking = statfs(path)
@@ -59,4 +59,4 @@ function taken(paths: readonly string[]): Promise<ReadonlyMap<string, number>> {
   });
 }
 
-export const realDiskFigures = { fileSystem, taken };
+export const realDiskStats = { fileSystem, taken };

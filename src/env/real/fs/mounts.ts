@@ -53,13 +53,13 @@ export async function unmountAll(path: string, lazily = false): Promise<void> {
   // Unmounting a child of a shared bind mount would also unmount the same child at the bind mount's source.
   for (const point of points)
     if (point.includes("~local-volume/") && points.some((other) => other.startsWith(`${point}/`)))
-      await runProgram("mount", ["--make-rprivate", point]);
+      await runCommand("mount", ["--make-rprivate", point]);
   for (const point of points)
-    await runProgram("umount", [point]).catch(async (error: unknown) => {
+    await runCommand("umount", [point]).catch(async (error: unknown) => {
       // Unmounting a peer may have removed it already.
       if (!(await isMountPoint(point))) return;
       if (!lazily) throw error;
-      await runProgram("umount", ["--lazy", point]);
+      await runCommand("umount", ["--lazy", point]);
     });
 }
 
@@ -71,7 +71,7 @@ async function checkVisibleToDocker(target: string): Promise<void> {
     (text) => /^ID=wherry$/m.test(text),
     () => false,
   );
-  if ((await isInOwnImage) && !(await handsMountsOn(target)))
+  if ((await isInOwnImage) && !(await isSharedMount(target)))
     throw new Error(
       `Cannot mount ${target}: Docker would not see it. Start Wherry's container with ":rshared" on the data directory`,
     );
@@ -80,16 +80,16 @@ async function checkVisibleToDocker(target: string): Promise<void> {
 /** Runs mount(8) with `args`, followed by `target`. */
 export async function mount(args: readonly string[], target: string): Promise<void> {
   await checkVisibleToDocker(target);
-  await runProgram("mount", [...args, target]);
+  await runCommand("mount", [...args, target]);
 }
 
 /** Whether the mount that `path` lies in is shared. */
-export function handsMountsOn(path: string): Promise<boolean> {
+export function isSharedMount(path: string): Promise<boolean> {
   return isOfPeers(path, /^shared:/);
 }
 
 /** Whether it hears of mounts, be it from those whom it tells of its own or not. */
-export function canFollowMounts(path: string): Promise<boolean> {
+export function isSharedOrSlaveMount(path: string): Promise<boolean> {
   return isOfPeers(path, /^(shared|master):/);
 }
 
@@ -110,7 +110,7 @@ async function isOfPeers(given: string, peers: RegExp): Promise<boolean> {
 }
 
 /** Runs a program of the machine. Rejects with what it says when it fails; `program` is not a shell's line. */
-export function runProgram(program: string, args: readonly string[]): Promise<void> {
+export function runCommand(program: string, args: readonly string[]): Promise<void> {
   return new Promise((resolve, reject) => {
     const child = spawn(program, args, { stdio: ["ignore", "ignore", "pipe"] });
     let stderr = "";

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, test } from "bun:test";
 import { mkdir, mkdtemp, readFile, readlink, rm, stat, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { openInside } from "./open_beneath.ts";
+import { openBeneath } from "./open_beneath.ts";
 
 const folders = { mode: 0o777 };
 let root = "";
@@ -19,7 +19,7 @@ beforeAll(async () => {
 afterAll(() => rm(root, { recursive: true, force: true }));
 
 async function found(path: string): Promise<string> {
-  const handle = await openInside(volume, path, folders);
+  const handle = await openBeneath(volume, path, folders);
   try {
     return (await readlink(`/proc/self/fd/${handle.fd}`)).slice(volume.length);
   } finally {
@@ -41,9 +41,9 @@ test("links that lead out are refused, wherever they stand", async () => {
   await symlink("../host", join(volume, "up"));
   await symlink("loop", join(volume, "loop"));
   for (const path of ["etc", "etc/passwd", "up", "up/secret", "..", "data/../../host", "loop"])
-    expect(openInside(volume, path, folders)).rejects.toThrow("leaves the volume");
+    expect(openBeneath(volume, path, folders)).rejects.toThrow("leaves the volume");
   // And nothing is made behind them.
-  expect(openInside(volume, "up/new", folders)).rejects.toThrow("leaves the volume");
+  expect(openBeneath(volume, "up/new", folders)).rejects.toThrow("leaves the volume");
   expect(stat(join(root, "host", "new"))).rejects.toThrow();
 });
 
@@ -55,7 +55,7 @@ test("missing folders are made, open to whom the volume is open to", async () =>
 test("what was opened stays what it was when a link takes its place", async () => {
   await mkdir(join(volume, "swapped"));
   await writeFile(join(volume, "swapped", "secret"), "inside");
-  const handle = await openInside(volume, "swapped", folders);
+  const handle = await openBeneath(volume, "swapped", folders);
   await rm(join(volume, "swapped"), { recursive: true });
   await symlink("../host", join(volume, "swapped"));
   expect(readFile(`/proc/self/fd/${handle.fd}/secret`, "utf8")).rejects.toThrow();

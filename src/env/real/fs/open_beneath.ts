@@ -5,14 +5,14 @@
 import { chmod, chown, type FileHandle, mkdir, open, readlink } from "node:fs/promises";
 
 /** Linux: a handle to a place, not to its content; and never through a link. */
-const placeOnly = 0o10000000 | 0o400000;
+const pathOnlyFlags = 0o10000000 | 0o400000;
 /** As the kernel allows in one path. */
 const mostLinks = 40;
 
 const placeOf = ({ fd }: FileHandle) => `/proc/self/fd/${fd}`;
 
 /** For folders that are missing on the way. */
-export interface NewFolders {
+export interface NewDirectoryOptions {
   readonly mode: number;
   readonly group?: number | undefined;
 }
@@ -21,8 +21,8 @@ export interface NewFolders {
  * Opens `path` below `base`; folders that are missing are made. Each step starts at the folder that the last one has opened, so that
  * nobody can put a link in its place after it was looked at. Links that stay below `base` are followed; rejects for one that leads out.
  */
-export async function openInside(base: string, path: string, folders: NewFolders): Promise<FileHandle> {
-  const opened: FileHandle[] = [await open(base, placeOnly)];
+export async function openBeneath(base: string, path: string, folders: NewDirectoryOptions): Promise<FileHandle> {
+  const opened: FileHandle[] = [await open(base, pathOnlyFlags)];
   const leaves = () => new Error(`the path ${JSON.stringify(path)} leaves the volume`);
   const parts = path.split("/");
   let links = 0;
@@ -56,14 +56,14 @@ export async function openInside(base: string, path: string, folders: NewFolders
   }
 }
 
-async function openOrMake(place: string, { mode, group }: NewFolders): Promise<FileHandle> {
+async function openOrMake(place: string, { mode, group }: NewDirectoryOptions): Promise<FileHandle> {
   try {
-    return await open(place, placeOnly);
+    return await open(place, pathOnlyFlags);
   } catch (error) {
     if (!(error instanceof Error && "code" in error && error.code === "ENOENT")) throw error;
   }
   await mkdir(place, { mode: 0o700 });
-  const made = await open(place, placeOnly);
+  const made = await open(place, pathOnlyFlags);
   // What stands at the place may be another's by now: only the folder that is open here gets the rights.
   if (!(await made.stat()).isDirectory()) return made;
   if (group !== undefined) await chown(placeOf(made), -1, group);

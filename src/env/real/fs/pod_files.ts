@@ -15,11 +15,11 @@ import {
 } from "node:fs/promises";
 import { dirname, join } from "node:path";
 
-import { type FolderFile, writeDirectory } from "./atomic_directory.ts";
+import { type DirectoryFile, writeDirectory } from "./atomic_directory.ts";
 import { applyFsGroup } from "./group_ownership.ts";
 import { removeUnlessMounted } from "./mount_safe_remove.ts";
-import { canFollowMounts, handsMountsOn, isMountPoint, mount, mountsBelow, unmountAll } from "./mounts.ts";
-import { openInside } from "./open_beneath.ts";
+import { isMountPoint, isSharedMount, isSharedOrSlaveMount, mount, mountsBelow, unmountAll } from "./mounts.ts";
+import { openBeneath } from "./open_beneath.ts";
 
 type FileKind = "file" | "directory" | "socket" | "characterDevice" | "blockDevice";
 
@@ -71,7 +71,7 @@ export const realPodFiles = {
     await chmod(path, mode);
   },
 
-  async writeDirectory(path: string, files: readonly FolderFile[], mode: number, group?: number): Promise<void> {
+  async writeDirectory(path: string, files: readonly DirectoryFile[], mode: number, group?: number): Promise<void> {
     await this.makeDirectory(path, mode, group);
     await writeDirectory(path, files, group);
   },
@@ -163,7 +163,7 @@ export const realPodFiles = {
 
   async mountInside(base: string, path: string, target: string): Promise<void> {
     const { mode, gid } = await stat(base);
-    const place = await openInside(base, path, { mode: mode & 0o7777, group: gid });
+    const place = await openBeneath(base, path, { mode: mode & 0o7777, group: gid });
     try {
       await unmountAll(target, true);
       await removeUnlessMounted(target);
@@ -183,10 +183,10 @@ export const realPodFiles = {
 
   applyFsGroup,
 
-  canFollowMounts,
+  canFollowMounts: isSharedOrSlaveMount,
 
   async shareMounts(path: string): Promise<void> {
-    if (await handsMountsOn(path)) return;
+    if (await isSharedMount(path)) return;
     // What is mounted below would be hidden, and could not be unmounted any more.
     if ((await mountsBelow(path)).length > 0)
       throw new Error(`Cannot enable shared mount propagation on ${path}: something is already mounted below it`);

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import { mkdir, mkdtemp, readdir, rm, stat, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { realStorageFolders as folders } from "./volume_directories.ts";
+import { realVolumeDirectories as folders } from "./volume_directories.ts";
 
 let root = "";
 beforeEach(async () => {

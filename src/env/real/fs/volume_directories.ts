@@ -2,7 +2,7 @@
 import { chmod, mkdir, open, readdir, rmdir, stat, statfs } from "node:fs/promises";
 import { dirname } from "node:path";
 
-import { mountPoints, mountsBelow, runProgram } from "./mounts.ts";
+import { mountPoints, mountsBelow, runCommand } from "./mounts.ts";
 
 const codeOf = (error: unknown) => (error instanceof Error && "code" in error ? error.code : undefined);
 
@@ -15,7 +15,7 @@ async function syncFolder(path: string): Promise<void> {
   }
 }
 
-export const realStorageFolders = {
+export const realVolumeDirectories = {
   async make(path: string): Promise<void> {
     const above = dirname(path);
     const first = await mkdir(above, { recursive: true, mode: 0o700 });
@@ -38,7 +38,7 @@ export const realStorageFolders = {
     const [mounted] = await mountsBelow(path);
     if (mounted !== undefined) throw new Error(`Cannot remove ${path}: something is mounted at ${mounted}`);
     // In a process of its own: a large folder would keep this one's threads from the store's writes.
-    await runProgram("rm", ["-rf", "--one-file-system", "--", path]);
+    await runCommand("rm", ["-rf", "--one-file-system", "--", path]);
     await syncFolder(dirname(path)).catch((error: unknown) => {
       if (codeOf(error) !== "ENOENT") throw error;
     });
@@ -74,8 +74,8 @@ export const realStorageFolders = {
     // No two folders of a file system have the same.
     const { ino } = await stat(path, { bigint: true });
     const project = String(BigInt.asUintN(32, ino));
-    await runProgram("chattr", ["+P", "-p", project, path]);
-    await runProgram("setquota", ["-P", project, "0", String(Math.ceil(bytes / 1024)), "0", "0", point.path]);
+    await runCommand("chattr", ["+P", "-p", project, path]);
+    await runCommand("setquota", ["-P", project, "0", String(Math.ceil(bytes / 1024)), "0", "0", point.path]);
     return true;
   },
 

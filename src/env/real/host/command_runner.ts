@@ -1,13 +1,13 @@
 import { spawn } from "node:child_process";
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
-import type { Programs } from "../../command_runner.ts";
+import type { CommandRunner } from "../../command_runner.ts";
 
 const failing = (ended: Promise<unknown>): AsyncIterable<Uint8Array> => ({
   [Symbol.asyncIterator]: () => ({ next: () => ended.then(() => ({ done: true, value: undefined })) }),
 });
 
-export const realPrograms: Programs = {
+export const realCommandRunner: CommandRunner = {
   start(program, args, input) {
     const child = spawn(program, args, { stdio: [input === undefined ? "ignore" : "pipe", "pipe", "pipe"] });
     let errors = "";

@@ -25,7 +25,7 @@ async function resolvConf(): Promise<string> {
 
 const goArchitecture: Readonly<Record<string, string>> = { x64: "amd64", arm64: "arm64", ia32: "386" };
 
-export async function readHostFacts(dataDir: string) {
+export async function readHostInfo(dataDir: string) {
   await mkdir(dataDir, { recursive: true, mode: 0o700 });
   const [release_, machineId, systemUuid, bootId, hosts, resolver, appArmor, storage] = await Promise.all([
     textOf("/etc/os-release", "/usr/lib/os-release"),

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { VirtualClock } from "../../../sim/clock.ts";
-import { giveBackAtRest } from "./idle_memory.ts";
+import { releaseMemoryWhenIdle } from "./idle_memory.ts";
 
 const megabyte = 2 ** 20;
 
@@ -10,7 +10,7 @@ function startProcess() {
   const state = { load: 0, heapBytes: 20 * megabyte, shrunk: 0 };
   let processorMs = 900;
   let countedMs = 0;
-  giveBackAtRest(clock, {
+  releaseMemoryWhenIdle(clock, {
     processorMs: () => {
       processorMs += (clock.monotonicMs() - countedMs) * state.load;
       countedMs = clock.monotonicMs();

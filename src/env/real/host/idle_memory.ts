@@ -1,4 +1,4 @@
-import { type Clock, untilBeatMs } from "../../clock.ts";
+import { type Clock, untilNextTickMs } from "../../clock.ts";
 
 /** Reports this process's resource use, and releases memory that it no longer needs. */
 export interface ProcessMemory {
@@ -26,7 +26,7 @@ const largestHeap = 48 * 2 ** 20;
  * allocated: 10 to 25 MB. It is given back when the process has been at rest, for seconds after its start, later for a minute; once for
  * each time that it has worked. A load that comes then begins at a quarter of its speed and is at full speed after a second.
  */
-export function giveBackAtRest(clock: Clock, memory = processMemory): void {
+export function releaseMemoryWhenIdle(clock: Clock, memory = processMemory): void {
   if (memory === undefined) return;
   // The start counts as work.
   let worked = workMs;
@@ -45,7 +45,7 @@ export function giveBackAtRest(clock: Clock, memory = processMemory): void {
       wanted = restAfterWork;
       if (memory.heapBytes() <= largestHeap) memory.shrink();
     }
-    clock.schedule(untilBeatMs(clock, checkEveryMs), check);
+    clock.schedule(untilNextTickMs(clock, checkEveryMs), check);
   };
   clock.schedule(checkEveryMs, check);
 }

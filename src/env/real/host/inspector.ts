@@ -4,29 +4,29 @@ import { access, constants, readdir, readFile, readlink } from "node:fs/promises
 import { request } from "node:http";
 import { hostname } from "node:os";
 import type {
-  DiskFacts,
-  DockerFacts,
+  DiskDiagnostics,
+  DockerDiagnostics,
+  HostDiagnostics,
+  HostInspector,
   Listener,
-  MachineFacts,
-  MachineInspector,
-  MemoryFacts,
+  MemoryDiagnostics,
 } from "../../host_inspector.ts";
-import { realDiskFigures } from "../fs/disk_stats.ts";
+import { realDiskStats } from "../fs/disk_stats.ts";
 import { parseRoutes } from "../net/route_table.ts";
 import { run } from "./run_tool.ts";
 
 const text = (path: string) => readFile(path, "utf8").catch(() => "");
 
-export const realMachineInspector: MachineInspector = {
+export const realHostInspector: HostInspector = {
   async inspect({ dataDir, dockerHost }) {
-    const docker = await dockerFacts(dockerHost);
+    const docker = await inspectDocker(dockerHost);
     const root = "problem" in docker ? "/var/lib/docker" : docker.rootDir;
     const [disks, memory, clockSynchronised, settings, sockets, routes] = await Promise.all([
-      diskFacts([dataDir, root]),
-      memoryFacts(),
+      inspectDisk([dataDir, root]),
+      inspectMemory(),
       synchronised(),
       text("/etc/docker/daemon.json"),
-      socketFacts(),
+      inspectSockets(),
       text("/proc/net/route"),
     ]);
     return {
@@ -37,7 +37,7 @@ export const realMachineInspector: MachineInspector = {
       docker,
       dockerSettings: settings,
       ...sockets,
-      units: unitFacts(),
+      units: inspectUnits(),
       routes: parseRoutes(routes),
       missingPrograms: await missing(["nft", "ip", "nsenter"]),
       firewall: await activeFirewall(),
@@ -51,7 +51,7 @@ export const realMachineInspector: MachineInspector = {
     }),
 };
 
-function dockerFacts(host: string): Promise<MachineFacts["docker"]> {
+function inspectDocker(host: string): Promise<HostDiagnostics["docker"]> {
   const at = new URL(host);
   const where =
     at.protocol === "unix:"
@@ -70,7 +70,7 @@ function dockerFacts(host: string): Promise<MachineFacts["docker"]> {
         try {
           // Sound enough: each field is turned into what it should be.
           const info = JSON.parse(body) as Readonly<Record<string, unknown>>;
-          const facts: DockerFacts = {
+          const facts: DockerDiagnostics = {
             version: String(info.ServerVersion ?? ""),
             liveRestore: info.LiveRestoreEnabled === true,
             rootDir: String(info.DockerRootDir ?? "/var/lib/docker"),
@@ -90,13 +90,13 @@ function dockerFacts(host: string): Promise<MachineFacts["docker"]> {
 
 const dockerTimeoutMs = 5000;
 
-async function diskFacts(paths: readonly string[]): Promise<DiskFacts[]> {
-  const found: DiskFacts[] = [];
+async function inspectDisk(paths: readonly string[]): Promise<DiskDiagnostics[]> {
+  const found: DiskDiagnostics[] = [];
   for (const wanted of paths) {
     // Before the installation the folder is not there yet: the disk is that of what will hold it.
     let path = wanted;
     while (path !== "/" && !existsSync(path)) path = path.slice(0, path.lastIndexOf("/")) || "/";
-    const figures = await realDiskFigures.fileSystem(path);
+    const figures = await realDiskStats.fileSystem(path);
     if (figures === undefined) continue;
     const { sizeBytes, availableBytes, inodes, freeInodes } = figures;
     const same = found.some((one) => one.sizeBytes === sizeBytes && one.freeInodes === freeInodes);
@@ -105,7 +105,7 @@ async function diskFacts(paths: readonly string[]): Promise<DiskFacts[]> {
   return found;
 }
 
-async function memoryFacts(): Promise<MemoryFacts | undefined> {
+async function inspectMemory(): Promise<MemoryDiagnostics | undefined> {
   const table = await text("/proc/meminfo");
   const bytes = (name: string) => Number(new RegExp(`^${name}: +(\\d+) kB$`, "m").exec(table)?.[1] ?? 0) * 1024;
   if (bytes("MemTotal") === 0) return undefined;
@@ -126,7 +126,7 @@ async function synchronised(): Promise<boolean | undefined> {
   return code === 0 && stdout.trim() !== "" ? stdout.trim() === "yes" : undefined;
 }
 
-function unitFacts(): MachineFacts["units"] {
+function inspectUnits(): HostDiagnostics["units"] {
   if (!existsSync("/run/systemd/system")) return undefined;
   const state = (name: string) => {
     if (existsSync(`/etc/systemd/system/multi-user.target.wants/${name}.service`)) return "enabled";
@@ -140,7 +140,7 @@ function unitFacts(): MachineFacts["units"] {
  * Finds the listening processes, and the highest number of inotify instances of any user. Both come from the processes'
  * open files.
  */
-async function socketFacts(): Promise<Pick<MachineFacts, "listening" | "inotify">> {
+async function inspectSockets(): Promise<Pick<HostDiagnostics, "listening" | "inotify">> {
   const owners = new Map<string, string>();
   const instances = new Map<string, number>();
   for (const pid of await readdir("/proc")) {
@@ -195,7 +195,7 @@ async function missing(programs: readonly string[]): Promise<string[]> {
   return found.flat();
 }
 
-async function activeFirewall(): Promise<MachineFacts["firewall"]> {
+async function activeFirewall(): Promise<HostDiagnostics["firewall"]> {
   if (existsSync("/run/firewalld") || existsSync("/run/firewalld.pid")) return "firewalld";
   return /^ENABLED=yes/m.test(await text("/etc/ufw/ufw.conf")) ? "ufw" : undefined;
 }

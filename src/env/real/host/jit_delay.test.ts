@@ -1,11 +1,11 @@
 import { expect, spyOn, test } from "bun:test";
 import { VirtualClock } from "../../../sim/clock.ts";
-import { compileLaterAtStart } from "./jit_delay.ts";
+import { delayJitDuringStartup } from "./jit_delay.ts";
 
 test("The compiler waits while a process starts, and works as usual soon after", async () => {
   using policy = spyOn(Bun.unsafe, "setJITPolicy");
   const clock = new VirtualClock();
-  compileLaterAtStart(clock);
+  delayJitDuringStartup(clock);
   expect(policy.mock.lastCall?.[0]).toBeGreaterThan(1);
   await clock.advance(5000);
   expect(policy.mock.lastCall).toEqual([1]);

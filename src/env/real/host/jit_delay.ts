@@ -9,7 +9,7 @@ const jitThresholdFactor = 20;
  * What runs at a start runs a few times: compiling it takes longer than it saves, and memory. So the compiler waits, for the first
  * seconds of a process that stays. Only Bun can be told.
  */
-export function compileLaterAtStart(clock: Clock): void {
+export function delayJitDuringStartup(clock: Clock): void {
   if (typeof Bun === "undefined") return;
   Bun.unsafe.setJITPolicy(jitThresholdFactor);
   clock.schedule(startMs, () => Bun.unsafe.setJITPolicy(1));

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { existsSync } from "node:fs";
-import { must, run } from "./run_tool.ts";
+import { run, runOrThrow } from "./run_tool.ts";
 
 test("a tool that hangs is ended, and that is said", async () => {
   expect(await run("sleep", ["3600"], "", 50)).toMatchObject({
@@ -10,8 +10,8 @@ test("a tool that hangs is ended, and that is said", async () => {
 });
 
 test("a tool that opens its standard input by name, as old versions of nft do, reads it", async () => {
-  expect(await must("sh", ["-c", "cat /dev/stdin"], "in")).toBe("in");
-  expect(await must("cat", [])).toBe("");
+  expect(await runOrThrow("sh", ["-c", "cat /dev/stdin"], "in")).toBe("in");
+  expect(await runOrThrow("cat", [])).toBe("");
 });
 
 test.skipIf(!existsSync("/sbin/ldconfig"))(
@@ -20,7 +20,7 @@ test.skipIf(!existsSync("/sbin/ldconfig"))(
     const before = process.env.PATH;
     process.env.PATH = "/nowhere";
     try {
-      expect(await must("ldconfig", ["--version"])).toContain("ldconfig");
+      expect(await runOrThrow("ldconfig", ["--version"])).toContain("ldconfig");
     } finally {
       process.env.PATH = before;
     }
@@ -28,6 +28,8 @@ test.skipIf(!existsSync("/sbin/ldconfig"))(
 );
 
 test("a failure tells a short input, and leaves out a long one", async () => {
-  await expect(must("false", [], "add rule")).rejects.toThrow("with input:\nadd rule\n failed with exit code 1");
-  await expect(must("false", [], "add rule\n".repeat(1000))).rejects.toThrow('Command "false" failed with exit code 1');
+  await expect(runOrThrow("false", [], "add rule")).rejects.toThrow("with input:\nadd rule\n failed with exit code 1");
+  await expect(runOrThrow("false", [], "add rule\n".repeat(1000))).rejects.toThrow(
+    'Command "false" failed with exit code 1',
+  );
 });

@@ -1,7 +1,7 @@
 import { spawn } from "node:child_process";
 import { withInputFile } from "../fs/input_file.ts";
 
-export interface Ran {
+export interface ToolResult {
   /** The exit code, or -1 if the process was killed by a signal. */
   readonly code: number;
   readonly stdout: string;
@@ -20,7 +20,7 @@ export const toolEnvironment = () => ({
 });
 
 /** Runs a tool of the machine's network. Rejects only when it cannot be started. */
-export function run(command: string, args: readonly string[], input = "", timeout = limitMs): Promise<Ran> {
+export function run(command: string, args: readonly string[], input = "", timeout = limitMs): Promise<ToolResult> {
   return new Promise((resolve, reject) => {
     const how = { env: toolEnvironment(), timeout, killSignal: "SIGKILL" } as const;
     const start = (stdin: number | "ignore") => spawn(command, args, { stdio: [stdin, "pipe", "pipe"], ...how });
@@ -44,7 +44,7 @@ export function run(command: string, args: readonly string[], input = "", timeou
 }
 
 /** Resolves with what it printed; rejects with its words when it fails. */
-export async function must(command: string, args: readonly string[], input = ""): Promise<string> {
+export async function runOrThrow(command: string, args: readonly string[], input = ""): Promise<string> {
   const ran = await run(command, args, input);
   if (ran.code === 0) return ran.stdout;
   const shown = [command, ...args].join(" ");

@@ -29,12 +29,12 @@ esac`,
   writeFileSync(join(folder, "conf.d", "unattended-upgrades-logind-maxdelay.conf"), "InhibitDelayMaxSec=20\n");
   const settingsPath = join(folder, "conf.d", basename(logindSettings));
   const program = `
-    import { createMachinePower } from ${JSON.stringify(join(import.meta.dir, "shutdown_inhibitor.ts"))};
+    import { createShutdownInhibitor } from ${JSON.stringify(join(import.meta.dir, "shutdown_inhibitor.ts"))};
     import { realClock } from ${JSON.stringify(join(import.meta.dir, "../clock.ts"))};
     const quiet = () => {};
     const log = { debug: quiet, info: quiet, warn: console.log, error: quiet, with: () => log };
     const paths = { bootedPath: ${JSON.stringify(folder)}, settingsPath: ${JSON.stringify(settingsPath)} };
-    const ending = await createMachinePower({ clock: realClock, log, ...paths }).shutdown(30, new AbortController().signal);
+    const ending = await createShutdownInhibitor({ clock: realClock, log, ...paths }).shutdown(30, new AbortController().signal);
     console.log("heard " + ending.seconds);
     ending.release();
   `;

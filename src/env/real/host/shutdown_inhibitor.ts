@@ -24,7 +24,7 @@ const reloadChecks = 10;
 const reloadCheckMs = 200;
 const retryMs = 10_000;
 
-export interface PowerOptions {
+export interface ShutdownInhibitorOptions {
   readonly clock: Clock;
   readonly log: Log;
   /** There only where systemd is process 1. */
@@ -32,12 +32,12 @@ export interface PowerOptions {
   readonly settingsPath?: string;
 }
 
-export function createMachinePower({
+export function createShutdownInhibitor({
   clock,
   log,
   bootedPath = "/run/systemd/system",
   settingsPath = logindSettings,
-}: PowerOptions) {
+}: ShutdownInhibitorOptions) {
   async function maxDelaySeconds(): Promise<number> {
     const { stdout } = await run("busctl", ["get-property", ...manager, "InhibitDelayMaxUSec"]);
     const micros = /^t (\d+)/.exec(stdout)?.[1];

@@ -2,12 +2,12 @@ import { expect, test } from "bun:test";
 import { createServer as createHttpServer } from "node:http";
 import { createServer as createHttpsServer } from "node:https";
 import { createServer } from "node:net";
-import { type HttpClient, headerOf } from "../../http.ts";
+import { type HttpClient, joinHeaderValues } from "../../http.ts";
 import { describeError } from "../../log.ts";
 import { realClock } from "../clock.ts";
-import { clusterHttpClient, realHttpClient } from "./client.ts";
 import { realPki } from "../pki/pki.ts";
 import { realRandom } from "../random.ts";
+import { clusterHttpClient, realHttpClient } from "./client.ts";
 
 /** A port on which nobody listens: one that somebody did a moment ago. */
 async function closedPort(): Promise<number> {
@@ -54,7 +54,7 @@ test("commands use the proxy of the environment by Go's rules, servers only for 
 
 test("a server is trusted by its authority or by its own certificate, and by no other of that authority", async () => {
   const pki = realPki(realClock, realRandom);
-  const authority = await pki.createAuthority("hooks-ca", 1);
+  const authority = await pki.createCa("hooks-ca", 1);
   const issue = (dnsNames: readonly string[]) =>
     pki.issue(authority, { commonName: "hook", dnsNames: [...dnsNames], usages: ["server"], validDays: 1 });
   const [own, other] = [await issue(["hook.example"]), await issue(["hook.example"])];
@@ -64,7 +64,7 @@ test("a server is trusted by its authority or by its own certificate, and by no 
   const port = typeof address === "object" && address !== null ? address.port : 0;
   try {
     // Several headers of one name go by undici, the rest by fetch.
-    for (const headers of [new Headers(), new Headers({ "impersonate-group": headerOf(["a", "b"]) })]) {
+    for (const headers of [new Headers(), new Headers({ "impersonate-group": joinHeaderValues(["a", "b"]) })]) {
       const ask = (caPem: string, serverName = "hook.example") =>
         realHttpClient.fetch(`https://127.0.0.1:${port}/`, { headers, tls: { caPem, serverName } });
       expect((await ask(authority.certificatePem)).status).toBe(200);

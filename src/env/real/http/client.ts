@@ -1,11 +1,11 @@
-import { type ClientInit, type HttpClient, sentHeader } from "../../http.ts";
+import { type ClientInit, type HttpClient, toNodeHeader } from "../../http.ts";
 import type { Log } from "../../log.ts";
 import { outboundClient, type Transport } from "../../outbound.ts";
 import { realClock } from "../clock.ts";
 import { withDialFailure } from "../net/pod_dialer.ts";
-import { proxyFor } from "./proxy_from_env.ts";
+import { caOptions } from "../pki/trust.ts";
 import { realRandom } from "../random.ts";
-import { trustIn } from "../pki/trust.ts";
+import { proxyFor } from "./proxy_from_env.ts";
 
 /** Imported on first use, so that a process that never calls out does not pay for undici. */
 const loadUndici = () => import("./undici_transport.ts");
@@ -36,7 +36,7 @@ const insideLimits = { connectMs: 30_000, headersMs: 0, bodyIdleMs: 0 };
  * other runtimes does not accept certificates.
  */
 async function fetchInside(url: string, init: ClientInit, proxy: string | undefined): Promise<Response> {
-  const repeatsHeader = [...new Headers(init.headers).values()].some((value) => Array.isArray(sentHeader(value)));
+  const repeatsHeader = [...new Headers(init.headers).values()].some((value) => Array.isArray(toNodeHeader(value)));
   if ("Bun" in globalThis && !repeatsHeader) return fetchOnBun(url, init, proxy);
   return (await loadUndici()).send(url, init, insideLimits, proxy);
 }
@@ -52,7 +52,7 @@ function fetchOnBun(url: string, init: ClientInit, proxy: string | undefined): P
   };
   if (tls) {
     extended.tls = {
-      ...trustIn(tls.caPem),
+      ...caOptions(tls.caPem),
       ...(tls.serverName === undefined ? {} : { serverName: tls.serverName }),
       ...(tls.certificatePem === undefined ? {} : { cert: tls.certificatePem }),
       ...(tls.privateKeyPem === undefined ? {} : { key: tls.privateKeyPem }),

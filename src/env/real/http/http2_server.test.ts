@@ -1,16 +1,16 @@
 import { afterEach, beforeAll, expect, test } from "bun:test";
 import { type ClientHttp2Session, type ClientHttp2Stream, connect } from "node:http2";
 import { connect as connectTls, type TLSSocket } from "node:tls";
-import type { HttpHandler, Listening } from "../../http.ts";
+import { errorCode, FrameReader, flag, frameType, preface, readUint32 } from "../../../protocols/http2/frames.ts";
 import { encodeHeaders } from "../../../protocols/http2/hpack.ts";
 import { frame, settingsPayload } from "../../../protocols/http2/http2.test_support.ts";
-import { errorCode, FrameReader, flag, frameType, preface, readUint32 } from "../../../protocols/http2/frames.ts";
+import type { HttpHandler, Listening } from "../../http.ts";
 import type { Log } from "../../log.ts";
 import type { KeyPair } from "../../pki.ts";
 import { realClock } from "../clock.ts";
-import { realHttpServer } from "./server.ts";
 import { realPki } from "../pki/pki.ts";
 import { realRandom } from "../random.ts";
+import { realHttpServer } from "./server.ts";
 
 const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
 const pki = realPki(realClock, realRandom);
@@ -20,7 +20,7 @@ let listening: Listening | undefined;
 let session: ClientHttp2Session | undefined;
 
 beforeAll(async () => {
-  authority = await pki.createAuthority("test-ca", 1);
+  authority = await pki.createCa("test-ca", 1);
   server = await pki.issue(authority, {
     commonName: "s",
     ipAddresses: ["127.0.0.1"],

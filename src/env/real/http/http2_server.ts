@@ -1,22 +1,22 @@
 /** Serves requests with Wherry's HTTP/2 implementation, because node:http2 takes several times as long per request. */
 import type { Duplex } from "node:stream";
-import { addHeader, canBeCutOff, type HttpHandler, type Peer, wasWritten } from "../../http.ts";
-import { encodeHeaders } from "../../../protocols/http2/hpack.ts";
 import {
+  discardingOwner,
   type HeaderList,
   Http2Connection,
   type Http2ConnectionOwner,
   type Http2Stream,
-  nobody,
   oversizedHeaders,
   type StreamOwner,
 } from "../../../protocols/http2/connection.ts";
 import { errorCode } from "../../../protocols/http2/frames.ts";
+import { encodeHeaders } from "../../../protocols/http2/hpack.ts";
 import { connectionHeaders, type RequestHead, readRequestHead } from "../../../protocols/http2/request_head.ts";
-import { afterTurn, SocketBytes } from "../../../protocols/http2/socket_duplex.ts";
+import { afterTick, SocketDuplex } from "../../../protocols/http2/socket_duplex.ts";
+import { addHeader, type HttpHandler, notifyWritten, type Peer, setResponseAborter } from "../../http.ts";
 import { describeError, type Log } from "../../log.ts";
 import { realClock } from "../clock.ts";
-import { answerTo, isWhole, loggedPath, pieceBytes, turnsBetweenPieces, urlOf } from "./messages.ts";
+import { fitsInOneWrite, handleRequest, loggedPath, urlOf, writeChunkBytes, yieldBetweenChunks } from "./messages.ts";
 
 export interface Http2ServerOptions {
   readonly handler: HttpHandler;
@@ -43,17 +43,17 @@ export class Http2Session implements Http2ConnectionOwner {
 
   constructor(socket: Duplex, options: Http2ServerOptions) {
     this.options = options;
-    const bytes = new SocketBytes(socket, realClock);
+    const bytes = new SocketDuplex(socket, realClock);
     const limits = { maxStreams, streamWindowBytes, connectionWindowBytes, maxHeaderListBytes: options.maxHeaderBytes };
     this.http2 = new Http2Connection(
       bytes,
       {
         role: "server",
-        defer: afterTurn,
+        defer: afterTick,
         monotonicMs: realClock.monotonicMs,
         clock: realClock,
         isPaced: true,
-        transportBytes: pieceBytes,
+        transportBytes: writeChunkBytes,
         ...limits,
       },
       this,
@@ -69,13 +69,13 @@ export class Http2Session implements Http2ConnectionOwner {
   opened(stream: Http2Stream, headers: HeaderList, isEnd: boolean): StreamOwner {
     if (headers === oversizedHeaders) {
       this.http2.answerWhole(stream, encodeHeaders([[":status", "431"]]), noBytes);
-      return nobody;
+      return discardingOwner;
     }
     const head = readRequestHead(headers);
     const others = head && regularHeaders(headers, head.rest);
     if (!head || !others) {
       this.http2.reset(stream, errorCode.protocolError);
-      return nobody;
+      return discardingOwner;
     }
     const exchange = new Exchange(this, stream, head, others);
     void exchange.run(isEnd);
@@ -118,11 +118,11 @@ class Exchange implements StreamOwner {
       if (isEnd) this.data(noBytes, 0, 0, true);
       // A small body comes along with its headers, as a rule: at the end of this turn it is there.
       else await undefined;
-      const response = await answerTo(() => this.#request(), handler, peer);
+      const response = await handleRequest(() => this.#request(), handler, peer);
       try {
-        await this.#answer(response);
+        await this.#respond(response);
       } finally {
-        wasWritten(response);
+        notifyWritten(response);
       }
     } catch (error) {
       log.warn("a response was cut off", { path: loggedPath(this.#head.path), error: describeError(error) });
@@ -144,16 +144,17 @@ class Exchange implements StreamOwner {
     return new Request(url, streamed);
   }
 
-  async #answer(response: Response): Promise<void> {
+  async #respond(response: Response): Promise<void> {
     const [http2, stream] = [this.#http2, this.#stream];
     const headers = encodeHeaders(headersOf(response));
     if (this.#head.method === "HEAD" || stream.isOver) {
       await response.body?.cancel();
       http2.answerWhole(stream, headers, noBytes);
-    } else if (isWhole(response)) http2.answerWhole(stream, headers, new Uint8Array(await response.arrayBuffer()));
+    } else if (fitsInOneWrite(response))
+      http2.answerWhole(stream, headers, new Uint8Array(await response.arrayBuffer()));
     else if (response.body) {
       http2.sendHeaders(stream, headers);
-      canBeCutOff(response, () => {
+      setResponseAborter(response, () => {
         http2.reset(stream, errorCode.cancel);
         this.closed();
       });
@@ -170,7 +171,7 @@ class Exchange implements StreamOwner {
     const [http2, stream] = [this.#http2, this.#stream];
     const reader = body.getReader();
     stream.whenSent = () => void reader.cancel().catch(() => undefined);
-    const turnAfter = turnsBetweenPieces();
+    const turnAfter = yieldBetweenChunks();
     for (;;) {
       const { done, value } = await reader.read();
       if (done || stream.isOver) break;

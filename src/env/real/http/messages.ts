@@ -5,25 +5,25 @@ import type { HttpHandler, Peer } from "../../http.ts";
  * What is written at once: each connection has an encrypted copy of its own of what its peer has not taken yet, and a thousand peers that take
  * nothing must fit into memory.
  */
-export const pieceBytes = 64 * 1024;
+export const writeChunkBytes = 64 * 1024;
 
 /**
  * For one long answer: told of what was sent, it lets everybody else have a turn after each `pieceBytes`. A client that takes all at once would
  * keep them waiting until the last byte.
  */
-export function turnsBetweenPieces(): (sentBytes: number) => Promise<void> | undefined {
+export function yieldBetweenChunks(): (sentBytes: number) => Promise<void> | undefined {
   let sent = 0;
   return (sentBytes) => {
     sent += sentBytes;
-    if (sent < pieceBytes) return undefined;
+    if (sent < writeChunkBytes) return undefined;
     sent = 0;
     return new Promise((resolve) => setImmediate(resolve));
   };
 }
 
 /** Whether a response's body is small enough to leave together with its head. */
-export function isWhole({ headers }: Response): boolean {
-  return Number(headers.get("content-length") ?? Number.POSITIVE_INFINITY) <= pieceBytes;
+export function fitsInOneWrite({ headers }: Response): boolean {
+  return Number(headers.get("content-length") ?? Number.POSITIVE_INFINITY) <= writeChunkBytes;
 }
 
 /** Without its query, which may hold a command with its passwords. */
@@ -38,7 +38,7 @@ export function urlOf(host: string | undefined, path: string): string {
 }
 
 /** The handler's answer; 400 where no request can be made of what came: the Host is none, such as "a:99999". */
-export function answerTo(toRequest: () => Request, handler: HttpHandler, peer: Peer): Promise<Response> {
+export function handleRequest(toRequest: () => Request, handler: HttpHandler, peer: Peer): Promise<Response> {
   let request: Request;
   try {
     request = toRequest();

@@ -39,7 +39,7 @@ test.each([
   "on %s requests, relays and WebSockets of commands go through the proxy of the environment",
   async (_, runtime, flags) => {
     const pki = realPki(realClock, realRandom);
-    const authority = await pki.createAuthority("ca", 1);
+    const authority = await pki.createCa("ca", 1);
     const own = await pki.issue(authority, {
       commonName: "boat",
       dnsNames: ["boat.invalid"],

@@ -1,7 +1,7 @@
 import type { Readable } from "node:stream";
 
 /** Converts a Node stream to a web stream, with backpressure. */
-export function streamOf(readable: Readable, mapError = (error: unknown) => error): ReadableStream<Uint8Array> {
+export function toWebStream(readable: Readable, mapError = (error: unknown) => error): ReadableStream<Uint8Array> {
   const chunks = readable[Symbol.asyncIterator]();
   return new ReadableStream<Uint8Array>({
     async pull(controller) {

@@ -1,12 +1,12 @@
 import { type Agent, type ClientRequest, type IncomingMessage, request as plainRequest } from "node:http";
 import { type RequestOptions, request as secureRequest } from "node:https";
-import { bodyChunks, type HttpRelay, type RelayedAnswer, type RelayedRequest } from "../../http.ts";
+import { bodyChunks, type HttpRelay, type RelayedRequest, type RelayedResponse } from "../../http.ts";
 import { dialFailure } from "../net/pod_dialer.ts";
+import { caOptions } from "../pki/trust.ts";
 import { proxyAgent } from "./proxy_agent.ts";
 import { proxyFor } from "./proxy_from_env.ts";
 import { rawConnection } from "./raw_connection.ts";
-import { streamOf } from "./readable_stream.ts";
-import { trustIn } from "../pki/trust.ts";
+import { toWebStream } from "./readable_stream.ts";
 
 /** The connect timeout. The response has no timeout. */
 const dialLimitMs = 10_000;
@@ -23,7 +23,7 @@ export const commandHttpRelay: HttpRelay = {
 };
 
 /** Without an agent it has a connection of its own: a kept one that its server has just closed would fail a request that cannot be repeated. */
-function send(relayed: RelayedRequest, agent: Agent | false): Promise<RelayedAnswer> {
+function send(relayed: RelayedRequest, agent: Agent | false): Promise<RelayedResponse> {
   return new Promise((resolve, reject) => {
     const { url, signal, body } = relayed;
     const target = new URL(url);
@@ -63,7 +63,7 @@ function optionsOf({ method, headers, repeated = {}, tls = {} }: RelayedRequest)
   return {
     method,
     headers: sent,
-    ...trustIn(tls.caPem),
+    ...caOptions(tls.caPem),
     ...(tls.certificatePem === undefined ? {} : { cert: tls.certificatePem }),
     ...(tls.privateKeyPem === undefined ? {} : { key: tls.privateKeyPem }),
     ...(tls.serverName === undefined ? {} : { servername: tls.serverName }),
@@ -82,15 +82,15 @@ async function sendBody(body: ReadableStream<Uint8Array>, request: ClientRequest
   request.end();
 }
 
-function headOf({ statusCode = 502, rawHeaders }: IncomingMessage): Pick<RelayedAnswer, "status" | "headers"> {
+function headOf({ statusCode = 502, rawHeaders }: IncomingMessage): Pick<RelayedResponse, "status" | "headers"> {
   const headers = new Headers();
   for (let at = 0; at + 1 < rawHeaders.length; at += 2) headers.append(rawHeaders[at] ?? "", rawHeaders[at + 1] ?? "");
   return { status: statusCode, headers };
 }
 
-function answerOf(incoming: IncomingMessage, method: string): RelayedAnswer {
+function answerOf(incoming: IncomingMessage, method: string): RelayedResponse {
   const head = headOf(incoming);
   const empty = head.status === 204 || head.status === 304 || method === "HEAD";
   if (empty) incoming.resume();
-  return { ...head, body: empty ? null : streamOf(incoming) };
+  return { ...head, body: empty ? null : toWebStream(incoming) };
 }

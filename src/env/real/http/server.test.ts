@@ -2,26 +2,26 @@ import { afterEach, beforeAll, expect, test } from "bun:test";
 import { connect as connectHttp2 } from "node:http2";
 import { connect as connectTls, type TLSSocket } from "node:tls";
 import { WebSocket } from "ws";
-import {
-  cutOff,
-  type HttpHandler,
-  headerOf,
-  type Listening,
-  type Peer,
-  valuesOf,
-  type WebSocketAccept,
-} from "../../http.ts";
+import { defaultWindowBytes, frameType, maxWindowBytes, preface, setting } from "../../../protocols/http2/frames.ts";
 import { encodeHeaders } from "../../../protocols/http2/hpack.ts";
 import { frame, settingsPayload, uint32 } from "../../../protocols/http2/http2.test_support.ts";
-import { defaultWindowBytes, frameType, maxWindowBytes, preface, setting } from "../../../protocols/http2/frames.ts";
+import {
+  abortResponse,
+  type HttpHandler,
+  joinHeaderValues,
+  type Listening,
+  type Peer,
+  splitHeaderValues,
+  type WebSocketAccept,
+} from "../../http.ts";
 import type { Log } from "../../log.ts";
 import type { KeyPair } from "../../pki.ts";
 import { realClock } from "../clock.ts";
-import { realHttpClient } from "./client.ts";
-import { realHttpServer } from "./server.ts";
 import { realPki } from "../pki/pki.ts";
 import { realRandom } from "../random.ts";
 import { until } from "../real.test_support.ts";
+import { realHttpClient } from "./client.ts";
+import { realHttpServer } from "./server.ts";
 import { realWebSocketClient } from "./websocket_client.ts";
 
 const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
@@ -36,8 +36,8 @@ const serverRequest = { commonName: "s", ipAddresses: ["127.0.0.1"], usages: ["s
 const clientRequest = { commonName: "ann", organizations: ["devs", "ops"], usages: ["client"], validDays: 1 } as const;
 
 beforeAll(async () => {
-  authority = await pki.createAuthority("test-ca", 1);
-  stranger = await pki.createAuthority("other-ca", 1);
+  authority = await pki.createCa("test-ca", 1);
+  stranger = await pki.createCa("other-ca", 1);
   server = await pki.issue(authority, serverRequest);
   client = await pki.issue(authority, clientRequest);
 });
@@ -123,12 +123,12 @@ test("several groups to speak for stay several, and one with a comma stays one, 
   const groups = ["clerks", "cn=night, o=shop"];
   const heard: (readonly string[])[] = [];
   const hear = async (request: Request) => {
-    heard.push(valuesOf(request.headers.get("impersonate-group")));
+    heard.push(splitHeaderValues(request.headers.get("impersonate-group")));
     return new Response("ok");
   };
   const url = await start({ fetch: hear, upgrade: hear });
   const tls = { caPem: authority.certificatePem };
-  const headers = { "Impersonate-Group": headerOf(groups) };
+  const headers = { "Impersonate-Group": joinHeaderValues(groups) };
   await realHttpClient.fetch(url, { headers, tls });
   await realHttpClient.fetch(url, { headers: { "impersonate-group": "cn=night, o=shop" }, tls });
   const open = (one: string) =>
@@ -138,7 +138,7 @@ test("several groups to speak for stay several, and one with a comma stays one, 
       tls,
     });
   await expect(open("cn=night, o=shop")).rejects.toThrow("the server responded with HTTP status 200");
-  await expect(open(headerOf(groups))).rejects.toThrow("the server responded with HTTP status 200");
+  await expect(open(joinHeaderValues(groups))).rejects.toThrow("the server responded with HTTP status 200");
   const session = connectHttp2(url, { ca: authority.certificatePem });
   const stream = session.request({ ":path": "/", "impersonate-group": groups });
   await new Promise((resolve) => stream.once("response", resolve));
@@ -188,7 +188,7 @@ test("a client that takes nothing can be cut off; over HTTP/2 its other requests
   });
   const cut = async () => {
     const one = endless.pop();
-    if (one) cutOff(one.response);
+    if (one) abortResponse(one.response);
     await one?.cancelled;
   };
   const ca = authority.certificatePem;

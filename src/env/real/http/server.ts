@@ -4,20 +4,20 @@ import type { Duplex } from "node:stream";
 import { createServer as createTlsServer, TLSSocket } from "node:tls";
 import {
   addHeader,
-  canBeCutOff,
   type HttpHandler,
   type HttpServer,
   type Listening,
   type ListenOptions,
+  notifyWritten,
   type Peer,
   type ProtocolSwitch,
-  wasWritten,
+  setResponseAborter,
 } from "../../http.ts";
 import { describeError, type Log } from "../../log.ts";
-import { answerTo, isWhole, loggedPath, pieceBytes, turnsBetweenPieces, urlOf } from "./messages.ts";
-import { Http2Session } from "./http2_server.ts";
-import { stableIpv6Addresses } from "../net/ipv6_addresses.ts";
 import { realKernelFiles } from "../host/kernel_files.ts";
+import { stableIpv6Addresses } from "../net/ipv6_addresses.ts";
+import { Http2Session } from "./http2_server.ts";
+import { fitsInOneWrite, handleRequest, loggedPath, urlOf, writeChunkBytes, yieldBetweenChunks } from "./messages.ts";
 import { rawConnection } from "./raw_connection.ts";
 import { acceptWebSocket } from "./websocket_server.ts";
 
@@ -50,7 +50,12 @@ const defaultTimeouts: ConnectionTimeouts = { firstRequestMs: 32_000, idleMs: 90
 /** Of a request's first line and headers together; Go's limit. */
 const maxHeaderBytes = 1 << 20;
 
-async function listen(options: ListenOptions, handler: HttpHandler, log: Log, silence: ConnectionTimeouts): Promise<Listening> {
+async function listen(
+  options: ListenOptions,
+  handler: HttpHandler,
+  log: Log,
+  silence: ConnectionTimeouts,
+): Promise<Listening> {
   const http1 = createServer({ keepAliveTimeout: silence.idleMs, maxHeaderSize: maxHeaderBytes });
   const secure =
     options.tls &&
@@ -190,7 +195,7 @@ async function serve(handler: HttpHandler, incoming: IncomingMessage, outgoing: 
   const body = new RequestBody(incoming);
   let response: Response;
   try {
-    response = await answerTo(() => toRequest(incoming, gone.signal, body), handler, peerOf(incoming.socket));
+    response = await handleRequest(() => toRequest(incoming, gone.signal, body), handler, peerOf(incoming.socket));
   } catch (error) {
     outgoing.writeHead(500, { "content-type": "text/plain" });
     outgoing.end("internal error\n");
@@ -199,7 +204,7 @@ async function serve(handler: HttpHandler, incoming: IncomingMessage, outgoing: 
   try {
     await write(response, incoming, outgoing);
   } finally {
-    wasWritten(response);
+    notifyWritten(response);
     body.answered();
   }
 }
@@ -250,7 +255,8 @@ class RequestBody {
   constructor(incoming: IncomingMessage) {
     this.#incoming = incoming;
     const { headers } = incoming;
-    this.#isLong = headers["transfer-encoding"] !== undefined || Number(headers["content-length"] ?? 0) > pieceBytes;
+    this.#isLong =
+      headers["transfer-encoding"] !== undefined || Number(headers["content-length"] ?? 0) > writeChunkBytes;
   }
 
   stream(): ReadableStream<Uint8Array> {
@@ -319,23 +325,23 @@ async function write(response: Response, incoming: IncomingMessage, outgoing: Se
     await end(outgoing);
     return;
   }
-  if (isWhole(response)) {
+  if (fitsInOneWrite(response)) {
     // The whole body is there: head and body leave together, in one record of TLS where they fit.
     await end(outgoing, new Uint8Array(await response.arrayBuffer()));
     return;
   }
   outgoing.flushHeaders();
-  canBeCutOff(response, () => incoming.socket.destroy());
+  setResponseAborter(response, () => incoming.socket.destroy());
   const reader = response.body.getReader();
   const cancel = () => void reader.cancel().catch(() => undefined);
   outgoing.once("close", cancel);
-  const turnAfter = turnsBetweenPieces();
+  const turnAfter = yieldBetweenChunks();
   try {
     for (;;) {
       const { done, value } = await reader.read();
       if (done) break;
-      for (let at = 0; at < value.length && !outgoing.destroyed; at += pieceBytes) {
-        const piece = value.subarray(at, at + pieceBytes);
+      for (let at = 0; at < value.length && !outgoing.destroyed; at += writeChunkBytes) {
+        const piece = value.subarray(at, at + writeChunkBytes);
         if (!outgoing.write(piece)) await drained(outgoing);
         const turn = turnAfter(piece.length);
         if (turn) await turn;

@@ -2,11 +2,11 @@
 import { unescape as percentDecode } from "node:querystring";
 import { Readable } from "node:stream";
 import { Agent, type Dispatcher, Pool, ProxyAgent } from "undici/index.js";
-import { type ClientInit, type ClientTls, sentHeader } from "../../http.ts";
+import { type ClientInit, type ClientTls, toNodeHeader } from "../../http.ts";
 import { OutboundError, type TransportLimits } from "../../outbound.ts";
 import { dialFailure } from "../net/pod_dialer.ts";
-import { streamOf } from "./readable_stream.ts";
 import { tlsOptions } from "../pki/trust.ts";
+import { toWebStream } from "./readable_stream.ts";
 
 const uploadChunkBytes = 64 * 1024;
 const maxDispatchers = 16;
@@ -94,7 +94,7 @@ function requestHeaders(
     const credentials = `${percentDecode(target.username)}:${percentDecode(target.password)}`;
     headers.authorization = `Basic ${Buffer.from(credentials).toString("base64")}`;
   }
-  for (const [name, value] of new Headers(init.headers)) headers[name] = sentHeader(value);
+  for (const [name, value] of new Headers(init.headers)) headers[name] = toNodeHeader(value);
   if (body !== undefined) headers["content-length"] = String(body.length);
   return headers;
 }
@@ -121,7 +121,7 @@ function responseOf(
     for (const value of [values].flat()) headers.append(name, value);
   const isEmpty = status === 204 || status === 205 || status === 304 || method === "HEAD";
   if (isEmpty) body.resume();
-  return new Response(isEmpty ? null : streamOf(body, mapError), { status, headers });
+  return new Response(isEmpty ? null : toWebStream(body, mapError), { status, headers });
 }
 
 const unsentCodes =

@@ -2,12 +2,12 @@ import { expect, test } from "bun:test";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { WebSocketServer } from "ws";
-import { headerOf } from "../../http.ts";
+import { joinHeaderValues } from "../../http.ts";
 import { realClock } from "../clock.ts";
 import { realWebSocketClient } from "./websocket_client.ts";
 
 /** The second goes another way on Bun, whose own client has no several headers of one name. */
-const ways = [{}, { "impersonate-group": headerOf(["crew", "cooks"]) }];
+const ways = [{}, { "impersonate-group": joinHeaderValues(["crew", "cooks"]) }];
 
 test.each(ways)(
   "what is sent comes back, long or short, and the server's farewell is told (headers %j)",

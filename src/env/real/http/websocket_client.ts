@@ -1,7 +1,7 @@
 import { WebSocket } from "ws";
-import { sentHeader, type WebSocketClient, type WebSocketClientConnection, WebSocketRefused } from "../../http.ts";
+import { toNodeHeader, type WebSocketClient, type WebSocketClientConnection, WebSocketRejected } from "../../http.ts";
+import { caOptions } from "../pki/trust.ts";
 import { proxyFor } from "./proxy_from_env.ts";
-import { trustIn } from "../pki/trust.ts";
 
 /** The number of buffered bytes above which backpressure applies, for both sending and receiving. */
 const bufferedLimit = 1 << 20;
@@ -10,14 +10,14 @@ const bufferedLimit = 1 << 20;
 export const realWebSocketClient: WebSocketClient = {
   async connect(url, options) {
     const { protocols, headers = {}, tls = {} } = options;
-    const sent = Object.entries(headers).map(([name, value]) => [name, sentHeader(value)] as const);
+    const sent = Object.entries(headers).map(([name, value]) => [name, toNodeHeader(value)] as const);
     // Bun's would join several headers of one name, such as groups to speak for, into one that names somebody else.
     if ("Bun" in globalThis && sent.some(([, value]) => Array.isArray(value)))
       return (await import("./websocket_upgrade.ts")).upgradedWebSocket(url, options);
     return new Promise((resolve, reject) => {
       const socket = new WebSocket(url, [...protocols], {
         headers: Object.fromEntries(sent),
-        ...trustIn(tls.caPem),
+        ...caOptions(tls.caPem),
         ...(tls.certificatePem === undefined ? {} : { cert: tls.certificatePem }),
         ...(tls.privateKeyPem === undefined ? {} : { key: tls.privateKeyPem }),
         ...(tls.insecureSkipVerify === true ? { rejectUnauthorized: false } : {}),
@@ -31,7 +31,7 @@ export const realWebSocketClient: WebSocketClient = {
         response.on("data", (chunk: Buffer) => {
           body += chunk.toString();
         });
-        response.on("end", () => reject(new WebSocketRefused(url, response.statusCode ?? 0, body)));
+        response.on("end", () => reject(new WebSocketRejected(url, response.statusCode ?? 0, body)));
       });
     });
   },

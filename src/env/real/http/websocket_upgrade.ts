@@ -1,13 +1,13 @@
 import { createHash, randomBytes } from "node:crypto";
+import { clientFrame, opcodes, serverFrames } from "../../../protocols/websocket/frames.ts";
 import {
   type HttpRelay,
   type RawConnection,
-  sentHeader,
+  toNodeHeader,
   type WebSocketClientConnection,
   type WebSocketConnectOptions,
-  WebSocketRefused,
+  WebSocketRejected,
 } from "../../http.ts";
-import { clientFrame, opcodes, serverFrames } from "../../../protocols/websocket/frames.ts";
 import { realHttpRelay } from "./relay.ts";
 
 /** What a server adds to the client's key before it hashes it (RFC 6455, section 1.3). */
@@ -21,7 +21,7 @@ export async function upgradedWebSocket(
 ): Promise<WebSocketClientConnection> {
   const key = randomBytes(16).toString("base64");
   const repeated = Object.fromEntries(
-    Object.entries(headers).map(([name, value]) => [name, [sentHeader(value)].flat()]),
+    Object.entries(headers).map(([name, value]) => [name, [toNodeHeader(value)].flat()]),
   );
   const answer = await relay.send({
     url: url.replace(/^ws/, "http"),
@@ -39,7 +39,7 @@ export async function upgradedWebSocket(
     signal: new AbortController().signal,
   });
   const { switched, status } = answer;
-  if (switched === undefined) throw new WebSocketRefused(url, status, await new Response(answer.body).text());
+  if (switched === undefined) throw new WebSocketRejected(url, status, await new Response(answer.body).text());
   const expected = createHash("sha1")
     .update(key + keySuffix)
     .digest("base64");

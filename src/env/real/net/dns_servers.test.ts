@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { VirtualClock } from "../../../sim/clock.ts";
-import { machineDnsServers } from "./dns_servers.ts";
+import { hostDnsServers } from "./dns_servers.ts";
 
 let folder = "";
 beforeEach(() => {
@@ -14,7 +14,7 @@ afterEach(() => rmSync(folder, { recursive: true, force: true }));
 test("the machine's servers are those of its file as it is now, and those behind systemd-resolved's stub", async () => {
   const [own, behind] = [join(folder, "own"), join(folder, "behind")];
   const clock = new VirtualClock();
-  const servers = machineDnsServers(clock, [own, behind]);
+  const servers = hostDnsServers(clock, [own, behind]);
   expect(servers()).toEqual([]);
   writeFileSync(own, "search lan\nnameserver 192.0.2.1\n  nameserver 2001:db8::1 # home\nnameserver 127.0.0.1\n");
   expect(servers()).toEqual([]);

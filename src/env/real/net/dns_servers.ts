@@ -11,7 +11,7 @@ const lookAgainMs = 1000;
  * Who asks gets the servers as they are now, as "192.0.2.53:53": the files are looked at when a second has passed, and read when they have changed. The
  * stub of systemd-resolved (127.0.0.53) is passed over for the servers behind it: it may ask us in turn.
  */
-export function machineDnsServers(clock: Clock, paths = [resolverPath, resolvedPath]): () => readonly string[] {
+export function hostDnsServers(clock: Clock, paths = [resolverPath, resolvedPath]): () => readonly string[] {
   let servers: readonly string[] = [];
   let seen = "";
   let lookedMs = Number.NEGATIVE_INFINITY;

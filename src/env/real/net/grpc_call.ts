@@ -2,7 +2,7 @@ import { connect, type IncomingHttpHeaders } from "node:http2";
 import { decodeMessage } from "../../../protocols/grpc/status_message.ts";
 import { dialFailure } from "./pod_dialer.ts";
 
-interface GrpcAnswer {
+interface GrpcResponse {
   readonly code: number;
   readonly message: string;
   readonly body: Uint8Array;
@@ -21,7 +21,7 @@ export function callGrpc(
   method: string,
   body: Uint8Array,
   signal: AbortSignal,
-): Promise<GrpcAnswer> {
+): Promise<GrpcResponse> {
   const host = address.includes(":") ? `[${address}]` : address;
   return new Promise((resolve, reject) => {
     const session = connect(`http://${host}:${port}`);

@@ -4,11 +4,11 @@ import { join } from "node:path";
 
 test("interfaces are listed once while no address changes, and a new address is seen at once (needs root)", () => {
   const walk = `
-    const { recentInterfaces } = await import(${JSON.stringify(join(import.meta.dirname, "interfaces.ts"))});
+    const { cachedInterfaces } = await import(${JSON.stringify(join(import.meta.dirname, "interfaces.ts"))});
     await Bun.$\`ip link set lo up\`;
-    console.log(recentInterfaces() === recentInterfaces());
+    console.log(cachedInterfaces() === cachedInterfaces());
     await Bun.$\`ip address add 192.0.2.7/24 dev lo\`;
-    console.log(recentInterfaces().lo.some(({ address }) => address === "192.0.2.7"));`;
+    console.log(cachedInterfaces().lo.some(({ address }) => address === "192.0.2.7"));`;
   const ran = spawnSync("unshare", ["-n", process.execPath, "-e", walk], { encoding: "utf8" });
   expect(ran.stdout + ran.stderr).toBe("true\ntrue\n");
 });

@@ -12,7 +12,7 @@ let last: { readonly addresses: string; readonly atMs: number; readonly interfac
  * For who asks every few seconds. The list costs milliseconds where a hundred pods have their links, so it is made anew only when the kernel's table of
  * IPv4 addresses and routes has changed, and once a minute.
  */
-export function recentInterfaces(): Interfaces {
+export function cachedInterfaces(): Interfaces {
   const [addresses, atMs] = [realKernelFiles.read("/proc/net/fib_trie"), performance.now()];
   if (addresses === undefined) return networkInterfaces();
   if (last?.addresses !== addresses || atMs - last.atMs > freshMs)

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { closedForward } from "./iptables.ts";
+import { blockingForwardChain } from "./iptables.ts";
 
 const saved = (policy: string, ...rules: string[]) =>
   [`:FORWARD ${policy} [0:0]`, ":DOCKER-USER - [0:0]", ...rules.map((rule) => `-A FORWARD ${rule}`), "COMMIT"].join(
@@ -7,17 +7,19 @@ const saved = (policy: string, ...rules: string[]) =>
   );
 
 test("an accept goes where it is asked before what may close the hook forward", () => {
-  expect(closedForward("")).toBeUndefined();
-  expect(closedForward(saved("ACCEPT"))).toBeUndefined();
-  expect(closedForward(saved("DROP"))).toBe("FORWARD");
+  expect(blockingForwardChain("")).toBeUndefined();
+  expect(blockingForwardChain(saved("ACCEPT"))).toBeUndefined();
+  expect(blockingForwardChain(saved("DROP"))).toBe("FORWARD");
   // Docker.
-  expect(closedForward(saved("ACCEPT", "-j DOCKER-USER", "-o docker0 -j DOCKER"))).toBe("DOCKER-USER");
+  expect(blockingForwardChain(saved("ACCEPT", "-j DOCKER-USER", "-o docker0 -j DOCKER"))).toBe("DOCKER-USER");
   // firewalld in iptables, which has emptied the chain and refuses what is left at its end.
-  expect(closedForward(saved("ACCEPT", "-i lo -j ACCEPT", "-j REJECT --reject-with icmp-host-prohibited"))).toBe(
+  expect(blockingForwardChain(saved("ACCEPT", "-i lo -j ACCEPT", "-j REJECT --reject-with icmp-host-prohibited"))).toBe(
     "FORWARD",
   );
   // Our own change nothing.
-  expect(closedForward(saved("ACCEPT", '-i wherry0 -m comment --comment "wherry pods" -j ACCEPT'))).toBeUndefined();
+  expect(
+    blockingForwardChain(saved("ACCEPT", '-i wherry0 -m comment --comment "wherry pods" -j ACCEPT')),
+  ).toBeUndefined();
   const carried = "-m connmark --mark 0x8000/0x8000 -m comment --comment wherry-proxy -j ACCEPT";
-  expect(closedForward(saved("DROP", carried, "-j DOCKER-USER"))).toBe("DOCKER-USER");
+  expect(blockingForwardChain(saved("DROP", carried, "-j DOCKER-USER"))).toBe("DOCKER-USER");
 });

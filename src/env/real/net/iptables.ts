@@ -1,5 +1,5 @@
 import { readFile } from "node:fs/promises";
-import { batch, must, run } from "../host/run_tool.ts";
+import { batch, run, runOrThrow } from "../host/run_tool.ts";
 
 /**
  * Current iptables uses the nftables backend. Rules created by iptables-legacy, or by software that bundles it, are in
@@ -30,14 +30,14 @@ export const savedRules = (tool: IptablesTool) =>
 
 export function changeRules(tool: IptablesTool, verb: "-I" | "-D", rules: readonly string[]): Promise<string> {
   const lines = rules.map((rule) => `${verb} ${rule}`);
-  return must(`${tool}-restore`, ["-w", "5", "--noflush"], batch(["*filter", ...lines, "COMMIT"]));
+  return runOrThrow(`${tool}-restore`, ["-w", "5", "--noflush"], batch(["*filter", ...lines, "COMMIT"]));
 }
 
 /**
  * Where an accept is asked before whatever may close the hook forward, from what `iptables-save -t filter` says; undefined where nothing does. Docker leaves
  * its user chain to others, and puts it first each time that it starts; firewalld takes all of Docker's chains out of the way when it starts later.
  */
-export function closedForward(saved: string): "DOCKER-USER" | "FORWARD" | undefined {
+export function blockingForwardChain(saved: string): "DOCKER-USER" | "FORWARD" | undefined {
   const others = saved.split("\n").filter((line) => line.startsWith("-A FORWARD ") && !/--comment "?wherry/.test(line));
   if (others[0] === "-A FORWARD -j DOCKER-USER") return "DOCKER-USER";
   return others.length > 0 || /^:FORWARD DROP/m.test(saved) ? "FORWARD" : undefined;

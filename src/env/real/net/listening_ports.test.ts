@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { createServer } from "node:net";
-import { parseSockets, readMachinePorts } from "./listening_ports.ts";
+import { parseSockets, readListeningPorts } from "./listening_ports.ts";
 
 const tcp = `  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode
    0: 00000000:0016 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 18437 1 0000000000000000 100 0 0 10 0
@@ -30,6 +30,6 @@ test("a server of this machine is found by its port", async () => {
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   const address = server.address();
   const port = typeof address === "object" ? address?.port : undefined;
-  expect(await readMachinePorts()).toContainEqual({ protocol: "TCP", address: "127.0.0.1", port: port ?? 0 });
+  expect(await readListeningPorts()).toContainEqual({ protocol: "TCP", address: "127.0.0.1", port: port ?? 0 });
   server.close();
 });

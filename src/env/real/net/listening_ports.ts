@@ -4,7 +4,7 @@
  */
 import { readFile } from "node:fs/promises";
 
-interface MachinePort {
+interface ListeningPort {
   readonly protocol: "TCP" | "UDP";
   readonly address: string;
   readonly port: number;
@@ -14,8 +14,8 @@ interface MachinePort {
 const firstClientPort = 32_768;
 const [listening, unconnected] = ["0A", "07"];
 
-export async function readMachinePorts(): Promise<readonly MachinePort[]> {
-  const read = async (name: string, protocol: MachinePort["protocol"]) =>
+export async function readListeningPorts(): Promise<readonly ListeningPort[]> {
+  const read = async (name: string, protocol: ListeningPort["protocol"]) =>
     // A kernel without IPv6 has no tables of it.
     parseSockets(await readFile(`/proc/self/net/${name}`, "latin1").catch(() => ""), protocol);
   const found = await Promise.all([read("tcp", "TCP"), read("tcp6", "TCP"), read("udp", "UDP"), read("udp6", "UDP")]);
@@ -23,7 +23,7 @@ export async function readMachinePorts(): Promise<readonly MachinePort[]> {
 }
 
 /** `table`: of /proc/net/tcp, tcp6, udp or udp6. Only what is reached by IPv4. */
-export function parseSockets(table: string, protocol: MachinePort["protocol"]): MachinePort[] {
+export function parseSockets(table: string, protocol: ListeningPort["protocol"]): ListeningPort[] {
   const state = protocol === "TCP" ? listening : unconnected;
   return [...table.matchAll(/^ *\d+: ([0-9A-F]+):([0-9A-F]{4}) \S+ ([0-9A-F]{2}) /gm)].flatMap(
     ([, hex = "", portHex = "", found]) => {

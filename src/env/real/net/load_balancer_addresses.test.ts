@@ -3,7 +3,7 @@ import { expect, setDefaultTimeout, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { decodeArp, encodeArp } from "./arp_socket.ts";
-import { interfaceFor, machineNetworks } from "./load_balancer_addresses.ts";
+import { hostNetworks, interfaceFor } from "./load_balancer_addresses.ts";
 
 setDefaultTimeout(60_000);
 
@@ -28,7 +28,7 @@ test("an address belongs to the interface on whose network it is", () => {
     eth1: [entry("10.0.0.1", "255.255.255.252", "02:00:00:00:00:02")],
   };
   const at = (address: string) => interfaceFor(address, interfaces)?.name;
-  expect(machineNetworks({ ...interfaces, docker0: interfaces.eth0 })).toEqual(["10.0.0.0/30", "192.0.2.0/24"]);
+  expect(hostNetworks({ ...interfaces, docker0: interfaces.eth0 })).toEqual(["10.0.0.0/30", "192.0.2.0/24"]);
   expect([at("192.0.2.100"), at("10.0.0.2"), at("10.0.0.4")]).toEqual(["eth0", "eth1", undefined]);
 });
 

@@ -6,9 +6,9 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { describeError, type Log } from "../../log.ts";
-import { batch, must } from "../host/run_tool.ts";
+import { batch, runOrThrow } from "../host/run_tool.ts";
 import { ArpSocket, type Interface } from "./arp_socket.ts";
-import { recentInterfaces } from "./interfaces.ts";
+import { cachedInterfaces } from "./interfaces.ts";
 import { readKernelRoutes } from "./kernel_routes.ts";
 
 interface Held {
@@ -34,7 +34,7 @@ export function interfaceFor(address: string, interfaces = networkInterfaces()):
 }
 
 /** Of the machine's own interfaces, neither bridges of containers nor what carries one address only. Sorted. */
-export function machineNetworks(interfaces = recentInterfaces()): string[] {
+export function hostNetworks(interfaces = cachedInterfaces()): string[] {
   const networks = new Set<string>();
   for (const [name, entries = []] of Object.entries(interfaces))
     for (const { family, address, netmask, internal } of entries) {
@@ -67,11 +67,11 @@ function routers(): string[] {
   return [...readKernelRoutes()].flatMap((route) => /^0\.0\.0\.0\/0 via (\S+)/.exec(route)?.[1] ?? []);
 }
 
-export class HeldAddresses {
+export class LoadBalancerAddresses {
   readonly #log: Log;
   #socket: ArpSocket | undefined;
   #guard: ChildProcess | undefined;
-  #isDeaf = false;
+  #arpUnavailable = false;
 
   constructor(log: Log) {
     this.#log = log;
@@ -89,17 +89,17 @@ export class HeldAddresses {
     const lines = [...stale.map((place) => `address del ${place}`), ...missing.map(labelled)];
     // Before they are there: what dies in between must not leave them.
     this.#watchOver(addresses.filter(({ isShared }) => isShared).map(placeOf));
-    if (lines.length > 0) await must("ip", ["-batch", "-"], batch(lines));
+    if (lines.length > 0) await runOrThrow("ip", ["-batch", "-"], batch(lines));
     await this.#listen();
     for (const place of missing) this.announce(place.replace(/\/.*/, ""));
   }
 
   async #listen(): Promise<void> {
-    if (this.#socket !== undefined || this.#isDeaf) return;
+    if (this.#socket !== undefined || this.#arpUnavailable) return;
     try {
       this.#socket = await ArpSocket.open();
     } catch (error) {
-      this.#isDeaf = true;
+      this.#arpUnavailable = true;
       this.#log.warn(
         "cannot use ARP to probe or announce load balancer addresses; other hosts may take up to a minute to notice that an address has moved",
         {

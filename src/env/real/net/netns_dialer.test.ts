@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { createServer } from "node:net";
 import { join } from "node:path";
-import { InnerDoors } from "./netns_dialer.ts";
+import { NetnsDialer } from "./netns_dialer.ts";
 
 const main = join(import.meta.dir, "../../../main.ts");
 const never = new AbortController().signal;
@@ -17,7 +17,7 @@ test("what listens on a loopback address is reached through a door, by several a
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   const at = server.address();
   const port = at !== null && typeof at === "object" ? at.port : 0;
-  const doors = new InnerDoors({ executable: process.execPath, args: [main, "inner-door"] });
+  const doors = new NetnsDialer({ executable: process.execPath, args: [main, "inner-door"] });
   try {
     const talk = async (text: string) => {
       const connection = await doors.connect(process.pid, port, never);

@@ -11,32 +11,32 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Clock } from "../../clock.ts";
 import type { RawConnection } from "../../http.ts";
-import { dialFailure } from "./pod_dialer.ts";
 import { rawConnection } from "../http/raw_connection.ts";
+import { dialFailure } from "./pod_dialer.ts";
 
 const idleMs = 30_000;
 const loopbacks = ["127.0.0.1", "::1"] as const;
 
 /** How this same program is started as a door; the path of its socket comes behind. */
-export interface DoorCommand {
+export interface NetnsHelperCommand {
   readonly executable: string;
   readonly args: readonly string[];
 }
 
-export class InnerDoors {
-  readonly #command: DoorCommand;
+export class NetnsDialer {
+  readonly #command: NetnsHelperCommand;
   /** Paths of their sockets, by namespace. */
-  readonly #doors = new Map<string, Promise<string>>();
+  readonly #helpers = new Map<string, Promise<string>>();
 
-  constructor(command: DoorCommand) {
+  constructor(command: NetnsHelperCommand) {
     this.#command = command;
   }
 
   /** `pid`: a process of that network. Rejects with "dial tcp 127.0.0.1:PORT: connect: connection refused". */
   async connect(pid: number, port: number, signal: AbortSignal): Promise<RawConnection> {
     const namespace = await readlink(`/proc/${pid}/ns/net`);
-    const door = this.#doors.get(namespace) ?? this.#open(namespace, pid);
-    this.#doors.set(namespace, door);
+    const door = this.#helpers.get(namespace) ?? this.#open(namespace, pid);
+    this.#helpers.set(namespace, door);
     const socket = connect({ path: await door, allowHalfOpen: true });
     const stop = () => socket.destroy(new Error("i/o timeout"));
     signal.addEventListener("abort", stop, { once: true });
@@ -68,7 +68,7 @@ export class InnerDoors {
     });
     const closed = new Promise<never>((_, reject) => {
       const over = (why: string) => {
-        this.#doors.delete(namespace);
+        this.#helpers.delete(namespace);
         void rm(folder, { recursive: true, force: true });
         reject(new Error(`Cannot enter the network namespace of process ${pid}: ${why}`));
       };
@@ -82,7 +82,7 @@ export class InnerDoors {
 }
 
 /** What stands in the other network. Resolves when it was idle for long, or when whoever started it is gone. */
-export async function runInnerDoor(path: string, clock: Clock): Promise<void> {
+export async function runNetnsHelper(path: string, clock: Clock): Promise<void> {
   const over = Promise.withResolvers<void>();
   let open = 0;
   let idle = clock.schedule(idleMs, over.resolve);

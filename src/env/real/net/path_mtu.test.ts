@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { encodeEcho, readAnswer } from "./path_mtu.ts";
+import { encodeEcho, parseEchoReply } from "./path_mtu.ts";
 
 const ipHeader = (bytes = 20) => Buffer.concat([Buffer.from([0x40 + bytes / 4]), Buffer.alloc(bytes - 1)]);
 
@@ -8,11 +8,11 @@ test("an echo is known by its number, and a router's refusal by what it quotes",
   expect(echo.length).toBe(64);
   const reply = Buffer.concat([ipHeader(24), echo]);
   reply[24] = 0;
-  expect(readAnswer(reply, 7, 9)).toBe("arrived");
-  expect(readAnswer(reply, 7, 10)).toBeUndefined();
+  expect(parseEchoReply(reply, 7, 9)).toBe("arrived");
+  expect(parseEchoReply(reply, 7, 10)).toBeUndefined();
   const refusal = Buffer.from([3, 4, 0, 0, 0, 0, 0x05, 0x14]);
   const packet = Buffer.concat([ipHeader(), refusal, ipHeader(), echo.subarray(0, 8)]);
-  expect(readAnswer(packet, 7, 9)).toEqual({ mtu: 1300 });
-  expect(readAnswer(packet, 8, 9)).toBeUndefined();
-  for (let length = 0; length < 48; length++) expect(readAnswer(packet.subarray(0, length), 7, 9)).toBeUndefined();
+  expect(parseEchoReply(packet, 7, 9)).toEqual({ mtu: 1300 });
+  expect(parseEchoReply(packet, 8, 9)).toBeUndefined();
+  for (let length = 0; length < 48; length++) expect(parseEchoReply(packet.subarray(0, length), 7, 9)).toBeUndefined();
 });

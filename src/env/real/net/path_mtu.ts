@@ -34,7 +34,11 @@ export function encodeEcho(id: number, sequence: number, bytes: number): Uint8Ar
 }
 
 /** A reply to that echo, or a router's word that it was too large, with what the next link takes. Undefined: something else. */
-export function readAnswer(packet: Uint8Array, id: number, sequence: number): "arrived" | { mtu: number } | undefined {
+export function parseEchoReply(
+  packet: Uint8Array,
+  id: number,
+  sequence: number,
+): "arrived" | { mtu: number } | undefined {
   const view = Buffer.from(packet);
   const at = ((view[0] ?? 0) & 15) * 4;
   if (view.length < at + 8) return undefined;
@@ -54,7 +58,7 @@ export async function measurePathMtu(address: string, linkMtu: number): Promise<
   if (fd < 0) throw new Error("Cannot open a socket for ICMP: this requires root or CAP_NET_RAW");
   try {
     libc.setsockopt(fd, 0, mtuDiscover, Uint8Array.from([probe, 0, 0, 0]), 4);
-    const arrives = (size: number) => isCarried(libc, fd, address, size);
+    const arrives = (size: number) => probeSize(libc, fd, address, size);
     let [good, bad] = [leastMtu, linkMtu + 1];
     for (let next = linkMtu; bad - good > 1; ) {
       const answer = await arrives(next);
@@ -74,7 +78,7 @@ export async function measurePathMtu(address: string, linkMtu: number): Promise<
 let sequence = 0;
 
 /** True: it arrives. A number: a router says that no more than that does. */
-async function isCarried(libc: Libc, fd: number, address: string, size: number): Promise<boolean | number> {
+async function probeSize(libc: Libc, fd: number, address: string, size: number): Promise<boolean | number> {
   const to = Uint8Array.from([ipv4, 0, 0, 0, ...address.split(".").map(Number), 0, 0, 0, 0, 0, 0, 0, 0]);
   const id = process.pid & 0xffff;
   const [packet, from] = [new Uint8Array(2048), new Uint8Array(16)];
@@ -91,7 +95,7 @@ async function isCarried(libc: Libc, fd: number, address: string, size: number):
         await pause(2);
         continue;
       }
-      const answer = readAnswer(packet.subarray(0, length), id, own);
+      const answer = parseEchoReply(packet.subarray(0, length), id, own);
       if (answer === "arrived") return true;
       if (answer !== undefined) return answer.mtu || false;
     }

@@ -5,7 +5,7 @@ import { toolEnvironment } from "../host/run_tool.ts";
  * Detects changes to nftables rules without polling, by running one `nft monitor`. It also sees changes made by
  * iptables with the nftables backend, but not those made by iptables-legacy.
  */
-export class RulesWatch {
+export class RulesMonitor {
   #child: ChildProcess | undefined;
   #hasChanged = false;
   /** A monitor that has just been started may have missed something. */

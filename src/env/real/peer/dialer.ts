@@ -35,7 +35,7 @@ export class Dialer {
   /** By address: why the last attempt there led to nothing. */
   readonly #lastFailures = new Map<string, string>();
   /** Address and reason: told once until the peer is back, also where reasons take turns, as with a cable that is cut. */
-  readonly #told = new Set<string>();
+  readonly #reported = new Set<string>();
 
   constructor(addresses: readonly string[], options: DialerOptions) {
     this.#addresses = addresses;
@@ -70,19 +70,19 @@ export class Dialer {
     this.#lastFailures.set(address, reason);
     const { log, peer } = this.#options;
     const what = `${address} ${reason}`;
-    if (!this.#told.has(what)) {
+    if (!this.#reported.has(what)) {
       const fields = { peer: peer(), address, reason };
       if (isRefusal) log.warn("cannot talk to a peer", fields);
       else log.info("cannot reach a peer", fields);
     }
-    this.#told.add(what);
+    this.#reported.add(what);
     this.seek();
   }
 
   succeeded(): void {
     this.#failures = 0;
     this.#lastFailures.clear();
-    this.#told.clear();
+    this.#reported.clear();
   }
 
   stop(): void {

@@ -6,6 +6,11 @@ import { peerLinkContract } from "../../peer_link_contract.ts";
 import type { KeyPair, PeerIdentity } from "../../pki.ts";
 import { realClock } from "../clock.ts";
 import { createLog } from "../log.ts";
+import { realPki } from "../pki/pki.ts";
+import { realRandom } from "../random.ts";
+import { fastClock, pki, until } from "../real.test_support.ts";
+import { tickMs } from "./connection.ts";
+import { encodeHello, encodeMessage, message, protocolVersion } from "./frames.ts";
 import {
   canForge,
   type Node,
@@ -18,11 +23,6 @@ import {
   Wire,
 } from "./link.test_support.ts";
 import { realPeerLink } from "./link.ts";
-import { tickMs } from "./connection.ts";
-import { encodeHello, encodeMessage, message, protocolVersion } from "./frames.ts";
-import { realPki } from "../pki/pki.ts";
-import { realRandom } from "../random.ts";
-import { fastClock, pki, until } from "../real.test_support.ts";
 
 setDefaultTimeout(20_000);
 
@@ -91,7 +91,7 @@ describe("the real link", () => {
     const issued = async (year: number) => {
       const there = realPki({ ...realClock, now: () => Date.UTC(year, 5) }, realRandom);
       const request = { commonName: "n", usages: ["server", "client"] as const, validDays: 1 };
-      return there.issue(await there.createAuthority("nobody we know", 1), request);
+      return there.issue(await there.createCa("nobody we know", 1), request);
     };
     const [over, notYet] = [await issued(2001), await issued(2090)];
     const facts = await Promise.all([over, notYet].map(({ certificatePem }) => pki.inspect(certificatePem)));

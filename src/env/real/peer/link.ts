@@ -19,11 +19,11 @@ import {
   type PeerTarget,
 } from "../../peer_link.ts";
 import type { Random } from "../../random.ts";
+import { publicKeySha256 } from "../pki/pki.ts";
 import { type ConnectionOwner, PeerConnection, tickMs } from "./connection.ts";
 import { Dialer } from "./dialer.ts";
 import { encodeMessage, type Hello, message, protocolVersion } from "./frames.ts";
 import { Pair } from "./pair.ts";
-import { publicKeySha256 } from "../pki/pki.ts";
 
 const handshakeLimitMs = 5000;
 /** Strangers may open connections, but not hold more than these; the oldest goes. */
@@ -58,7 +58,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
   readonly #linked = new Map<PeerConnection, Linked>();
   /** What has not finished TLS yet, by the other end's address. */
   readonly #handshakes = new Map<string, Socket>();
-  readonly #refusals = new Map<string, string>();
+  readonly #rejections = new Map<string, string>();
   /** By key, for the log. */
   readonly #names = new Map<string, string>();
   #server: Server | undefined;
@@ -122,7 +122,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
       const wasInUse = pair.inUse !== undefined;
       for (const { connection } of pair.connections()) connection.end("no longer admitted");
       this.#pairs.delete(key);
-      if (wasInUse) queueMicrotask(() => this.#tellLost(key, "no longer admitted"));
+      if (wasInUse) queueMicrotask(() => this.#notifyLost(key, "no longer admitted"));
     }
     for (const [key, { addresses }] of targets) {
       const dialer = this.#dialers.get(key) ?? this.#newDialer(key);
@@ -245,9 +245,9 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
   }
 
   #refused(key: string, address: string, reason: string): void {
-    if (this.#refusals.get(key) === reason) return;
-    if (this.#refusals.size >= 100) this.#refusals.clear();
-    this.#refusals.set(key, reason);
+    if (this.#rejections.get(key) === reason) return;
+    if (this.#rejections.size >= 100) this.#rejections.clear();
+    this.#rejections.set(key, reason);
     this.#effects.log.warn("rejected a peer", { peer: this.#nameOf(key), address, reason });
   }
 
@@ -306,14 +306,14 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
         const { address, hello } = connection;
         const build = hello?.build === "" ? undefined : hello?.build;
         this.#effects.log.info("peer connected", { peer: this.#nameOf(key), address, build });
-        this.#refusals.delete(key);
+        this.#rejections.delete(key);
         this.#dialers.get(key)?.succeeded();
         this.#handler.connected?.(key);
       },
       drop: ({ connection }, reason) => {
         const wasUp = connection.isUp;
         connection.end(reason);
-        if (wasUp) this.#tellLost(key, reason);
+        if (wasUp) this.#notifyLost(key, reason);
       },
     });
     this.#pairs.set(key, pair);
@@ -340,7 +340,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     const pair = this.#pairs.get(publicKey);
     if (this.#isClosed || linked === undefined) return;
     const wasInUse = pair?.inUse === linked;
-    if (wasInUse) this.#tellLost(publicKey, reason);
+    if (wasInUse) this.#notifyLost(publicKey, reason);
     else if (!connection.isDialled && connection.hello === undefined) this.#refused(publicKey, address, reason);
     pair?.gone(linked);
     if (!this.#isAlone(publicKey)) return;
@@ -350,7 +350,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     else dialer?.seek();
   }
 
-  #tellLost(key: string, reason: string): void {
+  #notifyLost(key: string, reason: string): void {
     if (this.#isClosed) return;
     this.#effects.log.info("peer disconnected", { peer: this.#nameOf(key), reason });
     this.#handler.disconnected?.(key);

@@ -15,10 +15,10 @@ const longAgo = new Date(Date.UTC(2025, 0, 1));
 const always = { notBefore: new Date(0), notAfter: new Date("9999-12-31T23:59:59Z") };
 
 type Made = Record<"createPeerIdentity", (commonName: string) => Promise<KeyPair>> &
-  Pick<Pki, "createAuthority" | "issue" | "createRequest" | "readRequest" | "certify">;
+  Pick<Pki, "createCa" | "issue" | "createRequest" | "readRequest" | "certify">;
 
 /** Makes certificates by WebCrypto, on Bun, Deno and Node. Loaded only when one is to be made: see pki.ts. */
-export function certificateMaker(clock: Clock, random: Random): Made {
+export function certificateIssuer(clock: Clock, random: Random): Made {
   const validity = (days: number) => ({
     notBefore: new Date(clock.now() - skewMs),
     notAfter: new Date(clock.now() + days * dayMs),
@@ -34,7 +34,7 @@ export function certificateMaker(clock: Clock, random: Random): Made {
   };
 
   return {
-    async createAuthority(commonName, validDays): Promise<KeyPair> {
+    async createCa(commonName, validDays): Promise<KeyPair> {
       const keys = await crypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
       const certificate = await x509.X509CertificateGenerator.createSelfSigned({
         serialNumber: serialNumber(),

@@ -1,13 +1,13 @@
 import { expect, test } from "bun:test";
 import { X509Certificate } from "node:crypto";
 import { realClock } from "../clock.ts";
-import { realPki } from "./pki.ts";
 import { realRandom } from "../random.ts";
+import { realPki } from "./pki.ts";
 
 const pki = realPki(realClock, realRandom);
 
 test("what is asked of a certificate is read back from it, and its authority has signed it", async () => {
-  const authority = await pki.createAuthority("wherry-ca", 10);
+  const authority = await pki.createCa("wherry-ca", 10);
   const before = realClock.now();
   const issued = await pki.issue(authority, {
     commonName: "system:node:n1",
@@ -46,14 +46,14 @@ test("a peer's identity signs itself, whatever the clock says, and names its key
 });
 
 test("keys are told apart by their hash", async () => {
-  const [one, two] = [await pki.createAuthority("a", 1), await pki.createAuthority("a", 1)];
+  const [one, two] = [await pki.createCa("a", 1), await pki.createCa("a", 1)];
   const hash = async (pem: string) => (await pki.inspect(pem)).publicKeySha256;
   expect(await hash(one.certificatePem)).toBe(await hash(one.certificatePem));
   expect(await hash(one.certificatePem)).not.toBe(await hash(two.certificatePem));
 });
 
 test("a key matches its own certificate, no other, and nothing that cannot be read", async () => {
-  const [one, two] = [await pki.createAuthority("a", 1), await pki.createAuthority("a", 1)];
+  const [one, two] = [await pki.createCa("a", 1), await pki.createCa("a", 1)];
   expect(await pki.matches(one)).toBe(true);
   expect(await pki.matches({ ...one, privateKeyPem: two.privateKeyPem })).toBe(false);
   expect(await pki.matches({ ...one, privateKeyPem: "" })).toBe(false);
@@ -84,7 +84,7 @@ test("a signing request gets a certificate for its own key, subject and names, a
     ipAddresses: [],
     otherNames: ["jane@example.com"],
   });
-  const authority = await pki.createAuthority("wherry-ca", 10);
+  const authority = await pki.createCa("wherry-ca", 10);
   const wish = { usages: ["client" as const], keyEncipherment: false, validSeconds: 600 };
   const certificatePem = await pki.certify(authority, pem, wish);
   const privateKey = await crypto.subtle.exportKey("pkcs8", keys.privateKey);
@@ -119,7 +119,7 @@ test.each([
   const request = await x509.Pkcs10CertificateRequestGenerator.create({ name, keys, signingAlgorithm: algorithm });
   const pem = request.toString("pem");
   expect(pki.readRequest(pem)).rejects.toThrow("not plain text");
-  const authority = await pki.createAuthority("wherry-ca", 10);
+  const authority = await pki.createCa("wherry-ca", 10);
   const wish = { usages: ["client" as const], keyEncipherment: false, validSeconds: 600 };
   expect(pki.certify(authority, pem, wish)).rejects.toThrow("not plain text");
 });

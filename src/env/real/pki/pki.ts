@@ -1,6 +1,6 @@
 import { createHash, createPublicKey, X509Certificate } from "node:crypto";
 import type { Clock } from "../../clock.ts";
-import type { CertificateFacts, KeyPair, Pki } from "../../pki.ts";
+import type { CertificateInfo, KeyPair, Pki } from "../../pki.ts";
 import type { Random } from "../../random.ts";
 
 /**
@@ -11,10 +11,10 @@ export function realPki(clock: Clock, random: Random): Pki {
   const maker = async () => {
     // @peculiar/x509 wants it to be there before; a bundler does not keep the order of two static imports.
     await import("reflect-metadata");
-    return (await import("./certificates.ts")).certificateMaker(clock, random);
+    return (await import("./certificates.ts")).certificateIssuer(clock, random);
   };
   return {
-    createAuthority: async (commonName, validDays) => (await maker()).createAuthority(commonName, validDays),
+    createCa: async (commonName, validDays) => (await maker()).createCa(commonName, validDays),
     issue: async (authority, request) => (await maker()).issue(authority, request),
     async createPeerIdentity(commonName) {
       const pair = await (await maker()).createPeerIdentity(commonName);
@@ -30,7 +30,7 @@ export function realPki(clock: Clock, random: Random): Pki {
   };
 }
 
-function inspect(certificatePem: string): CertificateFacts {
+function inspect(certificatePem: string): CertificateInfo {
   const certificate = new X509Certificate(certificatePem);
   // Despite its type, `subject` is undefined if the subject is empty, as in Let's Encrypt's newer profiles.
   const subject = (key: string) => entries(certificate.subject ?? "", /\n/, "=", key);

@@ -5,7 +5,7 @@ import type { ClientTls } from "../../http.ts";
  * TLS options that trust a CA bundle. As in Go, any certificate in the bundle is trusted, whether it is a CA's or the
  * server's own. Operators put both kinds in the caBundle of their webhooks.
  */
-export function trustIn(caPem: string | undefined): { ca?: string; allowPartialTrustChain?: boolean } {
+export function caOptions(caPem: string | undefined): { ca?: string; allowPartialTrustChain?: boolean } {
   return caPem === undefined ? {} : { ca: caPem, allowPartialTrustChain: true };
 }
 
@@ -14,7 +14,7 @@ export function tlsOptions(
   tls: ClientTls,
 ): Pick<ConnectionOptions, "ca" | "cert" | "key" | "servername" | "rejectUnauthorized"> {
   return {
-    ...trustIn(tls.caPem),
+    ...caOptions(tls.caPem),
     ...(tls.serverName === undefined ? {} : { servername: tls.serverName }),
     ...(tls.certificatePem === undefined ? {} : { cert: tls.certificatePem }),
     ...(tls.privateKeyPem === undefined ? {} : { key: tls.privateKeyPem }),

@@ -1,4 +1,4 @@
-import { copyJson, type Fields, isFields, jsonText, ownField, setField } from "../../../lib/json/fields.ts";
+import { canonicalJson, copyJson, type Fields, isFields, ownField, setField } from "../../../lib/json/fields.ts";
 import { stringifyJson } from "../../../lib/json/text.ts";
 import { type Field, fieldType, type Message, type Type } from "../../schema.ts";
 import { PatchError } from "./patch_error.ts";
@@ -95,11 +95,11 @@ function deleteFromList(result: Fields, name: string, values: unknown): void {
   if (!Array.isArray(values))
     throw new PatchError(`invalid patch format of primitive list: ${deletePrefix}${name} must be a list`, true);
   if (!Array.isArray(present)) return;
-  const gone = new Set(values.map(jsonText));
+  const gone = new Set(values.map(canonicalJson));
   setField(
     result,
     name,
-    present.filter((item) => !gone.has(jsonText(item))),
+    present.filter((item) => !gone.has(canonicalJson(item))),
   );
 }
 
@@ -107,14 +107,14 @@ function mergeList(strategy: Strategy, original: readonly unknown[], patch: read
   const item = strategy.of?.type === "list" ? strategy.of.item : undefined;
   const { key } = strategy;
   if (key === "") {
-    const known = new Set(original.map(jsonText));
+    const known = new Set(original.map(canonicalJson));
     const merged = [...original];
     for (const value of patch) {
-      const text = jsonText(value);
+      const text = canonicalJson(value);
       if (!known.has(text)) merged.push(copyJson(value));
       known.add(text);
     }
-    return ordered(merged, patch, original, jsonText);
+    return ordered(merged, patch, original, canonicalJson);
   }
   const wanted = patch.map((value) => {
     if (!isFields(value)) throw new PatchError(`items of a list that merges by ${key} must be objects`, true);
@@ -191,7 +191,7 @@ function setOrder(
     for (const value of order)
       if (!isFields(value) || ownField(value, key) === undefined)
         throw new PatchError(`${orderPrefix}${name}: each item must have the merge key ${key}`, true);
-  const nameOf = key === "" ? jsonText : namedBy(key);
+  const nameOf = key === "" ? canonicalJson : namedBy(key);
   const wanted = ownField(patch, name);
   if (Array.isArray(wanted)) {
     const named = new Set(order.map(nameOf));
@@ -209,7 +209,7 @@ function setOrder(
 type NameOf = (item: unknown) => string | undefined;
 
 function namedBy(key: string): NameOf {
-  return (item) => (isFields(item) ? jsonText(ownField(item, key)) : undefined);
+  return (item) => (isFields(item) ? canonicalJson(ownField(item, key)) : undefined);
 }
 
 /** Where the first item of each name stands; -1: nowhere. */

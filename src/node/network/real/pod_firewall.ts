@@ -4,10 +4,10 @@
  */
 
 import { readFileSync } from "node:fs";
-import { must, run } from "../../../env/real/host/run_tool.ts";
+import { run, runOrThrow } from "../../../env/real/host/run_tool.ts";
 import {
+  blockingForwardChain,
   changeRules,
-  closedForward,
   hasLegacyTables,
   type IptablesTool,
   iptablesTools,
@@ -101,7 +101,7 @@ export async function openForward(): Promise<Openings> {
 
 async function openForwardBy(tool: IptablesTool, saved: string): Promise<boolean> {
   const end = `-m comment --comment "${firewallComment}" -j ACCEPT`;
-  const chain = closedForward(saved);
+  const chain = blockingForwardChain(saved);
   const matches = [`-i ${bridgeName}`, `-o ${bridgeName} -m connmark --mark 0x0/${outsiderMark}`];
   const wanted = chain === undefined ? [] : matches.map((match) => `${chain} ${match} ${end}`);
   const missing = wanted.filter((rule) => !saved.includes(`-A ${rule}`));
@@ -131,14 +131,14 @@ export async function ensureSourceFilter(
   sources: Pick<Sources, "clusterCidr" | "serviceCidr" | "nodes">,
 ): Promise<void> {
   if (!exists(await listSourceFilter()))
-    await must("nft", ["-f", "-"], rulesFor({ ...sources, acceptsAllDnat: false }).script);
+    await runOrThrow("nft", ["-f", "-"], rulesFor({ ...sources, acceptsAllDnat: false }).script);
 }
 
 /** Resolves with true if the table was missing. */
 export async function updateSourceFilter(sources: Omit<Sources, "dockerBridges">): Promise<boolean> {
   const { script, digest } = rulesFor(sources);
   const listing = await listSourceFilter();
-  if (!listing.includes(digest)) await must("nft", ["-f", "-"], script);
+  if (!listing.includes(digest)) await runOrThrow("nft", ["-f", "-"], script);
   return !exists(listing);
 }
 

@@ -8,10 +8,10 @@ import { readFileSync } from "node:fs";
 import { readlink, writeFile } from "node:fs/promises";
 import { describeError, type Log } from "../../../env/log.ts";
 import { realKernelFiles } from "../../../env/real/host/kernel_files.ts";
-import { batch, must, run } from "../../../env/real/host/run_tool.ts";
+import { batch, run, runOrThrow } from "../../../env/real/host/run_tool.ts";
 import { hasLegacyTables } from "../../../env/real/net/iptables.ts";
 import { readKernelRoutes } from "../../../env/real/net/kernel_routes.ts";
-import { RulesWatch } from "../../../env/real/net/rules_monitor.ts";
+import { RulesMonitor } from "../../../env/real/net/rules_monitor.ts";
 import { gatewayOf, macOf } from "../ip_pool.ts";
 import type {
   LocalEndpoint,
@@ -61,7 +61,7 @@ class LinuxPodNetwork implements PodNetwork {
   readonly #pods = new Map<string, WiredPod>();
   /** Settings that this machine does not let us make: nobody has removed them. */
   readonly #refused = new Set<string>();
-  readonly #rules = new RulesWatch();
+  readonly #rules = new RulesMonitor();
   #round = 0;
   #opening: Promise<string[]> = Promise.resolve([]);
   #firewallProblems: readonly string[] = [];
@@ -79,7 +79,7 @@ class LinuxPodNetwork implements PodNetwork {
     try {
       this.#mtu = config.mtu ?? (await this.#defaultMtu());
       const { neighbours: nodes } = this.#routes;
-      const rules = must("nft", ["-f", "-"], addressRules(config, nodes, this.#nodeIp));
+      const rules = runOrThrow("nft", ["-f", "-"], addressRules(config, nodes, this.#nodeIp));
       const { clusterCidr, serviceCidr } = config;
       const firewall = ensureSourceFilter({ clusterCidr, serviceCidr, nodes }).then(openForward);
       await Promise.all([this.#prepareBridge(config), rules, this.#routeAll(config), firewall]);
@@ -119,7 +119,7 @@ class LinuxPodNetwork implements PodNetwork {
     lines.push(`link set ${bridgeName} address ${macOf(gateway)} mtu ${this.#mtu ?? 1500} up`);
     for (const cidr of [clusterCidr, serviceCidr])
       lines.push(`route replace unreachable ${cidr} metric ${lastResortMetric}`);
-    await must("ip", ["-batch", "-"], batch(lines));
+    await runOrThrow("ip", ["-batch", "-"], batch(lines));
   }
 
   async #forward(): Promise<void> {
@@ -218,7 +218,7 @@ class LinuxPodNetwork implements PodNetwork {
       const { neighbours } = this.#routes;
       const config = this.#node;
       if (config !== undefined && [own.nodeIp, ...neighbours].join() !== before) {
-        await must("nft", ["-f", "-"], addressRules(config, neighbours, own.nodeIp));
+        await runOrThrow("nft", ["-f", "-"], addressRules(config, neighbours, own.nodeIp));
         const opened = await this.#openForPods(config);
         if (opened.length > 0) this.#log.info("opened the host's firewall for pods", { added: opened.join(", ") });
       }
@@ -254,7 +254,7 @@ class LinuxPodNetwork implements PodNetwork {
 
   async #attach(veth: string, pid: number, address: string): Promise<void> {
     const mtu = this.#mtu ?? 1500;
-    await must(
+    await runOrThrow(
       "ip",
       ["-batch", "-"],
       batch([
@@ -265,7 +265,7 @@ class LinuxPodNetwork implements PodNetwork {
       ]),
     );
     const gateway = gatewayOf(address);
-    await must(
+    await runOrThrow(
       "nsenter",
       ["-t", String(pid), "-n", "ip", "-batch", "-"],
       batch([

@@ -1,7 +1,7 @@
 /** The ways to other nodes' pods, in the kernel. Real I/O; which ways they are, node_routes.ts and node_paths.ts say. */
 import { readFile } from "node:fs/promises";
 import { describeError, type Log } from "../../../env/log.ts";
-import { batch, must, run } from "../../../env/real/host/run_tool.ts";
+import { batch, run, runOrThrow } from "../../../env/real/host/run_tool.ts";
 import { measurePathMtu } from "../../../env/real/net/path_mtu.ts";
 import {
   type NodePath,
@@ -72,7 +72,9 @@ export class PodRoutes {
     const set: NodePath[] = [];
     for (const nodePath of nodePaths) {
       const text = routeText(nodePath, own.podCidr);
-      const isSet = await attempt(text, () => must("ip", ["route", "replace", ...text.split(" ")]).then(() => true));
+      const isSet = await attempt(text, () =>
+        runOrThrow("ip", ["route", "replace", ...text.split(" ")]).then(() => true),
+      );
       if (isSet) set.push(nodePath);
     }
     this.#nodePaths = set;
@@ -82,10 +84,10 @@ export class PodRoutes {
   }
 
   async #underlay({ via }: NodeRoute): Promise<Underlay> {
-    const shown = await must("ip", ["-4", "route", "get", via]);
+    const shown = await runOrThrow("ip", ["-4", "route", "get", via]);
     const [, router, device] = /^\S+(?: via (\S+))? dev (\S+)/.exec(shown) ?? [];
     if (device === undefined) throw new Error(`no way leads to ${via} (ip route get ${via}: ${shown.trim()})`);
-    const link = await must("ip", ["link", "show", "dev", device]);
+    const link = await runOrThrow("ip", ["link", "show", "dev", device]);
     const linkMtu = Number(/\bmtu (\d+)/.exec(link)?.[1] ?? 1500);
     const measured = this.#pathMtu.get(`${via} ${device}`);
     return { isOnLink: router === undefined, device, linkMtu, mtu: Math.min(linkMtu, measured?.mtu ?? linkMtu) };
@@ -108,7 +110,7 @@ export class PodRoutes {
           link: linkMtu,
         });
         const right = nodePathOf(nodePath, await this.#underlay(nodePath));
-        await must("ip", ["route", "replace", ...routeText(right, own.podCidr).split(" ")]);
+        await runOrThrow("ip", ["route", "replace", ...routeText(right, own.podCidr).split(" ")]);
       } catch (error) {
         this.#log.debug("a way to another node could not be measured", {
           via: nodePath.via,
@@ -133,8 +135,8 @@ export class PodRoutes {
       `link set ${device} mtu ${mtu} up`,
       ...vxlanNeighbours(nodePaths),
     ];
-    await must("ip", ["-batch", "-"], batch(lines));
-    await must("bridge", ["-batch", "-"], batch(vxlanTargets(nodePaths)));
+    await runOrThrow("ip", ["-batch", "-"], batch(lines));
+    await runOrThrow("bridge", ["-batch", "-"], batch(vxlanTargets(nodePaths)));
   }
 
   async #prepareWireguard(nodePaths: readonly NodePath[]): Promise<void> {
@@ -154,14 +156,14 @@ export class PodRoutes {
     }
     const config = wireguardConfig(await ownPrivateKey(this.#keyFile), nodePaths);
     try {
-      await must("wg", ["syncconf", device, "/dev/stdin"], config);
+      await runOrThrow("wg", ["syncconf", device, "/dev/stdin"], config);
     } catch (error) {
       // Not with the cause: it quotes the key.
       if (error instanceof Error && error.message.startsWith("Cannot run"))
         throw new Error("there is no tool wg: install the package wireguard-tools");
       throw new Error("wg refuses this node's configuration");
     }
-    await must("ip", [
+    await runOrThrow("ip", [
       "link",
       "set",
       device,

@@ -3,7 +3,7 @@
  * that is closed lets the nodes in. Real I/O, in the manner of nftables_firewall.ts.
  */
 
-import { batch, must, run } from "../../../env/real/host/run_tool.ts";
+import { batch, run, runOrThrow } from "../../../env/real/host/run_tool.ts";
 import type { IptablesTool } from "../../../env/real/net/iptables.ts";
 import { changeRules, iptablesTools, savedRules } from "../../../env/real/net/iptables.ts";
 import { type FirewallChain, insertRules } from "../nftables_firewall.ts";
@@ -54,7 +54,7 @@ async function guard(nodePaths: readonly NodePath[]): Promise<boolean> {
   // One address stands there without its braces.
   const listed = new Set(/ip saddr != (.*) drop/.exec(shown)?.[1]?.match(/[\d.]+/g));
   if (listed.size === nodes.length && nodes.every((node) => listed.has(node))) return false;
-  await must("nft", ["-f", "-"], guardRules(nodePaths));
+  await runOrThrow("nft", ["-f", "-"], guardRules(nodePaths));
   return true;
 }
 

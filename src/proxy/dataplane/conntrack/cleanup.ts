@@ -1,4 +1,4 @@
-import { must } from "../../../env/real/host/run_tool.ts";
+import { runOrThrow } from "../../../env/real/host/run_tool.ts";
 import type { Netlink } from "../../../env/real/net/netlink.ts";
 import type { KernelView } from "../nftables/table.ts";
 import { type Flow, flowIn, flowsRequest, forgetRequest, isStale, unansweredRequest } from "./messages.ts";
@@ -40,7 +40,7 @@ const option = (name: string, value: string | undefined) => (value === undefined
 
 /** Fails when there was no such flow, and when the tool is not installed. */
 async function forget(which: readonly string[]): Promise<void> {
-  await must("conntrack", ["-D", "-p", "udp", ...which]).catch(() => {});
+  await runOrThrow("conntrack", ["-D", "-p", "udp", ...which]).catch(() => {});
 }
 
 /** By then an endpoint that lives has answered the calls that were under way when it left. */

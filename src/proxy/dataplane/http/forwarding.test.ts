@@ -267,7 +267,7 @@ describe.each([
   test("is verified if the route asks for that, and is told the scheme https", async () => {
     const own = new HttpBench(wires);
     bench.cleanUp(() => own.close());
-    const [ca, otherCa] = [await pki.createAuthority("ca", 1), await pki.createAuthority("other", 1)];
+    const [ca, otherCa] = [await pki.createCa("ca", 1), await pki.createCa("other", 1)];
     const pair = await pki.issue(ca, { commonName: "db", dnsNames: ["db.example"], usages: ["server"], validDays: 1 });
     const { createSecureServer } = await import("node:http2");
     const server = createSecureServer({ cert: pair.certificatePem, key: pair.privateKeyPem });

@@ -7,8 +7,8 @@
  * has a rule made by nft. The kubelet opens firewalls written in nft, because it can report those that it cannot change.
  */
 import {
+  blockingForwardChain,
   changeRules,
-  closedForward,
   type IptablesTool,
   ip6tablesTools,
   iptablesTools,
@@ -33,7 +33,7 @@ export function missingRules(saved: string, address?: string): string[] {
   const isClosed = lines.some(
     (line) => line.startsWith(":INPUT DROP") || (line.startsWith("-A INPUT ") && !isOurs(line)),
   );
-  const forward = address === undefined ? undefined : closedForward(saved);
+  const forward = address === undefined ? undefined : blockingForwardChain(saved);
   const input = address === undefined ? [carried] : [relayed(address), carried];
   const wanted = [
     ...(isClosed ? input.map((rule) => `INPUT ${rule}`) : []),

@@ -1,8 +1,8 @@
-import { must } from "../../../env/real/host/run_tool.ts";
+import { runOrThrow } from "../../../env/real/host/run_tool.ts";
 import { hasLegacyTables } from "../../../env/real/net/iptables.ts";
 import { readKernelRoutes } from "../../../env/real/net/kernel_routes.ts";
 import { errorOf, type Netlink, openNetlink } from "../../../env/real/net/netlink.ts";
-import { RulesWatch } from "../../../env/real/net/rules_monitor.ts";
+import { RulesMonitor } from "../../../env/real/net/rules_monitor.ts";
 import { forgetFlows, forgetPredecessors, UnansweredCalls } from "../conntrack/cleanup.ts";
 import { leftTcpEndpoints, type StaleMemory, staleChoices, staleFlows } from "../conntrack/stale_entries.ts";
 import { canComeLater, chainsWithRoom } from "./chains.ts";
@@ -57,13 +57,13 @@ export class LinuxNetwork implements HostNetwork {
   #netlink: Netlink | undefined;
   #unanswered: UnansweredCalls | undefined;
   /** Without netlink a process listens for others' changes. */
-  #rules: RulesWatch | RulesGeneration | undefined;
+  #rules: RulesMonitor | RulesGeneration | undefined;
   #round = 0;
 
   async canCarry(): Promise<boolean> {
     this.#netlink ??= await openNetlink();
     this.#unanswered ??= this.#netlink && new UnansweredCalls(this.#netlink);
-    this.#rules ??= this.#netlink === undefined ? new RulesWatch() : new RulesGeneration(this.#netlink);
+    this.#rules ??= this.#netlink === undefined ? new RulesMonitor() : new RulesGeneration(this.#netlink);
     return nft(trialTable()).then(
       () => true,
       () => false,
@@ -71,7 +71,7 @@ export class LinuxNetwork implements HostNetwork {
   }
 
   async prepare(serviceCidr: string, privateAddress: string): Promise<void> {
-    await must(
+    await runOrThrow(
       "ip",
       ["-4", "-batch", "-"],
       [
@@ -155,7 +155,7 @@ export class LinuxNetwork implements HostNetwork {
     const hasLegacy = async () => (await hasLegacyTables()) || (hasIpv6(view) && (await hasLegacyTables("ip6")));
     const askFirewalls = askRules || (round % legacyRounds === 0 && (await hasLegacy()));
     const isPresent = () =>
-      must("nft", ["list", "chain", "ip", table, "refuse_output"]).then(
+      runOrThrow("nft", ["list", "chain", "ip", table, "refuse_output"]).then(
         (text) => text.includes("jump refuse"),
         () => false,
       );
@@ -186,24 +186,26 @@ export async function removeFromHost(serviceCidr: string, privateAddress = defau
   await publishIpv6Ports(serviceCidr, []);
   await removeRoute(serviceCidr);
   // Another proxy in this network namespace uses the address too.
-  const others = await must("ip", ["-4", "route", "show", "proto", String(routeProtocol)]);
+  const others = await runOrThrow("ip", ["-4", "route", "show", "proto", String(routeProtocol)]);
   if (others.trim() !== "") return;
-  await must("ip", ["address", "del", `${privateAddress}/32`, "dev", "lo"]).catch(() => {});
+  await runOrThrow("ip", ["address", "del", `${privateAddress}/32`, "dev", "lo"]).catch(() => {});
   await forgetAccepts();
 }
 
 const hasIpv6 = (view: KernelView | undefined) => (view?.ipv6Ports?.length ?? 0) > 0;
 
-const nft = (text: string) => must("nft", ["-f", "-"], text);
+const nft = (text: string) => runOrThrow("nft", ["-f", "-"], text);
 
 async function removeRoute(serviceCidr: string): Promise<void> {
-  await must("ip", ["-4", "route", "del", serviceCidr, "dev", "lo", "proto", String(routeProtocol)]).catch(() => {});
+  await runOrThrow("ip", ["-4", "route", "del", serviceCidr, "dev", "lo", "proto", String(routeProtocol)]).catch(
+    () => {},
+  );
 }
 
 async function forgetChoices(stale: readonly StaleMemory[], { serviceCidr }: KernelView): Promise<void> {
   if (stale.length === 0) return;
   const table = tableName(serviceCidr);
-  const shown = await must("nft", ["-n", "list", "map", "ip", table, "affinity"]);
+  const shown = await runOrThrow("nft", ["-n", "list", "map", "ip", table, "affinity"]);
   const keys: string[] = [];
   for (const [, key = "", address = "", protocol, port, endpoint] of shown.matchAll(
     /((?:[\d.]+) \. ([\d.]+) \. (\w+) \. (\d+))(?: timeout \S+)?(?: expires \S+)? : ([\d.]+ \. \d+)/g,

@@ -452,7 +452,7 @@ describe.skipIf(Bun.which("etcd") === null)("An etcd with TLS (needs etcd)", () 
 
   beforeAll(async () => {
     directory = mkdtempSync(join(tmpdir(), "wherry-etcd-tls-"));
-    authority = await pki.createAuthority("etcd-ca", 30);
+    authority = await pki.createCa("etcd-ca", 30);
     const common = { validDays: 30, ipAddresses: ["127.0.0.1"] };
     const server = await pki.issue(authority, { ...common, commonName: "etcd", usages: ["server", "client"] });
     client = await pki.issue(authority, { ...common, commonName: "wherry", usages: ["client"] });
@@ -486,7 +486,7 @@ describe.skipIf(Bun.which("etcd") === null)("An etcd with TLS (needs etcd)", () 
   });
 
   test("is not believed when its authority is another one, and that is said at once", async () => {
-    const other = await pki.createAuthority("other-ca", 30);
+    const other = await pki.createCa("other-ca", 30);
     await expect(open(etcd.url, { tls: { authority: other.certificatePem } })).rejects.toThrow(/certificate/);
   });
 

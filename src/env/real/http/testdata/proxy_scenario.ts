@@ -1,5 +1,5 @@
 /** Run by proxy_agent.test.ts, on each runtime: asks the server of its arguments in every way that commands have, and prints the answers. */
-import { headerOf } from "../../../http.ts";
+import { joinHeaderValues } from "../../../http.ts";
 import { clusterHttpClient, realHttpClient } from "../client.ts";
 import { commandHttpRelay } from "../relay.ts";
 import { commandWebSocketClient } from "../websocket_client.ts";
@@ -8,7 +8,7 @@ const [plain = "", secure = "", caPem = ""] = process.argv.slice(2, 4).concat(pr
 const tls = { caPem };
 const answers: string[] = [];
 for (const url of [plain, secure]) {
-  for (const headers of [{}, { "impersonate-group": headerOf(["a", "b"]) }])
+  for (const headers of [{}, { "impersonate-group": joinHeaderValues(["a", "b"]) }])
     answers.push(await (await realHttpClient.fetch(url, { headers, tls })).text());
   answers.push(await (await clusterHttpClient().fetch(url, { tls, isOutside: true })).text());
   const { signal } = new AbortController();
@@ -20,7 +20,7 @@ for (const url of [plain, secure]) {
 // What a server asks inside its cluster goes past the proxy, which knows no such address.
 answers.push(await (await clusterHttpClient().fetch(plain.replace("boat.invalid", "0.0.0.0"))).text());
 // The tunnel is no reason to trust whoever is at its end.
-const headers = { "impersonate-group": headerOf(["a", "b"]) };
+const headers = { "impersonate-group": joinHeaderValues(["a", "b"]) };
 const stranger = realHttpClient.fetch(secure, { headers, tls: { caPem, serverName: "other.invalid" } });
 answers.push(await stranger.then(String, () => "refused"));
 console.log(answers.join());

@@ -1,10 +1,10 @@
-/** One machine's HeldAddresses, by lines: "hold ADDRESS..." (others may take them), "keep ADDRESS...", "look ADDRESS...". */
+/** One machine's LoadBalancerAddresses, by lines: "hold ADDRESS..." (others may take them), "keep ADDRESS...", "look ADDRESS...". */
 import { createInterface } from "node:readline";
 import type { Log } from "../../../log.ts";
-import { HeldAddresses } from "../load_balancer_addresses.ts";
+import { LoadBalancerAddresses } from "../load_balancer_addresses.ts";
 
 const log: Log = { debug() {}, info() {}, warn: console.error, error: console.error, with: () => log };
-const link = new HeldAddresses(log);
+const link = new LoadBalancerAddresses(log);
 for await (const line of createInterface({ input: process.stdin })) {
   const [verb, ...addresses] = line.split(" ");
   if (verb === "look") {

@@ -1,10 +1,10 @@
-import { UnderWay } from "../../../../lib/in_flight_map.ts";
+import { InFlightMap } from "../../../../lib/in_flight_map.ts";
 import {
+  discardingOwner,
   type HeaderList,
   Http2Connection,
   type Http2ConnectionOwner,
   type Http2Stream,
-  nobody,
   type StreamOwner,
 } from "../../../../protocols/http2/connection.ts";
 import { errorCode } from "../../../../protocols/http2/frames.ts";
@@ -30,7 +30,7 @@ export class Http2Client implements ClientConnection, Http2ConnectionOwner {
   readonly owner: ClientOwner;
   readonly http2: Http2Connection;
   /** By stream ID, until the response has left the stream's queue. */
-  readonly #requests = new UnderWay<Http2Request>();
+  readonly #requests = new InFlightMap<Http2Request>();
   /** When it was last seen with a request. PINGs do not count. */
   #activeMs: number;
   #hasOpened = false;
@@ -91,7 +91,7 @@ export class Http2Client implements ClientConnection, Http2ConnectionOwner {
       served.begin(isEnd);
       return served;
     }
-    return nobody;
+    return discardingOwner;
   }
 
   /** Without a body, so that nothing waits for the client's window. */
