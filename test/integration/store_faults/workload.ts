@@ -264,8 +264,8 @@ class FaultRun {
 
   async #carryOut(member: MemberProcess, operation: Operation, random: SeededRandom): Promise<void> {
     const how = { nowMs: () => performance.now(), leaseSeconds: () => random.between(2, 4) };
-    this.#underWay++;
-    const carriedOut = carryOut(member, operation.action, how).finally(() => this.#underWay--);
+    this.#inFlight++;
+    const carriedOut = carryOut(member, operation.action, how).finally(() => this.#inFlight--);
     operation.outcome = await this.#withTimeout(carriedOut);
   }
 
