@@ -23,6 +23,7 @@ const pages: Readonly<Record<string, string>> = {
     "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=shop -addext subjectAltName=DNS:shop.example.org -keyout shop.key -out shop.crt",
   "tutorials/persistent-volumes": "",
   "tutorials/open-the-console": "",
+  "guides/authentication-and-rbac": "",
   "guides/migration": `docker run --rm --network none -v wiki_pages:/pages busybox:1.36 sh -c 'echo the old wiki > /pages/index.html'
     echo row together > motto.txt; mkdir old-album; echo the old album > old-album/index.html`,
 };
