@@ -13,7 +13,7 @@ import {
   otherCommands,
 } from "../src/cli/help/pages.ts";
 import type { HelpPage, HelpSection } from "../src/cli/help/render.ts";
-import { wrapped } from "../src/cli/output/word_wrap.ts";
+import { wrapText } from "../src/cli/output/word_wrap.ts";
 import { upCommand } from "../src/server/process/config.ts";
 import { flagTerm, type ServerCommand, type Setting, settingHelp, variableOf } from "../src/server/process/settings.ts";
 import { witnessCommand } from "../src/server/process/witness_config.ts";
@@ -69,7 +69,7 @@ function markdown(text: string): string {
   return text.replace(/(?<=^|[\s(])(?:--?[A-Za-z]\S*?|[^\s(]*[<*_$~\\]\S*?)(?=[.,;:)]*(?:\s|$))/g, "`$&`");
 }
 
-const prose = (text: string) => wrapped(markdown(text).replaceAll("\n", " "), 120).join("\n");
+const prose = (text: string) => wrapText(markdown(text).replaceAll("\n", " "), 120).join("\n");
 const code = (text: string) => `\`${text}\``;
 const fenced = (language: string, lines: readonly string[]) => `\`\`\`${language}\n${lines.join("\n")}\n\`\`\``;
 const anchor = (path: string) => `#${path.replaceAll(" ", "-")}`;

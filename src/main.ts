@@ -17,7 +17,7 @@ async function run(): Promise<number> {
       await (await import("./proxy/dataplane/relay/thread/thread_main.ts")).runRelayThread();
       return 0;
     case "inner-door":
-      return innerDoor(rest);
+      return netnsHelper(rest);
     default:
       return commandLine();
   }
@@ -49,7 +49,7 @@ async function dataPlane([flag, directory]: readonly string[]): Promise<number> 
 }
 
 /** Hidden: a helper that runs in a pod's network namespace while a port is forwarded to the pod's loopback address. */
-async function innerDoor([path]: readonly string[]): Promise<number> {
+async function netnsHelper([path]: readonly string[]): Promise<number> {
   if (path === undefined) {
     process.stderr.write(
       "error: wherry inner-door requires a socket path; it is an internal command that wherry up starts\n",

@@ -43,11 +43,11 @@ export interface CliEnv {
 
 /** What is there to remove, and the removal. Both name each piece in words for a person. */
 export interface Uninstall {
-  survey(node: NodeOnMachine): Promise<string[]>;
-  remove(node: NodeOnMachine, say: (line: string) => Promise<void>): Promise<void>;
+  survey(node: LocalNode): Promise<string[]>;
+  remove(node: LocalNode, say: (line: string) => Promise<void>): Promise<void>;
 }
 
-export interface NodeOnMachine {
+export interface LocalNode {
   readonly dataDir: string;
   /** Undefined: DOCKER_HOST, else the local socket. */
   readonly dockerHost: string | undefined;
@@ -68,11 +68,11 @@ export interface GlobalFlags {
   readonly requestTimeoutMs?: number | undefined;
   /** The server need not prove who it is. */
   readonly insecureSkipTlsVerify?: boolean | undefined;
-  readonly as?: SpokenFor | undefined;
+  readonly as?: Impersonation | undefined;
 }
 
 /** Whom to speak for. */
-export interface SpokenFor {
+export interface Impersonation {
   readonly user: string;
   readonly groups: readonly string[];
   readonly uid: string | undefined;
@@ -85,7 +85,7 @@ export interface Cli {
   readonly flags: GlobalFlags;
   /** Words after "--", undefined when there was none. */
   readonly afterDash: readonly string[] | undefined;
-  /** The built-in kinds, and those of custom resources once `learnKinds` has asked for them. */
+  /** The built-in kinds, and those of custom resources once `discoverCustomKinds` has asked for them. */
   readonly kinds: KindRegistry;
   /** The cluster of the kubeconfig in force. */
   session(): Promise<Session>;

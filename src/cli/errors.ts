@@ -7,8 +7,8 @@ export class UsageError extends Error {
 }
 
 /** The command ends with this code, and says nothing more: a container's own code, or failures that were already told. */
-export class ExitWith extends Error {
-  override readonly name = "ExitWith";
+export class ExitError extends Error {
+  override readonly name = "ExitError";
   readonly code: number;
 
   constructor(code: number) {
@@ -30,7 +30,7 @@ export class RequestTimedOut extends ConnectionFailed {
 }
 
 /** An error as kubectl words it, without a line end. `doing` is put before a server's message. */
-export function failureText(error: unknown, doing = ""): string {
+export function formatError(error: unknown, doing = ""): string {
   const before = doing === "" ? "" : `${doing}: `;
   if (error instanceof StatusError) return statusText(error, before);
   if (error instanceof ConnectionFailed) return error.message;

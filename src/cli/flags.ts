@@ -39,7 +39,7 @@ export function normaliseFlags(argv: readonly string[], command: CommandUnknownO
   return words;
 }
 
-export function wholeNumber(text: string): number {
+export function parseInteger(text: string): number {
   if (!/^-?\d+$/.test(text)) throw new InvalidArgumentError("It must be a whole number.");
   return Number(text);
 }

@@ -37,7 +37,7 @@ const named = (takesValue: boolean): readonly string[] =>
 
 /** "--namespace", "-n" and the like: the next word is theirs. */
 export const globalValueFlags = named(true);
-export const globalSwitches = named(false);
+export const globalBooleanFlags = named(false);
 
 /** Out of what commander read. Throws UsageError for those that make no sense together. */
 export function readGlobalFlags(given: Readonly<Record<string, unknown>>): GlobalFlags {

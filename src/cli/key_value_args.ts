@@ -4,7 +4,7 @@ import { absolutePath, baseName } from "./path.ts";
 import { readNamedFile } from "./read_file.ts";
 
 /** "app=web,tier=front" as labels. */
-export function labelPairs(text: string): Record<string, string> {
+export function parseLabels(text: string): Record<string, string> {
   const labels: Record<string, string> = {};
   for (const pair of text.split(",").filter((part) => part !== "")) {
     const equals = pair.indexOf("=");
@@ -15,20 +15,20 @@ export function labelPairs(text: string): Record<string, string> {
 }
 
 /** "A=b" as a container's environment has it. */
-export function variable(text: string): { name: string; value: string } {
+export function parseEnvVar(text: string): { name: string; value: string } {
   const equals = text.indexOf("=");
   if (equals < 1) throw new UsageError(`invalid env: "${text}" is not NAME=VALUE`);
   return { name: text.slice(0, equals), value: text.slice(equals + 1) };
 }
 
-export interface ValueSources {
+export interface DataSources {
   readonly fromLiteral?: readonly string[] | undefined;
   readonly fromFile?: readonly string[] | undefined;
   readonly fromEnvFile?: readonly string[] | undefined;
 }
 
 /** Keys and contents of --from-literal, --from-file (a file, KEY=FILE, or a folder) and --from-env-file. */
-export async function valuesFrom(cli: Cli, sources: ValueSources): Promise<Map<string, Uint8Array>> {
+export async function readDataSources(cli: Cli, sources: DataSources): Promise<Map<string, Uint8Array>> {
   const { disk, workingDirectory } = cli.env;
   const values = new Map<string, Uint8Array>();
   const add = (key: string, value: Uint8Array) => {
@@ -46,11 +46,11 @@ export async function valuesFrom(cli: Cli, sources: ValueSources): Promise<Map<s
   for (const source of sources.fromFile ?? []) {
     const equals = source.indexOf("=");
     const path = absolutePath(workingDirectory, source.slice(equals + 1));
-    const folder = equals < 0 ? await disk.list(path).catch(() => undefined) : undefined;
-    if (folder === undefined)
+    const entries = equals < 0 ? await disk.list(path).catch(() => undefined) : undefined;
+    if (entries === undefined)
       add(equals < 0 ? baseName(path) : source.slice(0, equals), await readNamedFile(disk, path));
     else
-      for (const name of folder) {
+      for (const name of entries) {
         const content = await disk.readFile(`${path}/${name}`).catch(() => undefined);
         if (content !== undefined) add(name, content);
       }

@@ -5,7 +5,7 @@ import { KindRegistry } from "../kinds/registry.ts";
 import type { Cli, CliEnv, GlobalFlags, Session } from "./cli.ts";
 import type { CommandEntry } from "./command_table/entry.ts";
 import { commandTable } from "./command_table.ts";
-import { ExitWith, failureText, UsageError } from "./errors.ts";
+import { ExitError, formatError, UsageError } from "./errors.ts";
 import { normaliseFlags } from "./flags.ts";
 import { globalOptions, globalValueFlags, readGlobalFlags } from "./global_flags.ts";
 import { commandPage, groupPage, otherCommands, rootPage } from "./help/pages.ts";
@@ -13,10 +13,10 @@ import { renderHelp } from "./help/render.ts";
 import { UnknownKind } from "./objects/resource_args.ts";
 import { textWidth } from "./output/word_wrap.ts";
 import { openSession } from "./session.ts";
-import { nearestWords } from "./suggestions.ts";
+import { suggestionsFor } from "./suggestions.ts";
 
 /** Commands that import the command table, and so cannot be in it. Completion scripts call `__complete`. */
-const aboutTheTable = [
+const metaCommands = [
   { name: "__complete", summary: "", load: () => import("./commands/cluster/complete.ts") },
   { name: "manual", summary: "", load: () => import("./commands/admin/manual.ts") },
 ];
@@ -106,8 +106,8 @@ async function execute(
     if (error instanceof CommanderError && error.code === "commander.helpDisplayed")
       return await terminal.write(renderHelp(commandPage(path, choice.entry, command), textWidth(terminal)));
     if (!(error instanceof UnknownKind) || kinds.generation > 1) throw error;
-    const { learnKinds } = await import("./client/custom_kinds.ts");
-    await learnKinds(cli);
+    const { discoverCustomKinds } = await import("./client/custom_kinds.ts");
+    await discoverCustomKinds(cli);
     throw new KindsLearned();
   } finally {
     await Promise.all(warnings);
@@ -118,7 +118,7 @@ class KindsLearned extends Error {}
 
 /** Finds the command among the words, wherever flags that every command takes stand before it. */
 function choose(argv: readonly string[]): Choice {
-  const about = aboutTheTable.find(({ name }) => name === argv[0]);
+  const about = metaCommands.find(({ name }) => name === argv[0]);
   if (about !== undefined) return { path: [about.name], entry: about, rest: argv.slice(1) };
   const path: string[] = [];
   const rest: string[] = [];
@@ -165,7 +165,7 @@ function unknownCommand(
       `wherry has no "${word}" command; use kubectl instead. To point kubectl at the node on this host, run: export KUBECONFIG=$(wherry kubeconfig --path)`,
     );
   const names = table.map(({ name }) => name).concat(path.length === 0 ? otherCommands.map(({ name }) => name) : []);
-  const near = nearestWords(word, names);
+  const near = suggestionsFor(word, names);
   const hint = near.length === 0 ? "" : `\n\nDid you mean this?\n${near.map((name) => `\t${name}`).join("\n")}\n`;
   const whole = ["wherry", ...path].join(" ");
   return new UsageError(`unknown command "${word}" for "${whole}"${hint}\nSee ${whole} --help.`);
@@ -173,13 +173,13 @@ function unknownCommand(
 
 async function report(error: unknown, path: string, env: CliEnv): Promise<number> {
   if (error instanceof BrokenPipe) return 1;
-  if (error instanceof ExitWith) return error.code;
+  if (error instanceof ExitError) return error.code;
   const say = (text: string) => env.terminal.writeError(`${text}\n`).catch(() => undefined);
   if (error instanceof CommanderError) {
     if (error.exitCode === 0) return 0;
     await say(`${error.message}\nSee ${path} --help.`);
     return 2;
   }
-  await say(failureText(error));
+  await say(formatError(error));
   return error instanceof UsageError ? 2 : 1;
 }

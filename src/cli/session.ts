@@ -33,12 +33,12 @@ export async function findKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<s
 export async function nodeKubeconfigs(env: Pick<CliEnv, "environment" | "runningNode">): Promise<string[]> {
   const { WHERRY_WRITE_KUBECONFIG: written, WHERRY_DATA_DIR: named } = env.environment;
   const running = written || named ? undefined : await env.runningNode();
-  const folders = new Set([...(running === undefined ? [] : [running]), named || "/var/lib/wherry"]);
-  return [...(written ? [written] : []), ...[...folders].map((folder) => `${folder}/kubeconfig.yaml`)];
+  const dataDirs = new Set([...(running === undefined ? [] : [running]), named || "/var/lib/wherry"]);
+  return [...(written ? [written] : []), ...[...dataDirs].map((folder) => `${folder}/kubeconfig.yaml`)];
 }
 
 /** The kubeconfig in force, parsed but not checked yet. */
-export async function readKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<Omit<KubeconfigSource, "instead">> {
+export async function readKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<Omit<KubeconfigSource, "overrides">> {
   const path = await findKubeconfig(env, flags);
   const readText = async (name: string): Promise<string> => {
     const file = absolutePath(directoryOf(path), name);
@@ -60,7 +60,7 @@ export async function readKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<O
 }
 
 export async function openSession(env: CliEnv, flags: GlobalFlags, warn: (text: string) => void): Promise<Session> {
-  const found = await clusterAccess({ ...(await readKubeconfig(env, flags)), instead: flags });
+  const found = await clusterAccess({ ...(await readKubeconfig(env, flags)), overrides: flags });
   const access =
     flags.insecureSkipTlsVerify === true ? { ...found, tls: { ...found.tls, insecureSkipVerify: true } } : found;
   return {

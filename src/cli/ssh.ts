@@ -6,7 +6,7 @@ import { UsageError } from "./errors.ts";
 const asRoot = 'S=; [ "$(id -u)" = 0 ] || S="sudo -n"; ';
 
 /** Runs a line of shell on a server as root. `target`: "USER@HOST", or what ssh's configuration calls it. */
-export function onServer(
+export function runOverSsh(
   { env }: Cli,
   target: string,
   line: string,
@@ -21,19 +21,19 @@ function checkedTarget(target: string): string {
 }
 
 /** All that a program prints. Rejects with its own words when it fails. */
-export async function textOf(running: RunningCommand, doing: string): Promise<string> {
+export async function readOutput(running: RunningCommand, doing: string): Promise<string> {
   const decoder = new TextDecoder();
   let text = "";
   for await (const chunk of running.output) text += decoder.decode(chunk, { stream: true });
-  await succeeded(running, doing);
+  await waitForSuccess(running, doing);
   return text;
 }
 
-export async function succeeded({ ended }: RunningCommand, doing: string): Promise<void> {
+export async function waitForSuccess({ ended }: RunningCommand, doing: string): Promise<void> {
   const { code, errors } = await ended;
   if (code !== 0)
     throw new Error(`cannot ${doing}: ${errors === "" ? `the command exited with code ${code}` : errors}`);
 }
 
 /** As a shell takes it for one word. */
-export const quoted = (word: string) => `'${word.replaceAll("'", "'\\''")}'`;
+export const shellQuote = (word: string) => `'${word.replaceAll("'", "'\\''")}'`;

@@ -21,7 +21,7 @@ function distance(a: string, b: string): number {
 }
 
 /** The words that a person may have meant, nearest first; none when nothing is near. */
-export function nearestWords(given: string, words: Iterable<string>): string[] {
+export function suggestionsFor(given: string, words: Iterable<string>): string[] {
   const limit = Math.max(1, Math.min(3, Math.floor(given.length / 2)));
   return [...new Set(words)]
     .map((word) => ({ word, edits: distance(given.toLowerCase(), word.toLowerCase()) }))
@@ -33,6 +33,6 @@ export function nearestWords(given: string, words: Iterable<string>): string[] {
 
 /** "; did you mean "pods"?", or nothing. */
 export function didYouMean(given: string, words: Iterable<string>): string {
-  const near = nearestWords(given, words);
+  const near = suggestionsFor(given, words);
   return near.length === 0 ? "" : `; did you mean ${near.map((word) => `"${word}"`).join(" or ")}?`;
 }

@@ -73,7 +73,7 @@ const texts: Readonly<Record<string, Reader<string>>> = {
   "a kubeconfig": {
     right: [kubeconfig],
     read: (text) =>
-      clusterAccess({ path: "/k", content: quietly(() => parse(text)), instead: {}, readText: async () => "" }),
+      clusterAccess({ path: "/k", content: quietly(() => parse(text)), overrides: {}, readText: async () => "" }),
     errors: [UsageError],
   },
   "a configuration file": {

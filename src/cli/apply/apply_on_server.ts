@@ -12,7 +12,7 @@ interface ServerSideOptions {
 }
 
 /** Server-side apply (KEP-555): the server merges the object and records which manager owns each field. */
-export async function applyOnServer(
+export async function serverSideApply(
   api: ApiConnection,
   { kind, namespace, name, object }: Manifest,
   { manager = "kubectl", fieldValidation, force, isDry }: ServerSideOptions,

@@ -7,13 +7,13 @@ export const lastAppliedAnnotation = "kubectl.kubernetes.io/last-applied-configu
 
 /** Returns the object with a copy of itself in kubectl's last-applied-configuration annotation. */
 export function withLastApplied(object: AnyObject): AnyObject {
-  const given = asGiven(object);
+  const given = withoutLastApplied(object);
   const annotations = { ...given.metadata?.annotations, [lastAppliedAnnotation]: `${goJson(given)}\n` };
   return { ...given, metadata: { ...given.metadata, annotations } };
 }
 
 /** The annotation's content: the object without that annotation. `annotations` is always present, even if empty. */
-export function asGiven(object: AnyObject): AnyObject {
+export function withoutLastApplied(object: AnyObject): AnyObject {
   const { [lastAppliedAnnotation]: _, ...annotations } = object.metadata?.annotations ?? {};
   return { ...object, metadata: { ...object.metadata, annotations } };
 }
@@ -22,7 +22,7 @@ export function asGiven(object: AnyObject): AnyObject {
  * Updates the annotation if the object already has it, so that the next `apply` compares with the latest configuration.
  * Other objects are returned unchanged.
  */
-export function keepLastApplied(object: AnyObject): AnyObject {
+export function updateLastApplied(object: AnyObject): AnyObject {
   return object.metadata?.annotations?.[lastAppliedAnnotation] === undefined ? object : withLastApplied(object);
 }
 

@@ -11,14 +11,14 @@ import { resourcePath } from "../client/api_connection.ts";
 import { anyObject, readObject } from "../client/object.ts";
 import { UsageError } from "../errors.ts";
 import { collect, outputOption } from "../flags.ts";
-import { chosenObjects } from "../objects/selection.ts";
+import { selectObjects } from "../objects/selection.ts";
 import { printChange } from "../output/formats.ts";
 
 /** The maximum number of attempts if another client updates the CSR between the read and the write. */
 const attempts = 5;
 
 /** "certificate approve" and "certificate deny", which differ in their words alone. */
-export function decisionCommand(cli: Cli, verb: "approve" | "deny") {
+export function csrApprovalCommand(cli: Cli, verb: "approve" | "deny") {
   const [type, other, done] =
     verb === "approve" ? ["Approved", "Denied", "approved"] : ["Denied", "Approved", "denied"];
   return new Command()
@@ -37,7 +37,7 @@ export function decisionCommand(cli: Cli, verb: "approve" | "deny") {
       if (names.length === 0 && flags.filename === undefined)
         throw new UsageError("one or more CSRs must be specified as <name> or -f <filename>");
       const targets = names.map((name) => (name.includes("/") ? name : `csr/${name}`));
-      for (const { kind, name } of await chosenObjects(cli, targets, `certificate ${verb}`, flags)) {
+      for (const { kind, name } of await selectObjects(cli, targets, `certificate ${verb}`, flags)) {
         if (kind !== certificateSigningRequestKind)
           throw new UsageError(`${kind.plural} "${name}" is not a CertificateSigningRequest`);
         await printChange(cli, anyObject(await decide(cli, name, { type, other, verb, force: force === true })), done, {

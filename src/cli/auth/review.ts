@@ -3,7 +3,7 @@ import type { Cli } from "../cli.ts";
 import { resourcePath } from "../client/api_connection.ts";
 
 /** Submits a review object, such as a SelfSubjectAccessReview. The result is in the response's status. */
-export async function review<T extends KubeObject>(
+export async function submitReview<T extends KubeObject>(
   cli: Cli,
   kind: Kind<T>,
   question: Omit<T, "apiVersion" | "kind" | "status" | "metadata">,

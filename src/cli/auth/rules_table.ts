@@ -12,15 +12,15 @@ interface Access {
 }
 
 /** All that one may do, as `auth can-i --list` shows it. */
-export function accessTable(rules: SubjectRulesReviewStatus, headers: boolean): string {
-  const rows = accessRows(rules);
-  return alignTabs([...(headers ? [accessTitles] : []), ...rows].join("\n"), tableStops);
+export function rulesTable(rules: SubjectRulesReviewStatus, headers: boolean): string {
+  const rows = ruleRows(rules);
+  return alignTabs([...(headers ? [ruleHeaders] : []), ...rows].join("\n"), tableStops);
 }
 
-export const accessTitles = ["Resources", "Non-Resource URLs", "Resource Names", "Verbs"].join("\t");
+export const ruleHeaders = ["Resources", "Non-Resource URLs", "Resource Names", "Verbs"].join("\t");
 
 /** A line for each resource and name, its cells separated by tabs. */
-export function accessRows({
+export function ruleRows({
   resourceRules,
   nonResourceRules,
 }: Pick<DeepReadonly<SubjectRulesReviewStatus>, "resourceRules" | "nonResourceRules">): string[] {

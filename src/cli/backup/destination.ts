@@ -7,7 +7,7 @@ import { destinationAt } from "../../backup/schedule.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath, baseName, directoryOf } from "../path.ts";
-import { type OpeningFlags, openingOf, readText } from "./keys.ts";
+import { type DecryptionFlags, readDecryptionKey, readText } from "./keys.ts";
 
 export const bucketHelp = `
 To a bucket, as in --to s3://BUCKET/PREFIX, by AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.`;
@@ -36,13 +36,13 @@ export async function s3AccessOf(cli: Cli): Promise<S3Access | undefined> {
 export const isBucket = (text: string) => text.startsWith("s3://");
 
 /** A folder's path in full. */
-export function locationOf({ env }: Cli, text: string): string {
+export function resolveLocation({ env }: Cli, text: string): string {
   return isBucket(text) ? text : absolutePath(env.workingDirectory, text);
 }
 
-export async function placeOf(cli: Cli, text: string, access?: S3Access): Promise<Destination> {
+export async function openDestination(cli: Cli, text: string, access?: S3Access): Promise<Destination> {
   return destinationAt(
-    locationOf(cli, text),
+    resolveLocation(cli, text),
     isBucket(text) ? (access ?? (await s3AccessOf(cli))) : undefined,
     cli.env,
   );
@@ -52,15 +52,15 @@ export async function placeOf(cli: Cli, text: string, access?: S3Access): Promis
 export async function readBackup(
   cli: Cli,
   file: string,
-  flags: OpeningFlags,
+  flags: DecryptionFlags,
   options?: { readonly versions: "keep" | "check" },
 ): Promise<Backup> {
-  const path = locationOf(cli, file);
-  const content = (await placeOf(cli, directoryOf(path))).read(baseName(path))[Symbol.asyncIterator]();
+  const path = resolveLocation(cli, file);
+  const content = (await openDestination(cli, directoryOf(path))).read(baseName(path))[Symbol.asyncIterator]();
   // Before anybody is asked for a passphrase.
   const first = await content.next();
   const whole = async function* () {
     for (let piece = first; piece.done !== true; piece = await content.next()) yield piece.value;
   };
-  return readArchive(path, await decryptBackup(path, whole(), await openingOf(cli, flags)), options);
+  return readArchive(path, await decryptBackup(path, whole(), await readDecryptionKey(cli, flags)), options);
 }

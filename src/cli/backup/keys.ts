@@ -8,29 +8,29 @@ import { absolutePath } from "../path.ts";
 
 export const passphraseVariable = "WHERRY_BACKUP_PASSPHRASE";
 /** Below that a stolen file is opened by trying. */
-const shortestPassphrase = 8;
+const minPassphraseLength = 8;
 
-export interface SealFlags {
+export interface EncryptionFlags {
   readonly passphraseFile?: string | undefined;
   readonly recipient?: readonly string[] | undefined;
 }
 
-export interface OpeningFlags {
+export interface DecryptionFlags {
   readonly passphraseFile?: string | undefined;
   readonly identity?: string | undefined;
 }
 
-export async function sealOf(cli: Cli, { passphraseFile, recipient }: SealFlags): Promise<Encryption> {
+export async function readEncryptionKey(cli: Cli, { passphraseFile, recipient }: EncryptionFlags): Promise<Encryption> {
   if (recipient !== undefined && passphraseFile !== undefined)
     throw new UsageError("--recipient and --passphrase-file do not go together: a backup is sealed in one way");
   if (recipient !== undefined) return { recipients: recipient };
   const passphrase = await passphraseOf(cli, passphraseFile, { asksTwice: true });
-  if (passphrase.length < shortestPassphrase)
-    throw new UsageError(`the passphrase has ${passphrase.length} characters: want ${shortestPassphrase} at least`);
+  if (passphrase.length < minPassphraseLength)
+    throw new UsageError(`the passphrase has ${passphrase.length} characters: want ${minPassphraseLength} at least`);
   return { passphrase };
 }
 
-export async function openingOf(cli: Cli, { passphraseFile, identity }: OpeningFlags): Promise<Decryption> {
+export async function readDecryptionKey(cli: Cli, { passphraseFile, identity }: DecryptionFlags): Promise<Decryption> {
   if (identity === undefined) return { passphrase: await passphraseOf(cli, passphraseFile, { asksTwice: false }) };
   if (passphraseFile !== undefined)
     throw new UsageError("--identity and --passphrase-file do not go together: a backup was sealed in one way");
@@ -57,7 +57,7 @@ async function passphraseOf(
     throw new UsageError(
       `a backup is sealed: name --passphrase-file FILE, ${asksTwice ? "--recipient age1..." : "--identity FILE"} or ${passphraseVariable}`,
     );
-  const typed = typedLines(cli);
+  const typed = readHiddenLines(cli);
   const ask = async (question: string) => {
     await terminal.writeError(question);
     const { value } = await typed.next();
@@ -76,7 +76,7 @@ async function passphraseOf(
 }
 
 /** Lines that are typed and not shown. */
-async function* typedLines({ env }: Cli): AsyncGenerator<string> {
+async function* readHiddenLines({ env }: Cli): AsyncGenerator<string> {
   const decoder = new TextDecoder();
   let line = "";
   for await (const piece of env.terminal.input())

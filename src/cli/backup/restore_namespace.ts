@@ -6,10 +6,10 @@ import { isAlreadyExists, StatusError } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
 import { type ApiConnection, resourcePath } from "../client/api_connection.ts";
 import { findObject, isRecord } from "../client/object.ts";
-import { ExitWith, failureText } from "../errors.ts";
+import { ExitError, formatError } from "../errors.ts";
 import { VolumeRestore } from "./restore_volumes.ts";
 import type { Claim, Volume } from "./restored_claims.ts";
-import { type AnyRecord, type RestorableObject, restorable } from "./restored_objects.ts";
+import { type AnyRecord, type RestorableObject, restorableObjects } from "./restored_objects.ts";
 
 /** Creates the objects that are missing, and leaves the others as they are. Exits with 1 if that is incomplete. */
 export async function restoreNamespace(
@@ -20,7 +20,7 @@ export async function restoreNamespace(
 ): Promise<void> {
   const { api } = await cli.session();
   const backedUp = objectsOf(backup, namespace, revision, cli.env.random);
-  const found = restorable(backedUp.objects);
+  const found = restorableObjects(backedUp.objects);
   const claimNames = new Set(found.filter(isClaim).map(nameOf));
   // Sound: stored objects were validated against their kinds' schemas.
   const claims = backedUp.objects
@@ -45,10 +45,10 @@ export async function restoreNamespace(
         continue;
       }
       failed = true;
-      await cli.warn(failureText(error, `${name} could not be restored`));
+      await cli.warn(formatError(error, `${name} could not be restored`));
     }
   }
-  if (!(await storage.finish()) || failed) throw new ExitWith(1);
+  if (!(await storage.finish()) || failed) throw new ExitError(1);
 }
 
 const isClaim = ({ plural }: RestorableObject) => plural === "persistentvolumeclaims";
@@ -74,11 +74,11 @@ async function create(api: ApiConnection, namespace: string, { plural, object }:
     // Another Service may have its address or its port by now.
     const isTaken = error instanceof StatusError && error.reason === "Invalid" && /allocated/.test(error.message);
     if (plural !== "services" || !isTaken) throw error;
-    await send({ ...object, spec: withoutPlaces(object.spec) });
+    await send({ ...object, spec: withoutAllocatedAddresses(object.spec) });
   }
 }
 
-function withoutPlaces(spec: unknown): AnyRecord {
+function withoutAllocatedAddresses(spec: unknown): AnyRecord {
   if (!isRecord(spec)) return {};
   const { clusterIP: _ip, clusterIPs: _ips, healthCheckNodePort: _port, ports, ...rest } = spec;
   const free = Array.isArray(ports)

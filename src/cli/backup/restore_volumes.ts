@@ -10,8 +10,8 @@ import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import type { Cli } from "../cli.ts";
 import { type ApiConnection, resourcePath } from "../client/api_connection.ts";
 import { isRecord, readList, readObject } from "../client/object.ts";
-import { untilObject } from "../client/wait_for_object.ts";
-import { failureText } from "../errors.ts";
+import { waitForObject } from "../client/wait_for_object.ts";
+import { formatError } from "../errors.ts";
 import { type Claim, type ClaimPlan, locationOf, planRestoredClaim, type Volume } from "./restored_claims.ts";
 import type { AnyRecord } from "./restored_objects.ts";
 
@@ -68,7 +68,7 @@ export class VolumeRestore {
       try {
         await (plan.action === "rebind" ? this.#reserve(plan.volume, name) : this.#recreate(plan.volume, name));
       } catch (error) {
-        const why = `its volume ${volumeName} could not be reserved (${failureText(error)})`;
+        const why = `its volume ${volumeName} could not be reserved (${formatError(error)})`;
         this.#plans.set(name, { action: "hold", volumeName, why });
       }
     }
@@ -181,7 +181,7 @@ export class VolumeRestore {
   async #awaitBinding({ metadata: { name }, spec }: Volume, claim: string): Promise<boolean> {
     const target = { kind: persistentVolumeKind, namespace: undefined, name };
     let isBound = false;
-    await untilObject(this.#cli, target, bindTimeoutMs, (volume) => {
+    await waitForObject(this.#cli, target, bindTimeoutMs, (volume) => {
       isBound = isRecord(volume?.status) && volume.status.phase === "Bound" && !volume.metadata?.deletionTimestamp;
       return isBound || volume === undefined;
     });

@@ -115,8 +115,8 @@ const isSameStorage = (a: Volume, b: Volume) => isDeepStrictEqual(storageOf(a), 
 
 export function locationOf(volume: Volume): string {
   const { csi, nfs, hostPath, local } = volume.spec;
-  const place = localPathPlace(volume);
-  if (place !== undefined) return `${place.path} on node ${place.nodeName}`;
+  const location = localPathPlace(volume);
+  if (location !== undefined) return `${location.path} on node ${location.nodeName}`;
   if (csi !== undefined) return `${csi.volumeHandle} of ${csi.driver}`;
   if (nfs !== undefined) return `${nfs.server}:${nfs.path}`;
   return (hostPath ?? local)?.path ?? "on external storage";

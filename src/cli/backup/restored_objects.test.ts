@@ -1,17 +1,17 @@
 import { describe, expect, test } from "bun:test";
-import { type AnyRecord, restorable } from "./restored_objects.ts";
+import { type AnyRecord, restorableObjects } from "./restored_objects.ts";
 
 const object = (name: string, more: AnyRecord = {}, metadata: AnyRecord = {}) => ({
   ...more,
   metadata: { name, namespace: "shop", uid: `uid of ${name}`, resourceVersion: "7", ...metadata },
 });
 const ownedBy = (owner: string) => ({ ownerReferences: [{ name: owner, uid: `uid of ${owner}`, controller: true }] });
-const names = (found: ReturnType<typeof restorable>) =>
+const names = (found: ReturnType<typeof restorableObjects>) =>
   found.map(({ plural, object: { metadata } }) => `${plural}/${(metadata as { name: string }).name}`);
 
 describe("of a namespace in a backup", () => {
   test("is made again what nobody else makes, in the order in which it is needed", () => {
-    const found = restorable([
+    const found = restorableObjects([
       { plural: "resourcequotas", object: object("limit") },
       { plural: "pods", object: object("web-1", {}, ownedBy("web-abc")) },
       { plural: "pods", object: object("lonely", { status: { phase: "Running" } }) },
@@ -43,7 +43,7 @@ describe("of a namespace in a backup", () => {
   });
 
   test("nothing keeps its place, its volume or the identity that it had", () => {
-    const made = (plural: string, given: AnyRecord) => restorable([{ plural, object: given }])[0]?.object;
+    const made = (plural: string, given: AnyRecord) => restorableObjects([{ plural, object: given }])[0]?.object;
     expect(made("pods", object("p", { spec: { nodeName: "n1", containers: [] } }))?.spec).toEqual({ containers: [] });
     const annotations = { "pv.kubernetes.io/bind-completed": "yes", mine: "1" };
     const claim = made("persistentvolumeclaims", object("c", { spec: { volumeName: "pv-1" } }, { annotations }));

@@ -9,7 +9,7 @@ export interface RestorableObject {
 
 /** Made by the cluster for whatever is in a namespace, or true only for the time when it was written. */
 const passing = new Set(["events", "endpointslices", "leases", "controllerrevisions", "podmetrics"]);
-const fromTheStart: Readonly<Record<string, string>> = { serviceaccounts: "default", configmaps: "kube-root-ca.crt" };
+const defaultObjects: Readonly<Record<string, string>> = { serviceaccounts: "default", configmaps: "kube-root-ca.crt" };
 /** What others need comes first, what limits them last. */
 const first = ["namespaces", "serviceaccounts", "secrets", "configmaps", "persistentvolumeclaims", "services"];
 const last = ["pods", "limitranges", "resourcequotas"];
@@ -18,7 +18,7 @@ const jobLabels = ["controller-uid", "job-name", "batch.kubernetes.io/controller
 const claimAnnotations = /^(pv\.kubernetes\.io|volume\.(beta\.)?kubernetes\.io)\//;
 
 /** In the order in which they are to be made. */
-export function restorable(objects: readonly BackedUpObject[]): RestorableObject[] {
+export function restorableObjects(objects: readonly BackedUpObject[]): RestorableObject[] {
   const uids = new Set(objects.map(({ object }) => record(object.metadata).uid));
   const services = new Set(
     objects.filter(({ plural }) => plural === "services").map(({ object }) => record(object.metadata).name),
@@ -43,7 +43,7 @@ export function restorable(objects: readonly BackedUpObject[]): RestorableObject
         isOfService ||
         isGoing ||
         passing.has(plural) ||
-        fromTheStart[plural] === metadata.name ||
+        defaultObjects[plural] === metadata.name ||
         hasEnded(plural, record(object.status))
       );
     })

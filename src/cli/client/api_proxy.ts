@@ -4,7 +4,7 @@ import { describeError } from "../../env/log.ts";
 import type { ApiConnection } from "./api_connection.ts";
 
 /** Access rules for the local API proxy, which forwards requests with the kubeconfig's credentials. */
-export interface GatewayRules {
+export interface ApiProxyRules {
   /** Whatever is false for these, is refused. Hosts are without their ports: the one that was called, and that of the page which calls. */
   acceptsHost(host: string): boolean;
   /** The path as the API understands it, however it was written. */
@@ -18,17 +18,17 @@ export interface GatewayRules {
  * The API without credentials, for programs on this machine. A page of some website in a browser here could ask it too, by a name of its own that leads
  * to this machine, or by ours without being shown the answer: hence the rule about hosts.
  */
-export function apiGateway(api: ApiConnection, rules: GatewayRules): HttpHandler {
+export function apiProxyHandler(api: ApiConnection, rules: ApiProxyRules): HttpHandler {
   const handOn = async (request: Request): Promise<Response | ProtocolSwitch> => {
     const { pathname, search } = new URL(request.url);
     const host = (request.headers.get("host") ?? "").replace(/:\d+$/, "");
     const origin = request.headers.get("origin");
     const hosts = origin === null ? [host] : [host, URL.parse(origin)?.hostname ?? ""];
     const asked = understood(pathname);
-    if (asked === undefined) return refusal(400, "Bad Request");
+    if (asked === undefined) return errorResponse(400, "Bad Request");
     if (!hosts.every(rules.acceptsHost) || !rules.acceptsPath(asked) || !rules.acceptsMethod(request.method))
-      return refusal(403, "Forbidden");
-    if (!pathname.startsWith(rules.apiPrefix)) return refusal(404, "404 page not found");
+      return errorResponse(403, "Forbidden");
+    if (!pathname.startsWith(rules.apiPrefix)) return errorResponse(404, "404 page not found");
     const headers = new Headers(request.headers);
     const upgrade = wantsUpgrade(request) ? headers.get("upgrade") : null;
     withoutHopByHop(headers);
@@ -47,7 +47,7 @@ export function apiGateway(api: ApiConnection, rules: GatewayRules): HttpHandler
       const isEmpty = status === 204 || status === 205 || status === 304;
       return new Response(isEmpty ? null : answer.body, { status, headers: answer.headers });
     } catch (error) {
-      return refusal(502, describeError(error));
+      return errorResponse(502, describeError(error));
     }
   };
   return {
@@ -68,6 +68,6 @@ function understood(pathname: string): string | undefined {
   }
 }
 
-function refusal(status: number, text: string): Response {
+function errorResponse(status: number, text: string): Response {
   return new Response(`${text}\n`, { status, headers: { "content-type": "text/plain; charset=utf-8" } });
 }

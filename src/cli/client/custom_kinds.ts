@@ -10,7 +10,7 @@ const unknownFields = message("custom", {});
  * Asks the server for the resources that are not built in, so that their words are known too: `get crontabs`, `apply` of one. Only done when a
  * word is met that nobody knows, or a category. Without an answer the built-in kinds are all there is.
  */
-export async function learnKinds(cli: Cli): Promise<void> {
+export async function discoverCustomKinds(cli: Cli): Promise<void> {
   const groups = await cli
     .session()
     .then(({ api }) => discover(api, "/apis"))

@@ -5,7 +5,7 @@ import { type ApiConnection, query } from "./api_connection.ts";
 import { isRecord } from "./object.ts";
 
 /** Reads the event history, oldest first, including expired Events. An undefined `namespace` means all namespaces. */
-export async function readHistory(
+export async function readEventHistory(
   api: ApiConnection,
   namespace: string | undefined,
   sinceMs: number,

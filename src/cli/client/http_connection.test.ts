@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { Clock } from "../../env/clock.ts";
 import type { HttpClient } from "../../env/http.ts";
 import { splitHeaderValues } from "../../env/http.ts";
-import type { SpokenFor } from "../cli.ts";
+import type { Impersonation } from "../cli.ts";
 import { httpConnection } from "./http_connection.ts";
 import { watchEvents } from "./watch.ts";
 
@@ -28,7 +28,7 @@ function handClock() {
 
 const access = { server: "https://boat:6443", tls: {}, token: undefined, namespace: undefined, contextName: "boat" };
 
-function connection(fetch: HttpClient["fetch"], clock: Clock, as?: SpokenFor) {
+function connection(fetch: HttpClient["fetch"], clock: Clock, as?: Impersonation) {
   return httpConnection({
     access,
     httpClient: { fetch },

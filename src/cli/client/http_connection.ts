@@ -11,7 +11,7 @@ import {
 import { describeError } from "../../env/log.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import { parseJson, stringifyJson } from "../../lib/json/text.ts";
-import type { SpokenFor } from "../cli.ts";
+import type { Impersonation } from "../cli.ts";
 import { ConnectionFailed, RequestTimedOut } from "../errors.ts";
 import type { ClusterAccess } from "../kubeconfig/parse.ts";
 import type { ApiConnection, ApiRequest, Query } from "./api_connection.ts";
@@ -25,7 +25,7 @@ export interface HttpConnectionOptions {
   /** For example "wherry/0.1.0". The server uses the part before the slash as the default field manager. */
   readonly userAgent: string;
   /** Nobody else when undefined. */
-  readonly as?: SpokenFor | undefined;
+  readonly as?: Impersonation | undefined;
   readonly clock: Clock;
   /** How long a request may take, its answer's body included; 0: for ever. */
   readonly requestTimeoutMs: number;
@@ -67,7 +67,7 @@ export function httpConnection({
       if (signal?.aborted) throw cause;
       throw noAnswer(access.server, cause);
     }
-    for (const text of warnings(response.headers.get("warning") ?? "")) warn(text);
+    for (const text of parseWarningHeader(response.headers.get("warning") ?? "")) warn(text);
     if (!response.ok) throw readStatus(response.status, await response.text());
     return response;
   };
@@ -139,7 +139,7 @@ export function httpConnection({
   };
 }
 
-function speakingFor({ user, groups, uid, extra }: SpokenFor): Record<string, string> {
+function speakingFor({ user, groups, uid, extra }: Impersonation): Record<string, string> {
   return {
     "impersonate-user": user,
     ...(groups.length === 0 ? {} : { "impersonate-group": joinHeaderValues(groups) }),
@@ -160,7 +160,7 @@ function search(query: Query | undefined): string {
 }
 
 /** Texts of `299 - "text"`, several separated by commas (RFC 7234). */
-export function warnings(header: string): string[] {
+export function parseWarningHeader(header: string): string[] {
   return [...header.matchAll(/299 \S+ "((?:[^"\\]|\\.)*)"/g)].map((match) => (match[1] ?? "").replace(/\\(.)/g, "$1"));
 }
 

@@ -1,7 +1,7 @@
 import { sleep } from "../../env/clock.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
-import type { ChosenObject } from "../objects/selection.ts";
+import type { SelectedObject } from "../objects/selection.ts";
 import { query, resourcePath } from "./api_connection.ts";
 import { type AnyObject, anyObject, findObject } from "./object.ts";
 import { watchEvents } from "./watch.ts";
@@ -10,9 +10,9 @@ import { watchEvents } from "./watch.ts";
  * Calls `seen` with the current object (undefined if it does not exist) and after each change, until `seen` returns
  * true. Resolves to false if `timeoutMs` passes first; Infinity disables the timeout. Rejects if `seen` throws.
  */
-export async function untilObject(
+export async function waitForObject(
   cli: Cli,
-  target: ChosenObject,
+  target: SelectedObject,
   timeoutMs: number,
   seen: (object: AnyObject | undefined) => boolean | Promise<boolean>,
 ): Promise<boolean> {
@@ -34,7 +34,7 @@ export async function untilObject(
  */
 async function* statesOf(
   cli: Cli,
-  { kind, namespace, name }: ChosenObject,
+  { kind, namespace, name }: SelectedObject,
   signal: AbortSignal,
 ): AsyncGenerator<AnyObject | undefined> {
   const { api } = await cli.session();
@@ -65,9 +65,9 @@ async function* statesOf(
 }
 
 /** Resolves when that very object (not one of the same name) is gone. Rejects after `timeoutMs`. */
-export async function gone(cli: Cli, target: ChosenObject, uid: string, timeoutMs: number): Promise<void> {
+export async function waitForDeletion(cli: Cli, target: SelectedObject, uid: string, timeoutMs: number): Promise<void> {
   const isGone = (object: AnyObject | undefined) =>
     object === undefined || (uid !== "" && object.metadata?.uid !== uid);
-  if (!(await untilObject(cli, target, timeoutMs, isGone)))
+  if (!(await waitForObject(cli, target, timeoutMs, isGone)))
     throw new Error(`timed out waiting for the condition on ${target.kind.plural}/${target.name}`);
 }

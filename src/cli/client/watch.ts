@@ -10,7 +10,7 @@ export interface WatchedEvent {
 }
 
 /** Yields the lines of a stream without their line endings, including an unterminated last line. */
-export async function* lines(stream: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
+export async function* readLines(stream: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
   const decoder = new TextDecoder();
   let rest = "";
   for await (const chunk of stream) {
@@ -28,7 +28,7 @@ export async function* watchEvents(
   signal?: AbortSignal,
 ): AsyncGenerator<WatchedEvent> {
   const query = [...(request.query ?? []), ["watch", "true"] as const];
-  for await (const line of lines(untilLate(await api.stream({ ...request, query }, signal)))) {
+  for await (const line of readLines(untilLate(await api.stream({ ...request, query }, signal)))) {
     if (line.trim() === "") continue;
     const event = parseJson(line);
     if (!isRecord(event)) continue;

@@ -13,26 +13,26 @@ import type { AnyKind } from "../../kinds/kind.ts";
 import type { Cli } from "../cli.ts";
 import { resourcePath } from "../client/api_connection.ts";
 import { type AnyObject, findObject, isRecord, readAnyList, readList, shortName } from "../client/object.ts";
-import { gone, untilObject } from "../client/wait_for_object.ts";
-import { lines } from "../client/watch.ts";
-import { ExitWith, UsageError } from "../errors.ts";
+import { waitForDeletion, waitForObject } from "../client/wait_for_object.ts";
+import { readLines } from "../client/watch.ts";
+import { ExitError, UsageError } from "../errors.ts";
 import type { DryRun } from "../flags.ts";
-import type { Pushed } from "../images/push_image.ts";
+import type { PushResult } from "../images/push_image.ts";
 import { deleteObject } from "../objects/delete.ts";
 import type { Manifest } from "../objects/manifests.ts";
 import { podSpecOf } from "../objects/pod_owner.ts";
-import type { ChosenObject } from "../objects/selection.ts";
-import { builtImages } from "./build.ts";
+import type { SelectedObject } from "../objects/selection.ts";
+import { buildImages } from "./build.ts";
 import type { ComposeOptions } from "./files.ts";
 import { isUsedImageVolume, withStrategyKept } from "./image_volumes.ts";
 
 /** What `apply` does besides where a compose file is among its files; with others alone it does nothing. */
-export class ComposedApply {
+export class ComposeApply {
   readonly options: ComposeOptions;
   readonly #cli: Cli;
   readonly #dryRun: DryRun;
   readonly #builds: boolean;
-  #built: ReadonlyMap<string, Pushed> = new Map();
+  #built: ReadonlyMap<string, PushResult> = new Map();
   /** Services that were not applied, and the job that is to blame. */
   readonly #failed = new Map<string, string>();
   #composed: Composed | undefined;
@@ -61,7 +61,7 @@ export class ComposedApply {
     for (const note of composed.notes) await this.#cli.warn(`note: ${note}`);
     if (this.#dryRun !== "client") await checkOwners(this.#cli, manifests, composed.project);
     if (this.#dryRun !== "none") return;
-    if (this.#builds) this.#built = await builtImages(this.#cli, composed.builds);
+    if (this.#builds) this.#built = await buildImages(this.#cli, composed.builds);
     else
       for (const { image } of composed.builds)
         await this.#cli.warn(
@@ -80,7 +80,7 @@ export class ComposedApply {
     if (!this.has(manifest) || this.#dryRun !== "none") return applyOne(manifest);
     const wanted = await withStrategyKept(this.#cli, manifest);
     const apply = () => applyOne(wanted);
-    const needs = await awaitNeeds(this.#cli, manifest, this.#failed);
+    const needs = await waitForDependencies(this.#cli, manifest, this.#failed);
     if (needs === "late") this.#isLate = true;
     else if (needs !== "met") {
       this.#failed.set(manifest.name, needs.failed);
@@ -90,9 +90,9 @@ export class ComposedApply {
     }
     const built = this.#built.get(podSpecOf(manifest.object)?.containers[0]?.image ?? "");
     const isStale = built !== undefined && (built.isNew || (await hasOtherImage(this.#cli, manifest, built.id)));
-    await removeSpentJob(this.#cli, manifest, isStale);
+    await removeStaleJob(this.#cli, manifest, isStale);
     const applied = await apply().catch(async (error: unknown) => {
-      if (await makeRoomForJob(this.#cli, manifest, error)) return apply();
+      if (await removeImmutableJob(this.#cli, manifest, error)) return apply();
       throw error;
     });
     if (applied.word !== "created" && isStale) await restart(this.#cli, manifest);
@@ -101,8 +101,8 @@ export class ComposedApply {
 
   async end(manifests: readonly Manifest[]): Promise<void> {
     if (this.#composed !== undefined && this.#dryRun === "none")
-      await tellOrphans(this.#cli, manifests, this.#composed);
-    if (this.#isLate) throw new ExitWith(1);
+      await warnAboutOrphans(this.#cli, manifests, this.#composed);
+    if (this.#isLate) throw new ExitError(1);
   }
 }
 
@@ -158,10 +158,10 @@ async function checkOwners(cli: Cli, manifests: readonly Manifest[], project: st
 }
 
 /** How long a service may take to become what others wait for; and after how long a person wants to know why it takes so long. */
-const [dependencyTimeoutMs, curiousMs] = [5 * 60_000, 20_000];
+const [dependencyTimeoutMs, hintDelayMs] = [5 * 60_000, 20_000];
 
 /** As `docker compose up` does: what depends on another service is made when that one is as it says. What is late may still come; what has failed does not. */
-async function awaitNeeds(
+async function waitForDependencies(
   cli: Cli,
   { object, namespace }: Manifest,
   leftOut: ReadonlyMap<string, string>,
@@ -176,11 +176,11 @@ async function awaitNeeds(
     const isEnd = condition === "service_completed_successfully";
     if (!isEnd && condition !== "service_healthy") continue;
     const kind = isEnd ? jobKind : deploymentKind;
-    let told = false;
-    const hint = cli.env.clock.schedule(curiousMs, () => {
-      if (told) void cli.warn(`still waiting; what keeps it: wherry why ${name} -n ${namespace}`);
+    let isAnnounced = false;
+    const hint = cli.env.clock.schedule(hintDelayMs, () => {
+      if (isAnnounced) void cli.warn(`still waiting; what keeps it: wherry why ${name} -n ${namespace}`);
     });
-    const isMet = await untilObject(cli, { kind, namespace, name }, dependencyTimeoutMs, async (present) => {
+    const isMet = await waitForObject(cli, { kind, namespace, name }, dependencyTimeoutMs, async (present) => {
       const status = isRecord(present?.status) ? present.status : {};
       // A Job or a DaemonSet in its place is not waited for.
       if (present === undefined) return true;
@@ -190,8 +190,8 @@ async function awaitNeeds(
       const isSeen = status.observedGeneration === present.metadata?.generation;
       const ready = Math.min(Number(status.availableReplicas ?? 0), Number(status.updatedReplicas ?? 0));
       if (isEnd ? Number(status.succeeded ?? 0) > 0 : isSeen && ready > 0) return true;
-      if (!told) await cli.warn(`waiting for ${name}, on which ${object.metadata?.name} depends`);
-      told = true;
+      if (!isAnnounced) await cli.warn(`waiting for ${name}, on which ${object.metadata?.name} depends`);
+      isAnnounced = true;
       return false;
     });
     hint.cancel();
@@ -209,7 +209,7 @@ function hasFailed(job: AnyObject | undefined): boolean {
 }
 
 /** One that ran an older image; and one that has failed: who applies again wants another try, for the cause may have been elsewhere. */
-async function removeSpentJob(cli: Cli, manifest: Manifest, isStale: boolean): Promise<void> {
+async function removeStaleJob(cli: Cli, manifest: Manifest, isStale: boolean): Promise<void> {
   const { kind, namespace, name } = manifest;
   if (kind !== jobKind) return;
   const { api } = await cli.session();
@@ -219,11 +219,11 @@ async function removeSpentJob(cli: Cli, manifest: Manifest, isStale: boolean): P
 
 async function removeJob(cli: Cli, manifest: Manifest): Promise<void> {
   const uid = await deleteObject(cli, manifest, { grace: -1, cascade: "foreground", dryRun: "none" });
-  await gone(cli, manifest, uid, dependencyTimeoutMs);
+  await waitForDeletion(cli, manifest, uid, dependencyTimeoutMs);
 }
 
 /** A Job cannot be changed: one that is to be another is made anew, as compose does. Resolves to whether it was taken away. */
-async function makeRoomForJob(cli: Cli, manifest: Manifest, error: unknown): Promise<boolean> {
+async function removeImmutableJob(cli: Cli, manifest: Manifest, error: unknown): Promise<boolean> {
   if (manifest.kind !== jobKind || labelOf(manifest.object) === undefined) return false;
   if (!(error instanceof Error && error.message.includes("field is immutable"))) return false;
   await removeJob(cli, manifest);
@@ -231,7 +231,7 @@ async function makeRoomForJob(cli: Cli, manifest: Manifest, error: unknown): Pro
 }
 
 /** In the order in which they are taken away. */
-const made: readonly AnyKind[] = [
+const projectKinds: readonly AnyKind[] = [
   deploymentKind,
   daemonSetKind,
   jobKind,
@@ -242,10 +242,10 @@ const made: readonly AnyKind[] = [
 ];
 
 /** All that any version of a project's files has made in the namespace. */
-async function madeBy(cli: Cli, project: string, isWanted = (_: AnyObject) => true): Promise<ChosenObject[]> {
+async function projectObjects(cli: Cli, project: string, isWanted = (_: AnyObject) => true): Promise<SelectedObject[]> {
   const { api, namespace } = await cli.session();
   const found = await Promise.all(
-    made.map(async (kind) => {
+    projectKinds.map(async (kind) => {
       const { items } = await readAnyList(api, kind, namespace, { labelSelector: `${projectLabel}=${project}` });
       return items.filter(isWanted).map(({ metadata }) => ({ kind, namespace, name: metadata?.name ?? "" }));
     }),
@@ -257,23 +257,23 @@ async function madeBy(cli: Cli, project: string, isWanted = (_: AnyObject) => tr
  * What `delete -f compose.yaml` is about: all that the project has made, and what other files name. Volumes only after a yes: what is in them is gone
  * then.
  */
-export async function withoutVolumes(
+export async function composeObjectsToDelete(
   cli: Cli,
   { project, objects }: Composed,
-  read: readonly ChosenObject[],
+  read: readonly SelectedObject[],
   volumes: boolean | undefined,
-): Promise<ChosenObject[]> {
+): Promise<SelectedObject[]> {
   const ofOthers = read.filter(
     ({ kind, name }) => !objects.some((object) => object.kind === kind.kind && object.metadata.name === name),
   );
-  const all = [...(await madeBy(cli, project)), ...ofOthers];
+  const all = [...(await projectObjects(cli, project)), ...ofOthers];
   const claims = all.filter((one) => one.kind === persistentVolumeClaimKind && !ofOthers.includes(one));
   if (claims.length === 0 || volumes === true) return all;
   const names = claims.map(({ name }) => name).join(", ");
   const { terminal } = cli.env;
   if (volumes === undefined && terminal.inputIsTerminal) {
     await terminal.write(`Delete the volumes too, with all that is in them (${names})? (yes/no) `);
-    for await (const answer of lines(terminal.input())) {
+    for await (const answer of readLines(terminal.input())) {
       if (answer.trim() === "yes") return all;
       break;
     }
@@ -283,10 +283,10 @@ export async function withoutVolumes(
 }
 
 /** Tells what an earlier version of the file had, and this one has not. It goes on, for it may hold data. */
-async function tellOrphans(cli: Cli, manifests: readonly Manifest[], { project }: Composed): Promise<void> {
+async function warnAboutOrphans(cli: Cli, manifests: readonly Manifest[], { project }: Composed): Promise<void> {
   const { namespace } = await cli.session();
-  const isLeft = ({ kind, name }: ChosenObject) => !manifests.some((one) => one.kind === kind && one.name === name);
-  const names = (await madeBy(cli, project, (object) => !isUsedImageVolume(object, manifests)))
+  const isLeft = ({ kind, name }: SelectedObject) => !manifests.some((one) => one.kind === kind && one.name === name);
+  const names = (await projectObjects(cli, project, (object) => !isUsedImageVolume(object, manifests)))
     .filter(isLeft)
     .map(({ kind, name }) => shortName(kind, name));
   if (names.length > 0)

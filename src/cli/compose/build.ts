@@ -1,13 +1,13 @@
 import type { Composed } from "../../compose/objects.ts";
 import type { Cli } from "../cli.ts";
-import { nodeEngines } from "../images/docker_hosts.ts";
-import { type Pushed, pushImage } from "../images/push_image.ts";
-import { quoted } from "../ssh.ts";
+import { nodeDockerHosts } from "../images/docker_hosts.ts";
+import { type PushResult, pushImage } from "../images/push_image.ts";
+import { shellQuote } from "../ssh.ts";
 
 /** Builds with this machine's Docker, and brings to the nodes what they lack. */
-export async function builtImages(cli: Cli, builds: Composed["builds"]): Promise<ReadonlyMap<string, Pushed>> {
-  const built = new Map<string, Pushed>();
-  const engines = builds.length === 0 ? [] : await nodeEngines(cli);
+export async function buildImages(cli: Cli, builds: Composed["builds"]): Promise<ReadonlyMap<string, PushResult>> {
+  const built = new Map<string, PushResult>();
+  const engines = builds.length === 0 ? [] : await nodeDockerHosts(cli);
   for (const { image, build } of builds) {
     const { context, dockerfile, target, args = {} } = build;
     // Docker wants the file's own path; compose has it in the context.
@@ -19,7 +19,7 @@ export async function builtImages(cli: Cli, builds: Composed["builds"]): Promise
       ...Object.entries(args).flatMap(([name, value]) => ["--build-arg", value === null ? name : `${name}=${value}`]),
       context,
     ];
-    const code = await cli.env.machine.run(words.map(quoted).join(" "));
+    const code = await cli.env.machine.run(words.map(shellQuote).join(" "));
     if (code !== 0) throw new Error(`cannot build ${image}: docker build ended with ${code}`);
     built.set(image, await pushImage(cli, image, engines));
   }

@@ -21,7 +21,7 @@ export interface ComposeOptions {
   readonly onRead?: (composed: Composed) => void;
 }
 
-export async function composeObjects(
+export async function readComposeObjects(
   cli: Cli,
   sources: readonly { readonly path: string; readonly text: string }[],
   { profiles, onRead }: ComposeOptions,
@@ -49,7 +49,7 @@ export async function composeObjects(
       const note = `the project was applied as ${formerName} and keeps that name, although .env names it ${name}`;
       project = { ...project, notes: [note, ...project.notes] };
     }
-    const composed = await composedObjects(project, { files, directories: localFolders(cli) });
+    const composed = await composedObjects(project, { files, directories: localDirectories(cli) });
     onRead?.(composed);
     return composed.objects;
   } catch (error) {
@@ -85,15 +85,15 @@ function projectFiles({ env }: Cli): ProjectFiles {
 }
 
 /** What was applied last stands in an annotation too, and all annotations have 256 KiB. */
-const mostBytes = 150_000;
-const mostFiles = 500;
+const maxBytes = 150_000;
+const maxFiles = 500;
 
-function localFolders(cli: Cli): LocalDirectories {
+function localDirectories(cli: Cli): LocalDirectories {
   const { files } = cli.env;
   let here: Promise<string | undefined> | undefined;
   return {
     node: () => {
-      here ??= nodeHere(cli);
+      here ??= localNodeName(cli);
       return here;
     },
     read: async (path) => {
@@ -104,7 +104,7 @@ function localFolders(cli: Cli): LocalDirectories {
       for await (const entry of files.walk(path)) {
         if (entry.type !== "file") continue;
         size += entry.size;
-        if (size > mostBytes || found.length >= mostFiles) return { kind, files: "large" };
+        if (size > maxBytes || found.length >= maxFiles) return { kind, files: "large" };
         const chunks: Uint8Array[] = [];
         for await (const chunk of entry.read()) chunks.push(chunk);
         found.push({ path: entry.path, mode: entry.mode, bytes: Buffer.concat(chunks) });
@@ -115,7 +115,7 @@ function localFolders(cli: Cli): LocalDirectories {
 }
 
 /** The node that runs on this machine: its folders are those that the file means. */
-async function nodeHere(cli: Cli): Promise<string | undefined> {
+async function localNodeName(cli: Cli): Promise<string | undefined> {
   const { disk, machine } = cli.env;
   const dataDir = await cli.env.runningNode();
   if (dataDir === undefined) return undefined;

@@ -9,10 +9,10 @@ import { horizontalPodAutoscalerKind } from "../../kinds/autoscaling/horizontal_
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
-import { annotationLines, longTime, pairLines } from "./lines.ts";
-import type { Subject } from "./target.ts";
+import { annotationLines, formatRfc1123, pairLines } from "./lines.ts";
+import type { DescribeTarget } from "./target.ts";
 
-export async function describeAutoscaler({ api, namespace, name, nowMs }: Subject): Promise<string[]> {
+export async function describeAutoscaler({ api, namespace, name, nowMs }: DescribeTarget): Promise<string[]> {
   const { metadata, spec, status } = await readObject(api, horizontalPodAutoscalerKind, namespace, name);
   const { scaleTargetRef, metrics = [], behavior } = spec;
   const { conditions = [], currentMetrics = [], currentReplicas = 0, desiredReplicas } = status;
@@ -22,7 +22,7 @@ export async function describeAutoscaler({ api, namespace, name, nowMs }: Subjec
     `Namespace:\t${metadata.namespace ?? ""}`,
     ...pairLines("Labels", metadata.labels),
     ...annotationLines(metadata),
-    `CreationTimestamp:\t${longTime(metadata.creationTimestamp)}`,
+    `CreationTimestamp:\t${formatRfc1123(metadata.creationTimestamp)}`,
     `Reference:\t${scaleTargetRef.kind}/${scaleTargetRef.name}`,
     "Metrics:\t( current / target )",
     ...metrics.map((metric, index) => `  ${metricLine(metric, currentMetrics[index])}`),

@@ -2,9 +2,9 @@ import { configMapKind } from "../../kinds/core/config_map.ts";
 import { readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, pairLines } from "./lines.ts";
-import type { Subject } from "./target.ts";
+import type { DescribeTarget } from "./target.ts";
 
-export async function describeConfigMap({ api, namespace, name, nowMs }: Subject): Promise<string[]> {
+export async function describeConfigMap({ api, namespace, name, nowMs }: DescribeTarget): Promise<string[]> {
   const { metadata, data = {}, binaryData = {} } = await readObject(api, configMapKind, namespace, name);
   const size = (base64: string) => atob(base64).length;
   return [

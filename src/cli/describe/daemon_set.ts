@@ -5,9 +5,9 @@ import { eventLines } from "./events.ts";
 import { annotationLines, pairLines } from "./lines.ts";
 import { podStatusesLine } from "./owned_pods.ts";
 import { podTemplateLines } from "./pod_template.ts";
-import type { Subject } from "./target.ts";
+import type { DescribeTarget } from "./target.ts";
 
-export async function describeDaemonSet(subject: Subject): Promise<string[]> {
+export async function describeDaemonSet(subject: DescribeTarget): Promise<string[]> {
   const { api, namespace, name, nowMs } = subject;
   const { metadata, spec, status } = await readObject(api, daemonSetKind, namespace, name);
   const selector = selectorString(spec.selector);

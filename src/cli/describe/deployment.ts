@@ -5,11 +5,11 @@ import { selectorString } from "../../kinds/meta/label_selector.ts";
 import { readObject } from "../client/object.ts";
 import { revisionAnnotation, revisionsOf } from "../rollout/workload.ts";
 import { eventLines } from "./events.ts";
-import { annotationLines, longTime, pairLines } from "./lines.ts";
+import { annotationLines, formatRfc1123, pairLines } from "./lines.ts";
 import { podTemplateLines } from "./pod_template.ts";
-import type { Subject } from "./target.ts";
+import type { DescribeTarget } from "./target.ts";
 
-export async function describeDeployment({ api, namespace, name, nowMs }: Subject): Promise<string[]> {
+export async function describeDeployment({ api, namespace, name, nowMs }: DescribeTarget): Promise<string[]> {
   const deployment = await readObject(api, deploymentKind, namespace, name);
   const { metadata, spec, status } = deployment;
   const { rollingUpdate } = spec.strategy ?? {};
@@ -23,7 +23,7 @@ export async function describeDeployment({ api, namespace, name, nowMs }: Subjec
   const lines = [
     `Name:\t${metadata.name}`,
     `Namespace:\t${metadata.namespace ?? ""}`,
-    `CreationTimestamp:\t${longTime(metadata.creationTimestamp)}`,
+    `CreationTimestamp:\t${formatRfc1123(metadata.creationTimestamp)}`,
     ...pairLines("Labels", metadata.labels),
     ...annotationLines(metadata),
     `Selector:\t${selectorString(spec.selector)}`,

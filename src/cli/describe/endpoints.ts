@@ -3,7 +3,7 @@ import { endpointSliceKind } from "../../kinds/discovery/endpoint_slice.ts";
 import { readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, pairLines } from "./lines.ts";
-import type { Subject } from "./target.ts";
+import type { DescribeTarget } from "./target.ts";
 
 interface Port {
   readonly name?: string | undefined;
@@ -20,7 +20,7 @@ function portLines(ports: readonly Port[], indent: string): string[] {
   ];
 }
 
-export async function describeEndpoints({ api, namespace, name, nowMs }: Subject): Promise<string[]> {
+export async function describeEndpoints({ api, namespace, name, nowMs }: DescribeTarget): Promise<string[]> {
   const { metadata, subsets = [] } = await readObject(api, endpointsKind, namespace, name);
   const ips = (addresses: readonly { readonly ip: string }[] = []) =>
     addresses.map(({ ip }) => ip).join(",") || "<none>";
@@ -40,7 +40,7 @@ export async function describeEndpoints({ api, namespace, name, nowMs }: Subject
   return [...lines, ...(await eventLines(api, about, nowMs))];
 }
 
-export async function describeEndpointSlice({ api, namespace, name, nowMs }: Subject): Promise<string[]> {
+export async function describeEndpointSlice({ api, namespace, name, nowMs }: DescribeTarget): Promise<string[]> {
   const slice = await readObject(api, endpointSliceKind, namespace, name);
   const { metadata, addressType, ports = [], endpoints } = slice;
   const lines = [

@@ -33,8 +33,8 @@ export async function eventLines(api: ApiConnection, about: About, nowMs: number
     "  ----\t------\t----\t----\t-------",
     ...found.map((event) => {
       const from = event.source?.component || event.reportingComponent || "";
-      const place = event.involvedObject.fieldPath ? `${event.involvedObject.fieldPath}: ` : "";
-      const message = place + (event.message ?? "").trim().replaceAll("\n", " ");
+      const prefix = event.involvedObject.fieldPath ? `${event.involvedObject.fieldPath}: ` : "";
+      const message = prefix + (event.message ?? "").trim().replaceAll("\n", " ");
       return `  ${event.type}\t${event.reason}\t${eventAge(event, nowMs)}\t${from}\t${message}`;
     }),
   ];

@@ -2,10 +2,10 @@ import { resourcePath } from "../client/api_connection.ts";
 import { anyObject, isRecord } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, pairLines } from "./lines.ts";
-import type { Subject } from "./target.ts";
+import type { DescribeTarget } from "./target.ts";
 
 /** Describes any kind: its metadata, then every field under a title derived from the field's name. */
-export async function describeGeneric({ api, kind, namespace, name, nowMs }: Subject): Promise<string[]> {
+export async function describeGeneric({ api, kind, namespace, name, nowMs }: DescribeTarget): Promise<string[]> {
   const object = anyObject(await api.json({ method: "GET", path: resourcePath(kind, namespace, name) }));
   const { metadata = {}, ...rest } = object;
   const { name: _, namespace: __, labels, annotations, managedFields: ___, ...more } = metadata;

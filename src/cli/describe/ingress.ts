@@ -6,9 +6,9 @@ import { readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, pairLines } from "./lines.ts";
 import { endpointsOf } from "./service.ts";
-import type { Subject } from "./target.ts";
+import type { DescribeTarget } from "./target.ts";
 
-export async function describeIngress(subject: Subject): Promise<string[]> {
+export async function describeIngress(subject: DescribeTarget): Promise<string[]> {
   const { api, namespace, name, nowMs } = subject;
   const { metadata, spec, status } = await readObject(api, ingressKind, namespace, name);
   const { defaultBackend } = spec;
@@ -43,7 +43,7 @@ export async function describeIngress(subject: Subject): Promise<string[]> {
 
 /** "web:80 (10.42.0.7:8080)" */
 async function backendText(
-  { api, namespace }: Subject,
+  { api, namespace }: DescribeTarget,
   { service, resource }: DeepReadonly<IngressBackend>,
 ): Promise<string> {
   if (service === undefined)

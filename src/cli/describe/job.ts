@@ -4,11 +4,11 @@ import { selectorString } from "../../kinds/meta/label_selector.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import { readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
-import { annotationLines, controlledBy, longTime, pairLines } from "./lines.ts";
+import { annotationLines, controlledBy, formatRfc1123, pairLines } from "./lines.ts";
 import { podTemplateLines } from "./pod_template.ts";
-import type { Subject } from "./target.ts";
+import type { DescribeTarget } from "./target.ts";
 
-export async function describeJob({ api, namespace, name, nowMs }: Subject): Promise<string[]> {
+export async function describeJob({ api, namespace, name, nowMs }: DescribeTarget): Promise<string[]> {
   const { metadata, spec, status } = await readObject(api, jobKind, namespace, name);
   const { startTime, completionTime, active = 0, ready, succeeded = 0, failed = 0 } = status;
   const running = ready === undefined ? `${active} Active` : `${active} Active (${ready} Ready)`;
@@ -28,8 +28,8 @@ export async function describeJob({ api, namespace, name, nowMs }: Subject): Pro
   if (spec.backoffLimit !== undefined) lines.push(`Backoff Limit:\t${spec.backoffLimit}`);
   if (spec.ttlSecondsAfterFinished !== undefined)
     lines.push(`TTL Seconds After Finished:\t${spec.ttlSecondsAfterFinished}`);
-  if (startTime !== undefined) lines.push(`Start Time:\t${longTime(startTime)}`);
-  if (completionTime !== undefined) lines.push(`Completed At:\t${longTime(completionTime)}`);
+  if (startTime !== undefined) lines.push(`Start Time:\t${formatRfc1123(startTime)}`);
+  if (completionTime !== undefined) lines.push(`Completed At:\t${formatRfc1123(completionTime)}`);
   if (startTime !== undefined && completionTime !== undefined)
     lines.push(`Duration:\t${humanDuration(Date.parse(completionTime) - Date.parse(startTime))}`);
   if (spec.activeDeadlineSeconds !== undefined) lines.push(`Active Deadline Seconds:\t${spec.activeDeadlineSeconds}s`);
@@ -43,7 +43,7 @@ export async function describeJob({ api, namespace, name, nowMs }: Subject): Pro
   ];
 }
 
-export async function describeCronJob({ api, namespace, name, nowMs }: Subject): Promise<string[]> {
+export async function describeCronJob({ api, namespace, name, nowMs }: DescribeTarget): Promise<string[]> {
   const { metadata, spec, status } = await readObject(api, cronJobKind, namespace, name);
   const job = spec.jobTemplate.spec;
   const deadline = spec.startingDeadlineSeconds;
@@ -65,7 +65,7 @@ export async function describeCronJob({ api, namespace, name, nowMs }: Subject):
     `Completions:\t${job?.completions ?? "<unset>"}`,
     "Pod Template:",
     ...podTemplateLines(job?.template, "  "),
-    `Last Schedule Time:\t${status.lastScheduleTime === undefined ? "<unset>" : longTime(status.lastScheduleTime)}`,
+    `Last Schedule Time:\t${status.lastScheduleTime === undefined ? "<unset>" : formatRfc1123(status.lastScheduleTime)}`,
     `Active Jobs:\t${active || "<none>"}`,
     ...(await eventLines(api, about, nowMs)),
   ];

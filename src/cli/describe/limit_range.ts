@@ -1,9 +1,9 @@
 import { type LimitRange, limitRangeKind } from "../../kinds/core/limit_range.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { readObject } from "../client/object.ts";
-import type { Subject } from "./target.ts";
+import type { DescribeTarget } from "./target.ts";
 
-export async function describeLimitRange({ api, namespace, name }: Subject): Promise<string[]> {
+export async function describeLimitRange({ api, namespace, name }: DescribeTarget): Promise<string[]> {
   const range = await readObject(api, limitRangeKind, namespace, name);
   const { metadata } = range;
   return [`Name:\t${metadata.name}`, `Namespace:\t${metadata.namespace}`, ...limitTitles, ...limitLines(range)];

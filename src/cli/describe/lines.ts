@@ -2,7 +2,7 @@ import { lastAppliedAnnotation } from "../apply/last_applied.ts";
 import type { AnyMeta } from "../client/object.ts";
 
 /** RFC 1123 with a zone, as kubectl writes times: "Mon, 23 Nov 2026 22:05:00 +0000". */
-export function longTime(timestamp: string | undefined): string {
+export function formatRfc1123(timestamp: string | undefined): string {
   if (timestamp === undefined || timestamp === "") return "";
   const time = Date.parse(timestamp);
   return Number.isNaN(time) ? timestamp : new Date(time).toUTCString().replace("GMT", "+0000");

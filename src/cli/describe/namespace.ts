@@ -5,10 +5,10 @@ import type { Observed } from "../../kinds/kind.ts";
 import { readList, readObject } from "../client/object.ts";
 import { limitLines, limitTitles } from "./limit_range.ts";
 import { annotationLines, pairLines } from "./lines.ts";
-import { amountsOf } from "./quota.ts";
-import type { Subject } from "./target.ts";
+import { quotaUsageLines } from "./quota.ts";
+import type { DescribeTarget } from "./target.ts";
 
-export async function describeNamespace({ api, name }: Subject): Promise<string[]> {
+export async function describeNamespace({ api, name }: DescribeTarget): Promise<string[]> {
   const { metadata, status } = await readObject(api, namespaceKind, undefined, name);
   const quotas = await readList(api, resourceQuotaKind, name);
   const limits = await readList(api, limitRangeKind, name);
@@ -41,6 +41,6 @@ function quotaLines(quota: Observed<ResourceQuota>): string[] {
     `  Name:\t${quota.metadata.name}`,
     "  Resource\tUsed\tHard",
     "  --------\t---\t---",
-    ...amountsOf(quota).map((line) => `  ${line}`),
+    ...quotaUsageLines(quota).map((line) => `  ${line}`),
   ];
 }

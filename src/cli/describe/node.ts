@@ -8,13 +8,13 @@ import { ageOf } from "../../lib/duration.ts";
 import type { ApiConnection } from "../client/api_connection.ts";
 import { readList, readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
-import { annotationLines, longTime, pairLines } from "./lines.ts";
+import { annotationLines, formatRfc1123, pairLines } from "./lines.ts";
 import { percentOf, podAmount, sumOf } from "./pod_resources.ts";
-import type { Subject } from "./target.ts";
+import type { DescribeTarget } from "./target.ts";
 
 const rolePrefix = "node-role.kubernetes.io/";
 
-export async function describeNode({ api, name, nowMs }: Subject): Promise<string[]> {
+export async function describeNode({ api, name, nowMs }: DescribeTarget): Promise<string[]> {
   const { metadata, spec, status } = await readObject(api, nodeKind, undefined, name);
   const roles = Object.keys(metadata.labels ?? {})
     .filter((label) => label.startsWith(rolePrefix))
@@ -31,7 +31,7 @@ export async function describeNode({ api, name, nowMs }: Subject): Promise<strin
     `Roles:\t${roles.join(",") || "<none>"}`,
     ...pairLines("Labels", metadata.labels),
     ...annotationLines(metadata),
-    `CreationTimestamp:\t${longTime(metadata.creationTimestamp)}`,
+    `CreationTimestamp:\t${formatRfc1123(metadata.creationTimestamp)}`,
     ...(taints.length === 0
       ? ["Taints:\t<none>"]
       : taints.map((taint, at) => `${at === 0 ? "Taints:" : ""}\t${taint}`)),
@@ -42,7 +42,7 @@ export async function describeNode({ api, name, nowMs }: Subject): Promise<strin
     "  ----\t------\t-----------------\t------------------\t------\t-------",
     ...(status.conditions ?? []).map(
       (c) =>
-        `  ${c.type} \t${c.status} \t${longTime(c.lastHeartbeatTime)} \t${longTime(c.lastTransitionTime)} \t${c.reason ?? ""} \t${c.message ?? ""}`,
+        `  ${c.type} \t${c.status} \t${formatRfc1123(c.lastHeartbeatTime)} \t${formatRfc1123(c.lastTransitionTime)} \t${c.reason ?? ""} \t${c.message ?? ""}`,
     ),
     "Addresses:",
     ...(status.addresses ?? []).map(({ type, address }) => `  ${type}:\t${address}`),
@@ -72,8 +72,8 @@ async function leaseLines(api: ApiConnection, name: string): Promise<string[]> {
     return [
       "Lease:",
       `  HolderIdentity:\t${spec?.holderIdentity ?? "<unset>"}`,
-      `  AcquireTime:\t${longTime(spec?.acquireTime) || "<unset>"}`,
-      `  RenewTime:\t${longTime(spec?.renewTime) || "<unset>"}`,
+      `  AcquireTime:\t${formatRfc1123(spec?.acquireTime) || "<unset>"}`,
+      `  RenewTime:\t${formatRfc1123(spec?.renewTime) || "<unset>"}`,
     ];
   } catch (error) {
     if (!isNotFound(error)) throw error;

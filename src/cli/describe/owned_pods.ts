@@ -1,10 +1,10 @@
 import { podKind } from "../../kinds/core/pod.ts";
 import { readList } from "../client/object.ts";
-import type { Subject } from "./target.ts";
+import type { DescribeTarget } from "./target.ts";
 
 /** Counts a controller's pods by phase. */
 export async function podStatusesLine(
-  { api, namespace }: Subject,
+  { api, namespace }: DescribeTarget,
   labelSelector: string,
   ownerUid: string,
 ): Promise<string> {

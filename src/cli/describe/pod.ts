@@ -4,14 +4,14 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { type AnyMeta, readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
-import { annotationLines, controlledBy, longTime, pairLines } from "./lines.ts";
-import { commandLines, imageLines, placementLines, settingLines, volumeLines } from "./pod_template.ts";
-import type { Subject } from "./target.ts";
+import { annotationLines, controlledBy, formatRfc1123, pairLines } from "./lines.ts";
+import { commandLines, imageLines, schedulingLines, settingLines, volumeLines } from "./pod_template.ts";
+import type { DescribeTarget } from "./target.ts";
 
 type ContainerStatus = NonNullable<Observed<Pod>["status"]["containerStatuses"]>[number];
 type ContainerState = NonNullable<ContainerStatus["state"]>;
 
-export async function describePod({ api, namespace, name, nowMs }: Subject): Promise<string[]> {
+export async function describePod({ api, namespace, name, nowMs }: DescribeTarget): Promise<string[]> {
   const pod = await readObject(api, podKind, namespace, name);
   const { metadata, spec, status } = pod;
   const lines = [
@@ -22,7 +22,7 @@ export async function describePod({ api, namespace, name, nowMs }: Subject): Pro
     ...(spec.runtimeClassName ? [`Runtime Class Name:\t${spec.runtimeClassName}`] : []),
     ...(spec.serviceAccountName ? [`Service Account:\t${spec.serviceAccountName}`] : []),
     `Node:\t${spec.nodeName ? `${spec.nodeName}/${status.hostIP ?? ""}` : "<none>"}`,
-    ...(status.startTime ? [`Start Time:\t${longTime(status.startTime)}`] : []),
+    ...(status.startTime ? [`Start Time:\t${formatRfc1123(status.startTime)}`] : []),
     ...pairLines("Labels", metadata.labels),
     ...annotationLines(metadata),
     ...statusLines(pod),
@@ -46,7 +46,7 @@ export async function describePod({ api, namespace, name, nowMs }: Subject): Pro
     );
   lines.push(...volumeLines(spec.volumes, ""));
   if (status.qosClass) lines.push(`QoS Class:\t${status.qosClass}`);
-  lines.push(...placementLines(spec));
+  lines.push(...schedulingLines(spec));
   const about = { kind: "Pod", namespace: metadata.namespace, name, uids: [metadata.uid] };
   return [...lines, ...(await eventLines(api, about, nowMs))];
 }
@@ -56,7 +56,7 @@ function statusLines({ metadata, status }: Observed<Pod>): string[] {
     metadata.deletionTimestamp === undefined
       ? [`Status:\t${status.phase ?? ""}`]
       : [
-          `Status:\tTerminating (since ${longTime(metadata.deletionTimestamp)})`,
+          `Status:\tTerminating (since ${formatRfc1123(metadata.deletionTimestamp)})`,
           `Termination Grace Period:\t${metadata.deletionGracePeriodSeconds ?? 0}s`,
         ];
   if (status.reason) lines.push(`Reason:\t${status.reason}`);
@@ -93,7 +93,7 @@ function containerLines(
 
 function stateLines(title: string, state: ContainerState | undefined, indent: string): string[] {
   const line = (name: string, value: string | number) => `${indent}  ${name}:\t${value}`;
-  if (state?.running) return [`${indent}${title}:\tRunning`, line("Started", longTime(state.running.startedAt))];
+  if (state?.running) return [`${indent}${title}:\tRunning`, line("Started", formatRfc1123(state.running.startedAt))];
   if (state?.terminated) {
     const { reason, message, exitCode, signal, startedAt, finishedAt } = state.terminated;
     return [
@@ -102,8 +102,8 @@ function stateLines(title: string, state: ContainerState | undefined, indent: st
       ...(message ? [line("Message", message)] : []),
       line("Exit Code", exitCode),
       ...(signal ? [line("Signal", signal)] : []),
-      line("Started", longTime(startedAt)),
-      line("Finished", longTime(finishedAt)),
+      line("Started", formatRfc1123(startedAt)),
+      line("Finished", formatRfc1123(finishedAt)),
     ];
   }
   const { reason } = state?.waiting ?? {};

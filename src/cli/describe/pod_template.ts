@@ -19,7 +19,7 @@ export function podTemplateLines(template: DeepReadonly<PodTemplateSpec> | undef
     lines.push(`${indent}Init Containers:`, ...containersLines(spec?.initContainers ?? [], ` ${indent}`));
   lines.push(`${indent}Containers:`, ...containersLines(spec?.containers ?? [], ` ${indent}`));
   lines.push(...volumeLines(spec?.volumes, indent));
-  lines.push(...placementLines(spec, indent));
+  lines.push(...schedulingLines(spec, indent));
   return lines;
 }
 
@@ -131,7 +131,7 @@ function probeText(probe: DeepReadonly<Probe>): string {
   return `unknown ${timing}`;
 }
 
-export const volumeWords: Readonly<Record<string, string>> = {
+export const volumeTypeDescriptions: Readonly<Record<string, string>> = {
   emptyDir: "EmptyDir (a temporary directory that shares a pod's lifetime)",
   hostPath: "HostPath (bare host directory volume)",
   configMap: "ConfigMap (a volume populated by a ConfigMap)",
@@ -169,7 +169,7 @@ export function volumeLines(volumes: readonly DeepReadonly<Volume>[] | undefined
   for (const { name, ...sources } of volumes) {
     lines.push(`${indent === "" ? "  " : `${indent} `}${name}:`);
     const [type, source] = Object.entries(sources).find(([, value]) => value !== undefined) ?? ["unknown", {}];
-    lines.push(`${inner}Type:\t${volumeWords[type] ?? type}`);
+    lines.push(`${inner}Type:\t${volumeTypeDescriptions[type] ?? type}`);
     if (!isRecord(source)) continue;
     const fields: Record<string, unknown> = source;
     const shown = { ...volumeDefaults[type], ...fields };
@@ -193,7 +193,7 @@ function projectedLines(source: Record<string, unknown>, indent: string): string
   return [`${indent}DownwardAPI:\ttrue`];
 }
 
-export function placementLines(spec: DeepReadonly<PodSpec> | undefined, indent = ""): string[] {
+export function schedulingLines(spec: DeepReadonly<PodSpec> | undefined, indent = ""): string[] {
   return [
     ...pairLines("Node-Selectors", spec?.nodeSelector, { indent }),
     ...tolerationLines(spec?.tolerations, indent),

@@ -1,9 +1,9 @@
 import { type ResourceQuota, resourceQuotaKind } from "../../kinds/core/resource_quota.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { readObject } from "../client/object.ts";
-import type { Subject } from "./target.ts";
+import type { DescribeTarget } from "./target.ts";
 
-export async function describeQuota({ api, namespace, name }: Subject): Promise<string[]> {
+export async function describeQuota({ api, namespace, name }: DescribeTarget): Promise<string[]> {
   const quota = await readObject(api, resourceQuotaKind, namespace, name);
   const { metadata, spec } = quota;
   return [
@@ -12,12 +12,12 @@ export async function describeQuota({ api, namespace, name }: Subject): Promise<
     ...((spec.scopes?.length ?? 0) > 0 ? [`Scopes:\t${spec.scopes?.join(", ")}`] : []),
     "Resource\tUsed\tHard",
     "--------\t----\t----",
-    ...amountsOf(quota),
+    ...quotaUsageLines(quota),
   ];
 }
 
 /** One line per resource, with its usage and its hard limit. */
-export function amountsOf({ status }: Observed<ResourceQuota>): string[] {
+export function quotaUsageLines({ status }: Observed<ResourceQuota>): string[] {
   const { hard = {}, used } = status;
   return Object.keys(hard)
     .sort()

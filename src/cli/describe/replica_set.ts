@@ -5,9 +5,9 @@ import { eventLines } from "./events.ts";
 import { annotationLines, controlledBy, pairLines } from "./lines.ts";
 import { podStatusesLine } from "./owned_pods.ts";
 import { podTemplateLines } from "./pod_template.ts";
-import type { Subject } from "./target.ts";
+import type { DescribeTarget } from "./target.ts";
 
-export async function describeReplicaSet(subject: Subject): Promise<string[]> {
+export async function describeReplicaSet(subject: DescribeTarget): Promise<string[]> {
   const { api, namespace, name, nowMs } = subject;
   const { metadata, spec, status } = await readObject(api, replicaSetKind, namespace, name);
   const labelSelector = selectorString(spec.selector);

@@ -2,29 +2,29 @@ import { clusterRoleKind } from "../../kinds/rbac/cluster_role.ts";
 import { clusterRoleBindingKind } from "../../kinds/rbac/cluster_role_binding.ts";
 import { roleKind } from "../../kinds/rbac/role.ts";
 import { roleBindingKind } from "../../kinds/rbac/role_binding.ts";
-import { accessRows, accessTitles } from "../auth/rules_table.ts";
+import { ruleHeaders, ruleRows } from "../auth/rules_table.ts";
 import { readObject } from "../client/object.ts";
 import { annotationLines, pairLines } from "./lines.ts";
-import type { Subject } from "./target.ts";
+import type { DescribeTarget } from "./target.ts";
 
 /** Describes a Role or a ClusterRole. */
-export async function describeRole({ api, namespace, name }: Subject): Promise<string[]> {
+export async function describeRole({ api, namespace, name }: DescribeTarget): Promise<string[]> {
   const { metadata, rules } = await (namespace === undefined
     ? readObject(api, clusterRoleKind, undefined, name)
     : readObject(api, roleKind, namespace, name));
   const all = rules ?? [];
-  const rows = accessRows({ resourceRules: all, nonResourceRules: all });
+  const rows = ruleRows({ resourceRules: all, nonResourceRules: all });
   return [
     `Name:\t${metadata.name}`,
     ...pairLines("Labels", metadata.labels),
     ...annotationLines(metadata),
     "PolicyRule:",
-    ...[accessTitles, accessTitles.replace(/[^\t]/g, "-"), ...rows].map((row) => `  ${row}`),
+    ...[ruleHeaders, ruleHeaders.replace(/[^\t]/g, "-"), ...rows].map((row) => `  ${row}`),
   ];
 }
 
 /** Describes a RoleBinding or a ClusterRoleBinding. */
-export async function describeBinding({ api, namespace, name }: Subject): Promise<string[]> {
+export async function describeBinding({ api, namespace, name }: DescribeTarget): Promise<string[]> {
   const { metadata, roleRef, subjects } = await (namespace === undefined
     ? readObject(api, clusterRoleBindingKind, undefined, name)
     : readObject(api, roleBindingKind, namespace, name));

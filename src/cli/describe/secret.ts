@@ -1,10 +1,10 @@
 import { secretKind } from "../../kinds/core/secret.ts";
 import { readObject } from "../client/object.ts";
 import { annotationLines, pairLines } from "./lines.ts";
-import type { Subject } from "./target.ts";
+import type { DescribeTarget } from "./target.ts";
 
 /** Describes a Secret. Shows the size of each value, never its contents. */
-export async function describeSecret({ api, namespace, name }: Subject): Promise<string[]> {
+export async function describeSecret({ api, namespace, name }: DescribeTarget): Promise<string[]> {
   const { metadata, type, data = {} } = await readObject(api, secretKind, namespace, name);
   return [
     `Name:\t${metadata.name}`,

@@ -5,12 +5,12 @@ import type { ApiConnection } from "../client/api_connection.ts";
 import { readList, readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, pairLines } from "./lines.ts";
-import type { Subject } from "./target.ts";
+import type { DescribeTarget } from "./target.ts";
 
 /** The number of addresses to list. The rest are only counted. */
 const shownEndpoints = 3;
 
-export async function describeService({ api, namespace, name, nowMs }: Subject): Promise<string[]> {
+export async function describeService({ api, namespace, name, nowMs }: DescribeTarget): Promise<string[]> {
   const { metadata, spec } = await readObject(api, serviceKind, namespace, name);
   const endpoints = await endpointsOf(api, namespace, name);
   const selector = selectorString({ matchLabels: { ...spec.selector } });

@@ -2,9 +2,9 @@ import { serviceAccountKind } from "../../kinds/core/service_account.ts";
 import { readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, pairLines } from "./lines.ts";
-import type { Subject } from "./target.ts";
+import type { DescribeTarget } from "./target.ts";
 
-export async function describeServiceAccount({ api, namespace, name, nowMs }: Subject): Promise<string[]> {
+export async function describeServiceAccount({ api, namespace, name, nowMs }: DescribeTarget): Promise<string[]> {
   const { metadata, imagePullSecrets = [] } = await readObject(api, serviceAccountKind, namespace, name);
   const pullSecrets = imagePullSecrets.length > 0 ? imagePullSecrets.map(({ name = "" }) => name) : ["<none>"];
   return [

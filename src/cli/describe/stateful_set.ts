@@ -2,12 +2,12 @@ import { statefulSetKind } from "../../kinds/apps/stateful_set.ts";
 import { selectorString } from "../../kinds/meta/label_selector.ts";
 import { readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
-import { annotationLines, longTime, pairLines } from "./lines.ts";
+import { annotationLines, formatRfc1123, pairLines } from "./lines.ts";
 import { podStatusesLine } from "./owned_pods.ts";
 import { podTemplateLines } from "./pod_template.ts";
-import type { Subject } from "./target.ts";
+import type { DescribeTarget } from "./target.ts";
 
-export async function describeStatefulSet(subject: Subject): Promise<string[]> {
+export async function describeStatefulSet(subject: DescribeTarget): Promise<string[]> {
   const { api, namespace, name, nowMs } = subject;
   const { metadata, spec, status } = await readObject(api, statefulSetKind, namespace, name);
   const selector = selectorString(spec.selector);
@@ -24,7 +24,7 @@ export async function describeStatefulSet(subject: Subject): Promise<string[]> {
   return [
     `Name:\t${metadata.name}`,
     `Namespace:\t${metadata.namespace ?? ""}`,
-    `CreationTimestamp:\t${longTime(metadata.creationTimestamp)}`,
+    `CreationTimestamp:\t${formatRfc1123(metadata.creationTimestamp)}`,
     `Selector:\t${selector}`,
     ...pairLines("Labels", metadata.labels),
     ...annotationLines(metadata),

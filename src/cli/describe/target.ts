@@ -2,9 +2,9 @@ import type { AnyKind } from "../../kinds/kind.ts";
 import type { ApiConnection } from "../client/api_connection.ts";
 
 /** Describes one object as lines of tab-separated cells. Rejects with StatusError. */
-export type Describer = (subject: Subject) => Promise<string[]>;
+export type Describer = (subject: DescribeTarget) => Promise<string[]>;
 
-export interface Subject {
+export interface DescribeTarget {
   readonly api: ApiConnection;
   readonly kind: AnyKind;
   readonly namespace: string | undefined;

@@ -19,9 +19,9 @@ import { ageOf } from "../../lib/duration.ts";
 import type { ApiConnection } from "../client/api_connection.ts";
 import { type AnyMeta, readList, readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
-import { annotationLines, longTime, pairLines } from "./lines.ts";
-import { volumeWords } from "./pod_template.ts";
-import type { Subject } from "./target.ts";
+import { annotationLines, formatRfc1123, pairLines } from "./lines.ts";
+import { volumeTypeDescriptions } from "./pod_template.ts";
+import type { DescribeTarget } from "./target.ts";
 
 const classOf = ({
   metadata,
@@ -37,7 +37,7 @@ const finalizers = ({ finalizers: all = [] }: { readonly finalizers?: readonly s
 const statusLine = (deletedAt: string | undefined, phase: string | undefined, nowMs: number) =>
   deletedAt === undefined ? `Status:\t${phase ?? ""}` : `Status:\tTerminating (lasts ${ageOf(deletedAt, nowMs)})`;
 
-export async function describeClaim({ api, namespace, name, nowMs }: Subject): Promise<string[]> {
+export async function describeClaim({ api, namespace, name, nowMs }: DescribeTarget): Promise<string[]> {
   const claim = await readObject(api, persistentVolumeClaimKind, namespace, name);
   const { metadata, spec, status } = claim;
   const users = (await readList(api, podKind, namespace)).filter((pod) =>
@@ -86,8 +86,8 @@ function conditionLines(conditions: readonly DeepReadonly<PersistentVolumeClaimC
       [
         `  ${type} `,
         `${status} `,
-        `${longTime(lastProbeTime)} `,
-        `${longTime(lastTransitionTime)} `,
+        `${formatRfc1123(lastProbeTime)} `,
+        `${formatRfc1123(lastTransitionTime)} `,
         `${reason} `,
         message,
       ].join("\t"),
@@ -95,7 +95,7 @@ function conditionLines(conditions: readonly DeepReadonly<PersistentVolumeClaimC
   ];
 }
 
-export async function describeVolume({ api, name, nowMs }: Subject): Promise<string[]> {
+export async function describeVolume({ api, name, nowMs }: DescribeTarget): Promise<string[]> {
   const volume = await readObject(api, persistentVolumeKind, undefined, name);
   const { metadata, spec, status } = volume;
   const { claimRef } = spec;
@@ -138,7 +138,7 @@ function affinityLines(affinity: Observed<PersistentVolume>["spec"]["nodeAffinit
 /** The volume source's type and fields, under the names that kubectl uses. */
 function sourceLines(spec: Observed<PersistentVolume>["spec"]): string[] {
   const [[field, source] = ["", {}]] = Object.entries(volumeSourceOf(spec));
-  const type = volumeWords[field] ?? field;
+  const type = volumeTypeDescriptions[field] ?? field;
   const { hostPath, local, nfs, csi } = spec;
   if (hostPath !== undefined)
     return [`    Type:\t${type}`, `    Path:\t${hostPath.path}`, `    HostPathType:\t${hostPath.type ?? ""}`];
@@ -172,8 +172,8 @@ function sourceLines(spec: Observed<PersistentVolume>["spec"]): string[] {
 /** The location of the data. For a local volume, also the disk's free space and the total requested on that disk. */
 async function locationLines(api: ApiConnection, volume: Observed<PersistentVolume>): Promise<string[]> {
   const { local, hostPath, nfs, csi } = volume.spec;
-  const place = localPathPlace(volume);
-  if (place === undefined) {
+  const location = localPathPlace(volume);
+  if (location === undefined) {
     const text =
       local?.path ??
       hostPath?.path ??
@@ -181,17 +181,17 @@ async function locationLines(api: ApiConnection, volume: Observed<PersistentVolu
       (csi && `volume ${csi.volumeHandle} of driver ${csi.driver}`);
     return text === undefined ? [] : [`Location:\t${text}`];
   }
-  const lines = [`Location:\t${place.path} on node ${place.nodeName}`];
+  const lines = [`Location:\t${location.path} on node ${location.nodeName}`];
   const className = classOf(volume);
   const rooms = await readIfAllowed(readList(api, csiStorageCapacityKind, "kube-system"));
   const room = rooms?.find(
     ({ storageClassName, nodeTopology }) =>
-      storageClassName === className && Object.values(nodeTopology?.matchLabels ?? {}).includes(place.nodeName),
+      storageClassName === className && Object.values(nodeTopology?.matchLabels ?? {}).includes(location.nodeName),
   );
   const volumes = await readIfAllowed(readList(api, persistentVolumeKind, undefined));
   if (room?.capacity === undefined || volumes === undefined) return lines;
   const there = volumes.filter(
-    (each) => localPathPlace(each)?.nodeName === place.nodeName && classOf(each) === className,
+    (each) => localPathPlace(each)?.nodeName === location.nodeName && classOf(each) === className,
   );
   const promised = there.reduce(
     (sum, { spec }) => addQuantities(sum, parseQuantity(spec.capacity?.storage ?? "0")),
@@ -217,7 +217,7 @@ async function readIfAllowed<T>(reading: Promise<T>): Promise<T | undefined> {
   }
 }
 
-export async function describeStorageClass({ api, name, nowMs }: Subject): Promise<string[]> {
+export async function describeStorageClass({ api, name, nowMs }: DescribeTarget): Promise<string[]> {
   const storageClass = await readObject(api, storageClassKind, undefined, name);
   const { metadata, parameters = {}, mountOptions = [], allowVolumeExpansion } = storageClass;
   const yes = allowVolumeExpansion === undefined ? "<unset>" : allowVolumeExpansion ? "True" : "False";

@@ -1,10 +1,10 @@
 import type { Finding } from "../../diagnosis/finding.ts";
 import type { Cli } from "../cli.ts";
-import { lines } from "../client/watch.ts";
+import { readLines } from "../client/watch.ts";
 import { UsageError } from "../errors.ts";
 
 /** Runs the automatic fixes, asking for confirmation of each. Resolves to the findings that remain. */
-export async function mendAll(cli: Cli, findings: readonly Finding[], yes: boolean): Promise<readonly Finding[]> {
+export async function applyFixes(cli: Cli, findings: readonly Finding[], yes: boolean): Promise<readonly Finding[]> {
   const { terminal, machine } = cli.env;
   const able = findings.filter(({ autoFixable }) => autoFixable);
   if (able.length === 0) {
@@ -15,7 +15,7 @@ export async function mendAll(cli: Cli, findings: readonly Finding[], yes: boole
     throw new UsageError(
       "--fix asks for confirmation, but stdin is not a terminal: add --yes to apply the fixes without asking",
     );
-  const answers = yes ? undefined : lines(terminal.input());
+  const answers = yes ? undefined : readLines(terminal.input());
   const fixed = new Set<Finding>();
   for (const finding of able) {
     await cli.print(`\n${finding.finding}\n  ${finding.command}`);

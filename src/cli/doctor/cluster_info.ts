@@ -15,7 +15,7 @@ import { readMembers } from "../status/members.ts";
 const nothing = { nodes: [], leases: [], pods: [], claims: [], services: [], backups: undefined, certificates: [] };
 
 /** Rejects if the API is unreachable. Omits objects that the user may not read. */
-export async function readClusterFacts(cli: Cli): Promise<ClusterFacts> {
+export async function readClusterInfo(cli: Cli): Promise<ClusterFacts> {
   const { api } = await cli.session();
   await api.json({ method: "GET", path: "/version" });
   const servers = await readMembers(api).catch(() => undefined);
@@ -45,13 +45,13 @@ async function servedCertificates(cli: Cli): Promise<CertificateView[]> {
   const read = async ({ metadata, data }: (typeof secrets)[number]): Promise<CertificateView[]> => {
     const { namespace, name } = metadata;
     const pem = Buffer.from(data?.["tls.crt"] ?? "", "base64").toString();
-    const facts = await cli.env.pki.inspect(pem).catch(() => undefined);
-    if (facts === undefined) return [];
+    const inspected = await cli.env.pki.inspect(pem).catch(() => undefined);
+    if (inspected === undefined) return [];
     return [
       {
         name: `the certificate in the Secret ${namespace}/${name}`,
-        notBeforeMs: facts.notBefore,
-        notAfterMs: facts.notAfter,
+        notBeforeMs: inspected.notBefore,
+        notAfterMs: inspected.notAfter,
         isRenewedAutomatically: isRenewedAutomatically(metadata),
         command: isRenewedAutomatically(metadata)
           ? `wherry describe ingress -n ${namespace}`

@@ -1,6 +1,6 @@
 import type { Finding } from "../../diagnosis/finding.ts";
 import { printable } from "../output/table.ts";
-import { wrapped } from "../output/word_wrap.ts";
+import { wrapText } from "../output/word_wrap.ts";
 
 const titles = { high: "HIGH", medium: "MEDIUM", low: "LOW" } as const;
 
@@ -8,8 +8,8 @@ const titles = { high: "HIGH", medium: "MEDIUM", low: "LOW" } as const;
 export function findingText({ severity, finding, risk, command }: Finding, width: number): string {
   const indent = " ".repeat(8);
   return [
-    ...wrapped(printable(finding), width, indent, titles[severity].padEnd(8)),
-    ...wrapped(`Risk: ${risk}`, width, indent, indent),
+    ...wrapText(printable(finding), width, indent, titles[severity].padEnd(8)),
+    ...wrapText(`Risk: ${risk}`, width, indent, indent),
     // Never broken into lines: it is there to be copied.
     `${indent}${command}`,
   ].join("\n");

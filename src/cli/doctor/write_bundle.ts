@@ -21,7 +21,7 @@ interface Found {
 export async function writeBundle(cli: Cli, path: string, { findings, machine, cluster }: Found): Promise<void> {
   const { stringify } = await import("yaml");
   const { version, clock, disk } = cli.env;
-  const { dockerSettings: _, ...facts } = machine ?? { dockerSettings: "" };
+  const { dockerSettings: _, ...hostInfo } = machine ?? { dockerSettings: "" };
   const report = {
     madeAt: rfc3339(clock.now()),
     wherry: version,
@@ -30,10 +30,10 @@ export async function writeBundle(cli: Cli, path: string, { findings, machine, c
       id,
       severity,
       gravity: severity,
-      finding: withoutSecrets(finding),
+      finding: redactSecrets(finding),
     })),
-    machine: machine === undefined ? "no node on this host" : facts,
-    ...(typeof cluster === "string" ? { cluster: withoutSecrets(cluster) } : clusterReport(cluster)),
+    machine: machine === undefined ? "no node on this host" : hostInfo,
+    ...(typeof cluster === "string" ? { cluster: redactSecrets(cluster) } : clusterReport(cluster)),
     events: typeof cluster === "string" ? [] : await events(cli),
   };
   const text = stringify(JSON.parse(JSON.stringify(report)), { lineWidth: 0, aliasDuplicateObjects: false });
@@ -55,7 +55,7 @@ function clusterReport({ servers, nodes, pods, claims, services }: ClusterFacts)
         type,
         status: value,
         reason,
-        message: withoutSecrets(message ?? ""),
+        message: redactSecrets(message ?? ""),
       })),
     })),
     pods: pods.map((pod) => ({
@@ -103,12 +103,12 @@ async function events(cli: Cli) {
       reason: event.reason,
       message: quoting.test(event.reason ?? "")
         ? "(omitted: may contain a container's command or output)"
-        : withoutSecrets(event.message ?? ""),
+        : redactSecrets(event.message ?? ""),
     }));
 }
 
 /** Other programs' messages may quote a URL with a password, a token, or a setting. */
-export function withoutSecrets(text: string): string {
+export function redactSecrets(text: string): string {
   return text
     .replace(/:\/\/[^\s/@]+@/g, "://***@")
     .replace(/\bexec: ".*/gs, "exec: ***")

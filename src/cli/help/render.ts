@@ -1,5 +1,5 @@
 /** The layout of every `--help`. The reference pages in docs/reference are generated from the same data. */
-import { wrapped } from "../output/word_wrap.ts";
+import { wrapText } from "../output/word_wrap.ts";
 
 export interface HelpItem {
   /** A command, argument or flag, such as "--data-dir DIR". */
@@ -35,7 +35,7 @@ export function withDefault(text: string, value: string | undefined): string {
 export function renderHelp({ usage, description, sections, notes, examples }: HelpPage, columns: number): string {
   const width = Math.max(columns, minWidth);
   const blocks = [
-    wrapped(usage, width, "         ", "Usage: "),
+    wrapText(usage, width, "         ", "Usage: "),
     paragraph(description, width),
     ...sections.filter(({ items }) => items.length > 0).map((section) => sectionLines(section, sections, width)),
     ...notes.map((note) => paragraph(note, width)),
@@ -47,7 +47,7 @@ export function renderHelp({ usage, description, sections, notes, examples }: He
 }
 
 function paragraph(text: string, width: number): string[] {
-  return text === "" ? [] : text.split("\n").flatMap((line) => wrapped(line, width));
+  return text === "" ? [] : text.split("\n").flatMap((line) => wrapText(line, width));
 }
 
 /** All flags of a page share one description column, and so do all commands and arguments. */
@@ -72,7 +72,7 @@ function descriptionLines(text: string, width: number): string[] {
   return text.split("\n").flatMap((line, index) => {
     const words = line.replaceAll("(default: ", `(default:${noBreak}`).split(" ");
     const fitting = words.map((word) => (word.length > width ? word.replaceAll(",", ", ") : word));
-    return wrapped(fitting.join(" "), width, index === 0 ? "" : "  ").map((part) => part.replaceAll(noBreak, " "));
+    return wrapText(fitting.join(" "), width, index === 0 ? "" : "  ").map((part) => part.replaceAll(noBreak, " "));
   });
 }
 

@@ -4,11 +4,11 @@ import type { Cli } from "../cli.ts";
 import { readList } from "../client/object.ts";
 import { UsageError } from "../errors.ts";
 import { sshTarget } from "../kubeconfig/connect.ts";
-import { onServer, quoted, textOf } from "../ssh.ts";
+import { readOutput, runOverSsh, shellQuote } from "../ssh.ts";
 import { readArchive } from "./layers.ts";
 
 /** The Docker daemon of a local or remote node. */
-export interface NodeEngine {
+export interface DockerHost {
   readonly name: string;
   docker(words: readonly string[], input?: AsyncIterable<Uint8Array>): RunningCommand;
   /** The paths in the archive that `docker save` writes there. The archive itself stays on the node. */
@@ -19,13 +19,13 @@ export interface NodeEngine {
  * Returns the Docker daemons of the `named` servers. Without names, returns the local daemon if a node runs on this
  * host, and otherwise those of all ready nodes, over SSH as the user saved by `wherry connect`.
  */
-export async function nodeEngines(cli: Cli, named: readonly string[] = []): Promise<NodeEngine[]> {
-  const byShell = (name: string, target: string): NodeEngine => ({
+export async function nodeDockerHosts(cli: Cli, named: readonly string[] = []): Promise<DockerHost[]> {
+  const byShell = (name: string, target: string): DockerHost => ({
     name,
-    docker: (words, input) => onServer(cli, target, `$S docker ${words.map(quoted).join(" ")}`, input),
+    docker: (words, input) => runOverSsh(cli, target, `$S docker ${words.map(shellQuote).join(" ")}`, input),
     async savedPaths(image) {
-      const listing = onServer(cli, target, `$S docker image save ${quoted(image)} | tar -tf -`);
-      return (await textOf(listing, `check ${image} on ${name}`)).split("\n");
+      const listing = runOverSsh(cli, target, `$S docker image save ${shellQuote(image)} | tar -tf -`);
+      return (await readOutput(listing, `check ${image} on ${name}`)).split("\n");
     },
   });
   if (named.length > 0) return named.map((target) => byShell(target, target));
@@ -35,7 +35,7 @@ export async function nodeEngines(cli: Cli, named: readonly string[] = []): Prom
   if (isHere) {
     if (nodes.length > 1)
       await cli.warn("warning: only this node is included. For the other nodes, use --to USER@HOST");
-    return [localEngine(cli, nodes.length === 1 ? (nodes[0]?.metadata.name ?? "") : "this host")];
+    return [localDockerHost(cli, nodes.length === 1 ? (nodes[0]?.metadata.name ?? "") : "this host")];
   }
   const target = await sshTarget(cli);
   if (target === undefined)
@@ -59,8 +59,8 @@ export async function nodeEngines(cli: Cli, named: readonly string[] = []): Prom
     });
 }
 
-export function localEngine({ env }: Cli, name: string): NodeEngine {
-  const docker: NodeEngine["docker"] = (words, input) => env.programs.start("docker", words, input);
+export function localDockerHost({ env }: Cli, name: string): DockerHost {
+  const docker: DockerHost["docker"] = (words, input) => env.programs.start("docker", words, input);
   const savedPaths = async (image: string) => [
     ...(await readArchive(docker(["image", "save", image]).output)).sizes.keys(),
   ];

@@ -3,7 +3,7 @@ import type { Cli } from "../cli.ts";
 const redrawIntervalMs = 200;
 
 /** Passes the bytes through. On a terminal, shows the amount sent, the rate and the remaining time. */
-export async function* shown(
+export async function* withProgress(
   cli: Cli,
   label: string,
   totalBytes: number,

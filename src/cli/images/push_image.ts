@@ -1,23 +1,23 @@
 import { z } from "zod";
 import { describeError } from "../../env/log.ts";
 import type { Cli } from "../cli.ts";
-import { succeeded, textOf } from "../ssh.ts";
-import { localEngine, type NodeEngine } from "./docker_hosts.ts";
+import { readOutput, waitForSuccess } from "../ssh.ts";
+import { type DockerHost, localDockerHost } from "./docker_hosts.ts";
 import { type Archive, commonLayers, readArchive, withoutFiles } from "./layers.ts";
-import { megabytes, shown } from "./progress.ts";
+import { megabytes, withProgress } from "./progress.ts";
 
 const Inspected = z.array(
   z.object({ Id: z.string(), Architecture: z.string(), RootFS: z.object({ Layers: z.array(z.string()).nullish() }) }),
 );
 
-export interface Pushed {
+export interface PushResult {
   readonly id: string;
   readonly isNew: boolean;
 }
 
 /** Copies an image from the local Docker to the nodes. `isNew` is true if any node did not have this image ID. */
-export async function pushImage(cli: Cli, image: string, engines: readonly NodeEngine[]): Promise<Pushed> {
-  const here = localEngine(cli, "this host");
+export async function pushImage(cli: Cli, image: string, engines: readonly DockerHost[]): Promise<PushResult> {
+  const here = localDockerHost(cli, "this host");
   const [found] = await inspect(here, [image]).catch((error: unknown) => {
     if (/no such image/i.test(describeError(error))) return [];
     throw error;
@@ -28,7 +28,7 @@ export async function pushImage(cli: Cli, image: string, engines: readonly NodeE
   let archive: Archive | undefined;
   let isNew = false;
   for (const engine of engines) {
-    const listed = await textOf(
+    const listed = await readOutput(
       engine.docker(["image", "ls", "--quiet", "--no-trunc"]),
       `list the images on ${engine.name}`,
     );
@@ -43,9 +43,9 @@ export async function pushImage(cli: Cli, image: string, engines: readonly NodeE
   return { id: found.Id, isNew };
 }
 
-async function inspect({ name, docker }: NodeEngine, images: readonly string[]) {
+async function inspect({ name, docker }: DockerHost, images: readonly string[]) {
   if (images.length === 0) return [];
-  const text = await textOf(
+  const text = await readOutput(
     docker(["image", "inspect", ...images]),
     `inspect ${images.length === 1 ? images[0] : "the images"} on ${name}`,
   );
@@ -60,8 +60,8 @@ interface Sending {
   save(): AsyncIterable<Uint8Array>;
 }
 
-async function usesContainerdStore({ name, docker }: NodeEngine): Promise<boolean> {
-  const status = await textOf(docker(["info", "--format", "{{json .DriverStatus}}"]), `query Docker on ${name}`);
+async function usesContainerdStore({ name, docker }: DockerHost): Promise<boolean> {
+  const status = await readOutput(docker(["info", "--format", "{{json .DriverStatus}}"]), `query Docker on ${name}`);
   return status.includes("io.containerd.snapshotter");
 }
 
@@ -69,7 +69,7 @@ async function usesContainerdStore({ name, docker }: NodeEngine): Promise<boolea
  * The containerd image store keeps layers by their compressed digest. If it has the same content compressed
  * differently, an image without those layers runs but cannot be saved for another node. Then every layer is sent.
  */
-async function send(cli: Cli, engine: NodeEngine, sending: Sending): Promise<void> {
+async function send(cli: Cli, engine: DockerHost, sending: Sending): Promise<void> {
   const { image, archive } = sending;
   const { layers } = archive;
   const startMs = cli.env.clock.monotonicMs();
@@ -94,15 +94,15 @@ async function send(cli: Cli, engine: NodeEngine, sending: Sending): Promise<voi
 /** Resolves to the number of bytes sent. */
 async function load(
   cli: Cli,
-  { name, docker }: NodeEngine,
+  { name, docker }: DockerHost,
   { image, archive, common, save }: Sending,
 ): Promise<number> {
   const { layers, sizes } = archive;
   // An image can contain a layer twice. It is omitted only if the node has every occurrence.
   const omitted = new Set(layers.slice(0, common).filter((layer) => !layers.slice(common).includes(layer)));
   const total = [...sizes].reduce((sum, [path, size]) => (omitted.has(path) ? sum : sum + size), 0);
-  const loading = docker(["image", "load", "--quiet"], shown(cli, name, total, withoutFiles(save(), omitted)));
-  await textOf({ output: loading.output, ended: Promise.resolve({ code: 0, errors: "" }) }, "");
-  await succeeded(loading, `push ${image} to ${name}`);
+  const loading = docker(["image", "load", "--quiet"], withProgress(cli, name, total, withoutFiles(save(), omitted)));
+  await readOutput({ output: loading.output, ended: Promise.resolve({ code: 0, errors: "" }) }, "");
+  await waitForSuccess(loading, `push ${image} to ${name}`);
   return total;
 }

@@ -1,8 +1,8 @@
 /** Normalizes an image reference, so that "nginx" and "docker.io/library/nginx:latest" compare equal. */
-export function wholeName(image: string): string {
+export function normalizeReference(image: string): string {
   const plain = image.replace(/^(?:index\.)?docker\.io\//, "").replace(/^library\//, "");
   const last = plain.slice(plain.lastIndexOf("/") + 1);
   return /[:@]/.test(last) ? plain : `${plain}:latest`;
 }
 
-export const sameImage = (one: string, other: string) => wholeName(one) === wholeName(other);
+export const sameImage = (one: string, other: string) => normalizeReference(one) === normalizeReference(other);

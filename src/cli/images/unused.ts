@@ -1,8 +1,8 @@
 import { z } from "zod";
-import { wholeName } from "./references.ts";
+import { normalizeReference } from "./references.ts";
 
 /** The fields used from the output of `docker image inspect`. */
-export const EngineImage = z.object({
+export const DockerImage = z.object({
   Id: z.string(),
   Size: z.number(),
   RepoTags: z
@@ -14,9 +14,9 @@ export const EngineImage = z.object({
     .nullish()
     .transform((list) => list ?? []),
 });
-export type EngineImage = z.infer<typeof EngineImage>;
+export type DockerImage = z.infer<typeof DockerImage>;
 
-export interface InUse {
+export interface ImagesInUse {
   /** Ids of the images of all containers of the Engine, also of those that have ended. */
   readonly ids: ReadonlySet<string>;
   /** Images that pods and workloads of the cluster name, also those that are scaled to nothing. */
@@ -24,12 +24,12 @@ export interface InUse {
 }
 
 /** Images that are safe to remove: no container uses them, no workload refers to them, and they can be pulled again. */
-export function unusedImages(images: readonly EngineImage[], { ids, names }: InUse): EngineImage[] {
-  const named = new Set(names.map(wholeName));
+export function unusedImages(images: readonly DockerImage[], { ids, names }: ImagesInUse): DockerImage[] {
+  const named = new Set(names.map(normalizeReference));
   return images.filter(
     ({ Id, RepoTags, RepoDigests }) =>
       !ids.has(Id) &&
       RepoDigests.length > 0 &&
-      ![...RepoTags, ...RepoDigests].some((name) => named.has(wholeName(name))),
+      ![...RepoTags, ...RepoDigests].some((name) => named.has(normalizeReference(name))),
   );
 }

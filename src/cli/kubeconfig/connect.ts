@@ -9,13 +9,13 @@ import { type Kubeconfig, parseKubeconfig } from "./parse.ts";
 /** Of a context: by whom its servers are reached with ssh. Other programs keep what they do not know. */
 const sshExtension = "wherry.io/ssh";
 
-export interface OwnKubeconfig {
+export interface UserKubeconfig {
   readonly path: string;
   readonly content: Kubeconfig;
 }
 
 /** The one that a person works with, not that of a node on this machine. It need not be there yet. */
-export async function ownKubeconfig({ env, flags }: Cli): Promise<OwnKubeconfig> {
+export async function readUserKubeconfig({ env, flags }: Cli): Promise<UserKubeconfig> {
   const { KUBECONFIG, HOME } = env.environment;
   const named = flags.kubeconfig ?? KUBECONFIG?.split(":").find((path) => path !== "");
   if (named === undefined && !HOME)
@@ -29,23 +29,23 @@ export async function ownKubeconfig({ env, flags }: Cli): Promise<OwnKubeconfig>
  * The kubeconfig with one more context. `said`: a line with the connection's addresses, and the server's own kubeconfig, which knows only itself
  * at 127.0.0.1. Throws UsageError where the name stands for another cluster.
  */
-export function connectedKubeconfig(
+export function mergeRemoteKubeconfig(
   present: Kubeconfig,
-  said: string,
+  output: string,
   { name, target, path }: { readonly name: string; readonly target: string; readonly path: string },
 ): { readonly file: Kubeconfig; readonly server: string } {
-  const end = said.indexOf("\n");
-  const address = said.slice(0, end).split(" ")[2];
-  const theirs = parseKubeconfig(`of ${target}`, parse(said.slice(end + 1)));
+  const end = output.indexOf("\n");
+  const address = output.slice(0, end).split(" ")[2];
+  const theirs = parseKubeconfig(`of ${target}`, parse(output.slice(end + 1)));
   const [cluster, user] = [theirs.clusters[0], theirs.users[0]];
   if (address === undefined || cluster === undefined || user === undefined)
     throw new Error(`${target} returned no kubeconfig: check that "wherry up" is running there`);
   const url = new URL(cluster.cluster.server);
   url.hostname = address.includes(":") ? `[${address}]` : address;
   const server = url.href.replace(/\/$/, "");
-  const authority = "certificate-authority-data";
+  const caDataKey = "certificate-authority-data";
   const before = present.clusters.find((one) => one.name === name)?.cluster;
-  if (before !== undefined && before[authority] !== cluster.cluster[authority])
+  if (before !== undefined && before[caDataKey] !== cluster.cluster[caDataKey])
     throw new UsageError(`${path} already has a different cluster named "${name}": choose another name with --name`);
   const others = <T extends { readonly name: string }>(list: readonly T[]) => list.filter((one) => one.name !== name);
   const old = present.contexts.find((one) => one.name === name)?.context;
@@ -67,7 +67,7 @@ export function connectedKubeconfig(
 
 /** By whom the servers of the context in force are reached; undefined: it did not come by `wherry connect`. */
 export async function sshTarget(cli: Cli): Promise<string | undefined> {
-  const { content } = await ownKubeconfig(cli);
+  const { content } = await readUserKubeconfig(cli);
   const name = cli.flags.context ?? content["current-context"];
   const extensions = content.contexts.find((one) => one.name === name)?.context.extensions;
   if (!Array.isArray(extensions)) return undefined;

@@ -24,12 +24,12 @@ export async function saveKubeconfig(
   { path, file }: OpenKubeconfig,
   changed: Partial<Kubeconfig>,
 ): Promise<void> {
-  const whole = inOrder({ ...file, ...changed });
+  const whole = sortedKubeconfig({ ...file, ...changed });
   await cli.env.disk.writeFileAtomic(path, new TextEncoder().encode(goYaml(whole)), { mode: 0o600 });
 }
 
 /** With what a kubeconfig always has, and its lists by name. */
-export function inOrder({ preferences: _, ...file }: Kubeconfig): Kubeconfig {
+export function sortedKubeconfig({ preferences: _, ...file }: Kubeconfig): Kubeconfig {
   const byName = (a: { readonly name: string }, b: { readonly name: string }) =>
     a.name === b.name ? 0 : a.name < b.name ? -1 : 1;
   return {

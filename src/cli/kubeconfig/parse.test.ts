@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { clusterAccess, type Instead } from "./parse.ts";
+import { clusterAccess, type KubeconfigOverrides } from "./parse.ts";
 
 const pem = (label: string, of: string) => `-----BEGIN ${label}-----\n${of}\n-----END ${label}-----\n`;
 const ca = pem("CERTIFICATE", "CA");
@@ -21,8 +21,8 @@ const content = {
   ],
 };
 const readText = async (path: string) => (path === "token" ? "token's text\n" : pem("CERTIFICATE", path));
-const access = (context?: string, instead: Instead = {}) =>
-  clusterAccess({ path: "/k", content, instead: { context, ...instead }, readText });
+const access = (context?: string, overrides: KubeconfigOverrides = {}) =>
+  clusterAccess({ path: "/k", content, overrides: { context, ...overrides }, readText });
 
 test("the current context says server, authority, token and namespace", async () => {
   expect(await access()).toEqual({
@@ -49,7 +49,7 @@ test("a context that is absent, or that names a cluster that is absent, is told 
 });
 
 test("a file of another form is refused with the place", async () => {
-  const broken = clusterAccess({ path: "/k", content: { clusters: [{ name: 1 }] }, instead: {}, readText });
+  const broken = clusterAccess({ path: "/k", content: { clusters: [{ name: 1 }] }, overrides: {}, readText });
   expect(broken).rejects.toThrow(/kubeconfig \/k cannot be read: .*expected string/s);
 });
 
@@ -65,6 +65,6 @@ test("the command line may name another cluster or user, a server and a token", 
 });
 
 test("a token is never sent in the clear", async () => {
-  for (const instead of [{}, { token: "mine" }])
-    expect(await access("one", { server: "HTTP://localhost:8001", ...instead })).toMatchObject({ token: undefined });
+  for (const overrides of [{}, { token: "mine" }])
+    expect(await access("one", { server: "HTTP://localhost:8001", ...overrides })).toMatchObject({ token: undefined });
 });

@@ -59,7 +59,7 @@ export function parseKubeconfig(path: string, content: unknown): Kubeconfig {
 }
 
 /** Names in the kubeconfig, or the server and the token themselves. */
-export interface Instead {
+export interface KubeconfigOverrides {
   readonly context?: string | undefined;
   readonly cluster?: string | undefined;
   readonly user?: string | undefined;
@@ -72,15 +72,15 @@ export interface KubeconfigSource {
   /** Parsed YAML. */
   readonly content: unknown;
   /** What the command line says in place of the file. */
-  readonly instead: Instead;
+  readonly overrides: KubeconfigOverrides;
   /** Text of a file that the kubeconfig names, by a path relative to it. */
   readText(path: string): Promise<string>;
 }
 
 /** What the kubeconfig says for one context. Throws UsageError with the file and what is wrong in it. */
-export async function clusterAccess({ path, content, instead, readText }: KubeconfigSource): Promise<ClusterAccess> {
+export async function clusterAccess({ path, content, overrides, readText }: KubeconfigSource): Promise<ClusterAccess> {
   const file = parseKubeconfig(path, content);
-  const contextName = instead.context ?? file["current-context"];
+  const contextName = overrides.context ?? file["current-context"];
   const chosen = file.contexts.find(({ name }) => name === contextName)?.context;
   if (chosen === undefined && contextName === "")
     throw new UsageError(
@@ -90,21 +90,21 @@ export async function clusterAccess({ path, content, instead, readText }: Kubeco
     throw new UsageError(
       `the kubeconfig ${path} has no context "${contextName}"; choose one with --context (available: ${list(file.contexts)})`,
     );
-  const wanted = { cluster: instead.cluster ?? chosen.cluster, user: instead.user ?? chosen.user };
+  const wanted = { cluster: overrides.cluster ?? chosen.cluster, user: overrides.user ?? chosen.user };
   const cluster = file.clusters.find(({ name }) => name === wanted.cluster)?.cluster;
-  if (cluster === undefined && instead.cluster !== undefined)
+  if (cluster === undefined && overrides.cluster !== undefined)
     throw new UsageError(
-      `the kubeconfig ${path} has no cluster "${instead.cluster}" (available: ${list(file.clusters)})`,
+      `the kubeconfig ${path} has no cluster "${overrides.cluster}" (available: ${list(file.clusters)})`,
     );
   if (cluster === undefined)
     throw new UsageError(
       `the context "${contextName}" of ${path} refers to the cluster "${chosen.cluster}", which that file does not define`,
     );
   const named = file.users.find(({ name }) => name === wanted.user);
-  if (named === undefined && instead.user !== undefined)
-    throw new UsageError(`the kubeconfig ${path} has no user "${instead.user}" (available: ${list(file.users)})`);
+  if (named === undefined && overrides.user !== undefined)
+    throw new UsageError(`the kubeconfig ${path} has no user "${overrides.user}" (available: ${list(file.users)})`);
   // Who says a token wants to be its bearer, whatever certificate the file has.
-  const user = instead.token === undefined ? (named?.user ?? undefined) : { token: instead.token };
+  const user = overrides.token === undefined ? (named?.user ?? undefined) : { token: overrides.token };
   const pem = async (what: string, data: string | undefined, file: string | undefined, form: RegExp) => {
     const text = data ? decodeBase64(data) : file ? await readText(file) : undefined;
     if (text === undefined || form.test(text)) return text;
@@ -129,7 +129,7 @@ export async function clusterAccess({ path, content, instead, readText }: Kubeco
   );
   const privateKeyPem = await pem("client-key", user?.["client-key-data"], user?.["client-key"], key);
   const token = user?.token ?? (user?.tokenFile === undefined ? undefined : (await readText(user.tokenFile)).trim());
-  const server = (instead.server ?? cluster.server).replace(/\/+$/, "");
+  const server = (overrides.server ?? cluster.server).replace(/\/+$/, "");
   // As kubectl: whoever listens on the way would have the cluster. What answers there, such as `wherry proxy`, has credentials of its own.
   const isInTheClear = /^http:/i.test(server);
   return {

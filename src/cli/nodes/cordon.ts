@@ -2,7 +2,7 @@ import type { Cli } from "../cli.ts";
 import { isRecord } from "../client/object.ts";
 import { UsageError } from "../errors.ts";
 import type { DryRun } from "../flags.ts";
-import { changeEach } from "../objects/patch_each.ts";
+import { patchEach } from "../objects/patch_each.ts";
 
 export interface CordonFlags {
   readonly selector?: string | undefined;
@@ -24,7 +24,7 @@ export function setCordoned(
   cordoned: boolean,
 ): Promise<void> {
   const word = cordoned ? "cordoned" : "uncordoned";
-  return changeEach(cli, targets, verb, flags, "kubectl-cordon", ({ spec }, kind) => {
+  return patchEach(cli, targets, verb, flags, "kubectl-cordon", ({ spec }, kind) => {
     if (kind.kind !== "Node") throw new UsageError(`cannot ${verb} a ${kind.kind}: only nodes can be ${word}`);
     const already = (isRecord(spec) && spec.unschedulable === true) === cordoned;
     return {

@@ -10,27 +10,27 @@ export interface DrainRules {
 export interface DrainPlan {
   readonly leaving: readonly Observed<Pod>[];
   /** Reasons why the node cannot be drained. If there are any, no pod is evicted. */
-  readonly refusals: readonly string[];
+  readonly errors: readonly string[];
   readonly warnings: readonly string[];
 }
 
-type Verdict = { readonly leaves: boolean; readonly refusal?: string; readonly warning?: string };
+type Verdict = { readonly leaves: boolean; readonly error?: string; readonly warning?: string };
 
 /** Which pods leave a node, which stay, and which nobody would bring back or would lose their data. */
 export function drainPlan(pods: readonly Observed<Pod>[], rules: DrainRules): DrainPlan {
   const leaving: Observed<Pod>[] = [];
-  const refusals = new Map<string, string[]>();
+  const errors = new Map<string, string[]>();
   const warnings = new Map<string, string[]>();
   for (const pod of pods) {
-    const { leaves, refusal, warning } = verdictOn(pod, rules);
+    const { leaves, error, warning } = verdictOn(pod, rules);
     const name = `${pod.metadata.namespace}/${pod.metadata.name}`;
     if (leaves) leaving.push(pod);
-    if (refusal !== undefined) refusals.set(refusal, [...(refusals.get(refusal) ?? []), name]);
+    if (error !== undefined) errors.set(error, [...(errors.get(error) ?? []), name]);
     if (warning !== undefined) warnings.set(warning, [...(warnings.get(warning) ?? []), name]);
   }
   const texts = (about: ReadonlyMap<string, readonly string[]>) =>
     [...about].map(([text, names]) => `${text}: ${names.join(", ")}`).sort();
-  return { leaving, refusals: texts(refusals), warnings: texts(warnings) };
+  return { leaving, errors: texts(errors), warnings: texts(warnings) };
 }
 
 function verdictOn({ metadata, spec, status }: Observed<Pod>, rules: DrainRules): Verdict {
@@ -43,15 +43,15 @@ function verdictOn({ metadata, spec, status }: Observed<Pod>, rules: DrainRules)
       ? { leaves: false, warning: "ignoring DaemonSet-managed Pods" }
       : {
           leaves: false,
-          refusal: "cannot delete DaemonSet-managed Pods (use --ignore-daemonsets to ignore)",
+          error: "cannot delete DaemonSet-managed Pods (use --ignore-daemonsets to ignore)",
         };
   if (!rules.deleteEmptyDirData && spec.volumes?.some(({ emptyDir }) => emptyDir != null) === true)
     return {
       leaves: false,
-      refusal: "cannot delete Pods with local storage (use --delete-emptydir-data to override)",
+      error: "cannot delete Pods with local storage (use --delete-emptydir-data to override)",
     };
   if (controller !== undefined) return { leaves: true };
   return rules.force
     ? { leaves: true, warning: "deleting Pods that declare no controller" }
-    : { leaves: false, refusal: "cannot delete Pods that declare no controller (use --force to override)" };
+    : { leaves: false, error: "cannot delete Pods that declare no controller (use --force to override)" };
 }

@@ -7,7 +7,7 @@ import type { Change } from "./patch_each.ts";
 import { podSpecOf } from "./pod_owner.ts";
 
 /** The containers of a pod or pod template whose names match; "*" is a wildcard. */
-export function chosenContainers(object: AnyObject, kind: AnyKind, names: string): readonly DeepReadonly<Container>[] {
+export function selectContainers(object: AnyObject, kind: AnyKind, names: string): readonly DeepReadonly<Container>[] {
   const spec = podSpecOf(object);
   if (spec === undefined)
     throw new Error(
@@ -19,7 +19,7 @@ export function chosenContainers(object: AnyObject, kind: AnyKind, names: string
 }
 
 /** Puts others in the place of the containers of the same names. Nothing is sent, or told, when they are the same. */
-export function containersChange(
+export function containersPatch(
   object: AnyObject,
   kind: AnyKind,
   changed: readonly DeepReadonly<Container>[],

@@ -3,7 +3,7 @@ import type { Cli } from "../cli.ts";
 import { query, resourcePath } from "../client/api_connection.ts";
 import { anyObject, isRecord, quotedName, shortName } from "../client/object.ts";
 import type { DryRun } from "../flags.ts";
-import type { ChosenObject } from "./selection.ts";
+import type { SelectedObject } from "./selection.ts";
 
 export type Cascade = "background" | "foreground" | "orphan";
 const policies: Readonly<Record<Cascade, string>> = {
@@ -22,7 +22,7 @@ export const cascadeOption = new Option(
     throw new InvalidArgumentError("It must be background, foreground or orphan.");
   });
 
-export interface Deletion {
+export interface DeletionOptions {
   /** In seconds; a negative value uses the object's own grace period. */
   readonly grace: number;
   readonly cascade: Cascade | undefined;
@@ -32,8 +32,8 @@ export interface Deletion {
 /** Resolves to the uid of what is being deleted, "" when the server told none. */
 export async function deleteObject(
   cli: Cli,
-  { kind, namespace, name }: ChosenObject,
-  { grace, cascade = "background", dryRun }: Deletion,
+  { kind, namespace, name }: SelectedObject,
+  { grace, cascade = "background", dryRun }: DeletionOptions,
 ): Promise<string> {
   const { api } = await cli.session();
   const path = resourcePath(kind, namespace, name);
@@ -47,9 +47,9 @@ export async function deleteObject(
   return String((isRecord(details) ? details.uid : metadata?.uid) ?? "");
 }
 
-export async function tellDeleted(
+export async function printDeleted(
   cli: Cli,
-  { kind, name, namespace }: ChosenObject,
+  { kind, name, namespace }: SelectedObject,
   { output, force, dryRun }: { readonly output: string | undefined; readonly force: boolean; readonly dryRun: DryRun },
 ): Promise<void> {
   if (output === "name") return cli.print(shortName(kind, name));

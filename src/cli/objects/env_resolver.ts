@@ -9,7 +9,7 @@ import { resourcePath } from "../client/api_connection.ts";
 import { type AnyObject, anyObject, isRecord } from "../client/object.ts";
 
 /** A variable's value cannot be resolved. The message is kubectl's. */
-export class Unresolved extends Error {}
+export class UnresolvedVariableError extends Error {}
 
 /**
  * What variables refer to, as `set env --list --resolve` shows it: keys of ConfigMaps and Secrets, fields of the object itself, and what its
@@ -50,10 +50,10 @@ export class VariableResolver {
     const reading = this.#read.get(path) ?? api.json({ method: "GET", path }).then(anyObject);
     this.#read.set(path, reading);
     const { data } = await reading.catch((error: unknown) => {
-      throw error instanceof StatusError ? new Unresolved(error.message, { cause: error }) : error;
+      throw error instanceof StatusError ? new UnresolvedVariableError(error.message, { cause: error }) : error;
     });
     const value = isRecord(data) && Object.hasOwn(data, key) ? data[key] : undefined;
-    if (typeof value !== "string") throw new Unresolved(`key ${key} not found in ${what} ${name}`);
+    if (typeof value !== "string") throw new UnresolvedVariableError(`key ${key} not found in ${what} ${name}`);
     return value;
   }
 }
@@ -68,13 +68,13 @@ function fieldOf({ metadata = {} }: AnyObject, path: string): string {
     return names.map((name) => `${name}=${JSON.stringify(pairs[name])}`).join("\n");
   }
   if (key === undefined && (field === "name" || field === "namespace" || field === "uid")) return metadata[field] ?? "";
-  throw new Unresolved(`unsupported fieldPath: ${path}`);
+  throw new UnresolvedVariableError(`unsupported fieldPath: ${path}`);
 }
 
 function resourceOf({ resources }: DeepReadonly<Container>, resource: string, divisor = "1"): string {
   const [part, name = ""] = resource.split(".");
   if ((part !== "limits" && part !== "requests") || !/^(cpu|memory|ephemeral-storage|hugepages-.+)$/.test(name))
-    throw new Unresolved(`unsupported container resource : ${resource}`);
+    throw new UnresolvedVariableError(`unsupported container resource : ${resource}`);
   const amountOf = (text: string) => (name === "cpu" ? milliValue : integerValue)(parseQuantity(text));
   const amount = amountOf(resources?.[part]?.[name] ?? "0");
   return String(Math.ceil(amount / amountOf(divisor === "0" ? "1" : divisor)));

@@ -10,7 +10,7 @@ import { UsageError } from "../errors.ts";
 import { type CreateFlags, createObject } from "./create.ts";
 
 /** Resolves a bare name such as "web" to the Service of that name if it exists, otherwise to the Deployment. */
-export async function withType(
+export async function resolveExposeTarget(
   api: ApiConnection,
   namespace: string | undefined,
   args: readonly string[],
@@ -33,7 +33,7 @@ interface Port {
 }
 
 /** Where browsers are led: never by a guess, which might put a database's port or that of metrics on the internet. */
-export function webPort(owner: string, ports: readonly Port[], wanted: number | undefined): number {
+export function httpPort(owner: string, ports: readonly Port[], wanted: number | undefined): number {
   const tcp = ports.filter(({ protocol = "TCP" }) => protocol === "TCP");
   const listed = tcp.map(({ port }) => port).join(", ");
   if (tcp.length === 0) throw new UsageError(`${owner} has no TCP port, so an Ingress cannot route to it`);
@@ -53,7 +53,7 @@ export async function exposeHost(cli: Cli, service: AnyObject, host: string, fla
   const name = service.metadata?.name ?? "";
   // Sound: a Service's ports are as published.
   const ports = (service.spec as { readonly ports?: readonly Port[] } | undefined)?.ports ?? [];
-  const number = webPort(`Service ${name}`, ports, flags.port);
+  const number = httpPort(`Service ${name}`, ports, flags.port);
   const backend = { service: { name, port: { number } } };
   const annotations = flags.tls === undefined ? {} : { annotations: { [tlsAnnotation]: flags.tls } };
   const ingress = await createObject(

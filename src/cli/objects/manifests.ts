@@ -5,7 +5,7 @@ import { yamlDocuments } from "../../lib/yaml/documents.ts";
 import type { Cli } from "../cli.ts";
 import { type AnyObject, anyObject, isRecord } from "../client/object.ts";
 import type { ComposeOptions } from "../compose/files.ts";
-import { ExitWith, failureText, UsageError } from "../errors.ts";
+import { ExitError, formatError, UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";
 
 export interface Manifest {
@@ -42,7 +42,7 @@ export async function readManifests(
   /** They are read as one: each says what the others leave open. */
   const composeFiles: { readonly path: string; readonly text: string }[] = [];
   let broken = false;
-  const tell = (error: unknown) => {
+  const report = (error: unknown) => {
     if (onBroken === undefined || error instanceof UsageError) throw error;
     broken = true;
     onBroken(error);
@@ -56,23 +56,23 @@ export async function readManifests(
           composeFiles.push({ path, text });
           continue;
         }
-        for (const object of await documents(path, text, tell)) {
+        for (const object of await documents(path, text, report)) {
           if (isMeant && isCompose(object)) {
             composeFiles.push({ path, text });
             break;
           }
           try {
-            if (isUnknown(cli, object)) await (await import("../client/custom_kinds.ts")).learnKinds(cli);
+            if (isUnknown(cli, object)) await (await import("../client/custom_kinds.ts")).discoverCustomKinds(cli);
             manifests.push(identify(cli, path, object, namespace));
           } catch (error) {
-            tell(error);
+            report(error);
           }
         }
       } catch (error) {
-        tell(error);
+        report(error);
       }
   if (composeFiles.length > 0) {
-    const { composeObjects } = await import("../compose/files.ts");
+    const { readComposeObjects: composeObjects } = await import("../compose/files.ts");
     const source = composeFiles.map(({ path }) => path).join(", ");
     for (const object of await composeObjects(cli, composeFiles, compose ?? { profiles: [] }))
       manifests.push(identify(cli, source, object, namespace));
@@ -90,7 +90,7 @@ interface Files {
 }
 
 /** What can be read of the files, and beside it what is wrong with the rest. */
-export async function readWhole(
+export async function readManifestsAndErrors(
   cli: Cli,
   { filename, recursive, compose, isOffline }: Files,
 ): Promise<{ readonly manifests: readonly Manifest[]; readonly broken: readonly unknown[] }> {
@@ -106,17 +106,17 @@ export async function readWhole(
 
 /** Says what failed, for `eachManifest`: "error when creating "web.yaml": ..." */
 export const errorWhen = (doing: string) => (error: unknown, source: string) =>
-  failureText(error, `error when ${doing} "${source}"`);
+  formatError(error, `error when ${doing} "${source}"`);
 
 /** Does `work` for each object of the files. What fails is told, as `textOf` has it, and the others are done. Rejects with ExitWith when something failed. `before`: once all is read. */
-export async function eachManifest(
+export async function forEachManifest(
   cli: Cli,
   files: Files,
   textOf: (error: unknown, source: string) => string,
   work: (manifest: Manifest) => Promise<void>,
   before?: (manifests: readonly Manifest[]) => Promise<void>,
 ): Promise<readonly Manifest[]> {
-  const { manifests, broken } = await readWhole(cli, files);
+  const { manifests, broken } = await readManifestsAndErrors(cli, files);
   await before?.(manifests);
   let failed = broken.length > 0;
   for (const manifest of manifests) {
@@ -127,8 +127,8 @@ export async function eachManifest(
       await cli.warn(textOf(error, manifest.source));
     }
   }
-  for (const error of broken) await cli.warn(failureText(error));
-  if (failed) throw new ExitWith(1);
+  for (const error of broken) await cli.warn(formatError(error));
+  if (failed) throw new ExitError(1);
   return manifests;
 }
 
@@ -205,11 +205,11 @@ function utf8(path: string, bytes: Uint8Array): string {
 }
 
 /** YAML documents (JSON is YAML), with lists opened. What stands before a broken document is kept. */
-async function documents(path: string, text: string, tell: (error: unknown) => void): Promise<AnyObject[]> {
+async function documents(path: string, text: string, report: (error: unknown) => void): Promise<AnyObject[]> {
   const objects: AnyObject[] = [];
   for (const document of await yamlDocuments(text)) {
     if ("problem" in document) {
-      tell(new Error(`error parsing ${path}: ${document.problem}`));
+      report(new Error(`error parsing ${path}: ${document.problem}`));
       break;
     }
     const { value } = document;

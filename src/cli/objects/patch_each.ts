@@ -2,10 +2,10 @@ import type { AnyKind } from "../../kinds/kind.ts";
 import type { Cli } from "../cli.ts";
 import { query, resourcePath } from "../client/api_connection.ts";
 import { type AnyObject, anyObject } from "../client/object.ts";
-import { ExitWith, failureText, UsageError } from "../errors.ts";
+import { ExitError, formatError, UsageError } from "../errors.ts";
 import type { DryRun } from "../flags.ts";
 import { printChange } from "../output/formats.ts";
-import { type ChosenObject, chosenObjects, type SelectionFlags } from "./selection.ts";
+import { type SelectedObject, type SelectionFlags, selectObjects } from "./selection.ts";
 
 export interface ChangeFlags extends SelectionFlags {
   readonly output?: string | undefined;
@@ -41,7 +41,7 @@ export function splitChanges(args: readonly string[], isChange = /=|-$/): { targ
 }
 
 /** Reads each chosen object, asks for the change, sends it and tells what was done; failures are told and counted. */
-export async function changeEach(
+export async function patchEach(
   cli: Cli,
   targets: readonly string[],
   verb: string,
@@ -50,7 +50,7 @@ export async function changeEach(
   change: (object: AnyObject, kind: AnyKind) => Change | Promise<Change>,
 ): Promise<void> {
   let failed = false;
-  const chosen: readonly ChosenObject[] = await chosenObjects(cli, targets, verb, flags);
+  const chosen: readonly SelectedObject[] = await selectObjects(cli, targets, verb, flags);
   const { api } = await cli.session();
   const { dryRun = "none", output } = flags;
   for (const { kind, namespace, name } of chosen) {
@@ -79,8 +79,8 @@ export async function changeEach(
     } catch (error) {
       if (error instanceof UsageError) throw error;
       failed = true;
-      await cli.warn(failureText(error));
+      await cli.warn(formatError(error));
     }
   }
-  if (failed) throw new ExitWith(1);
+  if (failed) throw new ExitError(1);
 }

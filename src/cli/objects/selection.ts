@@ -6,7 +6,7 @@ import { UsageError } from "../errors.ts";
 import { readManifests } from "./manifests.ts";
 import { parseTargets } from "./resource_args.ts";
 
-export interface ChosenObject {
+export interface SelectedObject {
   readonly kind: AnyKind;
   readonly namespace: string | undefined;
   readonly name: string;
@@ -23,12 +23,12 @@ export interface SelectionFlags {
 }
 
 /** The objects that a mutating command acts on: by name, from files, or explicitly with --all or a label selector. */
-export async function chosenObjects(
+export async function selectObjects(
   cli: Cli,
   args: readonly string[],
   verb: string,
   flags: SelectionFlags,
-): Promise<ChosenObject[]> {
+): Promise<SelectedObject[]> {
   // A typo is told before a server is looked for.
   const targets = flags.filename === undefined ? parseTargets(cli.kinds, args, verb) : [];
   const { api, namespace } = await cli.session();
@@ -42,7 +42,7 @@ export async function chosenObjects(
   }
   if (flags.all === true && flags.selector)
     throw new UsageError(`--all and -l ${flags.selector} cannot be used together`);
-  const chosen: ChosenObject[] = [];
+  const chosen: SelectedObject[] = [];
   const selecting = flags.all === true || flags.selector !== undefined || flags.fieldSelector !== undefined;
   for (const { kind, names } of targets) {
     const where = !kind.namespaced || flags.allNamespaces === true ? undefined : namespace;

@@ -8,7 +8,7 @@ import { absolutePath } from "../path.ts";
 import { readNamedFile } from "../read_file.ts";
 import { didYouMean } from "../suggestions.ts";
 import { goTemplate } from "./go_template.ts";
-import { goValue } from "./go_value.ts";
+import { formatGoValue } from "./go_value.ts";
 import { alignTabs, tableStops } from "./tab_writer.ts";
 
 export type OutputFormat =
@@ -125,7 +125,7 @@ function customColumns(spec: string, headers: boolean): (object: AnyObject) => s
         .map(({ path }) => {
           const values = jsonPathValues(path, row);
           if (values.length === 0) return "<none>";
-          return values.map((value) => goValue(value)).join(",");
+          return values.map((value) => formatGoValue(value)).join(",");
         })
         .join("\t"),
     );

@@ -8,7 +8,7 @@
 import { isRecord } from "../client/object.ts";
 import { UsageError } from "../errors.ts";
 import { callFunction, isFunction, isTrue } from "./go_template_functions.ts";
-import { goValue } from "./go_value.ts";
+import { formatGoValue } from "./go_value.ts";
 
 type Operand =
   | { readonly type: "value"; readonly value: unknown }
@@ -200,7 +200,7 @@ function render(nodes: readonly Node[], scope: Scope, write: (text: string) => v
     else if (node.type === "print") {
       const value = evaluate(node.binding.pipeline, here);
       if (node.binding.names.length > 0) bind(variables, node.binding, [value]);
-      else write(goValue(value, "<no value>"));
+      else write(formatGoValue(value, "<no value>"));
     } else {
       const value = evaluate(node.binding.pipeline, here);
       let ended: "break" | "continue" | undefined;
@@ -233,7 +233,7 @@ function entriesOf(value: unknown): [unknown, unknown][] {
     return Object.keys(value)
       .sort()
       .map((key) => [key, value[key]]);
-  throw new Error(`error executing template: range can't iterate over ${goValue(value)}`);
+  throw new Error(`error executing template: range can't iterate over ${formatGoValue(value)}`);
 }
 
 function evaluate(pipeline: Pipeline, scope: Scope): unknown {
@@ -271,7 +271,7 @@ function follow(value: unknown, path: readonly string[]): unknown {
   let found = value;
   for (const name of path) {
     if (found !== undefined && found !== null && !isRecord(found))
-      throw new Error(`error executing template: can't evaluate field ${name} in ${goValue(found)}`);
+      throw new Error(`error executing template: can't evaluate field ${name} in ${formatGoValue(found)}`);
     found = isRecord(found) && Object.hasOwn(found, name) ? found[name] : undefined;
   }
   return found;

@@ -1,7 +1,7 @@
 import { compareScalars, stringifyJson } from "../../lib/json/text.ts";
 import { isRecord } from "../client/object.ts";
 import { UsageError } from "../errors.ts";
-import { goValue } from "./go_value.ts";
+import { formatGoValue } from "./go_value.ts";
 
 /** Arguments are evaluated lazily, so that `and` and `or` can short-circuit. */
 type Argument = () => unknown;
@@ -23,7 +23,7 @@ const functions: Readonly<Record<string, (args: readonly Argument[]) => unknown>
     if (typeof value === "string") return new TextEncoder().encode(value).length;
     if (Array.isArray(value)) return value.length;
     if (isRecord(value)) return Object.keys(value).length;
-    return failed("len", `${goValue(value)} has no length`);
+    return failed("len", `${formatGoValue(value)} has no length`);
   },
   index: ([of, ...keys]) => keys.reduce((value: unknown, key) => item(value, key()), of?.()),
   exists: ([of, ...keys]) => {
@@ -43,16 +43,16 @@ const functions: Readonly<Record<string, (args: readonly Argument[]) => unknown>
   print: (args) => {
     const values = args.map((arg) => arg());
     const apart = (at: number) => at > 0 && typeof values[at] !== "string" && typeof values[at - 1] !== "string";
-    return values.map((value, at) => (apart(at) ? " " : "") + goValue(value)).join("");
+    return values.map((value, at) => (apart(at) ? " " : "") + formatGoValue(value)).join("");
   },
-  println: (args) => `${args.map((arg) => goValue(arg())).join(" ")}\n`,
+  println: (args) => `${args.map((arg) => formatGoValue(arg())).join(" ")}\n`,
   printf: ([format, ...args]) => formatted(String(format?.() ?? ""), args),
   base64decode: ([of]) => {
     const value = of?.();
     try {
       return new TextDecoder().decode(Uint8Array.from(atob(String(value)), (char) => char.charCodeAt(0)));
     } catch {
-      return failed("base64decode", `${goValue(value)} is not base64`);
+      return failed("base64decode", `${formatGoValue(value)} is not base64`);
     }
   },
 };
@@ -87,11 +87,13 @@ function item(value: unknown, key: unknown): unknown {
     return failed("index", `index out of range: ${key}`);
   }
   if (isRecord(value) && typeof key === "string") return Object.hasOwn(value, key) ? value[key] : undefined;
-  return failed("index", `${goValue(value)} has no item ${goValue(key)}`);
+  return failed("index", `${formatGoValue(value)} has no item ${formatGoValue(key)}`);
 }
 
 function order(name: string, a: unknown, b: unknown): number {
-  return compareScalars(a, b) ?? failed(name, `incompatible types for comparison: ${goValue(a)} and ${goValue(b)}`);
+  return (
+    compareScalars(a, b) ?? failed(name, `incompatible types for comparison: ${formatGoValue(a)} and ${formatGoValue(b)}`)
+  );
 }
 
 /** Go's verbs %s %d %v %q %t %f and %%, with "-", "0", a width and a precision. */
@@ -102,7 +104,7 @@ function formatted(format: string, args: readonly Argument[]): string {
     const arg = args[next++];
     if (arg === undefined) return `%!${verb}(MISSING)`;
     const value = arg();
-    let text = verb === "q" ? stringifyJson(goValue(value)) : goValue(value);
+    let text = verb === "q" ? stringifyJson(formatGoValue(value)) : formatGoValue(value);
     if (verb === "f") text = Number(value).toFixed(digits === undefined ? 6 : Number(digits));
     if (verb === "s" && digits !== undefined) text = text.slice(0, Number(digits));
     if (flags.includes("-")) return text.padEnd(Number(width));

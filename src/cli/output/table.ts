@@ -44,7 +44,7 @@ export function readTable(answer: unknown, ageOf: (timestamp: string | undefined
   };
 }
 
-export interface TableLook {
+export interface TableOptions {
   readonly wide: boolean;
   readonly headers: boolean;
   readonly withNamespace: boolean;
@@ -61,30 +61,30 @@ export function rowObject(row: { readonly object?: unknown }): AnyObject {
 }
 
 /** The text of a Table as kubectl lays it out, lines ended. */
-export function tableText(table: Pick<Table, "columnDefinitions" | "rows">, look: TableLook): string {
+export function tableText(table: Pick<Table, "columnDefinitions" | "rows">, options: TableOptions): string {
   const shown = table.columnDefinitions
     .map((column, index) => ({ ...column, index }))
-    .filter(({ priority }) => look.wide || priority === 0);
+    .filter(({ priority }) => options.wide || priority === 0);
   const lines: string[] = [];
-  if (look.headers) {
+  if (options.headers) {
     const titles = shown.map(({ name }) => name.toUpperCase());
-    if (look.withNamespace) titles.unshift("NAMESPACE");
-    for (const label of look.labelColumns) titles.push(label.slice(label.lastIndexOf("/") + 1).toUpperCase());
-    if (look.showLabels) titles.push("LABELS");
+    if (options.withNamespace) titles.unshift("NAMESPACE");
+    for (const label of options.labelColumns) titles.push(label.slice(label.lastIndexOf("/") + 1).toUpperCase());
+    if (options.showLabels) titles.push("LABELS");
     lines.push(titles.join("\t"));
   }
   for (const row of table.rows) {
     const metadata: AnyMeta = rowObject(row).metadata ?? {};
     const cells = shown.map(({ index }) => cellText(row.cells[index]));
-    if (look.prefix !== "") cells[0] = look.prefix + (cells[0] ?? "");
-    if (look.withNamespace) cells.unshift(metadata.namespace ?? "");
-    for (const label of look.labelColumns) cells.push(metadata.labels?.[label] ?? "");
-    if (look.showLabels) cells.push(labelsText(metadata.labels));
+    if (options.prefix !== "") cells[0] = options.prefix + (cells[0] ?? "");
+    if (options.withNamespace) cells.unshift(metadata.namespace ?? "");
+    for (const label of options.labelColumns) cells.push(metadata.labels?.[label] ?? "");
+    if (options.showLabels) cells.push(labelsText(metadata.labels));
     lines.push(cells.join("\t"));
   }
   if (lines.length === 0) return "";
   const text = alignTabs(lines.join("\n"), tableStops);
-  return `${look.colour ? coloured(text) : text}\n`;
+  return `${options.colour ? coloured(text) : text}\n`;
 }
 
 /** One line a cell, whatever stands in it: control characters would let an object's text move the cursor. */

@@ -1,5 +1,5 @@
 /** Wraps text at `width`. The first line starts with `start`, the others with `indent`. Words are never split. */
-export function wrapped(text: string, width: number, indent = "", start = ""): string[] {
+export function wrapText(text: string, width: number, indent = "", start = ""): string[] {
   const lines: string[] = [];
   let line = start;
   let empty = true;

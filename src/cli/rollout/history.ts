@@ -11,7 +11,7 @@ import { readList } from "../client/object.ts";
 import { changeCauseAnnotation, revisionAnnotation, revisionsOf, type Workload } from "./workload.ts";
 
 /** A revision of a workload's pod template that it can be rolled back to. */
-export interface PastRevision {
+export interface RolloutRevision {
   readonly number: number;
   readonly madeAt: string;
   readonly changeCause: string | undefined;
@@ -24,7 +24,7 @@ export interface PastRevision {
 }
 
 /** Oldest first. */
-export async function pastRevisions(session: Session, workload: Workload): Promise<PastRevision[]> {
+export async function rolloutHistory(session: Session, workload: Workload): Promise<RolloutRevision[]> {
   if (workload.type === "Deployment") {
     const { object } = workload;
     return (await revisionsOf(session, object)).map(({ number, replicaSet }) =>
@@ -66,7 +66,7 @@ function ofReplicaSet(
   deployment: Observed<Deployment>,
   number: number,
   { metadata, spec: { template = {} } }: Observed<ReplicaSet>,
-): PastRevision {
+): RolloutRevision {
   const { "pod-template-hash": _, ...labels } = template.metadata?.labels ?? {};
   const ownTemplate = { ...template, metadata: { ...template.metadata, labels } };
   const own = Object.entries(deployment.metadata.annotations ?? {}).filter(([key]) => deploymentsOwn.includes(key));

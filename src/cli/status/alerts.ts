@@ -16,10 +16,10 @@ export async function findAlertReport(api: ApiConnection) {
 /** For `wherry status`. */
 export async function alertsLine(
   api: ApiConnection,
-): Promise<{ readonly text: string; readonly isWell: boolean } | undefined> {
+): Promise<{ readonly text: string; readonly isHealthy: boolean } | undefined> {
   const report = await findAlertReport(api);
   if (report === undefined) return undefined;
-  if (report.problem !== undefined) return { text: `FAILED, ${report.problem}`, isWell: false };
+  if (report.problem !== undefined) return { text: `FAILED, ${report.problem}`, isHealthy: false };
   const open = report.state?.alerts.filter(({ goneMs }) => goneMs === undefined).length ?? 0;
-  return { text: open === 0 ? "none firing" : `${open} firing; run wherry doctor for details`, isWell: true };
+  return { text: open === 0 ? "none firing" : `${open} firing; run wherry doctor for details`, isHealthy: true };
 }

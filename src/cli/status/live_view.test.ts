@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { type Answer, wherry } from "../cluster.test_support.ts";
-import { screenOf } from "./live_view.ts";
+import { renderScreen } from "./live_view.ts";
 
 const answer: Answer = ({ path }) => {
   if (path === "/version") return { gitVersion: "v1.35.0" };
@@ -22,7 +22,7 @@ test("status --watch draws the status and what is not well, until q", async () =
 
 test("a screen has no more lines and columns than the terminal", () => {
   const text = Array.from({ length: 50 }, (_, at) => `${at} ${"x".repeat(100)}`).join("\n");
-  const lines = screenOf(text, 80, 24).split("\r\n");
+  const lines = renderScreen(text, 80, 24).split("\r\n");
   expect(lines.length).toBe(23);
   expect(lines[0]?.length).toBe("\u001b[H".length + 80 + "\u001b[K".length);
   expect(lines.at(-1)).toContain("... and 28 more lines");

@@ -8,7 +8,7 @@ import { ageOf } from "../../lib/duration.ts";
 import type { Cli } from "../cli.ts";
 import { resourcePath } from "../client/api_connection.ts";
 import { anyObject, readList } from "../client/object.ts";
-import { ExitWith, failureText, UsageError } from "../errors.ts";
+import { ExitError, formatError, UsageError } from "../errors.ts";
 import { alignTabs, tableStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
 
@@ -29,7 +29,7 @@ export async function watchStatus(cli: Cli, status: (into: Cli) => Promise<unkno
     while (!ending.signal.aborted) {
       const revision = await revisionOf(cli);
       const { columns, rows } = terminal.size() ?? { columns: 80, rows: 24 };
-      await terminal.write(screenOf(await textOf(cli, status), columns, rows));
+      await terminal.write(renderScreen(await textOf(cli, status), columns, rows));
       const drawnMs = clock.monotonicMs();
       do await sleep(clock, pollMs, ending.signal);
       while (
@@ -69,7 +69,7 @@ async function textOf(cli: Cli, status: (into: Cli) => Promise<unknown>): Promis
     await status({ ...cli, print });
     await print(await troubles(cli));
   } catch (error) {
-    if (!(error instanceof ExitWith)) text.push(failureText(error));
+    if (!(error instanceof ExitError)) text.push(formatError(error));
     // It is not well, and has said why; where the API still answers there is more to tell.
     else await print(await troubles(cli).catch(() => ""));
   }
@@ -91,8 +91,8 @@ async function troubles(cli: Cli): Promise<string> {
     // Its name last: on a narrow terminal that is what is cut off.
     return [status, String(restarts), ageOf(creationTimestamp, nowMs), `${namespace}/${name}`].join("\t");
   });
-  const told = [...events].sort((a, b) => lastSeenMs(b) - lastSeenMs(a)).slice(0, 8);
-  const eventRows = told.map((event) => {
+  const recent = [...events].sort((a, b) => lastSeenMs(b) - lastSeenMs(a)).slice(0, 8);
+  const eventRows = recent.map((event) => {
     const { kind, name } = event.involvedObject;
     const age = ageOf(new Date(lastSeenMs(event)).toISOString(), nowMs);
     return `${age}\t${kind} ${name}: ${printable((event.message ?? "").replaceAll("\n", " "))}`;
@@ -103,7 +103,7 @@ async function troubles(cli: Cli): Promise<string> {
 }
 
 /** Over what is there, line by line, so that nothing flickers; what does not fit is cut off. */
-export function screenOf(text: string, columns: number, rows: number): string {
+export function renderScreen(text: string, columns: number, rows: number): string {
   const all = text.split("\n");
   const more = all.length - (rows - 1);
   const shown =

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { fullDisksOf, lostOf, type Members, toleranceOf } from "./members.ts";
+import { faultToleranceText, fullDisksText, type Members, unreachableMembersText } from "./members.ts";
 
 const member = (name: string, role: string, connected: boolean): Members["members"][number] => ({
   id: name,
@@ -13,22 +13,26 @@ const member = (name: string, role: string, connected: boolean): Members["member
 test("servers that are away are named, and a witness as what it is", () => {
   const [rest, now] = [{ tolerates: 0, hasQuorum: true }, Date.parse("2026-01-01T12:00:00Z")];
   const [a, b] = [member("a", "voter", true), member("b", "voter", true)];
-  expect(lostOf({ ...rest, members: [a, b, member("w", "witness", true)] }, now)).toBe("");
-  expect(lostOf({ ...rest, members: [a, b, member("w", "witness", false)] }, now)).toBe("w (the witness)");
-  expect(lostOf({ ...rest, members: [a, member("b", "voter", false), member("w", "witness", false)] }, now)).toBe(
-    "b, w (the witness)",
+  expect(unreachableMembersText({ ...rest, members: [a, b, member("w", "witness", true)] }, now)).toBe("");
+  expect(unreachableMembersText({ ...rest, members: [a, b, member("w", "witness", false)] }, now)).toBe(
+    "w (the witness)",
   );
+  expect(
+    unreachableMembersText({ ...rest, members: [a, member("b", "voter", false), member("w", "witness", false)] }, now),
+  ).toBe("b, w (the witness)");
   const since = { missingSince: "2026-01-01T11:50:00Z" };
   const known = { ...member("b", "voter", false), ...since };
   const unknown = { ...member("c", "voter", false), ...since, missingSinceStart: true };
-  expect(lostOf({ ...rest, members: [a, known, unknown] }, now)).toBe("b for 10m, c since this server started 10m ago");
+  expect(unreachableMembersText({ ...rest, members: [a, known, unknown] }, now)).toBe(
+    "b for 10m, c since this server started 10m ago",
+  );
 });
 
 test("who has a full disk is named with the directory that wants room", () => {
   const rest = { tolerates: 0, hasQuorum: true };
   const [a, b] = [member("a", "voter", true), member("b", "voter", true)];
-  expect(fullDisksOf({ ...rest, members: [a, b] })).toBe("");
-  expect(fullDisksOf({ ...rest, members: [a, { ...b, fullDisk: "/data/store" }] })).toStartWith(
+  expect(fullDisksText({ ...rest, members: [a, b] })).toBe("");
+  expect(fullDisksText({ ...rest, members: [a, { ...b, fullDisk: "/data/store" }] })).toStartWith(
     "b (/data/store): free up disk space",
   );
 });
@@ -37,13 +41,15 @@ test("servers with a full disk do not count as able to write", () => {
   const rest = { tolerates: 0, hasQuorum: true };
   const full = (name: string) => ({ ...member(name, "voter", true), fullDisk: "/data/store" });
   const [a, b] = [member("a", "voter", true), member("b", "voter", true)];
-  expect(toleranceOf({ ...rest, members: [a, b, full("c")] })).toContain("2 can write: the next failure blocks writes");
-  expect(toleranceOf({ ...rest, members: [a, full("b"), full("c")] })).toContain(
+  expect(faultToleranceText({ ...rest, members: [a, b, full("c")] })).toContain(
+    "2 can write: the next failure blocks writes",
+  );
+  expect(faultToleranceText({ ...rest, members: [a, full("b"), full("c")] })).toContain(
     "1 can write: too few to accept writes",
   );
 });
 
 test("a single server is reported as having no failover", () => {
   const members = [member("a", "voter", true)];
-  expect(toleranceOf({ tolerates: 0, hasQuorum: true, members })).toBe("single server: no failover");
+  expect(faultToleranceText({ tolerates: 0, hasQuorum: true, members })).toBe("single server: no failover");
 });

@@ -28,7 +28,7 @@ export async function readMembers(api: ApiConnection): Promise<Members> {
 }
 
 /** How many more servers may fail, in words. Only servers that can write count. */
-export function toleranceOf({ members, tolerates, hasQuorum }: Members): string {
+export function faultToleranceText({ members, tolerates, hasQuorum }: Members): string {
   const voting = members.filter(({ role }) => role !== "learner");
   const connected = voting.filter((member) => member.connected).length;
   const servers = `${connected} of ${voting.length} voting ${voting.length === 1 ? "member" : "members"} connected`;
@@ -43,7 +43,7 @@ export function toleranceOf({ members, tolerates, hasQuorum }: Members): string 
 }
 
 /** The unreachable members and their downtime; "" if there are none. Includes a witness, which has no Node. */
-export function lostOf({ members }: Members, nowMs: number): string {
+export function unreachableMembersText({ members }: Members, nowMs: number): string {
   const lost = members.filter(({ connected }) => !connected);
   return lost
     .map(({ name, role, missingSince, missingSinceStart }) => {
@@ -56,7 +56,7 @@ export function lostOf({ members }: Members, nowMs: number): string {
 }
 
 /** The members whose disk is full, each with its directory; "" if there are none. */
-export function fullDisksOf({ members }: Members): string {
+export function fullDisksText({ members }: Members): string {
   const full = members.flatMap(({ name, fullDisk }) => (fullDisk === undefined ? [] : [`${name} (${fullDisk})`]));
   return full.length === 0 ? "" : `${full.join(", ")}: free up disk space; writes then resume automatically`;
 }

@@ -7,7 +7,7 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { Cli } from "../cli.ts";
 import { query, resourcePath } from "../client/api_connection.ts";
 import { readObject } from "../client/object.ts";
-import { channelProtocols, pump, type StreamOptions, streamQuery } from "./container_stream.ts";
+import { channelProtocols, type StreamOptions, streamContainer, streamQuery } from "./container_stream.ts";
 
 export interface AttachTarget {
   readonly namespace: string;
@@ -17,22 +17,30 @@ export interface AttachTarget {
   ended(pod: Observed<Pod>): boolean;
 }
 
-export function stateOf(pod: Observed<Pod>, container: string): DeepReadonly<ContainerState> | undefined {
+export function containerState(pod: Observed<Pod>, container: string): DeepReadonly<ContainerState> | undefined {
   const { containerStatuses = [], ephemeralContainerStatuses = [] } = pod.status;
   return [...containerStatuses, ...ephemeralContainerStatuses].find(({ name }) => name === container)?.state;
 }
 
 /** Waits for a container that was just made, and ties it to the terminal until its end; of one that has ended already, prints the log. */
-export async function attachOnceRunning(cli: Cli, target: AttachTarget, options: StreamOptions): Promise<void> {
+export async function attachWhenRunning(cli: Cli, target: AttachTarget, options: StreamOptions): Promise<void> {
   const { api } = await cli.session();
   const { terminal } = cli.env;
   const { namespace, container, ended } = target;
-  const pod = await podWhen(cli, target, (now) => stateOf(now, container)?.running !== undefined || ended(now));
+  const pod = await waitForPod(
+    cli,
+    target,
+    (now) => containerState(now, container)?.running !== undefined || ended(now),
+  );
   if (!ended(pod)) {
     if (options.tty) await cli.warn("If you don't see a command prompt, try pressing enter.");
     const path = resourcePath(podKind, namespace, target.pod, "attach");
     try {
-      await pump(await api.webSocket(path, streamQuery(container, options), channelProtocols), terminal, options);
+      await streamContainer(
+        await api.webSocket(path, streamQuery(container, options), channelProtocols),
+        terminal,
+        options,
+      );
       return;
     } catch (error) {
       // It has ended meanwhile.
@@ -45,7 +53,7 @@ export async function attachOnceRunning(cli: Cli, target: AttachTarget, options:
 }
 
 /** The pod as it is when `condition` holds. */
-export async function podWhen(
+export async function waitForPod(
   cli: Cli,
   { namespace, pod: name }: Pick<AttachTarget, "namespace" | "pod">,
   condition: (pod: Observed<Pod>) => boolean,

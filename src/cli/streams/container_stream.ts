@@ -33,7 +33,7 @@ export function streamQuery(
  * Ties a container's streams to the terminal until the container's end. Resolves to the exit code: the process's own, 0 when
  * the server told none. Throws StatusError when the server could not run it.
  */
-export async function pump(
+export async function streamContainer(
   connection: WebSocketClientConnection,
   terminal: Terminal,
   options: StreamOptions,

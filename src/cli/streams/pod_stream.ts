@@ -1,9 +1,9 @@
 import { podKind } from "../../kinds/core/pod.ts";
 import type { Cli } from "../cli.ts";
 import { resourcePath } from "../client/api_connection.ts";
-import { ExitWith } from "../errors.ts";
+import { ExitError } from "../errors.ts";
 import { chooseContainer, findPod } from "../objects/pod_owner.ts";
-import { channelProtocols, pump, streamQuery } from "./container_stream.ts";
+import { channelProtocols, streamContainer, streamQuery } from "./container_stream.ts";
 import { usableTty } from "./tty.ts";
 
 export interface StreamFlags {
@@ -22,7 +22,7 @@ export async function streamPod(
   target: string,
   flags: StreamFlags,
   command: readonly string[],
-  terminal: Parameters<typeof pump>[1] = cli.env.terminal,
+  terminal: Parameters<typeof streamContainer>[1] = cli.env.terminal,
 ): Promise<void> {
   const session = await cli.session();
   const where = { ...session, namespace: flags.namespace ?? session.namespace };
@@ -44,8 +44,8 @@ export async function streamPod(
   // Who joins a shell that waits sees nothing of it.
   if (verb === "attach" && options.stdin && flags.quiet !== true)
     await cli.warn("If you don't see a command prompt, try pressing enter.");
-  const code = await pump(connection, terminal, options);
+  const code = await streamContainer(connection, terminal, options);
   if (code === 0) return;
   if (flags.quiet !== true) await cli.warn(`command terminated with exit code ${code}`);
-  throw new ExitWith(code);
+  throw new ExitError(code);
 }

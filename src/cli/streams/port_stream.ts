@@ -7,7 +7,7 @@ export const portProtocols = [halfClosing, channels];
 const [data, errors] = [0, 1];
 
 /** Ties a connection to a port of a pod until both are done. Rejects with what the server says went wrong. */
-export async function pumpPort(local: RawConnection, pod: WebSocketClientConnection): Promise<void> {
+export async function streamPort(local: RawConnection, pod: WebSocketClientConnection): Promise<void> {
   const sending = (async () => {
     for await (const bytes of local.input) {
       const frame = new Uint8Array(bytes.length + 1);

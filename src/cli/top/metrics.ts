@@ -18,7 +18,7 @@ const Metrics = z.object({
 });
 export type Metrics = z.infer<typeof Metrics>;
 
-export interface MetricsOf {
+export interface MetricsQuery {
   readonly plural: "nodes" | "pods";
   /** Undefined: everywhere. */
   readonly namespace?: string | undefined;
@@ -27,22 +27,22 @@ export interface MetricsOf {
   readonly fieldSelector?: string | undefined;
 }
 
-export async function readMetrics(cli: Cli, { plural, namespace, name, ...select }: MetricsOf): Promise<Metrics[]> {
+export async function readMetrics(cli: Cli, { plural, namespace, name, ...select }: MetricsQuery): Promise<Metrics[]> {
   const { api } = await cli.session();
   const root = "/apis/metrics.k8s.io/v1beta1";
   await api.json({ method: "GET", path: root }).catch((error: unknown) => {
     throw isNotFound(error) ? new Error("Metrics API not available") : error;
   });
-  const folder = `${root}${namespace === undefined ? "" : `/namespaces/${encodeURIComponent(namespace)}`}/${plural}`;
+  const collection = `${root}${namespace === undefined ? "" : `/namespaces/${encodeURIComponent(namespace)}`}/${plural}`;
   const read = (path: string, search: Query) => api.json({ method: "GET", path, query: search });
-  if (name !== undefined) return [Metrics.parse(await read(`${folder}/${encodeURIComponent(name)}`, []))];
-  return z.object({ items: z.array(Metrics) }).parse(await read(folder, query(select))).items;
+  if (name !== undefined) return [Metrics.parse(await read(`${collection}/${encodeURIComponent(name)}`, []))];
+  return z.object({ items: z.array(Metrics) }).parse(await read(collection, query(select))).items;
 }
 
 export type SortBy = "cpu" | "memory";
 
 /** The hungriest first; else in the order of their names. */
-export function sorted<T extends { readonly name: string; readonly usage: Quantities }>(
+export function sortByUsage<T extends { readonly name: string; readonly usage: Quantities }>(
   rows: readonly T[],
   by: SortBy | undefined,
 ): T[] {

@@ -7,8 +7,8 @@ import { milliValue } from "../../kinds/machinery/quantity.ts";
 import type { Cli } from "../cli.ts";
 import { readList } from "../client/object.ts";
 import { UsageError } from "../errors.ts";
-import { cpuText, memoryText, readMetrics, type SortBy, sorted, usageTable } from "./metrics.ts";
-import { pastCells, pastSorted, pastTitles, readPast } from "./usage_history.ts";
+import { cpuText, memoryText, readMetrics, type SortBy, sortByUsage, usageTable } from "./metrics.ts";
+import { historyCells, historyHeaders, readUsageHistory, sortHistory } from "./usage_history.ts";
 
 export const sortByOption = new Option("--sort-by <resource>", "Sort by cpu or memory, highest first").choices([
   "cpu",
@@ -23,12 +23,12 @@ interface Common {
   readonly selector?: string | undefined;
 }
 
-export interface NodesWanted extends Common {
+export interface TopNodesOptions extends Common {
   readonly name?: string | undefined;
   readonly showCapacity?: true | undefined;
 }
 
-export interface PodsWanted extends Common {
+export interface TopPodsOptions extends Common {
   readonly name?: string | undefined;
   readonly allNamespaces?: true | undefined;
   readonly fieldSelector?: string | undefined;
@@ -36,24 +36,24 @@ export interface PodsWanted extends Common {
   readonly sum?: true | undefined;
 }
 
-export async function showNodes(cli: Cli, wanted: NodesWanted): Promise<void> {
+export async function showNodes(cli: Cli, wanted: TopNodesOptions): Promise<void> {
   const { name, headers, sortBy, since, selector: labelSelector } = wanted;
   const { api } = await cli.session();
   if (since !== undefined) {
     const chosen = new Set(
       (await readList(api, nodeKind, undefined, { labelSelector })).map(({ metadata }) => metadata.name),
     );
-    const found = (await readPast(cli, since)).flatMap(({ name: of, node }) =>
+    const found = (await readUsageHistory(cli, since)).flatMap(({ name: of, node }) =>
       node !== undefined && chosen.has(of) && (name ?? of) === of ? [{ name: of, ...node }] : [],
     );
-    const rows = pastSorted(found, sortBy).map((node) => [node.name, ...pastCells(node)]);
-    return cli.print(usageTable(["NAME", ...pastTitles], rows, headers));
+    const rows = sortHistory(found, sortBy).map((node) => [node.name, ...historyCells(node)]);
+    return cli.print(usageTable(["NAME", ...historyHeaders], rows, headers));
   }
   const metrics = await readMetrics(cli, { plural: "nodes", name, labelSelector });
   const nodes = await readList(api, nodeKind, undefined);
   const rows = metrics.flatMap(({ metadata, usage }) => (usage ? [{ name: metadata.name, usage }] : []));
   if (rows.length === 0) return cli.warn("error: metrics not available yet");
-  const lines = sorted(rows, sortBy).map(({ name: node, usage }) => {
+  const lines = sortByUsage(rows, sortBy).map(({ name: node, usage }) => {
     const status = nodes.find(({ metadata }) => metadata.name === node)?.status;
     const all = quantitiesOf(wanted.showCapacity === true ? status?.capacity : status?.allocatable);
     const share = (what: string) => {
@@ -68,7 +68,7 @@ export async function showNodes(cli: Cli, wanted: NodesWanted): Promise<void> {
 const sumOf = (all: readonly { readonly usage: Quantities }[]): Quantities =>
   all.reduce<Quantities>((sum, { usage }) => addAll(sum, usage), new Map());
 
-export async function showPods(cli: Cli, wanted: PodsWanted): Promise<void> {
+export async function showPods(cli: Cli, wanted: TopPodsOptions): Promise<void> {
   const { name, selector, fieldSelector, sortBy, headers } = wanted;
   if (name !== undefined && selector !== undefined)
     throw new UsageError("only one of NAME or selector can be provided");
@@ -78,7 +78,7 @@ export async function showPods(cli: Cli, wanted: PodsWanted): Promise<void> {
   const titles = [...(every ? ["NAMESPACE"] : []), ...(wanted.containers === true ? ["POD"] : []), "NAME"];
   if (wanted.since !== undefined) {
     const rows = await pastPodRows(cli, wanted, wanted.since, every ? undefined : namespace);
-    return rows.length === 0 ? cli.warn(none) : cli.print(usageTable([...titles, ...pastTitles], rows, headers));
+    return rows.length === 0 ? cli.warn(none) : cli.print(usageTable([...titles, ...historyHeaders], rows, headers));
   }
   const metrics = await readMetrics(cli, {
     plural: "pods",
@@ -90,14 +90,14 @@ export async function showPods(cli: Cli, wanted: PodsWanted): Promise<void> {
   if (metrics.length === 0) return cli.warn(none);
   const pods = metrics.map(({ metadata, containers = [] }) => ({ ...metadata, containers, usage: sumOf(containers) }));
   // In the order of their namespaces first, when there are several.
-  const ordered = sorted(pods, sortBy);
+  const ordered = sortByUsage(pods, sortBy);
   if (every && sortBy === undefined)
     ordered.sort((a, b) => (a.namespace < b.namespace ? -1 : a.namespace > b.namespace ? 1 : 0));
   const rows = ordered.flatMap((pod) => {
-    const place = every ? [pod.namespace] : [];
-    if (wanted.containers !== true) return [[...place, pod.name, cpuText(pod.usage), memoryText(pod.usage)]];
-    return sorted(pod.containers, sortBy).map(({ name: container, usage }) => [
-      ...place,
+    const namespaceCell = every ? [pod.namespace] : [];
+    if (wanted.containers !== true) return [[...namespaceCell, pod.name, cpuText(pod.usage), memoryText(pod.usage)]];
+    return sortByUsage(pod.containers, sortBy).map(({ name: container, usage }) => [
+      ...namespaceCell,
       pod.name,
       container,
       cpuText(usage),
@@ -115,7 +115,7 @@ export async function showPods(cli: Cli, wanted: PodsWanted): Promise<void> {
 /** Also of pods that are gone, but where a selector asks: nobody knows their labels any more. */
 async function pastPodRows(
   cli: Cli,
-  { name, selector: labelSelector, fieldSelector, sortBy, containers }: PodsWanted,
+  { name, selector: labelSelector, fieldSelector, sortBy, containers }: TopPodsOptions,
   since: string,
   namespace: string | undefined,
 ): Promise<string[][]> {
@@ -125,16 +125,21 @@ async function pastPodRows(
     const found = await readList(api, podKind, namespace, { labelSelector, fieldSelector });
     chosen = new Set(found.map(({ metadata }) => `${metadata.namespace}/${metadata.name}`));
   }
-  const pods = (await readPast(cli, since))
+  const pods = (await readUsageHistory(cli, since))
     .flatMap((node) => node.pods)
     .filter((pod) => (namespace ?? pod.namespace) === pod.namespace && (name ?? pod.name) === pod.name)
     .filter((pod) => chosen?.has(`${pod.namespace}/${pod.name}`) ?? true);
-  const ordered = pastSorted(pods, sortBy);
+  const ordered = sortHistory(pods, sortBy);
   if (namespace === undefined && sortBy === undefined)
     ordered.sort((a, b) => (a.namespace < b.namespace ? -1 : a.namespace > b.namespace ? 1 : 0));
   return ordered.flatMap((pod) => {
-    const place = namespace === undefined ? [pod.namespace] : [];
-    if (containers !== true) return [[...place, pod.name, ...pastCells(pod)]];
-    return pastSorted(pod.containers, sortBy).map((one) => [...place, pod.name, one.name, ...pastCells(one)]);
+    const namespaceCell = namespace === undefined ? [pod.namespace] : [];
+    if (containers !== true) return [[...namespaceCell, pod.name, ...historyCells(pod)]];
+    return sortHistory(pod.containers, sortBy).map((one) => [
+      ...namespaceCell,
+      pod.name,
+      one.name,
+      ...historyCells(one),
+    ]);
   });
 }

@@ -11,12 +11,12 @@ import type { SortBy } from "./metrics.ts";
 const minuteMs = 60_000;
 const longestMs = 24 * 60 * minuteMs;
 
-export interface PastNode extends UsageHistoryReport {
+export interface NodeUsageHistory extends UsageHistoryReport {
   readonly name: string;
 }
 
 /** Nodes that do not answer are named in a warning. */
-export async function readPast(cli: Cli, since: string): Promise<PastNode[]> {
+export async function readUsageHistory(cli: Cli, since: string): Promise<NodeUsageHistory[]> {
   const sinceMs = durationMs(since);
   if (sinceMs < minuteMs || sinceMs > longestMs)
     throw new UsageError(`--since ${since} must be between 1m and 24h: usage is retained for 24 hours`);
@@ -39,9 +39,9 @@ export async function readPast(cli: Cli, since: string): Promise<PastNode[]> {
   return found.flat();
 }
 
-export const pastTitles = ["CPU(average)", "CPU(highest)", "MEMORY(average)", "MEMORY(highest)", "SEEN"];
+export const historyHeaders = ["CPU(average)", "CPU(highest)", "MEMORY(average)", "MEMORY(highest)", "SEEN"];
 
-export function pastCells({ cpuMillis, memoryBytes, minutes }: PastUsage): string[] {
+export function historyCells({ cpuMillis, memoryBytes, minutes }: PastUsage): string[] {
   const cpu = (millis: number) => `${Math.round(millis)}m`;
   const memory = (bytes: number) => `${Math.round(bytes / 1024 ** 2)}Mi`;
   const seen =
@@ -56,7 +56,7 @@ export function pastCells({ cpuMillis, memoryBytes, minutes }: PastUsage): strin
 }
 
 /** The hungriest on average first; else in the order of their names. */
-export function pastSorted<T extends PastUsage & { readonly name: string }>(rows: readonly T[], by?: SortBy): T[] {
+export function sortHistory<T extends PastUsage & { readonly name: string }>(rows: readonly T[], by?: SortBy): T[] {
   const figure = ({ cpuMillis, memoryBytes }: T) => (by === "cpu" ? cpuMillis.average : memoryBytes.average);
   return [...rows].sort((a, b) => (by && figure(b) - figure(a)) || (a.name < b.name ? -1 : 1));
 }

@@ -20,28 +20,28 @@ import { timeMs } from "../../kinds/meta/timestamp.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import type { Cli, Session } from "../cli.ts";
 import { query, resourcePath } from "../client/api_connection.ts";
-import { readHistory } from "../client/event_history.ts";
+import { readEventHistory } from "../client/event_history.ts";
 import { type AnyObject, findObject, readAnyList, readList } from "../client/object.ts";
-import { lines } from "../client/watch.ts";
+import { readLines } from "../client/watch.ts";
 import { readClosedRoutes } from "../doctor/closed_routes.ts";
 import { selectorOf } from "../objects/pod_owner.ts";
 import { readMetrics } from "../top/metrics.ts";
-import { isDeaf } from "./port_probe.ts";
-import type { Found } from "./target.ts";
+import { isPortClosed } from "./port_probe.ts";
+import type { DiagnosisTarget } from "./target.ts";
 import { ownersOf, workloadView } from "./workload.ts";
 
 /**
  * Reads the input of a diagnosis. Skips what the user may not read, so that permission to view an application is enough
  * to diagnose it.
  */
-export async function observe(cli: Cli, { kind, object }: Found): Promise<Observation> {
+export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Promise<Observation> {
   const session = await cli.session();
   const { api } = session;
   const isNode = kind === nodeKind;
   const name = object.metadata?.name ?? "";
   const namespace = isNode ? undefined : session.namespace;
   const [past, nodes, storageClasses, claims, services, events, allPods, parts] = await Promise.all([
-    pastOf(api, namespace, cli.env.clock.now()),
+    pastEvents(api, namespace, cli.env.clock.now()),
     allowed(readList(api, nodeKind, undefined)),
     allowed(readList(api, storageClassKind, undefined)),
     isNode ? [] : allowed(readList(api, persistentVolumeClaimKind, namespace)),
@@ -56,7 +56,7 @@ export async function observe(cli: Cli, { kind, object }: Found): Promise<Observ
     kind === podKind
       ? allPods.filter(({ metadata }) => metadata.name === name)
       : kind === serviceKind
-        ? allPods.filter((pod) => leadsTo(selectorOf(object) ?? {}, pod))
+        ? allPods.filter((pod) => selectsPod(selectorOf(object) ?? {}, pod))
         : isNode
           ? allPods
           : allPods.filter((pod) => owners.above(pod.metadata).some(({ uid }) => uid === object.metadata?.uid));
@@ -66,12 +66,12 @@ export async function observe(cli: Cli, { kind, object }: Found): Promise<Observ
       : kind === podKind || isNode
         ? []
         : services.filter(
-            ({ metadata, spec }) => metadata.name === name || pods.some((pod) => leadsTo(spec.selector ?? {}, pod)),
+            ({ metadata, spec }) => metadata.name === name || pods.some((pod) => selectsPod(spec.selector ?? {}, pod)),
           );
   const [settings, lastLogLines, deafPorts, metrics, closedRoutes] = await Promise.all([
     isNode ? [] : settingsOf(session, pods),
     wordsOf(session, pods.filter((pod) => inTrouble(pod, cli.env.clock.now())).slice(0, 3)),
-    deafOnes(cli, session, pods, concerned),
+    findClosedPorts(cli, session, pods, concerned),
     readMetrics(cli, { plural: "pods", namespace }).catch(() => []),
     concerned.length === 0 ? [] : readClosedRoutes(cli, namespace),
   ]);
@@ -108,12 +108,12 @@ export async function observe(cli: Cli, { kind, object }: Found): Promise<Observ
 const rememberedMs = 7 * 86_400_000;
 
 /** Of a node that is told in the namespace default; an older server, and one that shall not, remembers nothing. */
-export async function pastOf(
+export async function pastEvents(
   api: Session["api"],
   namespace = "default",
   nowMs = 0,
 ): Promise<readonly Observed<Event>[]> {
-  return readHistory(api, namespace, nowMs - rememberedMs).catch((error: unknown) => {
+  return readEventHistory(api, namespace, nowMs - rememberedMs).catch((error: unknown) => {
     if (error instanceof StatusError) return [];
     throw error;
   });
@@ -131,7 +131,7 @@ async function anyList({ api, namespace }: Session, kind: AnyKind): Promise<read
   return allowed(readAnyList(api, kind, namespace, {}).then(({ items }) => items));
 }
 
-function leadsTo(selector: Readonly<Record<string, string>>, { metadata }: Observed<Pod>): boolean {
+function selectsPod(selector: Readonly<Record<string, string>>, { metadata }: Observed<Pod>): boolean {
   const wanted = Object.entries(selector);
   return wanted.length > 0 && wanted.every(([key, value]) => metadata.labels?.[key] === value);
 }
@@ -139,7 +139,7 @@ function leadsTo(selector: Readonly<Record<string, string>>, { metadata }: Obser
 /** What makes the pods that the diagnosis is about. */
 async function theWorkload(
   cli: Cli,
-  { kind, object }: Found,
+  { kind, object }: DiagnosisTarget,
   pods: readonly Observed<Pod>[],
   owners: ReturnType<typeof ownersOf>,
 ): Promise<WorkloadView | undefined> {
@@ -148,7 +148,7 @@ async function theWorkload(
   const pod =
     kind === podKind
       ? pods.find(({ metadata }) => metadata.name === object.metadata?.name)
-      : pods.find((one) => leadsTo(selectorOf(object) ?? {}, one));
+      : pods.find((one) => selectsPod(selectorOf(object) ?? {}, one));
   const above = (one: Observed<Pod>) => owners.above(one.metadata).at(-1);
   // A Service that leads to nobody was most likely meant for what is called as it is.
   const namesake = () => pods.map(above).find((owner) => owner?.name === object.metadata?.name);
@@ -195,33 +195,33 @@ async function wordsOf({ api }: Session, pods: readonly Observed<Pod>[]): Promis
   );
   const read = async ({ pod, status }: (typeof ended)[number]): Promise<LastLogLines[]> => {
     const previous = status.state?.terminated === undefined;
-    const said: string[] = [];
+    const tail: string[] = [];
     try {
       const path = resourcePath(podKind, pod.namespace, pod.name, "log");
       const select = query({ container: status.name, previous, tailLines: wordCount });
-      for await (const line of lines(await api.stream({ method: "GET", path, accept: "*/*", query: select })))
-        said.push(line);
+      for await (const line of readLines(await api.stream({ method: "GET", path, accept: "*/*", query: select })))
+        tail.push(line);
     } catch {
       // The container was removed, or its node does not answer: the rest is worth telling.
     }
-    return said.length === 0 ? [] : [{ pod: pod.name, container: status.name, lines: said }];
+    return tail.length === 0 ? [] : [{ pod: pod.name, container: status.name, lines: tail }];
   };
   return (await Promise.all(ended.map(read))).flat();
 }
 
 /** Tries the ports to which Services lead, at one pod that is ready; and where one is deaf, those that its containers name. */
-async function deafOnes(
+async function findClosedPorts(
   cli: Cli,
   { api }: Session,
   pods: readonly Observed<Pod>[],
   services: readonly Observed<Service>[],
 ): Promise<PodPort[]> {
   const test = async (pod: Observed<Pod>, port: number): Promise<PodPort[]> => {
-    const deaf = await isDeaf({ api, clock: cli.env.clock }, pod.metadata, port).catch(() => false);
+    const deaf = await isPortClosed({ api, clock: cli.env.clock }, pod.metadata, port).catch(() => false);
     return deaf ? [{ pod: pod.metadata.name, port }] : [];
   };
   const each = services.map(async ({ spec }) => {
-    const pod = pods.find((one) => isReady(one) && leadsTo(spec.selector ?? {}, one));
+    const pod = pods.find((one) => isReady(one) && selectsPod(spec.selector ?? {}, one));
     if (pod === undefined) return [];
     const targets = (spec.ports ?? [])
       .filter(({ protocol = "TCP" }) => protocol === "TCP")

@@ -8,7 +8,7 @@ const timeoutMs = 500;
 const errors = 1;
 
 /** True if nothing listens on a port of a pod. Connects and disconnects without sending data. */
-export async function isDeaf(
+export async function isPortClosed(
   { api, clock }: { readonly api: ApiConnection; readonly clock: Clock },
   pod: { readonly namespace?: string | undefined; readonly name: string },
   port: number,
@@ -17,10 +17,10 @@ export async function isDeaf(
   const connection = await api.webSocket(path, [["ports", String(port)]], portProtocols);
   const timer = clock.schedule(timeoutMs, () => connection.close(1000));
   try {
-    let said = "";
+    let errorText = "";
     for await (const message of connection.messages)
-      if (message[0] === errors) said += new TextDecoder().decode(message.subarray(1));
-    return said.includes("connection refused");
+      if (message[0] === errors) errorText += new TextDecoder().decode(message.subarray(1));
+    return errorText.includes("connection refused");
   } finally {
     timer.cancel();
     connection.close(1000);

@@ -17,7 +17,7 @@ import { UsageError } from "../errors.ts";
 import { parseOne } from "../objects/resource_args.ts";
 
 /** The kinds that own pods, in the order in which a bare name is resolved. */
-const makers: readonly AnyKind[] = [
+const workloadKinds: readonly AnyKind[] = [
   deploymentKind,
   statefulSetKind,
   daemonSetKind,
@@ -26,9 +26,9 @@ const makers: readonly AnyKind[] = [
   replicaSetKind,
   replicationControllerKind,
 ];
-const askedFor: readonly AnyKind[] = [...makers, podKind, serviceKind, nodeKind];
+const supportedKinds: readonly AnyKind[] = [...workloadKinds, podKind, serviceKind, nodeKind];
 
-export interface Found {
+export interface DiagnosisTarget {
   readonly kind: AnyKind;
   readonly object: AnyObject;
 }
@@ -38,23 +38,23 @@ function whereAllowed(error: unknown): undefined {
 }
 
 /** "web", "deployment/web", "pod web", "node n1"; a name alone is looked for among all that a diagnosis can be about. */
-export async function findSubject(cli: Cli, args: readonly string[]): Promise<Found> {
+export async function findTarget(cli: Cli, args: readonly string[]): Promise<DiagnosisTarget> {
   const { api, namespace } = await cli.session();
-  const read = async (kind: AnyKind, name: string): Promise<Found | undefined> => {
+  const read = async (kind: AnyKind, name: string): Promise<DiagnosisTarget | undefined> => {
     const object = await findObject(api, resourcePath(kind, namespace, name));
     return object && { kind, object };
   };
   const [word = ""] = args;
   if (args.length > 1 || word.includes("/")) {
     const { kind, name } = parseOne(cli.kinds, args, "why");
-    if (!askedFor.includes(kind))
+    if (!supportedKinds.includes(kind))
       throw new UsageError(`cannot diagnose a ${kind.kind}: wherry why supports workloads, pods, Services and nodes`);
     const found = await read(kind, name);
     if (found !== undefined) return found;
     throw new Error(`there is no ${kind.singular} "${name}"${kind.namespaced ? ` in the namespace ${namespace}` : ""}`);
   }
   // Who may not see nodes may well ask about an application.
-  const found = await Promise.all(askedFor.map((kind) => read(kind, word).catch(whereAllowed)));
+  const found = await Promise.all(supportedKinds.map((kind) => read(kind, word).catch(whereAllowed)));
   const first = found.find((one) => one !== undefined);
   if (first !== undefined) return first;
   // A pod's whole name is long: the start of it will do.

@@ -1,7 +1,7 @@
 import type { Diagnosis, Step } from "../../diagnosis/diagnosis.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import { printable } from "../output/table.ts";
-import { wrapped } from "../output/word_wrap.ts";
+import { wrapText } from "../output/word_wrap.ts";
 
 /** The number of timeline steps to print. `-o json` has all of them. */
 const stepsShown = 12;
@@ -13,10 +13,10 @@ export function whyText(found: Diagnosis, nowMs: number, width: number): string 
   const [first, ...others] = found.causes;
   if (first === undefined) text.push("", "No problems found.");
   else {
-    text.push("", ...wrapped(`Why: ${sentence(first.summary)}`, width, "     "));
+    text.push("", ...wrapText(`Why: ${sentence(first.summary)}`, width, "     "));
     if (first.evidence !== undefined && first.evidence !== "")
-      text.push(...wrapped(printable(first.evidence.replaceAll("\n", " ")), width, "     ", "     "));
-    for (const { summary } of others) text.push(...wrapped(`Also: ${sentence(summary)}`, width, "     "));
+      text.push(...wrapText(printable(first.evidence.replaceAll("\n", " ")), width, "     ", "     "));
+    for (const { summary } of others) text.push(...wrapText(`Also: ${sentence(summary)}`, width, "     "));
   }
   if (found.timeline.length > 0) {
     const shown = found.timeline.slice(-stepsShown);
@@ -27,13 +27,13 @@ export function whyText(found: Diagnosis, nowMs: number, width: number): string 
     for (const step of shown) {
       const times = step.count > 1 ? ` (${step.count} times)` : "";
       const start = `  ${age(step)}`.padEnd(column);
-      text.push(...wrapped(`${printable(step.text)}${times}`, width, " ".repeat(column), start));
+      text.push(...wrapText(`${printable(step.text)}${times}`, width, " ".repeat(column), start));
     }
   }
   const [pod, ...containers] = found.containers;
   if (pod !== undefined) {
     text.push("", `Pod ${pod}`);
-    for (const line of containers) text.push(...wrapped(line, width, "    ", "  "));
+    for (const line of containers) text.push(...wrapText(line, width, "    ", "  "));
   }
   for (const { pod: of, container, lines, endedMs } of found.lastLogLines)
     text.push(
@@ -43,7 +43,7 @@ export function whyText(found: Diagnosis, nowMs: number, width: number): string 
     );
   // Never broken into lines: it is there to be copied.
   for (const { remedy } of found.causes.slice(0, 1))
-    text.push("", ...wrapped(`${sentence(remedy.text)}:`, width), `  ${remedy.command}`);
+    text.push("", ...wrapText(`${sentence(remedy.text)}:`, width), `  ${remedy.command}`);
   return text.join("\n");
 }
 

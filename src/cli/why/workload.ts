@@ -8,7 +8,7 @@ import { timeMs } from "../../kinds/meta/timestamp.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { Cli } from "../cli.ts";
 import { type AnyObject, isRecord } from "../client/object.ts";
-import { pastRevisions } from "../rollout/history.ts";
+import { rolloutHistory } from "../rollout/history.ts";
 import type { Workload } from "../rollout/workload.ts";
 
 interface Owner {
@@ -58,7 +58,7 @@ export async function workloadView(
       ? // Sound: objects of these kinds were checked by the server.
         ({ type, object: object as unknown as Observed<Deployment & StatefulSet & DaemonSet> } as Workload)
       : undefined;
-  const past = revised === undefined ? [] : await pastRevisions(session, revised).catch(() => []);
+  const past = revised === undefined ? [] : await rolloutHistory(session, revised).catch(() => []);
   const revisions: Revision[] = [];
   for (const { number, madeAt, template: old } of past) {
     if (old.spec === undefined) continue;

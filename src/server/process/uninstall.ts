@@ -2,7 +2,7 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { rm, rmdir } from "node:fs/promises";
 import { join } from "node:path";
-import type { NodeOnMachine } from "../../cli/cli.ts";
+import type { LocalNode } from "../../cli/cli.ts";
 import { realEnv } from "../../env/real/env.ts";
 import { removeUnlessMounted } from "../../env/real/fs/mount_safe_remove.ts";
 import { unmountAll } from "../../env/real/fs/mounts.ts";
@@ -40,14 +40,14 @@ const ownEntries = [
 const containerGraceSeconds = 2;
 
 /** What would be removed, in words. Empty: there is nothing. */
-export async function surveyMachine(node: NodeOnMachine): Promise<string[]> {
+export async function surveyMachine(node: LocalNode): Promise<string[]> {
   const files = node.program ? await installedFiles() : [];
   const program = files.length === 0 ? [] : [`the service wherry, and the program: ${files.join(", ")}`];
   return [...(await surveyNode(node)), ...program];
 }
 
 /** As `removeNode`; the program last, so that it can be called again when the node cannot be removed. */
-export async function clearMachine(node: NodeOnMachine, say: (line: string) => Promise<void>): Promise<void> {
+export async function clearMachine(node: LocalNode, say: (line: string) => Promise<void>): Promise<void> {
   const isInstalled = node.program && (await installedFiles()).length > 0;
   if (isInstalled) await stopService();
   if ((await surveyNode(node)).length > 0) await removeNode(node, say);
@@ -57,7 +57,7 @@ export async function clearMachine(node: NodeOnMachine, say: (line: string) => P
 }
 
 /** Empty: there is no node. */
-export async function surveyNode({ dataDir }: Pick<NodeOnMachine, "dataDir">): Promise<string[]> {
+export async function surveyNode({ dataDir }: Pick<LocalNode, "dataDir">): Promise<string[]> {
   const present = ownEntriesIn(dataDir);
   if (present.length === 0) return [];
   if (isOfWitness(dataDir)) return [`${dataDir} (${present.join(", ")}), with the witness's vote`];
@@ -71,7 +71,7 @@ export async function surveyNode({ dataDir }: Pick<NodeOnMachine, "dataDir">): P
 
 /** Rejects with DataDirectoryInUse while the node runs, and when its Docker Engine does not answer. */
 export async function removeNode(
-  { dataDir, dockerHost }: Omit<NodeOnMachine, "program">,
+  { dataDir, dockerHost }: Omit<LocalNode, "program">,
   say: (line: string) => Promise<void>,
 ): Promise<void> {
   const unlock = await lockDataDirectory(dataDir);

@@ -4,7 +4,7 @@ import { readArchive } from "../../backup/archive.ts";
 import { restoreNamespace } from "../../cli/backup/restore_namespace.ts";
 import type { Cli } from "../../cli/cli.ts";
 import { httpConnection } from "../../cli/client/http_connection.ts";
-import { ExitWith } from "../../cli/errors.ts";
+import { ExitError } from "../../cli/errors.ts";
 import { bodyChunks } from "../../env/http.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
@@ -94,7 +94,7 @@ async function boot(sim: Simulation) {
         const code = await now(
           restoreNamespace(cli, given, namespace, undefined).then(
             () => 0,
-            (error: unknown) => (error instanceof ExitWith ? error.code : Promise.reject(error)),
+            (error: unknown) => (error instanceof ExitError ? error.code : Promise.reject(error)),
           ),
         );
         return { code, text: lines.join("\n") };

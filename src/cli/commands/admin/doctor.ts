@@ -5,13 +5,13 @@ import { type Finding, severities } from "../../../diagnosis/finding.ts";
 import { beforeInstallFindings, machineFindings } from "../../../diagnosis/host_findings.ts";
 import type { HostDiagnostics } from "../../../env/host_inspector.ts";
 import type { Cli } from "../../cli.ts";
-import { mendAll } from "../../doctor/auto_fix.ts";
+import { applyFixes } from "../../doctor/auto_fix.ts";
 import { readClosedRoutes } from "../../doctor/closed_routes.ts";
-import { nodeCertificates, readClusterFacts } from "../../doctor/cluster_info.ts";
+import { nodeCertificates, readClusterInfo } from "../../doctor/cluster_info.ts";
 import { findingText } from "../../doctor/findings_text.ts";
 import { writeBundle } from "../../doctor/write_bundle.ts";
-import { ExitWith, failureText, UsageError } from "../../errors.ts";
-import { textWidth, wrapped } from "../../output/word_wrap.ts";
+import { ExitError, formatError, UsageError } from "../../errors.ts";
+import { textWidth, wrapText } from "../../output/word_wrap.ts";
 import { absolutePath } from "../../path.ts";
 
 export function define(cli: Cli) {
@@ -36,7 +36,7 @@ export function define(cli: Cli) {
       const dataDir = await dataDirectory(cli, flags.dataDir);
       if (beforeInstall === true) return checkBeforeInstall(cli, dataDir, flags.dockerHost);
       const machine = await machineFacts(cli, dataDir, flags.dockerHost);
-      const cluster = await readClusterFacts(cli).catch((error: unknown) => failureText(error));
+      const cluster = await readClusterInfo(cli).catch((error: unknown) => formatError(error));
       const canList = typeof cluster !== "string" && cluster.servers?.hasQuorum !== false;
       const findings = bySeverity([
         ...allFindings(machine, cluster, await nodeCertificates(cli, dataDir)),
@@ -46,22 +46,22 @@ export function define(cli: Cli) {
       else {
         const width = textWidth(cli.env.terminal);
         for (const finding of findings) await cli.print(`${findingText(finding, width)}\n`);
-        await cli.print(wrapped(summary(findings, machine), width).join("\n"));
+        await cli.print(wrapText(summary(findings, machine), width).join("\n"));
       }
       if (bundle !== undefined)
         await writeBundle(cli, absolutePath(cli.env.workingDirectory, bundle), { findings, machine, cluster });
-      const left = fix === true ? await mendAll(cli, findings, yes === true) : findings;
-      if (left.some(({ severity }) => severity !== "low")) throw new ExitWith(1);
+      const left = fix === true ? await applyFixes(cli, findings, yes === true) : findings;
+      if (left.some(({ severity }) => severity !== "low")) throw new ExitError(1);
     });
 }
 
 /** Exits with status 1 only for problems that prevent Wherry from running. */
 async function checkBeforeInstall(cli: Cli, dataDir: string, dockerHost: string | undefined): Promise<void> {
-  const facts = await inspect(cli, dataDir, dockerHost);
+  const hostInfo = await inspect(cli, dataDir, dockerHost);
   const isThere = await cli.env.disk.exists(dataDir);
-  const found = bySeverity([...machineFindings(facts), ...(isThere ? [] : beforeInstallFindings(facts))]);
+  const found = bySeverity([...machineFindings(hostInfo), ...(isThere ? [] : beforeInstallFindings(hostInfo))]);
   for (const finding of found) await cli.print(`\n${findingText(finding, textWidth(cli.env.terminal))}`);
-  if (found.some(({ severity }) => severity === "high")) throw new ExitWith(1);
+  if (found.some(({ severity }) => severity === "high")) throw new ExitError(1);
   await cli.print(`${found.length === 0 ? "" : "\n"}Wherry can run on this host.`);
 }
 
@@ -77,10 +77,10 @@ function inspect(cli: Cli, dataDir: string, dockerHost: string | undefined): Pro
 }
 
 async function dataDirectory({ env }: Cli, named: string | undefined): Promise<string> {
-  const said = named ?? (env.environment.WHERRY_DATA_DIR || undefined);
-  return said === undefined
+  const configured = named ?? (env.environment.WHERRY_DATA_DIR || undefined);
+  return configured === undefined
     ? ((await env.runningNode()) ?? "/var/lib/wherry")
-    : absolutePath(env.workingDirectory, said);
+    : absolutePath(env.workingDirectory, configured);
 }
 
 function allFindings(

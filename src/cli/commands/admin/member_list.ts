@@ -2,7 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { alignTabs, describeStops } from "../../output/tab_writer.ts";
-import { readMembers, toleranceOf } from "../../status/members.ts";
+import { faultToleranceText, readMembers } from "../../status/members.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -28,6 +28,6 @@ export function define(cli: Cli) {
       await cli.print(
         alignTabs(["NAME\tID\tROLE\tSTATE\tROUND TRIP\tPEER ADDRESS", ...lines].join("\n"), describeStops),
       );
-      await cli.print(`\n${toleranceOf(found)}`);
+      await cli.print(`\n${faultToleranceText(found)}`);
     });
 }

@@ -10,10 +10,10 @@ import { ageOf } from "../../../lib/duration.ts";
 import { findBackupState } from "../../backup/schedule.ts";
 import type { Cli } from "../../cli.ts";
 import { isRecord, readList } from "../../client/object.ts";
-import { ExitWith } from "../../errors.ts";
+import { ExitError } from "../../errors.ts";
 import { alignTabs, describeStops } from "../../output/tab_writer.ts";
 import { alertsLine } from "../../status/alerts.ts";
-import { fullDisksOf, lostOf, readMembers, toleranceOf } from "../../status/members.ts";
+import { faultToleranceText, fullDisksText, readMembers, unreachableMembersText } from "../../status/members.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -43,10 +43,10 @@ export function define(cli: Cli) {
       const servers = await readMembers(api).catch(() => undefined);
       if (servers !== undefined) {
         healthy = healthy && servers.hasQuorum && servers.members.every(({ connected }) => connected);
-        lines.push(`Cluster:\t${toleranceOf(servers)}`);
-        const lost = lostOf(servers, cli.env.clock.now());
+        lines.push(`Cluster:\t${faultToleranceText(servers)}`);
+        const lost = unreachableMembersText(servers, cli.env.clock.now());
         if (lost !== "") lines.push(`Unreachable:\t${lost}`);
-        const full = fullDisksOf(servers);
+        const full = fullDisksText(servers);
         if (full !== "") lines.push(`Disk full:\t${full}`);
         healthy = healthy && full === "";
       }
@@ -61,7 +61,7 @@ export function define(cli: Cli) {
           "\tto continue as a one-server cluster; recent writes may be lost",
         );
         await cli.print(alignTabs(lines.join("\n"), describeStops));
-        throw new ExitWith(1);
+        throw new ExitError(1);
       }
       const objects = await Promise.all([
         readList(api, nodeKind, undefined),
@@ -76,7 +76,7 @@ export function define(cli: Cli) {
         // For example, the servers are connected but have no leader yet. The lines so far help to find the cause.
         lines.push(`Objects:\tcannot be read: ${objects.message}`);
         await cli.print(alignTabs(lines.join("\n"), describeStops));
-        throw new ExitWith(1);
+        throw new ExitError(1);
       }
       const [nodes, pods, services, deployments] = objects;
       const now = cli.env.clock.now();
@@ -123,11 +123,11 @@ export function define(cli: Cli) {
       }
       const alerts = await alertsLine(api).catch(() => undefined);
       if (alerts !== undefined) {
-        healthy = healthy && alerts.isWell;
+        healthy = healthy && alerts.isHealthy;
         lines.push(`Alerts:\t${alerts.text}`);
       }
       await cli.print(alignTabs(lines.join("\n"), describeStops));
-      if (!healthy) throw new ExitWith(1);
+      if (!healthy) throw new ExitError(1);
     });
 }
 

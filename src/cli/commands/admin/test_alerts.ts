@@ -6,7 +6,7 @@ import { secretKind } from "../../../kinds/core/secret.ts";
 import type { Cli } from "../../cli.ts";
 import { resourcePath } from "../../client/api_connection.ts";
 import { findObject, isRecord } from "../../client/object.ts";
-import { ExitWith } from "../../errors.ts";
+import { ExitError } from "../../errors.ts";
 import { findAlertReport } from "../../status/alerts.ts";
 
 const { namespace, name } = alertsObject;
@@ -42,7 +42,7 @@ export function define(cli: Cli) {
         if (trial?.asked !== asked) continue;
         for (const { to: target, problem } of trial.results)
           await cli.print(problem === undefined ? `Sent: ${target}` : `NOT sent: ${target}: ${problem}`);
-        if (trial.results.some(({ problem }) => problem !== undefined)) throw new ExitWith(1);
+        if (trial.results.some(({ problem }) => problem !== undefined)) throw new ExitError(1);
         return;
       }
       throw new Error('the leader did not send the test message within a minute: check "wherry status"');

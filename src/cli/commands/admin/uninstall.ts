@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
-import { lines } from "../../client/watch.ts";
+import { readLines } from "../../client/watch.ts";
 import { UsageError } from "../../errors.ts";
 import { absolutePath } from "../../path.ts";
 
@@ -36,7 +36,7 @@ export function define(cli: Cli) {
           throw new UsageError("cannot ask for confirmation because standard input is not a terminal: use --yes");
         await cli.print(`This permanently removes:\n${found.map((line) => `  ${line}`).join("\n")}`);
         await terminal.write("Continue? (yes/no) ");
-        for await (const answer of lines(terminal.input())) {
+        for await (const answer of readLines(terminal.input())) {
           if (answer.trim() === "yes") break;
           return cli.print("Nothing was removed.");
         }

@@ -4,10 +4,10 @@ import {
   selfSubjectAccessReviewKind,
 } from "../../../kinds/authorization/self_subject_access_review.ts";
 import { selfSubjectRulesReviewKind } from "../../../kinds/authorization/self_subject_rules_review.ts";
-import { review } from "../../auth/review.ts";
-import { accessTable } from "../../auth/rules_table.ts";
+import { submitReview } from "../../auth/review.ts";
+import { rulesTable } from "../../auth/rules_table.ts";
 import type { Cli } from "../../cli.ts";
-import { ExitWith, UsageError } from "../../errors.ts";
+import { ExitError, UsageError } from "../../errors.ts";
 import { allNamespacesOption } from "../../flags.ts";
 
 const knownVerbs = new Set(
@@ -31,10 +31,10 @@ export function define(cli: Cli) {
       const { namespace } = await cli.session();
       if (flags.list === true) {
         if (verb !== undefined) throw new UsageError("list option must be specified with no arguments");
-        const { status } = await review(cli, selfSubjectRulesReviewKind, { spec: { namespace } });
+        const { status } = await submitReview(cli, selfSubjectRulesReviewKind, { spec: { namespace } });
         if (status === undefined) return;
         if (status.evaluationError) await cli.warn(`warning: the list may be incomplete: ${status.evaluationError}`);
-        return cli.print(accessTable(status, flags.headers));
+        return cli.print(rulesTable(status, flags.headers));
       }
       if (verb === undefined || what === undefined)
         throw new UsageError("you must specify two arguments: verb resource or verb resource/resourceName.");
@@ -42,11 +42,11 @@ export function define(cli: Cli) {
       const spec: SelfSubjectAccessReviewSpec = what.startsWith("/")
         ? { nonResourceAttributes: { verb, path: what } }
         : await resourceAttributes(cli, verb, what, flags.subresource, flags.allNamespaces === true ? "" : namespace);
-      const { status } = await review(cli, selfSubjectAccessReviewKind, { spec });
+      const { status } = await submitReview(cli, selfSubjectAccessReviewKind, { spec });
       const allowed = status?.allowed === true;
       const why = [status?.reason, status?.evaluationError].filter((text) => text).join(" - ");
       if (flags.quiet !== true) await cli.print(allowed ? "yes" : why === "" ? "no" : `no - ${why}`);
-      if (!allowed) throw new ExitWith(1);
+      if (!allowed) throw new ExitError(1);
     });
 }
 
@@ -59,7 +59,7 @@ async function resourceAttributes(
 ): Promise<SelfSubjectAccessReviewSpec> {
   const [word = "", name] = what.split("/");
   if (word !== "*" && cli.kinds.byWord(word) === undefined)
-    await (await import("../../client/custom_kinds.ts")).learnKinds(cli);
+    await (await import("../../client/custom_kinds.ts")).discoverCustomKinds(cli);
   const kind = cli.kinds.byWord(word);
   if (kind === undefined && word !== "*")
     await cli.warn(`Warning: the server doesn't have a resource type '${word}'\n`);

@@ -6,9 +6,9 @@ import { type Reconciliation, type Removals, reconcile } from "../../auth/reconc
 import type { Cli } from "../../cli.ts";
 import { resourcePath } from "../../client/api_connection.ts";
 import { type AnyObject, anyObject, findObject } from "../../client/object.ts";
-import { ExitWith, failureText, UsageError } from "../../errors.ts";
+import { ExitError, formatError, UsageError } from "../../errors.ts";
 import { collect, dryRunOption, kustomizeOption, outputOption } from "../../flags.ts";
-import { type Manifest, readWhole } from "../../objects/manifests.ts";
+import { type Manifest, readManifestsAndErrors } from "../../objects/manifests.ts";
 import { printChange } from "../../output/formats.ts";
 
 /** How many times to try the write if another client changes the object between the read and the write. */
@@ -28,7 +28,7 @@ export function define(cli: Cli) {
     .action(async ({ filename, recursive, dryRun = "none", output, ...removals }) => {
       if (filename === undefined) throw new UsageError("must specify -f FILE (or - for standard input)");
       if (dryRun === "server") throw new UsageError("--dry-run=server for command reconcile is not supported yet");
-      const { manifests, broken } = await readWhole(cli, { filename, recursive });
+      const { manifests, broken } = await readManifestsAndErrors(cli, { filename, recursive });
       const failed = [...broken];
       let isFirst = true;
       for (const manifest of manifests) {
@@ -52,8 +52,8 @@ export function define(cli: Cli) {
           failed.push(error);
         }
       }
-      for (const error of failed) await cli.warn(failureText(error));
-      if (failed.length > 0) throw new ExitWith(1);
+      for (const error of failed) await cli.warn(formatError(error));
+      if (failed.length > 0) throw new ExitError(1);
     });
 }
 

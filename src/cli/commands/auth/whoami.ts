@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import { type SelfSubjectReview, selfSubjectReviewKind } from "../../../kinds/authentication/self_subject_review.ts";
-import { review } from "../../auth/review.ts";
+import { submitReview } from "../../auth/review.ts";
 import type { Cli } from "../../cli.ts";
 import { anyObject } from "../../client/object.ts";
 import { outputOption } from "../../flags.ts";
@@ -14,7 +14,7 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry auth whoami")
     .action(async (flags) => {
       const format = await outputFormat(cli, flags);
-      const answer = await review<SelfSubjectReview>(cli, selfSubjectReviewKind, {});
+      const answer = await submitReview<SelfSubjectReview>(cli, selfSubjectReviewKind, {});
       if (format.type === "text") return cli.env.terminal.write(await format.text(anyObject(answer)));
       const { username, uid, groups = [], extra = {} } = answer.status?.userInfo ?? {};
       const rows = [

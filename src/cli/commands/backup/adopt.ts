@@ -2,7 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import { z } from "zod";
 import { parseBackupName } from "../../../backup/names.ts";
 import { rfc3339 } from "../../../env/clock.ts";
-import { locationOf } from "../../backup/destination.ts";
+import { resolveLocation } from "../../backup/destination.ts";
 import { findSchedule, writeSchedule } from "../../backup/schedule.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
@@ -45,7 +45,7 @@ function nameIn(cli: Cli, destination: string, file: string): string {
   const name = baseName(file);
   if (parseBackupName(name) === undefined)
     throw new UsageError(`"${file}" is not the name of a backup: wherry backup list shows the names`);
-  if (name !== file && locationOf(cli, file) !== `${destination.replace(/\/+$/, "")}/${name}`)
+  if (name !== file && resolveLocation(cli, file) !== `${destination.replace(/\/+$/, "")}/${name}`)
     throw new UsageError(`"${file}" is not in the schedule's destination, ${destination}`);
   return name;
 }

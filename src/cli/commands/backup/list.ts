@@ -2,7 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import { megabytes } from "../../../backup/restore.ts";
 import { listBackups } from "../../../backup/save.ts";
 import { ageOf } from "../../../lib/duration.ts";
-import { placeOf } from "../../backup/destination.ts";
+import { openDestination } from "../../backup/destination.ts";
 import { findSchedule } from "../../backup/schedule.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
@@ -20,9 +20,9 @@ export function define(cli: Cli) {
         throw new UsageError(
           "no destination given, and the cluster has no backup schedule: use wherry backup list DIRECTORY",
         );
-      const place = await placeOf(cli, to, schedule?.s3);
-      const found = await listBackups(place);
-      if (found.length === 0) return cli.print(`There are no backups in ${place.name}.`);
+      const destination = await openDestination(cli, to, schedule?.s3);
+      const found = await listBackups(destination);
+      if (found.length === 0) return cli.print(`There are no backups in ${destination.name}.`);
       const now = cli.env.clock.now();
       const lines = found.map(({ name, created, bytes }) => `${name}\t${megabytes(bytes)}\t${ageOf(created, now)}`);
       await cli.print(alignTabs(["NAME\tSIZE\tAGE", ...lines].join("\n"), describeStops));

@@ -1,8 +1,8 @@
 import { Command } from "@commander-js/extra-typings";
 import { megabytes } from "../../../backup/restore.ts";
 import { saveBackup } from "../../../backup/save.ts";
-import { bucketHelp, placeOf } from "../../backup/destination.ts";
-import { sealOf } from "../../backup/keys.ts";
+import { bucketHelp, openDestination } from "../../backup/destination.ts";
+import { readEncryptionKey } from "../../backup/keys.ts";
 import type { Cli } from "../../cli.ts";
 import { collect } from "../../flags.ts";
 
@@ -20,11 +20,11 @@ export function define(cli: Cli) {
     .addHelpText("after", `${bucketHelp}\n\nExample:\n  wherry backup now --to /mnt/backups`)
     .action(async ({ to, ...flags }) => {
       const { api } = await cli.session();
-      const place = await placeOf(cli, to);
-      await place.list();
-      const seal = await sealOf(cli, flags);
+      const destination = await openDestination(cli, to);
+      await destination.list();
+      const seal = await readEncryptionKey(cli, flags);
       const archive = await api.stream({ method: "GET", path: "/wherry/v1/backup", accept: "*/*" });
-      const saved = await saveBackup({ archive, encryption: seal, destination: place, nowMs: cli.env.clock.now() });
-      await cli.print(`${place.name}/${saved.name} ${megabytes(saved.bytes)}, read back and verified`);
+      const saved = await saveBackup({ archive, encryption: seal, destination: place: destination, nowMs: cli.env.clock.now() });
+      await cli.print(`${destination.name}/${saved.name} ${megabytes(saved.bytes)}, read back and verified`);
     });
 }

@@ -4,7 +4,7 @@ import { readBackup } from "../../backup/destination.ts";
 import { restoreNamespace } from "../../backup/restore_namespace.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { wholeNumber } from "../../flags.ts";
+import { parseInteger } from "../../flags.ts";
 import { absolutePath } from "../../path.ts";
 
 export function define(cli: Cli) {
@@ -17,7 +17,7 @@ export function define(cli: Cli) {
     .option(
       "--revision <number>",
       "Restore the state at an earlier revision that the backup contains (default: the latest)",
-      wholeNumber,
+      parseInteger,
     )
     .option(
       "--passphrase-file <file>",

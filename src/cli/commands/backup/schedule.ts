@@ -6,8 +6,8 @@ import { rfc3339 } from "../../../env/clock.ts";
 import { uuid } from "../../../env/random.ts";
 import { scheduleProblem } from "../../../kinds/batch/cron_schedule.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
-import { bucketHelp, isBucket, locationOf, placeOf, s3AccessOf } from "../../backup/destination.ts";
-import { sealOf } from "../../backup/keys.ts";
+import { bucketHelp, isBucket, openDestination, resolveLocation, s3AccessOf } from "../../backup/destination.ts";
+import { readEncryptionKey } from "../../backup/keys.ts";
 import {
   findBackupState,
   findSchedule,
@@ -19,14 +19,14 @@ import {
 import type { Cli } from "../../cli.ts";
 import type { ApiConnection } from "../../client/api_connection.ts";
 import { UsageError } from "../../errors.ts";
-import { collect, wholeNumber } from "../../flags.ts";
+import { collect, parseInteger } from "../../flags.ts";
 
 export function define(cli: Cli) {
   return new Command()
     .description("Schedule automatic backups. Without arguments, show the schedule and the result of the last backup")
     .argument("[schedule]", 'Schedule in cron format, such as "0 3 * * *" or @daily')
     .option("--to <destination>", "Directory on every server (such as a mounted share), or s3://BUCKET/PREFIX")
-    .option("--keep <number>", "Number of this schedule's backups to retain", wholeNumber, 7)
+    .option("--keep <number>", "Number of this schedule's backups to retain", parseInteger, 7)
     .option(
       "--passphrase-file <file>",
       "Encrypt with the passphrase in this file (default: $WHERRY_BACKUP_PASSPHRASE, or a prompt)",
@@ -48,10 +48,10 @@ export function define(cli: Cli) {
       if (keep < 1) throw new UsageError(`invalid --keep ${keep}: it must be at least 1`);
       const s3 = isBucket(to) ? await s3AccessOf(cli) : undefined;
       // Now rather than at three in the morning. A folder is the servers'.
-      if (isBucket(to)) await (await placeOf(cli, to)).list();
-      const seal = await sealOf(cli, flags);
+      if (isBucket(to)) await (await openDestination(cli, to)).list();
+      const seal = await readEncryptionKey(cli, flags);
       const set = rfc3339(cli.env.clock.now());
-      const place = locationOf(cli, to);
+      const location = resolveLocation(cli, to);
       const before = await findSchedule(api).catch((error: unknown) => {
         // An unreadable schedule is replaced.
         if (!(error instanceof BackupError)) throw error;
@@ -60,15 +60,15 @@ export function define(cli: Cli) {
       const wanted: BackupSchedule = {
         version: 1,
         id: before === undefined ? uuid(cli.env.random) : scheduleIdOf(before),
-        adopted: before?.to === place ? before.adopted : undefined,
+        adopted: before?.to === location ? before.adopted : undefined,
         set,
         schedule,
-        to: place,
+        to: location,
         keep,
         seal: "passphrase" in seal ? { passphrase: seal.passphrase } : { recipients: [...seal.recipients] },
         ...(s3 === undefined ? {} : { s3 }),
       };
-      await writeBackupState(api, { set, to: place, due: set });
+      await writeBackupState(api, { set, to: location, due: set });
       await writeSchedule(api, wanted);
       if (s3?.sessionToken !== undefined)
         await cli.warn(

@@ -7,12 +7,12 @@ import { resourcePath } from "../../client/api_connection.ts";
 import { listItems } from "../../client/object.ts";
 import type { CommandEntry } from "../../command_table/entry.ts";
 import { commandTable } from "../../command_table.ts";
-import { globalSwitches, globalValueFlags } from "../../global_flags.ts";
+import { globalBooleanFlags, globalValueFlags } from "../../global_flags.ts";
 import { otherCommands } from "../../help/pages.ts";
 import { parseKubeconfig } from "../../kubeconfig/parse.ts";
 import { openSession, readKubeconfig } from "../../session.ts";
 
-const globalWords = [...globalValueFlags, ...globalSwitches, "--help"].filter((flag) => flag.startsWith("--"));
+const globalWords = [...globalValueFlags, ...globalBooleanFlags, "--help"].filter((flag) => flag.startsWith("--"));
 
 type Entry = Omit<CommandEntry, "group">;
 

@@ -3,11 +3,11 @@ import { describeError } from "../../../env/log.ts";
 import { goYaml } from "../../../lib/yaml/go_yaml.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { connectedKubeconfig, ownKubeconfig } from "../../kubeconfig/connect.ts";
-import { inOrder } from "../../kubeconfig/edit.ts";
+import { mergeRemoteKubeconfig, readUserKubeconfig } from "../../kubeconfig/connect.ts";
+import { sortedKubeconfig } from "../../kubeconfig/edit.ts";
 import { directoryOf } from "../../path.ts";
 import { openSession } from "../../session.ts";
-import { onServer, textOf } from "../../ssh.ts";
+import { readOutput, runOverSsh } from "../../ssh.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -16,14 +16,14 @@ export function define(cli: Cli) {
     .option("--name <name>", "Name of the context (default: the hostname)")
     .addHelpText("after", "\nExample:\n  wherry connect root@192.0.2.7")
     .action(async (target, { name = hostOf(target) }) => {
-      const said = await textOf(
-        onServer(cli, target, 'echo "$SSH_CONNECTION"; $S wherry kubeconfig'),
+      const output = await readOutput(
+        runOverSsh(cli, target, 'echo "$SSH_CONNECTION"; $S wherry kubeconfig'),
         `read the kubeconfig of ${target}`,
       );
-      const { path, content } = await ownKubeconfig(cli);
-      const changed = connectedKubeconfig(content, said, { name, target, path });
+      const { path, content } = await readUserKubeconfig(cli);
+      const changed = mergeRemoteKubeconfig(content, output, { name, target, path });
       await cli.env.disk.makeDirectory(directoryOf(path));
-      const text = goYaml(inOrder(changed.file));
+      const text = goYaml(sortedKubeconfig(changed.file));
       await cli.env.disk.writeFileAtomic(path, new TextEncoder().encode(text), { mode: 0o600 });
       await cli.print(`Switched to context "${name}", saved in ${path}.`);
       try {

@@ -1,14 +1,14 @@
 import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
-import { apiGateway } from "../../client/api_proxy.ts";
-import { wholeNumber } from "../../flags.ts";
+import { apiProxyHandler } from "../../client/api_proxy.ts";
+import { parseInteger } from "../../flags.ts";
 
 export function define(cli: Cli) {
   return new Command()
     .description(
       "Serve the API on a local port until you press Ctrl-C. Clients are not authenticated: every request uses your kubeconfig's credentials",
     )
-    .option("-p, --port <port>", "Port to listen on; 0 picks a free port", wholeNumber, 8001)
+    .option("-p, --port <port>", "Port to listen on; 0 picks a free port", parseInteger, 8001)
     .option("--address <address>", "Address to listen on", "127.0.0.1")
     .addOption(patternsOption("--accept-hosts", "hostnames to accept", [/^localhost$/, /^127\.0\.0\.1$/, /^\[::1\]$/]))
     .addOption(patternsOption("--accept-paths", "paths to accept", [/^.*/]))
@@ -31,7 +31,7 @@ export function define(cli: Cli) {
         await cli.warn("Request filter disabled, your proxy is vulnerable to XSRF attacks, please be cautious");
       const isOpen = disableFilter === true;
       const matches = (list: readonly RegExp[], text: string) => list.some((pattern) => pattern.test(text));
-      const handler = apiGateway(api, {
+      const handler = apiProxyHandler(api, {
         acceptsHost: (host) => isOpen || matches(rules.acceptHosts, host),
         acceptsPath: (path) => isOpen || (matches(rules.acceptPaths, path) && !matches(rules.rejectPaths, path)),
         acceptsMethod: (method) => isOpen || !matches(rules.rejectMethods, method),

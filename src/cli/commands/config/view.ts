@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { inOrder, type OpenKubeconfig, openKubeconfig } from "../../kubeconfig/edit.ts";
+import { type OpenKubeconfig, openKubeconfig, sortedKubeconfig } from "../../kubeconfig/edit.ts";
 import type { Kubeconfig } from "../../kubeconfig/parse.ts";
 import { outputFormat } from "../../output/formats.ts";
 
@@ -21,7 +21,7 @@ export function define(cli: Cli) {
       if (cli.flags.context !== undefined) file = { ...file, "current-context": cli.flags.context };
       if (minify === true) file = minified(file);
       if (flatten === true) file = await flattened({ ...opened, file });
-      await cli.env.terminal.write(await format.text(inOrder(raw === true ? file : withoutSecrets(file))));
+      await cli.env.terminal.write(await format.text(sortedKubeconfig(raw === true ? file : withoutSecrets(file))));
     });
 }
 

@@ -4,7 +4,7 @@ import { resourceRules } from "../../auth/rbac_flags.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { collect, dryRunOption, outputOption } from "../../flags.ts";
-import { labelPairs } from "../../key_value_args.ts";
+import { parseLabels } from "../../key_value_args.ts";
 import { createObject } from "../../objects/create.ts";
 
 export function define(cli: Cli) {
@@ -26,7 +26,7 @@ export function define(cli: Cli) {
       const { aggregationRule, nonResourceUrl, verb } = flags;
       const metadata = { name };
       if (aggregationRule !== undefined) {
-        const clusterRoleSelectors = [{ matchLabels: labelPairs(aggregationRule) }];
+        const clusterRoleSelectors = [{ matchLabels: parseLabels(aggregationRule) }];
         const object = { metadata, aggregationRule: { clusterRoleSelectors }, rules: null };
         return void (await createObject(cli, clusterRoleKind, object, flags));
       }

@@ -2,7 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import type { Cli } from "../../cli.ts";
 import { collect, dryRunOption, outputOption } from "../../flags.ts";
-import { base64, valuesFrom } from "../../key_value_args.ts";
+import { base64, readDataSources } from "../../key_value_args.ts";
 import { createObject } from "../../objects/create.ts";
 
 export function define(cli: Cli) {
@@ -21,7 +21,7 @@ export function define(cli: Cli) {
     .action(async (name, flags) => {
       const data: Record<string, string> = {};
       const binaryData: Record<string, string> = {};
-      for (const [key, bytes] of await valuesFrom(cli, flags)) {
+      for (const [key, bytes] of await readDataSources(cli, flags)) {
         try {
           data[key] = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
         } catch {

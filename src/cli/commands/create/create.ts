@@ -3,7 +3,7 @@ import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { collect, dryRunOption, kustomizeOption, outputOption, validateOption } from "../../flags.ts";
 import { createObject } from "../../objects/create.ts";
-import { eachManifest, errorWhen } from "../../objects/manifests.ts";
+import { errorWhen, forEachManifest } from "../../objects/manifests.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -18,7 +18,7 @@ export function define(cli: Cli) {
     .action(async ({ filename, recursive, output, dryRun, validate = "Strict" }) => {
       if (filename === undefined)
         throw new UsageError("wherry create requires -f FILE or a subcommand: see wherry create --help");
-      await eachManifest(cli, { filename, recursive }, errorWhen("creating"), async ({ kind, object }) => {
+      await forEachManifest(cli, { filename, recursive }, errorWhen("creating"), async ({ kind, object }) => {
         await createObject(cli, kind, object, { output, dryRun }, { fieldValidation: validate, fromFile: true });
       });
     });

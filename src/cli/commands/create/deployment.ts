@@ -2,7 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { collect, dryRunOption, outputOption, wholeNumber } from "../../flags.ts";
+import { collect, dryRunOption, outputOption, parseInteger } from "../../flags.ts";
 import { containerNameOf } from "../../images/container_name.ts";
 import { createObject } from "../../objects/create.ts";
 
@@ -12,8 +12,8 @@ export function define(cli: Cli) {
     .argument("<name>", "Name of the new object")
     .argument("[command...]", 'Command to run in the container, after "--"')
     .option("--image <image>", "Container image; may be repeated", collect)
-    .option("--replicas <number>", "Number of pods", wholeNumber, 1)
-    .option("--port <port>", "Port that the container listens on", wholeNumber)
+    .option("--replicas <number>", "Number of pods", parseInteger, 1)
+    .option("--port <port>", "Port that the container listens on", parseInteger)
     .addOption(outputOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry create deployment web --image=nginx --port=80 --replicas=3")

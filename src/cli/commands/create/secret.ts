@@ -2,7 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import type { Cli } from "../../cli.ts";
 import { collect, dryRunOption, outputOption } from "../../flags.ts";
-import { base64, valuesFrom } from "../../key_value_args.ts";
+import { base64, readDataSources } from "../../key_value_args.ts";
 import { createObject } from "../../objects/create.ts";
 
 export function define(cli: Cli) {
@@ -18,7 +18,7 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry create secret generic login --from-literal=password=swordfish")
     .action(async (name, flags) => {
       const data: Record<string, string> = {};
-      for (const [key, bytes] of await valuesFrom(cli, flags)) data[key] = base64(bytes);
+      for (const [key, bytes] of await readDataSources(cli, flags)) data[key] = base64(bytes);
       await createObject(
         cli,
         secretKind,

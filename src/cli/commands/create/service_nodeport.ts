@@ -2,7 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { collect, dryRunOption, outputOption, wholeNumber } from "../../flags.ts";
+import { collect, dryRunOption, outputOption, parseInteger } from "../../flags.ts";
 import { createObject } from "../../objects/create.ts";
 import { tcpPort } from "../../objects/service_ports.ts";
 
@@ -15,7 +15,7 @@ export function define(cli: Cli) {
       "Service port, and optionally the target port on the pods; may be repeated",
       collect,
     )
-    .option("--node-port <port>", "Port to open on every node (default: a free port)", wholeNumber)
+    .option("--node-port <port>", "Port to open on every node (default: a free port)", parseInteger)
     .addOption(outputOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry create service nodeport web --tcp=80 --node-port=30080")

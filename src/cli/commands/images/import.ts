@@ -2,10 +2,10 @@ import { Command } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
-import { nodeEngines } from "../../images/docker_hosts.ts";
-import { shown } from "../../images/progress.ts";
+import { nodeDockerHosts } from "../../images/docker_hosts.ts";
+import { withProgress } from "../../images/progress.ts";
 import { absolutePath } from "../../path.ts";
-import { textOf } from "../../ssh.ts";
+import { readOutput } from "../../ssh.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -17,11 +17,11 @@ export function define(cli: Cli) {
       const { files, workingDirectory } = cli.env;
       const path = absolutePath(workingDirectory, file);
       if ((await files.kindOf(path)) !== "file") throw new UsageError(`${file} does not exist or is not a file`);
-      for (const engine of await nodeEngines(cli, to)) {
+      for (const engine of await nodeDockerHosts(cli, to)) {
         for await (const entry of files.walk(path)) {
-          const load = engine.docker(["image", "load"], shown(cli, engine.name, entry.size, entry.read()));
-          const said = await textOf(load, `import ${file} on ${engine.name}`);
-          for (const line of said.trim().split("\n")) await cli.print(`${engine.name}: ${line}`);
+          const load = engine.docker(["image", "load"], withProgress(cli, engine.name, entry.size, entry.read()));
+          const output = await readOutput(load, `import ${file} on ${engine.name}`);
+          for (const line of output.trim().split("\n")) await cli.print(`${engine.name}: ${line}`);
         }
       }
     });

@@ -9,13 +9,13 @@ import { jobKind } from "../../../kinds/batch/job.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import type { Cli } from "../../cli.ts";
 import { isRecord, readAnyList } from "../../client/object.ts";
-import { lines } from "../../client/watch.ts";
+import { readLines } from "../../client/watch.ts";
 import { UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
-import { type NodeEngine, nodeEngines } from "../../images/docker_hosts.ts";
+import { type DockerHost, nodeDockerHosts } from "../../images/docker_hosts.ts";
 import { megabytes } from "../../images/progress.ts";
-import { EngineImage, unusedImages } from "../../images/unused.ts";
-import { textOf } from "../../ssh.ts";
+import { DockerImage, unusedImages } from "../../images/unused.ts";
+import { readOutput } from "../../ssh.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -27,8 +27,8 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry images prune")
     .action(async ({ to, yes }) => {
       const names = await namedImages(cli);
-      const found: { readonly engine: NodeEngine; readonly images: readonly EngineImage[] }[] = [];
-      for (const engine of await nodeEngines(cli, to)) {
+      const found: { readonly engine: DockerHost; readonly images: readonly DockerImage[] }[] = [];
+      for (const engine of await nodeDockerHosts(cli, to)) {
         const images = await unusedOn(engine, names);
         for (const { Size, RepoTags, RepoDigests } of images)
           await cli.print(`${engine.name}: ${RepoTags[0] ?? RepoDigests[0]}, ${megabytes(Size)} MB`);
@@ -41,7 +41,7 @@ export function define(cli: Cli) {
         const references = images.flatMap(({ RepoTags, RepoDigests }) =>
           RepoTags.length > 0 ? RepoTags : RepoDigests,
         );
-        await textOf(engine.docker(["image", "rm", ...references]), `remove images from ${engine.name}`);
+        await readOutput(engine.docker(["image", "rm", ...references]), `remove images from ${engine.name}`);
         await cli.print(`${engine.name}: removed ${images.length}.`);
       }
     });
@@ -51,37 +51,45 @@ async function agreed({ env: { terminal } }: Cli): Promise<boolean> {
   if (!terminal.inputIsTerminal)
     throw new UsageError("cannot ask for confirmation because standard input is not a terminal: use --yes");
   await terminal.write("Remove them? (yes/no) ");
-  for await (const answer of lines(terminal.input())) return /^y(es)?$/i.test(answer.trim());
+  for await (const answer of readLines(terminal.input())) return /^y(es)?$/i.test(answer.trim());
   return false;
 }
 
-async function unusedOn({ name, docker }: NodeEngine, names: readonly string[]): Promise<EngineImage[]> {
+async function unusedOn({ name, docker }: DockerHost, names: readonly string[]): Promise<DockerImage[]> {
   const ask = async (words: readonly string[]) =>
-    (await textOf(docker(words), `query Docker on ${name}`)).split("\n").filter((line) => line !== "");
+    (await readOutput(docker(words), `query Docker on ${name}`)).split("\n").filter((line) => line !== "");
   const images = [...new Set(await ask(["image", "ls", "--quiet", "--no-trunc"]))];
   const containers = await ask(["container", "ls", "--all", "--quiet", "--no-trunc"]);
   if (images.length === 0) return [];
   const ids =
     containers.length === 0 ? [] : await ask(["container", "inspect", "--format", "{{.Image}}", ...containers]);
-  const inspected = z.array(EngineImage).parse(JSON.parse((await ask(["image", "inspect", ...images])).join("\n")));
+  const inspected = z.array(DockerImage).parse(JSON.parse((await ask(["image", "inspect", ...images])).join("\n")));
   return unusedImages(inspected, { ids: new Set(ids), names });
 }
 
-const makers = [podKind, deploymentKind, replicaSetKind, statefulSetKind, daemonSetKind, jobKind, cronJobKind] as const;
+const workloadKinds = [
+  podKind,
+  deploymentKind,
+  replicaSetKind,
+  statefulSetKind,
+  daemonSetKind,
+  jobKind,
+  cronJobKind,
+] as const;
 
 /** Every image that a pod or workload refers to, anywhere in its spec. */
 async function namedImages(cli: Cli): Promise<string[]> {
   const { api } = await cli.session();
-  const lists = await Promise.all(makers.map((kind) => readAnyList(api, kind, undefined, {})));
+  const lists = await Promise.all(workloadKinds.map((kind) => readAnyList(api, kind, undefined, {})));
   const names = new Set<string>();
-  const look = (value: unknown) => {
-    if (Array.isArray(value)) for (const item of value) look(item);
+  const visit = (value: unknown) => {
+    if (Array.isArray(value)) for (const item of value) visit(item);
     else if (isRecord(value))
       for (const [key, inner] of Object.entries(value)) {
         if (key === "image" && typeof inner === "string") names.add(inner);
-        else look(inner);
+        else visit(inner);
       }
   };
-  for (const { items } of lists) look(items.map(({ spec }) => spec));
+  for (const { items } of lists) visit(items.map(({ spec }) => spec));
   return [...names];
 }

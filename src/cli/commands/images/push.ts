@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
 import { collect } from "../../flags.ts";
-import { nodeEngines } from "../../images/docker_hosts.ts";
+import { nodeDockerHosts } from "../../images/docker_hosts.ts";
 import { pushImage } from "../../images/push_image.ts";
 
 export function define(cli: Cli) {
@@ -11,6 +11,6 @@ export function define(cli: Cli) {
     .option("--to <server>", "Target server as USER@HOST; may be repeated (default: all nodes)", collect)
     .addHelpText("after", "\nExample:\n  docker build -t shop:2 . && wherry push shop:2")
     .action(async (image, { to }) => {
-      await pushImage(cli, image, await nodeEngines(cli, to));
+      await pushImage(cli, image, await nodeDockerHosts(cli, to));
     });
 }

@@ -8,12 +8,12 @@ import { durationText } from "../../../kinds/meta/timestamp.ts";
 import type { Cli } from "../../cli.ts";
 import { resourcePath } from "../../client/api_connection.ts";
 import { readList } from "../../client/object.ts";
-import { gone } from "../../client/wait_for_object.ts";
-import { ExitWith, failureText } from "../../errors.ts";
-import { dryRunOption, durationMs, selectorOption, wholeNumber } from "../../flags.ts";
+import { waitForDeletion } from "../../client/wait_for_object.ts";
+import { ExitError, formatError } from "../../errors.ts";
+import { dryRunOption, durationMs, parseInteger, selectorOption } from "../../flags.ts";
 import { nodeTargets, setCordoned } from "../../nodes/cordon.ts";
 import { type DrainPlan, drainPlan } from "../../nodes/drain_plan.ts";
-import { chosenObjects } from "../../objects/selection.ts";
+import { selectObjects } from "../../objects/selection.ts";
 
 /** The delay before retrying an eviction that a PodDisruptionBudget has blocked. */
 const retryMs = 5000;
@@ -28,7 +28,7 @@ export function define(cli: Cli) {
     .option("--disable-eviction", "Delete pods instead of evicting them, bypassing PodDisruptionBudgets")
     .addOption(
       new Option("--grace-period <seconds>", "Time that containers get to shut down")
-        .argParser(wholeNumber)
+        .argParser(parseInteger)
         .default(-1, "the pod's own grace period"),
     )
     .addOption(
@@ -53,7 +53,7 @@ export function define(cli: Cli) {
       const suffix = { none: "", client: " (dry run)", server: " (server dry run)" }[flags.dryRun ?? "none"];
       const pending: string[] = [];
       const failures: string[] = [];
-      for (const { name } of await chosenObjects(cli, targets, "drain", flags)) {
+      for (const { name } of await selectObjects(cli, targets, "drain", flags)) {
         const pods = await readList(api, podKind, undefined, {
           fieldSelector: `spec.nodeName=${name}`,
           labelSelector: flags.podSelector,
@@ -71,7 +71,7 @@ export function define(cli: Cli) {
       if (pending.length === 0) return;
       const nodes = pending.map((name) => ` ${name}`);
       await cli.warn(["There are pending nodes to be drained:", ...nodes, ...failures].join("\n"));
-      throw new ExitWith(1);
+      throw new ExitError(1);
     });
 }
 
@@ -87,7 +87,7 @@ interface Leaving {
 async function drainNode(
   cli: Cli,
   node: string,
-  { leaving, refusals, warnings }: DrainPlan,
+  { leaving, errors, warnings }: DrainPlan,
   how: Leaving,
   dryRun: string,
 ): Promise<readonly string[]> {
@@ -97,7 +97,7 @@ async function drainNode(
     await cli.warn(`error: unable to drain ${nodeKind.singular} "${node}" ${why}`);
     return reasons;
   };
-  if (refusals.length > 0) return fail(refusals);
+  if (errors.length > 0) return fail(errors);
   if (warnings.length > 0) await cli.warn(`Warning: ${warnings.join("; ")}`);
   const failures: string[] = [];
   const left: string[] = [];
@@ -114,7 +114,7 @@ async function drainNode(
         await cli.print(`pod/${name} ${how.evict ? "evicted" : "deleted"}`);
       } catch (error) {
         left.push(`pod/${name}`);
-        failures.push(error instanceof StillThere ? error.message : failureOf(pod, how, failureText(error)));
+        failures.push(error instanceof StillThere ? error.message : failureOf(pod, how, formatError(error)));
       }
     }),
   );
@@ -164,7 +164,7 @@ async function remove(cli: Cli, pod: Observed<Pod>, how: Leaving, say: () => Pro
     }
   }
   try {
-    await gone(cli, { kind: podKind, namespace, name }, uid, leftMs());
+    await waitForDeletion(cli, { kind: podKind, namespace, name }, uid, leftMs());
   } catch (error) {
     if (leftMs() > 0) throw error;
     const what = `error when waiting for pod "${name}" in namespace "${namespace}" to terminate`;

@@ -5,7 +5,7 @@ import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { dryRunOption, outputOption, selectorOption } from "../../flags.ts";
 import { parseTaintChanges, taintChange } from "../../nodes/taints.ts";
-import { changeEach, splitChanges } from "../../objects/patch_each.ts";
+import { patchEach, splitChanges } from "../../objects/patch_each.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -22,7 +22,7 @@ export function define(cli: Cli) {
     .action(async (args, flags) => {
       const { targets, changes } = splitChanges(args, /[=:]|-$/);
       const wanted = parseTaintChanges(changes);
-      await changeEach(cli, targets, "taint", flags, "kubectl-taint", (object, kind) => {
+      await patchEach(cli, targets, "taint", flags, "kubectl-taint", (object, kind) => {
         if (kind !== nodeKind)
           throw new UsageError(`invalid resource type ${kind.plural}, only node types are supported`);
         // Sound: a Node's spec is as published.

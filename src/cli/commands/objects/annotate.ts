@@ -9,7 +9,7 @@ import {
   selectorOption,
 } from "../../flags.ts";
 import { metadataChange, parseMetadataChanges } from "../../objects/metadata_patch.ts";
-import { changeEach, splitChanges } from "../../objects/patch_each.ts";
+import { patchEach, splitChanges } from "../../objects/patch_each.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -29,7 +29,7 @@ export function define(cli: Cli) {
       const { targets, changes } =
         flags.filename === undefined ? splitChanges(args) : { targets: [], changes: [...args] };
       const wanted = parseMetadataChanges(changes);
-      await changeEach(cli, targets, "annotate", flags, "kubectl-annotate", (object) =>
+      await patchEach(cli, targets, "annotate", flags, "kubectl-annotate", (object) =>
         metadataChange(object, "annotations", wanted, flags.overwrite === true),
       );
     });

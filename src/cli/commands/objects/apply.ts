@@ -1,15 +1,15 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { isConflict } from "../../../kinds/meta/status_error.ts";
-import { applyOnServer } from "../../apply/apply_on_server.ts";
+import { serverSideApply } from "../../apply/apply_on_server.ts";
 import { lastApplied, lastAppliedAnnotation, withLastApplied } from "../../apply/last_applied.ts";
 import { patchType, threeWayPatch } from "../../apply/three_way_patch.ts";
 import type { Cli } from "../../cli.ts";
 import { query, resourcePath } from "../../client/api_connection.ts";
 import { type AnyObject, anyObject, findObject } from "../../client/object.ts";
-import { ComposedApply } from "../../compose/apply.ts";
-import { failureText, UsageError } from "../../errors.ts";
+import { ComposeApply } from "../../compose/apply.ts";
+import { formatError, UsageError } from "../../errors.ts";
 import { collect, type DryRun, dryRunOption, kustomizeOption, outputOption, validateOption } from "../../flags.ts";
-import { eachManifest, type Manifest } from "../../objects/manifests.ts";
+import { forEachManifest, type Manifest } from "../../objects/manifests.ts";
 import { asList, outputFormat, printChange } from "../../output/formats.ts";
 
 /** How many times to try the patch if another client changes the object between the read and the patch. */
@@ -39,12 +39,12 @@ export function define(cli: Cli) {
       if (filename === undefined) throw new UsageError("wherry apply requires -f FILE (or - for standard input)");
       const how: How = { dryRun, manager: flags.fieldManager, fieldValidation: flags.validate ?? "Strict" };
       const textOf = (error: unknown) =>
-        error instanceof ApplyFailed ? failureText(error.cause, error.doing) : failureText(error);
+        error instanceof ApplyFailed ? formatError(error.cause, error.doing) : formatError(error);
       const isText = (await outputFormat(cli, { output })).type === "text";
       const shown: AnyObject[] = [];
-      const composed = new ComposedApply(cli, { profiles: profile, dryRun, builds: flags.build === true });
+      const composed = new ComposeApply(cli, { profiles: profile, dryRun, builds: flags.build === true });
       const files = { filename, recursive, compose: composed.options, isOffline: dryRun === "client" };
-      const manifests = await eachManifest(
+      const manifests = await forEachManifest(
         cli,
         files,
         textOf,
@@ -150,6 +150,6 @@ async function applyThere(
   if (dryRun === "client")
     throw new UsageError("--dry-run=client does not work with --server-side (did you mean --dry-run=server?)");
   const { api } = await cli.session();
-  const object = await applyOnServer(api, manifest, { manager, fieldValidation, force, isDry: dryRun === "server" });
+  const object = await serverSideApply(api, manifest, { manager, fieldValidation, force, isDry: dryRun === "server" });
   return { object, word: "serverside-applied" };
 }

@@ -2,10 +2,10 @@ import { Command, Option } from "@commander-js/extra-typings";
 import type { Composed } from "../../../compose/objects.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
-import { gone } from "../../client/wait_for_object.ts";
-import { withoutVolumes } from "../../compose/apply.ts";
+import { waitForDeletion } from "../../client/wait_for_object.ts";
+import { composeObjectsToDelete } from "../../compose/apply.ts";
 import type { ComposeOptions } from "../../compose/files.ts";
-import { ExitWith, failureText, UsageError } from "../../errors.ts";
+import { ExitError, formatError, UsageError } from "../../errors.ts";
 import {
   allNamespacesOption,
   collect,
@@ -13,11 +13,11 @@ import {
   durationMs,
   fieldSelectorOption,
   kustomizeOption,
+  parseInteger,
   selectorOption,
-  wholeNumber,
 } from "../../flags.ts";
-import { cascadeOption, deleteObject, tellDeleted } from "../../objects/delete.ts";
-import { type ChosenObject, chosenObjects } from "../../objects/selection.ts";
+import { cascadeOption, deleteObject, printDeleted } from "../../objects/delete.ts";
+import { type SelectedObject, selectObjects } from "../../objects/selection.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -38,7 +38,7 @@ export function define(cli: Cli) {
     .option("--force", "Delete immediately, without waiting for containers to stop; implies --grace-period=0")
     .addOption(
       new Option("--grace-period <seconds>", "Time that containers get to shut down")
-        .argParser(wholeNumber)
+        .argParser(parseInteger)
         .default(-1, "the pod's own grace period"),
     )
     .option("--now", "Same as --grace-period=1")
@@ -73,15 +73,15 @@ export function define(cli: Cli) {
           composed = read;
         },
       };
-      const read = await chosenObjects(cli, args, "delete", { ...flags, compose });
-      const chosen = composed === undefined ? read : await withoutVolumes(cli, composed, read, flags.volumes);
+      const read = await selectObjects(cli, args, "delete", { ...flags, compose });
+      const chosen = composed === undefined ? read : await composeObjectsToDelete(cli, composed, read, flags.volumes);
       if (chosen.length === 0) return cli.print("No resources found");
       let failed = false;
-      const waited: { readonly target: ChosenObject; readonly uid: string }[] = [];
+      const waited: { readonly target: SelectedObject; readonly uid: string }[] = [];
       for (const target of chosen) {
         try {
           const uid = await deleteObject(cli, target, { grace, cascade: flags.cascade, dryRun });
-          await tellDeleted(cli, target, { output: flags.output, force: force === true, dryRun });
+          await printDeleted(cli, target, { output: flags.output, force: force === true, dryRun });
           waited.push({ target, uid });
         } catch (error) {
           if (
@@ -90,12 +90,12 @@ export function define(cli: Cli) {
           )
             continue;
           failed = true;
-          await cli.warn(failureText(error, flags.filename === undefined ? "" : "error when deleting"));
+          await cli.warn(formatError(error, flags.filename === undefined ? "" : "error when deleting"));
         }
       }
       const waits = flags.wait !== false && dryRun === "none" && force !== true;
       const timeoutMs = flags.timeout > 0 ? flags.timeout : Number.POSITIVE_INFINITY;
-      if (waits) for (const { target, uid } of waited) await gone(cli, target, uid, timeoutMs);
-      if (failed) throw new ExitWith(1);
+      if (waits) for (const { target, uid } of waited) await waitForDeletion(cli, target, uid, timeoutMs);
+      if (failed) throw new ExitError(1);
     });
 }

@@ -3,10 +3,10 @@ import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { readAnyList } from "../../client/object.ts";
 import { describerOf } from "../../describe/describer.ts";
-import { ExitWith, failureText } from "../../errors.ts";
+import { ExitError, formatError } from "../../errors.ts";
 import { allNamespacesOption, collect, selectorOption } from "../../flags.ts";
 import { parseTargets } from "../../objects/resource_args.ts";
-import { type ChosenObject, chosenObjects } from "../../objects/selection.ts";
+import { type SelectedObject, selectObjects } from "../../objects/selection.ts";
 import { alignTabs, describeStops } from "../../output/tab_writer.ts";
 
 export function define(cli: Cli) {
@@ -26,8 +26,8 @@ export function define(cli: Cli) {
         args.length > 1 ||
         flags.selector !== undefined;
       const chosen = named
-        ? await chosenObjects(cli, args, "describe", flags)
-        : await chosenObjects(cli, args, "describe", { ...flags, all: true });
+        ? await selectObjects(cli, args, "describe", flags)
+        : await selectObjects(cli, args, "describe", { ...flags, all: true });
       const nowMs = cli.env.clock.now();
       const failures: string[] = [];
       let first = true;
@@ -42,12 +42,12 @@ export function define(cli: Cli) {
             await cli.print(byPrefix ? `${text}\n` : first ? text : `\n\n${text}`);
             first = false;
           } catch (error) {
-            failures.push(failureText(error));
+            failures.push(formatError(error));
           }
         }
       }
       for (const failure of failures) await cli.warn(failure);
-      if (failures.length > 0) throw new ExitWith(1);
+      if (failures.length > 0) throw new ExitError(1);
       if (chosen.length === 0) {
         const everywhere =
           flags.allNamespaces === true || !parseTargets(cli.kinds, args, "describe")[0]?.kind.namespaced;
@@ -57,7 +57,7 @@ export function define(cli: Cli) {
 }
 
 /** If no object has exactly this name, returns the objects whose names start with it, as kubectl does. */
-async function matching(cli: Cli, target: ChosenObject): Promise<readonly ChosenObject[]> {
+async function matching(cli: Cli, target: SelectedObject): Promise<readonly SelectedObject[]> {
   const { api } = await cli.session();
   const { items } = await readAnyList(api, target.kind, target.namespace, {
     fieldSelector: `metadata.name=${target.name}`,

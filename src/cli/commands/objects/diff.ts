@@ -1,13 +1,13 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { goYaml } from "../../../lib/yaml/go_yaml.ts";
-import { applyOnServer } from "../../apply/apply_on_server.ts";
-import { asGiven, lastApplied, lastAppliedAnnotation } from "../../apply/last_applied.ts";
+import { serverSideApply } from "../../apply/apply_on_server.ts";
+import { lastApplied, lastAppliedAnnotation, withoutLastApplied } from "../../apply/last_applied.ts";
 import { patchType, threeWayPatch } from "../../apply/three_way_patch.ts";
 import type { Cli } from "../../cli.ts";
 import { type ApiConnection, query, resourcePath } from "../../client/api_connection.ts";
 import { type AnyObject, anyObject, findObject, isRecord, withoutManagedFields } from "../../client/object.ts";
-import { ExitWith, failureText, UsageError } from "../../errors.ts";
+import { ExitError, formatError, UsageError } from "../../errors.ts";
 import { collect, kustomizeOption } from "../../flags.ts";
 import { type Manifest, readManifests } from "../../objects/manifests.ts";
 
@@ -27,11 +27,11 @@ export function define(cli: Cli) {
     .action(async ({ filename, recursive, ...flags }) => {
       if (filename === undefined) throw new UsageError("wherry diff requires -f FILE (or - for standard input)");
       const code = await compare(cli, filename, recursive === true, flags).catch(async (error: unknown) => {
-        await cli.warn(failureText(error));
+        await cli.warn(formatError(error));
         // 1 says that there are differences.
         return 2;
       });
-      if (code !== 0) throw new ExitWith(code);
+      if (code !== 0) throw new ExitError(code);
     });
 }
 
@@ -68,14 +68,14 @@ async function applied(
   { serverSide, forceConflicts, fieldManager }: Flags,
 ): Promise<AnyObject> {
   if (serverSide === true)
-    return applyOnServer(api, manifest, { manager: fieldManager, force: forceConflicts === true, isDry: true });
+    return serverSideApply(api, manifest, { manager: fieldManager, force: forceConflicts === true, isDry: true });
   const { kind, namespace, name, object } = manifest;
   const search = query({ dryRun: "All", fieldManager: fieldManager ?? "kubectl-client-side-apply" });
   if (present === undefined)
     return anyObject(
       await api.json({ method: "POST", path: resourcePath(kind, namespace), query: search, body: object }),
     );
-  const patch = threeWayPatch(lastApplied(present), asGiven(object), present, kind.schema);
+  const patch = threeWayPatch(lastApplied(present), withoutLastApplied(object), present, kind.schema);
   if (patch === undefined) return present;
   const path = resourcePath(kind, namespace, name);
   return anyObject(await api.json({ method: "PATCH", path, query: search, contentType: patchType(kind), body: patch }));

@@ -7,9 +7,9 @@ import { patchType, threeWayPatch } from "../../apply/three_way_patch.ts";
 import type { Cli } from "../../cli.ts";
 import { query, resourcePath } from "../../client/api_connection.ts";
 import { type AnyObject, anyObject, isRecord, withoutManagedFields } from "../../client/object.ts";
-import { ExitWith } from "../../errors.ts";
+import { ExitError } from "../../errors.ts";
 import { collect, validateOption } from "../../flags.ts";
-import { type ChosenObject, chosenObjects } from "../../objects/selection.ts";
+import { type SelectedObject, selectObjects } from "../../objects/selection.ts";
 import { printChange } from "../../output/formats.ts";
 
 const introduction = `# Please edit the object below. Lines beginning with a '#' will be ignored,
@@ -31,7 +31,7 @@ export function define(cli: Cli) {
     .addOption(validateOption)
     .addHelpText("after", "\nExample:\n  wherry edit deployment/web")
     .action(async (args, flags) => {
-      for (const target of await chosenObjects(cli, args, "edit", flags))
+      for (const target of await selectObjects(cli, args, "edit", flags))
         await editObject(cli, target, {
           part: flags.subresource === undefined ? [] : [flags.subresource],
           written: { fieldManager: flags.fieldManager, fieldValidation: flags.validate ?? "Strict" },
@@ -45,7 +45,7 @@ interface How {
 }
 
 /** Reopens the editor until the server accepts the result or the user leaves the text unchanged. */
-async function editObject(cli: Cli, { kind, namespace, name }: ChosenObject, { part, written }: How): Promise<void> {
+async function editObject(cli: Cli, { kind, namespace, name }: SelectedObject, { part, written }: How): Promise<void> {
   const { api } = await cli.session();
   const { KUBE_EDITOR, EDITOR } = cli.env.environment;
   const path = resourcePath(kind, namespace, name, ...part);
@@ -58,7 +58,7 @@ async function editObject(cli: Cli, { kind, namespace, name }: ChosenObject, { p
     const left = edited.text.replace(/^#.*\n?/gm, "");
     const stop = async (why: string): Promise<never> => {
       await cli.warn(`A copy of your changes has been stored to "${edited.path}"\nerror: ${why}`);
-      throw new ExitWith(1);
+      throw new ExitError(1);
     };
     if (left === text && failure !== undefined) return stop("Edit cancelled, no valid changes were saved.");
     if (left === text || left.trim() === "") {

@@ -4,7 +4,7 @@ import type { Event } from "../../../kinds/core/event_versions.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import type { Cli } from "../../cli.ts";
 import { query, resourcePath } from "../../client/api_connection.ts";
-import { readHistory } from "../../client/event_history.ts";
+import { readEventHistory } from "../../client/event_history.ts";
 import { readAnyList, shortName } from "../../client/object.ts";
 import { watchEvents } from "../../client/watch.ts";
 import { eventAge, lastSeen } from "../../describe/events.ts";
@@ -49,7 +49,10 @@ export function define(cli: Cli) {
       const { items, resourceVersion } =
         flags.since === undefined
           ? await readAnyList(api, eventKind, where, { labelSelector: undefined, fieldSelector })
-          : { items: await readHistory(api, where, cli.env.clock.now() - flags.since), resourceVersion: undefined };
+          : {
+              items: await readEventHistory(api, where, cli.env.clock.now() - flags.since),
+              resourceVersion: undefined,
+            };
       const isAbout = ({ involvedObject: { kind, name } }: Observed<Event>) =>
         about === undefined || (kind === about.kind.kind && name === about.name);
       // Sound: a list holds objects of its kind.
@@ -91,13 +94,13 @@ function same(a: string, b: string): boolean {
 
 function eventTable(
   events: readonly Observed<Event>[],
-  look: { readonly headers: boolean; readonly withNamespace: boolean; readonly nowMs: number },
+  options: { readonly headers: boolean; readonly withNamespace: boolean; readonly nowMs: number },
 ): string {
   const rows = events.map((event) => {
     const { involvedObject, metadata, reason = "", message = "" } = event;
-    const cells = [eventAge(event, look.nowMs), event.type, reason, `${involvedObject.kind}/${involvedObject.name}`];
-    return [...(look.withNamespace ? [metadata.namespace] : []), ...cells, message.trim()].join("\t");
+    const cells = [eventAge(event, options.nowMs), event.type, reason, `${involvedObject.kind}/${involvedObject.name}`];
+    return [...(options.withNamespace ? [metadata.namespace] : []), ...cells, message.trim()].join("\t");
   });
-  const titles = [...(look.withNamespace ? ["NAMESPACE"] : []), "LAST SEEN", "TYPE", "REASON", "OBJECT", "MESSAGE"];
-  return alignTabs([...(look.headers ? [titles.join("\t")] : []), ...rows].join("\n"), tableStops);
+  const titles = [...(options.withNamespace ? ["NAMESPACE"] : []), "LAST SEEN", "TYPE", "REASON", "OBJECT", "MESSAGE"];
+  return alignTabs([...(options.headers ? [titles.join("\t")] : []), ...rows].join("\n"), tableStops);
 }

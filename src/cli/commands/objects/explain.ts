@@ -22,8 +22,8 @@ export function define(cli: Cli) {
           `couldn't find resource for "${flags.apiVersion}, Kind=${found.kind}": it is served in ${found.apiVersion}`,
         );
       const { api } = await cli.session();
-      const place = kind.group === "" ? `api/${kind.version}` : `apis/${kind.apiVersion}`;
-      const schemas = new Schemas(await api.json({ method: "GET", path: `/openapi/v3/${place}` }));
+      const groupVersionPath = kind.group === "" ? `api/${kind.version}` : `apis/${kind.apiVersion}`;
+      const schemas = new Schemas(await api.json({ method: "GET", path: `/openapi/v3/${groupVersionPath}` }));
       const group = kind.group === "" ? "" : `GROUP:      ${kind.group}\n`;
       await cli.print(`${group}KIND:       ${kind.kind}\nVERSION:    ${kind.version}\n`);
       let schema = schemas.ofKind(kind);

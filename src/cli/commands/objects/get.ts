@@ -8,22 +8,22 @@ import type { Cli, Session } from "../../cli.ts";
 import { type ApiRequest, query, resourcePath } from "../../client/api_connection.ts";
 import { type AnyObject, anyObject, readAnyList, shortName } from "../../client/object.ts";
 import { watchEvents } from "../../client/watch.ts";
-import { ExitWith, failureText, UsageError } from "../../errors.ts";
+import { ExitError, formatError, UsageError } from "../../errors.ts";
 import {
   allNamespacesOption,
   collect,
   fieldSelectorOption,
   outputOption,
+  parseInteger,
   selectorOption,
-  wholeNumber,
 } from "../../flags.ts";
 import { readManifests } from "../../objects/manifests.ts";
 import { parseTargets } from "../../objects/resource_args.ts";
 import { asList, type OutputFormat, outputFormat } from "../../output/formats.ts";
-import { readTable, rowObject, type Table, type TableLook, tableAccept, tableText } from "../../output/table.ts";
+import { readTable, rowObject, type Table, type TableOptions, tableAccept, tableText } from "../../output/table.ts";
 
 /** The target of one request: a list (no name) or a single object. */
-interface Ask {
+interface GetRequest {
   readonly kind: AnyKind;
   readonly name: string | undefined;
   readonly namespace: string | undefined;
@@ -63,7 +63,7 @@ export function define(cli: Cli) {
     .option("--sort-by <path>", "Sort by a JSONPath such as .metadata.creationTimestamp")
     .option("--ignore-not-found", "Do not fail if an object does not exist")
     .option("--show-managed-fields", "Include metadata.managedFields")
-    .option("--chunk-size <number>", "Maximum number of objects to fetch per request", wholeNumber, 500)
+    .option("--chunk-size <number>", "Maximum number of objects to fetch per request", parseInteger, 500)
     .option("--subresource <name>", "Show this subresource: status or scale")
     .option("--raw <path>", "Print the server's raw response to GET PATH")
     .addHelpText("after", "\nExample:\n  wherry get pods -A -o wide")
@@ -106,7 +106,7 @@ interface WhatFlags {
   readonly selector?: string | undefined;
 }
 
-async function asksOf(cli: Cli, args: readonly string[], flags: WhatFlags): Promise<Ask[]> {
+async function asksOf(cli: Cli, args: readonly string[], flags: WhatFlags): Promise<GetRequest[]> {
   if (flags.filename !== undefined) {
     if (args.length > 0)
       throw new UsageError(
@@ -116,7 +116,7 @@ async function asksOf(cli: Cli, args: readonly string[], flags: WhatFlags): Prom
     return readManifests(cli, flags.filename, { recursive: flags.recursive === true, namespace });
   }
   const every = flags.allNamespaces === true;
-  const asks: Ask[] = [];
+  const asks: GetRequest[] = [];
   // A typo is told before a server is looked for.
   for (const { kind, names } of parseTargets(cli.kinds, args, "get")) {
     if (names.length > 0 && every && kind.namespaced)
@@ -138,13 +138,13 @@ function select(flags: Flags) {
   return { labelSelector: flags.selector, fieldSelector: flags.fieldSelector };
 }
 
-function request({ kind, name, namespace }: Ask, flags: Flags): ApiRequest {
+function request({ kind, name, namespace }: GetRequest, flags: Flags): ApiRequest {
   const part = flags.subresource === undefined ? [] : [flags.subresource];
   if (name !== undefined) return { method: "GET", path: resourcePath(kind, namespace, name, ...part) };
   return { method: "GET", path: resourcePath(kind, namespace), query: query(select(flags)) };
 }
 
-async function readTables(cli: Cli, { api }: Session, ask: Ask, flags: Flags): Promise<Table> {
+async function readTables(cli: Cli, { api }: Session, ask: GetRequest, flags: Flags): Promise<Table> {
   const base = request(ask, flags);
   const age = (timestamp: string | undefined) => ageOf(timestamp, cli.env.clock.now());
   const include = query({ includeObject: flags.sortBy === undefined ? undefined : "Object" });
@@ -175,8 +175,8 @@ function sortRows(rows: Table["rows"], path: string): Table["rows"] {
 }
 
 /** Objects that could not be read are told and counted; the others are shown. */
-async function readEach<T>(cli: Cli, asks: readonly Ask[], flags: Flags, read: (ask: Ask) => Promise<T>) {
-  const results: { readonly ask: Ask; readonly result: T }[] = [];
+async function readEach<T>(cli: Cli, asks: readonly GetRequest[], flags: Flags, read: (ask: GetRequest) => Promise<T>) {
+  const results: { readonly ask: GetRequest; readonly result: T }[] = [];
   const failures: string[] = [];
   for (const ask of asks) {
     try {
@@ -184,14 +184,14 @@ async function readEach<T>(cli: Cli, asks: readonly Ask[], flags: Flags, read: (
     } catch (error) {
       if (isNotFound(error) && flags.ignoreNotFound === true) continue;
       if (asks.length === 1) throw error;
-      failures.push(failureText(error));
+      failures.push(formatError(error));
     }
   }
   return {
     results,
     finish: async () => {
       for (const failure of failures) await cli.warn(failure);
-      if (failures.length > 0) throw new ExitWith(1);
+      if (failures.length > 0) throw new ExitError(1);
     },
   };
 }
@@ -199,9 +199,9 @@ async function readEach<T>(cli: Cli, asks: readonly Ask[], flags: Flags, read: (
 async function printTables(
   cli: Cli,
   session: Session,
-  asks: readonly Ask[],
+  asks: readonly GetRequest[],
   flags: Flags,
-  look: TableLook,
+  tableOptions: TableOptions,
 ): Promise<void> {
   const kinds = new Set(asks.map(({ kind }) => kind));
   const { results, finish } = await readEach(cli, asks, flags, (ask) => readTables(cli, session, ask, flags));
@@ -213,10 +213,10 @@ async function printTables(
     else tables.push({ kind: ask.kind, table: result });
   }
   for (const [index, { kind, table }] of tables.entries()) {
-    const prefix = kinds.size > 1 || look.prefix !== "" ? shortName(kind, "") : "";
-    if (index > 0 && look.headers) await cli.print("");
+    const prefix = kinds.size > 1 || tableOptions.prefix !== "" ? shortName(kind, "") : "";
+    if (index > 0 && tableOptions.headers) await cli.print("");
     await cli.env.terminal.write(
-      tableText(table, { ...look, prefix, withNamespace: look.withNamespace && kind.namespaced }),
+      tableText(table, { ...tableOptions, prefix, withNamespace: tableOptions.withNamespace && kind.namespaced }),
     );
   }
   if (tables.length === 0 && (results.length > 0 || asks.length === 0) && flags.ignoreNotFound !== true) {
@@ -229,7 +229,7 @@ async function printTables(
 async function printObjects(
   cli: Cli,
   { api }: Session,
-  asks: readonly Ask[],
+  asks: readonly GetRequest[],
   format: Exclude<OutputFormat, { type: "table" }>,
   flags: Flags,
   listed: boolean,
@@ -256,7 +256,7 @@ async function printObjects(
 async function watch(
   cli: Cli,
   session: Session,
-  asks: readonly Ask[],
+  asks: readonly GetRequest[],
   format: OutputFormat,
   flags: Flags & {
     readonly headers: boolean;
@@ -271,7 +271,7 @@ async function watch(
       "watch is only supported on individual resources and resource collections - more than 1 resource was found",
     );
   const table = await readTables(cli, session, ask, flags);
-  let look: TableLook = {
+  let tableOptions: TableOptions = {
     wide: format.type === "table" && format.wide,
     headers: flags.headers,
     withNamespace: flags.allNamespaces === true && ask.kind.namespaced,
@@ -285,14 +285,16 @@ async function watch(
   /** Rows printed before keep their columns' widths for those that follow. */
   const show = async (rows: Table["rows"]) => {
     const before =
-      printed.length === 0 ? 0 : tableText({ columnDefinitions: columns, rows: printed }, look).split("\n").length - 1;
+      printed.length === 0
+        ? 0
+        : tableText({ columnDefinitions: columns, rows: printed }, tableOptions).split("\n").length - 1;
     printed.push(...rows);
-    const text = tableText({ columnDefinitions: columns, rows: printed }, look).split("\n").slice(before);
+    const text = tableText({ columnDefinitions: columns, rows: printed }, tableOptions).split("\n").slice(before);
     await cli.env.terminal.write(text.join("\n"));
     // Enough to keep the widths, without keeping every row for ever.
     if (printed.length > 500) {
       printed.splice(0, 250);
-      look = { ...look, headers: false };
+      tableOptions = { ...tableOptions, headers: false };
     }
   };
   if (format.type === "table") {

@@ -5,7 +5,7 @@ import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { collect, dryRunOption, outputOption } from "../../flags.ts";
 import { readManifests } from "../../objects/manifests.ts";
-import { changeEach } from "../../objects/patch_each.ts";
+import { patchEach } from "../../objects/patch_each.ts";
 import { printChange } from "../../output/formats.ts";
 import { absolutePath } from "../../path.ts";
 import { readNamedFile } from "../../read_file.ts";
@@ -53,7 +53,7 @@ export function define(cli: Cli) {
         }
         return;
       }
-      await changeEach(cli, args, "patch", flags, flags.fieldManager, (before) => ({
+      await patchEach(cli, args, "patch", flags, flags.fieldManager, (before) => ({
         contentType: contentTypes[flags.type],
         patch,
         word: (after) => (sameValue(before, after) ? "patched (no change)" : "patched"),

@@ -1,10 +1,10 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
-import { keepLastApplied, withLastApplied } from "../../apply/last_applied.ts";
+import { updateLastApplied, withLastApplied } from "../../apply/last_applied.ts";
 import type { Cli } from "../../cli.ts";
 import { query, resourcePath } from "../../client/api_connection.ts";
 import { type AnyObject, anyObject } from "../../client/object.ts";
-import { gone } from "../../client/wait_for_object.ts";
+import { waitForDeletion } from "../../client/wait_for_object.ts";
 import { UsageError } from "../../errors.ts";
 import {
   collect,
@@ -12,12 +12,12 @@ import {
   durationMs,
   kustomizeOption,
   outputOption,
+  parseInteger,
   validateOption,
-  wholeNumber,
 } from "../../flags.ts";
 import { createObject } from "../../objects/create.ts";
-import { type Cascade, cascadeOption, deleteObject, tellDeleted } from "../../objects/delete.ts";
-import { eachManifest, errorWhen, type Manifest } from "../../objects/manifests.ts";
+import { type Cascade, cascadeOption, deleteObject, printDeleted } from "../../objects/delete.ts";
+import { errorWhen, forEachManifest, type Manifest } from "../../objects/manifests.ts";
 import { printChange } from "../../output/formats.ts";
 
 /** How long --force waits by default for the old object to be deleted. */
@@ -31,7 +31,7 @@ export function define(cli: Cli) {
     .option("--force", "Delete the existing object, wait until it is gone, then create the new one")
     .addOption(
       new Option("--grace-period <seconds>", "With --force, the time that containers get to shut down")
-        .argParser(wholeNumber)
+        .argParser(parseInteger)
         .default(-1, "the pod's own grace period"),
     )
     .addOption(
@@ -59,8 +59,9 @@ export function define(cli: Cli) {
         throw new UsageError("--grace-period and --timeout require --force");
       if (force === true && dryRun !== "none") throw new UsageError("--dry-run can not be used when --force is set");
       const written = { fieldManager: flags.fieldManager, fieldValidation: flags.validate ?? "Strict" };
-      await eachManifest(cli, { filename, recursive }, errorWhen("replacing"), async (manifest) => {
-        const object = flags.saveConfig === true ? withLastApplied(manifest.object) : keepLastApplied(manifest.object);
+      await forEachManifest(cli, { filename, recursive }, errorWhen("replacing"), async (manifest) => {
+        const object =
+          flags.saveConfig === true ? withLastApplied(manifest.object) : updateLastApplied(manifest.object);
         if (force === true) {
           await deleteExisting(cli, manifest, flags);
           await createObject(cli, manifest.kind, withoutVersion(object), { output }, { word: "replaced", ...written });
@@ -106,8 +107,8 @@ async function deleteExisting(
 ): Promise<void> {
   try {
     const uid = await deleteObject(cli, target, { grace: gracePeriod, cascade, dryRun: "none" });
-    await tellDeleted(cli, target, { output: undefined, force: gracePeriod === 0, dryRun: "none" });
-    await gone(cli, target, uid, timeout || defaultTimeoutMs);
+    await printDeleted(cli, target, { output: undefined, force: gracePeriod === 0, dryRun: "none" });
+    await waitForDeletion(cli, target, uid, timeout || defaultTimeoutMs);
   } catch (error) {
     if (!isNotFound(error)) throw error;
   }

@@ -3,8 +3,8 @@ import { sleep } from "../../../env/clock.ts";
 import { notFound } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import type { AnyObject } from "../../client/object.ts";
-import { untilObject } from "../../client/wait_for_object.ts";
-import { ExitWith, failureText } from "../../errors.ts";
+import { waitForObject } from "../../client/wait_for_object.ts";
+import { ExitError, formatError } from "../../errors.ts";
 import {
   allNamespacesOption,
   collect,
@@ -13,7 +13,7 @@ import {
   outputOption,
   selectorOption,
 } from "../../flags.ts";
-import { type ChosenObject, chosenObjects, type SelectionFlags } from "../../objects/selection.ts";
+import { type SelectedObject, type SelectionFlags, selectObjects } from "../../objects/selection.ts";
 import { parseWaitCondition, type WaitCondition } from "../../objects/wait_condition.ts";
 import { printChange } from "../../output/formats.ts";
 
@@ -54,10 +54,10 @@ export function define(cli: Cli) {
           if (object !== undefined) await printChange(cli, object, "condition met", { output: flags.output });
         } catch (error) {
           failed = true;
-          await cli.warn(failureText(error));
+          await cli.warn(formatError(error));
         }
       }
-      if (failed) throw new ExitWith(1);
+      if (failed) throw new ExitError(1);
     });
 }
 
@@ -68,9 +68,9 @@ async function chosenInTime(
   flags: SelectionFlags,
   { type }: WaitCondition,
   leftMs: () => number,
-): Promise<readonly ChosenObject[]> {
+): Promise<readonly SelectedObject[]> {
   for (;;) {
-    const chosen = await chosenObjects(cli, args, "wait", flags);
+    const chosen = await selectObjects(cli, args, "wait", flags);
     if (chosen.length > 0 || type === "delete") return chosen;
     if (type !== "create") throw new Error("no matching resources found");
     if (leftMs() === 0) throw new Error("timed out waiting for the condition");
@@ -81,7 +81,7 @@ async function chosenInTime(
 /** Resolves to the object as it was last seen; undefined when there was none to go away. */
 async function waitFor(
   cli: Cli,
-  target: ChosenObject,
+  target: SelectedObject,
   condition: WaitCondition,
   timeoutMs: number,
   once: boolean,
@@ -97,7 +97,7 @@ async function waitFor(
     if (last === undefined) throw notFound(kind, name);
     return object !== undefined && condition.met(object);
   };
-  const met = await untilObject(cli, target, once ? Number.POSITIVE_INFINITY : timeoutMs, (object) => {
+  const met = await waitForObject(cli, target, once ? Number.POSITIVE_INFINITY : timeoutMs, (object) => {
     const done = isMet(object);
     if (!done && once) throw new Error(`condition not met for ${kind.plural}/${name}`);
     return done;

@@ -3,7 +3,7 @@ import { bodyChunks } from "../../../env/http.ts";
 import type { Terminal } from "../../../env/terminal.ts";
 import { readTar, TruncatedArchive, tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
 import type { Cli } from "../../cli.ts";
-import { ExitWith, UsageError } from "../../errors.ts";
+import { ExitError, UsageError } from "../../errors.ts";
 import { absolutePath, baseName, directoryOf } from "../../path.ts";
 import { type StreamFlags, streamPod } from "../../streams/pod_stream.ts";
 
@@ -64,7 +64,7 @@ async function copyIn(cli: Cli, source: string, { namespace, pod, path }: PodLoc
   const isDirectory = await streamPod(cli, "exec", pod, { ...where, quiet: true }, ["test", "-d", path]).then(
     () => true,
     (error: unknown) => {
-      if (error instanceof ExitWith) return false;
+      if (error instanceof ExitError) return false;
       throw error;
     },
   );
@@ -90,9 +90,9 @@ async function copyIn(cli: Cli, source: string, { namespace, pod, path }: PodLoc
       failure = error;
     }
   }
-  const folder = to.includes("/") ? ["-C", to.slice(0, Math.max(1, to.lastIndexOf("/")))] : [];
+  const directoryArgs = to.includes("/") ? ["-C", to.slice(0, Math.max(1, to.lastIndexOf("/")))] : [];
   const plain = flags.preserve ? [] : ["--no-same-permissions", "--no-same-owner"];
-  const unpack = ["tar", ...plain, "-xmf", "-", ...folder];
+  const unpack = ["tar", ...plain, "-xmf", "-", ...directoryArgs];
   await runTar(cli, pod, { ...where, stdin: true }, unpack, { ...terminal, input: archive }).catch((error: unknown) => {
     throw failure ?? error;
   });
@@ -135,7 +135,7 @@ async function runTar(
   try {
     await streamPod(cli, "exec", pod, flags, words, terminal);
   } catch (error) {
-    if (error instanceof ExitWith && (error.code === 126 || error.code === 127))
+    if (error instanceof ExitError && (error.code === 126 || error.code === 127))
       await cli.warn("error: wherry cp requires tar in the container, but this container does not have it");
     throw error;
   }

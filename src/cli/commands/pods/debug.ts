@@ -7,10 +7,10 @@ import { resourcePath } from "../../client/api_connection.ts";
 import { anyObject, readObject } from "../../client/object.ts";
 import { UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
-import { variable } from "../../key_value_args.ts";
+import { parseEnvVar } from "../../key_value_args.ts";
 import { findPod } from "../../objects/pod_owner.ts";
 import { parsePodOwner } from "../../objects/resource_args.ts";
-import { attachOnceRunning, stateOf } from "../../streams/attach.ts";
+import { attachWhenRunning, containerState } from "../../streams/attach.ts";
 import { usableTty } from "../../streams/tty.ts";
 
 const profileNames = ["legacy", "general", "baseline", "restricted", "netadmin", "sysadmin"] as const;
@@ -61,7 +61,7 @@ export function define(cli: Cli) {
       const container = {
         image,
         ...(command.length === 0 ? {} : { command }),
-        ...(env === undefined ? {} : { env: env.map(variable) }),
+        ...(env === undefined ? {} : { env: env.map(parseEnvVar) }),
         ...(securityContext === undefined ? {} : { securityContext }),
         // A shell on a terminal waits for another attach when this one breaks; a program that reads a file ends with it.
         ...(flags.stdin === true ? { stdin: true, stdinOnce: flags.tty !== true } : {}),
@@ -72,9 +72,9 @@ export function define(cli: Cli) {
           ? await debugNode(cli, name, { name: flags.container ?? "debugger", ...container }, say)
           : await debugPod(cli, target, flags, container, say);
       if (flags.attach !== true && flags.stdin !== true) return;
-      const ended = (pod: Observed<Pod>) => stateOf(pod, made.container)?.terminated !== undefined;
+      const ended = (pod: Observed<Pod>) => containerState(pod, made.container)?.terminated !== undefined;
       const tty = flags.tty === true && (await usableTty(cli));
-      await attachOnceRunning(cli, { ...made, ended }, { stdin: flags.stdin === true, tty });
+      await attachWhenRunning(cli, { ...made, ended }, { stdin: flags.stdin === true, tty });
     });
 }
 

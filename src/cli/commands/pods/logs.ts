@@ -5,9 +5,9 @@ import type { Observed } from "../../../kinds/kind.ts";
 import type { Cli } from "../../cli.ts";
 import { type ApiRequest, query, resourcePath } from "../../client/api_connection.ts";
 import { readList, readObject } from "../../client/object.ts";
-import { lines } from "../../client/watch.ts";
+import { readLines } from "../../client/watch.ts";
 import { UsageError } from "../../errors.ts";
-import { durationMs, selectorOption, wholeNumber } from "../../flags.ts";
+import { durationMs, parseInteger, selectorOption } from "../../flags.ts";
 import { chooseContainer, isPod, podsOf } from "../../objects/pod_owner.ts";
 import { parsePodOwner } from "../../objects/resource_args.ts";
 
@@ -27,13 +27,13 @@ export function define(cli: Cli) {
     .option("--all-containers", "Print the logs of all containers in the pod")
     .option("--all-pods", "Print the logs of all pods of the workload")
     .addOption(selectorOption)
-    .option("--tail <lines>", "Number of recent lines to print (default: all, or 10 with -l)", wholeNumber)
+    .option("--tail <lines>", "Number of recent lines to print (default: all, or 10 with -l)", parseInteger)
     .option("--since <duration>", "Print only lines newer than this duration, such as 5s, 2m or 3h", durationMs)
     .option("--since-time <time>", "Print only lines after this time (RFC 3339)")
     .option("--timestamps", "Prefix each line with its timestamp")
-    .option("--limit-bytes <bytes>", "Maximum number of bytes to print per container", wholeNumber)
+    .option("--limit-bytes <bytes>", "Maximum number of bytes to print per container", parseInteger)
     .option("--prefix", "Prefix each line with its pod and container")
-    .option("--max-log-requests <number>", "Maximum number of containers to follow at once", wholeNumber, 5)
+    .option("--max-log-requests <number>", "Maximum number of containers to follow at once", parseInteger, 5)
     .addHelpText("after", "\nExample:\n  wherry logs -f deployment/web")
     .action(async (target, container, flags) => {
       if (target === undefined && flags.selector === undefined)
@@ -79,7 +79,7 @@ export function define(cli: Cli) {
         if (whole) for await (const chunk of stream) await cli.env.terminal.write(chunk);
         else {
           const prefix = prefixed ? `[pod/${source.pod.metadata.name}/${source.container}] ` : "";
-          for await (const line of lines(stream)) await cli.print(prefix + line);
+          for await (const line of readLines(stream)) await cli.print(prefix + line);
         }
       };
       if (flags.follow === true) await Promise.all(all.map(copy));

@@ -12,7 +12,7 @@ import { collect } from "../../flags.ts";
 import { findPod } from "../../objects/pod_owner.ts";
 import { parsePodOwner } from "../../objects/resource_args.ts";
 import { type ForwardedPort, forwardedPort } from "../../streams/forwarded_ports.ts";
-import { portProtocols, pumpPort } from "../../streams/port_stream.ts";
+import { portProtocols, streamPort } from "../../streams/port_stream.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -38,7 +38,7 @@ export function define(cli: Cli) {
           await cli.print(`Handling connection for ${local}`);
           try {
             const stream = await session.api.webSocket(path, [["ports", String(remote)]], portProtocols);
-            await pumpPort(connection, stream);
+            await streamPort(connection, stream);
           } catch (error) {
             connection.close();
             await cli.warn(`error: an error occurred forwarding ${local} -> ${remote}: ${describeError(error)}`);

@@ -2,9 +2,9 @@ import { Command, Option } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
 import { shortName } from "../../client/object.ts";
 import { podTemplateLines } from "../../describe/pod_template.ts";
-import { wholeNumber } from "../../flags.ts";
+import { parseInteger } from "../../flags.ts";
 import { alignTabs, describeStops } from "../../output/tab_writer.ts";
-import { pastRevisions } from "../../rollout/history.ts";
+import { rolloutHistory } from "../../rollout/history.ts";
 import { kindOf, workloadOf } from "../../rollout/workload.ts";
 
 export function define(cli: Cli) {
@@ -13,13 +13,13 @@ export function define(cli: Cli) {
     .argument("<target...>", "TYPE NAME or TYPE/NAME")
     .addOption(
       new Option("--revision <number>", "Show the pod template of this revision")
-        .argParser(wholeNumber)
+        .argParser(parseInteger)
         .default(0, "list all revisions"),
     )
     .addHelpText("after", "\nExample:\n  wherry rollout history deployment/web --revision=2")
     .action(async (args, { revision }) => {
       const workload = await workloadOf(cli, args, "history");
-      const revisions = await pastRevisions(await cli.session(), workload);
+      const revisions = await rolloutHistory(await cli.session(), workload);
       const title = shortName(kindOf(workload), workload.object.metadata.name);
       if (revision > 0) {
         const found = revisions.find(({ number }) => number === revision);

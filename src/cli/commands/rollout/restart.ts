@@ -3,7 +3,7 @@ import { rfc3339 } from "../../../env/clock.ts";
 import { qualifiedResource } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { collect, dryRunOption, outputOption, selectorOption } from "../../flags.ts";
-import { changeEach } from "../../objects/patch_each.ts";
+import { patchEach } from "../../objects/patch_each.ts";
 
 /** The kinds whose controllers replace pods when the pod template changes. */
 const restarted = new Set(["Deployment", "DaemonSet", "StatefulSet"]);
@@ -19,7 +19,7 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry rollout restart deployment/web")
     .action((args, flags) => {
       const restartedAt = rfc3339(cli.env.clock.now());
-      return changeEach(cli, args, "rollout restart", flags, "kubectl-rollout", (object, kind) => {
+      return patchEach(cli, args, "rollout restart", flags, "kubectl-rollout", (object, kind) => {
         if (kind.group !== "apps" || !restarted.has(kind.kind))
           throw new Error(`${qualifiedResource(kind)} "${object.metadata?.name}" restarting is not supported`);
         // Sound: the specs of these are as published, and only a Deployment's may be paused.

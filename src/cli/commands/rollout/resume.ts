@@ -3,7 +3,7 @@ import { deploymentKind } from "../../../kinds/apps/deployment.ts";
 import { qualifiedResource } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { collect, dryRunOption, outputOption, selectorOption } from "../../flags.ts";
-import { changeEach } from "../../objects/patch_each.ts";
+import { patchEach } from "../../objects/patch_each.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -15,7 +15,7 @@ export function define(cli: Cli) {
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry rollout resume deployment/web")
     .action((args, flags) =>
-      changeEach(cli, args, "rollout resume", flags, "kubectl-rollout", (object, kind) => {
+      patchEach(cli, args, "rollout resume", flags, "kubectl-rollout", (object, kind) => {
         if (kind !== deploymentKind)
           throw new Error(`${qualifiedResource(kind)} "${object.metadata?.name}" resuming is not supported`);
         // Sound: a Deployment's spec is as published.

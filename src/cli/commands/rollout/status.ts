@@ -1,8 +1,8 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { notFound } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
-import { untilObject } from "../../client/wait_for_object.ts";
-import { durationMs, wholeNumber } from "../../flags.ts";
+import { waitForObject } from "../../client/wait_for_object.ts";
+import { durationMs, parseInteger } from "../../flags.ts";
 import { rolloutState } from "../../rollout/status.ts";
 import { kindOf, revisionAnnotation, type Workload, workloadOf } from "../../rollout/workload.ts";
 
@@ -15,14 +15,14 @@ export function define(cli: Cli) {
     .addOption(new Option("--timeout <duration>", "How long to wait").argParser(durationMs).default(0, "no limit"))
     .addOption(
       new Option("--revision <number>", "Fail if the Deployment is at a different revision")
-        .argParser(wholeNumber)
+        .argParser(parseInteger)
         .default(0, "any revision"),
     )
     .addHelpText("after", "\nExample:\n  wherry rollout status deployment/web --timeout=60s")
     .action(async (args, flags) => {
       let last = "";
       /** Prints the state if it has changed. Returns true when the rollout is complete. */
-      const tell = async (workload: Workload): Promise<boolean> => {
+      const report = async (workload: Workload): Promise<boolean> => {
         const { metadata } = workload.object;
         const revision = Number(metadata.annotations?.[revisionAnnotation] ?? 0);
         if (workload.type === "Deployment" && flags.revision > 0 && revision !== flags.revision)
@@ -33,17 +33,17 @@ export function define(cli: Cli) {
         return state.done;
       };
       const workload = await workloadOf(cli, args, "status");
-      if ((await tell(workload)) || flags.watch === false) return;
+      if ((await report(workload)) || flags.watch === false) return;
       const { name, namespace } = workload.object.metadata;
       const kind = kindOf(workload);
-      const done = await untilObject(
+      const done = await waitForObject(
         cli,
         { kind, namespace, name },
         flags.timeout > 0 ? flags.timeout : Number.POSITIVE_INFINITY,
         (object: unknown) => {
           if (object === undefined) throw notFound(kind, name);
           // Sound: what is read and watched there is of the same kind.
-          return tell({ ...workload, object } as Workload);
+          return report({ ...workload, object } as Workload);
         },
       );
       if (!done) throw new Error("timed out waiting for the condition");

@@ -4,9 +4,9 @@ import type { Cli } from "../../cli.ts";
 import { query, resourcePath } from "../../client/api_connection.ts";
 import { anyObject } from "../../client/object.ts";
 import { podTemplateLines } from "../../describe/pod_template.ts";
-import { dryRunOption, outputOption, wholeNumber } from "../../flags.ts";
+import { dryRunOption, outputOption, parseInteger } from "../../flags.ts";
 import { printChange } from "../../output/formats.ts";
-import { type PastRevision, pastRevisions } from "../../rollout/history.ts";
+import { type RolloutRevision, rolloutHistory } from "../../rollout/history.ts";
 import { kindOf, type Workload, workloadOf } from "../../rollout/workload.ts";
 
 export function define(cli: Cli) {
@@ -15,7 +15,7 @@ export function define(cli: Cli) {
     .argument("<target...>", "TYPE NAME or TYPE/NAME")
     .addOption(
       new Option("--to-revision <number>", "Revision to roll back to")
-        .argParser(wholeNumber)
+        .argParser(parseInteger)
         .default(0, "the previous revision"),
     )
     .addOption(outputOption)
@@ -29,7 +29,7 @@ export function define(cli: Cli) {
           "cannot rollback a paused deployment; resume it first with 'wherry rollout resume' and try again",
         );
       const session = await cli.session();
-      const target = chosenRevision(workload, await pastRevisions(session, workload), toRevision);
+      const target = chosenRevision(workload, await rolloutHistory(session, workload), toRevision);
       if (goJson(target.ownTemplate) === goJson(object.spec.template)) {
         const word = `skipped rollback (current template already matches revision ${target.number})`;
         return printChange(cli, anyObject(object), word, { output, dryRun });
@@ -53,9 +53,9 @@ export function define(cli: Cli) {
 
 function chosenRevision(
   { type, object }: Workload,
-  revisions: readonly PastRevision[],
+  revisions: readonly RolloutRevision[],
   toRevision: number,
-): PastRevision {
+): RolloutRevision {
   const target = toRevision === 0 ? revisions.at(-2) : revisions.find(({ number }) => number === toRevision);
   if (target !== undefined) return target;
   if (toRevision !== 0 && revisions.length > 0)

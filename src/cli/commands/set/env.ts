@@ -6,9 +6,9 @@ import { resourcePath } from "../../client/api_connection.ts";
 import { anyObject, isRecord } from "../../client/object.ts";
 import { UsageError } from "../../errors.ts";
 import { collect, dryRunOption, outputOption, selectorOption } from "../../flags.ts";
-import { chosenContainers, containersChange } from "../../objects/container_patch.ts";
-import { Unresolved, VariableResolver } from "../../objects/env_resolver.ts";
-import { changeEach, splitChanges } from "../../objects/patch_each.ts";
+import { containersPatch, selectContainers } from "../../objects/container_patch.ts";
+import { UnresolvedVariableError, VariableResolver } from "../../objects/env_resolver.ts";
+import { patchEach, splitChanges } from "../../objects/patch_each.ts";
 import { parseOne } from "../../objects/resource_args.ts";
 
 type Variable = DeepReadonly<EnvVar>;
@@ -42,9 +42,9 @@ export function define(cli: Cli) {
       if (list !== true && from === undefined && set.length + remove.size === 0)
         throw new UsageError("at least one environment variable must be provided: NAME=VALUE, NAME- or --from");
       const wanted = [...(from === undefined ? [] : await referredTo(cli, { ...flags, from })), ...set];
-      await changeEach(cli, targets, "set env", flags, "kubectl-set", async (object, kind) => {
+      await patchEach(cli, targets, "set env", flags, "kubectl-set", async (object, kind) => {
         const { name = "" } = object.metadata ?? {};
-        const containers = chosenContainers(object, kind, flags.containers);
+        const containers = selectContainers(object, kind, flags.containers);
         const notes =
           containers.length === 0
             ? [`Warning: ${kind.kind}/${name} does not have any containers matching "${flags.containers}"`]
@@ -59,13 +59,13 @@ export function define(cli: Cli) {
                 const value = await resolver?.valueOf(variable, container, object);
                 notes.push(value === undefined ? variableText(variable) : `${variable.name}=${value}`);
               } catch (error) {
-                if (!(error instanceof Unresolved)) throw error;
+                if (!(error instanceof UnresolvedVariableError)) throw error;
                 notes.push(variableText(variable));
                 unknown.push(`error retrieving reference for ${variable.name}: ${error.message}`);
               }
             complaints.push(...unknown.sort());
           }
-          return { ...containersChange(object, kind, [], ""), notes, complaints };
+          return { ...containersPatch(object, kind, [], ""), notes, complaints };
         }
         const changed = containers.map((container) => {
           const { env = [] } = container;
@@ -78,7 +78,7 @@ export function define(cli: Cli) {
           const added = wanted.filter((one) => !env.some((other) => other.name === one.name));
           return { ...container, env: [...kept, ...added].filter((one) => !remove.has(one.name)) };
         });
-        return { ...containersChange(object, kind, changed, "env updated"), notes };
+        return { ...containersPatch(object, kind, changed, "env updated"), notes };
       });
     });
 }

@@ -2,7 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { collect, dryRunOption, outputOption, selectorOption } from "../../flags.ts";
-import { changeEach, splitChanges } from "../../objects/patch_each.ts";
+import { patchEach, splitChanges } from "../../objects/patch_each.ts";
 import { podSpecOf } from "../../objects/pod_owner.ts";
 
 export function define(cli: Cli) {
@@ -27,7 +27,7 @@ export function define(cli: Cli) {
         }),
       );
       if (images.size === 0) throw new UsageError("at least one image update is required: CONTAINER=IMAGE");
-      await changeEach(cli, targets, "set image", flags, "kubectl-set", (object, kind) => {
+      await patchEach(cli, targets, "set image", flags, "kubectl-set", (object, kind) => {
         const spec = podSpecOf(object);
         if (spec === undefined)
           throw new Error(`a ${kind.kind} has no containers: set the image of a Deployment or a Pod`);

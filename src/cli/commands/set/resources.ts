@@ -3,8 +3,8 @@ import { tryParseQuantity } from "../../../kinds/machinery/quantity.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { collect, dryRunOption, outputOption, selectorOption } from "../../flags.ts";
-import { chosenContainers, containersChange } from "../../objects/container_patch.ts";
-import { changeEach } from "../../objects/patch_each.ts";
+import { containersPatch, selectContainers } from "../../objects/container_patch.ts";
+import { patchEach } from "../../objects/patch_each.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -24,8 +24,8 @@ export function define(cli: Cli) {
       const [limits, requests] = [amounts(flags.limits), amounts(flags.requests)];
       if (limits === undefined && requests === undefined)
         throw new UsageError("you must specify an update to requests or limits (in the form of --requests/--limits)");
-      await changeEach(cli, args, "set resources", flags, "kubectl-set", (object, kind) => {
-        const containers = chosenContainers(object, kind, flags.containers);
+      await patchEach(cli, args, "set resources", flags, "kubectl-set", (object, kind) => {
+        const containers = selectContainers(object, kind, flags.containers);
         if (containers.length === 0) throw new Error(`unable to find container named ${flags.containers}`);
         const changed = containers.map((container) => {
           const { resources } = container;
@@ -38,7 +38,7 @@ export function define(cli: Cli) {
             },
           };
         });
-        return containersChange(object, kind, changed, "resource requirements updated");
+        return containersPatch(object, kind, changed, "resource requirements updated");
       });
     });
 }

@@ -2,7 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { collect, dryRunOption, outputOption } from "../../flags.ts";
-import { changeEach } from "../../objects/patch_each.ts";
+import { patchEach } from "../../objects/patch_each.ts";
 import { podSpecOf } from "../../objects/pod_owner.ts";
 
 export function define(cli: Cli) {
@@ -19,7 +19,7 @@ export function define(cli: Cli) {
       const account = words.at(-1);
       if (account === undefined || account.includes("/") || (words.length < 2 && flags.filename === undefined))
         throw new UsageError("serviceaccount is required: specify TYPE/NAME, then the ServiceAccount name");
-      await changeEach(cli, words.slice(0, -1), "set serviceaccount", flags, "kubectl-set", (object, kind) => {
+      await patchEach(cli, words.slice(0, -1), "set serviceaccount", flags, "kubectl-set", (object, kind) => {
         if (podSpecOf(object) === undefined || object.kind === "Pod")
           throw new Error(`${kind.plural}/${object.metadata?.name} the object does not have a pod template`);
         const spec = { serviceAccountName: account, serviceAccount: account };

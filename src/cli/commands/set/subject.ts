@@ -4,7 +4,7 @@ import { subjectsOf } from "../../auth/rbac_flags.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { collect, dryRunOption, outputOption, selectorOption } from "../../flags.ts";
-import { changeEach } from "../../objects/patch_each.ts";
+import { patchEach } from "../../objects/patch_each.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -24,7 +24,7 @@ export function define(cli: Cli) {
       const { subjects } = subjectsOf(flags);
       if (subjects === undefined)
         throw new UsageError("you must specify at least one value of user, group or serviceaccount");
-      await changeEach(cli, args, "set subject", flags, "kubectl-set", (object, kind) => {
+      await patchEach(cli, args, "set subject", flags, "kubectl-set", (object, kind) => {
         if (kind.group !== "rbac.authorization.k8s.io" || !kind.kind.endsWith("Binding"))
           throw new Error(
             `${kind.plural}/${object.metadata?.name} setting subjects is only supported for RoleBinding/ClusterRoleBinding`,

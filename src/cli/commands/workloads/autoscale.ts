@@ -4,18 +4,18 @@ import { tryParseQuantity } from "../../../kinds/machinery/quantity.ts";
 import type { Cli } from "../../cli.ts";
 import { resourcePath } from "../../client/api_connection.ts";
 import { UsageError } from "../../errors.ts";
-import { collect, dryRunOption, outputOption, wholeNumber } from "../../flags.ts";
+import { collect, dryRunOption, outputOption, parseInteger } from "../../flags.ts";
 import { createObject } from "../../objects/create.ts";
-import { chosenObjects } from "../../objects/selection.ts";
+import { selectObjects } from "../../objects/selection.ts";
 
 export function define(cli: Cli) {
   return new Command()
     .description("Create a HorizontalPodAutoscaler that scales a workload with its load")
     .argument("[target...]", "TYPE NAME or TYPE/NAME")
-    .requiredOption("--max <number>", "Maximum number of pods", wholeNumber)
-    .option("--min <number>", "Minimum number of pods (default: 1)", wholeNumber)
+    .requiredOption("--max <number>", "Maximum number of pods", parseInteger)
+    .option("--min <number>", "Minimum number of pods (default: 1)", parseInteger)
     .option("--cpu <amount>", "Target average CPU use per pod: a percentage of its request (70%) or a quantity (500m)")
-    .addOption(new Option("--cpu-percent <number>", "Deprecated: use --cpu").argParser(wholeNumber).hideHelp())
+    .addOption(new Option("--cpu-percent <number>", "Deprecated: use --cpu").argParser(parseInteger).hideHelp())
     .option(
       "--memory <amount>",
       "Target average memory use per pod: a percentage of its request (60%) or a quantity (200Mi)",
@@ -41,7 +41,7 @@ export function define(cli: Cli) {
       const cpu = cpuPercent === undefined ? flags.cpu : `${cpuPercent}%`;
       const metrics = [...metricOf("cpu", cpu), ...metricOf("memory", flags.memory)];
       const { api } = await cli.session();
-      for (const { kind, namespace, name } of await chosenObjects(cli, args, "autoscale", flags)) {
+      for (const { kind, namespace, name } of await selectObjects(cli, args, "autoscale", flags)) {
         if (kind.scale === undefined && kind.subresources?.some((part) => part.name === "scale") !== true)
           throw new UsageError(`cannot autoscale a ${kind.kind}: it has no replicas`);
         await api.json({ method: "GET", path: resourcePath(kind, namespace, name) });

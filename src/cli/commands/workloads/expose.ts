@@ -5,10 +5,10 @@ import type { Cli } from "../../cli.ts";
 import { resourcePath } from "../../client/api_connection.ts";
 import { type AnyObject, anyObject } from "../../client/object.ts";
 import { UsageError } from "../../errors.ts";
-import { dryRunOption, outputOption, wholeNumber } from "../../flags.ts";
-import { labelPairs } from "../../key_value_args.ts";
+import { dryRunOption, outputOption, parseInteger } from "../../flags.ts";
+import { parseLabels } from "../../key_value_args.ts";
 import { createObject } from "../../objects/create.ts";
-import { exposeHost, webPort, withType } from "../../objects/expose_host.ts";
+import { exposeHost, httpPort, resolveExposeTarget } from "../../objects/expose_host.ts";
 import { podSpecOf, selectorOf } from "../../objects/pod_owner.ts";
 import { parseOne } from "../../objects/resource_args.ts";
 import { portOrName } from "../../objects/service_ports.ts";
@@ -22,7 +22,7 @@ export function define(cli: Cli) {
   return new Command()
     .description("Create a Service for a pod, Deployment, ReplicaSet or Service. With --host, also create an Ingress")
     .argument("<target...>", "TYPE NAME or TYPE/NAME; with --host, the NAME of a Service or Deployment is enough")
-    .option("--port <port>", "Port of the Service (default: the containers' ports)", wholeNumber)
+    .option("--port <port>", "Port of the Service (default: the containers' ports)", parseInteger)
     .option("--target-port <port>", "Port number or name on the pods (default: same as --port)")
     .option("--protocol <protocol>", "Protocol: TCP, UDP or SCTP (default: the declared port's protocol, or TCP)")
     .option("--name <name>", "Name of the Service (default: the object's name)")
@@ -56,14 +56,14 @@ Examples:
     .action(async (args, flags) => {
       const { api, namespace } = await cli.session();
       if (flags.host === undefined && flags.tls !== undefined) throw new UsageError("--tls needs --host");
-      const words = flags.host === undefined ? args : await withType(api, namespace, args);
+      const words = flags.host === undefined ? args : await resolveExposeTarget(api, namespace, args);
       const { kind, name } = parseOne(cli.kinds, words, "expose");
       const object = anyObject(await api.json({ method: "GET", path: resourcePath(kind, namespace, name) }));
       if (flags.host !== undefined && object.kind === "Service") {
         await exposeHost(cli, object, flags.host, flags);
         return;
       }
-      const selector = flags.selector === undefined ? selectorOf(object) : labelPairs(flags.selector);
+      const selector = flags.selector === undefined ? selectorOf(object) : parseLabels(flags.selector);
       if (selector === undefined)
         throw new UsageError(`cannot expose a ${kind.kind}: expose a Pod, Deployment, ReplicaSet or Service`);
       if (Object.keys(selector).length === 0)
@@ -73,9 +73,9 @@ Examples:
       const ports = exposedPorts(object, flags.port, flags.protocol);
       if (ports.length === 0) throw new UsageError("couldn't find port via --port flag or introspection: give --port");
       // Before anything is made.
-      if (flags.host !== undefined) webPort(`${kind.kind} ${name}`, ports, flags.port);
+      if (flags.host !== undefined) httpPort(`${kind.kind} ${name}`, ports, flags.port);
       const target = flags.targetPort === undefined ? undefined : portOrName(flags.targetPort);
-      const labels = flags.labels === undefined ? object.metadata?.labels : labelPairs(flags.labels);
+      const labels = flags.labels === undefined ? object.metadata?.labels : parseLabels(flags.labels);
       const service = await createObject(
         cli,
         serviceKind,

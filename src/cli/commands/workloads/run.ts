@@ -5,11 +5,11 @@ import { serviceKind } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import type { Cli } from "../../cli.ts";
 import { query, resourcePath } from "../../client/api_connection.ts";
-import { ExitWith, UsageError } from "../../errors.ts";
-import { collect, dryRunOption, outputOption, wholeNumber } from "../../flags.ts";
-import { labelPairs, variable } from "../../key_value_args.ts";
+import { ExitError, UsageError } from "../../errors.ts";
+import { collect, dryRunOption, outputOption, parseInteger } from "../../flags.ts";
+import { parseEnvVar, parseLabels } from "../../key_value_args.ts";
 import { createObject } from "../../objects/create.ts";
-import { attachOnceRunning, podWhen, stateOf } from "../../streams/attach.ts";
+import { attachWhenRunning, containerState, waitForPod } from "../../streams/attach.ts";
 import type { StreamOptions } from "../../streams/container_stream.ts";
 import { usableTty } from "../../streams/tty.ts";
 
@@ -19,7 +19,7 @@ export function define(cli: Cli) {
     .argument("<name>", "Name of the new object")
     .argument("[args...]", 'After "--": arguments for the image\'s entrypoint, or the command itself with --command')
     .requiredOption("--image <image>", "Container image to run")
-    .option("--port <port>", "Port that the container listens on", wholeNumber)
+    .option("--port <port>", "Port that the container listens on", parseInteger)
     .option("--env <name=value>", "Set an environment variable; may be repeated", collect)
     .option("-l, --labels <labels>", "Labels of the pod (default: run=NAME)")
     .option("--annotations <key=value>", "Add an annotation; may be repeated", collect)
@@ -52,13 +52,13 @@ export function define(cli: Cli) {
         throw new UsageError(
           `--image "${flags.image}" is not a valid image name: use NAME, NAME:TAG or REGISTRY/NAME:TAG`,
         );
-      const labels = flags.labels === undefined ? { run: name } : labelPairs(flags.labels);
+      const labels = flags.labels === undefined ? { run: name } : parseLabels(flags.labels);
       const tty = flags.tty === true;
       const container = {
         name,
         image: flags.image,
         resources: {},
-        ...(flags.env === undefined ? {} : { env: flags.env.map(variable) }),
+        ...(flags.env === undefined ? {} : { env: flags.env.map(parseEnvVar) }),
         ...(args.length === 0 ? {} : flags.command === true ? { command: args } : { args }),
         ...(flags.port === undefined ? {} : { ports: [{ containerPort: flags.port }] }),
         ...(flags.imagePullPolicy === undefined ? {} : { imagePullPolicy: flags.imagePullPolicy }),
@@ -66,7 +66,7 @@ export function define(cli: Cli) {
         ...(tty ? { tty: true } : {}),
         ...(flags.privileged === true ? { securityContext: { privileged: true } } : {}),
       };
-      const annotations = Object.assign({}, ...(flags.annotations ?? []).map(labelPairs));
+      const annotations = Object.assign({}, ...(flags.annotations ?? []).map(parseLabels));
       const metadata = { name, labels, ...(flags.annotations === undefined ? {} : { annotations }) };
       const spec = { containers: [container], restartPolicy: flags.restart, dnsPolicy: "ClusterFirst" };
       const quiet = attached && flags.dryRun === undefined && flags.output === undefined;
@@ -103,7 +103,7 @@ export function define(cli: Cli) {
           if (flags.quiet !== true) await cli.print(`pod "${name}" deleted from ${namespace} namespace`);
         }
       }
-      if (code !== 0) throw new ExitWith(code);
+      if (code !== 0) throw new ExitError(code);
     });
 }
 
@@ -111,7 +111,7 @@ export function define(cli: Cli) {
 async function attach(cli: Cli, namespace: string, name: string, options: StreamOptions): Promise<number> {
   const ended = ({ status }: Observed<Pod>) => status.phase === "Succeeded" || status.phase === "Failed";
   const target = { namespace, pod: name, container: name, ended };
-  await attachOnceRunning(cli, target, options);
-  const last = await podWhen(cli, target, (pod) => ended(pod) || pod.spec.restartPolicy === "Always");
-  return ended(last) ? (stateOf(last, name)?.terminated?.exitCode ?? 0) : 0;
+  await attachWhenRunning(cli, target, options);
+  const last = await waitForPod(cli, target, (pod) => ended(pod) || pod.spec.restartPolicy === "Always");
+  return ended(last) ? (containerState(last, name)?.terminated?.exitCode ?? 0) : 0;
 }

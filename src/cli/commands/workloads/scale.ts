@@ -2,17 +2,17 @@ import { Command } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
 import { query, resourcePath } from "../../client/api_connection.ts";
 import { anyObject } from "../../client/object.ts";
-import { ExitWith, failureText, UsageError } from "../../errors.ts";
-import { collect, dryRunOption, outputOption, selectorOption, wholeNumber } from "../../flags.ts";
-import { chosenObjects } from "../../objects/selection.ts";
+import { ExitError, formatError, UsageError } from "../../errors.ts";
+import { collect, dryRunOption, outputOption, parseInteger, selectorOption } from "../../flags.ts";
+import { selectObjects } from "../../objects/selection.ts";
 import { printChange } from "../../output/formats.ts";
 
 export function define(cli: Cli) {
   return new Command()
     .description("Set the number of replicas of a Deployment, StatefulSet or other scalable object")
     .argument("[target...]", "TYPE NAME... or TYPE/NAME...")
-    .requiredOption("--replicas <number>", "Number of pods", wholeNumber)
-    .option("--current-replicas <number>", "Scale only if the current number of replicas is this value", wholeNumber)
+    .requiredOption("--replicas <number>", "Number of pods", parseInteger)
+    .option("--current-replicas <number>", "Scale only if the current number of replicas is this value", parseInteger)
     .option("-f, --filename <file>", "Select the objects listed in this file", collect)
     .option("-R, --recursive", "Read the directories given with -f recursively")
     .option("--all", "Select all objects of this type in the namespace")
@@ -26,7 +26,7 @@ export function define(cli: Cli) {
         throw new UsageError("the --replicas=COUNT flag is required, and COUNT must be greater than or equal to 0");
       const { api } = await cli.session();
       let failed = false;
-      for (const { kind, namespace, name } of await chosenObjects(cli, args, "scale", flags)) {
+      for (const { kind, namespace, name } of await selectObjects(cli, args, "scale", flags)) {
         const scalable = kind.scale !== undefined || kind.subresources?.some((part) => part.name === "scale") === true;
         if (!scalable) throw new UsageError(`a ${kind.kind} cannot be scaled: it has no replicas`);
         const path = resourcePath(kind, namespace, name);
@@ -50,9 +50,9 @@ export function define(cli: Cli) {
           await printChange(cli, object, "scaled", { output, dryRun });
         } catch (error) {
           failed = true;
-          await cli.warn(failureText(error));
+          await cli.warn(formatError(error));
         }
       }
-      if (failed) throw new ExitWith(1);
+      if (failed) throw new ExitError(1);
     });
 }

@@ -5,8 +5,8 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { textWidth } from "../../output/word_wrap.ts";
-import { observe, pastOf } from "../../why/observe.ts";
-import { findSubject } from "../../why/target.ts";
+import { observe, pastEvents } from "../../why/observe.ts";
+import { findTarget } from "../../why/target.ts";
 import { whyText } from "../../why/why_text.ts";
 
 export function define(cli: Cli) {
@@ -17,14 +17,14 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExamples:\n  wherry why web\n  wherry why pod/web-0 -n shop\n  wherry why node/n1")
     .action(async (args, { output }) => {
       if (args.length === 0) throw new UsageError("specify what to diagnose: wherry why APP, POD or NODE");
-      const found = await findSubject(cli, args).then(
+      const found = await findTarget(cli, args).then(
         async (subject) => diagnose(await observe(cli, subject)),
         async (absent: unknown) => {
           if (absent instanceof UsageError || absent instanceof StatusError) throw absent;
           const { api, namespace } = await cli.session();
           const name = args.at(-1)?.split("/").at(-1) ?? "";
           const nowMs = cli.env.clock.now();
-          const gone = diagnoseGone(name, namespace, await pastOf(api, namespace, nowMs), nowMs);
+          const gone = diagnoseGone(name, namespace, await pastEvents(api, namespace, nowMs), nowMs);
           if (gone === undefined) throw absent;
           return gone;
         },
