@@ -8,11 +8,12 @@ import { join } from "node:path";
 import { parseAllDocuments } from "yaml";
 import { allKinds } from "../kinds/all.ts";
 import type { AnyKind } from "../kinds/kind.ts";
+import { isRecord } from "../lib/record.ts";
 import type { CoreRequest } from "./core.ts";
 import { verbsOf } from "./http/api_resources.ts";
 import { toTable } from "./http/codec/table.ts";
 import { admin, refusal, TestCluster, valueAt, WatchedEvents } from "./registry/cluster.test_support.ts";
-import { type Fields, isFields } from "./registry/object.ts";
+import type { Fields } from "./registry/object.ts";
 
 const folder = join(import.meta.dirname, "../kinds/examples");
 const nameOf = ({ plural, version, group }: AnyKind) =>
@@ -24,7 +25,7 @@ function documentsOf(kind: AnyKind): Fields[] {
   if (!existsSync(file)) throw new Error(`${kind.kind} has no example: write src/kinds/examples/${pathOf(kind)}`);
   return parseAllDocuments(readFileSync(file, "utf8")).map((document) => {
     const object: unknown = document.toJS();
-    if (!isFields(object)) throw new Error(`${file}: a document is no object`);
+    if (!isRecord(object)) throw new Error(`${file}: a document is no object`);
     return object;
   });
 }
@@ -47,7 +48,7 @@ class Client {
       ...request,
       body: structuredClone(request.body),
     });
-    if (!isFields(object)) throw new Error("the answer is no object");
+    if (!isRecord(object)) throw new Error("the answer is no object");
     return object;
   }
 

@@ -8,7 +8,7 @@ import {
 import { describeError } from "../env/log.ts";
 import { readStatus } from "../kinds/meta/read_status.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
-import { isRecord } from "./http/codec/json_value.ts";
+import { isRecord } from "../lib/record.ts";
 import type { AttachRequest, ByteStream, ContainerStream, ExecRequest, KubeletLink, PodRef } from "./kubelet_link.ts";
 
 export interface RemoteKubeletOptions {

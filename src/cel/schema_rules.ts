@@ -7,6 +7,7 @@ import {
   requiredValue,
 } from "../kinds/meta/status_error.ts";
 import { stringifyJson } from "../lib/json/text.ts";
+import { isRecord } from "../lib/record.ts";
 import { Environment, maxRequestCost, type Program } from "./environment.ts";
 import { fromJson } from "./json.ts";
 import { itemsOf, type RuleSchema, type SchemaRule, type SchemaType, schemaType, valuesOf } from "./schema_type.ts";
@@ -146,9 +147,6 @@ function once(work: () => boolean): () => boolean {
   };
 }
 
-const isObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
-  typeof value === "object" && value !== null && !Array.isArray(value);
-
 class RuleRun {
   readonly errors: FieldError[] = [];
   readonly warnings: string[] = [];
@@ -168,8 +166,8 @@ class RuleRun {
         const found = old?.get(keyOf(item, keys ?? []));
         this.node(node.items, item, inside(before, item, found, keys !== undefined), `${path}[${index}]`);
       }
-    } else if (isObject(value)) {
-      const old = isObject(before.value) ? before.value : {};
+    } else if (isRecord(value)) {
+      const old = isRecord(before.value) ? before.value : {};
       for (const [name, part] of Object.entries(value)) {
         const inner = node.values ?? node.properties.get(name);
         if (inner === undefined) continue;
@@ -259,7 +257,7 @@ function inside(before: Before, value: unknown, old: unknown, comparable: boolea
 }
 
 const keyOf = (item: unknown, keys: readonly string[]) =>
-  isObject(item) ? stringifyJson(keys.map((key) => item[key] ?? null)) : undefined;
+  isRecord(item) ? stringifyJson(keys.map((key) => item[key] ?? null)) : undefined;
 
 function byKeys(items: readonly unknown[], keys: readonly string[]): ReadonlyMap<string | undefined, unknown> {
   return new Map(items.map((item) => [keyOf(item, keys), item]));

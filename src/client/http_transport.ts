@@ -1,5 +1,6 @@
 import type { HttpClient } from "../env/http.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
+import { isRecord } from "../lib/record.ts";
 import type { ApiCall, ResourceRef, Transport, TransportEvent, WatchCall } from "./transport.ts";
 
 export interface HttpTransportOptions {
@@ -129,10 +130,6 @@ async function* lines(body: ReadableStream<Uint8Array>): AsyncGenerator<string> 
   } finally {
     await reader.cancel().catch(() => undefined);
   }
-}
-
-function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 function isEvent(

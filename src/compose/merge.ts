@@ -1,4 +1,5 @@
-import { isTree, type Tree } from "./short_syntax.ts";
+import { isRecord } from "../lib/record.ts";
+import type { Tree } from "./short_syntax.ts";
 
 /** Lists that a later file replaces instead of extending. */
 const replaced = new Set(["command", "entrypoint", "test"]);
@@ -34,14 +35,14 @@ export function merged(earlier: Tree, later: Tree, directives: readonly Directiv
 
 function mergedValue(key: string, earlier: unknown, later: unknown, below: readonly Directive[]): unknown {
   if (later === null || later === undefined) return earlier ?? later;
-  if (isTree(earlier) && isTree(later)) return merged(earlier, later, below);
+  if (isRecord(earlier) && isRecord(later)) return merged(earlier, later, below);
   if (!Array.isArray(earlier) || !Array.isArray(later) || replaced.has(key)) return later;
   const of = identity[key];
-  const nameOf = (entry: unknown) => (of !== undefined && isTree(entry) ? of(entry) : JSON.stringify(entry));
+  const nameOf = (entry: unknown) => (of !== undefined && isRecord(entry) ? of(entry) : JSON.stringify(entry));
   const entries = new Map<string, unknown>(earlier.map((entry) => [nameOf(entry), entry]));
   for (const entry of later) {
     const before = entries.get(nameOf(entry));
-    entries.set(nameOf(entry), isTree(before) && isTree(entry) ? merged(before, entry) : entry);
+    entries.set(nameOf(entry), isRecord(before) && isRecord(entry) ? merged(before, entry) : entry);
   }
   return [...entries.values()];
 }

@@ -1,8 +1,9 @@
 import { describe, expect, test } from "bun:test";
+import { isRecord } from "../lib/record.ts";
 import type { ComposedObject, LocalFile } from "./context.ts";
 import { composedObjects } from "./objects.ts";
 import { readProject } from "./project.ts";
-import { isTree, type Tree } from "./short_syntax.ts";
+import type { Tree } from "./short_syntax.ts";
 
 interface Given {
   readonly files?: Readonly<Record<string, string>>;
@@ -117,7 +118,7 @@ services:
 describe("what others reach a service by", () => {
   const ports = (object: ComposedObject) => {
     const { spec } = object;
-    return isTree(spec) && Array.isArray(spec.ports) ? spec.ports.map(({ port }: { port: number }) => port) : spec;
+    return isRecord(spec) && Array.isArray(spec.ports) ? spec.ports.map(({ port }: { port: number }) => port) : spec;
   };
   test("is each port that the file, the others' settings and files that they are given tell of", async () => {
     const { find } = await composed(

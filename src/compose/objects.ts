@@ -1,3 +1,4 @@
+import { isRecord } from "../lib/record.ts";
 import { ComposeError } from "./compose_error.ts";
 import { imageOf } from "./container.ts";
 import { type ComposedObject, type Context, type LocalDirectories, projectLabel } from "./context.ts";
@@ -5,7 +6,6 @@ import { objectName, objectNames } from "./names.ts";
 import type { Project, ProjectFiles } from "./project.ts";
 import { readService, type ServiceSpec } from "./service_spec.ts";
 import { servicesOf } from "./services.ts";
-import { isTree } from "./short_syntax.ts";
 import { ignoredProjectKeyNotes } from "./unsupported.ts";
 import { searchableTextOf, workloadOf } from "./workload.ts";
 
@@ -84,7 +84,7 @@ function grouped(notes: readonly string[]): string[] {
 
 /** Files that are carried along name other services too, as a proxy's does. */
 function textIn(object: ComposedObject): string {
-  return isTree(object.data) && object.kind === "ConfigMap" ? Object.values(object.data).join("\n") : "";
+  return isRecord(object.data) && object.kind === "ConfigMap" ? Object.values(object.data).join("\n") : "";
 }
 
 /** Some two of them share no network. */

@@ -1,8 +1,9 @@
+import { isRecord } from "../lib/record.ts";
 import { ComposeError } from "./compose_error.ts";
 import { parseEnvFile } from "./env_file.ts";
 import { interpolate, interpolateAll, type Variables } from "./interpolation.ts";
 import { type Directive, merged } from "./merge.ts";
-import { isTree, longForm, type Tree } from "./short_syntax.ts";
+import { longForm, type Tree } from "./short_syntax.ts";
 import { type YamlNumber, yamlNumber } from "./yaml_scalars.ts";
 
 /** The interface for reading the files that a Compose file refers to. */
@@ -88,7 +89,7 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
 async function nameIn(sources: readonly Source[], variables: Variables): Promise<string | undefined> {
   for (const { path, text } of sources.toReversed()) {
     const { value } = await parse(path, text);
-    if (isTree(value) && value.name) return interpolate(String(value.name), variables, "name");
+    if (isRecord(value) && value.name) return interpolate(String(value.name), variables, "name");
   }
   return undefined;
 }
@@ -101,10 +102,10 @@ function withoutUndefined(values: Readonly<Record<string, string | undefined>>):
 
 function section(whole: Tree, part: string): Readonly<Record<string, Tree>> {
   const found = whole[part] ?? {};
-  if (!isTree(found)) throw new ComposeError(`${part} must be a map of names`);
+  if (!isRecord(found)) throw new ComposeError(`${part} must be a map of names`);
   return Object.fromEntries(
     Object.entries(found).map(([name, entry]) => {
-      if (entry !== null && !isTree(entry)) throw new ComposeError(`${part}.${name} must be a map`);
+      if (entry !== null && !isRecord(entry)) throw new ComposeError(`${part}.${name} must be a map`);
       return [name, entry ?? {}];
     }),
   );
@@ -118,9 +119,9 @@ function active(services: Readonly<Record<string, Tree>>, profiles: readonly str
     own.some((one) => profiles.includes(String(one)) || profiles.includes("*"));
   const found = Object.fromEntries(Object.entries(services).filter(([, service]) => isActive(service)));
   for (const [name, service] of Object.entries(found)) {
-    const needs = isTree(service.depends_on) ? service.depends_on : {};
+    const needs = isRecord(service.depends_on) ? service.depends_on : {};
     for (const [other, how] of Object.entries(needs)) {
-      if (found[other] !== undefined || (isTree(how) && how.required === false)) continue;
+      if (found[other] !== undefined || (isRecord(how) && how.required === false)) continue;
       const left = services[other]?.profiles;
       throw new ComposeError(
         left === undefined
@@ -174,11 +175,12 @@ class Reader {
     this.#open.push(path);
     const { value, directives } = await parse(path, text);
     const filled = interpolateAll(value, this.#variables, "");
-    if (!isTree(filled) || !isTree(filled.services ?? {})) throw new ComposeError(`${path} is not a map with services`);
+    if (!isRecord(filled) || !isRecord(filled.services ?? {}))
+      throw new ComposeError(`${path} is not a map with services`);
     const resolve = (name: string) => resolvePath(directory, name, this.#home);
     const services: Record<string, unknown> = {};
-    for (const [name, service] of Object.entries(isTree(filled.services) ? filled.services : {})) {
-      if (service !== null && !isTree(service)) throw new ComposeError(`${path}: services.${name} must be a map`);
+    for (const [name, service] of Object.entries(isRecord(filled.services) ? filled.services : {})) {
+      if (service !== null && !isRecord(service)) throw new ComposeError(`${path}: services.${name} must be a map`);
       services[name] = await this.#extended(
         longForm(service ?? {}, `services.${name}`, resolve),
         name,
@@ -188,9 +190,9 @@ class Reader {
     }
     const files = (part: string) =>
       Object.fromEntries(
-        Object.entries(isTree(filled[part]) ? filled[part] : {}).map(([name, entry]) => [
+        Object.entries(isRecord(filled[part]) ? filled[part] : {}).map(([name, entry]) => [
           name,
-          isTree(entry) && typeof entry.file === "string" ? { ...entry, file: resolve(entry.file) } : entry,
+          isRecord(entry) && typeof entry.file === "string" ? { ...entry, file: resolve(entry.file) } : entry,
         ]),
       );
     const { include, ...own } = { ...filled, services, configs: files("configs"), secrets: files("secrets") } as Tree;
@@ -209,7 +211,7 @@ class Reader {
 
   /** A project of its own: paths go by the folder of its first file, and its .env says what the including one leaves open. */
   async #included(entry: unknown, directory: string): Promise<Tree> {
-    const { path, project_directory: other, env_file: envFiles }: Tree = isTree(entry) ? entry : { path: entry };
+    const { path, project_directory: other, env_file: envFiles }: Tree = isRecord(entry) ? entry : { path: entry };
     const resolve = (one: unknown) => resolvePath(directory, String(one), this.#home);
     const paths = [path].flat().map(resolve);
     const base = other === undefined ? folderOf(paths[0] ?? directory) : resolve(other);
@@ -235,7 +237,7 @@ class Reader {
   async #extended(service: Tree, name: string, file: Tree, directory: string): Promise<Tree> {
     const { extends: from, ...own } = service;
     if (from === undefined) return service;
-    const { file: other, service: base = name } = isTree(from) ? from : { file: undefined, service: from };
+    const { file: other, service: base = name } = isRecord(from) ? from : { file: undefined, service: from };
     const where = `services.${name}.extends`;
     let tree = file;
     let origin = directory;
@@ -244,8 +246,8 @@ class Reader {
       origin = folderOf(source.path);
       tree = interpolateAll((await parse(source.path, source.text)).value, this.#variables, "") as Tree;
     } else if (base === name) throw new ComposeError(`${where}: it extends itself`);
-    const found = isTree(tree.services) ? tree.services[String(base)] : undefined;
-    if (!isTree(found)) throw new ComposeError(`${where}: there is no service ${String(base)}`);
+    const found = isRecord(tree.services) ? tree.services[String(base)] : undefined;
+    if (!isRecord(found)) throw new ComposeError(`${where}: there is no service ${String(base)}`);
     const resolve = (path: string) => resolvePath(origin, path, this.#home);
     const long = longForm(found, `services.${String(base)}`, resolve);
     return merged(await this.#extended(long, String(base), tree, origin), own);

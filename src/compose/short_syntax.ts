@@ -1,12 +1,10 @@
 /** Converts Compose's short syntax to the long syntax, so that files can be merged and other code reads one form. */
+
+import { isRecord } from "../lib/record.ts";
 import { ComposeError } from "./compose_error.ts";
 import { shellSplit } from "./shell_split.ts";
 
 export type Tree = Readonly<Record<string, unknown>>;
-
-export function isTree(value: unknown): value is Tree {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
-}
 
 /** `where` is for messages: "services.web". `resolve` makes paths of the file absolute. */
 export function longForm(service: Tree, where: string, resolve: (path: string) => string): Tree {
@@ -26,7 +24,7 @@ export function longForm(service: Tree, where: string, resolve: (path: string) =
     change(key, (value, at) => list(value, at).map((one) => (typeof one === "string" ? { source: one } : one)));
   change("env_file", (value) =>
     [value].flat().map((one) => {
-      const entry = isTree(one) ? one : { path: one };
+      const entry = isRecord(one) ? one : { path: one };
       return { ...entry, path: resolve(String(entry.path)) };
     }),
   );
@@ -48,7 +46,7 @@ function list(value: unknown, where: string): readonly unknown[] {
 const pairs =
   (sign: string) =>
   (value: unknown, where: string): Tree => {
-    if (isTree(value)) return value;
+    if (isRecord(value)) return value;
     return Object.fromEntries(
       list(value, where).map((one) => {
         const text = String(one);
@@ -60,7 +58,7 @@ const pairs =
 
 /** "name:1.2.3.4" and "name=1.2.3.4"; an address of IPv6 may stand in brackets. */
 function hosts(value: unknown, where: string): Tree {
-  if (isTree(value)) return value;
+  if (isRecord(value)) return value;
   return Object.fromEntries(
     list(value, where).map((one) => {
       const [, name, address] = /^([^:=]+)[:=]\[?([^\]]+)\]?$/.exec(String(one)) ?? [];
@@ -72,13 +70,13 @@ function hosts(value: unknown, where: string): Tree {
 
 /** ["a"] is { a: {} }. */
 function names(value: unknown, where: string): Tree {
-  if (isTree(value)) return Object.fromEntries(Object.entries(value).map(([name, entry]) => [name, entry ?? {}]));
+  if (isRecord(value)) return Object.fromEntries(Object.entries(value).map(([name, entry]) => [name, entry ?? {}]));
   return Object.fromEntries(list(value, where).map((name) => [String(name), {}]));
 }
 
 /** "127.0.0.1:8080-8081:80-81/udp", one entry a port. */
 function port(value: unknown, where: string): Tree[] {
-  if (isTree(value)) {
+  if (isRecord(value)) {
     if (value.published === undefined) return [value];
     // Of a range Docker takes one that is free.
     return [{ ...value, published: value.published === "" ? undefined : range(String(value.published), where)[0] }];
@@ -110,7 +108,7 @@ export function range(text: string, where: string): number[] {
 
 /** "./site:/usr/share/nginx/html:ro", "data:/var/lib/data", "/var/cache". */
 function volume(value: unknown, where: string, resolve: (path: string) => string): Tree {
-  if (isTree(value)) {
+  if (isRecord(value)) {
     const isPath = value.type === "bind" && typeof value.source === "string";
     return isPath ? { ...value, source: resolve(String(value.source)) } : value;
   }

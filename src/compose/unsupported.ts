@@ -1,6 +1,8 @@
 /** Compose keys that Kubernetes or Wherry does not support, with advice for each. Every ignored key is reported. */
+
+import { isRecord } from "../lib/record.ts";
 import type { Project } from "./project.ts";
-import { isTree, type Tree } from "./short_syntax.ts";
+import type { Tree } from "./short_syntax.ts";
 
 /** Keys of a service. */
 export const unsupportedKeys: Readonly<Record<string, string>> = {
@@ -86,7 +88,7 @@ const isSaid = (key: string, value: unknown) => value !== null && value !== unde
 export function ignoredKeyNotes(given: unknown, read: unknown, path: readonly string[] = []): string[] {
   if (Array.isArray(given) && Array.isArray(read))
     return given.flatMap((one, at) => ignoredKeyNotes(one, read[at], path));
-  if (!isTree(given) || !isTree(read)) return [];
+  if (!isRecord(given) || !isRecord(read)) return [];
   return Object.entries(given).flatMap(([key, value]) => {
     if (key in read) return ignoredKeyNotes(value, read[key], [...path, key]);
     if (path.length === 0 || !isSaid(key, value)) return [];

@@ -1,11 +1,12 @@
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
+import { isRecord } from "../lib/record.ts";
 import { ComposeError } from "./compose_error.ts";
 import type { Context } from "./context.ts";
 import { filesToKind, filesToObject } from "./files_as_objects.ts";
 import { objectName } from "./names.ts";
 import type { FileSpec, ServiceSpec, VolumeSpec } from "./service_spec.ts";
-import { isTree, type Tree } from "./short_syntax.ts";
+import type { Tree } from "./short_syntax.ts";
 import { bytes } from "./units.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -93,7 +94,7 @@ async function mount(
     throw new ComposeError(
       `services.${serviceNames.service}.volumes: the volume ${source} is not declared in the top-level volumes`,
     );
-  const options = isTree(described.driver_opts) ? described.driver_opts : {};
+  const options = isRecord(described.driver_opts) ? described.driver_opts : {};
   const direct = ofDriver(options);
   if (direct !== undefined) return found.add(direct, { ...mountOf, ...subPath });
   const unread = Object.keys(options).filter((key) => key !== "size");

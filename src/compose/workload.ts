@@ -1,8 +1,8 @@
+import { isRecord } from "../lib/record.ts";
 import { containerOf, fieldIfSet } from "./container.ts";
 import { type ComposedObject, type Context, dependsOnAnnotation, filesAnnotation } from "./context.ts";
 import type { ProjectFiles } from "./project.ts";
 import type { ServiceSpec } from "./service_spec.ts";
-import { isTree } from "./short_syntax.ts";
 import { seconds } from "./units.ts";
 import { podVolumes } from "./volumes.ts";
 
@@ -147,6 +147,6 @@ function podSettings({ note }: Context, service: string, spec: ServiceSpec): Fie
 
 /** Words in which a service may name another one's port: all but its image, whose tag would look like one. */
 export function searchableTextOf(object: ComposedObject): string {
-  const pod = isTree(object.spec) && isTree(object.spec.template) ? object.spec.template.spec : undefined;
-  return isTree(pod) ? JSON.stringify(pod.containers, (key, value) => (key === "image" ? undefined : value)) : "";
+  const pod = isRecord(object.spec) && isRecord(object.spec.template) ? object.spec.template.spec : undefined;
+  return isRecord(pod) ? JSON.stringify(pod.containers, (key, value) => (key === "image" ? undefined : value)) : "";
 }

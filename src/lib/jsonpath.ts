@@ -1,5 +1,6 @@
 import { goJson } from "./json/go_json.ts";
 import { compareScalars, narrowInteger } from "./json/text.ts";
+import { isRecord } from "./record.ts";
 
 /**
  * kubectl's JSONPath templates: text with {expressions}. Paths (.a.b, ["a.b"], [0], [-1], [1:3], [::2], [0,2], ["a","b"], [*],
@@ -291,13 +292,9 @@ function textOf(value: unknown): string {
   return typeof value === "object" ? goJson(value) : String(value);
 }
 
-function isMap(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
-}
-
 function childrenOf(value: unknown): unknown[] {
   if (Array.isArray(value)) return value;
-  if (!isMap(value)) return [];
+  if (!isRecord(value)) return [];
   return Object.keys(value)
     .sort()
     .map((key) => value[key]);
@@ -325,7 +322,7 @@ function take(step: Step, value: unknown, root: unknown, allowMissing: boolean):
   switch (step.type) {
     case "field":
       return step.names.flatMap((name) => {
-        if (isMap(value) && Object.hasOwn(value, name)) return [value[name]];
+        if (isRecord(value) && Object.hasOwn(value, name)) return [value[name]];
         if (allowMissing) return [];
         throw new JsonPathError(`${name} is not found`);
       });

@@ -1,7 +1,8 @@
 import { builtInSigners } from "../../kinds/certificates/certificate_signing_request.ts";
+import { isRecord } from "../../lib/record.ts";
 import { type Authorizer, forbiddenObject } from "../authorization.ts";
 import type { Identity } from "../core.ts";
-import { equalJson, type Fields, isFields } from "../registry/object.ts";
+import { equalJson, type Fields } from "../registry/object.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 
 const group = "certificates.k8s.io";
@@ -25,7 +26,7 @@ export class CertificateRequests implements AdmissionPlugin {
   mutate({ kind, operation, object, identity }: AdmissionRequest): void {
     if (kind.group !== group || kind.plural !== "certificatesigningrequests" || operation !== "CREATE") return;
     const spec = object?.spec;
-    if (!isFields(spec)) return;
+    if (!isRecord(spec)) return;
     const { name, uid, groups, extra } = identity;
     const said = { username: name, uid, groups: [...groups], extra: extra && structuredClone(extra) };
     for (const [field, value] of Object.entries(said))
@@ -64,7 +65,7 @@ export class CertificateRequests implements AdmissionPlugin {
 
 function signerOf(request: Readonly<Fields> | undefined): string {
   const spec = request?.spec;
-  return isFields(spec) && typeof spec.signerName === "string" ? spec.signerName : "";
+  return isRecord(spec) && typeof spec.signerName === "string" ? spec.signerName : "";
 }
 
 /** Not when it cannot be read: then its validation refuses it. */
@@ -76,7 +77,7 @@ function asksForMasters(request: Readonly<Fields> | undefined): boolean {
 /** A character a byte; undefined: it cannot be read. */
 function derOf(request: Readonly<Fields> | undefined): string | undefined {
   const spec = request?.spec;
-  if (!isFields(spec) || typeof spec.request !== "string") return undefined;
+  if (!isRecord(spec) || typeof spec.request !== "string") return undefined;
   try {
     return atob(atob(spec.request).replace(/-----[^-]*-----/g, ""));
   } catch {

@@ -1,4 +1,5 @@
-import { isFields, type StoredObject } from "../registry/object.ts";
+import { isRecord } from "../../lib/record.ts";
+import type { StoredObject } from "../registry/object.ts";
 import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 
@@ -46,7 +47,7 @@ export class DefaultClass implements AdmissionPlugin {
     if (operation !== "CREATE" || subresource !== undefined || `${kind.plural}.${kind.group}` !== resource) return;
     const spec = object?.spec;
     // An empty name is a name too: no class is wanted.
-    if (!isFields(spec) || spec[field] !== undefined || object?.metadata.annotations?.[annotation] !== undefined)
+    if (!isRecord(spec) || spec[field] !== undefined || object?.metadata.annotations?.[annotation] !== undefined)
       return;
     const choose = () => {
       const [first] = [...this.#classes.in().values()].filter((each) => this.#isDefault(each)).sort(newestFirst);

@@ -6,7 +6,7 @@ import type { LimitRangeItem } from "../../kinds/core/quota/limit_range_spec.ts"
 import { checkMessage, checkObject } from "../../kinds/machinery/check.ts";
 import { type Quantities, quantitiesOf } from "../../kinds/machinery/quantities.ts";
 import { compareQuantities, formatQuantity, type Quantity } from "../../kinds/machinery/quantity.ts";
-import { isFields } from "../registry/object.ts";
+import { isRecord } from "../../lib/record.ts";
 import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
 import { type AdmissionPlugin, type AdmissionRequest, refused } from "./admission.ts";
 
@@ -113,8 +113,8 @@ function problemsOf(item: LimitRangeItem, request: AdmissionRequest): string[] {
 }
 
 function claimProblems(item: LimitRangeItem, { object }: AdmissionRequest): string[] {
-  const resources = isFields(object?.spec) ? object.spec.resources : undefined;
-  const requests = isFields(resources) && isFields(resources.requests) ? resources.requests : {};
+  const resources = isRecord(object?.spec) ? object.spec.resources : undefined;
+  const requests = isRecord(resources) && isRecord(resources.requests) ? resources.requests : {};
   const storage = typeof requests.storage === "string" ? { storage: requests.storage } : undefined;
   const amounts = { requests: quantitiesOf(storage), limits: new Map<string, Quantity>() };
   return [...least(item, amounts), ...most(item, amounts, "requests", ["requests"])];

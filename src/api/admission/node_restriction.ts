@@ -4,10 +4,11 @@ import { podReferences } from "../../kinds/core/pod/references.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { KubeObject } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
+import { isRecord } from "../../lib/record.ts";
 import { type Authorizer, forbiddenObject } from "../authorization.ts";
 import { nodeNameOf } from "../rbac/node_authorizer.ts";
 import type { NodeBook } from "../rbac/node_index.ts";
-import { equalJson, type Fields, isFields } from "../registry/object.ts";
+import { equalJson, type Fields } from "../registry/object.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 import { nodeRequestProblem } from "./certificate_requests.ts";
 
@@ -97,8 +98,8 @@ export class NodeRestriction implements AdmissionPlugin {
   /** Only for a pod of its own, bound to it, and for whom the pod's volumes name or a role allows. */
   #tokenProblem(quoted: string, node: string, request: AdmissionRequest): string | undefined {
     const { namespace = "", name, identity, object } = request;
-    const spec = isFields(object?.spec) ? object.spec : {};
-    const bound: Fields = isFields(spec.boundObjectRef) ? spec.boundObjectRef : {};
+    const spec = isRecord(object?.spec) ? object.spec : {};
+    const bound: Fields = isRecord(spec.boundObjectRef) ? spec.boundObjectRef : {};
     if (bound.apiVersion !== "v1" || bound.kind !== "Pod" || typeof bound.name !== "string")
       return "node requested token not bound to a pod";
     if (typeof bound.uid !== "string" || bound.uid === "")

@@ -1,5 +1,5 @@
 import { tolerateLostNodes } from "../../kinds/core/pod/admission.ts";
-import { isFields } from "../registry/object.ts";
+import { isRecord } from "../../lib/record.ts";
 import type { AdmissionPlugin } from "./admission.ts";
 import { newPodSpec } from "./new_pod.ts";
 
@@ -19,11 +19,11 @@ export const taintNewNodes: AdmissionPlugin = {
   name: "TaintNodesByCondition",
   mutate({ kind, operation, subresource, object }) {
     if (kind.group !== "" || kind.plural !== "nodes" || operation !== "CREATE" || subresource !== undefined) return;
-    const spec = isFields(object?.spec) ? object.spec : undefined;
+    const spec = isRecord(object?.spec) ? object.spec : undefined;
     if (spec === undefined) return;
     const taints: unknown[] = Array.isArray(spec.taints) ? spec.taints : [];
     const known = taints.some(
-      (taint) => isFields(taint) && taint.key === notReady.key && taint.effect === notReady.effect,
+      (taint) => isRecord(taint) && taint.key === notReady.key && taint.effect === notReady.effect,
     );
     if (!known) spec.taints = [...taints, { ...notReady }];
   },

@@ -1,4 +1,5 @@
-import { type ApiObject, copyJson, equalJson, isFields } from "../registry/object.ts";
+import { isRecord } from "../../lib/record.ts";
+import { type ApiObject, copyJson, equalJson } from "../registry/object.ts";
 import { checkedBody, fillParts } from "../registry/verbs/incoming.ts";
 import type { AdmissionRequest } from "./admission.ts";
 
@@ -8,7 +9,7 @@ import type { AdmissionRequest } from "./admission.ts";
  */
 export function replaceObject(request: AdmissionRequest, patched: unknown): boolean {
   const { object, kind, objectKind } = request;
-  if (object === undefined || !isFields(patched)) throw new Error("the patch result is not an object");
+  if (object === undefined || !isRecord(patched)) throw new Error("the patch result is not an object");
   const result = objectKind ? patched : settled(request, object, checkedBody(kind, patched, "Ignore", [], []));
   const before = copyJson(object);
   for (const key of Object.keys(object)) delete object[key];

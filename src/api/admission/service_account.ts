@@ -1,8 +1,9 @@
 import { nameSuffix, type Random } from "../../env/random.ts";
 import { isMirrorPod } from "../../kinds/core/pod/admission.ts";
 import { qualifiedResource, StatusError } from "../../kinds/meta/status_error.ts";
+import { isRecord } from "../../lib/record.ts";
 import { podTokenSeconds } from "../authentication/service_account_tokens.ts";
-import { type Fields, isFields } from "../registry/object.ts";
+import type { Fields } from "../registry/object.ts";
 import { objectKey } from "../registry/storage/keys.ts";
 import type { ObjectStorage } from "../registry/storage/object_storage.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
@@ -30,7 +31,7 @@ export class ServiceAccountAdmission implements AdmissionPlugin {
   async mutate({ kind, operation, subresource, namespace, name, object }: AdmissionRequest): Promise<void> {
     if (kind.group !== "" || kind.plural !== "pods" || operation !== "CREATE" || subresource !== undefined) return;
     const spec = object?.spec;
-    if (object === undefined || !isFields(spec) || isMirrorPod(object)) return;
+    if (object === undefined || !isRecord(spec) || isMirrorPod(object)) return;
     const said = spec.serviceAccountName;
     const account = typeof said === "string" && said !== "" ? said : "default";
     // Now, so that webhooks see it.
@@ -67,7 +68,7 @@ export class ServiceAccountAdmission implements AdmissionPlugin {
 }
 
 function fieldsIn(list: unknown): Fields[] {
-  return Array.isArray(list) ? list.filter(isFields) : [];
+  return Array.isArray(list) ? list.filter(isRecord) : [];
 }
 
 function tokenVolume(name: unknown): Fields {

@@ -1,5 +1,6 @@
 import { compareQuantities, parseQuantity } from "../../kinds/machinery/quantity.ts";
-import { type Fields, isFields } from "../registry/object.ts";
+import { isRecord } from "../../lib/record.ts";
+import type { Fields } from "../registry/object.ts";
 import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
 import { type AdmissionPlugin, type AdmissionRequest, refused } from "./admission.ts";
 
@@ -36,7 +37,7 @@ export class ClaimResize implements AdmissionPlugin {
     const [before, after] = [sizeOf(old), sizeOf(object)];
     if (before === undefined || after === undefined) return;
     if (compareQuantities(parseQuantity(after), parseQuantity(before)) <= 0) return;
-    if (!isFields(old.status) || old.status.phase !== "Bound")
+    if (!isRecord(old.status) || old.status.phase !== "Bound")
       throw refused(request, "Only bound persistent volume claims can be expanded");
     const look = () => {
       const name = classOf(object);
@@ -58,11 +59,11 @@ type Claim = Readonly<Fields> & {
 
 function classOf({ metadata, spec }: Claim): string {
   const said = metadata.annotations?.["volume.beta.kubernetes.io/storage-class"];
-  return said ?? (isFields(spec) && typeof spec.storageClassName === "string" ? spec.storageClassName : "");
+  return said ?? (isRecord(spec) && typeof spec.storageClassName === "string" ? spec.storageClassName : "");
 }
 
 function sizeOf({ spec }: Claim): string | undefined {
-  const resources = isFields(spec) ? spec.resources : undefined;
-  const requests = isFields(resources) ? resources.requests : undefined;
-  return isFields(requests) && typeof requests.storage === "string" ? requests.storage : undefined;
+  const resources = isRecord(spec) ? spec.resources : undefined;
+  const requests = isRecord(resources) ? resources.requests : undefined;
+  return isRecord(requests) && typeof requests.storage === "string" ? requests.storage : undefined;
 }

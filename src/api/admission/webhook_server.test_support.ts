@@ -4,8 +4,9 @@ import { realClock } from "../../env/real/clock.ts";
 import { realHttpClient } from "../../env/real/http/client.ts";
 import { realHttpServer } from "../../env/real/http/server.ts";
 import { pki } from "../../env/real/real.test_support.ts";
+import { isRecord } from "../../lib/record.ts";
 import { silentLog, TestCluster, valueAt } from "../registry/cluster.test_support.ts";
-import { type Fields, isFields } from "../registry/object.ts";
+import type { Fields } from "../registry/object.ts";
 
 /** What a webhook says to a request; the uid and the frame are added. */
 export type Answer = (request: Fields, path: string) => object | Promise<object>;
@@ -48,7 +49,7 @@ export class WebhookServer {
   async serve(request: Request): Promise<Response> {
     const review: unknown = await request.json();
     const asked = valueAt(review, "request");
-    if (!isFields(review) || !isFields(asked)) return new Response("no review", { status: 400 });
+    if (!isRecord(review) || !isRecord(asked)) return new Response("no review", { status: 400 });
     this.requests.push(asked);
     if (this.raw) return this.raw(review);
     const response = { uid: asked.uid, ...(await this.answer(asked, new URL(request.url).pathname)) };

@@ -2,8 +2,9 @@
 import type { Peer, ProtocolSwitch } from "../../env/http.ts";
 import type { APIService } from "../../kinds/apiregistration/api_service.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { isRecord } from "../../lib/record.ts";
 import type { Identity } from "../core.ts";
-import { arrayAt, isRecord, recordAt, stringAt } from "../http/codec/json_value.ts";
+import { arrayAt, recordAt, stringAt } from "../http/codec/json_value.ts";
 import { definitionsOfVersion, type ForeignDefinitions } from "../http/openapi/v2_aggregated.ts";
 import { jsonAnswer } from "../http/respond.ts";
 import { askExtension, type ExtensionOptions, readExtension } from "./extension_server.ts";

@@ -3,9 +3,9 @@
 import { type Clock, rfc3339Micro } from "../../env/clock.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { parseJson, stringifyJson } from "../../lib/json/text.ts";
+import { isRecord } from "../../lib/record.ts";
 import type { Attributes } from "../authorization.ts";
 import type { ApiCore, Identity } from "../core.ts";
-import { isRecord } from "../http/codec/json_value.ts";
 import type { Passage } from "../http/request_context.ts";
 import { type AuditPolicy, type AuditWish, auditWish, type Stage } from "./policy.ts";
 

@@ -1,7 +1,8 @@
 import { createHash, timingSafeEqual } from "node:crypto";
 import type { Clock } from "../../env/clock.ts";
 import { bootstrapTokenName, bootstrapTokenNamespace, bootstrapTokenType } from "../../kinds/core/bootstrap_token.ts";
-import { isFields, ownField } from "../registry/object.ts";
+import { isRecord } from "../../lib/record.ts";
+import { ownField } from "../registry/object.ts";
 import { InvalidToken, type TokenVerifier, type VerifiedToken } from "./bearer_tokens.ts";
 import type { ObjectReader } from "./object_reader.ts";
 
@@ -27,7 +28,7 @@ export class BootstrapTokens implements TokenVerifier {
     if (id === undefined || secret === undefined) return undefined;
     const stored = await this.#objects.get("secrets", bootstrapTokenNamespace, bootstrapTokenName(id));
     const text = (key: string) => {
-      const value = isFields(stored?.data) ? ownField(stored.data, key) : undefined;
+      const value = isRecord(stored?.data) ? ownField(stored.data, key) : undefined;
       return typeof value === "string" ? atob(value) : "";
     };
     const hash = (value: string) => createHash("sha256").update(value).digest();

@@ -1,6 +1,7 @@
 /** JSON Web Tokens (RFC 7515, 7518, 7519), signed and never encrypted. */
 import { constants, type KeyObject, sign, verify } from "node:crypto";
-import { type Fields, isFields } from "../registry/object.ts";
+import { isRecord } from "../../lib/record.ts";
+import type { Fields } from "../registry/object.ts";
 
 /** Longer than any token that is meant: what is not read cannot cost anything. */
 const longestToken = 16 * 1024;
@@ -47,7 +48,7 @@ export function readJwt(token: string): Jwt | undefined {
     const read = (part: string): unknown =>
       JSON.parse(decoder.decode(Uint8Array.fromBase64(part, { alphabet: "base64url" })));
     const [head, body] = [read(header), read(claims)];
-    if (!isFields(head) || !isFields(body)) return undefined;
+    if (!isRecord(head) || !isRecord(body)) return undefined;
     // What must be understood and is not (RFC 7515, 4.1.11).
     if (head.crit !== undefined) return undefined;
     const bytes = Uint8Array.fromBase64(signature, { alphabet: "base64url" });

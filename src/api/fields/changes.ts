@@ -1,5 +1,6 @@
 import type { Message } from "../../kinds/schema.ts";
-import { equalJson, type Fields, isFields, ownField } from "../registry/object.ts";
+import { isRecord } from "../../lib/record.ts";
+import { equalJson, type Fields, ownField } from "../registry/object.ts";
 import { emptySet, type FieldSet, member } from "./field_set.ts";
 import { fieldStep, itemStep, KeyError, resolved, type Shape, shapeOfMessage, valueStep } from "./shape.ts";
 
@@ -24,7 +25,7 @@ function compare(from: Shape, before: unknown, after: unknown): Changes | undefi
   switch (shape.how) {
     case "message":
     case "map":
-      return compareFields(shape, isFields(before) ? before : {}, isFields(after) ? after : {});
+      return compareFields(shape, isRecord(before) ? before : {}, isRecord(after) ? after : {});
     case "items":
     case "set":
       return compareItems(shape, Array.isArray(before) ? before : [], Array.isArray(after) ? after : []);
@@ -119,7 +120,7 @@ function compareItems(
 }
 
 function sameKeys(shape: Extract<Shape, { how: "items" }>, a: unknown, b: unknown): boolean {
-  return isFields(a) && isFields(b) && shape.keys.every((key) => ownField(a, key) === ownField(b, key));
+  return isRecord(a) && isRecord(b) && shape.keys.every((key) => ownField(a, key) === ownField(b, key));
 }
 
 /** Of items with the same keys the first counts; validation has its own word on them. */
@@ -146,7 +147,7 @@ function everything(from: Shape, value: unknown): FieldSet {
   const shape = resolved(from, value);
   const set: Record<string, FieldSet> = { ".": member };
   let empty = true;
-  if ((shape.how === "message" || shape.how === "map") && isFields(value)) {
+  if ((shape.how === "message" || shape.how === "map") && isRecord(value)) {
     for (const name of Object.keys(value)) {
       const inner = value[name];
       if (inner === undefined || inner === null) continue;

@@ -1,6 +1,7 @@
-import { parseJson, stringifyJson } from "../../lib/json/text.ts";
 import { fieldType, type Message } from "../../kinds/schema.ts";
-import { copyJson, type Fields, isFields, ownField, setField } from "../registry/object.ts";
+import { parseJson, stringifyJson } from "../../lib/json/text.ts";
+import { isRecord } from "../../lib/record.ts";
+import { copyJson, type Fields, ownField, setField } from "../registry/object.ts";
 import { emptySet, type FieldSet, isEmptySet, isMember, member } from "./field_set.ts";
 import { fieldStep, itemStep, KeyError, resolved, type Shape, shapeOfMessage, valueStep } from "./shape.ts";
 
@@ -34,10 +35,10 @@ function said(from: Shape, value: unknown): FieldSet | undefined {
   const shape = resolved(from, value);
   const set: Record<string, FieldSet> = {};
   if (shape.how === "message" || shape.how === "map") {
-    if (!isFields(value)) return member;
+    if (!isRecord(value)) return member;
     for (const [name, inner] of Object.entries(value)) {
       if (inner === undefined) continue;
-      const isNothing = inner === null || (isFields(inner) && Object.keys(inner).length === 0);
+      const isNothing = inner === null || (isRecord(inner) && Object.keys(inner).length === 0);
       const known = shape.how === "message" && shape.field(name) !== undefined;
       const deeper = isNothing ? member : said(fieldShape(shape, name), inner);
       const whole = deeper === undefined ? undefined : known || isMember(deeper) ? deeper : { ".": member, ...deeper };
@@ -61,16 +62,16 @@ function said(from: Shape, value: unknown): FieldSet | undefined {
  */
 export function merged(schema: Message, live: Readonly<Fields>, config: Readonly<Fields>): Fields {
   const result = merge(shapeOfMessage(schema), live, config, "");
-  return isFields(result) ? result : {};
+  return isRecord(result) ? result : {};
 }
 
 function merge(from: Shape, live: unknown, config: unknown, path: string): unknown {
   const shape = resolved(from, live, config);
-  if ((shape.how === "message" || shape.how === "map") && isFields(config)) {
-    const result: Fields = { ...(isFields(live) ? live : {}) };
+  if ((shape.how === "message" || shape.how === "map") && isRecord(config)) {
+    const result: Fields = { ...(isRecord(live) ? live : {}) };
     for (const [name, value] of Object.entries(config)) {
       if (value === undefined) continue;
-      const present = isFields(live) ? ownField(live, name) : undefined;
+      const present = isRecord(live) ? ownField(live, name) : undefined;
       if (present === undefined && leavesOut(shape, name, value)) continue;
       setField(result, name, merge(fieldShape(shape, name), present, value, `${path}.${name}`));
     }
@@ -142,7 +143,7 @@ function liveStep(shape: Items, item: unknown): string | undefined {
 function keyText(step: string): string {
   if (step.startsWith("v:")) return `=${step.slice(2)}`;
   const keys = parseJson(step.slice(2));
-  return Object.entries(isFields(keys) ? keys : {})
+  return Object.entries(isRecord(keys) ? keys : {})
     .map(([key, value]) => `${key}=${stringifyJson(value)}`)
     .join(",");
 }
@@ -150,13 +151,13 @@ function keyText(step: string): string {
 /** `value` without the members of `set`, each with all that is below it. What is left empty by that goes too. */
 export function withoutFields(schema: Message, value: Readonly<Fields>, set: FieldSet): Fields {
   const rest = without(shapeOfMessage(schema), value, set);
-  return isFields(rest) ? rest : {};
+  return isRecord(rest) ? rest : {};
 }
 
 /** undefined: nothing is left. */
 function without(from: Shape, value: unknown, set: FieldSet): unknown {
   const shape = resolved(from, value);
-  if ((shape.how === "message" || shape.how === "map") && isFields(value)) {
+  if ((shape.how === "message" || shape.how === "map") && isRecord(value)) {
     const result: Fields = {};
     for (const [name, inner] of Object.entries(value)) {
       const gone = ownField(set, fieldStep(name));
@@ -184,7 +185,7 @@ function without(from: Shape, value: unknown, set: FieldSet): unknown {
 }
 
 function isFieldSet(value: unknown): value is FieldSet {
-  return isFields(value);
+  return isRecord(value);
 }
 
 /** `set` with every named field on the way to a member as a member too; keys of maps and items of lists stay as they are. */

@@ -1,6 +1,7 @@
 import type { ManagedFieldsEntry } from "../../kinds/meta/meta.ts";
 import type { Message } from "../../kinds/schema.ts";
-import { type Fields, isFields } from "../registry/object.ts";
+import { isRecord } from "../../lib/record.ts";
+import type { Fields } from "../registry/object.ts";
 import { type Changes, changesOf } from "./changes.ts";
 import { difference, emptySet, type FieldSet, inOrder, isEmptySet, union } from "./field_set.ts";
 
@@ -78,7 +79,7 @@ export function readEntries(entries: readonly ManagedFieldsEntry[] | undefined):
 
 /** A tree of objects with steps that we know, and nothing else. */
 function isFieldSet(value: unknown, depth = 0): value is FieldSet {
-  if (!isFields(value) || depth > 100) return false;
+  if (!isRecord(value) || depth > 100) return false;
   for (const step of Object.keys(value)) {
     if (step !== "." && !/^[fkvi]:/.test(step)) return false;
     if (step.startsWith("k:") && !isJson(step.slice(2))) return false;
@@ -89,7 +90,7 @@ function isFieldSet(value: unknown, depth = 0): value is FieldSet {
 
 function isJson(text: string): boolean {
   try {
-    return isFields(JSON.parse(text));
+    return isRecord(JSON.parse(text));
   } catch {
     return false;
   }

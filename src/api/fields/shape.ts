@@ -1,6 +1,7 @@
-import { stringifyJson } from "../../lib/json/text.ts";
 import { type Field, fieldType, type Message, type Type } from "../../kinds/schema.ts";
-import { type Fields, isFields, ownField } from "../registry/object.ts";
+import { stringifyJson } from "../../lib/json/text.ts";
+import { isRecord } from "../../lib/record.ts";
+import { type Fields, ownField } from "../registry/object.ts";
 
 /** How ownership divides a value: by named field, by key, by item, by value, or not at all. */
 export type Shape =
@@ -97,7 +98,7 @@ export class KeyError extends Error {
 
 /** `k:{"name":"web"}`. Throws KeyError. */
 export function itemStep(shape: Items, item: unknown): string {
-  if (!isFields(item)) throw new KeyError("associative list with keys may not have non-map elements");
+  if (!isRecord(item)) throw new KeyError("associative list with keys may not have non-map elements");
   const keys: Fields = {};
   for (const key of shape.keys) {
     const value = ownField(item, key) ?? shape.defaults[key];
@@ -121,7 +122,7 @@ export function fieldStep(name: string): string {
 /** The shape of an object of which nothing is known, once its value is. */
 export function resolved(shape: Shape, ...values: readonly unknown[]): Shape {
   if (shape.how !== "unknown") return shape;
-  return values.every((value) => value === undefined || value === null || isFields(value)) ? unknownMap : whole;
+  return values.every((value) => value === undefined || value === null || isRecord(value)) ? unknownMap : whole;
 }
 
 const unknownMap: Shape = { how: "map", value: () => unknown };

@@ -7,8 +7,9 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import fc from "fast-check";
 import { parseAllDocuments } from "yaml";
+import { isRecord } from "../../lib/record.ts";
 import { TestCluster } from "../registry/cluster.test_support.ts";
-import { type Fields, isFields } from "../registry/object.ts";
+import type { Fields } from "../registry/object.ts";
 import { testServer } from "./http.test_support.ts";
 
 const cluster = await TestCluster.started();
@@ -25,12 +26,12 @@ const examples = await Promise.all(
     .filter((path) => path.endsWith(".yaml"))
     .map(async (file) => {
       const documents = parseAllDocuments(readFileSync(join(folder, file), "utf8")).map((each): unknown => each.toJS());
-      const placed = documents.filter(isFields).map((object) => {
+      const placed = documents.filter(isRecord).map((object) => {
         const kind = kinds.kinds.find((each) => each.kind === object.kind && each.apiVersion === object.apiVersion);
         if (kind === undefined) throw new Error(`${file} has an object of no kind`);
         const root = kind.group === "" ? `/api/${kind.version}` : `/apis/${kind.group}/${kind.version}`;
         const path = `${root}/${kind.namespaced ? "namespaces/default/" : ""}${kind.plural}`;
-        return { path, name: isFields(object.metadata) ? String(object.metadata.name) : "x", object };
+        return { path, name: isRecord(object.metadata) ? String(object.metadata.name) : "x", object };
       });
       for (const { path, object } of placed) await send(path, "POST", json, object);
       const example = placed.at(-1);
@@ -181,7 +182,7 @@ const request = fc.constantFrom("GET", "POST", "PUT", "PUT", "PATCH", "PATCH", "
 
 const jsonPatchOf = (object: unknown, value: unknown) => [
   { op: "add", path: "/metadata/labels", value: { a: "b" } },
-  { op: "replace", path: "/spec", value: isFields(object) ? object.spec : value },
+  { op: "replace", path: "/spec", value: isRecord(object) ? object.spec : value },
   { op: "copy", from: "/metadata/labels", path: "/metadata/annotations" },
 ];
 
@@ -194,7 +195,7 @@ test("every request has an answer of Kubernetes' own", async () => {
       // What is there stays, for the next requests.
       if (method === "DELETE") search.set("dryRun", "All");
       const whole = structuredClone(example.object);
-      if (method === "POST" && isFields(whole.metadata)) whole.metadata.name = newName;
+      if (method === "POST" && isRecord(whole.metadata)) whole.metadata.name = newName;
       const object = changed(whole, rest.edits);
       const body = JSON.stringify(
         type.includes("json-patch") ? jsonPatchOf(object, rest.edits[0]?.value ?? {}) : object,

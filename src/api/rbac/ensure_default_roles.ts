@@ -6,8 +6,9 @@ import { ClusterRoleBinding } from "../../kinds/rbac/cluster_role_binding.ts";
 import { missingGrants, rulesOfGrants } from "../../kinds/rbac/grants.ts";
 import type { PolicyRule } from "../../kinds/rbac/policy_rule.ts";
 import { type RoleRef, rbacGroup, type Subject } from "../../kinds/rbac/subject.ts";
+import { isRecord } from "../../lib/record.ts";
 import type { ApiCore, CoreRequest, Identity } from "../core.ts";
-import { copyJson, equalJson, isFields } from "../registry/object.ts";
+import { copyJson, equalJson } from "../registry/object.ts";
 import { defaultClusterRoleBindings, defaultClusterRoles, defaultRoleBindings, defaultRoles } from "./default_roles.ts";
 
 const identity: Identity = { name: "system:apiserver", groups: ["system:masters"] };
@@ -38,7 +39,7 @@ async function ensureAll(api: ApiCore, plural: string, wanted: readonly RbacObje
   const resource = { group: rbacGroup, version: "v1", plural };
   const { object: list } = await api.call({ identity, verb: "list", resource, query: {} });
   const present = new Map<string, RbacObject>();
-  for (const item of isFields(list) && Array.isArray(list.items) ? list.items : []) {
+  for (const item of isRecord(list) && Array.isArray(list.items) ? list.items : []) {
     const object = read(item);
     present.set(keyOf(object), object);
   }
@@ -50,7 +51,7 @@ const keyOf = ({ metadata }: KubeObject) => `${metadata?.namespace ?? ""}/${meta
 
 /** Shared: not to be changed. */
 function read(item: unknown): RbacObject {
-  const schema = isFields(item) && item.roleRef !== undefined ? ClusterRoleBinding : ClusterRole;
+  const schema = isRecord(item) && item.roleRef !== undefined ? ClusterRoleBinding : ClusterRole;
   return checkMessage(schema, item).object;
 }
 

@@ -1,7 +1,8 @@
 import { type PodReferences, podReferences } from "../../kinds/core/pod/references.ts";
 import { Pod } from "../../kinds/core/pod.ts";
 import { checkMessage } from "../../kinds/machinery/check.ts";
-import { type Fields, isFields, type StoredObject } from "../registry/object.ts";
+import { isRecord } from "../../lib/record.ts";
+import type { Fields, StoredObject } from "../registry/object.ts";
 import { FollowedObjects, type Follower, type FollowOptions } from "../registry/watch/object_follower.ts";
 
 interface KnownPod {
@@ -13,7 +14,7 @@ interface KnownPod {
 }
 
 const text = (fields: unknown, key: string): string => {
-  const value = isFields(fields) ? fields[key] : undefined;
+  const value = isRecord(fields) ? fields[key] : undefined;
   return typeof value === "string" ? value : "";
 };
 
@@ -31,11 +32,11 @@ interface KnownVolume {
 const driverSecrets = ["nodeStageSecretRef", "nodePublishSecretRef", "nodeExpandSecretRef"];
 
 function volumeOf(spec: unknown): KnownVolume {
-  const claim = isFields(spec) ? spec.claimRef : undefined;
-  const csi = isFields(spec) && isFields(spec.csi) ? spec.csi : {};
+  const claim = isRecord(spec) ? spec.claimRef : undefined;
+  const csi = isRecord(spec) && isRecord(spec.csi) ? spec.csi : {};
   const secrets = driverSecrets.flatMap((field) => {
     const reference = csi[field];
-    return isFields(reference) ? [`${text(reference, "namespace")}/${text(reference, "name")}`] : [];
+    return isRecord(reference) ? [`${text(reference, "namespace")}/${text(reference, "name")}`] : [];
   });
   return {
     namespace: text(claim, "namespace"),
@@ -62,7 +63,7 @@ export class NodeBook implements Follower {
       return;
     }
     if (kind === "CSIDriver") {
-      const requests = isFields(spec) && Array.isArray(spec.tokenRequests) ? spec.tokenRequests : [];
+      const requests = isRecord(spec) && Array.isArray(spec.tokenRequests) ? spec.tokenRequests : [];
       this.#audiences.set(name, new Set(requests.map((request) => text(request, "audience"))));
       return;
     }

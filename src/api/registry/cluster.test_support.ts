@@ -4,9 +4,10 @@ import type { Random } from "../../env/random.ts";
 import { allKinds } from "../../kinds/all.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
+import { isRecord } from "../../lib/record.ts";
 import type { CoreEvent, CoreRequest, CoreWatchRequest, Identity } from "../core.ts";
 import { type ApiCoreOptions, createApiCore, type RunningApiCore } from "./api_core.ts";
-import { type Fields, isFields } from "./object.ts";
+import type { Fields } from "./object.ts";
 import { MemoryStore } from "./storage/memory_store.test_support.ts";
 
 export const admin: Identity = { name: "admin", groups: ["system:masters", "system:authenticated"] };
@@ -116,7 +117,7 @@ export class TestCluster {
 
   async send(verb: CoreRequest["verb"], plural: string, where: Where = {}, body?: unknown): Promise<Answer> {
     const response = await this.core.call(this.request(verb, plural, where, body));
-    if (!isFields(response.object)) throw new Error("the answer is no object");
+    if (!isRecord(response.object)) throw new Error("the answer is no object");
     return { ...response, object: response.object };
   }
 
@@ -176,7 +177,7 @@ export class WatchedEvents {
     const { value, done } = await this.#iterator.next();
     if (done) return undefined;
     const event: CoreEvent = value;
-    if (!isFields(event.object)) throw new Error("the event has no object");
+    if (!isRecord(event.object)) throw new Error("the event has no object");
     return { type: event.type, object: event.object };
   }
 
@@ -199,7 +200,7 @@ export class WatchedEvents {
 export function valueAt(object: unknown, path: string): unknown {
   let value = object;
   for (const step of path.split("."))
-    value = isFields(value) ? value[step] : Array.isArray(value) ? value[Number(step)] : undefined;
+    value = isRecord(value) ? value[step] : Array.isArray(value) ? value[Number(step)] : undefined;
   return value;
 }
 

@@ -8,7 +8,6 @@ export {
   deepFreeze,
   equalJson,
   type Fields,
-  isFields,
   ownField,
   setField,
 } from "../../lib/json/fields.ts";

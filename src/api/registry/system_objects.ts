@@ -5,8 +5,8 @@ import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
 import { ipAddressKind } from "../../kinds/networking/ip_address.ts";
 import { type ServiceCIDR, serviceCidrKind } from "../../kinds/networking/service_cidr.ts";
 import { systemPriorityClasses } from "../../kinds/scheduling/priority_class.ts";
+import { isRecord } from "../../lib/record.ts";
 import type { ApiCore, CoreRequest, Identity } from "../core.ts";
-import { isFields } from "./object.ts";
 import { addressText, serviceAddresses } from "./services/address_range.ts";
 import { addressOf } from "./services/allocator.ts";
 
@@ -101,7 +101,7 @@ async function ensureAddresses(api: ApiCore): Promise<void> {
   const list = async <T extends KubeObject>(kind: Kind<T>): Promise<T[]> => {
     const { group, version, plural } = kind;
     const { object } = await api.call({ identity, verb: "list", resource: { group, version, plural }, query: {} });
-    return isFields(object) && Array.isArray(object.items)
+    return isRecord(object) && Array.isArray(object.items)
       ? object.items.map((item) => checkObject(kind, item).object)
       : [];
   };

@@ -1,6 +1,6 @@
 import type { AnyKind } from "../../kinds/kind.ts";
 import { type Field, type FieldMap, fieldType, type Type } from "../../kinds/schema.ts";
-import { isRecord } from "../client/object.ts";
+import { isRecord } from "../../lib/record.ts";
 
 type Values = Readonly<Record<string, unknown>>;
 

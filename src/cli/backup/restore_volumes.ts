@@ -7,9 +7,10 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
+import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { type ApiConnection, resourcePath } from "../client/api_connection.ts";
-import { isRecord, readList, readObject } from "../client/object.ts";
+import { readList, readObject } from "../client/object.ts";
 import { waitForObject } from "../client/wait_for_object.ts";
 import { formatError } from "../errors.ts";
 import { type Claim, type ClaimPlan, locationOf, planRestoredClaim, type Volume } from "./restored_claims.ts";

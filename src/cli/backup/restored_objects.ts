@@ -1,6 +1,6 @@
 /** What of a namespace in a backup is made again, and how: pure. */
 import type { BackedUpObject } from "../../backup/objects.ts";
-import { isRecord } from "../client/object.ts";
+import { isRecord } from "../../lib/record.ts";
 
 export interface RestorableObject {
   readonly plural: string;

@@ -11,11 +11,11 @@ import {
 import { describeError } from "../../env/log.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import { parseJson, stringifyJson } from "../../lib/json/text.ts";
+import { isRecord } from "../../lib/record.ts";
 import type { Impersonation } from "../cli.ts";
 import { ConnectionFailed, RequestTimedOut } from "../errors.ts";
 import type { ClusterAccess } from "../kubeconfig/parse.ts";
 import type { ApiConnection, ApiRequest, Query } from "./api_connection.ts";
-import { isRecord } from "./object.ts";
 
 export interface HttpConnectionOptions {
   readonly access: ClusterAccess;

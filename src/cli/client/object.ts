@@ -1,5 +1,6 @@
 import type { AnyKind, Kind, KubeObject, Observed } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { isRecord } from "../../lib/record.ts";
 import { type ApiConnection, type ApiRequest, query, resourcePath } from "./api_connection.ts";
 
 /** An object of any kind as JSON, from a file or from the server. */
@@ -20,10 +21,6 @@ export interface AnyMeta {
   readonly labels?: Readonly<Record<string, string>> | null | undefined;
   readonly annotations?: Readonly<Record<string, string>> | null | undefined;
   readonly [field: string]: unknown;
-}
-
-export function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 /** Sound: the server answers with a JSON object whose metadata has the published types. */

@@ -1,8 +1,8 @@
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import { parseJson } from "../../lib/json/text.ts";
+import { isRecord } from "../../lib/record.ts";
 import { RequestTimedOut } from "../errors.ts";
 import type { ApiConnection, ApiRequest } from "./api_connection.ts";
-import { isRecord } from "./object.ts";
 
 export interface WatchedEvent {
   readonly type: "ADDED" | "MODIFIED" | "DELETED" | "BOOKMARK";

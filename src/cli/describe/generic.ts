@@ -1,5 +1,6 @@
+import { isRecord } from "../../lib/record.ts";
 import { resourcePath } from "../client/api_connection.ts";
-import { anyObject, isRecord } from "../client/object.ts";
+import { anyObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, pairLines } from "./lines.ts";
 import type { DescribeTarget } from "./target.ts";

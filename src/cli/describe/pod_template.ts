@@ -3,7 +3,8 @@ import type { PodSpec, PodTemplateSpec } from "../../kinds/core/pod/spec.ts";
 import type { Volume } from "../../kinds/core/pod/volume.ts";
 import { integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { type AnyMeta, isRecord } from "../client/object.ts";
+import { isRecord } from "../../lib/record.ts";
+import type { AnyMeta } from "../client/object.ts";
 import { annotationLines, pairLines } from "./lines.ts";
 
 type ReadonlyContainer = DeepReadonly<Container>;

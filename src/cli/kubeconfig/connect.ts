@@ -1,7 +1,7 @@
 /** Adds a remote cluster to the user's kubeconfig, for `wherry connect`. */
 import { parse } from "yaml";
+import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
-import { isRecord } from "../client/object.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";
 import { type Kubeconfig, parseKubeconfig } from "./parse.ts";

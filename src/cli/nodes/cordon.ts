@@ -1,5 +1,5 @@
+import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
-import { isRecord } from "../client/object.ts";
 import { UsageError } from "../errors.ts";
 import type { DryRun } from "../flags.ts";
 import { patchEach } from "../objects/patch_each.ts";

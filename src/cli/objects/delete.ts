@@ -1,7 +1,8 @@
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
+import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { query, resourcePath } from "../client/api_connection.ts";
-import { anyObject, isRecord, quotedName, shortName } from "../client/object.ts";
+import { anyObject, quotedName, shortName } from "../client/object.ts";
 import type { DryRun } from "../flags.ts";
 import type { SelectedObject } from "./selection.ts";
 

@@ -4,9 +4,10 @@ import { secretKind } from "../../kinds/core/secret.ts";
 import { integerValue, milliValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
+import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { resourcePath } from "../client/api_connection.ts";
-import { type AnyObject, anyObject, isRecord } from "../client/object.ts";
+import { type AnyObject, anyObject } from "../client/object.ts";
 
 /** A variable's value cannot be resolved. The message is kubectl's. */
 export class UnresolvedVariableError extends Error {}

@@ -4,7 +4,8 @@ import { mergePatch } from "../../kinds/machinery/patch/merge_patch.ts";
 import { PatchError } from "../../kinds/machinery/patch/patch_error.ts";
 import { strategicMerge } from "../../kinds/machinery/patch/strategic_merge.ts";
 import { copyJson } from "../../lib/json/fields.ts";
-import { type AnyObject, anyObject, isRecord } from "../client/object.ts";
+import { isRecord } from "../../lib/record.ts";
+import { type AnyObject, anyObject } from "../client/object.ts";
 import { UsageError } from "../errors.ts";
 
 /** Applies a patch as the server would, but without defaulting or validation. */

@@ -1,9 +1,10 @@
 import { DiskError } from "../../env/disk.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import { badRequest } from "../../kinds/meta/status_error.ts";
+import { isRecord } from "../../lib/record.ts";
 import { yamlDocuments } from "../../lib/yaml/documents.ts";
 import type { Cli } from "../cli.ts";
-import { type AnyObject, anyObject, isRecord } from "../client/object.ts";
+import { type AnyObject, anyObject } from "../client/object.ts";
 import type { ComposeOptions } from "../compose/files.ts";
 import { ExitError, formatError, UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";

@@ -5,7 +5,7 @@
  * if it cannot be parsed.
  */
 
-import { isRecord } from "../client/object.ts";
+import { isRecord } from "../../lib/record.ts";
 import { UsageError } from "../errors.ts";
 import { callFunction, isFunction, isTrue } from "./go_template_functions.ts";
 import { formatGoValue } from "./go_value.ts";

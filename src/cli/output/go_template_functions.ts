@@ -1,5 +1,5 @@
 import { compareScalars, stringifyJson } from "../../lib/json/text.ts";
-import { isRecord } from "../client/object.ts";
+import { isRecord } from "../../lib/record.ts";
 import { UsageError } from "../errors.ts";
 import { formatGoValue } from "./go_value.ts";
 
@@ -92,7 +92,8 @@ function item(value: unknown, key: unknown): unknown {
 
 function order(name: string, a: unknown, b: unknown): number {
   return (
-    compareScalars(a, b) ?? failed(name, `incompatible types for comparison: ${formatGoValue(a)} and ${formatGoValue(b)}`)
+    compareScalars(a, b) ??
+    failed(name, `incompatible types for comparison: ${formatGoValue(a)} and ${formatGoValue(b)}`)
   );
 }
 

@@ -1,4 +1,4 @@
-import { isRecord } from "../client/object.ts";
+import { isRecord } from "../../lib/record.ts";
 
 /** Formats a value as Go does, with maps and lists in brackets. */
 export function formatGoValue(value: unknown, missing = "<nil>"): string {

@@ -1,8 +1,9 @@
 import { readReport } from "../../alerts/report.ts";
 import { alertsObject } from "../../alerts/settings.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
+import { isRecord } from "../../lib/record.ts";
 import { type ApiConnection, resourcePath } from "../client/api_connection.ts";
-import { findObject, isRecord } from "../client/object.ts";
+import { findObject } from "../client/object.ts";
 
 const path = resourcePath(configMapKind, alertsObject.namespace, alertsObject.name);
 

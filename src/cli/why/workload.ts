@@ -6,8 +6,9 @@ import type { PodTemplateSpec } from "../../kinds/core/pod/spec.ts";
 import type { AnyKind, Observed } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
+import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
-import { type AnyObject, isRecord } from "../client/object.ts";
+import type { AnyObject } from "../client/object.ts";
 import { rolloutHistory } from "../rollout/history.ts";
 import type { Workload } from "../rollout/workload.ts";
 

@@ -1,3 +1,4 @@
+import { isRecord } from "../../lib/record.ts";
 import { checkMessage } from "../machinery/check.ts";
 import {
   boolean,
@@ -132,18 +133,12 @@ export interface JsonSchema {
   readonly "x-kubernetes-validations"?: readonly ValidationRule[];
 }
 
-type Json = Readonly<Record<string, unknown>>;
-
-function isObject(value: unknown): value is Json {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
-}
-
 /**
  * Checks the schemas that stand where descriptors see any JSON. Unknown fields in there are left out without a word, as Kubernetes does. Returns
  * the schema itself where nothing had to be changed. Throws TypeMismatch.
  */
 export function checkNested(schema: unknown): unknown {
-  if (!isObject(schema)) return schema;
+  if (!isRecord(schema)) return schema;
   let copy: Record<string, unknown> | undefined;
   for (const [name, value] of Object.entries(schema)) {
     const after = nestedIn(name, value);
@@ -188,7 +183,7 @@ function each(values: readonly unknown[], check: (value: unknown) => unknown): r
 }
 
 function eachValue(values: unknown, check: (value: unknown) => unknown): unknown {
-  if (!isObject(values)) return values;
+  if (!isRecord(values)) return values;
   const after = Object.entries(values).map(([key, value]) => [key, check(value)] as const);
   return after.some(([key, value]) => value !== values[key]) ? Object.fromEntries(after) : values;
 }

@@ -1,3 +1,4 @@
+import { isRecord } from "../../lib/record.ts";
 import { isConditionTrue, schemaOf } from "../apiextensions/custom_resource_definition.ts";
 import type { CustomResourceDefinition } from "../apiextensions/definition_messages.ts";
 import type { JsonSchema } from "../apiextensions/json_schema.ts";
@@ -16,7 +17,6 @@ import { setDefaults } from "./defaulting.ts";
 import { rootDescriptor } from "./descriptor.ts";
 import type { SchemaEngine } from "./engine.ts";
 import { fieldAt, setFieldAt } from "./field_path.ts";
-import { isObject } from "./json_value.ts";
 import { type ObjectCheck, validateObject, validateStatusPart } from "./object_validation.ts";
 import { printerColumns } from "./printer_columns.ts";
 import { prune } from "./prune.ts";
@@ -112,7 +112,7 @@ function kindOf(
       openApi: (objectFields, openApi) => publishedSchema(schema, objectFields, openApi, version.selectableFields),
     },
     check(value, options) {
-      if (!isObject(value)) {
+      if (!isRecord(value)) {
         const found = Array.isArray(value) ? "array" : typeof value;
         throw new TypeMismatch(`json: cannot unmarshal ${found} into Go value of type map[string]interface {}`);
       }

@@ -1,5 +1,6 @@
+import { isRecord } from "../../lib/record.ts";
 import type { JsonSchema } from "../apiextensions/json_schema.ts";
-import { isObject, type JsonObject, own, put } from "./json_value.ts";
+import { type JsonObject, own, put } from "./json_value.ts";
 import { itemsOf, valuesOf } from "./prune.ts";
 
 /**
@@ -20,7 +21,7 @@ export function setDefaults(schema: JsonSchema | undefined, value: unknown): boo
     }
     return changed;
   }
-  if (!isObject(value)) return false;
+  if (!isRecord(value)) return false;
   for (const [name, property] of Object.entries(schema.properties ?? {}))
     changed = settle(value, name, property) || changed;
   // Of the values of `additionalProperties: true` nothing is known, not even that they may not be null.

@@ -1,9 +1,10 @@
-import { isObject, own, put } from "./json_value.ts";
+import { isRecord } from "../../lib/record.ts";
+import { own, put } from "./json_value.ts";
 
 /** The value at a plain path (".spec.replicas"), undefined where there is none. */
 export function fieldAt(object: unknown, path: string): unknown {
   let value = object;
-  for (const name of stepsOf(path)) value = isObject(value) ? own(value, name) : undefined;
+  for (const name of stepsOf(path)) value = isRecord(value) ? own(value, name) : undefined;
   return value;
 }
 
@@ -13,11 +14,11 @@ export function setFieldAt(object: object, path: string, value: unknown): void {
   const last = steps.pop();
   let target: unknown = object;
   for (const name of steps) {
-    if (!isObject(target)) return;
-    if (!isObject(own(target, name))) put(target, name, {});
+    if (!isRecord(target)) return;
+    if (!isRecord(own(target, name))) put(target, name, {});
     target = own(target, name);
   }
-  if (isObject(target) && last !== undefined) put(target, last, value);
+  if (isRecord(target) && last !== undefined) put(target, last, value);
 }
 
 function stepsOf(path: string): string[] {

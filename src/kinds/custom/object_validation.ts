@@ -1,3 +1,4 @@
+import { isRecord } from "../../lib/record.ts";
 import type { JsonSchema } from "../apiextensions/json_schema.ts";
 import { checkMessage, TypeMismatch } from "../machinery/check.ts";
 import { dns1035LabelProblems } from "../machinery/names.ts";
@@ -5,7 +6,7 @@ import { ObjectMeta } from "../meta/meta.ts";
 import { validateMetadata } from "../meta/metadata_validation.ts";
 import { type FieldError, fieldErrors, invalidValue, requiredValue } from "../meta/status_error.ts";
 import type { ObjectRules, SchemaEngine } from "./engine.ts";
-import { isObject, type JsonObject, own } from "./json_value.ts";
+import { type JsonObject, own } from "./json_value.ts";
 import { itemsOf, valuesOf } from "./prune.ts";
 import { validateListTypes, validateValue } from "./value_validation.ts";
 
@@ -68,7 +69,7 @@ export function validateEmbedded(schema: JsonSchema | undefined, value: unknown,
     const items = itemsOf(schema);
     return items === undefined ? [] : value.flatMap((item, at) => validateEmbedded(items, item, `${path}[${at}]`));
   }
-  if (!isObject(value)) return [];
+  if (!isRecord(value)) return [];
   const errors = schema["x-kubernetes-embedded-resource"] === true ? embeddedErrors(value, path) : [];
   const values = valuesOf(schema);
   for (const [name, member] of Object.entries(value)) {

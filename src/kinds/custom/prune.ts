@@ -1,8 +1,9 @@
+import { isRecord } from "../../lib/record.ts";
 import type { JsonSchema } from "../apiextensions/json_schema.ts";
 import type { Checked, CheckOptions } from "../kind.ts";
 import { checkMessage } from "../machinery/check.ts";
 import { ObjectMeta } from "../meta/meta.ts";
-import { isObject, type JsonObject, own, put } from "./json_value.ts";
+import { type JsonObject, own, put } from "./json_value.ts";
 
 const problemLimit = 100;
 /** Fields that every object has, regardless of its schema. */
@@ -46,7 +47,7 @@ class Pruning {
       }
       return copy ?? value;
     }
-    return isObject(value) ? this.#object(value, schema, resource) : value;
+    return isRecord(value) ? this.#object(value, schema, resource) : value;
   }
 
   #object(object: JsonObject, schema: JsonSchema | undefined, resource: boolean): JsonObject {

@@ -1,3 +1,4 @@
+import { isRecord } from "../../lib/record.ts";
 import type { JsonSchema } from "../apiextensions/json_schema.ts";
 import { sameValue } from "../machinery/equality.ts";
 import {
@@ -8,7 +9,7 @@ import {
   requiredValue,
 } from "../meta/status_error.ts";
 import type { SchemaEngine } from "./engine.ts";
-import { isObject, own } from "./json_value.ts";
+import { own } from "./json_value.ts";
 import { validateEmbedded } from "./object_validation.ts";
 import { itemsOf, prune, valuesOf } from "./prune.ts";
 import { structuralProblems } from "./structural.ts";
@@ -83,7 +84,7 @@ function keywordProblems(schema: JsonSchema, path: string, place: Place): FieldE
     errors.push(forbiddenValue(`${path}.default`, `must not be set ${place.noDefault}`));
   for (const keyword of unsupported) {
     const value = schema[keyword];
-    if (value !== undefined && value !== "" && !(isObject(value) && Object.keys(value).length === 0))
+    if (value !== undefined && value !== "" && !(isRecord(value) && Object.keys(value).length === 0))
       errors.push(forbiddenValue(`${path}.${keyword}`, `${keyword} is not supported`));
   }
   if (Array.isArray(schema.items))

@@ -1,4 +1,5 @@
 import { stringifyJson } from "../../lib/json/text.ts";
+import { isRecord } from "../../lib/record.ts";
 import type { JsonSchema } from "../apiextensions/json_schema.ts";
 import { sameValue } from "../machinery/equality.ts";
 import { tooMany } from "../machinery/validation.ts";
@@ -6,7 +7,7 @@ import type { FieldError } from "../meta/status_error.ts";
 import { duplicateValue, invalidValue, requiredValue, tooLongValue, withoutCounting } from "../meta/status_error.ts";
 import type { Pattern, SchemaEngine } from "./engine.ts";
 import { formatOf } from "./formats.ts";
-import { isObject, type JsonObject, own } from "./json_value.ts";
+import { type JsonObject, own } from "./json_value.ts";
 import { itemsOf, valuesOf } from "./prune.ts";
 
 const errorLimit = 100;
@@ -77,7 +78,7 @@ class ValueRun {
     if (typeof value === "string") this.#string(schema, value, path);
     else if (typeof value === "number" || typeof value === "bigint") this.#number(schema, value, path);
     else if (Array.isArray(value)) this.#list(schema, value, old, path);
-    else if (isObject(value)) this.#object(schema, value, old, path);
+    else if (isRecord(value)) this.#object(schema, value, old, path);
     this.#enum(schema, value, path);
   }
 
@@ -171,7 +172,7 @@ class ValueRun {
       this.#add(tooMany(path, names.length, maxProperties));
     for (const name of required)
       if (own(value, name) === undefined) this.#add(requiredValue(path === "" ? name : `${path}.${name}`));
-    const before = isObject(old) ? old : undefined;
+    const before = isRecord(old) ? old : undefined;
     const values = valuesOf(schema);
     for (const name of names) {
       const inner = own(properties, name) ?? values;
@@ -260,7 +261,7 @@ function isMultiple(value: number, factor: number): boolean {
 }
 
 function keyOf(item: unknown, keys: readonly string[]): string {
-  return stringifyJson(keys.map((key) => (isObject(item) ? own(item, key) : undefined) ?? null));
+  return stringifyJson(keys.map((key) => (isRecord(item) ? own(item, key) : undefined) ?? null));
 }
 
 /** Where a value stands for the second time; a third is not mentioned. */
@@ -283,7 +284,7 @@ export function validateListTypes(schema: JsonSchema | undefined, value: unknown
       items === undefined ? [] : value.flatMap((item, at) => validateListTypes(items, item, `${path}[${at}]`));
     return [...listErrors(schema, value, path), ...inner];
   }
-  if (!isObject(value)) return [];
+  if (!isRecord(value)) return [];
   const values = valuesOf(schema);
   return Object.entries(value).flatMap(([name, member]) => {
     const property = own(schema.properties, name);
@@ -297,12 +298,12 @@ function listErrors(schema: JsonSchema, value: readonly unknown[], path: string)
     return repeated(value).map((at) => duplicateValue(`${path}[${at}]`, value[at]));
   if (schema["x-kubernetes-list-type"] !== "map") return [];
   const keys = schema["x-kubernetes-list-map-keys"] ?? [];
-  const stranger = value.findIndex((item) => item !== null && !isObject(item));
+  const stranger = value.findIndex((item) => item !== null && !isRecord(item));
   if (stranger >= 0)
     return [invalidValue(`${path}[${stranger}]`, value[stranger], "must be an object for an array of list-type map")];
   const keysOf = value.map((item) =>
     Object.fromEntries(
-      keys.flatMap((key) => (isObject(item) && own(item, key) !== undefined ? [[key, own(item, key)]] : [])),
+      keys.flatMap((key) => (isRecord(item) && own(item, key) !== undefined ? [[key, own(item, key)]] : [])),
     ),
   );
   return repeated(keysOf).map((at) => duplicateValue(`${path}[${at}]`, keysOf[at]));

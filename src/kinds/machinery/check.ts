@@ -1,4 +1,5 @@
 import { stringifyJson } from "../../lib/json/text.ts";
+import { isRecord } from "../../lib/record.ts";
 import type { AnyKind, Checked, CheckOptions, Kind, KubeObject } from "../kind.ts";
 import { badRequest } from "../meta/status_error.ts";
 import { canonicalMicroTime, canonicalTime, durationMs, TimeError } from "../meta/timestamp.ts";
@@ -37,7 +38,7 @@ export function checkMessage<M extends Message>(schema: M, value: unknown, optio
 /** Throws StatusError 400. apiVersion and kind are filled in where they are absent. */
 export function checkObject<T extends KubeObject>(kind: Kind<T>, value: unknown, options?: CheckOptions): Checked<T> {
   const cannot = (detail: string) => {
-    const said = isObject(value) && typeof value.kind === "string" && value.kind !== "" ? value.kind : kind.kind;
+    const said = isRecord(value) && typeof value.kind === "string" && value.kind !== "" ? value.kind : kind.kind;
     return badRequest(`${said} in version "${kind.version}" cannot be handled as a ${kind.kind}: ${detail}`);
   };
   let checked: Checked<unknown>;
@@ -64,12 +65,8 @@ export function checkObject<T extends KubeObject>(kind: Kind<T>, value: unknown,
 
 /** A spec is a struct in Go: always there, and defaults may count on it. */
 function withSpec(kind: Pick<AnyKind, "schema" | "custom">, value: unknown): unknown {
-  const missing = isObject(value) && (value.spec === undefined || value.spec === null);
+  const missing = isRecord(value) && (value.spec === undefined || value.spec === null);
   return missing && kind.custom === undefined && kind.schema.fields.spec !== undefined ? { ...value, spec: {} } : value;
-}
-
-function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 const problemLimit = 100;
@@ -168,7 +165,7 @@ function checkFields(
   fields: ReadonlyMap<string, FieldPlan>,
   required: readonly { readonly name: string; readonly zero: () => unknown; readonly plan: FieldPlan }[],
 ): unknown {
-  if (!isObject(value)) throw run.mismatch(value, goType);
+  if (!isRecord(value)) throw run.mismatch(value, goType);
   const outer = run.struct;
   run.struct = struct;
   let copy: Record<string, unknown> | undefined;
@@ -262,7 +259,7 @@ function checkList(item: Type): Check {
 function checkMap(valueType: Type): Check {
   const check = checkOf(valueType);
   return (value, run, goType) => {
-    if (!isObject(value)) throw run.mismatch(value, goType);
+    if (!isRecord(value)) throw run.mismatch(value, goType);
     const itemType = goType.startsWith("map[string]")
       ? goType.slice("map[string]".length)
       : goType.endsWith("ResourceList")
@@ -360,7 +357,7 @@ const scalarChecks: Readonly<Record<Exclude<Type["type"], "message" | "list" | "
     return value;
   },
   fieldsV1(value, run, goType) {
-    if (!isObject(value)) throw run.mismatch(value, goType);
+    if (!isRecord(value)) throw run.mismatch(value, goType);
     return value;
   },
   any: (value) => value,

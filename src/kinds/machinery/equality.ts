@@ -1,13 +1,11 @@
+import { isRecord } from "../../lib/record.ts";
+
 /**
  * Semantic equality of JSON, as in Kubernetes: absent, null and empty (list or map) are equal. Strings, numbers and
  * booleans are compared directly, because quantities and times are already canonical.
  */
 export function sameValue(a: unknown, b: unknown): boolean {
   return a === b || firstDifference(a, b, "") === undefined;
-}
-
-function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 function isNothing(value: unknown): boolean {

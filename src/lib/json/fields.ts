@@ -2,14 +2,12 @@
  * Copies and compares JSON objects with unknown fields. Safe for field names such as `__proto__`, which a client may
  * send.
  */
+
+import { isRecord } from "../record.ts";
 import { stringifyJson } from "./text.ts";
 
 /** A JSON object whose fields are not known. */
 export type Fields = { [field: string]: unknown };
-
-export function isFields(value: unknown): value is Fields {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
-}
 
 /** A deep copy of JSON, leaving out undefined members. */
 export function copyJson<T>(value: T): T {
@@ -18,7 +16,7 @@ export function copyJson<T>(value: T): T {
 
 function copied(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(copied);
-  if (!isFields(value)) return value;
+  if (!isRecord(value)) return value;
   const copy: Fields = {};
   for (const key of Object.keys(value)) {
     const member = value[key];
@@ -43,7 +41,7 @@ export function equalJson(a: unknown, b: unknown): boolean {
   }
   // A fraction that happens to be a whole number beyond 2^53 comes back from its text as an integer.
   if (typeof a === "bigint" || typeof b === "bigint") return stringifyJson(a) === stringifyJson(b);
-  if (!isFields(a) || !isFields(b)) return false;
+  if (!isRecord(a) || !isRecord(b)) return false;
   for (const key of Object.keys(a)) if (!equalJson(a[key], ownField(b, key))) return false;
   for (const key of Object.keys(b)) if (b[key] !== undefined && ownField(a, key) === undefined) return false;
   return true;
@@ -52,7 +50,7 @@ export function equalJson(a: unknown, b: unknown): boolean {
 /** The same text for what `equalJson` takes for equal, and for nothing else: what is to be found again among many is found by it. */
 export function canonicalJson(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(canonicalJson).join(",")}]`;
-  if (!isFields(value)) return stringifyJson(value) ?? "undefined";
+  if (!isRecord(value)) return stringifyJson(value) ?? "undefined";
   const members = Object.keys(value).filter((key) => value[key] !== undefined);
   return `{${members
     .sort()

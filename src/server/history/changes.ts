@@ -3,13 +3,14 @@
  * Values are omitted because they may be secret.
  */
 
-import { equalJson, isFields } from "../../api/registry/object.ts";
+import { equalJson } from "../../api/registry/object.ts";
 import type { ChangeListener } from "../../api/registry/registry.ts";
 import { Expiry } from "../../api/registry/storage/ttl_leases.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import type { PastEvent } from "../../history/history_event.ts";
 import { changeReason } from "../../kinds/core/event_history.ts";
+import { isRecord } from "../../lib/record.ts";
 import type { Store } from "../../store/store.ts";
 import { keepForHistory } from "./recent_events.ts";
 
@@ -60,7 +61,7 @@ function differences(before: unknown, after: unknown, path: string): string[] {
 }
 
 function partsOf(value: unknown): Map<string, unknown> | undefined {
-  if (isFields(value)) return new Map(Object.entries(value).map(([key, part]) => [`.${key}`, part]));
-  if (!Array.isArray(value) || !value.every((one) => isFields(one) && typeof one.name === "string")) return undefined;
+  if (isRecord(value)) return new Map(Object.entries(value).map(([key, part]) => [`.${key}`, part]));
+  if (!Array.isArray(value) || !value.every((one) => isRecord(one) && typeof one.name === "string")) return undefined;
   return new Map(value.map((one) => [`[${one.name}]`, one]));
 }

@@ -2,7 +2,8 @@ import { PodTemplateSpec } from "../../../kinds/core/pod/spec.ts";
 import { Pod, podKind } from "../../../kinds/core/pod.ts";
 import { checkMessage } from "../../../kinds/machinery/check.ts";
 import { invalid } from "../../../kinds/meta/status_error.ts";
-import { equalJson, isFields } from "../../registry/object.ts";
+import { isRecord } from "../../../lib/record.ts";
+import { equalJson } from "../../registry/object.ts";
 import { collectionPrefix } from "../../registry/storage/keys.ts";
 import type { ObjectStorage } from "../../registry/storage/object_storage.ts";
 import type { WatchedObjects } from "../../registry/watch/watched_objects.ts";
@@ -125,8 +126,8 @@ function checkPod(request: AdmissionRequest, policy: Policy): void {
 
 function checkTemplate(request: AdmissionRequest, policy: Policy, path: readonly string[]): void {
   let template: unknown = request.object;
-  for (const step of path) template = isFields(template) ? template[step] : undefined;
-  if (!isFields(template)) return;
+  for (const step of path) template = isRecord(template) ? template[step] : undefined;
+  if (!isRecord(template)) return;
   const { metadata, spec } = checkMessage(PodTemplateSpec, template).object;
   if (spec !== undefined) warnOf(request, policy, { annotations: metadata?.annotations ?? {}, spec });
 }

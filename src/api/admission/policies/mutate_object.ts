@@ -7,8 +7,9 @@ import { jsonPatch } from "../../../kinds/machinery/patch/json_patch.ts";
 import { PatchError } from "../../../kinds/machinery/patch/patch_error.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { type Field, fieldType, type Type } from "../../../kinds/schema.ts";
+import { isRecord } from "../../../lib/record.ts";
 import { merged } from "../../fields/configuration.ts";
-import { copyJson, isFields } from "../../registry/object.ts";
+import { copyJson } from "../../registry/object.ts";
 import { type AdmissionRequest, refused } from "../admission.ts";
 import type { Rounds } from "../reinvocation.ts";
 import { replaceSeen } from "../request_versions.ts";
@@ -110,7 +111,7 @@ function patched({ object, kind }: AdmissionRequest, patchType: string, value: V
       throw new Error(
         `error applying patch: invalid ApplyConfiguration: may not mutate atomic arrays, maps or structs: ${atomic.join(", ")}`,
       );
-    return merged(kind.schema, copyJson(object ?? {}), isFields(config) ? config : {});
+    return merged(kind.schema, copyJson(object ?? {}), isRecord(config) ? config : {});
   }
   try {
     return jsonPatch(copyJson(object), plainJson(value));
@@ -138,7 +139,7 @@ function atomicParts(kind: AnyKind, config: unknown): string[] {
     if (Array.isArray(value) && type.type === "list") {
       if (listType === undefined || listType === "atomic") found.push(path);
       for (const [index, item] of value.entries()) visit(type.item, item, `${path}[${index}]`, undefined);
-    } else if (isFields(value)) {
+    } else if (isRecord(value)) {
       if (mapType === "atomic" || (type.type === "message" && type.mapType === "atomic")) found.push(path);
       for (const [name, member] of Object.entries(value)) {
         const inner = type.type === "message" ? type.fields[name] : undefined;

@@ -1,7 +1,5 @@
-/** Objects from the core are unknown here; these read the few fields that HTTP must look at. */
-export function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
-}
+/** Reads the few fields that the HTTP layer needs from the core's untyped objects. */
+import { isRecord } from "../../../lib/record.ts";
 
 export function recordAt(value: unknown, key: string): Readonly<Record<string, unknown>> {
   const found = isRecord(value) ? value[key] : undefined;

@@ -5,6 +5,7 @@
 
 import { isZero, omitsZero } from "../../../kinds/machinery/omitted_zeroes.ts";
 import { type Field, fieldType, type Message, type Scalar, type Type } from "../../../kinds/schema.ts";
+import { isRecord } from "../../../lib/record.ts";
 import { ProtobufError, ProtobufReader, type WireType } from "../protobuf_reader.ts";
 import { mostObjects, scanJson, tooManyObjects } from "./json_scan.ts";
 import { alternativeOf, wireFields } from "./protobuf_alternatives.ts";
@@ -301,10 +302,6 @@ function zeroOf(type: Type): unknown {
     default:
       return null;
   }
-}
-
-function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 function own(record: Record<string, unknown>, key: string): unknown {

@@ -7,7 +7,7 @@ import { omitsZero } from "../../../kinds/machinery/omitted_zeroes.ts";
 import { durationMs } from "../../../kinds/meta/timestamp.ts";
 import { fieldType, type Message, type Type } from "../../../kinds/schema.ts";
 import { concatBytes } from "../../../lib/bytes.ts";
-import { isRecord } from "./json_value.ts";
+import { isRecord } from "../../../lib/record.ts";
 import { decodeMessage } from "./protobuf.ts";
 import { field } from "./protobuf_writer.ts";
 

@@ -1,6 +1,7 @@
 import type { Column, KubeObject, Observed } from "../../../kinds/kind.ts";
 import { badRequest } from "../../../kinds/meta/status_error.ts";
-import { arrayAt, isList, isRecord, recordAt, stringAt } from "./json_value.ts";
+import { isRecord } from "../../../lib/record.ts";
+import { arrayAt, isList, recordAt, stringAt } from "./json_value.ts";
 
 export type IncludeObject = "None" | "Metadata" | "Object";
 

@@ -3,7 +3,8 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { allKinds } from "../../../kinds/all.ts";
 import { KindRegistry } from "../../../kinds/registry.ts";
-import { isRecord, recordAt } from "../codec/json_value.ts";
+import { isRecord } from "../../../lib/record.ts";
+import { recordAt } from "../codec/json_value.ts";
 import { loadDescriptions } from "./descriptions.ts";
 import { openApiDocument } from "./v3.ts";
 

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { list, type Message, message, optional, string } from "../../../kinds/schema.ts";
-import { isRecord } from "../codec/json_value.ts";
+import { isRecord } from "../../../lib/record.ts";
 import { decodeMessage } from "../codec/protobuf.ts";
 import { testServer } from "../http.test_support.ts";
 

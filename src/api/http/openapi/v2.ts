@@ -1,8 +1,8 @@
 import type { AnyKind } from "../../../kinds/kind.ts";
 import { concatBytes } from "../../../lib/bytes.ts";
 import { stringifyJson } from "../../../lib/json/text.ts";
+import { isRecord } from "../../../lib/record.ts";
 import { verbsOf } from "../api_resources.ts";
-import { isRecord } from "../codec/json_value.ts";
 import { field } from "../codec/protobuf_writer.ts";
 import type { Descriptions } from "./descriptions.ts";
 import { type JsonSchema, SchemaCollection, swaggerDialect } from "./schemas.ts";

@@ -1,5 +1,7 @@
 /** What extension servers define in their own OpenAPI v2, made fit to stand in ours. */
-import { arrayAt, isRecord, recordAt } from "../codec/json_value.ts";
+
+import { isRecord } from "../../../lib/record.ts";
+import { arrayAt, recordAt } from "../codec/json_value.ts";
 import type { JsonSchema } from "./schemas.ts";
 import { type Definitions, isWritable } from "./v2.ts";
 

@@ -1,7 +1,8 @@
 import { concatBytes } from "../../../lib/bytes.ts";
 import { stringifyJson } from "../../../lib/json/text.ts";
+import { isRecord } from "../../../lib/record.ts";
 import type { JsonBytes } from "../../core.ts";
-import { isList, isRecord } from "../codec/json_value.ts";
+import { isList } from "../codec/json_value.ts";
 import { pulledStream } from "./pull_stream.ts";
 
 const encoder = new TextEncoder();

@@ -5,8 +5,9 @@ import type { KubeObject, Observed } from "../../../kinds/kind.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
 import { stringifyJson } from "../../../lib/json/text.ts";
+import { isRecord } from "../../../lib/record.ts";
 import type { WebhookClient } from "../../webhook_client.ts";
-import { type Fields, isFields } from "../object.ts";
+import type { Fields } from "../object.ts";
 
 const timeoutSeconds = 30;
 /** Characters of JSON that are sent at once: a webhook's answer may be longer than what it was sent, and is bounded. */
@@ -78,16 +79,16 @@ function convertedObjects(
   answer: unknown,
   expected: { readonly apiVersion: string; readonly uid: string } | undefined,
 ) {
-  const review: Fields = isFields(answer) ? answer : {};
+  const review: Fields = isRecord(answer) ? answer : {};
   const { response } = review;
   if (expected !== undefined && (review.apiVersion !== expected.apiVersion || review.kind !== "ConversionReview"))
     throw new Error(
       `expected webhook response of ${expected.apiVersion}, Kind=ConversionReview, got ${String(review.apiVersion ?? "")}, Kind=${String(review.kind ?? "")}`,
     );
-  if (!isFields(response)) throw new Error("no response provided");
+  if (!isRecord(response)) throw new Error("no response provided");
   if (expected !== undefined && response.uid !== expected.uid)
     throw new Error(`expected response.uid="${expected.uid}", got ${JSON.stringify(response.uid ?? "")}`);
-  const result: Fields = isFields(response.result) ? response.result : {};
+  const result: Fields = isRecord(response.result) ? response.result : {};
   if (result.status !== "Success")
     throw new Error(
       typeof result.message === "string" && result.message !== ""
@@ -99,7 +100,7 @@ function convertedObjects(
 
 function checked(before: Shared, after: unknown, apiVersion: string, index: number): Shared {
   const refuse = (why: string) => new WrongAnswer(`returned invalid converted object at index ${index}: ${why}`);
-  if (!isFields(after) || !isFields(after.metadata)) throw refuse("it has no metadata");
+  if (!isRecord(after) || !isRecord(after.metadata)) throw refuse("it has no metadata");
   if (after.apiVersion !== apiVersion)
     throw refuse(`invalid groupVersion (expected ${apiVersion}, received ${String(after.apiVersion ?? "")})`);
   if (after.kind !== before.kind)
@@ -113,7 +114,7 @@ function checked(before: Shared, after: unknown, apiVersion: string, index: numb
   for (const field of ["labels", "annotations"] as const) {
     const values = metadata[field];
     if (values === undefined || values === null) continue;
-    if (!isFields(values) || Object.values(values).some((value) => typeof value !== "string"))
+    if (!isRecord(values) || Object.values(values).some((value) => typeof value !== "string"))
       throw new WrongAnswer(`returned invalid metadata in object at index ${index}: ${field} must be strings`);
     // Just looked at.
     own[field] = values as Record<string, string>;

@@ -1,6 +1,7 @@
 import type { KubeObject, Observed } from "../../../kinds/kind.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
-import { isFields, type StoredObject } from "../object.ts";
+import { isRecord } from "../../../lib/record.ts";
+import type { StoredObject } from "../object.ts";
 import type { ClaimPlan, Claims } from "../registry.ts";
 import { collectionPrefix } from "../storage/keys.ts";
 import type { ObjectStorage } from "../storage/object_storage.ts";
@@ -25,7 +26,7 @@ export class AddressGuard implements Claims {
     if (service === undefined) return nothing;
     const holder = await this.#storage.get(collectionPrefix({ group: "", plural: "services" }) + service);
     const spec = holder?.object.spec;
-    if (!isFields(spec) || !Array.isArray(spec.clusterIPs) || !spec.clusterIPs.includes(address)) return nothing;
+    if (!isRecord(spec) || !Array.isArray(spec.clusterIPs) || !spec.clusterIPs.includes(address)) return nothing;
     throw new StatusError(
       403,
       "Forbidden",
@@ -37,7 +38,7 @@ export class AddressGuard implements Claims {
 
 /** "NAMESPACE/NAME" of the Service that the address says it belongs to. */
 function serviceOf(address: Observed<KubeObject> & { readonly [field: string]: unknown }): string | undefined {
-  const parent = isFields(address.spec) ? address.spec.parentRef : undefined;
-  if (!isFields(parent) || parent.resource !== "services" || (parent.group ?? "") !== "") return undefined;
+  const parent = isRecord(address.spec) ? address.spec.parentRef : undefined;
+  if (!isRecord(parent) || parent.resource !== "services" || (parent.group ?? "") !== "") return undefined;
   return `${parent.namespace}/${parent.name}`;
 }

@@ -1,6 +1,6 @@
 import { stringifyJson } from "../../../lib/json/text.ts";
+import { isRecord } from "../../../lib/record.ts";
 import type { JsonBytes } from "../../core.ts";
-import { isFields } from "../object.ts";
 
 const encoder = new TextEncoder();
 
@@ -25,7 +25,7 @@ export function createJsonBytes(): JsonBytes {
 
 /** As Kubernetes writes it; a list of one kind leaves that beginning out (http/list_stream.ts). */
 function withKindFirst(object: object): object {
-  if (!isFields(object) || typeof object.kind !== "string" || typeof object.apiVersion !== "string") return object;
+  if (!isRecord(object) || typeof object.kind !== "string" || typeof object.apiVersion !== "string") return object;
   const { kind, apiVersion, ...rest } = object;
   return { kind, apiVersion, ...rest };
 }
@@ -35,7 +35,7 @@ interface List {
 }
 
 function isList(object: object): object is List {
-  return isFields(object) && Array.isArray(object.items) && String(object.kind).endsWith("List");
+  return isRecord(object) && Array.isArray(object.items) && String(object.kind).endsWith("List");
 }
 
 function listBytes(list: List, bytesOf: JsonBytes): Uint8Array {

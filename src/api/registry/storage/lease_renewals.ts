@@ -1,5 +1,6 @@
 import { type Clock, rfc3339Micro } from "../../../env/clock.ts";
-import { deepFreeze, equalJson, type Fields, isFields, type StoredObject } from "../object.ts";
+import { isRecord } from "../../../lib/record.ts";
+import { deepFreeze, equalJson, type Fields, type StoredObject } from "../object.ts";
 import type { Entry } from "./object_storage.ts";
 
 /** A node's Lease is written this often, whatever the kubelet's rhythm. */
@@ -41,7 +42,7 @@ export class LeaseRenewals {
     if (!this.#isReachable(entry.key.slice(prefix.length))) return entry;
     const { spec } = entry.object;
     const renewTime = rfc3339Micro(this.#clock.now());
-    return { ...entry, object: deepFreeze({ ...entry.object, spec: { ...(isFields(spec) ? spec : {}), renewTime } }) };
+    return { ...entry, object: deepFreeze({ ...entry.object, spec: { ...(isRecord(spec) ? spec : {}), renewTime } }) };
   }
 
   /** The same of many of one resource, which are looked at one by one only where they may be such Leases. */
@@ -81,5 +82,5 @@ export class LeaseRenewals {
 function withoutRenewTime(object: StoredObject): Fields {
   const { spec } = object;
   const metadata = { ...object.metadata, managedFields: undefined };
-  return { ...object, metadata, spec: isFields(spec) ? { ...spec, renewTime: undefined } : spec };
+  return { ...object, metadata, spec: isRecord(spec) ? { ...spec, renewTime: undefined } : spec };
 }

@@ -1,5 +1,6 @@
 import { parseJson, stringifyJson } from "../../../lib/json/text.ts";
-import { type ApiObject, deepFreeze, type Fields, isFields, type StoredObject } from "../object.ts";
+import { isRecord } from "../../../lib/record.ts";
+import { type ApiObject, deepFreeze, type Fields, type StoredObject } from "../object.ts";
 
 /**
  * A stored value: one byte, the format's version, then JSON in UTF-8. resourceVersion is not in it: it is the store's
@@ -37,7 +38,7 @@ export function decodeStored(key: string, value: Uint8Array, modRevision: number
   } catch (error) {
     throw new StoredValueError(`Cannot read ${key}: the stored value is not JSON`, { cause: error });
   }
-  if (!isFields(object) || !isFields(object.metadata))
+  if (!isRecord(object) || !isRecord(object.metadata))
     throw new StoredValueError(`Cannot read ${key}: the stored value is not an object with metadata`);
   object.metadata.resourceVersion = String(modRevision);
   // Written by encodeStored from an object whose identity was filled in and whose types were checked.

@@ -1,11 +1,12 @@
 import { approvalTypes } from "../../../kinds/certificates/certificate_signing_request.ts";
-import { type ApiObject, draftOf, type Fields, isFields, type StoredObject } from "../object.ts";
+import { isRecord } from "../../../lib/record.ts";
+import { type ApiObject, draftOf, type Fields, type StoredObject } from "../object.ts";
 
 type Limit = (old: StoredObject, wished: ApiObject) => ApiObject;
 
 const conditionsOf = ({ status }: Readonly<Fields>): Fields[] => {
-  const list = isFields(status) ? status.conditions : undefined;
-  return Array.isArray(list) ? list.filter(isFields) : [];
+  const list = isRecord(status) ? status.conditions : undefined;
+  return Array.isArray(list) ? list.filter(isRecord) : [];
 };
 const isApproval = ({ type }: Fields) => typeof type === "string" && approvalTypes.includes(type);
 
@@ -41,6 +42,6 @@ function withConditions(
   });
   return {
     ...wished,
-    status: { ...(isFields(status) ? status : {}), conditions: timed.length === 0 ? undefined : timed },
+    status: { ...(isRecord(status) ? status : {}), conditions: timed.length === 0 ? undefined : timed },
   };
 }

@@ -9,8 +9,9 @@ import {
   type PodDisruptionBudgetStatus,
   podDisruptionBudgetKind,
 } from "../../../kinds/policy/pod_disruption_budget.ts";
+import { isRecord } from "../../../lib/record.ts";
 import type { CoreRequest, CoreResponse } from "../../core.ts";
-import { draftOf, isFields, type StoredObject } from "../object.ts";
+import { draftOf, type StoredObject } from "../object.ts";
 import type { Registry, Subject } from "../registry.ts";
 import { admitSubresource } from "../verbs/admit.ts";
 import { type Removal, removalOf, removeObject } from "../verbs/delete.ts";
@@ -33,12 +34,12 @@ const mostDisrupted = 2000;
  */
 export async function evictPod(registry: Registry, subject: Subject, request: CoreRequest): Promise<CoreResponse> {
   const { body, query } = request;
-  if (!isFields(body)) throw badRequest("the body must be an Eviction");
+  if (!isRecord(body)) throw badRequest("the body must be an Eviction");
   const name = request.name ?? "";
   const { metadata, deleteOptions } = body;
-  if (!isFields(metadata) || metadata.name !== name)
+  if (!isRecord(metadata) || metadata.name !== name)
     throw badRequest("name in URL does not match name in Eviction object");
-  const options = isFields(deleteOptions) ? { ...deleteOptions, kind: undefined } : deleteOptions;
+  const options = isRecord(deleteOptions) ? { ...deleteOptions, kind: undefined } : deleteOptions;
   const removal = removalOf(options, query);
   const warnings: string[] = [];
   await admitSubresource(registry, subject, { ...request, dryRun: removal.dryRun }, "CREATE", evictionKind, warnings);

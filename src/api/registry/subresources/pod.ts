@@ -4,8 +4,9 @@ import type { Container } from "../../../kinds/core/pod/container.ts";
 import { Pod } from "../../../kinds/core/pod.ts";
 import { checkMessage, checkObject, TypeMismatch } from "../../../kinds/machinery/check.ts";
 import { badRequest, conflict, invalid, notSupportedValue, requiredValue } from "../../../kinds/meta/status_error.ts";
+import { isRecord } from "../../../lib/record.ts";
 import type { CoreRequest, CoreResponse } from "../../core.ts";
-import { type ApiObject, draftOf, isFields, type StoredObject } from "../object.ts";
+import { type ApiObject, draftOf, type StoredObject } from "../object.ts";
 import type { Registry, Subject } from "../registry.ts";
 import { admitSubresource } from "../verbs/admit.ts";
 import { writeOptions } from "../verbs/query.ts";
@@ -69,7 +70,7 @@ function bound(old: StoredObject, wanted: ApiObject["metadata"] | undefined, nod
 export function withEphemeralContainers(old: StoredObject, wished: ApiObject): ApiObject {
   const draft = draftOf(old);
   const ephemeralContainers = typed(wished).spec?.ephemeralContainers ?? [];
-  const spec = isFields(draft.spec) ? draft.spec : {};
+  const spec = isRecord(draft.spec) ? draft.spec : {};
   // An empty list and an absent list are the same, so an update without containers must not change the pod.
   if (ephemeralContainers.length > 0 || spec.ephemeralContainers !== undefined)
     draft.spec = { ...spec, ephemeralContainers };

@@ -2,7 +2,8 @@ import { Scale } from "../../../kinds/autoscaling/scale.ts";
 import type { AnyKind } from "../../../kinds/kind.ts";
 import { checkMessage, TypeMismatch } from "../../../kinds/machinery/check.ts";
 import { badRequest, invalid, invalidValue } from "../../../kinds/meta/status_error.ts";
-import { type ApiObject, deepFreeze, draftOf, isFields, type StoredObject } from "../object.ts";
+import { isRecord } from "../../../lib/record.ts";
+import { type ApiObject, deepFreeze, draftOf, type StoredObject } from "../object.ts";
 import type { AdmissionView } from "../verbs/update.ts";
 
 type ScaleAccess = NonNullable<AnyKind["scale"]>;
@@ -21,7 +22,7 @@ export function scaleOf(access: ScaleAccess, object: StoredObject): StoredObject
 
 /** What an apply configuration of a Scale says of the object itself: its replicas, and the preconditions. */
 export function scaleConfiguration(kind: AnyKind, access: ScaleAccess, body: unknown): ApiObject {
-  const { apiVersion, kind: said, metadata, spec } = isFields(body) ? body : {};
+  const { apiVersion, kind: said, metadata, spec } = isRecord(body) ? body : {};
   if (apiVersion !== "autoscaling/v1" || said !== "Scale")
     throw badRequest(
       `Incorrect version specified in apply patch. Specified patch version: ${String(apiVersion)}, expected: autoscaling/v1`,
@@ -29,9 +30,9 @@ export function scaleConfiguration(kind: AnyKind, access: ScaleAccess, body: unk
   const config: ApiObject = {
     apiVersion: kind.apiVersion,
     kind: kind.kind,
-    metadata: isFields(metadata) ? metadata : {},
+    metadata: isRecord(metadata) ? metadata : {},
   };
-  const replicas = isFields(spec) ? spec.replicas : undefined;
+  const replicas = isRecord(spec) ? spec.replicas : undefined;
   if (replicas === undefined || replicas === null) return config;
   if (typeof replicas !== "number" || !Number.isInteger(replicas) || replicas < 0)
     throw invalid({ group: "autoscaling", kind: "Scale" }, "", [

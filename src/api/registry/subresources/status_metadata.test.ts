@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
+import { isRecord } from "../../../lib/record.ts";
 import { TestCluster, valueAt } from "../cluster.test_support.ts";
-import { type Fields, isFields } from "../object.ts";
+import type { Fields } from "../object.ts";
 
 const containers = [{ name: "c", image: "nginx:1" }];
 const template = { metadata: { labels: { app: "a" } }, spec: { containers } };
@@ -95,7 +96,7 @@ for (const verb of ["update", "patch", "apply"] as const)
       const { apiVersion, kind } = cluster.kinds.kinds.find((each) => each.plural === plural) ?? {};
       const object = await cluster.create(plural, { apiVersion, kind, metadata: { name, labels: { a: "b" } }, spec });
       const where = { subresource: "status", query: { fieldManager: "probe" } };
-      const metadata = { ...(isFields(object.metadata) ? object.metadata : {}), ...added };
+      const metadata = { ...(isRecord(object.metadata) ? object.metadata : {}), ...added };
       const configuration = { apiVersion, kind, metadata: { name, ...added } };
       const result = await {
         update: () => cluster.update(plural, name, { ...object, metadata }, where),

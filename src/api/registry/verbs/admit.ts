@@ -1,3 +1,4 @@
+import { isRecord } from "../../../lib/record.ts";
 import {
   type AdmissionRequest,
   admissionRequest,
@@ -6,7 +7,7 @@ import {
   validate,
 } from "../../admission/admission.ts";
 import type { CoreRequest } from "../../core.ts";
-import { type ApiObject, isFields } from "../object.ts";
+import type { ApiObject } from "../object.ts";
 import type { Registry, Subject } from "../registry.ts";
 
 /**
@@ -23,12 +24,12 @@ export async function admitSubresource(
 ): Promise<ApiObject> {
   const { kind } = subject;
   const { group, version } = objectKind;
-  const body = isFields(request.body) ? request.body : {};
+  const body = isRecord(request.body) ? request.body : {};
   const object: ApiObject = {
     ...body,
     apiVersion: group === "" ? version : `${group}/${version}`,
     kind: objectKind.kind,
-    metadata: isFields(body.metadata) ? body.metadata : {},
+    metadata: isRecord(body.metadata) ? body.metadata : {},
   };
   const admission: AdmissionRequest = admissionRequest(subject, {
     kind,

@@ -10,13 +10,14 @@ import {
   requiredValue,
   StatusError,
 } from "../../../kinds/meta/status_error.ts";
+import { isRecord } from "../../../lib/record.ts";
 import { authorize } from "../../authorization.ts";
 import type { CoreRequest } from "../../core.ts";
 import { type Application, ApplyConflict, applied } from "../../fields/apply.ts";
 import { ConfigurationError } from "../../fields/configuration.ts";
 import { emptySet, type FieldSet, member, pathsOf } from "../../fields/field_set.ts";
 import { type Manager, type Owned, readEntries, writeEntries } from "../../fields/managers.ts";
-import { type ApiObject, copyJson, type Fields, isFields, type StoredObject, setField } from "../object.ts";
+import { type ApiObject, copyJson, type Fields, type StoredObject, setField } from "../object.ts";
 import type { Registry, Subject } from "../registry.ts";
 import { statusMetadataRule } from "../subresources/status_metadata.ts";
 import { createObject } from "./create.ts";
@@ -103,7 +104,7 @@ function configurationOf(
   warnings: string[],
 ): ApiObject {
   const { body, name, namespace = "" } = request;
-  if (!isFields(body)) throw badRequest("error decoding YAML: the configuration must be an object");
+  if (!isRecord(body)) throw badRequest("error decoding YAML: the configuration must be an object");
   const { apiVersion = "", kind: said = "" } = body;
   if (apiVersion !== kind.apiVersion)
     throw badRequest(
@@ -111,7 +112,7 @@ function configurationOf(
     );
   if (said !== kind.kind)
     throw badRequest(`the configuration has kind ${JSON.stringify(said)}, but the request is for a ${kind.kind}`);
-  if (isFields(body.metadata) && (body.metadata.managedFields ?? undefined) !== undefined)
+  if (isRecord(body.metadata) && (body.metadata.managedFields ?? undefined) !== undefined)
     throw badRequest("metadata.managedFields must be nil");
   const { object, problems } = checkObject(kind, body, { fillRequired: false });
   if (problems.length > 0) {
@@ -148,7 +149,7 @@ function untypable(
 function keepNulls(checked: unknown, body: unknown): void {
   if (Array.isArray(checked) && Array.isArray(body))
     for (const [at, item] of checked.entries()) keepNulls(item, body[at]);
-  if (!isFields(checked) || !isFields(body)) return;
+  if (!isRecord(checked) || !isRecord(body)) return;
   for (const [field, value] of Object.entries(body))
     if (value === null) setField(checked, field, null);
     else if (Object.hasOwn(checked, field)) keepNulls(checked[field], value);

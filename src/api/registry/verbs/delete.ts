@@ -13,8 +13,9 @@ import {
   qualifiedResource,
   StatusError,
 } from "../../../kinds/meta/status_error.ts";
+import { isRecord } from "../../../lib/record.ts";
 import { admissionRequest, validate } from "../../admission/admission.ts";
-import { type ApiObject, deepFreeze, draftOf, equalJson, isFields, type StoredObject } from "../object.ts";
+import { type ApiObject, deepFreeze, draftOf, equalJson, type StoredObject } from "../object.ts";
 import { claimsOf, type Registry, type Subject } from "../registry.ts";
 import { objectKey } from "../storage/keys.ts";
 import { commitObject, findObject } from "./commit.ts";
@@ -77,7 +78,7 @@ export function removalOf(body: unknown, query: Query): Removal {
 
 function bodyOptions(body: unknown): DeleteOptions {
   if (body === undefined || body === null) return {};
-  if (isFields(body) && body.kind !== undefined && body.kind !== "DeleteOptions" && body.kind !== "")
+  if (isRecord(body) && body.kind !== undefined && body.kind !== "DeleteOptions" && body.kind !== "")
     throw badRequest(`the body of a DELETE must be DeleteOptions, not ${JSON.stringify(body.kind)}`);
   try {
     return checkMessage(DeleteOptions, body).object;
@@ -190,7 +191,7 @@ function mark(registry: Registry, { kind }: Subject, removal: Removal, old: Stor
   if (isNamespace(kind)) {
     if (metadata.deletionTimestamp !== undefined) return draft;
     metadata.deletionTimestamp = rfc3339(now);
-    draft.status = { ...(isFields(draft.status) ? draft.status : {}), phase: "Terminating" };
+    draft.status = { ...(isRecord(draft.status) ? draft.status : {}), phase: "Terminating" };
     return draft;
   }
 

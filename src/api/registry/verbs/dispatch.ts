@@ -2,9 +2,10 @@ import { rfc3339 } from "../../../env/clock.ts";
 import { Scale } from "../../../kinds/autoscaling/scale.ts";
 import type { AnyKind } from "../../../kinds/kind.ts";
 import { badRequest, forbiddenValue, invalid, isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
+import { isRecord } from "../../../lib/record.ts";
 import type { CoreRequest, CoreResponse } from "../../core.ts";
 import { readComponentStatus } from "../component_status.ts";
-import { type ApiObject, copyJson, deepFreeze, draftOf, isFields, type StoredObject } from "../object.ts";
+import { type ApiObject, copyJson, deepFreeze, draftOf, type StoredObject } from "../object.ts";
 import type { Registry, Subject } from "../registry.ts";
 import { isResourceUsage, readResourceUsage } from "../resource_usage.ts";
 import { withApproval, withCertificate } from "../subresources/certificate_status.ts";
@@ -243,8 +244,8 @@ function optionsKind({ verb }: CoreRequest): string {
 /** namespaces/NAME/finalize: only spec.finalizers. */
 function withFinalizers(old: StoredObject, wished: ApiObject): ApiObject {
   const draft = draftOf(old);
-  const spec = isFields(wished.spec) ? wished.spec : {};
-  draft.spec = { ...(isFields(draft.spec) ? draft.spec : {}), finalizers: spec.finalizers };
+  const spec = isRecord(wished.spec) ? wished.spec : {};
+  draft.spec = { ...(isRecord(draft.spec) ? draft.spec : {}), finalizers: spec.finalizers };
   draft.metadata.resourceVersion = wished.metadata.resourceVersion;
   return draft;
 }

@@ -1,10 +1,11 @@
 import type { AnyKind } from "../../../kinds/kind.ts";
 import { stringifyJson } from "../../../lib/json/text.ts";
+import { isRecord } from "../../../lib/record.ts";
 import { changesOf } from "../../fields/changes.ts";
 import { fieldsOf } from "../../fields/configuration.ts";
 import { difference, isEmptySet } from "../../fields/field_set.ts";
 import type { Owned } from "../../fields/managers.ts";
-import { type ApiObject, copyJson, type Fields, isFields } from "../object.ts";
+import { type ApiObject, copyJson, type Fields } from "../object.ts";
 
 /**
  * The bridge from `kubectl apply` to `kubectl apply --server-side`. Client-side apply keeps what it applied in an annotation:
@@ -26,12 +27,12 @@ export function lastAppliedOwns(kind: AnyKind, live: Readonly<Fields>, conflicts
 }
 
 function configurationIn({ metadata }: Readonly<Fields>): Fields | undefined {
-  const annotations = isFields(metadata) ? metadata.annotations : undefined;
-  const text = isFields(annotations) ? annotations[lastApplied] : undefined;
+  const annotations = isRecord(metadata) ? metadata.annotations : undefined;
+  const text = isRecord(annotations) ? annotations[lastApplied] : undefined;
   if (typeof text !== "string" || text === "") return undefined;
   try {
     const config: unknown = JSON.parse(text);
-    return isFields(config) ? config : undefined;
+    return isRecord(config) ? config : undefined;
   } catch {
     // A person may have written it: then it proves nothing.
     return undefined;

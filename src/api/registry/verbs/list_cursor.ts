@@ -6,7 +6,7 @@ import {
   notSupportedValue,
   StatusError,
 } from "../../../kinds/meta/status_error.ts";
-import { isFields } from "../object.ts";
+import { isRecord } from "../../../lib/record.ts";
 import type { Query } from "./query.ts";
 import { integerOf, revisionOf } from "./query.ts";
 
@@ -99,7 +99,7 @@ function readToken(token: string): Pick<ListPlace, "revision" | "start" | "issue
   } catch (error) {
     throw badRequest(`continue key is not valid: ${String(error)}`, error);
   }
-  const { v, rv, start, issuedAt } = isFields(parsed) ? parsed : {};
+  const { v, rv, start, issuedAt } = isRecord(parsed) ? parsed : {};
   if (v !== "meta.k8s.io/v1")
     throw badRequest(`continue key is not valid: server does not recognize this encoded version ${JSON.stringify(v)}`);
   if (typeof rv !== "number" || !Number.isSafeInteger(rv) || rv === 0 || rv < newest || typeof start !== "string")

@@ -5,7 +5,8 @@ import { PatchError } from "../../../kinds/machinery/patch/patch_error.ts";
 import { strategicMerge } from "../../../kinds/machinery/patch/strategic_merge.ts";
 import { badRequest, invalid, invalidValue, StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Message } from "../../../kinds/schema.ts";
-import { type ApiObject, copyJson, draftOf, type Fields, isFields, type StoredObject } from "../object.ts";
+import { isRecord } from "../../../lib/record.ts";
+import { type ApiObject, copyJson, draftOf, type Fields, type StoredObject } from "../object.ts";
 import { checkedBody } from "./incoming.ts";
 import type { WriteOptions } from "./query.ts";
 
@@ -37,7 +38,7 @@ export function patchedObject(kind: AnyKind, old: StoredObject, patch: Patch, wa
 
 /** `present` belongs to the caller no more. */
 export function applyPatch(schema: Message, present: unknown, { type, body }: Patch): unknown {
-  if (!isFields(present)) throw badRequest("only an object can be patched");
+  if (!isRecord(present)) throw badRequest("only an object can be patched");
   try {
     switch (type) {
       case "application/json-patch+json":
@@ -63,7 +64,7 @@ export function applyPatch(schema: Message, present: unknown, { type, body }: Pa
 }
 
 function objectPatch(body: unknown): Fields {
-  if (!isFields(body)) throw new PatchError("the patch must be a JSON object", true);
+  if (!isRecord(body)) throw new PatchError("the patch must be a JSON object", true);
   return body;
 }
 

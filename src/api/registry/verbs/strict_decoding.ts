@@ -1,4 +1,4 @@
-import { isFields } from "../object.ts";
+import { isRecord } from "../../../lib/record.ts";
 
 /** What strict field validation says of a body, in Kubernetes' words. */
 export function strictFault(
@@ -44,7 +44,7 @@ class Places {
       const [start = "", index = "0"] = /^\[(\d+)\]\.?/.exec(path) ?? [];
       return start === "" ? [] : [Number(index), ...this.find(value[Number(index)], path.slice(start.length))];
     }
-    if (!isFields(value)) return [];
+    if (!isRecord(value)) return [];
     const places = this.#placesIn(value);
     for (const { index: end } of path.matchAll(/[.[]|$/g)) {
       const key = path.slice(0, end);

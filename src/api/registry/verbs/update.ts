@@ -1,6 +1,7 @@
 import type { AnyKind } from "../../../kinds/kind.ts";
 import { metadataWarnings, validateMetadataUpdate } from "../../../kinds/meta/metadata_validation.ts";
 import { badRequest, conflict, fieldErrors, invalid, notFound } from "../../../kinds/meta/status_error.ts";
+import { isRecord } from "../../../lib/record.ts";
 import {
   type AdmissionRequest,
   admissionRequest,
@@ -8,7 +9,7 @@ import {
   mutate,
   validate,
 } from "../../admission/admission.ts";
-import { type ApiObject, deepFreeze, draftOf, equalJson, isFields, type StoredObject } from "../object.ts";
+import { type ApiObject, deepFreeze, draftOf, equalJson, type StoredObject } from "../object.ts";
 import { claimsOf, type Registry, type Subject } from "../registry.ts";
 import { objectKey } from "../storage/keys.ts";
 import type { Entry } from "../storage/object_storage.ts";
@@ -246,6 +247,6 @@ export function isNamespace(kind: AnyKind): boolean {
 
 export function namespaceFinalizers(namespace: { readonly [field: string]: unknown }): readonly unknown[] {
   const { spec } = namespace;
-  const finalizers = isFields(spec) ? spec.finalizers : undefined;
+  const finalizers = isRecord(spec) ? spec.finalizers : undefined;
   return Array.isArray(finalizers) ? finalizers : [];
 }

@@ -1,8 +1,8 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { goJson } from "../../../lib/json/go_json.ts";
+import { isRecord } from "../../../lib/record.ts";
 import { goYaml } from "../../../lib/yaml/go_yaml.ts";
 import type { Cli } from "../../cli.ts";
-import { isRecord } from "../../client/object.ts";
 
 export function define(cli: Cli) {
   return new Command()

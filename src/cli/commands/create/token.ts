@@ -1,8 +1,9 @@
 import { Command } from "@commander-js/extra-typings";
 import { serviceAccountKind } from "../../../kinds/core/service_account.ts";
+import { isRecord } from "../../../lib/record.ts";
 import type { Cli } from "../../cli.ts";
 import { resourcePath } from "../../client/api_connection.ts";
-import { anyObject, isRecord } from "../../client/object.ts";
+import { anyObject } from "../../client/object.ts";
 import { collect, durationMs, outputOption } from "../../flags.ts";
 import { outputFormat } from "../../output/formats.ts";
 

@@ -1,14 +1,13 @@
 /** Renders an object as YAML, and computes the patch for an edit. Pure. */
 import { stringify } from "yaml";
+import { isRecord } from "../../../lib/record.ts";
 
 export type Json = Readonly<Record<string, unknown>>;
 
-const isMap = (value: unknown): value is Json => typeof value === "object" && value !== null && !Array.isArray(value);
-
 /** Who manages which field, and what kubectl applied last, is for machines. */
 export function withoutManagers(object: Json): Json {
-  const { managedFields: _, annotations: all, ...others } = isMap(object.metadata) ? object.metadata : {};
-  const { "kubectl.kubernetes.io/last-applied-configuration": __, ...annotations } = isMap(all) ? all : {};
+  const { managedFields: _, annotations: all, ...others } = isRecord(object.metadata) ? object.metadata : {};
+  const { "kubectl.kubernetes.io/last-applied-configuration": __, ...annotations } = isRecord(all) ? all : {};
   const metadata = Object.keys(annotations).length === 0 ? others : { ...others, annotations };
   const { apiVersion, kind, status, ...rest } = object;
   return {
@@ -31,7 +30,7 @@ export function patchOf(from: Json, to: Json): Json {
   return Object.fromEntries(
     keys.flatMap((key): [string, unknown][] => {
       const [before, after] = [from, to].map((one) => (Object.hasOwn(one, key) ? (one[key] ?? null) : null));
-      if (!isMap(before) || !isMap(after))
+      if (!isRecord(before) || !isRecord(after))
         return JSON.stringify(before) === JSON.stringify(after) ? [] : [[key, after]];
       const below = patchOf(before, after);
       return Object.keys(below).length === 0 ? [] : [[key, below]];
@@ -44,7 +43,7 @@ export function clashesOf(mine: Json, theirs: Json): string[] {
   return Object.entries(mine).flatMap(([key, value]) => {
     if (!Object.hasOwn(theirs, key)) return [];
     const other = theirs[key];
-    if (isMap(value) && isMap(other)) return clashesOf(value, other).map((below) => `${key}.${below}`);
+    if (isRecord(value) && isRecord(other)) return clashesOf(value, other).map((below) => `${key}.${below}`);
     return JSON.stringify(value) === JSON.stringify(other) ? [] : [key];
   });
 }

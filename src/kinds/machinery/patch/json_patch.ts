@@ -1,5 +1,6 @@
-import { copyJson, equalJson, type Fields, isFields, setField } from "../../../lib/json/fields.ts";
+import { copyJson, equalJson, type Fields, setField } from "../../../lib/json/fields.ts";
 import { stringifyJson } from "../../../lib/json/text.ts";
+import { isRecord } from "../../../lib/record.ts";
 import { StatusError } from "../../meta/status_error.ts";
 import { PatchError } from "./patch_error.ts";
 
@@ -69,7 +70,7 @@ function parse(patch: unknown): Operation[] {
       `Request entity too large: The allowed maximum operations in a JSON patch is ${operationLimit}, got ${patch.length}`,
     );
   return patch.map((each: unknown, at) => {
-    if (!isFields(each)) throw new PatchError(`operation ${at} is not an object`, true);
+    if (!isRecord(each)) throw new PatchError(`operation ${at} is not an object`, true);
     const { op, path, from, value } = each;
     if (op !== "add" && op !== "remove" && op !== "replace" && op !== "move" && op !== "copy" && op !== "test")
       throw new PatchError(`operation ${at}: unexpected kind ${stringifyJson(op)}`, true);
@@ -108,8 +109,8 @@ function read(root: unknown, path: readonly string[], lenient = false): unknown 
   let value = root;
   for (const [depth, step] of path.entries()) {
     if (Array.isArray(value)) value = value[index(step, value.length - 1, path)];
-    else if (isFields(value) && Object.hasOwn(value, step)) value = value[step];
-    else if (lenient && isFields(value) && depth === path.length - 1) return undefined;
+    else if (isRecord(value) && Object.hasOwn(value, step)) value = value[step];
+    else if (lenient && isRecord(value) && depth === path.length - 1) return undefined;
     else throw new PatchError(`doc is missing path: ${text(path)}`);
   }
   return value;
@@ -141,7 +142,7 @@ function add(root: unknown, path: readonly string[], value: unknown, room: Room)
   const { parent, last } = parentOf(root, path);
   if (Array.isArray(parent))
     splice(parent, last === "-" ? parent.length : index(last, parent.length, path), 0, [value], room);
-  else if (isFields(parent)) setField(parent, last, value);
+  else if (isRecord(parent)) setField(parent, last, value);
   else throw new PatchError(`doc is missing path: ${text(path)}`);
   return root;
 }
@@ -149,7 +150,7 @@ function add(root: unknown, path: readonly string[], value: unknown, room: Room)
 function replace(root: unknown, path: readonly string[], value: unknown): unknown {
   const { parent, last } = parentOf(root, path);
   if (Array.isArray(parent)) parent[index(last, parent.length - 1, path)] = value;
-  else if (isFields(parent)) setField(parent, last, value);
+  else if (isRecord(parent)) setField(parent, last, value);
   return root;
 }
 
@@ -162,7 +163,7 @@ function remove(
   const value = read(root, path);
   const { parent, last }: { parent: unknown; last: string } = parentOf(root, path);
   if (Array.isArray(parent)) splice(parent, index(last, parent.length - 1, path), 1, [], room);
-  else if (isFields(parent)) deleteField(parent, last);
+  else if (isRecord(parent)) deleteField(parent, last);
   return { root, value };
 }
 

@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { copyJson, equalJson, type Fields, isFields, setField } from "../../../lib/json/fields.ts";
+import { copyJson, equalJson, type Fields, setField } from "../../../lib/json/fields.ts";
+import { isRecord } from "../../../lib/record.ts";
 import { mergePatch } from "./merge_patch.ts";
 
 test("the examples of RFC 7386", () => {
@@ -28,7 +29,7 @@ test("the examples of RFC 7386", () => {
 
 /** The merge patch from `a` to `b`. */
 function difference(a: unknown, b: unknown): unknown {
-  if (!isFields(a) || !isFields(b)) return b;
+  if (!isRecord(a) || !isRecord(b)) return b;
   const patch: Fields = {};
   for (const key of Object.keys(a)) if (!Object.hasOwn(b, key)) setField(patch, key, null);
   for (const [key, value] of Object.entries(b)) {

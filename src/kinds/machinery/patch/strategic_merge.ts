@@ -1,5 +1,6 @@
-import { canonicalJson, copyJson, type Fields, isFields, ownField, setField } from "../../../lib/json/fields.ts";
+import { canonicalJson, copyJson, type Fields, ownField, setField } from "../../../lib/json/fields.ts";
 import { stringifyJson } from "../../../lib/json/text.ts";
+import { isRecord } from "../../../lib/record.ts";
 import { type Field, fieldType, type Message, type Type } from "../../schema.ts";
 import { PatchError } from "./patch_error.ts";
 
@@ -67,8 +68,8 @@ function mergeObject(schema: Type | undefined, original: Fields, patch: Fields):
 function mergeField(schema: Type | undefined, result: Fields, name: string, value: unknown): void {
   const strategy = strategyOf(schema, name);
   const present = ownField(result, name);
-  if (isFields(value)) {
-    const base = isFields(present) && !strategy.replaces ? present : {};
+  if (isRecord(value)) {
+    const base = isRecord(present) && !strategy.replaces ? present : {};
     const merged = mergeObject(strategy.of, base, value);
     // Deleting what is not there leaves nothing behind.
     if (present === undefined && ownField(value, "$patch") === "delete") return;
@@ -117,7 +118,7 @@ function mergeList(strategy: Strategy, original: readonly unknown[], patch: read
     return ordered(merged, patch, original, canonicalJson);
   }
   const wanted = patch.map((value) => {
-    if (!isFields(value)) throw new PatchError(`items of a list that merges by ${key} must be objects`, true);
+    if (!isRecord(value)) throw new PatchError(`items of a list that merges by ${key} must be objects`, true);
     return value;
   });
   if (wanted.some((value) => ownField(value, "$patch") === "replace"))
@@ -129,7 +130,7 @@ function mergeList(strategy: Strategy, original: readonly unknown[], patch: read
     if (ownField(value, key) === undefined)
       throw new PatchError(`map: ${stringifyJson(value)} does not contain declared merge key: ${key}`, true);
     if (ownField(value, "$patch") === "delete") merged.delete(value);
-    else merged.change(value, (base) => mergeObject(item, isFields(base) ? base : {}, value));
+    else merged.change(value, (base) => mergeObject(item, isRecord(base) ? base : {}, value));
   }
   const kept = wanted.filter((value) => ownField(value, "$patch") !== "delete");
   return ordered(merged.items(), kept, original, nameOf);
@@ -189,14 +190,14 @@ function setOrder(
   const { key } = strategyOf(schema, name);
   if (key !== "")
     for (const value of order)
-      if (!isFields(value) || ownField(value, key) === undefined)
+      if (!isRecord(value) || ownField(value, key) === undefined)
         throw new PatchError(`${orderPrefix}${name}: each item must have the merge key ${key}`, true);
   const nameOf = key === "" ? canonicalJson : namedBy(key);
   const wanted = ownField(patch, name);
   if (Array.isArray(wanted)) {
     const named = new Set(order.map(nameOf));
     for (const value of wanted)
-      if (!(isFields(value) && value.$patch !== undefined) && !named.has(nameOf(value)))
+      if (!(isRecord(value) && value.$patch !== undefined) && !named.has(nameOf(value)))
         throw new PatchError(`The order in patch list: ${name} doesn't match ${orderPrefix}${name}`, true);
   }
   const merged = ownField(result, name);
@@ -209,7 +210,7 @@ function setOrder(
 type NameOf = (item: unknown) => string | undefined;
 
 function namedBy(key: string): NameOf {
-  return (item) => (isFields(item) ? canonicalJson(ownField(item, key)) : undefined);
+  return (item) => (isRecord(item) ? canonicalJson(ownField(item, key)) : undefined);
 }
 
 /** Where the first item of each name stands; -1: nowhere. */
@@ -260,8 +261,8 @@ function ordered(
 function withoutDirectives<T>(value: T): T;
 function withoutDirectives(value: unknown): unknown {
   if (Array.isArray(value))
-    return value.filter((item) => !(isFields(item) && item.$patch === "delete")).map((item) => withoutDirectives(item));
-  if (!isFields(value)) return value;
+    return value.filter((item) => !(isRecord(item) && item.$patch === "delete")).map((item) => withoutDirectives(item));
+  if (!isRecord(value)) return value;
   const result: Fields = {};
   for (const [name, member] of Object.entries(value))
     if (member !== null && member !== undefined && !isDirective(name))
