@@ -214,7 +214,7 @@ else if (role === "proxy") {
     apply: async () => {},
     restore: async () => [],
     remove: async () => {},
-    canCarry: async () => false,
+    canForward: async () => false,
   };
   await runBenchProxy(words[1], { network, privateAddress: "127.0.0.1" });
 } else {

@@ -9,9 +9,9 @@ import { releaseMemoryWhenIdle } from "../../src/env/real/host/idle_memory.ts";
 import { createLog } from "../../src/env/real/log.ts";
 import { realPeerLink } from "../../src/env/real/peer/link.ts";
 import { realRandom } from "../../src/env/real/random.ts";
-import type { Place } from "../../src/store/cluster.ts";
+import type { MemberSlot } from "../../src/store/cluster.ts";
 import { openEmbeddedStore } from "../../src/store/embedded_store.ts";
-import { startEtcdFace } from "../../src/store/etcd/server/server.ts";
+import { startEtcdServer } from "../../src/store/etcd/server/server.ts";
 import { idText, memberText, readIdText, readMemberText } from "../../src/store/membership/members_file.ts";
 import { serveCommands } from "../child.ts";
 import { LoadCommand, Loader } from "./loader.ts";
@@ -32,7 +32,7 @@ const log = createLog({
   clock: realClock,
   write: (line) => void process.stderr.write(`${line}\n`),
 });
-const parseMemberSlot = ({ clusterId, memberId, members }: z.infer<typeof MemberSlotJson>): Place => ({
+const parseMemberSlot = ({ clusterId, memberId, members }: z.infer<typeof MemberSlotJson>): MemberSlot => ({
   clusterId: readIdText(clusterId),
   memberId: readIdText(memberId),
   members: members.map(readMemberText),
@@ -50,12 +50,12 @@ const store = await openEmbeddedStore({
     publicKey: setup.identity.publicKeySha256,
     self: { name: setup.name, peerAddresses: [`127.0.0.1:${setup.peerPort}`], clientUrls: [] },
   },
-  ...(setup.place === undefined ? {} : { place: parseMemberSlot(setup.place) }),
+  ...(setup.place === undefined ? {} : { slot: parseMemberSlot(setup.place) }),
 });
 const server =
   setup.face === undefined
     ? undefined
-    : await startEtcdFace({
+    : await startEtcdServer({
         store,
         listen: { address: "127.0.0.1", port: setup.face.port },
         tls: setup.face.tls,

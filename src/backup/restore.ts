@@ -5,7 +5,7 @@ import { type Disk, DiskError } from "../env/disk.ts";
 import type { Log } from "../env/log.ts";
 import type { Pki } from "../env/pki.ts";
 import type { Random } from "../env/random.ts";
-import { foundOn, headsAt } from "../store/recovery/new_cluster.ts";
+import { createClusterFromState, headsAt } from "../store/recovery/new_cluster.ts";
 import { type Backup, credentialFiles } from "./archive.ts";
 import { BackupError } from "./backup_error.ts";
 
@@ -74,7 +74,7 @@ export async function restoreBackup(backup: Backup, options: RestoreOptions, env
       if (await disk.exists(folder))
         for (const name of await disk.list(folder)) if (name !== "wal") await disk.remove(`${folder}/${name}`);
     const founder = { name: "", peerAddresses: [], clientUrls: [], publicKey: identity.publicKeySha256 };
-    await foundOn({ ...env, log: silence, directory }, making, founder, snapshot.state, heads);
+    await createClusterFromState({ ...env, log: silence, directory }, making, founder, snapshot.state, heads);
     await disk.syncDirectory(making);
     await disk.rename(making, directory);
     await disk.syncDirectory(dataDir);

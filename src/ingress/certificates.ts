@@ -61,6 +61,6 @@ function namesOf({ subjectAltName = "", subject }: X509Certificate): string[] {
 }
 
 /** Whether one of the names fits: "*.example.com" stands for one label, and for itself. */
-export function fitsHost(names: readonly string[], host: string): boolean {
+export function matchesHost(names: readonly string[], host: string): boolean {
   return names.some((name) => name === host || (name.startsWith("*.") && name.slice(1) === host.replace(/^[^.]+/, "")));
 }

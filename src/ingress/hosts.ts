@@ -1,7 +1,7 @@
 import type { HttpHost, HttpPathMatch, HttpRoute } from "./http_state.ts";
 
 /** A route for a host: "shop.example.com", "*.example.com", or "" for every host. */
-export interface PlacedRoute {
+export interface HostRoute {
   readonly host: string;
   readonly route: HttpRoute;
 }
@@ -36,7 +36,7 @@ function covers(pattern: string, host: string): boolean {
  * One table a host. The engine asks only the most exact one that fits, so each holds the rules of the less exact ones too, after its own: a rule
  * without a host holds for every host. `lastResorts` come after all rules.
  */
-export function ingressHosts(rules: readonly PlacedRoute[], lastResorts: readonly PlacedRoute[]): HttpHost[] {
+export function ingressHosts(rules: readonly HostRoute[], lastResorts: readonly HostRoute[]): HttpHost[] {
   const byHost = new Map<string, HttpRoute[]>();
   for (const { host, route } of rules) {
     const routes = byHost.get(host);

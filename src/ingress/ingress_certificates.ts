@@ -1,7 +1,7 @@
 import type { Secret } from "../kinds/core/secret.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { Ingress } from "../kinds/networking/ingress.ts";
-import { certificateIn, fitsHost, type ServedCertificate } from "./certificates.ts";
+import { certificateIn, matchesHost, type ServedCertificate } from "./certificates.ts";
 import type { HttpCertificate } from "./http_state.ts";
 import { tlsModeOf, tlsOf } from "./managed_tls.ts";
 import type { Report } from "./report.ts";
@@ -43,7 +43,7 @@ export class HostCertificates {
         );
       }
       for (const host of (hosts.length > 0 ? hosts : found.names).map((one) => one.toLowerCase())) {
-        if (!fitsHost(found.names, host))
+        if (!matchesHost(found.names, host))
           report(
             "TLSHostMismatch",
             `the certificate in ${named} is for ${found.names.join(", ") || "no name"}, not for ${host}, so browsers reject it`,

@@ -5,11 +5,11 @@ import type { IngressClass } from "../kinds/networking/ingress_class.ts";
 import { ingressController } from "./ingress_classes.ts";
 import { ingressRoutes } from "./ingress_routes.ts";
 import {
-  answerFor,
   certificateSecret,
   clusterOf,
   type IngressSpecs,
   ingressOf,
+  responseFor,
   routeFor,
   stored,
 } from "./objects.test_support.ts";
@@ -23,7 +23,7 @@ function expectAnswers(ingresses: readonly Observed<Ingress>[], answers: Readonl
   const { plain } = ingressRoutes(clusterOf(ingresses), nowMs);
   const found = Object.keys(answers).map((call) => {
     const [name = "", path = ""] = call.split(" ");
-    return [call, answerFor(plain, name, path)];
+    return [call, responseFor(plain, name, path)];
   });
   expect(Object.fromEntries(found)).toEqual(answers);
 }
@@ -160,8 +160,8 @@ test("Plain HTTP is served beside HTTPS, unless the Ingress is written for ingre
   const answer = (specs: IngressSpecs, path = "/") => {
     const ingress = ingressOf("web", { tls: [{ secretName: "tls", hosts: [host] }], ...specs });
     const { plain, secure } = ingressRoutes(clusterOf([ingress], { secrets }), nowMs);
-    expect(answerFor(secure, host, path)).toBe("web");
-    return answerFor(plain, host, path);
+    expect(responseFor(secure, host, path)).toBe("web");
+    return responseFor(plain, host, path);
   };
   const paths = [{ host, to: "web" }];
   const ask = (name: string) => ({ [`nginx.ingress.kubernetes.io/${name}`]: "true" });
@@ -180,8 +180,8 @@ test("A rewrite takes groups of a regular expression, or replaces the whole path
   const annotations = { "nginx.ingress.kubernetes.io/rewrite-target": "/$2" };
   const paths = [{ host, path: "/api(/|$)(.*)", type: "ImplementationSpecific", to: "api" }] as const;
   const { plain } = ingressRoutes(clusterOf([ingressOf("web", { annotations, paths })]), nowMs);
-  expect(answerFor(plain, host, "/API/x")).toBe("api");
-  expect(answerFor(plain, host, "/apis")).toBe("404");
+  expect(responseFor(plain, host, "/API/x")).toBe("api");
+  expect(responseFor(plain, host, "/apis")).toBe("404");
   expect(routeFor(plain, host, "/api/x")?.filters).toEqual([
     { type: "nginxRewrite", path: ["/", { variable: "capture", group: 2 }], keepsQuery: true },
   ]);

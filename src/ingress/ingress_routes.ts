@@ -5,7 +5,7 @@ import type { Ingress } from "../kinds/networking/ingress.ts";
 import type { IngressClass } from "../kinds/networking/ingress_class.ts";
 import { certificateHosts } from "./annotations/certificate_hosts.ts";
 import { closedHosts } from "./annotations/closed_hosts.ts";
-import type { PlacedRoute } from "./hosts.ts";
+import type { HostRoute } from "./hosts.ts";
 import type { HttpCertificate, HttpFilter, HttpHost } from "./http_state.ts";
 import { HostCertificates } from "./ingress_certificates.ts";
 import { classNameOf, servedIngresses } from "./ingress_classes.ts";
@@ -86,7 +86,7 @@ function olderFirst({ metadata: a }: Observed<Ingress>, { metadata: b }: Observe
 }
 
 /** The responses to pending ACME challenges. They take precedence over every Ingress. */
-function challengeRoutes(objects: IngressObjects): PlacedRoute[] {
+function challengeRoutes(objects: IngressObjects): HostRoute[] {
   const { namespace, name } = challengeSecret;
   return challengesIn(objects.secret(namespace, name)?.data).map(({ host, token, answer }) => {
     const path = { type: "exact", value: `${challengePath}${token}` } as const;

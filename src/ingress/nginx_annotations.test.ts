@@ -3,7 +3,7 @@ import { accessFilters } from "./annotations/access.ts";
 import { Annotations } from "./annotations/reader.ts";
 import { ingressRoutes } from "./ingress_routes.ts";
 import { ingressSettings } from "./nginx_annotations.ts";
-import { answerFor, clusterOf, ingressOf, routeFor, stored } from "./objects.test_support.ts";
+import { clusterOf, ingressOf, responseFor, routeFor, stored } from "./objects.test_support.ts";
 
 const ingressWith = (words: Readonly<Record<string, string>>, className?: string) => {
   const annotations = Object.fromEntries(
@@ -132,11 +132,11 @@ test("What only concerns nginx is passed over in silence, what is not known is n
 
 test("The root of an app is where its annotation says, for each host", () => {
   const { plain } = ingressRoutes(clusterOf([ingressWith({ "app-root": "/app" })]), 0);
-  expect([answerFor(plain, "x", "/"), answerFor(plain, "x", "/app")]).toEqual(["302", "web"]);
+  expect([responseFor(plain, "x", "/"), responseFor(plain, "x", "/app")]).toEqual(["302", "web"]);
 });
 
 test("Traefik's middlewares close an Ingress, for a password may be among them", () => {
   const annotations = { "traefik.ingress.kubernetes.io/router.middlewares": "default-auth@kubernetescrd" };
   const ingress = ingressOf("web", { annotations, className: "traefik", paths: [{ to: "web" }] });
-  expect(answerFor(ingressRoutes(clusterOf([ingress]), 0).plain, "x", "/")).toBe("503");
+  expect(responseFor(ingressRoutes(clusterOf([ingress]), 0).plain, "x", "/")).toBe("503");
 });

@@ -8,7 +8,7 @@ import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { KubeObject, Observed } from "../kinds/kind.ts";
 import type { Ingress } from "../kinds/networking/ingress.ts";
 import type { IngressClass } from "../kinds/networking/ingress_class.ts";
-import { fitsHost } from "./certificates.ts";
+import { matchesHost } from "./certificates.ts";
 import type { HttpHost, HttpRoute } from "./http_state.ts";
 import type { IngressObjects } from "./ingress_routes.ts";
 
@@ -91,7 +91,7 @@ export function clusterOf(
 /** Which route answers, by the rules that the engine follows. */
 export function routeFor(hosts: readonly HttpHost[], host: string, path: string): HttpRoute | undefined {
   const wildcard = (name: string, labels: HttpHost["wildcardLabels"]) =>
-    name.startsWith("*.") && (labels === "many" ? host.endsWith(name.slice(1)) : fitsHost([name], host));
+    name.startsWith("*.") && (labels === "many" ? host.endsWith(name.slice(1)) : matchesHost([name], host));
   const table =
     hosts.find(({ name }) => name === host) ??
     hosts.find(({ name, wildcardLabels }) => wildcard(name, wildcardLabels)) ??
@@ -105,7 +105,7 @@ export function routeFor(hosts: readonly HttpHost[], host: string, path: string)
 }
 
 /** "web" for the Service that answers, "404" for none, "308" for a redirect and so on. */
-export function answerFor(hosts: readonly HttpHost[], host: string, path: string): string {
+export function responseFor(hosts: readonly HttpHost[], host: string, path: string): string {
   const route = routeFor(hosts, host, path);
   if (route === undefined) return "404";
   for (const filter of route.filters ?? [])

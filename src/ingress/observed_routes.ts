@@ -11,7 +11,7 @@ import type { HttpState } from "./http_state.ts";
 import { type IngressRoutes, ingressRoutes } from "./ingress_routes.ts";
 import { mergedState } from "./merged_state.ts";
 import { NamedObjects, NamedSecrets, type WatchOptions } from "./named_secrets.ts";
-import { onWishes } from "./spec_changes.ts";
+import { onSpecChange } from "./spec_changes.ts";
 
 /** The label that names an EndpointSlice's Service. */
 const serviceNameLabel = "kubernetes.io/service-name";
@@ -54,8 +54,8 @@ export class ObservedRoutes {
     slices?.addIndex(byService, ({ metadata }) => [
       `${metadata.namespace}/${metadata.labels?.[serviceNameLabel] ?? ""}`,
     ]);
-    onWishes(this.#ingresses, changed);
-    onWishes(this.#classes, changed);
+    onSpecChange(this.#ingresses, changed);
+    onSpecChange(this.#classes, changed);
     const caches = [this.#ingresses, this.#classes, this.#gateways, services, ...(slices ? [slices] : [])];
     // Half a view would take away certificates that serve well since before the restart.
     this.synced = Promise.all(caches.map((cache) => cache.synced)).then(() => {

@@ -6,7 +6,7 @@ import type { KubeObject } from "../kinds/kind.ts";
  * Calls `changed` when an object's desired state changes. Status updates are ignored, because they only reflect what is
  * served.
  */
-export function onWishes<T extends KubeObject>(informer: Informer<T>, changed: () => void): void {
+export function onSpecChange<T extends KubeObject>(informer: Informer<T>, changed: () => void): void {
   informer.on({
     add: changed,
     update(object, old) {

@@ -2,7 +2,7 @@ import { afterEach, describe, expect, test } from "bun:test";
 import { configMapKind } from "../kinds/core/config_map.ts";
 import { podKind } from "../kinds/core/pod.ts";
 import { secretKind } from "../kinds/core/secret.ts";
-import { simHostFacts } from "../sim/devices/host.ts";
+import { simHostInfo } from "../sim/devices/host.ts";
 import { NodeInTest, telling, web } from "./kubelet.test_support.ts";
 
 let node: NodeInTest;
@@ -310,7 +310,7 @@ describe("a pod that is bound to the node", () => {
 
   test("waits for a resize that other pods leave no room for, and gets it when they do", async () => {
     await started();
-    const { cpus } = simHostFacts;
+    const { cpus } = simHostInfo;
     const of = (cpu: number) => ({ requests: { cpu: String(cpu) } });
     const create = (name: string, cpu: number, priority = 0) =>
       node.createPod(name, { containers: [{ name, image: "busybox", resources: of(cpu) }], priority });

@@ -12,11 +12,11 @@ import { type Pod, podKind } from "../kinds/core/pod.ts";
 import { editable, type Observed } from "../kinds/kind.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 import { VirtualClock } from "../sim/clock.ts";
-import { SimDialer, SimPodFiles, SimPower, simHostFacts } from "../sim/devices/host.ts";
-import { SimDiskFigures, SimKernelFiles } from "../sim/devices/kernel_files.ts";
+import { SimDialer, SimPodFiles, SimPower, simHostInfo } from "../sim/devices/host.ts";
+import { SimDiskStats, SimKernelFiles } from "../sim/devices/kernel_files.ts";
 import { SimPlugins } from "../sim/devices/plugins.ts";
 import { SimPodNetwork } from "../sim/devices/pod_network.ts";
-import { SimEngine } from "../sim/devices/runtime.ts";
+import { SimDocker } from "../sim/devices/runtime.ts";
 import { FakeApi } from "../sim/fake_api.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { createKubelet, type Kubelet } from "./kubelet.ts";
@@ -28,15 +28,15 @@ export class NodeInTest {
   readonly random: SeededRandom;
   readonly api: FakeApi;
   readonly client: Client;
-  readonly engine: SimEngine;
+  readonly engine: SimDocker;
   readonly network: SimPodNetwork;
   readonly files = new SimPodFiles();
   /** The machine's own. */
-  resolvConf = simHostFacts.resolvConf;
+  resolvConf = simHostInfo.resolvConf;
   readonly plugins = new SimPlugins(this.clock);
   readonly dialer = new SimDialer();
   readonly kernelFiles: SimKernelFiles;
-  readonly diskFigures = new SimDiskFigures();
+  readonly diskFigures = new SimDiskStats();
   readonly logLines: string[] = [];
   /** Those of the log's lines. */
   readonly warnings: string[] = [];
@@ -54,7 +54,7 @@ export class NodeInTest {
     this.random = new SeededRandom(seed);
     this.api = new FakeApi(this.clock, this.random);
     this.client = new Client(this.api);
-    this.engine = new SimEngine({ clock: this.clock, random: this.random, images: ["busybox", "nginx"] });
+    this.engine = new SimDocker({ clock: this.clock, random: this.random, images: ["busybox", "nginx"] });
     this.kernelFiles = new SimKernelFiles(this.clock, this.engine);
     this.network = new SimPodNetwork(this.clock);
   }
@@ -94,7 +94,7 @@ export class NodeInTest {
       dialer: this.dialer,
       files: this.files,
       plugins: this.plugins,
-      hostInfo: simHostFacts,
+      hostInfo: simHostInfo,
       resolvConf: async () => this.resolvConf,
       kernelFiles: this.kernelFiles,
       disks: this.diskFigures,

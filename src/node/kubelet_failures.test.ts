@@ -170,7 +170,7 @@ describe("a machine that fails", () => {
     await started();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
-    node.engine.goAway();
+    node.engine.becomeUnavailable();
     await node.until(() => !node.nodeReady(), "an unready node");
     const condition = node.node()?.status.conditions?.find(({ type }) => type === "Ready");
     expect(condition?.reason).toBe("KubeletNotReady");
@@ -213,7 +213,7 @@ describe("a machine that fails", () => {
     );
     const until = (count: number) => node.until(() => node.events("boat").length === count, `${count} events`);
     await until(1);
-    node.engine.goAway();
+    node.engine.becomeUnavailable();
     await until(2);
     node.engine.comeBack();
     // The second NodeReady raises the count of the first.

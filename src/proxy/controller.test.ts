@@ -17,7 +17,7 @@ import { VirtualClock } from "../sim/clock.ts";
 import { FakeApi } from "../sim/fake_api.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { type ProxyController, type ProxyControllerOptions, startProxyController } from "./controller.ts";
-import type { MachinePort, ProxyLink, ProxyState } from "./state.ts";
+import type { HostListeningPort, ProxyLink, ProxyState } from "./state.ts";
 
 const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
 
@@ -284,7 +284,7 @@ describe("the proxy's controller", () => {
       spec: { containers: [{ name: "git", image: "x", ports: [{ containerPort: 2222, hostPort: 22 }] }] },
       status: { phase: "Running", podIP: "10.42.0.5" },
     });
-    let machinePorts: MachinePort[] = [];
+    let machinePorts: HostListeningPort[] = [];
     const events = new EventRecorder({ client, clock, log: silent, component: "kube-proxy" });
     world.start({ pods: world.pods(), events, machinePorts: async () => machinePorts });
     await world.until(() => world.link.endpoints.length === 1, "the pod's port");

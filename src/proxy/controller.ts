@@ -10,12 +10,12 @@ import type { Pod } from "../kinds/core/pod.ts";
 import { type Service, serviceKind } from "../kinds/core/service.ts";
 import { type EndpointSlice, endpointSliceKind } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
-import { type HostPorts, hasHostPorts, hostPorts, type RefusedHostPort } from "./host_ports.ts";
-import { type DnsOptions, ObservedNames } from "./observed_dns.ts";
+import { type HostPorts, hasHostPorts, hostPorts, type RejectedHostPort } from "./host_ports.ts";
+import { type DnsOptions, ObservedDns } from "./observed_dns.ts";
 import { ObservedServices, type ServiceProblem, type ServicesView } from "./observed_services.ts";
-import { type AdmittedClients, policedRoutes } from "./route_policies.ts";
+import { type AdmittedClients, applyRoutePolicies } from "./route_policies.ts";
 import { dnsAddressesOf, offersAsReady, type RuleOptions } from "./rules.ts";
-import type { Listener, MachinePort, ProxyLink, ProxyState } from "./state.ts";
+import type { HostListeningPort, Listener, ProxyLink, ProxyState } from "./state.ts";
 
 export interface ProxyControllerOptions extends RuleOptions {
   readonly informers: Informers;
@@ -32,7 +32,7 @@ export interface ProxyControllerOptions extends RuleOptions {
   /** TCP, where this server listens: no pod's host port takes their place. */
   readonly serverPorts?: readonly number[];
   /** Where other programs of the machine listen now: nor theirs. */
-  readonly machinePorts?: () => Promise<readonly MachinePort[]>;
+  readonly machinePorts?: () => Promise<readonly HostListeningPort[]>;
   /** Tells of host ports that do not lead to their pods. */
   readonly events?: EventRecorder;
   readonly link: ProxyLink;
@@ -96,7 +96,7 @@ class Controller implements ProxyController {
   readonly #services: Informer<Service>;
   readonly #slices: Informer<EndpointSlice>;
   readonly #observedServices: ObservedServices;
-  readonly #names: ObservedNames | undefined;
+  readonly #names: ObservedDns | undefined;
   readonly #routes: ObservedRoutes | undefined;
   readonly #waiters = new Set<Waiter>();
   #markReady: () => void = () => {};
@@ -110,7 +110,7 @@ class Controller implements ProxyController {
   #appliedRest = "";
   /** Host ports that do not lead to their pods, as they were told. */
   #refused: ReadonlySet<string> = new Set();
-  #toldProblems: readonly ServiceProblem[] = [];
+  #reportedProblems: readonly ServiceProblem[] = [];
   #restricted: ReadonlySet<string> = new Set();
   #admitted: AdmittedClients = () => undefined;
   readonly #policiesKnown = Promise.withResolvers<void>();
@@ -153,7 +153,7 @@ class Controller implements ProxyController {
       if (hasHostPorts(pod)) this.#changed();
     };
     options.pods?.on({ add: podChanged, update: podChanged, delete: podChanged });
-    this.#names = options.dns && new ObservedNames(options.dns, changed);
+    this.#names = options.dns && new ObservedDns(options.dns, changed);
     const backends = { services: this.#services, slices: this.#slices };
     this.#routes = options.http && new ObservedRoutes({ ...options.http, ...backends }, changed, signal);
     signal.addEventListener("abort", () => {
@@ -183,7 +183,7 @@ class Controller implements ProxyController {
         continue;
       }
       try {
-        await this.#carryOut();
+        await this.#applyState();
         this.#failures = undefined;
         this.#markReady();
       } catch (error) {
@@ -257,16 +257,17 @@ class Controller implements ProxyController {
     if (known || (never && !mentions(this.#sent, waiter.address))) waiter.resolve();
   }
 
-  async #carryOut(): Promise<void> {
+  async #applyState(): Promise<void> {
     const { link, log, serviceCidr, clusterCidr, nodePortRange } = this.#options;
     const observed = this.#observed;
     const ofPods = await this.#hostPorts();
     const keptPorts = ofPods.kept;
     const services = this.#observedServices.current();
-    this.#tellOfServices(services.problems);
+    this.#reportServiceProblems(services.problems);
     const names = this.#names?.current(services.named, this.#ownDnsAddresses());
     const routes = this.#routes?.current();
-    const http = routes !== undefined && this.#restricted.size > 0 ? policedRoutes(routes, this.#admitted) : routes;
+    const http =
+      routes !== undefined && this.#restricted.size > 0 ? applyRoutePolicies(routes, this.#admitted) : routes;
     const rest = JSON.stringify([ofPods.listeners, keptPorts, http]);
     const { listeners, ownEndpoints, healthChecks } = services;
     const before = this.#acceptedServices;
@@ -314,10 +315,10 @@ class Controller implements ProxyController {
     return found;
   }
 
-  #tellOfServices(problems: readonly ServiceProblem[]): void {
-    if (problems === this.#toldProblems) return;
-    const known = new Set(this.#toldProblems.map(problemKey));
-    this.#toldProblems = problems;
+  #reportServiceProblems(problems: readonly ServiceProblem[]): void {
+    if (problems === this.#reportedProblems) return;
+    const known = new Set(this.#reportedProblems.map(problemKey));
+    this.#reportedProblems = problems;
     for (const problem of problems) {
       if (known.has(problemKey(problem))) continue;
       const { service, reason, message } = problem;
@@ -331,7 +332,7 @@ class Controller implements ProxyController {
   }
 
   /** Each once, as long as it stays so. */
-  #tell(refused: readonly RefusedHostPort[]): void {
+  #tell(refused: readonly RejectedHostPort[]): void {
     const { log, events } = this.#options;
     const told = new Set<string>();
     for (const { pod, port, why } of refused) {

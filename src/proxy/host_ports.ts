@@ -1,8 +1,8 @@
 /** Host ports: ports of the node that are forwarded to its pods. Pure. */
 import type { Pod } from "../kinds/core/pod.ts";
-import { isStrictSubnet, parseCidr } from "../lib/ip.ts";
 import type { Observed } from "../kinds/kind.ts";
-import type { Listener, MachinePort } from "./state.ts";
+import { isStrictSubnet, parseCidr } from "../lib/ip.ts";
+import type { HostListeningPort, Listener } from "./state.ts";
 
 /** Whether the node has ports that lead to the pod. */
 export function hasHostPorts({ spec }: Observed<Pod>): boolean {
@@ -15,10 +15,10 @@ export interface HostPortOptions {
   readonly serviceCidr: string;
   /** TCP, where this server itself listens. */
   readonly serverPorts?: readonly number[] | undefined;
-  readonly machinePorts?: readonly MachinePort[] | undefined;
+  readonly machinePorts?: readonly HostListeningPort[] | undefined;
 }
 
-export interface RefusedHostPort {
+export interface RejectedHostPort {
   readonly pod: Observed<Pod>;
   /** "22/TCP" */
   readonly port: string;
@@ -29,9 +29,9 @@ export interface HostPorts {
   /** Sorted by key. */
   readonly listeners: Listener[];
   /** Those that do not lead to their pod. */
-  readonly refused: RefusedHostPort[];
+  readonly refused: RejectedHostPort[];
   /** Where only the machine itself reaches a program, on a port that leads to a pod for all others. */
-  readonly kept: MachinePort[];
+  readonly kept: HostListeningPort[];
 }
 
 /**
@@ -49,8 +49,8 @@ export function hostPorts(
     return host !== undefined && services !== undefined && isStrictSubnet(host, services);
   };
   const listeners: Listener[] = [];
-  const refused: RefusedHostPort[] = [];
-  const kept: MachinePort[] = [];
+  const refused: RejectedHostPort[] = [];
+  const kept: HostListeningPort[] = [];
   for (const pod of pods) {
     const { phase, podIP } = pod.status;
     if (!podIP || phase === "Succeeded" || phase === "Failed" || !hasHostPorts(pod)) continue;
@@ -86,7 +86,7 @@ export function hostPorts(
 }
 
 /** Whether a host port cannot be shared with a program of the machine. What is reached from the machine alone keeps its own calls (`kept`). */
-function meets({ address }: MachinePort, hostIP: string): boolean {
+function meets({ address }: HostListeningPort, hostIP: string): boolean {
   if (address === "0.0.0.0" || address === hostIP) return true;
   return (hostIP === "" || hostIP === "0.0.0.0") && !/^(127|169\.254)\./.test(address);
 }

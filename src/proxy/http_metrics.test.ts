@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
 import { exposition } from "../lib/prometheus_text.ts";
-import { RouteFigures } from "./dataplane/http/metrics.ts";
+import { RouteMetrics } from "./dataplane/http/metrics.ts";
 import { httpFamilies } from "./http_metrics.ts";
 
 test("routes that were asked tell Prometheus how often, how fast and how much", () => {
-  const shop = new RouteFigures();
+  const shop = new RouteMetrics();
   for (const [status, durationMs] of [
     [200, 4],
     [200, 30],
@@ -12,7 +12,7 @@ test("routes that were asked tell Prometheus how often, how fast and how much", 
   ] as const)
     shop.count(status, durationMs);
   shop.sentBytes = 7;
-  const text = exposition(httpFamilies({ "ingress/default/shop/0": shop, idle: new RouteFigures() }));
+  const text = exposition(httpFamilies({ "ingress/default/shop/0": shop, idle: new RouteMetrics() }));
   for (const line of [
     'wherry_http_requests_total{route="ingress/default/shop/0",code="2xx"} 2',
     'wherry_http_requests_total{route="ingress/default/shop/0",code="5xx"} 1',

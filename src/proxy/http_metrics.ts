@@ -1,7 +1,7 @@
 import type { Family, Labels, Sample } from "../lib/prometheus_text.ts";
 
 /** Metrics of one Ingress or Gateway route since the proxy started. */
-export interface HttpFigures {
+export interface HttpMetrics {
   readonly requests: number;
   /** By the first digit of the answer's status; 0: the client was gone before. */
   readonly classes: readonly number[];
@@ -18,13 +18,13 @@ export interface HttpFigures {
 export const durationBounds = [5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000] as const;
 
 /** For Prometheus. */
-export function httpFamilies(routes: Readonly<Record<string, HttpFigures>>): readonly Family[] {
+export function httpFamilies(routes: Readonly<Record<string, HttpMetrics>>): readonly Family[] {
   const all = Object.entries(routes).filter(([, { requests }]) => requests > 0);
   const family = (
     name: string,
     type: Family["type"],
     help: string,
-    samplesOf: (of: HttpFigures, labels: Labels) => Sample[],
+    samplesOf: (of: HttpMetrics, labels: Labels) => Sample[],
   ) => ({
     name: `wherry_http_${name}`,
     type,
@@ -55,7 +55,7 @@ export function httpFamilies(routes: Readonly<Record<string, HttpFigures>>): rea
   ];
 }
 
-function durationSamples({ durations, durationMs, requests }: HttpFigures, labels: Labels): Sample[] {
+function durationSamples({ durations, durationMs, requests }: HttpMetrics, labels: Labels): Sample[] {
   let total = 0;
   const buckets = durations.map((count, at) => {
     const bound = durationBounds[at];

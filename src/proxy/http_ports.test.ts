@@ -4,9 +4,9 @@ import { testCluster } from "../control/cluster.test_support.ts";
 import { eventKind } from "../kinds/core/event.ts";
 import { nodeKind } from "../kinds/core/node.ts";
 import { simulate } from "../sim/simulation.ts";
-import { portsOfOthers, tellingHttpPorts } from "./http_ports.ts";
+import { portsOfOthers, withHttpPortStatus } from "./http_ports.ts";
 import { proxyState } from "./state.test_support.ts";
-import type { MachinePort, ProxyLink } from "./state.ts";
+import type { HostListeningPort, ProxyLink } from "./state.ts";
 
 const stateWith = (...ports: number[]) =>
   proxyState({
@@ -37,7 +37,7 @@ test("The node says which of its ports for HTTP another program has, until it gi
       const found = nodes.get(undefined, "a")?.status.conditions?.find(({ type }) => type === "IngressReady");
       return found && `${found.status} ${found.reason}`;
     };
-    const telling = tellingHttpPorts(link, { client, events, clock, log, nodeName: "a" }, sim.signal);
+    const telling = withHttpPortStatus(link, { client, events, clock, log, nodeName: "a" }, sim.signal);
 
     await telling.apply(stateWith());
     await clock.advance(60_000);
@@ -55,7 +55,7 @@ test("The node says which of its ports for HTTP another program has, until it gi
 test("The proxy's own ports for HTTP are no program's: another Ingress controller may take their callers", async () => {
   const listeners = [{ port: 80 }, { port: 443, problem: "port 443 is in use by apache2" }];
   const link: ProxyLink = { apply: async () => {}, status: async () => ({ http: { listeners } }) };
-  const portOf = (port: number): MachinePort => ({ protocol: "TCP", address: "0.0.0.0", port });
+  const portOf = (port: number): HostListeningPort => ({ protocol: "TCP", address: "0.0.0.0", port });
   const others = portsOfOthers(async () => [22, 80, 443].map(portOf), link);
   expect((await others()).map(({ port }) => port)).toEqual([22, 443]);
 });

@@ -6,7 +6,7 @@ import { ingressReady } from "../ingress/node_condition.ts";
 import { nodeKind } from "../kinds/core/node.ts";
 import { editable } from "../kinds/kind.ts";
 import { isConflict } from "../kinds/meta/status_error.ts";
-import type { MachinePort, ProxyLink, ProxyState } from "./state.ts";
+import type { HostListeningPort, ProxyLink, ProxyState } from "./state.ts";
 
 export interface HttpPortsOptions {
   readonly client: Client;
@@ -23,7 +23,7 @@ const lookAgainMs = 30_000;
  * The link, whose states are looked after until `signal` is aborted: a condition of the node says which of the ports for HTTP it serves, and which
  * another program has. There is none before the first port is asked for.
  */
-export function tellingHttpPorts(link: ProxyLink, options: HttpPortsOptions, signal: AbortSignal): ProxyLink {
+export function withHttpPortStatus(link: ProxyLink, options: HttpPortsOptions, signal: AbortSignal): ProxyLink {
   const { log, clock } = options;
   let ports = "";
   let told = "";
@@ -71,9 +71,9 @@ export function tellingHttpPorts(link: ProxyLink, options: HttpPortsOptions, sig
  * another Ingress controller wants just that.
  */
 export function portsOfOthers(
-  machinePorts: () => Promise<readonly MachinePort[]>,
+  machinePorts: () => Promise<readonly HostListeningPort[]>,
   link: ProxyLink,
-): () => Promise<readonly MachinePort[]> {
+): () => Promise<readonly HostListeningPort[]> {
   return async () => {
     const status = await link.status?.().catch(() => undefined);
     const own = status?.http?.listeners.filter(({ problem }) => problem === undefined).map(({ port }) => port) ?? [];

@@ -35,7 +35,7 @@ export interface DnsOptions {
 const configMapNames: ReadonlySet<string> = new Set(["coredns-custom", "coredns"]);
 
 /** All that has a name, besides Services and their endpoints, as it is now. */
-export class ObservedNames {
+export class ObservedDns {
   readonly #options: DnsOptions;
   readonly synced: Promise<unknown>;
   #given = noNames;

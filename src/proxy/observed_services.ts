@@ -12,7 +12,7 @@ import {
   serviceListeners,
   serviceNameLabel,
 } from "./rules.ts";
-import { askedOfProxy } from "./service_annotations.ts";
+import { parseProxyAnnotations } from "./service_annotations.ts";
 import type { HealthCheck, Listener } from "./state.ts";
 
 /** The combined result for all Services. An unchanged part is the same object as before. */
@@ -84,7 +84,7 @@ export class ObservedServices {
   /** For when other pods are restricted: that matters to Services with private sockets. */
   workOutRelayed(): void {
     for (const service of this.#services.list())
-      if (askedOfProxy(service).relay !== undefined)
+      if (parseProxyAnnotations(service).relay !== undefined)
         this.#changed.add(`${service.metadata.namespace}/${service.metadata.name}`);
   }
 
@@ -128,7 +128,11 @@ export class ObservedServices {
       healthChecks: check === undefined ? [] : [check],
       named: namesOf({ namespaces: [], services: [service], slices }).services,
       problems: [
-        ...askedOfProxy(service).problems.map((message) => ({ service, reason: "InvalidAnnotation", message })),
+        ...parseProxyAnnotations(service).problems.map((message) => ({
+          service,
+          reason: "InvalidAnnotation",
+          message,
+        })),
         ...portsOfServer(service, this.#options).map((message) => ({ service, reason: "PortConflict", message })),
         ...restrictedProblems(service, slices, this.#options).map((message) => ({
           service,

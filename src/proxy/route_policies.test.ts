@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { HttpBackend, HttpRoute } from "../ingress/http_state.ts";
-import { policedRoutes } from "./route_policies.ts";
+import { applyRoutePolicies } from "./route_policies.ts";
 
 const admitted: Record<string, string[]> = { closed: [], office: ["192.0.2.0/24"], desk: ["192.0.2.7/32"] };
 
@@ -15,7 +15,7 @@ const only = (...allowed: string[]) => ({ type: "sources", allowed }) as const;
 function policed(parts: Pick<HttpRoute, "backends" | "filters">): HttpRoute | undefined {
   const routes = [{ key: "web", path: { type: "prefix", value: "/" } as const, ...parts }];
   const state = { certificates: [], listeners: [{ port: 80, tls: false, hosts: [{ name: "", routes }] }] };
-  return policedRoutes(state, (address) => admitted[address]).listeners[0]?.hosts[0]?.routes[0];
+  return applyRoutePolicies(state, (address) => admitted[address]).listeners[0]?.hosts[0]?.routes[0];
 }
 
 test("a back end serves the clients that all of its pods admit", () => {

@@ -4,7 +4,7 @@ import type { HttpBackend, HttpFilter, HttpRoute, HttpState } from "../ingress/h
 /** The IPv4 and IPv6 CIDRs of the clients that may reach a pod's port, or undefined if all may. */
 export type AdmittedClients = (address: string, port: number) => readonly string[] | undefined;
 
-export function policedRoutes(state: HttpState, admitted: AdmittedClients): HttpState {
+export function applyRoutePolicies(state: HttpState, admitted: AdmittedClients): HttpState {
   const policedFilter = (filter: HttpFilter): HttpFilter => {
     if (!("backend" in filter)) return filter;
     // An authentication subrequest is made for the client, so auth-url cannot reach a pod past its policy.

@@ -14,7 +14,7 @@ import {
   proxyListeners,
   restrictedProblems,
 } from "./rules.ts";
-import { askedOfProxy } from "./service_annotations.ts";
+import { parseProxyAnnotations } from "./service_annotations.ts";
 
 const identity = { uid: "u", resourceVersion: "1", creationTimestamp: "2026-01-01T00:00:00Z" };
 
@@ -263,7 +263,7 @@ describe("proxyListeners", () => {
       { balance: "leastConnections" },
       undefined,
     ]);
-    expect(askedOfProxy(asking).problems).toEqual([
+    expect(parseProxyAnnotations(asking).problems).toEqual([
       'annotation wherry.io/max-connections is ignored: its value is "none", expected an integer of at least "1"',
     ]);
   });

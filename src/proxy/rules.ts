@@ -5,8 +5,8 @@ import type { Service, ServicePort } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
-import { askedOfProxy } from "./service_annotations.ts";
-import { candidatesFor, type Place, usableEndpoints } from "./service_endpoints.ts";
+import { parseProxyAnnotations } from "./service_annotations.ts";
+import { candidatesFor, type NodeTopology, usableEndpoints } from "./service_endpoints.ts";
 import type { EndpointAddress, HealthCheck, Listener } from "./state.ts";
 
 /** On a slice: the Service that it belongs to. */
@@ -16,7 +16,7 @@ const otherProxyLabel = "service.kubernetes.io/service-proxy-name";
 /** What Kubernetes fills in for sessionAffinity ClientIP. */
 const defaultAffinitySeconds = 10_800;
 
-export interface RuleOptions extends Place {
+export interface RuleOptions extends NodeTopology {
   /** Behind default/kubernetes as long as no EndpointSlice says otherwise. */
   readonly apiServer?: EndpointAddress | undefined;
   /** TCP, where this server itself listens: at its own address no Service takes their calls, or nobody could reach it to mend that. */
@@ -48,7 +48,7 @@ export function serviceListeners(
   const address = clusterAddress(service);
   if (address === undefined) return [];
   if (address === options.dnsAddress && service.spec.selector === undefined) return [];
-  const { relay } = askedOfProxy(service);
+  const { relay } = parseProxyAnnotations(service);
   return (service.spec.ports ?? [])
     .flatMap((port) => portListeners(service, port, address, slices, options))
     .map((listener) =>
@@ -73,7 +73,7 @@ export function restrictedProblems(
   slices: readonly Observed<EndpointSlice>[],
   { restricts = () => false }: RuleOptions,
 ): string[] {
-  if (askedOfProxy(service).relay === undefined) return [];
+  if (parseProxyAnnotations(service).relay === undefined) return [];
   const left = slices.flatMap(({ endpoints }) => endpoints.flatMap(({ addresses }) => addresses)).filter(restricts);
   if (left.length === 0) return [];
   return [
@@ -159,12 +159,12 @@ export function portsOfServer({ spec }: Observed<Service>, options: RuleOptions)
 export function healthCheckOf(
   service: Observed<Service>,
   slices: readonly Observed<EndpointSlice>[],
-  place: Place,
+  topology: NodeTopology,
 ): HealthCheck | undefined {
   const { type, externalTrafficPolicy, healthCheckNodePort: port, ports = [] } = service.spec;
   if (type !== "LoadBalancer" || externalTrafficPolicy !== "Local" || !port) return undefined;
   const ready = ports
-    .flatMap((one) => candidatesFor(slices, one, place))
+    .flatMap((one) => candidatesFor(slices, one, topology))
     .filter(({ isLocal, state }) => isLocal && state === "ready");
   const { namespace = "default", name } = service.metadata;
   return { port, namespace, name, localEndpoints: new Set(ready.map(({ address }) => address)).size };

@@ -5,14 +5,14 @@ import type { RelayOptions } from "./state.ts";
 
 const prefix = "wherry.io/";
 
-interface Asked {
+interface ProxyAnnotations {
   /** Undefined: nothing. */
   readonly relay?: RelayOptions;
   /** Of what cannot be understood, for people. */
   readonly problems: readonly string[];
 }
 
-const none: Asked = { problems: [] };
+const none: ProxyAnnotations = { problems: [] };
 
 /** Each annotation: what its value means, or undefined; and what it may be. */
 const known: Readonly<Record<string, readonly [(value: string) => RelayOptions | undefined, string]>> = {
@@ -31,7 +31,7 @@ const known: Readonly<Record<string, readonly [(value: string) => RelayOptions |
   ],
 };
 
-export function askedOfProxy({ metadata }: Observed<Service>): Asked {
+export function parseProxyAnnotations({ metadata }: Observed<Service>): ProxyAnnotations {
   if (metadata.annotations === undefined) return none;
   const problems: string[] = [];
   let relay: RelayOptions | undefined;

@@ -6,7 +6,7 @@ import type { DeepReadonly } from "../kinds/schema.ts";
 import type { EndpointAddress } from "./state.ts";
 
 /** Where the proxy itself is. Absent parts: every endpoint counts as local; no zone. */
-export interface Place {
+export interface NodeTopology {
   readonly nodeName?: string | undefined;
   readonly zone?: string | undefined;
 }
@@ -22,7 +22,7 @@ export interface Candidate extends EndpointAddress {
 export function candidatesFor(
   slices: readonly Observed<EndpointSlice>[],
   port: DeepReadonly<ServicePort>,
-  { nodeName }: Place,
+  { nodeName }: NodeTopology,
 ): Candidate[] {
   const found = new Map<string, Candidate>();
   for (const slice of slices) {
@@ -66,10 +66,10 @@ export interface UsableEndpoints {
  * Ready ones, and where there is none those that terminate but still serve (KEP-1669), for each policy by itself. `cluster` heeds the hints of
  * trafficDistribution: this node's, else its zone's, where every ready endpoint has such a hint and one is meant for here.
  */
-export function usableEndpoints(candidates: readonly Candidate[], place: Place): UsableEndpoints {
+export function usableEndpoints(candidates: readonly Candidate[], topology: NodeTopology): UsableEndpoints {
   const ready = candidates.filter(({ state }) => state === "ready");
-  const near = nearby(ready, ({ nodeHints }) => nodeHints, place.nodeName);
-  const cluster = near ?? nearby(ready, ({ zoneHints }) => zoneHints, place.zone) ?? ready;
+  const near = nearby(ready, ({ nodeHints }) => nodeHints, topology.nodeName);
+  const cluster = near ?? nearby(ready, ({ zoneHints }) => zoneHints, topology.zone) ?? ready;
   const localReady = ready.filter(({ isLocal }) => isLocal);
   return {
     cluster: addresses(cluster.length > 0 ? cluster : candidates),

@@ -1,6 +1,6 @@
 import type { ClusterNames } from "../dns/cluster_records.ts";
 import type { HttpState } from "../ingress/http_state.ts";
-import type { HttpFigures } from "./http_metrics.ts";
+import type { HttpMetrics } from "./http_metrics.ts";
 
 /**
  * The desired state that the control plane sends to the proxy process. It is always complete, so there are no deltas to
@@ -20,7 +20,7 @@ export interface ProxyState {
   /** Endpoints on this node: who of them calls its own Service has to hear the answer from the node. Absent: none. */
   readonly ownEndpoints?: readonly string[];
   /** Calls to them stay with the machine's programs, though a listener has the port on every address. Absent: there are none. */
-  readonly keptPorts?: readonly MachinePort[];
+  readonly keptPorts?: readonly HostListeningPort[];
   /** Node ports at which load balancers ask whether this node has endpoints. Absent: there are none. */
   readonly healthChecks?: readonly HealthCheck[];
   /** What the proxy answers as the cluster's DNS server. Absent: it is none. */
@@ -39,7 +39,7 @@ export interface HealthCheck {
 }
 
 /** Where a program of the machine itself is reached. */
-export interface MachinePort {
+export interface HostListeningPort {
   readonly protocol: "TCP" | "UDP";
   /** IPv4; 0.0.0.0 is each of the machine's. */
   readonly address: string;
@@ -104,5 +104,5 @@ export interface ProxyLink {
     readonly http?: { readonly listeners: readonly { readonly port: number; readonly problem?: string }[] };
   }>;
   /** What happened on routes of HTTP, by their keys. */
-  figures?(): Promise<Readonly<Record<string, HttpFigures>>>;
+  figures?(): Promise<Readonly<Record<string, HttpMetrics>>>;
 }

@@ -15,7 +15,7 @@ export class Progress {
   /** Snapshot: the index that it stands for. */
   pendingSnapshot = 0;
   /** The commit index that it was last told. */
-  toldCommit = 0;
+  sentCommit = 0;
   /** It was heard of since the last check of the quorum (§6.2). */
   recentActive = false;
   /** The newest round when it last could not be reached: answers to earlier ones may have lain in a buffer since. */
@@ -67,11 +67,11 @@ export class Progress {
     const next = this.state === "snapshot" ? Math.max(this.match, this.pendingSnapshot) + 1 : this.match + 1;
     this.#enter("probe");
     this.next = next;
-    this.toldCommit = 0;
+    this.sentCommit = 0;
   }
 
   /** §3.8: it has started, and may lack what it acknowledged before. */
-  beginAnew(next: number): void {
+  reset(next: number): void {
     this.match = 0;
     this.becomeProbe();
     this.next = next;
@@ -143,7 +143,7 @@ export class Progress {
       return true;
     }
     if (this.next - 1 !== rejected) return false;
-    this.toldCommit = 0;
+    this.sentCommit = 0;
     // At 0 all logs agree: it wants none from the beginning, and so nothing but a snapshot is left.
     this.next = rejected === 0 ? 0 : Math.max(Math.min(rejected, hint + 1), this.match + 1);
     this.probeSent = false;

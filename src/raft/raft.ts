@@ -2,8 +2,8 @@ import type { RaftConfig } from "./config.ts";
 import { RaftLog } from "./log.ts";
 import { Progress } from "./progress.ts";
 import { isJoint, isVoter, membersOf, quorumValue, voteResult, votersOf } from "./quorum.ts";
-import { AskedReads, type PendingRead, roundAfter, roundSentAt } from "./reads.ts";
-import { provesForgetting, Recovery } from "./recovery.ts";
+import { ForwardedReads, type PendingRead, roundAfter, roundSentAt } from "./reads.ts";
+import { provesLostWrites, Recovery } from "./recovery.ts";
 import {
   type ConfState,
   type Entry,
@@ -120,7 +120,7 @@ export class Raft {
   #reads: PendingRead[] = [];
   /** Those that wait for this leader's first commit. */
   #earlyReads: { readonly from: MemberId; readonly context: number }[] = [];
-  readonly #asked: AskedReads;
+  readonly #asked: ForwardedReads;
   #askWanted = false;
 
   // What the next Readys will say.
@@ -156,7 +156,7 @@ export class Raft {
     this.log.commit = Math.max(this.log.commit, Math.min(config.hardState.commit, this.log.lastIndex));
     // Before a restart it may have confirmed a leader's lease a moment ago, unless it never heard of any.
     this.#sinceLeader = this.#term === 0 ? config.electionTicks : 0;
-    this.#asked = new AskedReads(config.random);
+    this.#asked = new ForwardedReads(config.random);
     this.#recovery = new Recovery(config.random, config.electionTicks, this.#term > 0);
     this.#resetTimeout();
   }
@@ -755,7 +755,7 @@ export class Raft {
       matchTerm: this.log.term(match) ?? 0,
       pair: this.#isPairWith(from),
     });
-    if (this.#isPairWith(from)) progress?.beginAnew(lastIndex + 1);
+    if (this.#isPairWith(from)) progress?.reset(lastIndex + 1);
   }
 
   /**
@@ -769,7 +769,7 @@ export class Raft {
   /** §3.8. */
   #onRecoveryResponse(message: Of<"recoveryResponse">): void {
     if (this.#recovery.isOver || message.context !== this.#recovery.context) return;
-    if (!message.pair && provesForgetting(message, this)) {
+    if (!message.pair && provesLostWrites(message, this)) {
       this.#forget();
       return;
     }
@@ -1006,8 +1006,8 @@ export class Raft {
     }
     while (this.#sendAppend(id, progress));
     const commit = Math.min(progress.match, this.log.commit);
-    if (commit <= progress.toldCommit || progress.state === "snapshot") return;
-    progress.toldCommit = commit;
+    if (commit <= progress.sentCommit || progress.state === "snapshot") return;
+    progress.sentCommit = commit;
     this.#send(id, { type: "heartbeat", commit, context: 0, lease: this.#leases });
   }
 
@@ -1025,7 +1025,7 @@ export class Raft {
     if (entries.length === 0 && progress.state === "replicate" && !progress.nudge) return false;
     this.#send(to, { type: "appendEntries", prevIndex, prevTerm, entries, commit: this.log.commit });
     const last = prevIndex + entries.length;
-    progress.toldCommit = Math.max(progress.toldCommit, Math.min(last, this.log.commit));
+    progress.sentCommit = Math.max(progress.sentCommit, Math.min(last, this.log.commit));
     progress.sent(last, entries.length, bytes, this.#round);
     return progress.state === "replicate" && entries.length > 0;
   }
@@ -1171,7 +1171,7 @@ export class Raft {
       let hint = Math.min(message.hintIndex, this.log.lastIndex);
       if (message.hintTerm > 0) while (hint > 0 && (this.log.term(hint) ?? 0) > message.hintTerm) hint--;
       // An acknowledgement from before its start was still on its way.
-      if (hint < progress.match && this.#isPairWith(message.from)) progress.beginAnew(hint + 1);
+      if (hint < progress.match && this.#isPairWith(message.from)) progress.reset(hint + 1);
       else progress.reject(message.index, hint);
       return;
     }
@@ -1251,7 +1251,7 @@ export class Raft {
   /** With as much of the commit as the other is known to hold (§3.5). */
   #sendHeartbeat(to: MemberId, progress: Progress): void {
     const commit = Math.min(progress.match, this.log.commit);
-    progress.toldCommit = Math.max(progress.toldCommit, commit);
+    progress.sentCommit = Math.max(progress.sentCommit, commit);
     this.#send(to, { type: "heartbeat", commit, context: this.#round, lease: this.#leases });
   }
 

@@ -27,7 +27,7 @@ export function roundAfter(last: number, now: number): number {
  * not come: it or the question may be lost. Each has a number of its own that no earlier run of this member has used, so that
  * an answer from before a restart cannot pass for one of today.
  */
-export class AskedReads {
+export class ForwardedReads {
   #reads: { readonly context: number; readonly number: number; askedAt: number | undefined }[] = [];
   #next: number;
 

@@ -17,7 +17,7 @@ function reaches(end: LogPoint, point: LogPoint): boolean {
 }
 
 /** §3.8: whether a member has stood for election, or acknowledged something, of which its disk knows nothing. */
-export function provesForgetting(
+export function provesLostWrites(
   { term, vote, match, matchTerm }: Extract<Message, { readonly type: "recoveryResponse" }>,
   member: { readonly id: MemberId; readonly term: number; readonly log: RaftLog },
 ): boolean {

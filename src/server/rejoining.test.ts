@@ -3,7 +3,7 @@ import { configMapKind } from "../kinds/core/config_map.ts";
 import { nodeKind } from "../kinds/core/node.ts";
 import { fleet, membersAt } from "../sim/fleet.ts";
 import { type Simulation, simulate } from "../sim/simulation.ts";
-import { PlaceLostError } from "../store/membership/members_file.ts";
+import { RejoinRequiredError } from "../store/membership/members_file.ts";
 import { startRejoining } from "./rejoining.ts";
 import type { Server } from "./server.ts";
 import type { ServerEnv } from "./server_env.ts";
@@ -56,7 +56,7 @@ async function recorded({ clock, log }: Simulation) {
 test("a running server restarts when its membership is lost, and only then", async () => {
   await simulate(1, async (sim) => {
     const { events, runs, server } = await recorded(sim);
-    runs[0]?.failed(new PlaceLostError("rolled back"));
+    runs[0]?.failed(new RejoinRequiredError("rolled back"));
     await sim.clock.advance(10);
     runs[1]?.failed(new Error("a sync failed"));
     await sim.clock.complete(server.stop(), 1000);
@@ -67,7 +67,7 @@ test("a running server restarts when its membership is lost, and only then", asy
 test("a server that is being stopped does not restart", async () => {
   await simulate(1, async (sim) => {
     const { runs, server } = await recorded(sim);
-    runs[0]?.failed(new PlaceLostError("rolled back"));
+    runs[0]?.failed(new RejoinRequiredError("rolled back"));
     await sim.clock.complete(server.stop(), 1000);
     await sim.clock.advance(10);
     expect(runs).toHaveLength(1);

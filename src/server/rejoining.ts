@@ -2,7 +2,7 @@
  * A member whose disk was rolled back must not continue under its member ID (store/DESIGN.md). Its store stops, and the
  * next start joins the cluster as a new member. That start happens here, in the same process.
  */
-import { PlaceLostError } from "../store/membership/members_file.ts";
+import { RejoinRequiredError } from "../store/membership/members_file.ts";
 import { Parts } from "./lifecycle.ts";
 import type { Server } from "./running_server.ts";
 import type { ServerEnv } from "./server_env.ts";
@@ -23,7 +23,7 @@ export async function startRejoining(
     const lost = Promise.withResolvers<void>();
     let isLost = false;
     const failed = (error: Error) => {
-      if (!(error instanceof PlaceLostError)) return env.failed(error);
+      if (!(error instanceof RejoinRequiredError)) return env.failed(error);
       isLost = true;
       lost.resolve();
     };

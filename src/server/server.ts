@@ -11,7 +11,7 @@ import { namespaceKind } from "../kinds/core/namespace.ts";
 import type { ProxyController } from "../proxy/controller.ts";
 import { portsOfOthers } from "../proxy/http_ports.ts";
 import type { ProxyLink } from "../proxy/state.ts";
-import { seeingHttp } from "../proxy/traffic/http_requests.ts";
+import { withHttpObserver } from "../proxy/traffic/http_requests.ts";
 import { serveApi } from "./api/api_port.ts";
 import { openApiServer } from "./api/api_server.ts";
 import { serveKubelet } from "./api/kubelet_port.ts";
@@ -95,7 +95,7 @@ async function startParts(config: Config, env: ServerEnv, parts: Parts): Promise
   let http: HttpState | undefined;
   if (!config.disable.includes("proxy")) {
     const connected = await env.connectProxy();
-    const link = seeingHttp(connected, (state) => {
+    const link = withHttpObserver(connected, (state) => {
       http = state;
     });
     httpFigures = link.figures;

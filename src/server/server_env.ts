@@ -8,7 +8,7 @@ import type { DiskStats } from "../node/metrics/disk_stats.ts";
 import type { KernelFiles } from "../node/metrics/kernel_files.ts";
 import type { PodNetwork } from "../node/network/pod_network_link.ts";
 import type { PolicyLink } from "../policy/policy_view.ts";
-import type { MachinePort, ProxyLink } from "../proxy/state.ts";
+import type { HostListeningPort, ProxyLink } from "../proxy/state.ts";
 import type { ReadFlows } from "../proxy/traffic/kernel_flow.ts";
 import type { ApiPortEnv } from "./api/api_port.ts";
 import type { KubeletsEnv } from "./api/kubelets.ts";
@@ -36,7 +36,7 @@ export interface ServerEnv extends ApiPortEnv, KubeletsEnv, EmbeddedDatastoreEnv
   /** What DNS says of a host outside; none when it does not know it. */
   readonly addressesOf: (host: string) => Promise<readonly string[]>;
   /** Where programs of the machine listen now. */
-  readonly machinePorts: () => Promise<readonly MachinePort[]>;
+  readonly machinePorts: () => Promise<readonly HostListeningPort[]>;
   /** That the machine is on now: "192.0.2.0/24", sorted. */
   readonly machineNetworks: () => readonly string[];
   /** The kernel's count of connections; absent where there is none. */

@@ -2,19 +2,19 @@
 import { ClusterMembers } from "../api/cluster_service.ts";
 import { authorityHash, bootstrapTokenSecret, formatJoinToken } from "../kinds/core/bootstrap_token.ts";
 import { secretKind } from "../kinds/core/secret.ts";
-import { Harbour, SimulatedNode, type SimulatedNodeOptions } from "./node.ts";
+import { SharedNetwork, SimulatedNode, type SimulatedNodeOptions } from "./node.ts";
 import type { Simulation } from "./simulation.ts";
 
 export const joinToken = { id: "abc123", secret: "0123456789abcdef" };
 
 /** A server that is ready, and the flags by which others join it. */
-export async function flagship(
+export async function firstServer(
   sim: Simulation,
-  harbour: Harbour,
+  sharedNetwork: SharedNetwork,
   options: SimulatedNodeOptions = {},
 ): Promise<{ readonly first: SimulatedNode; readonly flags: readonly string[] }> {
   const { clock } = sim;
-  const first = new SimulatedNode(sim, { ...options, name: "n1", address: "192.0.2.1", harbour });
+  const first = new SimulatedNode(sim, { ...options, name: "n1", address: "192.0.2.1", sharedNetwork });
   await clock.complete(first.start(), 10_000, "the first server");
   await clock.complete(first.server.ready, 60_000, "the first node's readiness");
   const secret = bootstrapTokenSecret(joinToken.id, joinToken.secret, "2026-01-02T00:00:00Z", "the test");
@@ -32,16 +32,16 @@ export async function membersAt(node: SimulatedNode, { clock }: Simulation): Pro
 
 /** Three servers that have joined, all ready, each with its vote: any one may be lost. */
 export async function fleet(sim: Simulation, options: SimulatedNodeOptions = {}): Promise<SimulatedNode[]> {
-  const harbour = new Harbour(sim);
+  const sharedNetwork = new SharedNetwork(sim);
   const { clock } = sim;
-  const { first, flags } = await flagship(sim, harbour, options);
+  const { first, flags } = await firstServer(sim, sharedNetwork, options);
   const nodes = [first];
   for (const number of [2, 3]) {
     const node = new SimulatedNode(sim, {
       ...options,
       name: `n${number}`,
       address: `192.0.2.${number}`,
-      harbour,
+      sharedNetwork,
       flags: [...(options.flags ?? []), ...flags],
     });
     await clock.complete(node.start(), 60_000, `server ${number}`);

@@ -188,7 +188,7 @@ test("the engine is away and comes back: the node says so, nothing is restarted,
     await now(client.create(deploymentKind, deployment(2)));
     await until("two pods", ready(2));
     const before = node.running();
-    node.engine.goAway();
+    node.engine.becomeUnavailable();
     await clock.advance(20_000);
     const copy = editable(await now(client.get(deploymentKind, web)));
     copy.spec.replicas = 3;

@@ -11,9 +11,9 @@ import type { DockerVolumes } from "../node/image_volumes/docker_volumes.ts";
 import { type Config, readConfig } from "../server/process/config.ts";
 import { type Server, startServer } from "../server/server.ts";
 import { SimulatedDisk } from "./devices/disk.ts";
-import { SimDialer, SimPodFiles, SimPower, simHostFacts } from "./devices/host.ts";
+import { SimDialer, SimPodFiles, SimPower, simHostInfo } from "./devices/host.ts";
 import { relayBy, SimulatedHttp } from "./devices/http.ts";
-import { SimDiskFigures, SimKernelFiles } from "./devices/kernel_files.ts";
+import { SimDiskStats, SimKernelFiles } from "./devices/kernel_files.ts";
 import { SimAddresses } from "./devices/load_balancer_addresses.ts";
 import { type SimulatedHost, SimulatedNetwork } from "./devices/network.ts";
 import { SimulatedPki } from "./devices/pki.ts";
@@ -21,16 +21,16 @@ import { SimPlugins } from "./devices/plugins.ts";
 import { SimPodNetwork } from "./devices/pod_network.ts";
 import { SimPolicies } from "./devices/policies.ts";
 import { SimulatedProxy } from "./devices/proxy.ts";
-import { SimEngine } from "./devices/runtime.ts";
-import { SimStorageFolders } from "./devices/storage_directories.ts";
-import { Life } from "./process_lifetime.ts";
+import { SimDocker } from "./devices/runtime.ts";
+import { SimStorageDirectories } from "./devices/storage_directories.ts";
+import { ProcessLifetime } from "./process_lifetime.ts";
 import type { SeededRandom } from "./random.ts";
 import type { Simulation } from "./simulation.ts";
 
 export interface SimulatedNodeOptions {
   readonly name?: string;
   /** Its neighbours; default: none. */
-  readonly harbour?: Harbour;
+  readonly sharedNetwork?: SharedNetwork;
   /** Default: 192.0.2.7. */
   readonly address?: string;
   /** Flags of `wherry up`, besides the node's name and address. */
@@ -43,7 +43,7 @@ export interface SimulatedNodeOptions {
 }
 
 /** The network that machines share: links between peers, and their APIs over HTTP. */
-export class Harbour {
+export class SharedNetwork {
   readonly network: SimulatedNetwork;
   readonly nodes: SimulatedNode[] = [];
 
@@ -73,23 +73,23 @@ export class SimulatedNode {
   readonly name: string;
   readonly config: Config;
   readonly disk: SimulatedDisk;
-  readonly engine: SimEngine;
+  readonly engine: SimDocker;
   readonly network: SimPodNetwork;
   /** Load balancers' addresses that it answers for. */
-  readonly addresses = new SimAddresses(() => this.harbour.neighboursOf(this));
+  readonly addresses = new SimAddresses(() => this.sharedNetwork.neighboursOf(this));
   isPowered = true;
   /** The simulated engine has no volumes. A test that needs them sets this before `start`. */
   dockerVolumes: DockerVolumes | undefined;
   readonly policies = new SimPolicies();
   readonly files = new SimPodFiles();
   readonly plugins: SimPlugins;
-  readonly folders = new SimStorageFolders(this.files);
+  readonly folders = new SimStorageDirectories(this.files);
   readonly kernelFiles: SimKernelFiles;
-  readonly diskFigures = new SimDiskFigures();
+  readonly diskFigures = new SimDiskStats();
   readonly proxy: SimulatedProxy;
   readonly http = new SimulatedHttp();
   readonly address: string;
-  readonly harbour: Harbour;
+  readonly sharedNetwork: SharedNetwork;
   readonly host: SimulatedHost;
   /** Over HTTP with the administrator's token, through every restart. Answers 503 while the node is down. */
   readonly client: Client;
@@ -99,7 +99,7 @@ export class SimulatedNode {
   readonly #dialer: SimDialer;
   readonly #pki: SimulatedPki;
   #token: string | undefined;
-  #life: Life | undefined;
+  #lifetime: ProcessLifetime | undefined;
   #server: Server | undefined;
   /** Why the process ended by itself. */
   failure: Error | undefined;
@@ -110,9 +110,9 @@ export class SimulatedNode {
     this.#random = sim.random.fork();
     this.name = options.name ?? "boat";
     this.address = options.address ?? "192.0.2.7";
-    this.harbour = options.harbour ?? new Harbour(sim);
-    this.harbour.nodes.push(this);
-    this.host = this.harbour.network.host(this.name, this.address);
+    this.sharedNetwork = options.sharedNetwork ?? new SharedNetwork(sim);
+    this.sharedNetwork.nodes.push(this);
+    this.host = this.sharedNetwork.network.host(this.name, this.address);
     this.config = readConfig({
       argv: ["--node-name", this.name, "--node-ip", this.address, ...(options.flags ?? [])],
       environment: {},
@@ -127,7 +127,7 @@ export class SimulatedNode {
       ...(options.diskBytes === undefined ? {} : { capacityBytes: options.diskBytes }),
     });
     this.disk.syncMs = [0.2, 2];
-    this.engine = new SimEngine({
+    this.engine = new SimDocker({
       clock,
       random: this.#random.fork(),
       images: options.images ?? ["nginx:1", "nginx:2"],
@@ -143,7 +143,7 @@ export class SimulatedNode {
     this.#pki = new SimulatedPki(clock);
     this.transport = this.#transport();
     this.client = new Client(this.transport);
-    sim.signal.addEventListener("abort", () => this.#life?.end());
+    sim.signal.addEventListener("abort", () => this.#lifetime?.end());
   }
 
   /** The running server with its in-process client; it serves one life only. */
@@ -154,7 +154,7 @@ export class SimulatedNode {
 
   /** The process is there, serving or not yet. */
   get isRunning(): boolean {
-    return this.#life !== undefined;
+    return this.#lifetime !== undefined;
   }
 
   get isUp(): boolean {
@@ -163,15 +163,15 @@ export class SimulatedNode {
 
   /** Starts the process; resolves when its API answers. Rejects as startServer does, and when it is killed meanwhile. */
   async start(): Promise<void> {
-    if (this.#life !== undefined) throw new Error(`The node ${this.name} runs already`);
+    if (this.#lifetime !== undefined) throw new Error(`The node ${this.name} runs already`);
     if (this.disk.isDown) this.disk.restore();
     this.isPowered = true;
     const { clock, log, trace } = this.#sim;
-    const life = new Life();
-    this.#life = life;
+    const lifetime = new ProcessLifetime();
+    this.#lifetime = lifetime;
     this.failure = undefined;
     trace.note(`node ${this.name} starts`);
-    const killed = life.ended.then((): never => {
+    const killed = lifetime.ended.then((): never => {
       throw new Error(`The node ${this.name} was killed while it started`);
     });
     killed.catch(() => undefined);
@@ -180,45 +180,45 @@ export class SimulatedNode {
     try {
       const starting = startServer(this.config, {
         version: "0.0.0",
-        clock: life.clock(clock),
+        clock: lifetime.clock(clock),
         random: this.#random.fork(),
-        disk: life.bind(this.disk),
-        log: life.log(log),
-        http: life.bind(this.http),
-        httpClient: life.bind<HttpClient>({ fetch: (url, init) => this.#fetch(url, init) }),
-        httpRelay: life.bind(relayBy((url, init) => this.#fetch(url, init))),
-        peers: life.bind(this.host.link),
-        pki: life.bind(this.#pki),
-        containerRuntime: (clusterUid) => life.bind(this.engine.forCluster(clusterUid)),
-        ...(dockerVolumes === undefined ? {} : { dockerVolumes: () => life.bind(dockerVolumes) }),
-        podNetwork: life.bind(this.network),
-        addressLink: life.bind(this.addresses),
-        policyLink: life.bind(this.policies),
+        disk: lifetime.bind(this.disk),
+        log: lifetime.log(log),
+        http: lifetime.bind(this.http),
+        httpClient: lifetime.bind<HttpClient>({ fetch: (url, init) => this.#fetch(url, init) }),
+        httpRelay: lifetime.bind(relayBy((url, init) => this.#fetch(url, init))),
+        peers: lifetime.bind(this.host.link),
+        pki: lifetime.bind(this.#pki),
+        containerRuntime: (clusterUid) => lifetime.bind(this.engine.forCluster(clusterUid)),
+        ...(dockerVolumes === undefined ? {} : { dockerVolumes: () => lifetime.bind(dockerVolumes) }),
+        podNetwork: lifetime.bind(this.network),
+        addressLink: lifetime.bind(this.addresses),
+        policyLink: lifetime.bind(this.policies),
         machinePower: new SimPower(),
-        podFiles: life.bind(this.files),
-        plugins: life.bind(this.plugins),
-        storageFolders: life.bind(this.folders),
-        dialer: life.bind(this.#dialer),
+        podFiles: lifetime.bind(this.files),
+        plugins: lifetime.bind(this.plugins),
+        storageFolders: lifetime.bind(this.folders),
+        dialer: lifetime.bind(this.#dialer),
         openEtcdStore: () => Promise.reject(new Error("There is no gRPC in the simulator")),
-        startEtcdFace: () => Promise.reject(new Error("There is no gRPC in the simulator")),
+        startEtcdServer: () => Promise.reject(new Error("There is no gRPC in the simulator")),
         webSocketClient: { connect: () => Promise.reject(new Error("There are no WebSockets in the simulator")) },
         mailer: { send: () => Promise.reject(new Error("There is no mail in the simulator")) },
-        hostFacts: async () => simHostFacts,
+        hostFacts: async () => simHostInfo,
         kernelFiles: this.kernelFiles,
         diskFigures: this.diskFigures,
         machinePorts: async () => [],
         machineNetworks: () => ["192.0.2.0/24"],
         addressesOf: async () => [],
-        connectProxy: async () => life.bind(this.proxy),
+        connectProxy: async () => lifetime.bind(this.proxy),
         failed: (error) => {
-          if (!life.isOver) this.#failed(error);
+          if (!lifetime.isOver) this.#failed(error);
         },
       });
       server = await Promise.race([starting, killed]);
-      const kubeconfig = await life.bind(this.disk).readFile(this.config.writeKubeconfig);
+      const kubeconfig = await lifetime.bind(this.disk).readFile(this.config.writeKubeconfig);
       this.#token = /token: "?([^"\s]+)/.exec(new TextDecoder().decode(kubeconfig))?.[1];
     } catch (error) {
-      if (this.#life === life) {
+      if (this.#lifetime === lifetime) {
         trace.note(`node ${this.name} cannot start: ${describeError(error)}`);
         this.kill();
       }
@@ -226,7 +226,7 @@ export class SimulatedNode {
     }
     this.#server = server;
     server.ready.then(
-      () => life.isOver || trace.note(`node ${this.name} is ready`),
+      () => lifetime.isOver || trace.note(`node ${this.name} is ready`),
       () => undefined,
     );
   }
@@ -240,8 +240,8 @@ export class SimulatedNode {
   /** SIGKILL: the process is gone, what it handed to the kernel is not. */
   kill(): void {
     this.#sim.trace.note(`node ${this.name} is killed`);
-    this.#life?.end();
-    this.#life = undefined;
+    this.#lifetime?.end();
+    this.#lifetime = undefined;
     this.#server = undefined;
     this.disk.killProcess();
     this.host.kill();
@@ -263,10 +263,10 @@ export class SimulatedNode {
 
   /** SIGTERM: a clean end. */
   async stop(): Promise<void> {
-    const life = this.#life;
+    const lifetime = this.#lifetime;
     await this.server.stop();
-    life?.end();
-    this.#life = undefined;
+    lifetime?.end();
+    this.#lifetime = undefined;
     this.#server = undefined;
     this.host.kill();
     this.http.cut();
@@ -295,9 +295,9 @@ export class SimulatedNode {
   async #fetch(url: string, { tls: _tls, ...init }: Parameters<HttpClient["fetch"]>[1] = {}): Promise<Response> {
     await sleep(this.#sim.clock, 1);
     const { hostname, port } = new URL(url);
-    const neighbour = this.harbour.at(hostname);
+    const neighbour = this.sharedNetwork.at(hostname);
     if (neighbour !== undefined) {
-      if (!this.harbour.network.carries(this.host, neighbour.host)) throw new Error("no route to host");
+      if (!this.sharedNetwork.network.carries(this.host, neighbour.host)) throw new Error("no route to host");
       return neighbour.http.fetch(Number(port), new Request(url, init), { address: this.address });
     }
     if (!this.answers(new URL(url).hostname)) throw new Error("connection refused");

@@ -7,7 +7,7 @@ import type { Log } from "../env/log.ts";
  * was killed in the middle of anything stays there for ever, as it does on a real machine. What the other side (a disk, an
  * engine) had already been asked to do, it does.
  */
-export class Life {
+export class ProcessLifetime {
   #isOver = false;
   #markEnded: () => void = () => undefined;
   /** Resolves with its end. */

@@ -4,18 +4,18 @@ import type { Disk } from "../env/disk.ts";
 import type { Log } from "../env/log.ts";
 import type { PeerLink } from "../env/peer_link.ts";
 import type { PeerIdentity } from "../env/pki.ts";
-import type { ClusterStore, Place } from "../store/cluster.ts";
+import type { ClusterStore, MemberSlot } from "../store/cluster.ts";
 import { type EmbeddedStoreOptions, startEmbeddedStore } from "../store/embedded_store.ts";
 import type { ClusterOptions } from "../store/membership/peer_discovery.ts";
-import { holdsStore } from "../store/recovery/recovery.ts";
-import { registerMember, type WitnessPlace } from "../store/witness/register.ts";
+import { containsStore } from "../store/recovery/recovery.ts";
+import { registerMember, type WitnessRegisters } from "../store/witness/register.ts";
 import { startWitness, type Witness } from "../store/witness/witness.ts";
 import type { VirtualClock } from "./clock.ts";
 import { SimulatedDisk } from "./devices/disk.ts";
 import { type SimulatedHost, SimulatedNetwork } from "./devices/network.ts";
 import { SimulatedPki } from "./devices/pki.ts";
-import { SimulatedWitnessPlace } from "./devices/witness_registers.ts";
-import { Life } from "./process_lifetime.ts";
+import { SimulatedWitnessRegisters } from "./devices/witness_registers.ts";
+import { ProcessLifetime } from "./process_lifetime.ts";
 import type { SeededRandom } from "./random.ts";
 
 export type RunningStore = ClusterStore & { readonly ready: Promise<void> };
@@ -119,7 +119,7 @@ export abstract class MemberMachine<Process extends { close(): Promise<void> }> 
   /** What stands between the process and the network: a test's own mischief. */
   wrapLink: (link: PeerLink) => PeerLink = (link) => link;
   protected readonly cluster: StoreCluster;
-  #life: Life | undefined;
+  #lifetime: ProcessLifetime | undefined;
   #process: Process | undefined;
   /** Why the process stopped by itself, or did not start. */
   failure: Error | undefined;
@@ -146,44 +146,44 @@ export abstract class MemberMachine<Process extends { close(): Promise<void> }> 
 
   /** The process is there, starting or running. */
   get isRunning(): boolean {
-    return this.#life !== undefined;
+    return this.#lifetime !== undefined;
   }
 
   get peerAddress(): string {
     return `${this.host.addresses[0]}:2380`;
   }
 
-  protected abstract run(effects: Effects, place: Place | undefined): Promise<Process>;
+  protected abstract run(effects: Effects, slot: MemberSlot | undefined): Promise<Process>;
 
   /** Starts the process; resolves when it speaks with the others. Never, when it is killed meanwhile. */
-  async start(place?: Place): Promise<Process> {
+  async start(slot?: MemberSlot): Promise<Process> {
     if (this.disk.isDown) this.disk.restore();
-    const life = new Life();
-    this.#life = life;
+    const lifetime = new ProcessLifetime();
+    this.#lifetime = lifetime;
     this.failure = undefined;
     const effects: Effects = {
-      disk: life.bind(this.disk),
-      clock: life.clock(this.clock),
-      log: life.log(this.cluster.log.with({ member: this.name })),
+      disk: lifetime.bind(this.disk),
+      clock: lifetime.clock(this.clock),
+      log: lifetime.log(this.cluster.log.with({ member: this.name })),
       cluster: {
-        link: life.bind(this.wrapLink(this.host.link)),
+        link: lifetime.bind(this.wrapLink(this.host.link)),
         listen: { address: "0.0.0.0", port: 2380 },
         identity: this.identity,
         publicKey: this.identity.publicKeySha256,
         self: { name: this.name, peerAddresses: [this.peerAddress], clientUrls: [] },
-        witness: (message) => life.bind({ step: this.cluster.witnessPlace }).step(message),
+        witness: (message) => lifetime.bind({ step: this.cluster.witnessRegisters }).step(message),
       },
       onFailure: (error) => {
         this.failure = error;
-        if (this.#life === life) this.kill();
+        if (this.#lifetime === lifetime) this.kill();
       },
     };
     try {
-      const process = await this.run(effects, place);
-      if (this.#life === life) this.#process = process;
+      const process = await this.run(effects, slot);
+      if (this.#lifetime === lifetime) this.#process = process;
       return process;
     } catch (error) {
-      if (this.#life === life) {
+      if (this.#lifetime === lifetime) {
         this.failure = error instanceof Error ? error : new Error(String(error));
         this.kill();
       }
@@ -205,8 +205,8 @@ export abstract class MemberMachine<Process extends { close(): Promise<void> }> 
   }
 
   #end(): void {
-    this.#life?.end();
-    this.#life = undefined;
+    this.#lifetime?.end();
+    this.#lifetime = undefined;
     this.#process = undefined;
     if (!this.clock.isStopped) return;
     this.cluster.network.resume(this.name);
@@ -233,11 +233,11 @@ export abstract class MemberMachine<Process extends { close(): Promise<void> }> 
 
   /** SIGTERM. */
   async stop(): Promise<void> {
-    const life = this.#life;
+    const lifetime = this.#lifetime;
     await this.process.close();
-    life?.end();
-    if (this.#life !== life) return;
-    this.#life = undefined;
+    lifetime?.end();
+    if (this.#lifetime !== lifetime) return;
+    this.#lifetime = undefined;
     this.#process = undefined;
   }
 }
@@ -251,14 +251,14 @@ export class StoreMachine extends MemberMachine<RunningStore> {
     return this.process;
   }
 
-  protected override run(effects: Effects, place: Place | undefined): Promise<RunningStore> {
+  protected override run(effects: Effects, slot: MemberSlot | undefined): Promise<RunningStore> {
     const { random, options } = this.cluster;
     return startEmbeddedStore({
       ...effects,
       random: random.fork(),
       directory: "/store",
       segmentBytes: 64 * 1024,
-      ...(place === undefined ? {} : { place }),
+      ...(slot === undefined ? {} : { slot }),
       ...options,
       ...this.own,
     });
@@ -270,8 +270,8 @@ export class WitnessMachine extends MemberMachine<Witness> {
     return this.process;
   }
 
-  protected override run(effects: Effects, place: Place | undefined): Promise<Witness> {
-    return startWitness({ ...effects, directory: "/witness", ...(place === undefined ? {} : { place }) });
+  protected override run(effects: Effects, slot: MemberSlot | undefined): Promise<Witness> {
+    return startWitness({ ...effects, directory: "/witness", ...(slot === undefined ? {} : { slot }) });
   }
 }
 
@@ -282,7 +282,7 @@ export interface StoreClusterOptions {
   readonly note?: (text: string) => void;
   readonly store?: Partial<EmbeddedStoreOptions>;
   /** Where a witness without a machine lies; a simulated place unless told. */
-  readonly witness?: WitnessPlace | undefined;
+  readonly witness?: WitnessRegisters | undefined;
 }
 
 export class StoreCluster {
@@ -294,8 +294,8 @@ export class StoreCluster {
   readonly machines: StoreMachine[] = [];
   witness: WitnessMachine | undefined;
   /** For a witness without a machine. */
-  readonly place: SimulatedWitnessPlace;
-  readonly witnessPlace: WitnessPlace;
+  readonly registers: SimulatedWitnessRegisters;
+  readonly witnessRegisters: WitnessRegisters;
   #hasRegister = false;
   readonly options: Partial<EmbeddedStoreOptions>;
   readonly #pki: SimulatedPki;
@@ -307,8 +307,8 @@ export class StoreCluster {
     this.log = log;
     this.network = new SimulatedNetwork({ clock, random: random.fork(), ...(note === undefined ? {} : { note }) });
     this.options = options.store ?? {};
-    this.place = new SimulatedWitnessPlace(clock, random.fork());
-    this.witnessPlace = options.witness ?? this.place.place;
+    this.registers = new SimulatedWitnessRegisters(clock, random.fork());
+    this.witnessRegisters = options.witness ?? this.registers.registers;
     this.#pki = new SimulatedPki(clock);
   }
 
@@ -346,7 +346,7 @@ export class StoreCluster {
     const machine = new WitnessMachine(this, "w", "192.0.2.100", await this.#pki.createPeerIdentity("w"));
     prepare(machine);
     this.witness = machine;
-    await this.wait(machine.start(await this.#makeRoom(machine, "witness")));
+    await this.wait(machine.start(await this.#createSlot(machine, "witness")));
     return machine;
   }
 
@@ -361,23 +361,23 @@ export class StoreCluster {
   /** As `wherry up --server` does it: who has no store asks for a place first, each time until it has one. */
   async startAgain(machine: StoreMachine | WitnessMachine): Promise<void> {
     if (machine.disk.isDown) machine.disk.restore();
-    const mustJoin = machine instanceof StoreMachine && !(await holdsStore(machine.disk, "/store"));
-    await machine.start(mustJoin ? await this.#askForRoom(machine, "learner") : undefined);
+    const mustJoin = machine instanceof StoreMachine && !(await containsStore(machine.disk, "/store"));
+    await machine.start(mustJoin ? await this.#requestSlot(machine, "learner") : undefined);
   }
 
   /** As learner, then with a vote. */
   async join(machine: StoreMachine): Promise<void> {
-    const place = await this.#makeRoom(machine, "learner");
-    await this.wait(machine.start(place));
+    const slot = await this.#createSlot(machine, "learner");
+    await this.wait(machine.start(slot));
     await this.wait(machine.store.ready);
-    await this.wait(machine.store.memberPromote(place.memberId));
+    await this.wait(machine.store.memberPromote(slot.memberId));
   }
 
-  #makeRoom(machine: StoreMachine | WitnessMachine, role: "learner" | "witness"): Promise<Place> {
-    return this.wait(this.#askForRoom(machine, role));
+  #createSlot(machine: StoreMachine | WitnessMachine, role: "learner" | "witness"): Promise<MemberSlot> {
+    return this.wait(this.#requestSlot(machine, role));
   }
 
-  async #askForRoom(machine: StoreMachine | WitnessMachine, role: "learner" | "witness"): Promise<Place> {
+  async #requestSlot(machine: StoreMachine | WitnessMachine, role: "learner" | "witness"): Promise<MemberSlot> {
     const via = this.machines.find((other) => other !== machine && other.isUp);
     if (via === undefined) throw new Error("Nobody is there to join");
     const { clusterId } = via.store.status();

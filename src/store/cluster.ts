@@ -34,7 +34,7 @@ export interface MemberConnection {
 }
 
 /** A place among the members that the others have made for this one. */
-export interface Place {
+export interface MemberSlot {
   readonly clusterId: bigint;
   readonly memberId: bigint;
   readonly members: readonly Member[];
@@ -63,7 +63,7 @@ export interface ClusterStore extends Store {
   /** Whose disks are full, as they say: by member the directory that wants room. */
   fullDisks(): ReadonlyMap<bigint, string>;
   /** While there is no leader: who is missing, since when, and what to do. */
-  whyNotLed(): string;
+  noLeaderReason(): string;
   /**
    * Who asks with the key of a member has no data (any more), or it would not ask: that member goes in the same step, since it may
    * have promised what it has forgotten. So joining can be tried again.

@@ -4,18 +4,26 @@ import { describeError, type Log } from "../env/log.ts";
 import type { Random } from "../env/random.ts";
 import { noConf } from "../raft/types.ts";
 import { keyBytes } from "./bytes.ts";
-import type { ClusterStore, Member, MemberConnection, MemberDetails, NewMember, Place, StateHash } from "./cluster.ts";
+import type {
+  ClusterStore,
+  Member,
+  MemberConnection,
+  MemberDetails,
+  MemberSlot,
+  NewMember,
+  StateHash,
+} from "./cluster.ts";
 import { MemberChanges } from "./membership/member_changes.ts";
-import { isPlaceLost, readMembersFile, writeMembersFile } from "./membership/members_file.ts";
+import { isRejoinRequired, readMembersFile, writeMembersFile } from "./membership/members_file.ts";
 import type { ClusterOptions } from "./membership/peer_discovery.ts";
-import { askForPlace } from "./membership/rejoin.ts";
+import { requestMemberSlot } from "./membership/rejoin.ts";
 import { type Alarm, quotaChanges } from "./mvcc/alarms.ts";
 import { AutoCompaction, type CompactionPolicy, defaultCompaction } from "./mvcc/auto_compaction.ts";
 import { checkTxn, hasPut, isReadOnly } from "./mvcc/txn.ts";
 import { completeRecovery, findDamage, recoverFromSnapshot, replaceStore } from "./recovery/recovery.ts";
-import { type ComparisonView, StateComparison } from "./replication/corruption_check.ts";
-import type { PeerAnswer } from "./replication/peer_message.ts";
-import { type LeaderCall, Replica, randomId } from "./replication/replica.ts";
+import { CorruptionCheck, type CorruptionCheckView } from "./replication/corruption_check.ts";
+import type { PeerResponse } from "./replication/peer_message.ts";
+import { type LeaderRequest, Replica, randomId } from "./replication/replica.ts";
 import type { EntryVersions } from "./replication/versions.ts";
 import {
   type LoadedSnapshot,
@@ -71,7 +79,7 @@ export interface EmbeddedStoreOptions {
   /** Absent: a store of one member, who talks to nobody. */
   readonly cluster?: ClusterOptions;
   /** For an empty directory: who made room for this member. Absent: it founds a cluster of its own. */
-  readonly place?: Place;
+  readonly slot?: MemberSlot;
   /**
    * "snapshot": a store that is damaged, and was alone, is made anew from its newest whole snapshot and what is whole of its log
    * (recovery.ts). Absent: damage is refused.
@@ -100,7 +108,7 @@ export async function startEmbeddedStore(
   if (options.recover === "snapshot" && (await findDamage(disk, directory)).length > 0)
     await recoverFromSnapshot(options);
   try {
-    if (await isPlaceLost(disk, directory))
+    if (await isRejoinRequired(disk, directory))
       throw new StoreError(
         "Corrupt",
         `The store in ${directory} is no longer a valid member and must rejoin the cluster`,
@@ -114,13 +122,13 @@ export async function startEmbeddedStore(
     options.log.error("the store is damaged; fetching its data from the other members", {
       error: describeError(error),
     });
-    const place = await askForPlace(known, options.cluster, options);
+    const slot = await requestMemberSlot(known, options.cluster, options);
     const aside = await replaceStore(disk, directory, async (target) => {
-      await makeFirstSnapshot({ ...options, directory: target, place });
-      await writeMembersFile(disk, target, place);
+      await makeFirstSnapshot({ ...options, directory: target, slot });
+      await writeMembersFile(disk, target, slot);
     });
     options.log.warn("the damaged files were kept for inspection", { aside });
-    return startFromDisk({ ...options, place });
+    return startFromDisk({ ...options, slot });
   }
 }
 
@@ -137,7 +145,7 @@ async function startFromDisk(options: EmbeddedStoreOptions): Promise<ClusterStor
         "Corrupt",
         `${directory} has a log but no snapshot: part of the data directory is missing. Restore it from a backup`,
       );
-    if (options.place !== undefined) await writeMembersFile(disk, directory, options.place);
+    if (options.slot !== undefined) await writeMembersFile(disk, directory, options.slot);
     snapshot = await makeFirstSnapshot(options);
   } else {
     // A kill may have come between its new name and the sync of the folder; segments that it stands for go next.
@@ -166,7 +174,7 @@ async function startFromDisk(options: EmbeddedStoreOptions): Promise<ClusterStor
     throw new StoreError("Corrupt", `The log in ${walDirectory} and the snapshot belong to different clusters`);
   }
   // A member that has joined, and was stopped before it had the state, knows the others by what it was told.
-  const told = options.place ?? (await readMembersFile(disk, directory));
+  const told = options.slot ?? (await readMembersFile(disk, directory));
   return EmbeddedStore.start(options, snapshot, contents, told?.members ?? []);
 }
 
@@ -177,17 +185,17 @@ async function startFromDisk(options: EmbeddedStoreOptions): Promise<ClusterStor
 const foundingIndex = 1;
 
 async function makeFirstSnapshot(options: EmbeddedStoreOptions): Promise<LoadedSnapshot> {
-  const { disk, directory, random, place, cluster } = options;
-  const memberId = place?.memberId ?? randomId(random);
+  const { disk, directory, random, slot, cluster } = options;
+  const memberId = slot?.memberId ?? randomId(random);
   const founder: Member = {
     id: memberId,
     ...(cluster?.self ?? { name: "", peerAddresses: [], clientUrls: [] }),
     publicKey: cluster?.publicKey ?? "",
     role: "voter",
   };
-  const founding = place === undefined;
+  const founding = slot === undefined;
   const state: SnapshotState = {
-    clusterId: place?.clusterId ?? randomId(random),
+    clusterId: slot?.clusterId ?? randomId(random),
     memberId,
     index: founding ? foundingIndex : 0,
     term: founding ? 1 : 0,
@@ -209,10 +217,10 @@ class EmbeddedStore implements ClusterStore {
   readonly #replica: Replica;
   readonly #changes: MemberChanges;
   readonly #compaction: AutoCompaction | undefined;
-  #compactionUnderWay = false;
-  #alarmUnderWay = false;
+  #compactionInFlight = false;
+  #alarmInFlight = false;
   #isCaughtUp = false;
-  readonly #comparison: StateComparison;
+  readonly #comparison: CorruptionCheck;
 
   static async start(
     options: EmbeddedStoreOptions,
@@ -254,7 +262,7 @@ class EmbeddedStore implements ClusterStore {
         requestTimeoutMs: options.requestTimeoutMs ?? 10_000,
         versions: options.versions,
         reads: options.reads ?? "quorum",
-        onCall: (publicKey, call) => this.#lead(publicKey, call),
+        onCall: (publicKey, call) => this.#handleLeaderRequest(publicKey, call),
         checkChange: (command) => this.#changes.check(command),
         onApplied: (leads) => this.#maintain(leads),
         onFailure: options.onFailure,
@@ -264,7 +272,7 @@ class EmbeddedStore implements ClusterStore {
     );
     const hasRegister = cluster?.witness !== undefined;
     this.#changes = new MemberChanges({ replica: this.#replica, clock, random, hasRegister });
-    this.#comparison = new StateComparison({
+    this.#comparison = new CorruptionCheck({
       clock,
       log,
       everyMs: options.compareStatesMs ?? 10 * 60_000,
@@ -285,7 +293,7 @@ class EmbeddedStore implements ClusterStore {
         break;
       } catch (error) {
         this.#replica.checkAlive();
-        const why = this.#replica.leaderId === 0n ? this.whyNotLed() : describeError(error);
+        const why = this.#replica.leaderId === 0n ? this.noLeaderReason() : describeError(error);
         log.warn("the store is waiting for a quorum of its members", { error: why });
       }
     }
@@ -372,7 +380,7 @@ class EmbeddedStore implements ClusterStore {
     return { grantedSeconds, remainingSeconds, keys: [...keys] };
   }
 
-  async #askForLease(call: LeaderCall): Promise<Extract<PeerAnswer, { readonly type: "lease" }>> {
+  async #askForLease(call: LeaderRequest): Promise<Extract<PeerResponse, { readonly type: "lease" }>> {
     const answer = await this.#replica.callLeader(call);
     if (answer.type !== "lease") throw new Error(`A lease query had the unexpected response ${answer.type}`);
     return answer;
@@ -413,8 +421,8 @@ class EmbeddedStore implements ClusterStore {
     return this.#replica.fullDisks();
   }
 
-  whyNotLed(): string {
-    return this.#replica.whyNotLed();
+  noLeaderReason(): string {
+    return this.#replica.noLeaderReason();
   }
 
   memberAdd(member: NewMember): Promise<Member> {
@@ -444,7 +452,7 @@ class EmbeddedStore implements ClusterStore {
   // As the leader
 
   /** What only the leader can say: its clock counts for leases, and it knows how far the others are. */
-  async #lead(publicKey: string, call: LeaderCall): Promise<PeerAnswer> {
+  async #handleLeaderRequest(publicKey: string, call: LeaderRequest): Promise<PeerResponse> {
     const { state } = this.#replica;
     switch (call.type) {
       case "leaseKeepAlive": {
@@ -477,7 +485,7 @@ class EmbeddedStore implements ClusterStore {
     return this.#replica.isLeader && raft.term === term;
   }
 
-  async #moveLeader(to: bigint): Promise<PeerAnswer> {
+  async #moveLeader(to: bigint): Promise<PeerResponse> {
     const { raft, state } = this.#replica;
     if (to === raft.id) return { type: "done" };
     if (state.members.get(to)?.role !== "voter")
@@ -534,12 +542,12 @@ class EmbeddedStore implements ClusterStore {
     const { state, memberId, isLeader } = this.#replica;
     const quotaBytes = this.#options.quotaBytes ?? 1024 * 1024 * 1024;
     const usage = { bytesInUse: state.mvcc.bytesInUse, quotaBytes };
-    const [change] = isLeader && !this.#alarmUnderWay ? quotaChanges(state.alarms, { ...usage, member: memberId }) : [];
+    const [change] = isLeader && !this.#alarmInFlight ? quotaChanges(state.alarms, { ...usage, member: memberId }) : [];
     if (change === undefined) return;
-    this.#alarmUnderWay = true;
+    this.#alarmInFlight = true;
     this.#replica.propose(change).then(
       () => {
-        this.#alarmUnderWay = false;
+        this.#alarmInFlight = false;
         const { log } = this.#options;
         if (change.raised)
           log.error(
@@ -550,7 +558,7 @@ class EmbeddedStore implements ClusterStore {
         this.#watchQuota();
       },
       (error: unknown) => {
-        this.#alarmUnderWay = false;
+        this.#alarmInFlight = false;
         this.#options.log.debug("cannot update the quota alarm; will retry", { error: describeError(error) });
       },
     );
@@ -561,19 +569,19 @@ class EmbeddedStore implements ClusterStore {
       this.#watchQuota();
       this.#comparison.maintain(() => this.#compared());
     } else this.#comparison.rest();
-    if (!leads || this.#compactionUnderWay) return;
+    if (!leads || this.#compactionInFlight) return;
     const { mvcc } = this.#replica.state;
     const target = this.#compaction?.due(mvcc.revision, mvcc.compactRevision);
     if (target === undefined) return;
-    this.#compactionUnderWay = true;
+    this.#compactionInFlight = true;
     this.compact(target)
       .catch((error: unknown) => this.#options.log.debug("compaction was postponed", { error: describeError(error) }))
       .finally(() => {
-        this.#compactionUnderWay = false;
+        this.#compactionInFlight = false;
       });
   }
 
-  #compared(): ComparisonView {
+  #compared(): CorruptionCheckView {
     const { memberId, state } = this.#replica;
     const { revision, compactRevision } = state.mvcc;
     const point = { revision, compactRevision };

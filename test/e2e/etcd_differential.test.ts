@@ -19,7 +19,7 @@ import type { ClusterStore } from "../../src/store/cluster.ts";
 import { openEmbeddedStore } from "../../src/store/embedded_store.ts";
 import type * as messages from "../../src/store/etcd/protocol/kv_messages.ts";
 import { type Method, methods } from "../../src/store/etcd/protocol/services.ts";
-import { startEtcdFace } from "../../src/store/etcd/server/server.ts";
+import { startEtcdServer } from "../../src/store/etcd/server/server.ts";
 import { silentLog } from "../../src/store/log.test_support.ts";
 import { capture, eventually } from "./support/command.ts";
 
@@ -75,7 +75,7 @@ async function startWherry(): Promise<Party> {
     ...common,
   });
   const listen = { address: "127.0.0.1", port: 0 };
-  const server: GrpcServer = await startEtcdFace({ store, listen, tls: undefined, ...common });
+  const server: GrpcServer = await startEtcdServer({ store, listen, tls: undefined, ...common });
   const url = `http://127.0.0.1:${server.port}`;
   const channel = openChannel({ endpoints: [url], ...common });
   return {

@@ -15,7 +15,7 @@ import { realPki } from "../../src/env/real/pki/pki.ts";
 import { realRandom } from "../../src/env/real/random.ts";
 import { freePort } from "../../src/env/real/real.test_support.ts";
 import { openEmbeddedStore } from "../../src/store/embedded_store.ts";
-import { startEtcdFace } from "../../src/store/etcd/server/server.ts";
+import { startEtcdServer } from "../../src/store/etcd/server/server.ts";
 import { silentLog } from "../../src/store/log.test_support.ts";
 import { type CommandResult, capture, eventually, must } from "./support/command.ts";
 import { executable } from "./support/node_under_test.ts";
@@ -535,7 +535,7 @@ test("a learner that keeps up is promoted, one that was never started is not", a
     return { ...common, disk: realDisk, directory: join(directory, name), cluster };
   };
   const founder = await openEmbeddedStore(await prepare("founder"));
-  const face = await startEtcdFace({
+  const face = await startEtcdServer({
     store: founder,
     listen: { address: "127.0.0.1", port: 0 },
     tls: undefined,
@@ -550,7 +550,7 @@ test("a learner that keeps up is promoted, one that was never started is not", a
   const { id: memberId } = await founder.memberAdd({ ...self, publicKey, role: "learner" });
   expect((await promote(memberId)).stderr).toContain("can only promote a learner member which is in sync with leader");
   const place = { clusterId: founder.status().clusterId, memberId, members: founder.members() };
-  const learner = await openEmbeddedStore({ ...options, place });
+  const learner = await openEmbeddedStore({ ...options, slot: place });
   expect((await promote(memberId)).stdout).toMatch(/^Member +[0-9a-f]+ promoted in cluster/);
   expect(founder.members().map(({ role }) => role)).toEqual(["voter", "voter"]);
   await face.close(0);

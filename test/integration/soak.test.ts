@@ -9,7 +9,7 @@ import { realClock } from "../../src/env/real/clock.ts";
 import { realHttpServer } from "../../src/env/real/http/server.ts";
 import { pki } from "../../src/env/real/real.test_support.ts";
 import { Balancer } from "../../src/proxy/balancer.ts";
-import { address, askHttp2, HttpBench, silent } from "../../src/proxy/dataplane/http/ingress_proxy.test_support.ts";
+import { address, HttpBench, requestHttp2, silent } from "../../src/proxy/dataplane/http/ingress_proxy.test_support.ts";
 import { dial, type Peer, rawBackend } from "../../src/proxy/dataplane/http/peers.test_support.ts";
 import { bunWires } from "../../src/proxy/dataplane/http/transport/wire_bun.ts";
 import { nodeWires } from "../../src/proxy/dataplane/http/transport/wire_node.ts";
@@ -92,7 +92,7 @@ function http2Session(url: string): http2.ClientHttp2Session {
 
 const http2Uses: Record<string, (session: http2.ClientHttp2Session) => Promise<void>> = {
   "HTTP/2 requests": (session) =>
-    everyStep(async () => expect((await askHttp2(session, { ":authority": "a" })).text).toBe("done")),
+    everyStep(async () => expect((await requestHttp2(session, { ":authority": "a" })).text).toBe("done")),
   async "idle gRPC call"(session) {
     const stream = session.request({ ":method": "POST", ":authority": "grpc", "content-type": "application/grpc" });
     stream.on("error", () => {});
@@ -197,7 +197,7 @@ async function addApiListener(): Promise<void> {
     uses.set(`API at ${host}: keep-alive requests`, async () => http1Uses["keep-alive requests"]?.(connect()));
     uses.set(`API at ${host}: HTTP/2 requests`, async () => http2Uses["HTTP/2 requests"]?.(session()));
     uses.set(`API at ${host}: quiet HTTP/2 watch`, async () =>
-      expect((await askHttp2(session(), { ":path": "/watch" })).text).toEndWith("done"),
+      expect((await requestHttp2(session(), { ":path": "/watch" })).text).toEndWith("done"),
     );
   }
 }

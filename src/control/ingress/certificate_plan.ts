@@ -1,5 +1,5 @@
 /** Which certificates Ingresses request, and when each must be issued. Pure. */
-import { certificateIn, fitsHost, type ServedCertificate } from "../../ingress/certificates.ts";
+import { certificateIn, matchesHost, type ServedCertificate } from "../../ingress/certificates.ts";
 import { tlsModeOf, tlsOf, tlsRetryAnnotation } from "../../ingress/managed_tls.ts";
 import type { Secret } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -117,7 +117,7 @@ export function partialRenewalTimeMs({ notBeforeMs, notAfterMs }: Validity): num
 }
 
 export function uncoveredHosts(current: ServedCertificate | undefined, hosts: readonly string[]): string[] {
-  return hosts.filter((host) => !fitsHost(current?.names ?? [], host));
+  return hosts.filter((host) => !matchesHost(current?.names ?? [], host));
 }
 
 /** Why a host cannot be ordered now. */
@@ -142,7 +142,9 @@ export function hostsToOrder(
   const good = hosts.filter((host) => !problems.some((problem) => problem.host === host));
   if (!isDue && uncoveredHosts(current, good).length === 0) return [];
   if (current === undefined) return good;
-  const dropsWorkingHost = problems.some(({ host, isUnreachable }) => !isUnreachable && fitsHost(current.names, host));
+  const dropsWorkingHost = problems.some(
+    ({ host, isUnreachable }) => !isUnreachable && matchesHost(current.names, host),
+  );
   return dropsWorkingHost && nowMs < partialRenewalTimeMs(current) ? [] : good;
 }
 

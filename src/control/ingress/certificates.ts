@@ -3,7 +3,7 @@ import { type ControllerOptions, runController } from "../../client/controller.t
 import { WorkQueue } from "../../client/workqueue.ts";
 import { servedIngresses } from "../../ingress/ingress_classes.ts";
 import { NamedSecrets } from "../../ingress/named_secrets.ts";
-import { onWishes } from "../../ingress/spec_changes.ts";
+import { onSpecChange } from "../../ingress/spec_changes.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { ingressClassKind } from "../../kinds/networking/ingress_class.ts";
@@ -49,8 +49,8 @@ export async function runCertificates(
     secrets.forgetOthers();
   };
   const secrets = new NamedSecrets(context, enqueueAll, signal);
-  onWishes(ingresses, enqueueAll);
-  onWishes(classes, enqueueAll);
+  onSpecChange(ingresses, enqueueAll);
+  onSpecChange(classes, enqueueAll);
   nodes.on({
     add: enqueueAll,
     update: (node, old) => !same(challengeNodes([node]), challengeNodes([old])) && enqueueAll(),

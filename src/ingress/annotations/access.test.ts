@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { Secret } from "../../kinds/core/secret.ts";
 import { ingressRoutes } from "../ingress_routes.ts";
-import { answerFor, clusterOf, ingressOf, routeFor, stored } from "../objects.test_support.ts";
+import { clusterOf, ingressOf, responseFor, routeFor, stored } from "../objects.test_support.ts";
 
 type Texts = Readonly<Record<string, string>>;
 
@@ -20,7 +20,7 @@ function served(given: Texts) {
   const ingress = ingressOf("web", { annotations: Object.fromEntries(all), paths: [{ to: "web" }] });
   const { secure, findings } = ingressRoutes(clusterOf([ingress], { secrets }), 0);
   return {
-    response: answerFor(secure, "x", "/"),
+    response: responseFor(secure, "x", "/"),
     filters: routeFor(secure, "x", "/")?.filters ?? [],
     events: findings.map(({ reason, message }) => `${reason}: ${message}`),
   };

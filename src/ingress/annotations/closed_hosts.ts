@@ -1,7 +1,7 @@
 /** Closes every route of a host if one of its Ingresses restricts the whole host in a way that cannot be enforced. */
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
-import { fitsHost } from "../certificates.ts";
+import { matchesHost } from "../certificates.ts";
 import type { HttpHost, HttpRoute } from "../http_state.ts";
 import type { Report } from "../report.ts";
 import { classify } from "./catalog.ts";
@@ -55,7 +55,7 @@ function closeTables(
             key.startsWith(keyPrefix) &&
             !openHosts.includes("") &&
             !openHosts.includes(host) &&
-            !fitsHost(openHosts, host),
+            !matchesHost(openHosts, host),
         );
   return hosts.map((host) => ({
     ...host,

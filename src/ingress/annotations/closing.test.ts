@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { ingressRoutes } from "../ingress_routes.ts";
-import { answerFor, clusterOf, ingressOf, routeFor, stored } from "../objects.test_support.ts";
+import { clusterOf, ingressOf, responseFor, routeFor, stored } from "../objects.test_support.ts";
 
 type Values = Readonly<Record<string, string>>;
 
@@ -12,7 +12,7 @@ function served(annotations: Values) {
   const ingress = ingressOf("web", { annotations, paths: [{ host: "shop.test", to: "web" }] });
   const { secure, findings } = ingressRoutes(clusterOf([ingress], { secrets: [users] }), 0);
   return {
-    response: answerFor(secure, "shop.test", "/"),
+    response: responseFor(secure, "shop.test", "/"),
     route: routeFor(secure, "shop.test", "/"),
     events: findings.map(({ reason, message }) => `${reason}: ${message}`),
   };
@@ -123,7 +123,7 @@ describe("an annotation for the whole host", () => {
     ];
     const { secure, findings } = ingressRoutes(clusterOf(ingresses), 0);
     const warned = findings.map(({ ingress }) => ingress.metadata.name).filter((name) => name !== "guarded");
-    const at = (name: string, path: string) => answerFor(secure, name, path);
+    const at = (name: string, path: string) => responseFor(secure, name, path);
     return [at("shop.test", "/admin"), at("other.test", "/admin"), at("other.test", "/c"), ...warned];
   }
   const snippet = { [`${nginx}server-snippet`]: "location /admin { deny all; }" };
@@ -146,7 +146,7 @@ describe("an annotation for the whole host", () => {
     const guarded = ingressOf("guarded", { annotations: snippet, paths: [{ host: "shop.test", to: "a" }] });
     const { secure } = ingressRoutes(clusterOf([guarded, ingressOf("neighbour", { paths, otherwise: "b" })]), 0);
     const hosts = ["shop.test", "blog.test", "foreign.test"];
-    expect(hosts.map((host) => answerFor(secure, host, "/b"))).toEqual(["503", "b", "503"]);
+    expect(hosts.map((host) => responseFor(secure, host, "/b"))).toEqual(["503", "b", "503"]);
   });
 
   test.each<Values>([

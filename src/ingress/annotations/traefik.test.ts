@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { Service } from "../../kinds/core/service.ts";
 import { ingressRoutes } from "../ingress_routes.ts";
-import { answerFor, clusterOf, ingressOf, stored } from "../objects.test_support.ts";
+import { clusterOf, ingressOf, responseFor, stored } from "../objects.test_support.ts";
 import { Annotations } from "./reader.ts";
 import { servedSchemes } from "./traefik.ts";
 import { traefikBackend } from "./traefik_services.ts";
@@ -39,7 +39,7 @@ test("each listener serves only the Ingresses of its entry point", () => {
     ingressOf(name, { annotations: prefixed({ "router.entrypoints": name }), paths: [{ path, to: name }] });
   const responses = (...ingresses: ReturnType<typeof on>[]) => {
     const { plain, secure } = ingressRoutes(clusterOf(ingresses), 0);
-    return [plain, secure].map((hosts) => answerFor(hosts, "shop.test", "/admin"));
+    return [plain, secure].map((hosts) => responseFor(hosts, "shop.test", "/admin"));
   };
   expect(responses(on("websecure"))).toEqual(["308", "websecure"]);
   expect(responses(on("web"))).toEqual(["web", "404"]);

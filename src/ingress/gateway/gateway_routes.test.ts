@@ -6,7 +6,7 @@ import type { HTTPRoute, HttpRouteRule } from "../../kinds/gateway/http_route.ts
 import type { ReferenceGrant } from "../../kinds/gateway/reference_grant.ts";
 import type { ParentRef } from "../../kinds/gateway/route.ts";
 import type { HttpListener } from "../http_state.ts";
-import { answerFor, certificateSecret, clusterOf, routeFor, stored } from "../objects.test_support.ts";
+import { certificateSecret, clusterOf, responseFor, routeFor, stored } from "../objects.test_support.ts";
 import { type Finding, type GatewayObjects, ownGatewayClass } from "./gateway_objects.ts";
 import { type GatewayRoutes, gatewayRoutes } from "./gateway_routes.ts";
 
@@ -69,9 +69,9 @@ test("A host is served by what route and listener have in common, and by the lis
     ],
   });
   const { hosts } = portOf(found, 80);
-  const answers = ["shop", "x", "a.b", "x.y"].map((name) => answerFor(hosts, `${name}.example.com`, "/"));
+  const answers = ["shop", "x", "a.b", "x.y"].map((name) => responseFor(hosts, `${name}.example.com`, "/"));
   expect(answers).toEqual(["shop", "all", "sub", "all"]);
-  expect(answerFor(hosts, "other.example", "/")).toBe("404");
+  expect(responseFor(hosts, "other.example", "/")).toBe("404");
   expect(found.gateways[0]?.listeners.map(({ attachedRoutes }) => attachedRoutes)).toEqual([2, 1]);
 });
 
@@ -187,7 +187,7 @@ test("Calls of gRPC are found by service and method, and go to pods that speak H
     ],
   };
   const { hosts } = portOf(read({ grpcRoutes: [stored<GRPCRoute>({ metadata: { name: "calls" }, spec })] }), 80);
-  expect(["/a.B/C", "/a.B/X", "/x.Y/D", "/x.Y/Z"].map((path) => answerFor(hosts, "x", path))).toEqual([
+  expect(["/a.B/C", "/a.B/X", "/x.Y/D", "/x.Y/Z"].map((path) => responseFor(hosts, "x", path))).toEqual([
     "one",
     "service",
     "any",

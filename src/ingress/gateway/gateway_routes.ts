@@ -8,7 +8,7 @@ import type { HttpCertificate, HttpListener } from "../http_state.ts";
 import { attach } from "./attachment.ts";
 import { type Finding, fails, type GatewayObjects, gatewayController, holds, olderFirst } from "./gateway_objects.ts";
 import { type LiveListener, listenersOf } from "./listeners.ts";
-import { gatewayHosts, type PlacedAtListener } from "./port_table.ts";
+import { gatewayHosts, type ListenerRoute } from "./port_table.ts";
 import { grpcRules, httpRules, type ReadRules } from "./rules.ts";
 
 export interface GatewayReport {
@@ -45,10 +45,14 @@ export function gatewayRoutes(objects: GatewayObjects): GatewayRoutes {
   const classNames = new Set(classes.map(({ metadata }) => metadata.name));
   const gateways = objects.gateways.filter(({ spec }) => classNames.has(spec.gatewayClassName)).sort(olderFirst);
   const listeners = new Map(gateways.map((gateway) => [nameOf(gateway), listenersOf(gateway, objects)]));
-  const placed: PlacedAtListener[] = [];
+  const placed: ListenerRoute[] = [];
   const attached = new Map<LiveListener, Set<string>>();
 
-  const place = <Rule>(kind: RouteReport["kind"], route: Observed<Route<Rule>>, { routes, problems }: ReadRules) => {
+  const attachRoute = <Rule>(
+    kind: RouteReport["kind"],
+    route: Observed<Route<Rule>>,
+    { routes, problems }: ReadRules,
+  ) => {
     const parents = (route.spec.parentRefs ?? []).flatMap((parentRef) => {
       const { group = gatewayGroup, kind: parentKind = "Gateway", name, namespace } = parentRef;
       const there = listeners.get(`${namespace ?? route.metadata.namespace}/${name}`);
@@ -66,8 +70,12 @@ export function gatewayRoutes(objects: GatewayObjects): GatewayRoutes {
     return { kind, route: route as Observed<Route<unknown>>, parents };
   };
   const routes = [
-    ...[...objects.httpRoutes].sort(olderFirst).map((route) => place("HTTPRoute", route, httpRules(route, objects))),
-    ...[...objects.grpcRoutes].sort(olderFirst).map((route) => place("GRPCRoute", route, grpcRules(route, objects))),
+    ...[...objects.httpRoutes]
+      .sort(olderFirst)
+      .map((route) => attachRoute("HTTPRoute", route, httpRules(route, objects))),
+    ...[...objects.grpcRoutes]
+      .sort(olderFirst)
+      .map((route) => attachRoute("GRPCRoute", route, grpcRules(route, objects))),
   ];
 
   const { open, refused } = portsOf([...listeners.values()].flat().filter(({ isProgrammed }) => isProgrammed));

@@ -7,7 +7,7 @@ import { type GRPCRoute, grpcRouteKind } from "../../kinds/gateway/grpc_route.ts
 import { type HTTPRoute, httpRouteKind } from "../../kinds/gateway/http_route.ts";
 import { type ReferenceGrant, referenceGrantKind } from "../../kinds/gateway/reference_grant.ts";
 import type { Kind, KubeObject } from "../../kinds/kind.ts";
-import { onWishes } from "../spec_changes.ts";
+import { onSpecChange } from "../spec_changes.ts";
 import type { GatewayObjects } from "./gateway_objects.ts";
 
 /** The Gateway API's objects, as they are now. */
@@ -23,7 +23,7 @@ export class ObservedGateways {
   constructor(informers: Informers, changed: () => void) {
     const follow = <T extends KubeObject>(kind: Kind<T>): Informer<T> => {
       const informer = informers.of(kind);
-      onWishes(informer, changed);
+      onSpecChange(informer, changed);
       return informer;
     };
     this.#classes = follow(gatewayClassKind);

@@ -4,7 +4,7 @@ import { coversHost } from "./attachment.ts";
 import type { LiveListener } from "./listeners.ts";
 
 /** A route at a listener, for one of the hosts that they have in common. */
-export interface PlacedAtListener {
+export interface ListenerRoute {
   readonly listener: LiveListener;
   readonly host: string;
   readonly route: HttpRoute;
@@ -17,7 +17,7 @@ const byExactness = (a: string, b: string) => width(a) - width(b) || b.length - 
  * The hosts of one port. Of a Gateway's listeners only the one whose hostname fits a host best has a say for it; the Gateways share the node's
  * address, so their routes stand in one table. `placed` has the older routes first.
  */
-export function gatewayHosts(listeners: readonly LiveListener[], placed: readonly PlacedAtListener[]): HttpHost[] {
+export function gatewayHosts(listeners: readonly LiveListener[], placed: readonly ListenerRoute[]): HttpHost[] {
   const names = new Set([...listeners.map(({ hostname }) => hostname), ...placed.map(({ host }) => host)]);
   return [...names].sort().map((name) => {
     const bestOf = new Map<string, LiveListener>();

@@ -1,5 +1,5 @@
 import type { CanarySettings } from "../annotations/canary.ts";
-import { describePlace, type ParsedIngress, placeOf, type Rule } from "./parsed_ingress.ts";
+import { describeLocation, locationKey, type ParsedIngress, type Rule } from "./parsed_ingress.ts";
 
 export interface CanaryRule extends CanarySettings {
   readonly parsed: ParsedIngress;
@@ -13,7 +13,7 @@ const affinityAnnotation = /^(?:affinity|session-cookie-)/;
 
 /** The rules of canary Ingresses, by the host and path of the main rule whose requests they share. */
 export class Canaries {
-  readonly #byPlace = new Map<string, CanaryRule>();
+  readonly #byLocation = new Map<string, CanaryRule>();
   readonly #used = new Set<CanaryRule>();
 
   /** `ingresses` has the oldest first. A closed canary gets no requests. */
@@ -22,17 +22,17 @@ export class Canaries {
       const { canary } = parsed.settings;
       if (canary === undefined || parsed.isClosed) continue;
       for (const source of [...parsed.rules, ...parsed.defaults]) {
-        const older = this.#byPlace.get(placeOf(source))?.parsed;
-        if (older === undefined) this.#byPlace.set(placeOf(source), { ...canary, parsed, source });
+        const older = this.#byLocation.get(locationKey(source))?.parsed;
+        if (older === undefined) this.#byLocation.set(locationKey(source), { ...canary, parsed, source });
         else if (older !== parsed)
-          parsed.report("CanaryIgnored", `${describePlace(source)}: the older Ingress ${older.name} is its canary`);
+          parsed.report("CanaryIgnored", `${describeLocation(source)}: the older Ingress ${older.name} is its canary`);
       }
     }
   }
 
   /** The canary for a rule of `main`. Reports the canary's annotations that `main` overrides. */
   of(main: ParsedIngress, rule: Rule): CanaryRule | undefined {
-    const canary = this.#byPlace.get(placeOf(rule));
+    const canary = this.#byLocation.get(locationKey(rule));
     if (canary === undefined) return undefined;
     this.#used.add(canary);
     const { annotations, report } = canary.parsed;
@@ -48,11 +48,11 @@ export class Canaries {
   /** Call it after the routes of all main Ingresses have been built. */
   reportUnused(): void {
     const used = new Set([...this.#used].map(({ parsed }) => parsed));
-    for (const canary of this.#byPlace.values()) {
+    for (const canary of this.#byLocation.values()) {
       const { parsed, source } = canary;
       if (this.#used.has(canary) || (source.type === "Default" && used.has(parsed))) continue;
       const message = "no main Ingress sends this host and path to a backend, so the canary gets no requests";
-      parsed.report("CanaryIgnored", `${describePlace(source)}: ${message}`);
+      parsed.report("CanaryIgnored", `${describeLocation(source)}: ${message}`);
     }
   }
 }

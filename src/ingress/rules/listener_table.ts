@@ -1,9 +1,15 @@
 import { hostRedirect, redirectFilter, slashRedirect } from "../annotations/redirects.ts";
-import { ingressHosts, type PlacedRoute } from "../hosts.ts";
+import { type HostRoute, ingressHosts } from "../hosts.ts";
 import type { HttpHost, HttpPathMatch } from "../http_state.ts";
 import { isForNginx } from "../ingress_classes.ts";
 import { challengePath } from "../managed_tls.ts";
-import { describePlace, type ParsedIngress, placeOf, type Rule, withoutTrailingSlash } from "./parsed_ingress.ts";
+import {
+  describeLocation,
+  locationKey,
+  type ParsedIngress,
+  type Rule,
+  withoutTrailingSlash,
+} from "./parsed_ingress.ts";
 import { pathMatches, regexHosts } from "./path_matches.ts";
 import { type ListenerContext, type RouteAction, redirectAction, ruleAction } from "./rule_routes.ts";
 
@@ -17,7 +23,7 @@ interface Claim {
 /** The hosts of the HTTP or the HTTPS listener. `ingresses` has the oldest first, and no canaries. */
 export function listenerHosts(
   ingresses: readonly ParsedIngress[],
-  challenges: readonly PlacedRoute[],
+  challenges: readonly HostRoute[],
   listener: ListenerContext,
 ): HttpHost[] {
   const isServed = ({ schemes }: ParsedIngress) => (listener.isSecure ? schemes.https : schemes.http);
@@ -34,10 +40,10 @@ export function listenerHosts(
 }
 
 class ListenerTable {
-  readonly rules: PlacedRoute[] = [];
+  readonly rules: HostRoute[] = [];
   /** Exact paths as regular expressions. They come after other rules with the same path. */
-  readonly widenedExactRules: PlacedRoute[] = [];
-  readonly defaults: PlacedRoute[] = [];
+  readonly widenedExactRules: HostRoute[] = [];
+  readonly defaults: HostRoute[] = [];
   readonly #listener: ListenerContext;
   readonly #regexHosts: ReadonlySet<string>;
   readonly #httpsOnly: ReadonlySet<ParsedIngress>;
@@ -69,11 +75,11 @@ class ListenerTable {
 
   addRules(parsed: ParsedIngress): void {
     for (const rule of parsed.rules) {
-      const older = this.#claim(placeOf(rule), { parsed, rule });
+      const older = this.#claim(locationKey(rule), { parsed, rule });
       if (older !== undefined && older.parsed !== parsed && !this.#httpsOnly.has(parsed))
         parsed.report(
           "PathTaken",
-          `${describePlace(rule)}: the older Ingress ${older.parsed.name} has it. Remove it from one of the two`,
+          `${describeLocation(rule)}: the older Ingress ${older.parsed.name} has it. Remove it from one of the two`,
         );
       // A text prefix also matches paths that a Prefix does not.
       const isWider = older?.rule.type === "Prefix" && rule.type === "ImplementationSpecific" && rule.path !== "/";
@@ -98,8 +104,8 @@ class ListenerTable {
       const redirects = isForNginx(parsed.ingress);
       if (rule.type === "Exact" && !redirects) continue;
       const bare = { host: rule.host, path: withoutTrailingSlash(rule.path) };
-      if (this.#claims.has(placeOf({ ...bare, type: "Prefix" }))) continue;
-      if (this.#claim(placeOf({ ...bare, type: "Exact" }), { parsed, rule }) !== undefined) continue;
+      if (this.#claims.has(locationKey({ ...bare, type: "Prefix" }))) continue;
+      if (this.#claim(locationKey({ ...bare, type: "Exact" }), { parsed, rule }) !== undefined) continue;
       const action = redirects
         ? {
             ...redirectAction(parsed, [slashRedirect(parsed.settings.redirects.isRelative)], this.#listener),
@@ -136,7 +142,7 @@ class ListenerTable {
         parsed.report("DefaultBackendLimited", `the default backend serves only ${parsed.hosts.join(", ")}: ${reason}`);
         continue;
       }
-      const older = this.#claim(placeOf(rule), { parsed, rule })?.parsed;
+      const older = this.#claim(locationKey(rule), { parsed, rule })?.parsed;
       if (older === undefined) this.#add(rule, everyPath, ruleAction(parsed, rule, this.#listener), this.defaults);
       else if (parsed.hosts.length === 0 && !this.#httpsOnly.has(parsed))
         parsed.report("DefaultBackendTaken", `the default backend of the older Ingress ${older.name} applies`);

@@ -47,16 +47,16 @@ export function parseIngress(context: AnnotationContext): ParsedIngress {
   const schemes = servedSchemes(annotations);
   const isClosed = mustClose(annotations, context) || guards.some(({ type }) => type === "answer");
 
-  const ruleOf = (index: number, place: Pick<Rule, "host" | "path" | "type">, backend: Rule["backend"]): Rule => {
+  const ruleOf = (index: number, location: Pick<Rule, "host" | "path" | "type">, backend: Rule["backend"]): Rule => {
     const { service } = backend;
     const variables = {
       namespace,
       ingress_name: metadata.name,
       service_name: service?.name ?? "",
       service_port: `${service?.port?.name || service?.port?.number || ""}`,
-      location_path: place.path,
+      location_path: location.path,
     };
-    return { key: `ingress/${name}/${index}`, ...place, backend, variables };
+    return { key: `ingress/${name}/${index}`, ...location, backend, variables };
   };
   const rules: Rule[] = [];
   for (const { host = "", http } of spec.rules ?? [])
@@ -75,11 +75,11 @@ export function parseIngress(context: AnnotationContext): ParsedIngress {
 export const withoutTrailingSlash = (path: string) => path.replace(/(?<=.)\/+$/, "");
 
 /** Rules with the same place conflict. As a Prefix, "/foo/" equals "/foo". */
-export function placeOf({ host, path, type }: Pick<Rule, "host" | "path" | "type">): string {
+export function locationKey({ host, path, type }: Pick<Rule, "host" | "path" | "type">): string {
   if (type === "Exact" || type === "Default") return `${host} ${type} ${path}`;
   return `${host} Prefix ${type === "Prefix" ? withoutTrailingSlash(path) : path}`;
 }
 
-export function describePlace({ host, path, type }: Rule): string {
+export function describeLocation({ host, path, type }: Rule): string {
   return `${host || "every host"}, ${type === "Default" ? "default backend" : `path ${path}`}`;
 }

@@ -1,6 +1,6 @@
 /** A whole kubelet on a simulated machine that runs short. */
 import { afterEach, expect, test } from "bun:test";
-import { simHostFacts } from "../../sim/devices/host.ts";
+import { simHostInfo } from "../../sim/devices/host.ts";
 import { NodeInTest } from "../kubelet.test_support.ts";
 
 let node: NodeInTest;
@@ -8,7 +8,7 @@ afterEach(() => node.stop());
 
 /** What the machine has left, whatever its containers use. */
 function freeMemory(mebibytes: number): void {
-  const text = `MemTotal: ${simHostFacts.memoryBytes / 1024} kB\nMemFree: ${mebibytes * 1024} kB\nInactive(file): 0 kB\n`;
+  const text = `MemTotal: ${simHostInfo.memoryBytes / 1024} kB\nMemFree: ${mebibytes * 1024} kB\nInactive(file): 0 kB\n`;
   node.kernelFiles.texts.set("/proc/meminfo", text);
 }
 

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { VirtualClock } from "../../sim/clock.ts";
 import { SimPodFiles } from "../../sim/devices/host.ts";
-import { SimEngine } from "../../sim/devices/runtime.ts";
+import { SimDocker } from "../../sim/devices/runtime.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { bytesToFree, imagesToRemove } from "./image_gc.ts";
 import { PulledImages } from "./pulled_images.ts";
@@ -31,7 +31,7 @@ test("the longest unused goes first, a new one stays, and more than is needed go
 test("only what a pull of ours brought is ours, also after a restart; an image that was there is not", async () => {
   const clock = new VirtualClock();
   const files = new SimPodFiles();
-  const engine = new SimEngine({
+  const engine = new SimDocker({
     clock,
     random: new SeededRandom(1),
     images: ["nginx:1"],

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { VirtualClock } from "../../sim/clock.ts";
-import { SimEngine } from "../../sim/devices/runtime.ts";
+import { SimDocker } from "../../sim/devices/runtime.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import type { RegistryCredentials } from "../container/runtime.ts";
 import { ImageExchange } from "./exchange.ts";
@@ -14,7 +14,7 @@ type Change = (offer: PeerOffer) => PeerOffer;
 
 /** An Engine with what a kubelet has around it; it asks `others`, whose offers `change` may spoil. */
 function node(name: string, others: readonly { offers(image: string): Promise<PeerOffer[]> }[] = [], change?: Change) {
-  const engine = new SimEngine({ clock, random: new SeededRandom(1) });
+  const engine = new SimDocker({ clock, random: new SeededRandom(1) });
   const runtime = engine.forCluster("c");
   const disk = new Map<string, Uint8Array>();
   const files = {

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { VirtualClock } from "../../sim/clock.ts";
 import { SimDialer } from "../../sim/devices/host.ts";
-import { SimEngine } from "../../sim/devices/runtime.ts";
+import { SimDocker } from "../../sim/devices/runtime.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { runHandler, withVariables } from "./handlers.ts";
 
@@ -23,7 +23,7 @@ test("a probe by HTTP follows redirects of its host, and is content with one tha
     },
   };
   const clock = new VirtualClock();
-  const runtime = new SimEngine({ clock, random: new SeededRandom(1), images: [] }).forCluster("c");
+  const runtime = new SimDocker({ clock, random: new SeededRandom(1), images: [] }).forCluster("c");
   const target = { container: { name: "main", image: "x" }, containerId: "c", podIp: "192.0.2.7" };
   const probe = (path: string) =>
     runHandler({ http, clock, runtime, dialer: new SimDialer() }, { httpGet: { path, port: 8080 } }, target, 1000);

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { canonicalQuantity } from "../../kinds/machinery/quantity.ts";
-import { simHostFacts } from "../../sim/devices/host.ts";
+import { simHostInfo } from "../../sim/devices/host.ts";
 import { defaultEvictionSettings } from "../eviction/settings.ts";
 import { nodeStatus } from "./node_status.ts";
 
@@ -10,7 +10,7 @@ test("quantities are in the form in which the API gives them back, so that a loo
     [4_028_560 * 1024, 41_943_040_000],
     [2 ** 30 + 1, 10 ** 12],
   ] as const) {
-    const hostInfo = { ...simHostFacts, memoryBytes, storageBytes };
+    const hostInfo = { ...simHostInfo, memoryBytes, storageBytes };
     const fixed = {
       nodeIp: "192.0.2.7",
       nodeName: "boat",

@@ -11,12 +11,12 @@ import { VirtualClock } from "../../sim/clock.ts";
 import { proxyState } from "../state.test_support.ts";
 import type { EndpointAddress, Listener } from "../state.ts";
 import { Dataplane, type DataplaneOptions } from "./dataplane.ts";
-import { namesExchange } from "./dns/upstream.ts";
-import { HttpEngine } from "./http/ingress_proxy.ts";
+import { upstreamExchange } from "./dns/upstream.ts";
+import { IngressProxy } from "./http/ingress_proxy.ts";
 import { bunWires } from "./http/transport/wire_bun.ts";
 import type { HostNetwork } from "./nftables/host_network.ts";
 import type { KernelView } from "./nftables/table.ts";
-import { PortMemory } from "./private_ports.ts";
+import { PrivatePorts } from "./private_ports.ts";
 import { bunTcp } from "./relay/tcp_bun.ts";
 import { until } from "./relay/tcp_contract.ts";
 import { ThreadRelays } from "./relay/thread/thread_relays.ts";
@@ -32,10 +32,10 @@ class RememberedNetwork implements HostNetwork {
   removed = 0;
   failure: Error | undefined;
 
-  carries = true;
+  forwards = true;
 
-  async canCarry(): Promise<boolean> {
-    return this.carries;
+  async canForward(): Promise<boolean> {
+    return this.forwards;
   }
   async prepare(): Promise<void> {
     this.prepared++;
@@ -55,7 +55,7 @@ class RememberedNetwork implements HostNetwork {
   /** The private port behind "10.43.0.1 . tcp . 80". */
   port(frontend: string): number | undefined {
     const elements = [...(this.views.at(-1)?.parts.values() ?? [])].flat();
-    const found = elements.find(({ place, key }) => place.endsWith("relays") && key === frontend);
+    const found = elements.find(({ setName, key }) => setName.endsWith("relays") && key === frontend);
     return found && Number(found.value);
   }
 }
@@ -102,11 +102,17 @@ describe.each(["alone", "with its thread"])("the data plane, %s", (how) => {
     });
   }
 
-  function dataplane(options: { ports?: PortMemory; clock?: VirtualClock; warnings?: string[]; entry?: string } = {}) {
+  function dataplane(
+    options: { ports?: PrivatePorts; clock?: VirtualClock; warnings?: string[]; entry?: string } = {},
+  ) {
     const network = new RememberedNetwork();
     const note = (message: string) => void options.warnings?.push(message);
     const log: Log = { debug() {}, info() {}, warn: note, error: note, with: () => log };
-    const forwarder = new Forwarder({ exchange: namesExchange(bunUdp, bunTcp), clock: realClock, random: realRandom });
+    const forwarder = new Forwarder({
+      exchange: upstreamExchange(bunUdp, bunTcp),
+      clock: realClock,
+      random: realRandom,
+    });
     let thread: ThreadRelays | undefined;
     const startThread: DataplaneOptions["startThread"] = async (budget) => {
       const failed = (error: Error) => note(error.message);
@@ -119,12 +125,12 @@ describe.each(["alone", "with its thread"])("the data plane, %s", (how) => {
       udp: bunUdp,
       network,
       resolver: new Resolver({ clock: realClock, forwarder, servers: () => [] }),
-      ports: options.ports ?? new PortMemory(),
+      ports: options.ports ?? new PrivatePorts(),
       loadHttp: async (budget) => {
         note("HTTP loaded");
         const accessLogPath = "/nowhere";
         const clock = options.clock ?? realClock;
-        return new HttpEngine({
+        return new IngressProxy({
           lookup: async () => ({ addresses: [] }),
           wires: bunWires,
           clock,
@@ -191,7 +197,7 @@ describe.each(["alone", "with its thread"])("the data plane, %s", (how) => {
     expect([warnings, under.status.http]).toEqual([["HTTP loaded"], { listeners: [{ port, address }] }]);
     expect((await fetch(`http://${address}:${port}/`)).status).toBe(500);
     expect(under.status.connections).toBe(1);
-    expect(under.httpFigures.it?.requests).toBe(1);
+    expect(under.httpMetrics.it?.requests).toBe(1);
   });
 
   test("callers of a port for HTTP are led past firewalls while the proxy has it, not those of another program", async () => {
@@ -211,7 +217,7 @@ describe.each(["alone", "with its thread"])("the data plane, %s", (how) => {
       await clock.advance(5000);
       await new Promise((resolve) => setImmediate(resolve));
     }
-    expect(led()).toEqual([{ place: "node_relays", key: `tcp . ${port}`, value: String(port) }]);
+    expect(led()).toEqual([{ setName: "node_relays", key: `tcp . ${port}`, value: String(port) }]);
     await under.apply({ ...stateOf(), http: http({ publicPort: 80 }) });
     expect(led()).toEqual([]);
   });
@@ -301,7 +307,7 @@ describe.each(["alone", "with its thread"])("the data plane, %s", (how) => {
   });
 
   test("a frontend comes back on its old private port, in the next process too", async () => {
-    const ports = new PortMemory();
+    const ports = new PrivatePorts();
     const first = dataplane({ ports });
     await first.under.apply(stateOf(service(1, [await backend("a")], "UDP")));
     const port = first.network.port("10.43.0.1 . udp . 80");
@@ -309,14 +315,14 @@ describe.each(["alone", "with its thread"])("the data plane, %s", (how) => {
     await first.under.apply(stateOf(service(1, [await backend("b")], "UDP")));
     expect(first.network.port("10.43.0.1 . udp . 80")).toBe(port);
     await first.under.stop({ removeRules: false });
-    const second = dataplane({ ports: new PortMemory(ports.entries()) });
+    const second = dataplane({ ports: new PrivatePorts(ports.entries()) });
     await second.under.apply(stateOf(service(1, [await backend("a")], "UDP")));
     expect(second.network.port("10.43.0.1 . udp . 80")).toBe(port);
   });
 
   test("a private port that another has meanwhile is replaced by a free one", async () => {
     const taken = await backend("stranger");
-    const { under, network } = dataplane({ ports: new PortMemory([["10.43.0.1:80/TCP", taken.port]]) });
+    const { under, network } = dataplane({ ports: new PrivatePorts([["10.43.0.1:80/TCP", taken.port]]) });
     await under.apply(stateOf(service(1, [await backend("a")])));
     const port = network.port("10.43.0.1 . tcp . 80");
     expect(port).not.toBe(taken.port);
@@ -436,7 +442,7 @@ describe.each(["alone", "with its thread"])("the data plane, %s", (how) => {
   test("where the kernel cannot lead callers to endpoints, private sockets do, and the log says what is missing", async () => {
     const warnings: string[] = [];
     const { under, network } = dataplane({ warnings });
-    network.carries = false;
+    network.forwards = false;
     await under.apply(stateOf(service(1, [{ address: "10.42.0.5", port: 8080 }])));
     expect(network.port("10.43.0.1 . tcp . 80")).toBeGreaterThan(0);
     expect(warnings).toHaveLength(1);

@@ -3,15 +3,15 @@ import { type Clock, sleep, type Timer } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
 import { endpointKey } from "../balancer.ts";
-import type { HttpFigures } from "../http_metrics.ts";
+import type { HttpMetrics } from "../http_metrics.ts";
 import type { Listener, ProxyState } from "../state.ts";
-import { type NamesServer, startNamesServer } from "./dns/server.ts";
+import { type DnsServer, startDnsServer } from "./dns/server.ts";
 import { HealthChecks } from "./health_checks.ts";
 import { type Element, elementsOf, httpElements, type Relay, relaysOf } from "./nftables/forwarding.ts";
 import { defaultPrivateAddress, type HostNetwork } from "./nftables/host_network.ts";
 import type { KernelView } from "./nftables/table.ts";
-import type { PortMemory } from "./private_ports.ts";
-import { type Leading, type LiveRelay, LocalTcpRelays, openUdpRelay, type TcpRelays } from "./relay/relays.ts";
+import type { PrivatePorts } from "./private_ports.ts";
+import { type LiveRelay, LocalTcpRelays, openUdpRelay, type RelayTargets, type TcpRelays } from "./relay/relays.ts";
 import { SharedBudget } from "./relay/shared_budget.ts";
 import type { TcpSockets } from "./relay/stream.ts";
 import type { ConnectionBudget } from "./relay/tcp.ts";
@@ -24,7 +24,7 @@ import type { UdpSockets } from "./relay/udp_sockets.ts";
 export interface HttpServer {
   readonly status: HttpStatus;
   /** By the keys of routes. */
-  readonly figures: Readonly<Record<string, HttpFigures>>;
+  readonly metrics: Readonly<Record<string, HttpMetrics>>;
   /** Routes and endpoints are in force when it returns, ports once `opened` resolves. */
   apply(state: HttpState): { readonly lastChoiceMs: number; readonly opened: Promise<void> };
   leave(): void;
@@ -41,7 +41,7 @@ export interface DataplaneOptions {
   readonly tcp: TcpSockets;
   readonly udp: UdpSockets;
   readonly network: HostNetwork;
-  readonly ports: PortMemory;
+  readonly ports: PrivatePorts;
   /** Answers as the cluster's DNS server. */
   readonly resolver: Resolver;
   readonly loadHttp: (budget: ConnectionBudget) => Promise<HttpServer>;
@@ -103,15 +103,15 @@ export class Dataplane {
   readonly #live = new Map<string, Live>();
   /** Sockets of Services that the kernel, or the thread, has taken over a moment ago. */
   readonly #leaving = new Set<Bound>();
-  #names: NamesServer | undefined;
+  #names: DnsServer | undefined;
   readonly #health: HealthChecks;
   #http: HttpServer | undefined;
   #generation = 0;
   /** What the kernel was told last. Another program may take or give back a port for HTTP later. */
   #state: ProxyState | undefined;
-  #toldHttpPorts = "";
+  #programmedHttpPorts = "";
   /** Undefined until it was asked. */
-  #kernelCarries: boolean | undefined;
+  #kernelForwards: boolean | undefined;
   /** It may lead callers to endpoints that have left. */
   #kernelOwes = false;
   #preparedCidr = "";
@@ -141,8 +141,8 @@ export class Dataplane {
     };
   }
 
-  get httpFigures(): Readonly<Record<string, HttpFigures>> {
-    return this.#http?.figures ?? {};
+  get httpMetrics(): Readonly<Record<string, HttpMetrics>> {
+    return this.#http?.metrics ?? {};
   }
 
   /**
@@ -195,7 +195,7 @@ export class Dataplane {
   /** Returns when an endpoint that left was chosen last, at the latest. */
   async #apply(state: ProxyState): Promise<number> {
     if (!this.#ownsRules) throw new Error("Cannot apply a state: this proxy is being stopped or replaced");
-    this.#kernelCarries ??= await this.#askKernel();
+    this.#kernelForwards ??= await this.#askKernel();
     const wanted = new Map(state.listeners.map((listener) => [listener.key, listener]));
     const problems: string[] = [];
     const attempt = (what: string, work: () => Promise<void>) =>
@@ -227,7 +227,7 @@ export class Dataplane {
     this.#kernelOwes ||= someLeftKernel;
     const isSettled = !this.#kernelOwes;
     await attempt("kernel rules", async () => {
-      await this.#tellKernel(state);
+      await this.#programKernel(state);
       this.#kernelOwes = false;
     });
     await Promise.all(idle.map(({ relay }) => relay.stop()));
@@ -246,12 +246,12 @@ export class Dataplane {
   }
 
   async #askKernel(): Promise<boolean> {
-    const carries = await this.#options.network.canCarry();
-    if (!carries)
+    const forwards = await this.#options.network.canForward();
+    if (!forwards)
       this.#options.log.warn(
         "in-kernel Service forwarding is not supported by this host's nft or kernel; using the userspace proxy, which does not preserve client source IPs. To fix this, install nftables 1.0 or later and use the distribution's kernel",
       );
-    return carries;
+    return forwards;
   }
 
   /**
@@ -265,22 +265,22 @@ export class Dataplane {
     const takenOver: Bound[] = [];
     for (const { key, relay } of this.#leaving) {
       const listener = wanted.get(key);
-      choices.push(relay.lead(leadingOf(listener, listener?.endpoints ?? [])));
+      choices.push(relay.setTargets(targetsOf(listener, listener?.endpoints ?? [])));
     }
     for (const [key, live] of this.#live) {
       const listener = wanted.get(key);
       if (listener === live.listener) continue;
-      const relays = listener === undefined ? [] : relaysOf(listener, this.#kernelCarries === true);
+      const relays = listener === undefined ? [] : relaysOf(listener, this.#kernelForwards === true);
       for (const [of, bound] of live.relays) {
         const now = relays.find((one) => one.of === of);
         const rest = listener?.inside ?? listener?.endpoints ?? [];
-        choices.push(bound.relay.lead(leadingOf(listener, now?.endpoints ?? rest)));
+        choices.push(bound.relay.setTargets(targetsOf(listener, now?.endpoints ?? rest)));
         if (now !== undefined && listener !== undefined && (bound.isBusy || !this.#isBusy(listener))) continue;
         live.relays.delete(of);
         (listener === undefined ? idle : takenOver).push(bound);
       }
       someLeftKernel ||=
-        live.elements.some(({ place }) => place.endsWith("endpoints")) && someLeft(live.listener, listener);
+        live.elements.some(({ setName }) => setName.endsWith("endpoints")) && someLeft(live.listener, listener);
       if (listener === undefined) this.#live.delete(key);
     }
     const lastChoiceMs = (await Promise.all(choices)).reduce((a, b) => Math.max(a, b), Number.NEGATIVE_INFINITY);
@@ -288,14 +288,14 @@ export class Dataplane {
   }
 
   #isBusy({ protocol, relay }: Listener): boolean {
-    return protocol === "TCP" && (relay !== undefined || this.#kernelCarries !== true);
+    return protocol === "TCP" && (relay !== undefined || this.#kernelForwards !== true);
   }
 
-  async #tellKernel(state: ProxyState): Promise<void> {
+  async #programKernel(state: ProxyState): Promise<void> {
     const httpPorts = String([...this.#httpElements(state.http).keys()]);
     await this.#options.network.apply(this.#view(state));
     this.#state = state;
-    this.#toldHttpPorts = httpPorts;
+    this.#programmedHttpPorts = httpPorts;
   }
 
   #httpElements(http: HttpState | undefined): Map<string, Element> {
@@ -320,11 +320,11 @@ export class Dataplane {
         ] as const) {
           const frontend = `${address}:${dnsPort}/${protocol}`;
           const key = `${address} . ${protocol.toLowerCase()} . ${dnsPort}`;
-          if (!served.has(frontend)) parts.set(frontend, [{ place: "relays", key, value: String(port) }]);
+          if (!served.has(frontend)) parts.set(frontend, [{ setName: "relays", key, value: String(port) }]);
         }
     for (const [nodePort, privatePort] of this.#health.ports())
       parts.set(`node:${nodePort}/TCP`, [
-        { place: "node_relays", key: `tcp . ${nodePort}`, value: String(privatePort) },
+        { setName: "node_relays", key: `tcp . ${nodePort}`, value: String(privatePort) },
       ]);
     const published = [...this.#httpElements(http)].filter(([frontend]) => !parts.has(frontend));
     for (const [frontend, element] of published) parts.set(frontend, [element]);
@@ -332,15 +332,15 @@ export class Dataplane {
     const kept = keptPorts.map(({ protocol, address, port }) => `${address} . ${protocol.toLowerCase()} . ${port}`);
     parts.set(
       "kept ports",
-      [...new Set(kept)].map((key) => ({ place: "kept_ports", key, value: "" })),
+      [...new Set(kept)].map((key) => ({ setName: "kept_ports", key, value: "" })),
     );
-    const loops = (this.#kernelCarries ? ownEndpoints : []).map((address) => `${address} . ${address}`);
-    const carries = this.#kernelCarries === true;
+    const loops = (this.#kernelForwards ? ownEndpoints : []).map((address) => `${address} . ${address}`);
+    const forwards = this.#kernelForwards === true;
     parts.set(
       "own endpoints",
-      loops.map((key) => ({ place: "loops", key, value: "" })),
+      loops.map((key) => ({ setName: "loops", key, value: "" })),
     );
-    return { carries, serviceCidr, clusterCidr, privateAddress: this.#address, parts, ipv6Ports };
+    return { kernelForwards: forwards, serviceCidr, clusterCidr, privateAddress: this.#address, parts, ipv6Ports };
   }
 
   async #serveNames({ names, serviceCidr, clusterCidr }: ProxyState): Promise<void> {
@@ -353,7 +353,7 @@ export class Dataplane {
     resolver.use(names, [serviceCidr, clusterCidr]);
     if (this.#names !== undefined) return;
     const start = (udpPort: number, tcpPort: number) =>
-      startNamesServer({ tcp, udp, clock, resolver, address: this.#address, ports: { udp: udpPort, tcp: tcpPort } });
+      startDnsServer({ tcp, udp, clock, resolver, address: this.#address, ports: { udp: udpPort, tcp: tcpPort } });
     const [udpKey, tcpKey] = [`dns:${dnsPort}/UDP`, `dns:${dnsPort}/TCP`];
     this.#names = await start(ports.recall(udpKey) ?? 0, ports.recall(tcpKey) ?? 0).catch(() => start(0, 0));
     ports.remember(udpKey, this.#names.udpPort);
@@ -362,7 +362,7 @@ export class Dataplane {
 
   /** Makes the sockets that it needs and has not. */
   async #open(listener: Listener): Promise<void> {
-    const carries = this.#kernelCarries === true;
+    const forwards = this.#kernelForwards === true;
     const live: Live = this.#live.get(listener.key) ?? {
       frontend: frontendKey(listener),
       listener,
@@ -371,24 +371,24 @@ export class Dataplane {
     };
     this.#live.set(listener.key, live);
     try {
-      for (const relay of relaysOf(listener, carries))
+      for (const relay of relaysOf(listener, forwards))
         if (!live.relays.has(relay.of)) live.relays.set(relay.of, await this.#bind(listener, relay));
       live.listener = listener;
     } finally {
-      live.elements = elementsOf(listener, carries, (of) => live.relays.get(of)?.relay.port);
+      live.elements = elementsOf(listener, forwards, (of) => live.relays.get(of)?.relay.port);
     }
   }
 
   async #bind(listener: Listener, { of, endpoints }: Relay): Promise<Bound> {
     const { udp, clock, ports } = this.#options;
     const address = this.#address;
-    const leading = leadingOf(listener, endpoints);
+    const targets = targetsOf(listener, endpoints);
     const isBusy = this.#isBusy(listener);
     const tcp = isBusy ? await this.#busyRelays() : this.#relays;
     const open = (port: number) =>
       listener.protocol === "TCP"
-        ? tcp.open({ address, port, frontend: { address, ...listener.frontend } }, leading)
-        : openUdpRelay({ sockets: udp, clock, address, port, budget: this.#flows }, leading);
+        ? tcp.open({ address, port, frontend: { address, ...listener.frontend } }, targets)
+        : openUdpRelay({ sockets: udp, clock, address, port, budget: this.#flows }, targets);
     const frontend = frontendKey(listener) + of;
     const preferred = ports.recall(frontend);
     // On the port that the frontend had before, if that is free.
@@ -422,8 +422,11 @@ export class Dataplane {
     if (!this.#ownsRules) return;
     let complaint = "";
     try {
-      if (this.#state !== undefined && String([...this.#httpElements(this.#state.http).keys()]) !== this.#toldHttpPorts)
-        await this.#tellKernel(this.#state);
+      if (
+        this.#state !== undefined &&
+        String([...this.#httpElements(this.#state.http).keys()]) !== this.#programmedHttpPorts
+      )
+        await this.#programKernel(this.#state);
       const missing = await network.restore();
       if (missing.length > 0)
         complaint = `restored network configuration that another process had removed: ${missing.join(", ")}`;
@@ -437,8 +440,8 @@ export class Dataplane {
 }
 
 function frontendKey({ protocol, frontend }: Listener): string {
-  const place = frontend.type === "clusterIP" ? `${frontend.address}:${frontend.port}` : `node:${frontend.port}`;
-  return `${place}/${protocol}`;
+  const setName = frontend.type === "clusterIP" ? `${frontend.address}:${frontend.port}` : `node:${frontend.port}`;
+  return `${setName}/${protocol}`;
 }
 
 /** Whether a caller may have been led to an endpoint that it would not be led to now. */
@@ -447,6 +450,6 @@ function someLeft(old: Listener, now: Listener | undefined): boolean {
   return [...old.endpoints, ...(old.inside ?? [])].some((endpoint) => !present.has(endpointKey(endpoint)));
 }
 
-function leadingOf(listener: Listener | undefined, endpoints: Leading["endpoints"]): Leading {
+function targetsOf(listener: Listener | undefined, endpoints: RelayTargets["endpoints"]): RelayTargets {
   return { endpoints, affinitySeconds: listener?.affinitySeconds, asked: listener?.relay ?? {} };
 }

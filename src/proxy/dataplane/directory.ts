@@ -16,7 +16,7 @@ import type { ProxyState } from "../state.ts";
 import { checkChange, checkState } from "./control/protocol.ts";
 import { changedState, type StateChange } from "./control/state_change.ts";
 import { object } from "./control/validation.ts";
-import { KeyMemory } from "./tls_key_store.ts";
+import { TlsKeyStore } from "./tls_key_store.ts";
 
 /** When the log of changes exceeds this size, the full state is rewritten. */
 const mostChangesBytes = 1024 * 1024;
@@ -101,8 +101,8 @@ export class ProxyDirectory {
     rmSync(before, { force: true });
   }
 
-  #keys(): KeyMemory {
-    return new KeyMemory(placeOf(this.path));
+  #keys(): TlsKeyStore {
+    return new TlsKeyStore(directoryIdOf(this.path));
   }
 
   readPorts(): [string, number][] {
@@ -129,7 +129,7 @@ export class ProxyDirectory {
    */
   claim(pid: number): void {
     const path = join(this.path, "proxy.pid");
-    const mine = `${pid} ${startTime(pid)} ${placeOf(this.path)}\n`;
+    const mine = `${pid} ${startTime(pid)} ${directoryIdOf(this.path)}\n`;
     for (let attempt = 0; attempt < 3; attempt++) {
       try {
         writeFileSync(path, mine, { flag: "wx", mode: 0o600 });
@@ -156,19 +156,19 @@ export class ProxyDirectory {
   isCopy(): boolean {
     const holder = this.holder();
     if (holder === undefined) return false;
-    const [, , place] = this.#pidFile();
-    if (place !== undefined) return place !== placeOf(this.path);
+    const [, , directoryId] = this.#pidFile();
+    if (directoryId !== undefined) return directoryId !== directoryIdOf(this.path);
     // Of a version that did not write it.
-    const other = folderOf(holder);
-    return other !== undefined && placeOf(other) !== placeOf(this.path);
+    const other = proxyDirectoryOf(holder);
+    return other !== undefined && directoryIdOf(other) !== directoryIdOf(this.path);
   }
 
   /** The proxy of the folder that this one is a copy of, if it has the same network: there its rules are in the way of the next one's. */
   predecessor(): { readonly pid: number; readonly directory: ProxyDirectory } | undefined {
     const pid = this.holder();
     if (pid === undefined || !this.isCopy() || networkOf(pid) !== networkOf("self")) return undefined;
-    const folder = folderOf(pid);
-    return folder === undefined ? undefined : { pid, directory: new ProxyDirectory(folder) };
+    const directory = proxyDirectoryOf(pid);
+    return directory === undefined ? undefined : { pid, directory: new ProxyDirectory(directory) };
   }
 
   #pidFile(): string[] {
@@ -211,13 +211,13 @@ function startTime(pid: number): string {
 }
 
 /** Tells a folder from its copies, wherever it is mounted; "" when it is not there. */
-function placeOf(path: string): string {
+function directoryIdOf(path: string): string {
   const found = statSync(path, { bigint: true, throwIfNoEntry: false });
   return found === undefined ? "" : `${found.dev}:${found.ino}`;
 }
 
 /** The folder that a proxy was started for, by whatever command; undefined: the process is none. */
-function folderOf(pid: number): string | undefined {
+function proxyDirectoryOf(pid: number): string | undefined {
   const words = readFileSync(`/proc/${pid}/cmdline`, "utf8").split("\0");
   const at = words.indexOf("--directory");
   return at > 0 ? words[at + 1] : undefined;

@@ -59,7 +59,7 @@ export class HealthChecks {
         isAnswered = true;
         const check = this.#served.get(port)?.check;
         if (check === undefined) return stream.reset();
-        stream.write(Buffer.from(healthAnswer(check)));
+        stream.write(Buffer.from(healthResponse(check)));
         stream.finish();
       },
       drained() {},
@@ -69,7 +69,7 @@ export class HealthChecks {
   }
 }
 
-export function healthAnswer({ namespace, name, localEndpoints }: HealthCheck): string {
+export function healthResponse({ namespace, name, localEndpoints }: HealthCheck): string {
   const shown = { service: { namespace, name }, localEndpoints, serviceProxyHealthy: true };
   const body = JSON.stringify(shown, undefined, "\t");
   return [

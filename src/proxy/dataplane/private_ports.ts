@@ -2,7 +2,7 @@
  * The current or most recent private port of each frontend. Conntrack sends the datagrams of a UDP flow to the old port
  * for as long as the flow lasts, so a frontend should get the same port again.
  */
-export class PortMemory {
+export class PrivatePorts {
   readonly #ports: Map<string, number>;
   readonly #limit: number;
   #hasChanged = false;

@@ -11,13 +11,13 @@ import { serveControl } from "./control/server.ts";
 import { changedState } from "./control/state_change.ts";
 import { Dataplane } from "./dataplane.ts";
 import { ProxyDirectory } from "./directory.ts";
-import { namesExchange } from "./dns/upstream.ts";
+import { upstreamExchange } from "./dns/upstream.ts";
 import { type HostNetwork, LinuxNetwork } from "./nftables/host_network.ts";
-import { PortMemory } from "./private_ports.ts";
+import { PrivatePorts } from "./private_ports.ts";
 import type { SharedBudget } from "./relay/shared_budget.ts";
 import type { ThreadRelays } from "./relay/thread/thread_relays.ts";
 import { bunUdp, nodeUdp } from "./relay/udp_sockets.ts";
-import { succeed } from "./takeover.ts";
+import { takeOver } from "./takeover.ts";
 
 export interface ProxyProcessOptions {
   /** An absolute path. The directory is created if it does not exist. */
@@ -50,13 +50,13 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
   const { clock, log, version } = options;
   const directory = new ProxyDirectory(options.directory);
   directory.create();
-  await succeed(directory, { clock, log });
+  await takeOver(directory, { clock, log });
   directory.claim(process.pid);
   const isBun = typeof Bun !== "undefined";
-  const ports = new PortMemory(directory.readPorts());
+  const ports = new PrivatePorts(directory.readPorts());
   const tcp = isBun ? (await import("./relay/tcp_bun.ts")).bunTcp : (await import("./relay/tcp_node.ts")).nodeTcp;
   const udp = isBun ? bunUdp : nodeUdp;
-  const forwarder = new Forwarder({ exchange: namesExchange(udp, tcp), clock, random: options.random });
+  const forwarder = new Forwarder({ exchange: upstreamExchange(udp, tcp), clock, random: options.random });
   const ended = Promise.withResolvers<void>();
   const { entry } = options;
   let thread: ThreadRelays | undefined;
@@ -83,13 +83,13 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
     ports,
     // Its code takes memory that nodes without Ingresses have no use for.
     loadHttp: async (budget) => {
-      const { HttpEngine } = await import("./http/ingress_proxy.ts");
+      const { IngressProxy } = await import("./http/ingress_proxy.ts");
       const wires = isBun
         ? (await import("./http/transport/wire_bun.ts")).bunWires
         : (await import("./http/transport/wire_node.ts")).nodeWires;
       const accessLogPath = join(options.directory, "access.log");
       const lookup = (name: string) => resolver.lookup(name);
-      return new HttpEngine({ wires, clock, random: options.random, log, budget, accessLogPath, lookup });
+      return new IngressProxy({ wires, clock, random: options.random, log, budget, accessLogPath, lookup });
     },
     startThread: isBun && entry !== undefined ? (budget) => startThread(budget, entry) : undefined,
     clock,
@@ -144,7 +144,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
       case "status":
         return { status: dataplane.status };
       case "figures":
-        return { figures: dataplane.httpFigures };
+        return { figures: dataplane.httpMetrics };
       case "apply":
         return carryOut(request.state, () => directory.writeState(request.state));
       case "change": {

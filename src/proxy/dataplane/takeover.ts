@@ -11,7 +11,7 @@ const pollMs = 20;
  * A folder that was copied to another disk brings the pid of a proxy that may still run. It answers in the old folder, and gives way as to a newer
  * version: its connections live on. Or it answers nowhere, since that folder is gone: then it is ended.
  */
-export async function succeed(copy: ProxyDirectory, { clock, log }: { readonly clock: Clock; readonly log: Log }) {
+export async function takeOver(copy: ProxyDirectory, { clock, log }: { readonly clock: Clock; readonly log: Log }) {
   const before = copy.predecessor();
   if (before === undefined) return;
   const { pid, directory } = before;

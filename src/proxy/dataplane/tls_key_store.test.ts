@@ -5,7 +5,7 @@ import { join } from "node:path";
 import type { Log } from "../../env/log.ts";
 import { proxyState } from "../state.test_support.ts";
 import { ProxyDirectory } from "./directory.ts";
-import { KeyMemory } from "./tls_key_store.ts";
+import { TlsKeyStore } from "./tls_key_store.ts";
 
 const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
 
@@ -28,7 +28,7 @@ describe("private keys", () => {
 
   test("are their owner's alone, and on no disk", () => {
     // This folder is on a disk, as a rule, and the other one in memory.
-    const memory = new KeyMemory("of-this-test", [folder, "/dev/shm"]);
+    const memory = new TlsKeyStore("of-this-test", [folder, "/dev/shm"]);
     memory.keep({ listeners: [], certificates: [{ hosts: [], certificate: "c", key: "secret" }] });
     const place = "/dev/shm/wherry-proxy/of-this-test";
     expect([place, join(place, "keys.json")].map((path) => statSync(path).mode & 0o777)).toEqual([0o700, 0o600]);
@@ -38,7 +38,7 @@ describe("private keys", () => {
 
   test("leave no folder behind when the last proxy's are removed", () => {
     const memoryFolder = mkdtempSync("/dev/shm/wherry-keys-");
-    const memories = ["one", "other"].map((place) => new KeyMemory(place, [memoryFolder]));
+    const memories = ["one", "other"].map((place) => new TlsKeyStore(place, [memoryFolder]));
     for (const memory of memories)
       memory.keep({ listeners: [], certificates: [{ hosts: [], certificate: "c", key: "secret" }] });
     memories[0]?.remove();

@@ -21,22 +21,23 @@ const candidates = ["/run", "/dev/shm"];
  * Where private keys of certificates survive the end of the proxy, but not that of the machine: never on a disk, which may be sold, copied or backed
  * up. Without such a place they are not kept, and a proxy that starts anew waits for the control plane to tell them.
  */
-export class KeyMemory {
-  readonly #folder: string | undefined;
+export class TlsKeyStore {
+  readonly #directory: string | undefined;
 
   /** `place` tells one proxy from another on the same machine. */
-  constructor(place: string, folders: readonly string[] = candidates) {
-    const folder = folders.find(isInMemory);
-    this.#folder = folder === undefined ? undefined : join(folder, "wherry-proxy", place.replace(/\W/g, "-"));
+  constructor(directoryId: string, directories: readonly string[] = candidates) {
+    const directory = directories.find(isInMemory);
+    this.#directory =
+      directory === undefined ? undefined : join(directory, "wherry-proxy", directoryId.replace(/\W/g, "-"));
   }
 
   /** Returns the state as it may lie on a disk. */
   keep(state: HttpState): HttpState {
     if (state.certificates.length === 0) this.remove();
-    else if (this.#folder !== undefined) {
-      mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
-      chmodSync(this.#folder, 0o700);
-      const path = join(this.#folder, "keys.json");
+    else if (this.#directory !== undefined) {
+      mkdirSync(this.#directory, { recursive: true, mode: 0o700 });
+      chmodSync(this.#directory, 0o700);
+      const path = join(this.#directory, "keys.json");
       const keys = state.certificates.map(({ certificate, key }) => [nameOf(certificate), key]);
       writeFileSync(`${path}.new`, JSON.stringify(keys), { mode: 0o600 });
       renameSync(`${path}.new`, path);
@@ -54,19 +55,19 @@ export class KeyMemory {
   }
 
   remove(): void {
-    if (this.#folder === undefined || !existsSync(this.#folder)) return;
-    rmSync(this.#folder, { recursive: true, force: true });
+    if (this.#directory === undefined || !existsSync(this.#directory)) return;
+    rmSync(this.#directory, { recursive: true, force: true });
     try {
-      rmdirSync(dirname(this.#folder));
+      rmdirSync(dirname(this.#directory));
     } catch {
       // Another proxy of this machine has its keys there.
     }
   }
 
   #read(): ReadonlyMap<string, string> {
-    if (this.#folder === undefined) return new Map();
+    if (this.#directory === undefined) return new Map();
     try {
-      const keys: unknown = JSON.parse(readFileSync(join(this.#folder, "keys.json"), "utf8"));
+      const keys: unknown = JSON.parse(readFileSync(join(this.#directory, "keys.json"), "utf8"));
       if (!Array.isArray(keys)) return new Map();
       return new Map(
         keys.filter(

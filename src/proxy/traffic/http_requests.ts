@@ -1,9 +1,9 @@
 import type { HttpState } from "../../ingress/http_state.ts";
-import type { HttpFigures } from "../http_metrics.ts";
+import type { HttpMetrics } from "../http_metrics.ts";
 import type { ProxyLink } from "../state.ts";
 
 /** Wraps the link, and calls `seen` with the HTTP part of each state. */
-export function seeingHttp(link: ProxyLink, seen: (http: HttpState | undefined) => void): ProxyLink {
+export function withHttpObserver(link: ProxyLink, seen: (http: HttpState | undefined) => void): ProxyLink {
   return {
     apply(state) {
       seen(state.http);
@@ -22,7 +22,7 @@ export interface ServiceRequests {
 /** By "namespace/service", since the proxy started. A route to several Services is shared out by their weights, as its requests are. */
 export function requestsByService(
   http: HttpState | undefined,
-  figures: Readonly<Record<string, HttpFigures>>,
+  figures: Readonly<Record<string, HttpMetrics>>,
 ): Map<string, ServiceRequests> {
   const found = new Map<string, ServiceRequests>();
   const counted = new Set<string>();

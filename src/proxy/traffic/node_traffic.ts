@@ -1,17 +1,17 @@
 import type { Clock, Timer } from "../../env/clock.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
 import type { NodeTraffic } from "../../kinds/metrics/traffic_report.ts";
-import type { HttpFigures } from "../http_metrics.ts";
+import type { HttpMetrics } from "../http_metrics.ts";
 import { requestsByService, type ServiceRequests } from "./http_requests.ts";
 import type { ReadFlows } from "./kernel_flow.ts";
 import { RecentSums } from "./recent_sums.ts";
-import { rememberedMs, TrafficBook, type TrafficPlace } from "./traffic_counter.ts";
+import { rememberedMs, TrafficCounter, type TrafficNetworks } from "./traffic_counter.ts";
 
 export interface NodeTrafficOptions {
-  readonly place: TrafficPlace;
+  readonly networks: TrafficNetworks;
   readonly readFlows: ReadFlows;
   readonly http: () => HttpState | undefined;
-  readonly figures: () => Promise<Readonly<Record<string, HttpFigures>>>;
+  readonly figures: () => Promise<Readonly<Record<string, HttpMetrics>>>;
   readonly clock: Clock;
 }
 
@@ -19,7 +19,7 @@ export interface NodeTrafficOptions {
 const lookAgainMs = 2500;
 
 /** What this node counts while somebody looks; two minutes after the last one it has forgotten all. */
-export class NodeTrafficDesk {
+export class NodeTrafficCollector {
   readonly #options: NodeTrafficOptions;
   #watch: Watch | undefined;
   #forgetting: Timer | undefined;
@@ -50,19 +50,19 @@ export class NodeTrafficDesk {
 
 class Watch {
   readonly #options: NodeTrafficOptions;
-  readonly #book: TrafficBook;
+  readonly #counter: TrafficCounter;
   readonly #requests = new RecentSums(rememberedMs);
   readonly #bytes = new RecentSums(rememberedMs);
   #last: { readonly atMs: number; readonly totals: ReadonlyMap<string, ServiceRequests> } | undefined;
 
   constructor(options: NodeTrafficOptions) {
     this.#options = options;
-    this.#book = new TrafficBook(options.place);
+    this.#counter = new TrafficCounter(options.networks);
   }
 
   async look(nowMs: number): Promise<NodeTraffic> {
     const { readFlows, http, figures } = this.#options;
-    await this.#book.look(readFlows(), nowMs);
+    await this.#counter.look(readFlows(), nowMs);
     // A proxy that is being replaced tells nothing for a moment.
     const totals = requestsByService(http(), await figures().catch(() => ({})));
     const last = this.#last;
@@ -86,7 +86,7 @@ class Watch {
       const [namespace = "", service = ""] = key.split("/");
       return count === 0 ? [] : [{ namespace, service, requests: count, bytes: bytes.get(key) ?? 0 }];
     });
-    return { ...this.#book.report(), requests };
+    return { ...this.#counter.report(), requests };
   }
 }
 

@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import type { KernelFlow } from "./kernel_flow.ts";
-import { TrafficBook } from "./traffic_counter.ts";
+import { TrafficCounter } from "./traffic_counter.ts";
 
-const place = {
+const networks = {
   podCidr: "10.42.1.0/24",
   clusterCidr: "10.42.0.0/16",
   serviceCidr: "10.43.0.0/16",
@@ -17,11 +17,11 @@ function flow(id: number, ends: string, bytes = 0): KernelFlow {
 async function* pieces(...flows: readonly KernelFlow[]) {
   for (const one of flows) yield [one];
 }
-const said = (book: TrafficBook) =>
-  book.report().calls.map(({ from, to, endpoint, connections, bytes }) => [from, to, endpoint, connections, bytes]);
+const said = (counter: TrafficCounter) =>
+  counter.report().calls.map(({ from, to, endpoint, connections, bytes }) => [from, to, endpoint, connections, bytes]);
 
 test("each call is counted by one node, and probes and the nodes' own connections by none", async () => {
-  const book = new TrafficBook(place);
+  const counter = new TrafficCounter(networks);
   const flows = [
     "10.42.1.5 10.43.0.9 10.42.2.7",
     "10.42.1.5 10.43.0.9 10.42.2.7",
@@ -37,8 +37,8 @@ test("each call is counted by one node, and probes and the nodes' own connection
     // Through a private socket of the proxy.
     "10.42.1.5 10.43.0.10 169.254.43.1",
   ];
-  await book.look(pieces(...flows.map((ends, id) => flow(id, ends))), 0);
-  expect(said(book)).toEqual([
+  await counter.look(pieces(...flows.map((ends, id) => flow(id, ends))), 0);
+  expect(said(counter)).toEqual([
     ["10.42.1.5", "10.43.0.9", "10.42.2.7", 2, 0],
     ["10.42.1.5", "10.42.2.8", "10.42.2.8", 1, 0],
     ["outside", "192.0.2.11", "10.42.2.7", 1, 0],
@@ -48,12 +48,12 @@ test("each call is counted by one node, and probes and the nodes' own connection
 });
 
 test("bytes count from the first look on, of connections that came since as a whole, and for two minutes", async () => {
-  const book = new TrafficBook(place);
+  const counter = new TrafficCounter(networks);
   const ends = "10.42.1.5 10.43.0.9 10.42.2.7";
-  await book.look(pieces(flow(1, ends, 5000)), 0);
-  await book.look(pieces(flow(1, ends, 5100), flow(2, ends, 30)), 10_000);
-  expect(said(book)).toEqual([["10.42.1.5", "10.43.0.9", "10.42.2.7", 2, 130]]);
-  expect(book.report().seconds).toBe(10);
-  await book.look(pieces(flow(1, ends, 5101)), 131_000);
-  expect(said(book)).toEqual([["10.42.1.5", "10.43.0.9", "10.42.2.7", 1, 1]]);
+  await counter.look(pieces(flow(1, ends, 5000)), 0);
+  await counter.look(pieces(flow(1, ends, 5100), flow(2, ends, 30)), 10_000);
+  expect(said(counter)).toEqual([["10.42.1.5", "10.43.0.9", "10.42.2.7", 2, 130]]);
+  expect(counter.report().seconds).toBe(10);
+  await counter.look(pieces(flow(1, ends, 5101)), 131_000);
+  expect(said(counter)).toEqual([["10.42.1.5", "10.43.0.9", "10.42.2.7", 1, 1]]);
 });

@@ -9,7 +9,7 @@ import { formatIp, parseCidr } from "../../lib/ip.ts";
 import type { KernelFlow } from "./kernel_flow.ts";
 import { RecentSums } from "./recent_sums.ts";
 
-export interface TrafficPlace {
+export interface TrafficNetworks {
   /** Of this node's pods: "10.42.0.0/24". */
   readonly podCidr: string;
   readonly clusterCidr: string;
@@ -26,15 +26,15 @@ interface CountedCall {
   connections: number;
 }
 
-export class TrafficBook {
+export class TrafficCounter {
   readonly #callOf: (flow: KernelFlow) => Call | undefined;
   readonly #bytes = new RecentSums(rememberedMs);
   /** Bytes of each connection at the last look; none before the first. */
   #last: { readonly atMs: number; readonly flows: ReadonlyMap<number, number> } | undefined;
   #calls: ReadonlyMap<string, CountedCall> = new Map();
 
-  constructor(place: TrafficPlace) {
-    this.#callOf = callsAt(place);
+  constructor(networks: TrafficNetworks) {
+    this.#callOf = callsAt(networks);
   }
 
   async look(flows: AsyncIterable<readonly KernelFlow[]>, nowMs: number): Promise<void> {
@@ -71,18 +71,18 @@ export class TrafficBook {
 }
 
 /** Undefined: it is none between applications, or another node's to count. */
-function callsAt(place: TrafficPlace): (flow: KernelFlow) => Call | undefined {
-  const isOwnPod = isInside(place.podCidr);
-  const isPod = isInside(place.clusterCidr);
-  const isService = isInside(place.serviceCidr);
-  const bridge = Number(parseCidr(place.podCidr)?.value ?? 0) + 1;
-  const machine = ["127.0.0.0/8", "169.254.0.0/16", place.nodeIp].map(isInside);
+function callsAt(networks: TrafficNetworks): (flow: KernelFlow) => Call | undefined {
+  const isOwnPod = isInside(networks.podCidr);
+  const isPod = isInside(networks.clusterCidr);
+  const isService = isInside(networks.serviceCidr);
+  const bridge = Number(parseCidr(networks.podCidr)?.value ?? 0) + 1;
+  const machine = ["127.0.0.0/8", "169.254.0.0/16", networks.nodeIp].map(isInside);
   const isMachine = (address: number) => address === bridge || machine.some((test) => test(address));
   const text = (value: number) => formatIp({ family: "IPv4", value: BigInt(value) });
   return ({ from, to, port, answeredBy }) => {
-    const isLed = to !== answeredBy;
+    const isForwarded = to !== answeredBy;
     const isOfPod = isPod(from) && !isMachine(from);
-    if (isOfPod ? !isOwnPod(from) : !isLed) return undefined;
+    if (isOfPod ? !isOwnPod(from) : !isForwarded) return undefined;
     const endpoint = isPod(answeredBy) ? text(answeredBy) : undefined;
     if (endpoint === undefined && !isService(to)) return undefined;
     return {

@@ -5,8 +5,8 @@ import { bodyChunks } from "../../env/http.ts";
 import { authorityHash, formatJoinToken } from "../../kinds/core/bootstrap_token.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { SimulatedPki } from "../../sim/devices/pki.ts";
-import { flagship, joinToken, membersAt } from "../../sim/fleet.ts";
-import { Harbour, SimulatedNode } from "../../sim/node.ts";
+import { firstServer, joinToken, membersAt } from "../../sim/fleet.ts";
+import { SharedNetwork, SimulatedNode } from "../../sim/node.ts";
 import { simulate } from "../../sim/simulation.ts";
 
 const till = { metadata: { namespace: "default", name: "till" }, data: { pin: btoa("4711") } };
@@ -15,7 +15,7 @@ const dataDir = "/var/lib/wherry";
 test("a cluster is restored on another machine with another address, and becomes one of three servers", async () => {
   await simulate(1, async (sim) => {
     const { clock } = sim;
-    const { first: old } = await flagship(sim, new Harbour(sim));
+    const { first: old } = await firstServer(sim, new SharedNetwork(sim));
     await clock.complete(old.server.client.create(secretKind, till), 1000);
     const token = new TextDecoder().decode(await old.disk.readFile(`${dataDir}/pki/admin.token`)).trim();
     const ask = (headers: Record<string, string>) =>
@@ -25,8 +25,8 @@ test("a cluster is restored on another machine with another address, and becomes
     const backup = await clock.complete(readArchive("the backup", bodyChunks(answer.body)), 5000);
     old.kill();
 
-    const harbour = new Harbour(sim);
-    const restored = new SimulatedNode(sim, { name: "m1", address: "192.0.2.11", harbour });
+    const sharedNetwork = new SharedNetwork(sim);
+    const restored = new SimulatedNode(sim, { name: "m1", address: "192.0.2.11", sharedNetwork });
     const env = { clock, disk: restored.disk, random: sim.random.fork(), pki: new SimulatedPki(clock) };
     await clock.complete(restoreBackup(backup, { dataDir }, env), 10_000);
     await clock.complete(restored.start(), 60_000, "the restored server");
@@ -36,7 +36,7 @@ test("a cluster is restored on another machine with another address, and becomes
     const joining = formatJoinToken({ ...joinToken, authoritySha256: authorityHash(authority) });
     const flags = ["--server", "https://192.0.2.11:6443", "--token", joining];
     for (const number of [2, 3]) {
-      const node = new SimulatedNode(sim, { name: `m${number}`, address: `192.0.2.1${number}`, harbour, flags });
+      const node = new SimulatedNode(sim, { name: `m${number}`, address: `192.0.2.1${number}`, sharedNetwork, flags });
       await clock.complete(node.start(), 60_000, `server ${number}`);
       expect((await clock.complete(node.client.get(secretKind, till.metadata), 1000)).data).toEqual(till.data);
     }

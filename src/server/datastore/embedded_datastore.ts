@@ -3,7 +3,7 @@ import { adoptCredentials, type CredentialOptions, loadPeerIdentity } from "../.
 import type { Disk } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
 import type { EmbeddedStoreOptions } from "../../store/embedded_store.ts";
-import { holdsStore, recovering } from "../../store/recovery/recovery.ts";
+import { containsStore, recovering } from "../../store/recovery/recovery.ts";
 import { placeOf, requestPlace, selfOf } from "../members/join.ts";
 import { type Datastore, memberServers, takePlace, tellLead } from "../members/membership.ts";
 import { serverRemoved, untilRemoved } from "../members/removal.ts";
@@ -36,7 +36,7 @@ export async function openEmbeddedDatastore(
   const directory = `${config.dataDir}/store`;
   const { server } = config;
   const grant =
-    server === undefined || (await holdsStore(disk, directory))
+    server === undefined || (await containsStore(disk, directory))
       ? undefined
       : await requestPlace({ ...config, server }, env, identity.publicKeySha256, env.version, ending);
   if (grant !== undefined) await adoptCredentials(credentials, grant);
@@ -56,7 +56,7 @@ export async function openEmbeddedDatastore(
       publicKey: identity.publicKeySha256,
       self: selfOf(config),
     },
-    ...(grant === undefined ? {} : { place: placeOf(grant) }),
+    ...(grant === undefined ? {} : { slot: placeOf(grant) }),
     recover: config.recover === "snapshot" ? "snapshot" : undefined,
     onFailure: env.failed,
   };

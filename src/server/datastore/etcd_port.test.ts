@@ -15,7 +15,7 @@ import { SeededRandom } from "../../sim/random.ts";
 import type { ClusterStore } from "../../store/cluster.ts";
 import { openEmbeddedStore } from "../../store/embedded_store.ts";
 import { methods } from "../../store/etcd/protocol/services.ts";
-import { startEtcdFace } from "../../store/etcd/server/server.ts";
+import { startEtcdServer } from "../../store/etcd/server/server.ts";
 import { silentLog } from "../../store/log.test_support.ts";
 import { StoreError } from "../../store/store.ts";
 import { loadEtcdCredentials, serveEtcd } from "./etcd_port.ts";
@@ -106,7 +106,7 @@ test("a store that does not answer when the certificate is looked after puts tha
       return { cancel: () => undefined };
     },
   };
-  const env = { disk: realDisk, random: realRandom, pki, clock, log: silentLog, startEtcdFace };
+  const env = { disk: realDisk, random: realRandom, pki, clock, log: silentLog, startEtcdServer };
   const ending = new AbortController();
   const config = { ...configOf("n1"), bindAddress: "127.0.0.1", etcdPort: 0 };
   const served = await serveEtcd(store, config, env, ending.signal);
@@ -139,7 +139,7 @@ test("a store that does not answer when the certificate is looked after puts tha
 });
 
 test("the port lets in who has the client's certificate; a port that is taken is named", async () => {
-  const env = { disk: realDisk, random: realRandom, pki, clock: realClock, log: silentLog, startEtcdFace };
+  const env = { disk: realDisk, random: realRandom, pki, clock: realClock, log: silentLog, startEtcdServer };
   const ending = new AbortController();
   const config = { ...configOf("n1"), bindAddress: "127.0.0.1" };
   const served = await serveEtcd(store, { ...config, etcdPort: 0 }, env, ending.signal);

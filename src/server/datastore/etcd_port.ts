@@ -8,7 +8,7 @@ import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import type { GrpcServer, GrpcServerTls } from "../../protocols/grpc/grpc.ts";
 import type { ClusterStore } from "../../store/cluster.ts";
-import type { EtcdFaceOptions } from "../../store/etcd/server/server.ts";
+import type { EtcdServerOptions } from "../../store/etcd/server/server.ts";
 import type { Store } from "../../store/store.ts";
 import type { Config } from "../process/config.ts";
 import { storedAuthority } from "./stored_ca.ts";
@@ -18,7 +18,7 @@ type CredentialEnv = Pick<Env, "disk" | "random" | "pki" | "clock">;
 
 export interface EtcdEnv extends CredentialEnv, Pick<Env, "log"> {
   /** Serves etcd's clients: real I/O, and loaded only where it is wanted. */
-  readonly startEtcdFace: (options: EtcdFaceOptions) => Promise<GrpcServer>;
+  readonly startEtcdServer: (options: EtcdServerOptions) => Promise<GrpcServer>;
 }
 
 export interface EtcdPort {
@@ -40,7 +40,7 @@ export async function serveEtcd(
   const { bindAddress: address, etcdPort: port } = config;
   let tls = await loadEtcdCredentials(store, config, env);
   const face = await env
-    .startEtcdFace({ store, listen: { address, port }, tls, clock, log })
+    .startEtcdServer({ store, listen: { address, port }, tls, clock, log })
     .catch((cause: unknown) => {
       throw new Error(`Cannot serve the etcd API on ${address}:${port} (--etcd-port)`, { cause });
     });

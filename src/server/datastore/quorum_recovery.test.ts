@@ -29,7 +29,12 @@ test("the last server of three goes on alone with all that it has, when it is to
     const authority = new TextDecoder().decode(await third.disk.readFile("/var/lib/wherry/pki/ca.crt"));
     const token = formatJoinToken({ ...joinToken, authoritySha256: authorityHash(authority) });
     const flags = ["--server", `https://${third.address}:6443`, "--token", token];
-    const fourth = new SimulatedNode(sim, { name: "n4", address: "192.0.2.4", harbour: third.harbour, flags });
+    const fourth = new SimulatedNode(sim, {
+      name: "n4",
+      address: "192.0.2.4",
+      sharedNetwork: third.sharedNetwork,
+      flags,
+    });
     await clock.complete(fourth.start(), 60_000, "a server that joins");
     expect((await clock.complete(fourth.client.get(configMapKind, boat.metadata), 1000)).data).toEqual(boat.data);
   });

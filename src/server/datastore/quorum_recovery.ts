@@ -1,8 +1,8 @@
 /** `wherry up --recover majority`: a server goes on alone when most of its cluster is gone for good. */
 import { sleep } from "../../env/clock.ts";
 import { type EmbeddedStoreOptions, startEmbeddedStore } from "../../store/embedded_store.ts";
-import { type Founder, type Survival, surviveAlone } from "../../store/recovery/new_cluster.ts";
-import { findDamage, holdsStore } from "../../store/recovery/recovery.ts";
+import { type ForcedClusterResult, type FoundingMember, forceNewCluster } from "../../store/recovery/new_cluster.ts";
+import { containsStore, findDamage } from "../../store/recovery/recovery.ts";
 
 /** Others that were started at the same moment are there by then. */
 const peerWaitMs = 30_000;
@@ -21,7 +21,7 @@ export interface MajorityOptions {
  */
 export async function startWithMajority(
   options: EmbeddedStoreOptions,
-  founder: Founder,
+  founder: FoundingMember,
   { dataDir, isWanted }: MajorityOptions,
   ending: AbortSignal,
 ): ReturnType<typeof startEmbeddedStore> {
@@ -37,7 +37,7 @@ export async function startWithMajority(
     );
     return startEmbeddedStore(options);
   }
-  const isDamaged = (await holdsStore(disk, directory)) && (await findDamage(disk, directory)).length > 0;
+  const isDamaged = (await containsStore(disk, directory)) && (await findDamage(disk, directory)).length > 0;
   if (!isDamaged) {
     const store = await startEmbeddedStore(options);
     log.warn("--recover majority: waiting 30 seconds for the other servers to respond", { waitsMs: peerWaitMs });
@@ -52,12 +52,12 @@ export async function startWithMajority(
     }
     await store.close();
   }
-  tell(log, await surviveAlone(options, founder));
+  tell(log, await forceNewCluster(options, founder));
   await disk.writeFileAtomic(mark, new Uint8Array(0));
   return startEmbeddedStore(options);
 }
 
-function tell(log: EmbeddedStoreOptions["log"], { aside, left, newest }: Survival): void {
+function tell(log: EmbeddedStoreOptions["log"], { aside, left, newest }: ForcedClusterResult): void {
   // Objects say when they were written, unless they are encrypted.
   const times = new TextDecoder().decode(newest?.value).match(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d/g) ?? [];
   const names = left.map(({ id, name }) => name || id.toString(16)).join(", ");

@@ -7,7 +7,7 @@ import { readBodyText } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
 import { authorityHash, parseJoinToken } from "../../kinds/core/bootstrap_token.ts";
 import { abortedWith } from "../../lib/abort.ts";
-import { etcdScheme, type MemberDetails, type Place } from "../../store/cluster.ts";
+import { etcdScheme, type MemberDetails, type MemberSlot } from "../../store/cluster.ts";
 import { readIdText, readMemberText } from "../../store/membership/members_file.ts";
 import type { Config } from "../process/config.ts";
 
@@ -174,7 +174,7 @@ export function disagreement(own: ClusterSettings, cluster: ClusterSettings): st
   return undefined;
 }
 
-export function placeOf({ clusterId, memberId, members }: PlaceGrant): Place {
+export function placeOf({ clusterId, memberId, members }: PlaceGrant): MemberSlot {
   return {
     clusterId: readIdText(clusterId),
     memberId: readIdText(memberId),

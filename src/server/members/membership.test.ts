@@ -4,7 +4,7 @@ import { VirtualClock } from "../../sim/clock.ts";
 import { SimulatedDisk } from "../../sim/devices/disk.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import type { Member } from "../../store/cluster.ts";
-import { holdsStore } from "../../store/recovery/recovery.ts";
+import { containsStore } from "../../store/recovery/recovery.ts";
 import type { StoreStatus } from "../../store/store.ts";
 import { tellLead } from "./membership.ts";
 
@@ -86,10 +86,10 @@ test("the log hears by name who leads and that nobody does, each once; not of a 
 test("a server whose store was being made anew when the power went has joined already", async () => {
   const disk = new SimulatedDisk({ random: new SeededRandom(1) });
   await disk.makeDirectory("/data");
-  expect(await holdsStore(disk, "/data/store")).toBe(false);
+  expect(await containsStore(disk, "/data/store")).toBe(false);
   await disk.makeDirectory("/data/store.recovering");
   await disk.writeFileAtomic("/data/store.recovering/snapshot", new Uint8Array(1));
-  expect(await holdsStore(disk, "/data/store")).toBe(true);
+  expect(await containsStore(disk, "/data/store")).toBe(true);
   expect(await disk.exists("/data/store/snapshot")).toBe(true);
 });
 
@@ -97,7 +97,7 @@ test("a server whose newest snapshot was being put in place when the power went 
   const disk = new SimulatedDisk({ random: new SeededRandom(1) });
   await disk.makeDirectory("/data/store");
   await disk.writeFileAtomic("/data/store/members.json", new Uint8Array(1));
-  expect(await holdsStore(disk, "/data/store")).toBe(false);
+  expect(await containsStore(disk, "/data/store")).toBe(false);
   await disk.writeFileAtomic("/data/store/snapshot.previous", new Uint8Array(1));
-  expect(await holdsStore(disk, "/data/store")).toBe(true);
+  expect(await containsStore(disk, "/data/store")).toBe(true);
 });

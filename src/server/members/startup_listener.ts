@@ -13,7 +13,7 @@ import { membersSeenBy } from "./member_list.ts";
 /** A start with all servers there takes less. */
 const soonMs = 2000;
 
-type Waiting = Pick<ClusterStore, "status" | "members" | "connections" | "fullDisks" | "whyNotLed"> & {
+type Waiting = Pick<ClusterStore, "status" | "members" | "connections" | "fullDisks" | "noLeaderReason"> & {
   readonly ready: Promise<void>;
 };
 
@@ -90,7 +90,7 @@ async function answer(
   const fullDisk = store.fullDisks().get(store.status().memberId);
   const why =
     fullDisk === undefined || store.status().leaderId === 0n
-      ? store.whyNotLed()
+      ? store.noLeaderReason()
       : `The disk of ${fullDisk} is full, so this server cannot catch up and start: free up disk space, or use another server`;
   // Of a refusal to say which kinds there are kubectl shows no word; of warnings it does.
   if (/^\/apis?$/.test(pathname)) return refusal(why, { warning: `299 - ${JSON.stringify(why)}` });

@@ -23,7 +23,7 @@ import type { ProxyController } from "../../proxy/controller.ts";
 import { httpFamilies } from "../../proxy/http_metrics.ts";
 import type { ProxyLink } from "../../proxy/state.ts";
 import { requestsByService } from "../../proxy/traffic/http_requests.ts";
-import { NodeTrafficDesk } from "../../proxy/traffic/node_traffic.ts";
+import { NodeTrafficCollector } from "../../proxy/traffic/node_traffic.ts";
 import type { ApiServer } from "../api/api_server.ts";
 import { imagePeers } from "../api/image_peers.ts";
 import { NodeDiary } from "../console/node_stats.ts";
@@ -66,7 +66,8 @@ export async function startKubelet(
   const podCidr = await podCidrOf(api.admin, config);
   const figures = async () => (await httpFigures?.()) ?? {};
   const { readFlows, clock } = env;
-  const traffic = readFlows && new NodeTrafficDesk({ readFlows, clock, figures, http, place: { podCidr, ...config } });
+  const traffic =
+    readFlows && new NodeTrafficCollector({ readFlows, clock, figures, http, networks: { podCidr, ...config } });
   const kubelet = createKubelet({
     traffic: traffic && (() => traffic.report()),
     client: nodeClient(api, config),

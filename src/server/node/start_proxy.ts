@@ -11,7 +11,7 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import { runAddressAnnouncer } from "../../node/load_balancer/announcer.ts";
 import { runHostReport } from "../../node/status/host_report.ts";
 import { type ProxyController, startProxyController } from "../../proxy/controller.ts";
-import { tellingHttpPorts } from "../../proxy/http_ports.ts";
+import { withHttpPortStatus } from "../../proxy/http_ports.ts";
 import type { DnsOptions } from "../../proxy/observed_dns.ts";
 import type { ProxyLink } from "../../proxy/state.ts";
 import type { ApiServer } from "../api/api_server.ts";
@@ -46,7 +46,7 @@ export function startProxy(
         ? undefined
         : { ...followRoutes(api, env, parts), clusterDomain: config.clusterDomain },
       httpSettings: config.ingress,
-      link: tellingHttpPorts(
+      link: withHttpPortStatus(
         link,
         { client: api.admin, events, clock, log: log.with({ area: "ingress" }), nodeName: config.nodeName },
         parts.ending,

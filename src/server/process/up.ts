@@ -150,7 +150,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       machineNetworks: hostNetworks,
       addressesOf: publicAddressesOf,
       openEtcdStore: async (options) => (await import("../../store/etcd/client/store.ts")).openEtcdStore(options),
-      startEtcdFace: async (options) => (await import("../../store/etcd/server/server.ts")).startEtcdFace(options),
+      startEtcdServer: async (options) => (await import("../../store/etcd/server/server.ts")).startEtcdServer(options),
       connectProxy: () =>
         connectProxy({
           directory: join(config.dataDir, "proxy"),

@@ -8,8 +8,8 @@ import { describeError } from "../../env/log.ts";
 import { realClock } from "../../env/real/clock.ts";
 import { realEnv } from "../../env/real/env.ts";
 import { releaseMemoryWhenIdle } from "../../env/real/host/idle_memory.ts";
-import type { Place } from "../../store/cluster.ts";
-import { holdsWitness, startWitness, type Witness, WitnessRemoved } from "../../store/witness/witness.ts";
+import type { MemberSlot } from "../../store/cluster.ts";
+import { containsWitness, startWitness, type Witness, WitnessRemoved } from "../../store/witness/witness.ts";
 import { alsoElsewhere } from "../members/fallback_addresses.ts";
 import { askToJoin, JoinError, placeOf } from "../members/join.ts";
 import { untilRemoved, witnessRemoved } from "../members/removal.ts";
@@ -74,7 +74,9 @@ export async function witness(argv: readonly string[], version: string): Promise
       clientUrls: [],
       role: "witness",
     };
-    const place = (await holdsWitness(disk, directory)) ? undefined : await join(config, applicant, env, ending.signal);
+    const place = (await containsWitness(disk, directory))
+      ? undefined
+      : await join(config, applicant, env, ending.signal);
     return startWitness({
       disk,
       clock,
@@ -87,7 +89,7 @@ export async function witness(argv: readonly string[], version: string): Promise
         publicKey,
         self,
       },
-      ...(place === undefined ? {} : { place }),
+      ...(place === undefined ? {} : { slot: place }),
       onFailure: (error) => (error instanceof WitnessRemoved ? leave() : ended.resolve(1)),
     });
   };
@@ -115,7 +117,7 @@ async function join(
   applicant: Applicant,
   env: Env,
   signal: AbortSignal,
-): Promise<Place> {
+): Promise<MemberSlot> {
   if (server === undefined)
     throw new JoinError(
       "this witness has not joined a cluster yet: start it with --server https://ADDRESS:6443 and --token TOKEN. " +

@@ -128,13 +128,19 @@ try {
     ...service({ type: "clusterIP", address: "10.43.0.1", port: 443 }, "192.0.2.2", 6443),
     ...service({ type: "nodePort", port: 30080 }, "10.42.0.2"),
     ...service({ type: "nodePort", port: 30081 }, "10.42.1.5"),
-    { place: "relays", key: "10.43.0.10 . tcp . 53", value: "5353" },
-    { place: "node_relays", key: "tcp . 80", value: "80" },
+    { setName: "relays", key: "10.43.0.10 . tcp . 53", value: "5353" },
+    { setName: "node_relays", key: "tcp . 80", value: "80" },
   ];
   const proxy = new LinuxNetwork();
-  assert.ok(await proxy.canCarry());
+  assert.ok(await proxy.canForward());
   await proxy.prepare(cidrs.serviceCidr, privateAddress);
-  await proxy.apply({ carries: true, ...cidrs, privateAddress, parts: new Map([["", elements]]), ipv6Ports: [80] });
+  await proxy.apply({
+    kernelForwards: true,
+    ...cidrs,
+    privateAddress,
+    parts: new Map([["", elements]]),
+    ipv6Ports: [80],
+  });
   assert.deepEqual((await kubelet.restore()).problems, []);
   assert.deepEqual([(await kubelet.restore()).restored, await proxy.restore()], [[], []], "the rules are stable");
 

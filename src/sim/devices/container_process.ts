@@ -14,7 +14,7 @@ export class SimProcess {
   readonly #over = new AbortController();
   #stdin: Uint8Array[] = [];
   #stdinEnded = false;
-  #deaf = false;
+  #ignoresSigterm = false;
   #termCode = 143;
   #isOver = false;
   #finish: (code: number) => void = () => undefined;
@@ -56,7 +56,7 @@ export class SimProcess {
           this.#finish(0);
           break;
         case "deaf":
-          this.#deaf = true;
+          this.#ignoresSigterm = true;
           break;
         case "polite":
           this.#termCode = 0;
@@ -130,7 +130,7 @@ export class SimProcess {
 
   /** SIGTERM. */
   terminate(): void {
-    if (!this.#deaf) this.#finish(this.#termCode);
+    if (!this.#ignoresSigterm) this.#finish(this.#termCode);
   }
 
   /** SIGKILL. */

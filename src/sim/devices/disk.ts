@@ -75,7 +75,7 @@ export class SimulatedDisk implements Disk {
   readonly #directories = new Set<string>(["/"]);
   #nameChanges: NameChange[] = [];
   /** Grows with each power cut: handles of an earlier life are dead. */
-  #life = 0;
+  #incarnation = 0;
   #down = false;
   #syncFailures = 0;
   capacityBytes: number;
@@ -212,7 +212,7 @@ export class SimulatedDisk implements Disk {
   /** From now on every call fails, until `restore`. */
   cutPower(): void {
     this.#down = true;
-    this.#life++;
+    this.#incarnation++;
   }
 
   /** Power is back: decides what of the unsynced survived. */
@@ -239,7 +239,7 @@ export class SimulatedDisk implements Disk {
 
   /** A process that is killed loses nothing that it handed to the kernel; only its open files are gone. */
   killProcess(): void {
-    this.#life++;
+    this.#incarnation++;
   }
 
   #settle(content: Content): void {
@@ -307,10 +307,11 @@ export class SimulatedDisk implements Disk {
   }
 
   #handle(path: string, content: Content): DiskFile {
-    const life = this.#life;
+    const life = this.#incarnation;
     const alive = (action: string) => {
       this.#check(action, path);
-      if (life !== this.#life) throw new DiskError(action, path, "EBADF", new Error("opened before the restart"));
+      if (life !== this.#incarnation)
+        throw new DiskError(action, path, "EBADF", new Error("opened before the restart"));
     };
     const change = (action: string) => {
       alive(action);
@@ -424,7 +425,7 @@ export class SimulatedDisk implements Disk {
   async rename(from: string, to: string): Promise<void> {
     const cut = this.#change("rename", from);
     if (this.#directories.has(from)) {
-      this.#renameFolder(from, to);
+      this.#renameDirectory(from, to);
       if (cut) this.#interrupted("rename", from);
       return;
     }
@@ -440,7 +441,7 @@ export class SimulatedDisk implements Disk {
   }
 
   /** As rename(2): onto nothing, or onto an empty folder. */
-  #renameFolder(from: string, to: string): void {
+  #renameDirectory(from: string, to: string): void {
     const inside = (path: string, folder: string) => path === folder || path.startsWith(`${folder}/`);
     const taken = [...this.#names.keys(), ...this.#directories].some((path) => path.startsWith(`${to}/`));
     if (taken) throw new DiskError("rename", to, "ENOTEMPTY");

@@ -1,5 +1,13 @@
 /** The rest of a simulated machine: pods' files in memory, connections that tests decide about, facts. */
-import type { Connection, Dialer, GrpcResponse, HostInfo, PodFile, PodFiles, ShutdownInhibitor } from "../../node/host.ts";
+import type {
+  Connection,
+  Dialer,
+  GrpcResponse,
+  HostInfo,
+  PodFile,
+  PodFiles,
+  ShutdownInhibitor,
+} from "../../node/host.ts";
 
 type Kind = "file" | "directory" | "socket" | "characterDevice" | "blockDevice";
 
@@ -79,9 +87,9 @@ export class SimPodFiles implements PodFiles {
   }
 
   async mountInside(base: string, path: string, target: string): Promise<void> {
-    const place = `${base}/${path}`;
+    const fullPath = `${base}/${path}`;
     const mode = this.directories.get(base) ?? 0o755;
-    if (!this.files.has(place) && !this.directories.has(place)) await this.makeDirectory(place, mode);
+    if (!this.files.has(fullPath) && !this.directories.has(fullPath)) await this.makeDirectory(fullPath, mode);
     await this.makeDirectory(target, mode);
   }
 
@@ -201,7 +209,7 @@ export class SimDialer implements Dialer {
   }
 }
 
-export const simHostFacts: HostInfo = {
+export const simHostInfo: HostInfo = {
   cpus: 4,
   memoryBytes: 8 * 2 ** 30,
   storageBytes: 100 * 2 ** 30,

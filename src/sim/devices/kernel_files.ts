@@ -2,7 +2,7 @@
 import type { Clock } from "../../env/clock.ts";
 import type { DiskStats, FileSystemStats } from "../../node/metrics/disk_stats.ts";
 import type { KernelFiles } from "../../node/metrics/kernel_files.ts";
-import type { SimEngine } from "./runtime.ts";
+import type { SimDocker } from "./runtime.ts";
 
 interface Load {
   /** Processors' worth of time. */
@@ -19,11 +19,11 @@ const cgroup = /^\/sys\/fs\/cgroup\/docker\/([^/]+)\/(.+)$/;
 
 export class SimKernelFiles implements KernelFiles {
   readonly #clock: Clock;
-  readonly #engine: SimEngine;
+  readonly #engine: SimDocker;
   readonly #loads = new Map<string, Load>();
   readonly #meters = new Map<string, Meter>();
 
-  constructor(clock: Clock, engine: SimEngine) {
+  constructor(clock: Clock, engine: SimDocker) {
     this.#clock = clock;
     this.#engine = engine;
   }
@@ -68,7 +68,7 @@ export class SimKernelFiles implements KernelFiles {
 }
 
 /** A disk that is as full as a test says. */
-export class SimDiskFigures implements DiskStats {
+export class SimDiskStats implements DiskStats {
   figures: FileSystemStats = {
     sizeBytes: 2 ** 36,
     freeBytes: 2 ** 35,

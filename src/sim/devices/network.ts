@@ -2,7 +2,7 @@
 import type { Clock } from "../../env/clock.ts";
 import type { PeerLink } from "../../env/peer_link.ts";
 import type { SeededRandom } from "../random.ts";
-import type { Hostility, Place } from "./peer_connection.ts";
+import type { FrameFaults, PeerHost } from "./peer_connection.ts";
 import { type PeerWires, SimulatedPeerNetwork } from "./peer_link.ts";
 
 export interface SimulatedNetworkOptions {
@@ -25,7 +25,7 @@ export class SimulatedNetwork implements PeerWires {
   /** Of each connection in each direction. */
   bytesPerMs = 100_000;
   /** Beyond what PeerNetwork promises; none unless a scenario wants it. */
-  hostile: Hostility = { drop: 0, double: 0, reorder: 0 };
+  hostile: FrameFaults = { drop: 0, double: 0, reorder: 0 };
   readonly #hosts = new Map<string, SimulatedHost>();
   /** "from>to", by names: nothing goes that way. */
   readonly #cuts = new Set<string>();
@@ -85,21 +85,21 @@ export class SimulatedNetwork implements PeerWires {
     this.#review();
   }
 
-  carries(from: Place, to: Place): boolean {
+  carries(from: PeerHost, to: PeerHost): boolean {
     return !this.#cuts.has(`${from.name}>${to.name}`) && !from.isPaused && !to.isPaused;
   }
 
-  delayMs(from: Place, to: Place): number {
+  delayMs(from: PeerHost, to: PeerHost): number {
     const [least, most] = this.#slow.get(`${from.name}>${to.name}`) ?? this.latencyMs;
     return least + (most - least) * this.random.fraction();
   }
 
-  find(address: string, from: Place) {
+  find(address: string, from: PeerHost) {
     const colon = address.lastIndexOf(":");
     const [ip, port] = [address.slice(0, colon), Number(address.slice(colon + 1))];
-    for (const place of this.#hosts.values())
-      if (place.addresses.includes(ip) || (ip === "127.0.0.1" && place === from))
-        return { place, listener: () => place.listener(port) };
+    for (const peerHost of this.#hosts.values())
+      if (peerHost.addresses.includes(ip) || (ip === "127.0.0.1" && peerHost === from))
+        return { peerHost, listener: () => peerHost.listener(port) };
     return undefined;
   }
 
@@ -127,7 +127,7 @@ export class SimulatedNetwork implements PeerWires {
 }
 
 /** A machine's place in the network. It may get other addresses while it runs. */
-export class SimulatedHost implements Place {
+export class SimulatedHost implements PeerHost {
   readonly name: string;
   addresses: readonly string[];
   isPaused = false;

@@ -2,7 +2,7 @@ import type { Clock, Timer } from "../../env/clock.ts";
 import type { SeededRandom } from "../random.ts";
 
 /** Chances, for each frame, of what no real link does: for those that must stand it nevertheless, as Raft. */
-export interface Hostility {
+export interface FrameFaults {
   readonly drop: number;
   readonly double: number;
   /** Overtaken by others: up to 50 ms late, one in ten up to 5 s, and then it may come after a later connection's frames. */
@@ -10,7 +10,7 @@ export interface Hostility {
 }
 
 /** A machine, as its connections see it. */
-export interface Place {
+export interface PeerHost {
   readonly name: string;
   readonly isPaused: boolean;
 }
@@ -20,16 +20,16 @@ export interface Wires {
   readonly clock: Clock;
   readonly random: SeededRandom;
   readonly bytesPerMs: number;
-  readonly hostile: Hostility;
+  readonly hostile: FrameFaults;
   note(text: string): void;
   /** Whether a packet sent now would be taken in. */
-  carries(from: Place, to: Place): boolean;
+  carries(from: PeerHost, to: PeerHost): boolean;
   /** How long a packet takes now, one way. */
-  delayMs(from: Place, to: Place): number;
+  delayMs(from: PeerHost, to: PeerHost): number;
 }
 
 export interface EndOwner {
-  readonly place: Place;
+  readonly peerHost: PeerHost;
   readonly publicKey: string;
   deliver(from: string, frame: Uint8Array): void;
   lost(end: PeerEnd, reason: string): void;
@@ -93,7 +93,7 @@ export class PeerEnd {
     const { clock, bytesPerMs } = this.#wires;
     const now = clock.monotonicMs();
     const dueMs =
-      Math.max(this.#lastDueMs, now + this.#wires.delayMs(this.other.owner.place, this.owner.place)) +
+      Math.max(this.#lastDueMs, now + this.#wires.delayMs(this.other.owner.peerHost, this.owner.peerHost)) +
       (frame?.length ?? 0) / bytesPerMs;
     this.#lastDueMs = dueMs;
     const item: Arriving = { frame, hasArrived: false };
@@ -108,13 +108,13 @@ export class PeerEnd {
   #arriveLate(frame: Uint8Array): void {
     const { clock, random } = this.#wires;
     const lateMs = (random.chance(0.1) ? 5000 : 50) * random.fraction();
-    clock.schedule(lateMs + this.#wires.delayMs(this.other.owner.place, this.owner.place), () => {
+    clock.schedule(lateMs + this.#wires.delayMs(this.other.owner.peerHost, this.owner.peerHost), () => {
       if (this.#hears) this.owner.deliver(this.other.owner.publicKey, frame.slice());
     });
   }
 
   get #hears(): boolean {
-    return this.#wires.carries(this.other.owner.place, this.owner.place);
+    return this.#wires.carries(this.other.owner.peerHost, this.owner.peerHost);
   }
 
   #takeIn(): void {
@@ -139,7 +139,7 @@ export class PeerEnd {
       this.#deaf = undefined;
       // TCP sends again what was not acknowledged, a little later.
       if (this.#arriving.length > 0) clock.schedule(200 * random.fraction(), () => this.#takeIn());
-    } else if (this.owner.place.isPaused) {
+    } else if (this.owner.peerHost.isPaused) {
       this.#deaf?.cancel();
       this.#deaf = undefined;
     } else {

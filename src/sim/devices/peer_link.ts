@@ -10,7 +10,7 @@ import {
   type PeerTarget,
 } from "../../env/peer_link.ts";
 import type { CertificateInfo } from "../../env/pki.ts";
-import { type EndOwner, PeerEnd, type Place, type Wires } from "./peer_connection.ts";
+import { type EndOwner, PeerEnd, type PeerHost, type Wires } from "./peer_connection.ts";
 
 /** What a connection attempt waits for an answer. */
 const dialLimitMs = 1000;
@@ -20,8 +20,8 @@ export interface PeerWires extends Wires {
   /** "192.0.2.7:2380" as it is seen from `from`; undefined: no such machine. */
   find(
     address: string,
-    from: Place,
-  ): { readonly place: Place; listener(): SimulatedPeerNetwork | undefined } | undefined;
+    from: PeerHost,
+  ): { readonly peerHost: PeerHost; listener(): SimulatedPeerNetwork | undefined } | undefined;
 }
 
 interface Dial {
@@ -34,7 +34,7 @@ interface Dial {
 
 /** A process's peers: dials, connections, refusals, as the real link has them; TLS is a comparison of names. */
 export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
-  readonly place: Place;
+  readonly peerHost: PeerHost;
   readonly port: number;
   readonly publicKey: string;
   readonly build: string | undefined;
@@ -50,7 +50,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
 
   constructor(
     wires: PeerWires,
-    place: Place,
+    peerHost: PeerHost,
     port: number,
     options: PeerLinkOptions,
     handler: PeerHandler,
@@ -61,7 +61,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     this.#holdsKey = options.identity.privateKeyPem === this.publicKey;
     this.build = options.build;
     this.#wires = wires;
-    this.place = place;
+    this.peerHost = peerHost;
     this.port = port;
     this.#options = options;
     this.#handler = handler;
@@ -149,7 +149,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     for (const [key, connection] of this.#ends) {
       if (connection.end !== end) continue;
       this.#ends.delete(key);
-      this.#wires.note(`${this.place.name} has lost ${connection.peer.place.name}: ${reason}`);
+      this.#wires.note(`${this.peerHost.name} has lost ${connection.peer.peerHost.name}: ${reason}`);
       this.#report(() => this.#handler.disconnected?.(key));
       this.#seek(key);
       return;
@@ -183,21 +183,24 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     }
     const wires = this.#wires;
     const failed = (reason: string) => {
-      if (dial.refusal !== reason) wires.note(`${this.place.name} cannot connect to ${address}: ${reason}`);
+      if (dial.refusal !== reason) wires.note(`${this.peerHost.name} cannot connect to ${address}: ${reason}`);
       dial.refusal = reason;
       const waitMs = Math.min(1000, 100 * 2 ** dial.failures++) * (0.5 + 0.5 * wires.random.fraction());
       this.#later(dial, waitMs, () => this.#dial(key, dial));
     };
-    const there = wires.find(address, this.place);
+    const there = wires.find(address, this.peerHost);
     const reaches = () =>
-      there !== undefined && wires.carries(this.place, there.place) && wires.carries(there.place, this.place);
+      there !== undefined &&
+      wires.carries(this.peerHost, there.peerHost) &&
+      wires.carries(there.peerHost, this.peerHost);
     const noAnswer = () => this.#later(dial, dialLimitMs, () => failed("no answer"));
     if (there === undefined || !reaches()) {
       noAnswer();
       return;
     }
     // TCP's handshake, then that of TLS.
-    const handshakeMs = 2 * (wires.delayMs(this.place, there.place) + wires.delayMs(there.place, this.place));
+    const handshakeMs =
+      2 * (wires.delayMs(this.peerHost, there.peerHost) + wires.delayMs(there.peerHost, this.peerHost));
     this.#later(dial, handshakeMs, () => {
       if (!reaches()) return noAnswer();
       const peer = there.listener();
@@ -226,8 +229,8 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     }
     const [ours, theirs] = PeerEnd.pair(this.#wires, this, peer);
     this.#ends.set(peer.publicKey, { end: ours, peer, address });
-    peer.#ends.set(this.publicKey, { end: theirs, peer: this, address: `${this.place.name}:0` });
-    this.#wires.note(`${this.place.name} is connected to ${peer.place.name}`);
+    peer.#ends.set(this.publicKey, { end: theirs, peer: this, address: `${this.peerHost.name}:0` });
+    this.#wires.note(`${this.peerHost.name} is connected to ${peer.peerHost.name}`);
     this.#report(() => this.#handler.connected?.(peer.publicKey));
     peer.#report(() => peer.#handler.connected?.(this.publicKey));
     ours.review();

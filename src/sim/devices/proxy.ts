@@ -11,7 +11,7 @@ export class SimulatedProxy implements ProxyLink {
   applied = 0;
   state: ProxyState | undefined;
   /** A fault: it answers nothing but errors. */
-  isAway = false;
+  isUnreachable = false;
 
   constructor(clock: Clock, random: Random) {
     this.#clock = clock;
@@ -20,7 +20,7 @@ export class SimulatedProxy implements ProxyLink {
 
   async apply(state: ProxyState): Promise<void> {
     await sleep(this.#clock, 1 + this.#random.fraction() * 4);
-    if (this.isAway) throw new Error("Cannot reach the simulated proxy: connection refused");
+    if (this.isUnreachable) throw new Error("Cannot reach the simulated proxy: connection refused");
     this.state = state;
     this.applied++;
   }

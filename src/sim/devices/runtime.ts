@@ -85,7 +85,7 @@ export type Verb =
   | "image";
 
 /** One machine's engine; `forCluster` gives the view that a kubelet of that cluster has. */
-export class SimEngine {
+export class SimDocker {
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #images = new Map<string, ObservedImage>();
@@ -129,7 +129,7 @@ export class SimEngine {
   // Faults
 
   /** A fault: the engine does not answer any more; containers run on. */
-  goAway(): void {
+  becomeUnavailable(): void {
     this.#available = false;
     for (const listener of [...this.#listeners]) listener("cut");
   }
@@ -312,10 +312,10 @@ export class SimEngine {
 }
 
 class SimRuntime implements ContainerRuntime {
-  readonly #engine: SimEngine;
+  readonly #engine: SimDocker;
   readonly #cluster: string;
 
-  constructor(engine: SimEngine, cluster: string) {
+  constructor(engine: SimDocker, cluster: string) {
     this.#engine = engine;
     this.#cluster = cluster;
   }

@@ -2,7 +2,7 @@ import type { StorageDirectories } from "../../node/local_path/storage_directori
 import type { SimPodFiles } from "./host.ts";
 
 /** A simulated machine's folders of local volumes, on the same disk as its pods' files. */
-export class SimStorageFolders implements StorageDirectories {
+export class SimStorageDirectories implements StorageDirectories {
   readonly #files: SimPodFiles;
   /** Bytes by folder; none are set without `hasQuotas`. */
   readonly limits = new Map<string, number>();

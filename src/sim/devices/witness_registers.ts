@@ -2,10 +2,10 @@
 import { type Clock, sleep } from "../../env/clock.ts";
 import { emptyWitnessRecord, type WitnessRecord, type WitnessRegister } from "../../raft/raft.ts";
 import type { MemberId } from "../../raft/types.ts";
-import { type WitnessPlace, witnessPlace } from "../../store/witness/register.ts";
+import { type WitnessRegisters, witnessRegisters } from "../../store/witness/register.ts";
 import type { SeededRandom } from "../random.ts";
 
-export class SimulatedWitnessPlace {
+export class SimulatedWitnessRegisters {
   readonly #clock: Clock;
   readonly #random: SeededRandom;
   readonly #records = new Map<MemberId, { readonly record: WitnessRecord; readonly version: number }>();
@@ -54,7 +54,7 @@ export class SimulatedWitnessPlace {
   }
 
   /** What the members are given. */
-  get place(): WitnessPlace {
-    return witnessPlace((id) => this.#registerOf(id));
+  get registers(): WitnessRegisters {
+    return witnessRegisters((id) => this.#registerOf(id));
   }
 }

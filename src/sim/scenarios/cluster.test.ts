@@ -9,8 +9,8 @@ import { customKinds } from "../../kinds/custom/custom_kind.ts";
 import { parseQuantity } from "../../kinds/machinery/quantity.ts";
 import { podMetricsKind } from "../../kinds/metrics/usage.ts";
 import type { SimulatedDisk } from "../devices/disk.ts";
-import { flagship, fleet, joinToken, membersAt } from "../fleet.ts";
-import { Harbour, SimulatedNode } from "../node.ts";
+import { firstServer, fleet, joinToken, membersAt } from "../fleet.ts";
+import { SharedNetwork, SimulatedNode } from "../node.ts";
 import { simulate } from "../simulation.ts";
 
 test("three servers are one cluster: a Deployment spreads over them, and survives the death of the leader", async () => {
@@ -101,10 +101,10 @@ test("each server says what pods on all nodes use, to autoscalers too", async ()
 
 test("a server with other networks is refused before it has a place among the members", async () => {
   await simulate(9, async (sim) => {
-    const harbour = new Harbour(sim);
-    const { first, flags } = await flagship(sim, harbour);
+    const sharedNetwork = new SharedNetwork(sim);
+    const { first, flags } = await firstServer(sim, sharedNetwork);
     const other = [...flags, "--cluster-cidr", "10.99.0.0/16"];
-    const second = new SimulatedNode(sim, { name: "n2", address: "192.0.2.2", harbour, flags: other });
+    const second = new SimulatedNode(sim, { name: "n2", address: "192.0.2.2", sharedNetwork, flags: other });
     const outcome = await sim.clock.complete(second.start().catch(String), 60_000, "the refusal");
     expect(outcome).toContain(
       "Cannot join https://192.0.2.1:6443: this server has --cluster-cidr 10.99.0.0/16, the cluster 10.42.0.0/16. Start it with --cluster-cidr 10.42.0.0/16",

@@ -29,7 +29,7 @@ function definitionOf(plural: string, kind: string): CustomResourceDefinition {
 }
 
 /** The whole control plane, with the resource "boats". */
-async function harbour(sim: Simulation) {
+async function sharedNetwork(sim: Simulation) {
   const plane = await startControlPlane(sim);
   const { client, clock, kinds, now } = plane;
   const definitions = plane.informers.of(customResourceDefinitionKind);
@@ -60,7 +60,7 @@ async function harbour(sim: Simulation) {
 
 test("of two definitions that want one kind the second waits until the first is gone", () =>
   simulate(1, async (sim) => {
-    const { client, clock, now, conditionOf, served } = await harbour(sim);
+    const { client, clock, now, conditionOf, served } = await sharedNetwork(sim);
     await now(client.create(customResourceDefinitionKind, definitionOf("ships", "Boat")));
     await clock.runUntil(() => conditionOf("ships", "NamesAccepted") !== undefined, 10_000, "the conditions");
     expect(conditionOf("ships", "NamesAccepted")).toMatchObject({
@@ -75,7 +75,7 @@ test("of two definitions that want one kind the second waits until the first is 
 
 test("a definition of what is built in is not served, and takes no object with it when it goes", () =>
   simulate(4, async (sim) => {
-    const { client, clock, now, definitions } = await harbour(sim);
+    const { client, clock, now, definitions } = await sharedNetwork(sim);
     const leases = definitionOf("leases", "Rental");
     const name = "leases.coordination.k8s.io";
     leases.metadata = { name, annotations: { "api-approved.kubernetes.io": "unapproved, a test" } };
@@ -94,7 +94,7 @@ test("a definition of what is built in is not served, and takes no object with i
 
 test("a definition goes after its last object, which may wait for a finalizer of its own", () =>
   simulate(2, async (sim) => {
-    const { client, clock, now, conditionOf, definitions, boats, kinds } = await harbour(sim);
+    const { client, clock, now, conditionOf, definitions, boats, kinds } = await sharedNetwork(sim);
     const metadata = { namespace: "default", name: "ark", finalizers: ["example.com/moored"] };
     await now(client.create(boats, { metadata }));
     await now(client.create(boats, { metadata: { namespace: "default", name: "raft" } }));
@@ -112,7 +112,7 @@ test("a definition goes after its last object, which may wait for a finalizer of
 
 test("custom resources go with their owner and with their namespace", () =>
   simulate(3, async (sim) => {
-    const { client, now, gone, boats } = await harbour(sim);
+    const { client, now, gone, boats } = await sharedNetwork(sim);
     const owner = await now(client.create(configMapKind, { metadata: { namespace: "default", name: "owner" } }));
     const ownerReferences = [{ apiVersion: "v1", kind: "ConfigMap", name: "owner", uid: owner.metadata.uid }];
     await now(client.create(boats, { metadata: { namespace: "default", name: "ark", ownerReferences } }));

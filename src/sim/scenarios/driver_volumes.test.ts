@@ -13,7 +13,7 @@ import { startControlPlane } from "./control_plane.test_support.ts";
 const driver = "boats.example.com";
 const namespace = "default";
 
-async function harbour(sim: Simulation) {
+async function sharedNetwork(sim: Simulation) {
   const plane = await startControlPlane(sim);
   const { client, now } = plane;
   const findPod = (name: string) => now(client.get(podKind, { namespace, name }));
@@ -44,7 +44,7 @@ async function harbour(sim: Simulation) {
 
 test("a node gets no more volumes of a driver than it can have, and the next pod when one is free", () =>
   simulate(1, async (sim) => {
-    const { client, now, clock, addNode, createClaim, createPod, nodeOf, why } = await harbour(sim);
+    const { client, now, clock, addNode, createClaim, createPod, nodeOf, why } = await sharedNetwork(sim);
     await addNode("node-1");
     await now(client.create(csiDriverKind, { metadata: { name: driver }, spec: { attachRequired: false } }));
     const drivers = [{ name: driver, nodeID: "1", allocatable: { count: 1 } }];
@@ -75,7 +75,7 @@ test("a node gets no more volumes of a driver than it can have, and the next pod
 
 test("a volume is made where its driver has room for it, once it says so", () =>
   simulate(2, async (sim) => {
-    const { client, now, clock, addNode, createClaim, createPod, nodeOf, why } = await harbour(sim);
+    const { client, now, clock, addNode, createClaim, createPod, nodeOf, why } = await sharedNetwork(sim);
     for (const name of ["node-1", "node-2"]) await addNode(name);
     const spec = { attachRequired: false, storageCapacity: true };
     await now(client.create(csiDriverKind, { metadata: { name: driver }, spec }));

@@ -64,7 +64,7 @@ test("a node that lost the others gives the address up, and another one has it",
     await clock.advance(1000);
     const lost = holders(nodes);
     const others = nodes.filter(({ name }) => name !== lost);
-    first.harbour.network.partition(
+    first.sharedNetwork.network.partition(
       [lost],
       others.map(({ name }) => name),
     );
@@ -72,7 +72,7 @@ test("a node that lost the others gives the address up, and another one has it",
     expect(others.map(({ name }) => name)).toContain(holders(nodes));
     const heir = holders(nodes);
     await clock.advance(20_000);
-    first.harbour.network.heal();
+    first.sharedNetwork.network.heal();
     await clock.advance(10_000);
     expect(holders(nodes)).toBe(heir);
   }));

@@ -11,7 +11,7 @@ import { startControlPlane } from "./control_plane.test_support.ts";
 type VolumeSpec = NonNullable<PersistentVolume["spec"]>;
 type ClaimSpec = NonNullable<PersistentVolumeClaim["spec"]>;
 
-async function harbour(sim: Simulation) {
+async function sharedNetwork(sim: Simulation) {
   const plane = await startControlPlane(sim);
   const { client, clock, now } = plane;
   const namespace = "default";
@@ -70,7 +70,7 @@ const onNode = (name: string): Partial<VolumeSpec> => ({
 describe("a claim", () => {
   test("gets the smallest volume that fits; both say so, and the volume is kept when the claim is gone", async () => {
     await simulate(1, async (sim) => {
-      const { createVolume, createClaim, claim, volume, settle, client, now } = await harbour(sim);
+      const { createVolume, createClaim, claim, volume, settle, client, now } = await sharedNetwork(sim);
       await createVolume("large", "10Gi");
       await createVolume("small", "1Gi");
       await createVolume("medium", "5Gi");
@@ -101,7 +101,7 @@ describe("a claim", () => {
 
   test("chooses by class, access modes, volume mode, labels and name, and a promised volume waits for it", async () => {
     await simulate(1, async (sim) => {
-      const { createVolume, createClaim, claim, settle } = await harbour(sim);
+      const { createVolume, createClaim, claim, settle } = await sharedNetwork(sim);
       await createVolume("fast", "1Gi", { storageClassName: "fast" });
       await createVolume("shared", "1Gi", { accessModes: ["ReadWriteMany", "ReadWriteOnce"] });
       await createVolume("raw", "1Gi", { volumeMode: "Block" });
@@ -124,7 +124,7 @@ describe("a claim", () => {
 
   test("that nothing can satisfy says why, in Kubernetes' words", async () => {
     await simulate(1, async (sim) => {
-      const { createVolume, createClaim, createClass, claim, events, settle } = await harbour(sim);
+      const { createVolume, createClaim, createClass, claim, events, settle } = await sharedNetwork(sim);
       await createClass("outside");
       await createClass("none", { provisioner: "kubernetes.io/no-provisioner" });
       await createClass("later", { volumeBindingMode: "WaitForFirstConsumer" });
@@ -162,7 +162,7 @@ describe("a claim", () => {
 
   test("without a class gets the default one as soon as there is one, the newest of several", async () => {
     await simulate(1, async (sim) => {
-      const { createClaim, createClass, claim, settle } = await harbour(sim);
+      const { createClaim, createClass, claim, settle } = await sharedNetwork(sim);
       await createClaim("data", "1Gi");
       await createClaim("none", "1Gi", { storageClassName: "" });
       await settle();
@@ -177,7 +177,7 @@ describe("a claim", () => {
 
   test("whose volume vanished is lost, and says that its data is", async () => {
     await simulate(1, async (sim) => {
-      const { createVolume, createClaim, claim, events, settle, client, now } = await harbour(sim);
+      const { createVolume, createClaim, claim, events, settle, client, now } = await sharedNetwork(sim);
       await createVolume("pv", "1Gi");
       await createClaim("data", "1Gi");
       await settle();
@@ -197,7 +197,7 @@ describe("a claim", () => {
 
 test("a claim that asks for more waits for whoever made its volume, where the class allows it", async () => {
   await simulate(1, async (sim) => {
-    const { createVolume, createClaim, createClass, claim, events, settle, client, now } = await harbour(sim);
+    const { createVolume, createClaim, createClass, claim, events, settle, client, now } = await sharedNetwork(sim);
     await createClass("grows", { allowVolumeExpansion: true });
     await createVolume("pv", "1Gi", { storageClassName: "grows" });
     await createClaim("data", "1Gi", { storageClassName: "grows" });
@@ -215,7 +215,7 @@ test("a claim that asks for more waits for whoever made its volume, where the cl
 
 test("a volume that lives as long as its pod gets a claim of the pod's own", async () => {
   await simulate(1, async (sim) => {
-    const { addNode, createVolume, createClaim, claim, pod, events, settle, client, now } = await harbour(sim);
+    const { addNode, createVolume, createClaim, claim, pod, events, settle, client, now } = await sharedNetwork(sim);
     await addNode("a");
     await createVolume("pv", "1Gi");
     const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
@@ -260,7 +260,7 @@ test("a volume that lives as long as its pod gets a claim of the pod's own", asy
 describe("a pod", () => {
   test("runs where its bound volume is, and says so when it cannot", async () => {
     await simulate(1, async (sim) => {
-      const { addNode, createVolume, createClaim, createPod, pod, settle } = await harbour(sim);
+      const { addNode, createVolume, createClaim, createPod, pod, settle } = await sharedNetwork(sim);
       await addNode("a");
       await addNode("b");
       await createVolume("on-b", "1Gi", onNode("b"));
@@ -292,7 +292,7 @@ describe("a pod", () => {
   test("chooses volumes of a class that waits for it, all on one node", async () => {
     await simulate(1, async (sim) => {
       const { addNode, createClass, createVolume, createClaim, createPod, pod, claim, events, settle } =
-        await harbour(sim);
+        await sharedNetwork(sim);
       await addNode("a");
       await addNode("b");
       const provisioner = "kubernetes.io/no-provisioner";
@@ -319,7 +319,7 @@ describe("a pod", () => {
 
   test("waits for the end of another one that has the same claim for itself alone", async () => {
     await simulate(1, async (sim) => {
-      const { addNode, createVolume, createClaim, createPod, pod, settle, client, now } = await harbour(sim);
+      const { addNode, createVolume, createClaim, createPod, pod, settle, client, now } = await sharedNetwork(sim);
       await addNode("a");
       const accessModes = ["ReadWriteOncePod"];
       await createVolume("pv", "1Gi", { accessModes });

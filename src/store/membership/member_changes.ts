@@ -2,8 +2,8 @@ import { type Clock, sleep } from "../../env/clock.ts";
 import type { Random } from "../../env/random.ts";
 import type { Member, MemberDetails, NewMember } from "../cluster.ts";
 import type { Command } from "../replication/command.ts";
-import type { PeerAnswer } from "../replication/peer_message.ts";
-import { type LeaderCall, type Replica, randomId } from "../replication/replica.ts";
+import type { PeerResponse } from "../replication/peer_message.ts";
+import { type LeaderRequest, type Replica, randomId } from "../replication/replica.ts";
 import { StoreError } from "../store.ts";
 import { registerKey } from "../witness/register.ts";
 
@@ -139,22 +139,22 @@ export class MemberChanges {
   /** What another member asks of its leader. */
   async carryOut(
     publicKey: string,
-    call: Extract<LeaderCall, { readonly type: "leave" | "rejoin" | "update" }>,
-  ): Promise<PeerAnswer> {
+    call: Extract<LeaderRequest, { readonly type: "leave" | "rejoin" | "update" }>,
+  ): Promise<PeerResponse> {
     switch (call.type) {
       case "leave":
         // It asks again when the leader that has let it go could not say so any more.
         if (this.#replica.state.members.get(call.id) !== undefined) await this.#remove(call.id);
         return { type: "done" };
       case "rejoin":
-        return this.#makeRoomAgain(publicKey, call.member);
+        return this.#readdMember(publicKey, call.member);
       case "update":
         return this.#updateCaller(publicKey, call.member);
     }
   }
 
   /** A member without its data must not vote under its old number: it may have promised what it has forgotten. */
-  async #makeRoomAgain(publicKey: string, member: Member): Promise<PeerAnswer> {
+  async #readdMember(publicKey: string, member: Member): Promise<PeerResponse> {
     const { members } = this.#replica.state;
     const old = members.byPublicKey(publicKey);
     if (old === undefined)
@@ -164,7 +164,7 @@ export class MemberChanges {
     return { type: "place", clusterId: this.#replica.clusterId, memberId, members: members.list() };
   }
 
-  async #updateCaller(publicKey: string, { name, peerAddresses, clientUrls }: Member): Promise<PeerAnswer> {
+  async #updateCaller(publicKey: string, { name, peerAddresses, clientUrls }: Member): Promise<PeerResponse> {
     const known = this.#replica.state.members.byPublicKey(publicKey);
     if (known === undefined) throw new StoreError("InvalidArgument", "There is no member with this key");
     await this.#replica.propose({ type: "memberUpdate", member: { ...known, name, peerAddresses, clientUrls } });

@@ -1,7 +1,7 @@
 /** As crash.test.ts and corruption.test.ts, for what a member of several has on its disk besides: who the others are, its place, a peer's snapshot. */
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import type { StoreCluster, StoreMachine } from "../../sim/store_cluster.ts";
-import { holdsStore } from "../recovery/recovery.ts";
+import { containsStore } from "../recovery/recovery.ts";
 import { StoreError } from "../store.ts";
 import { membersOf } from "./members.test_support.ts";
 import { readMembersFile } from "./members_file.ts";
@@ -71,7 +71,7 @@ async function join(cluster: StoreCluster, machine: StoreMachine): Promise<void>
 /** As a server that was told to join does: it asks for a place unless it holds a store. */
 async function comeBack(cluster: StoreCluster, machine: StoreMachine): Promise<void> {
   if (machine.disk.isDown) machine.disk.restore();
-  const isThere = await holdsStore(machine.disk, directory);
+  const isThere = await containsStore(machine.disk, directory);
   const isIn = await comesIn(cluster, machine, () => (isThere ? machine.start() : join(cluster, machine)));
   expect(isIn).toBe(true);
 }
@@ -115,7 +115,7 @@ describe("A power cut at every operation of a member that", () => {
       const isOver = await comesIn(cluster, machine, () => join(cluster, machine));
       if (!isOver) {
         machine.disk.restore();
-        if (await holdsStore(machine.disk, directory)) begun++;
+        if (await containsStore(machine.disk, directory)) begun++;
         else empty++;
         await comeBack(cluster, machine);
       }

@@ -4,14 +4,14 @@ import { StoreCluster } from "../../sim/store_cluster.ts";
 import type { EmbeddedStoreOptions } from "../embedded_store.ts";
 import { silentLog } from "../log.test_support.ts";
 import type { Store } from "../store.ts";
-import type { WitnessPlace } from "../witness/register.ts";
+import type { WitnessRegisters } from "../witness/register.ts";
 
 /** `count` members that all vote. */
 export function membersOf(
   count: number,
   seed = 1,
   store: Partial<EmbeddedStoreOptions> = {},
-  witness?: WitnessPlace,
+  witness?: WitnessRegisters,
 ): Promise<StoreCluster> {
   const options = { clock: new VirtualClock(), random: new SeededRandom(seed), log: silentLog, store, witness };
   return new StoreCluster(options).found(count);

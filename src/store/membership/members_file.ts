@@ -65,7 +65,7 @@ export async function readMembersFile(disk: Disk, directory: string): Promise<Kn
 }
 
 /** The store has stopped because it must not continue under its member ID. Opening it again rejoins the cluster. */
-export class PlaceLostError extends StoreError {
+export class RejoinRequiredError extends StoreError {
   constructor(message: string) {
     super("Unavailable", message);
   }
@@ -74,17 +74,17 @@ export class PlaceLostError extends StoreError {
 const markPath = (directory: string) => `${directory}/place-lost`;
 
 /** The others know this member by another number now: at its next start it has to ask for its place again. */
-export function markPlaceLost(disk: Disk, directory: string): Promise<void> {
+export function markRejoinRequired(disk: Disk, directory: string): Promise<void> {
   return disk.writeFileAtomic(markPath(directory), new Uint8Array(0));
 }
 
-export function isPlaceLost(disk: Disk, directory: string): Promise<boolean> {
+export function isRejoinRequired(disk: Disk, directory: string): Promise<boolean> {
   return disk.exists(markPath(directory));
 }
 
 /** It has a place again. */
-export async function clearPlaceLost(disk: Disk, directory: string): Promise<void> {
-  if (!(await isPlaceLost(disk, directory))) return;
+export async function clearRejoinRequired(disk: Disk, directory: string): Promise<void> {
+  if (!(await isRejoinRequired(disk, directory))) return;
   await disk.remove(markPath(directory));
   await disk.syncDirectory(directory);
 }

@@ -6,7 +6,7 @@ import type { KeyPair } from "../../env/pki.ts";
 import type { Member, MemberDetails } from "../cluster.ts";
 import { type PeerInbox, Peers } from "../replication/peers.ts";
 import { StoreError } from "../store.ts";
-import type { WitnessPlace } from "../witness/register.ts";
+import type { WitnessRegisters } from "../witness/register.ts";
 import { writeMembersFile } from "./members_file.ts";
 
 /** What a member says of itself, and how it speaks with the others. */
@@ -18,10 +18,10 @@ export interface ClusterOptions {
   readonly publicKey: string;
   readonly self: MemberDetails;
   /** For a witness without a process (`registerMember`): the same place on all members with data. */
-  readonly witness?: WitnessPlace;
+  readonly witness?: WitnessRegisters;
 }
 
-export interface NeighboursOptions {
+export interface PeerDiscoveryOptions {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly log: Log;
@@ -42,8 +42,8 @@ const openAgainMs = 1000;
 const farewellMs = 1000;
 
 /** Whom a member knows: from when on it listens to them, what it tells them of each other, and what it notes for a bad day. */
-export class Neighbours {
-  readonly #options: NeighboursOptions;
+export class PeerDiscovery {
+  readonly #options: PeerDiscoveryOptions;
   #peers: Peers | undefined;
   #opening: Promise<Peers> | undefined;
   /** Who they were said to be, until the state says so itself. */
@@ -58,7 +58,7 @@ export class Neighbours {
   #leaving: readonly Member[] = [];
   #noting: Promise<void> = Promise.resolve();
 
-  constructor(options: NeighboursOptions) {
+  constructor(options: PeerDiscoveryOptions) {
     this.#options = options;
   }
 
@@ -130,14 +130,14 @@ export class Neighbours {
     this.#told = [];
     this.#before = this.#options.state().members;
     this.#peers?.setMembers(this.#known());
-    this.tellWitness();
+    this.notifyWitness();
     this.#note();
   }
 
   /** The state's members are others now, or say other things of themselves. */
   changed(): void {
     this.#bidFarewell();
-    this.tellWitness();
+    this.notifyWitness();
     this.#peers?.setMembers(this.#known());
     for (const { id, role } of this.#options.state().members) if (role !== "witness") this.tell(id);
     this.#note();
@@ -176,7 +176,7 @@ export class Neighbours {
   }
 
   /** It reads no log, and must know whom to let in and where to call. One that was removed hears of it before it is let go. */
-  tellWitness(): void {
+  notifyWitness(): void {
     if (!this.#isCaughtUp || this.#peers === undefined) return;
     const { members, index } = this.#options.state();
     const told = this.#witness;

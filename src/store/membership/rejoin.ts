@@ -1,6 +1,6 @@
 import { type Clock, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
-import type { Place } from "../cluster.ts";
+import type { MemberSlot } from "../cluster.ts";
 import { Peers } from "../replication/peers.ts";
 import { StoreError } from "../store.ts";
 import type { KnownMembers } from "./members_file.ts";
@@ -14,12 +14,12 @@ const tryAgainMs = 500;
  * one, for it may have promised what it has forgotten. Waits until there is a leader to grant it; throws InvalidArgument when
  * the others do not know it any more.
  */
-export async function askForPlace(
+export async function requestMemberSlot(
   known: KnownMembers,
   cluster: ClusterOptions,
   env: { readonly clock: Clock; readonly log: Log },
   role: "learner" | "witness" = "learner",
-): Promise<Place> {
+): Promise<MemberSlot> {
   const { clock, log } = env;
   const peers = await Peers.open({
     ...env,

@@ -1,5 +1,5 @@
 /** Things by the time when they are due: a binary heap, the earliest first. */
-export class DueHeap<T> {
+export class DeadlineHeap<T> {
   readonly #items: { readonly atMs: number; readonly item: T }[] = [];
 
   get size(): number {

@@ -14,7 +14,7 @@ class Pair {
 
   put(name: string, value: Value): void {
     expect(this.tree.locate(name)).toBe(this.model.get(name));
-    this.tree.place(name, value);
+    this.tree.setLocated(name, value);
     this.model.set(name, value);
   }
 

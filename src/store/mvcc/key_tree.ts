@@ -53,7 +53,7 @@ function present<T>(value: T | undefined): T {
 
 /**
  * A B+ tree from names to values that also knows, in logarithmic time, how many live values a range has. A change is two
- * steps, so that the tree is descended once: `locate` finds the place, `place` or `remove` uses it.
+ * steps, so that the tree is descended once: `locate` finds the position, and `setLocated` or `remove` uses it.
  */
 export class KeyTree<V> {
   readonly #isLive: (value: V) => boolean;
@@ -122,7 +122,7 @@ export class KeyTree<V> {
     return node.names[at] === name ? node.values[at] : undefined;
   }
 
-  /** As `get`; besides, the next `place` or `remove` is about this name. */
+  /** As `get`; besides, the next `setLocated` or `remove` is about this name. */
   locate(name: string): V | undefined {
     let node = this.#root;
     let depth = 0;
@@ -141,7 +141,7 @@ export class KeyTree<V> {
   }
 
   /** Gives `name`, which was located last, a value. */
-  place(name: string, value: V): void {
+  setLocated(name: string, value: V): void {
     const leaf = present(this.#leaf);
     const before = this.#found ? leaf.values[this.#at] : undefined;
     const change = (this.#isLive(value) ? 1 : 0) - (before !== undefined && this.#isLive(before) ? 1 : 0);

@@ -1,7 +1,7 @@
 import type { Clock, Timer } from "../../env/clock.ts";
 import { StoreError } from "../store.ts";
-import { DueHeap } from "./deadline_heap.ts";
-import type { LeaseBook } from "./txn.ts";
+import { DeadlineHeap } from "./deadline_heap.ts";
+import type { LeaseLookup } from "./txn.ts";
 
 interface Lease {
   readonly id: bigint;
@@ -44,12 +44,12 @@ const checkpointsAtOnce = 1000;
  * `restore` are called by apply alone. When one is over is the leader's affair, by its monotonic clock: it proposes the revocation.
  * A new leader gives every lease its whole time, or what the last checkpoint left of it.
  */
-export class Leases implements LeaseBook {
+export class Leases implements LeaseLookup {
   readonly #clock: Clock;
   readonly #proposals: LeaseProposals;
   readonly #leases = new Map<bigint, Lease>();
   #leading = false;
-  readonly #due = new DueHeap<Lease>();
+  readonly #due = new DeadlineHeap<Lease>();
   #timer: Timer | undefined;
   #wakesAtMs = Number.POSITIVE_INFINITY;
   #lastLookMs = Number.NEGATIVE_INFINITY;

@@ -64,7 +64,7 @@ export function spanOf(range: KeyRange): Span {
   return { low, high: keyText(range.end) };
 }
 
-export function spanHolds(span: Span, name: string): boolean {
+export function spanContains(span: Span, name: string): boolean {
   return span.high === undefined ? name === span.low : name >= span.low && name < span.high;
 }
 
@@ -119,7 +119,7 @@ export class Mvcc {
   }
 
   /** The revision that a read inside a transaction sees: one more once it has changed something. */
-  get revisionUnderWay(): number {
+  get pendingRevision(): number {
     return this.#changes.length > 0 ? this.revision + 1 : this.revision;
   }
 
@@ -141,7 +141,7 @@ export class Mvcc {
   range(request: RangeRequest): RangeResponse {
     const asked = request.revision ?? 0;
     if (asked > 0) this.checkRevision(asked);
-    const current = this.revisionUnderWay;
+    const current = this.pendingRevision;
     const at = asked > 0 ? asked : current;
     const limit = request.limit ?? 0;
     const filtered =
@@ -206,7 +206,7 @@ export class Mvcc {
       this.#changes.length,
       head,
     );
-    this.#heads.place(version.name, version);
+    this.#heads.setLocated(version.name, version);
     this.#changes.push(version);
     this.bytesInUse += sizeOf(version);
     return before;
@@ -222,7 +222,7 @@ export class Mvcc {
     for (const head of gone) {
       const version = new Version(head.name, noBytes, 0, this.revision + 1, 0, 0n, this.#changes.length, head);
       this.#heads.locate(head.name);
-      this.#heads.place(head.name, version);
+      this.#heads.setLocated(head.name, version);
       this.#changes.push(version);
       this.bytesInUse += sizeOf(version);
     }

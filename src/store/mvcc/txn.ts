@@ -7,10 +7,10 @@ import {
   type TxnRequest,
   type TxnResponse,
 } from "../store.ts";
-import { type Mvcc, type Span, spanHolds, spanOf, type Version } from "./mvcc.ts";
+import { type Mvcc, type Span, spanContains, spanOf, type Version } from "./mvcc.ts";
 
 /** The leases, as far as a transaction needs to know them. */
-export interface LeaseBook {
+export interface LeaseLookup {
   has(id: bigint): boolean;
   /** `name` belongs to `to` from now on, and no longer to `from`; 0n: to none. */
   move(name: string, from: bigint, to: bigint): void;
@@ -85,7 +85,7 @@ function checkDistinct(operations: readonly Operation[]): Touched {
   const puts = new Set<string>();
   const duplicate = (name: string) =>
     new StoreError("DuplicateKey", `The key "${name}" is changed more than once in a transaction`);
-  const isDeleted = (name: string) => deletes.some((span) => spanHolds(span, name));
+  const isDeleted = (name: string) => deletes.some((span) => spanContains(span, name));
   for (const operation of operations) {
     if (operation.type !== "txn") continue;
     const branches = [checkDistinct(operation.request.success), checkDistinct(operation.request.failure)];
@@ -132,7 +132,7 @@ interface Path {
  * the state before the transaction; then the chosen operations are checked; then they are done in order, each seeing what
  * those before it did. Throws StoreError with nothing changed.
  */
-export function applyTxn(mvcc: Mvcc, leases: LeaseBook, request: TxnRequest): TxnResponse {
+export function applyTxn(mvcc: Mvcc, leases: LeaseLookup, request: TxnRequest): TxnResponse {
   const path = choose(mvcc, request);
   check(mvcc, leases, request, path);
   return execute(mvcc, leases, request, path);
@@ -195,7 +195,7 @@ function matches(compare: Compare, version: Version | undefined): boolean {
 }
 
 /** Puts first, then ranges: with both wrong, etcd tells of the puts. */
-function check(mvcc: Mvcc, leases: LeaseBook, request: TxnRequest, path: Path): void {
+function check(mvcc: Mvcc, leases: LeaseLookup, request: TxnRequest, path: Path): void {
   checkChosen(request, path, (operation) => {
     if (operation.type === "put") checkPut(mvcc, leases, operation);
   });
@@ -213,7 +213,7 @@ function checkChosen(request: TxnRequest, path: Path, look: (operation: Operatio
   });
 }
 
-function checkPut(mvcc: Mvcc, leases: LeaseBook, put: Extract<Operation, { readonly type: "put" }>): void {
+function checkPut(mvcc: Mvcc, leases: LeaseLookup, put: Extract<Operation, { readonly type: "put" }>): void {
   if ((put.ignoreValue || put.ignoreLease) && mvcc.newest(keyText(put.key)) === undefined)
     throw new StoreError(
       "KeyNotFound",
@@ -227,13 +227,13 @@ function checkPut(mvcc: Mvcc, leases: LeaseBook, put: Extract<Operation, { reado
     );
 }
 
-function execute(mvcc: Mvcc, leases: LeaseBook, request: TxnRequest, path: Path): TxnResponse {
+function execute(mvcc: Mvcc, leases: LeaseLookup, request: TxnRequest, path: Path): TxnResponse {
   const operations = path.succeeded ? request.success : request.failure;
   const results = operations.map((operation, at) => perform(mvcc, leases, operation, path.nested[at]));
-  return { revision: mvcc.revisionUnderWay, succeeded: path.succeeded, results };
+  return { revision: mvcc.pendingRevision, succeeded: path.succeeded, results };
 }
 
-function perform(mvcc: Mvcc, leases: LeaseBook, operation: Operation, nested: Path | undefined): OperationResult {
+function perform(mvcc: Mvcc, leases: LeaseLookup, operation: Operation, nested: Path | undefined): OperationResult {
   switch (operation.type) {
     case "range":
       return { type: "range", ...mvcc.range(operation.request) };

@@ -1,7 +1,7 @@
 import type { Clock, Timer } from "../../env/clock.ts";
 import { StoreError, type Watch, type WatchEvent, type WatchListener, type WatchRequest } from "../store.ts";
 import { type Mvcc, spanOf, type Version } from "./mvcc.ts";
-import { Audience, type Group, type Watcher } from "./watcher_index.ts";
+import { type Watcher, type WatcherGroup, WatcherIndex } from "./watcher_index.ts";
 
 /** Versions looked at and calls of listeners made before others get their turn. */
 const workAtOnce = 20_000;
@@ -17,7 +17,7 @@ const workAtOnce = 20_000;
 export class WatchHub {
   readonly #mvcc: () => Mvcc;
   readonly #clock: Clock;
-  readonly #audience = new Audience();
+  readonly #audience = new WatcherIndex();
   readonly #behind = new Set<Watcher>();
   #catchUpPlanned = false;
   #catchUpTimer: Timer | undefined;
@@ -77,7 +77,7 @@ export class WatchHub {
 
   #catchUp(): void {
     const mvcc = this.#mvcc();
-    const late = new Audience();
+    const late = new WatcherIndex();
     let from = Number.POSITIVE_INFINITY;
     for (const watcher of [...this.#behind]) {
       if (watcher.next < mvcc.compactRevision) {
@@ -97,7 +97,7 @@ export class WatchHub {
       }
     }
     if (late.size === 0) return;
-    const next = this.#tellPast(mvcc, late, from);
+    const next = this.#sendHistory(mvcc, late, from);
     for (const watcher of late.watchers()) {
       if (watcher.cancelled) continue;
       watcher.next = Math.max(watcher.next, next);
@@ -118,7 +118,7 @@ export class WatchHub {
   }
 
   /** Tells of revisions from `from` on, as many as is fit for one turn; returns the first one that is left. */
-  #tellPast(mvcc: Mvcc, late: Audience, from: number): number {
+  #sendHistory(mvcc: Mvcc, late: WatcherIndex, from: number): number {
     let work = 0;
     let batch: Version[] = [];
     const tell = () => {
@@ -162,7 +162,12 @@ export class WatchHub {
 }
 
 /** Returns how many listeners were called. */
-function publishTo(audience: Audience, revision: number, changes: readonly Version[], compactRevision: number): number {
+function publishTo(
+  audience: WatcherIndex,
+  revision: number,
+  changes: readonly Version[],
+  compactRevision: number,
+): number {
   const [first] = changes;
   if (first === undefined) return 0;
   let calls = 0;
@@ -170,7 +175,7 @@ function publishTo(audience: Audience, revision: number, changes: readonly Versi
     for (const group of audience.concerned(first.name)) calls += deliver(group, revision, changes, compactRevision);
     return calls;
   }
-  const concerned = new Map<Group, Version[]>();
+  const concerned = new Map<WatcherGroup, Version[]>();
   for (const version of changes) {
     for (const group of audience.concerned(version.name)) {
       const versions = concerned.get(group);
@@ -183,7 +188,7 @@ function publishTo(audience: Audience, revision: number, changes: readonly Versi
 }
 
 /** All watchers of a group share the lists of events: most want the same. */
-function deliver(group: Group, revision: number, versions: readonly Version[], compactRevision: number): number {
+function deliver(group: WatcherGroup, revision: number, versions: readonly Version[], compactRevision: number): number {
   let plain: readonly WatchEvent[] | undefined;
   let withPrevious: readonly WatchEvent[] | undefined;
   let calls = 0;

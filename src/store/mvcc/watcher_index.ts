@@ -13,7 +13,7 @@ export interface Watcher {
 }
 
 /** Watchers of the same range share the work of finding out what concerns them. */
-export interface Group {
+export interface WatcherGroup {
   readonly id: string;
   readonly low: string;
   readonly high: string;
@@ -21,10 +21,10 @@ export interface Group {
 }
 
 /** Watchers, found by the keys that they watch. */
-export class Audience {
-  readonly #keys = new Map<string, Group>();
-  readonly #ranges = new Map<string, Group>();
-  readonly #index = new IntervalIndex<Group>();
+export class WatcherIndex {
+  readonly #keys = new Map<string, WatcherGroup>();
+  readonly #ranges = new Map<string, WatcherGroup>();
+  readonly #index = new IntervalIndex<WatcherGroup>();
   #size = 0;
 
   get size(): number {
@@ -57,8 +57,8 @@ export class Audience {
   }
 
   /** The groups that a change of this key concerns. */
-  concerned(name: string): readonly Group[] {
-    const groups: Group[] = [];
+  concerned(name: string): readonly WatcherGroup[] {
+    const groups: WatcherGroup[] = [];
     const group = this.#keys.get(name);
     if (group !== undefined) groups.push(group);
     if (this.#index.size > 0) this.#index.holding(name, groups);

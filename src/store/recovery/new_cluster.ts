@@ -6,9 +6,9 @@ import { type Version, versionAt } from "../mvcc/mvcc.ts";
 import { randomId } from "../replication/replica.ts";
 import type { LoadedSnapshot, SnapshotState } from "../snapshot/format.ts";
 import { StoreError } from "../store.ts";
-import { fillStore, type RecoveryOptions, readWhole, replaceStore, revisionsSkipped } from "./recovery.ts";
+import { fillStore, type RecoveryOptions, readIntactData, replaceStore, revisionsSkipped } from "./recovery.ts";
 
-export interface Founder extends MemberDetails {
+export interface FoundingMember extends MemberDetails {
   readonly publicKey: string;
 }
 
@@ -16,10 +16,10 @@ export interface Founder extends MemberDetails {
  * Makes a store in `target`, an empty folder that becomes the store's own by being renamed. The cluster and its member get numbers that nobody
  * had: whoever was a member before is a stranger. History counts as compacted, and revisions go on beyond any that a client may have seen.
  */
-export async function foundOn(
+export async function createClusterFromState(
   options: RecoveryOptions,
   target: string,
-  founder: Founder,
+  founder: FoundingMember,
   state: SnapshotState,
   heads: Iterable<Version>,
 ): Promise<{ readonly revision: number }> {
@@ -41,7 +41,7 @@ export async function foundOn(
 }
 
 /** What goes on, and without whom. */
-export interface Survival {
+export interface ForcedClusterResult {
   /** Where the store is kept as it was. */
   readonly aside: string;
   /** The members that are strangers now. */
@@ -54,14 +54,14 @@ export interface Survival {
  * For a member whose cluster has lost its majority for good: founds another cluster on all that this one has. Its store is kept beside the new one; a
  * power cut at any moment leaves the one or the other.
  */
-export async function surviveAlone(options: RecoveryOptions, founder: Founder): Promise<Survival> {
-  const { state, memberId, clusterId } = await readWhole(options);
+export async function forceNewCluster(options: RecoveryOptions, founder: FoundingMember): Promise<ForcedClusterResult> {
+  const { state, memberId, clusterId } = await readIntactData(options);
   const left = state.members.list().filter(({ id }) => id !== memberId);
   const frozen = state.freeze({ clusterId, memberId, conf: state.members.conf() });
   let newest: Version | undefined;
   for (const head of frozen.heads()) if (head.modRevision > (newest?.modRevision ?? 0)) newest = head;
   const aside = await replaceStore(options.disk, options.directory, async (target) => {
-    await foundOn(options, target, founder, frozen.state, frozen.heads());
+    await createClusterFromState(options, target, founder, frozen.state, frozen.heads());
   });
   frozen.release();
   return {

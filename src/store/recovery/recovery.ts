@@ -105,7 +105,7 @@ async function setAside(disk: Disk, directory: string): Promise<string> {
  */
 export async function recoverFromSnapshot(options: RecoveryOptions): Promise<Recovery> {
   const { disk, log, directory } = options;
-  const { salvage, state, clusterId, memberId } = await readWhole(options);
+  const { salvage, state, clusterId, memberId } = await readIntactData(options);
   const conf = state.members.conf();
   if (conf.voters.length !== 1 || conf.voters[0] !== memberId)
     throw new StoreError(
@@ -132,7 +132,7 @@ export async function recoverFromSnapshot(options: RecoveryOptions): Promise<Rec
   return recovery;
 }
 
-export interface WholePart {
+export interface IntactData {
   /** Every entry of the log is applied that is there, whether or not it is known to be committed. */
   readonly state: StateMachine;
   readonly salvage: Salvage;
@@ -141,7 +141,7 @@ export interface WholePart {
 }
 
 /** The newest whole snapshot and what follows it in the log, as far as that is whole. Throws Corrupt when no snapshot is. */
-export async function readWhole({ disk, clock, directory }: RecoveryOptions): Promise<WholePart> {
+export async function readIntactData({ disk, clock, directory }: RecoveryOptions): Promise<IntactData> {
   const snapshot = await newestWhole(disk, directory);
   const salvage =
     (await wholeLog(disk, walDirectory(directory), snapshot)) ??
@@ -211,7 +211,7 @@ export async function completeRecovery(disk: Disk, directory: string): Promise<v
  * Whether there is a store already: then this member has joined before, or founded a cluster. A power cut may have left it without its
  * newest snapshot; one of which only a log is left asks the others by itself.
  */
-export async function holdsStore(disk: Disk, directory: string): Promise<boolean> {
+export async function containsStore(disk: Disk, directory: string): Promise<boolean> {
   // The power may have gone just before a store that was made anew got its name: this member has its place, and must not ask for another.
   await completeRecovery(disk, directory);
   for (const path of [snapshotPath(directory), previousSnapshotPath(directory)])

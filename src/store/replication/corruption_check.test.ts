@@ -3,7 +3,7 @@ import type { StoreCluster, StoreMachine } from "../../sim/store_cluster.ts";
 import { membersOf } from "../membership/members.test_support.ts";
 import { StateMachine } from "../mvcc/state_machine.ts";
 import { type Store, StoreError } from "../store.ts";
-import { corruptChanges, differing } from "./corruption_check.ts";
+import { corruptAlarmChanges, inconsistentMembers } from "./corruption_check.ts";
 
 setDefaultTimeout(30_000);
 
@@ -15,19 +15,19 @@ describe("Of hashes", () => {
   const of = (...hashes: number[]) => new Map(hashes.map((hash, at) => [BigInt(at + 1), hash]));
 
   test("those that are not most of the members' are wrong; without most of them nobody can tell", () => {
-    expect(differing(of(7, 7, 7), 3)).toEqual([]);
-    expect(differing(of(7, 8, 7), 3)).toEqual([2n]);
-    expect(differing(of(7, 8), 2)).toEqual([0n]);
-    expect(differing(of(7, 8), 3)).toEqual([0n]);
-    expect(differing(of(7, 8, 9), 3)).toEqual([0n]);
-    expect(differing(of(7, 8, 8, 9, 8), 5)).toEqual([1n, 4n]);
-    expect(differing(of(7, 7, 8, 8), 4)).toEqual([0n]);
-    expect(differing(of(7), 3)).toEqual([]);
+    expect(inconsistentMembers(of(7, 7, 7), 3)).toEqual([]);
+    expect(inconsistentMembers(of(7, 8, 7), 3)).toEqual([2n]);
+    expect(inconsistentMembers(of(7, 8), 2)).toEqual([0n]);
+    expect(inconsistentMembers(of(7, 8), 3)).toEqual([0n]);
+    expect(inconsistentMembers(of(7, 8, 9), 3)).toEqual([0n]);
+    expect(inconsistentMembers(of(7, 8, 8, 9, 8), 5)).toEqual([1n, 4n]);
+    expect(inconsistentMembers(of(7, 7, 8, 8), 4)).toEqual([0n]);
+    expect(inconsistentMembers(of(7), 3)).toEqual([]);
   });
 
   test("an alarm is raised once, named as soon as it can be, and goes when its member is well again", () => {
     const words = (standing: readonly bigint[], hashes: ReadonlyMap<bigint, number>, members: number) =>
-      corruptChanges(
+      corruptAlarmChanges(
         standing.map((member) => ({ alarm: "CORRUPT", member })),
         hashes,
         members,

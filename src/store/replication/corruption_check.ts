@@ -14,7 +14,7 @@ export interface StatePoint {
  * Who is wrong, by the hashes of those that answered, of `members` that hold data. More than half of all that agree are right: the others
  * are named. Without such a majority nobody can tell: `anyMember`.
  */
-export function differing(hashes: ReadonlyMap<bigint, number>, members: number): bigint[] {
+export function inconsistentMembers(hashes: ReadonlyMap<bigint, number>, members: number): bigint[] {
   const groups = new Map<number, bigint[]>();
   for (const [id, hash] of hashes) groups.set(hash, [...(groups.get(hash) ?? []), id]);
   if (groups.size < 2) return [];
@@ -23,12 +23,12 @@ export function differing(hashes: ReadonlyMap<bigint, number>, members: number):
 }
 
 /** What the leader puts forward after a comparison. An alarm goes when the member has answered, and all is well with it again. */
-export function corruptChanges(
+export function corruptAlarmChanges(
   standing: readonly Alarm[],
   hashes: ReadonlyMap<bigint, number>,
   members: number,
 ): AlarmChange[] {
-  const wrong = differing(hashes, members);
+  const wrong = inconsistentMembers(hashes, members);
   const raised = standing.filter(({ alarm }) => alarm === "CORRUPT").map(({ member }) => member);
   const isWell = (member: bigint) =>
     !wrong.includes(anyMember) && (member === anyMember ? hashes.size === members : hashes.has(member));
@@ -44,7 +44,7 @@ export function corruptChanges(
   ];
 }
 
-export interface StateComparisonOptions {
+export interface CorruptionCheckOptions {
   readonly clock: Clock;
   readonly log: Log;
   /** At least this long from one comparison to the next. */
@@ -57,7 +57,7 @@ export interface StateComparisonOptions {
 }
 
 /** What the leader sees of the cluster as it asks whether a comparison is due. */
-export interface ComparisonView {
+export interface CorruptionCheckView {
   readonly memberId: bigint;
   readonly members: readonly Member[];
   readonly point: StatePoint;
@@ -71,13 +71,13 @@ const mostOfTheTime = 1 / 100;
  * The leader compares the members' states now and then: what is equal by construction must be equal in memory too. Only in the wake of
  * changes, or while they are known to differ: a store that nobody writes to says nothing.
  */
-export class StateComparison {
-  readonly #options: StateComparisonOptions;
+export class CorruptionCheck {
+  readonly #options: CorruptionCheckOptions;
   #nextMs: number | undefined;
   #comparedRevision = 0;
-  #underWay = false;
+  #inProgress = false;
 
-  constructor(options: StateComparisonOptions) {
+  constructor(options: CorruptionCheckOptions) {
     this.#options = options;
   }
 
@@ -87,25 +87,25 @@ export class StateComparison {
   }
 
   /** To be asked by the leader, as often as one likes: compares when it is time to. */
-  maintain(view: () => ComparisonView): void {
+  maintain(view: () => CorruptionCheckView): void {
     const { clock, everyMs, log } = this.#options;
     const now = clock.monotonicMs();
     this.#nextMs ??= now + everyMs;
-    if (this.#underWay || now < this.#nextMs) return;
+    if (this.#inProgress || now < this.#nextMs) return;
     const { members, point, alarms } = view();
     if (members.length < 2) return;
     if (point.revision === this.#comparedRevision && alarms.every(({ alarm }) => alarm !== "CORRUPT")) return;
-    this.#underWay = true;
+    this.#inProgress = true;
     this.#compare(view)
       .catch((error: unknown) => log.debug("cannot compare the members' data", { error: describeError(error) }))
       .finally(() => {
-        this.#underWay = false;
+        this.#inProgress = false;
         const after = clock.monotonicMs();
         if (this.#nextMs !== undefined) this.#nextMs = after + Math.max(everyMs, (after - now) / mostOfTheTime);
       });
   }
 
-  async #compare(view: () => ComparisonView): Promise<void> {
+  async #compare(view: () => CorruptionCheckView): Promise<void> {
     const { hash, ask, propose, log } = this.#options;
     const { memberId, point } = view();
     const holders = () => view().members.flatMap(({ id, role }) => (role === "witness" ? [] : [id]));
@@ -124,7 +124,7 @@ export class StateComparison {
     this.#comparedRevision = point.revision;
     const present = holders();
     for (const id of hashes.keys()) if (!present.includes(id)) hashes.delete(id);
-    for (const change of corruptChanges(view().alarms, hashes, present.length)) {
+    for (const change of corruptAlarmChanges(view().alarms, hashes, present.length)) {
       const wrong = change.member === anyMember ? "unknown" : idText(change.member);
       const details = { revision: point.revision, wrong, hashes: hashText(hashes) };
       if (change.raised) log.error("the members' data is inconsistent; all writes are rejected", details);

@@ -1,7 +1,7 @@
 import type { Member, MemberConnection } from "../cluster.ts";
 
 /** Formats a duration for messages, rounded to one unit: "12 min". */
-export function spanText(ms: number): string {
+export function roundedDuration(ms: number): string {
   const seconds = Math.round(ms / 1000);
   if (seconds < 120) return `${seconds} s`;
   if (seconds < 2 * 3600) return `${Math.round(seconds / 60)} min`;
@@ -22,7 +22,7 @@ export function lostQuorumText(
     const { missing } = connection ?? {};
     const notes = role === "witness" ? ["witness"] : [];
     if (missing !== undefined) {
-      const span = spanText(missing.forMs);
+      const span = roundedDuration(missing.forMs);
       notes.push(missing.wasThere ? span : `since this server started ${span} ago`);
     }
     return [`${name || id.toString(16)}${notes.length === 0 ? "" : ` (${notes.join(", ")})`}`];

@@ -34,10 +34,10 @@ export type PeerFrame =
     }
   /** Which kinds of entries the sender understands (versions.ts); `asks`: and what about the receiver? */
   | { readonly kind: "version"; readonly version: number; readonly asks: boolean }
-  | { readonly kind: "call"; readonly number: number; readonly call: PeerCall }
+  | { readonly kind: "call"; readonly number: number; readonly call: PeerRequest }
   /** To a witness, which reads no log: who the members are as of the entry `index`. */
   | { readonly kind: "members"; readonly index: number; readonly members: readonly Member[] }
-  | { readonly kind: "answer"; readonly number: number; readonly answer: PeerAnswer }
+  | { readonly kind: "answer"; readonly number: number; readonly answer: PeerResponse }
   /** Of the sender's disk: "full" when the next segment of its log has no room, "behind" when what the others write has none either. */
   | { readonly kind: "disk"; readonly state: "room" | "full" | "behind"; readonly directory: string }
   /** A snapshot is to be had: `length` bytes for the message that stands for it. */
@@ -66,7 +66,7 @@ export interface ForwardedProposal {
   readonly data: Uint8Array;
 }
 
-export type PeerCall =
+export type PeerRequest =
   | { readonly type: "leaseKeepAlive" | "leaseTimeToLive"; readonly id: bigint }
   | { readonly type: "moveLeader"; readonly to: bigint }
   /** By the member of that id: the others let it go, and it would not hear that from the log. */
@@ -78,7 +78,7 @@ export type PeerCall =
   /** The caller, known by its key, says anew what it is called and where it listens. */
   | { readonly type: "update"; readonly member: Member };
 
-export type PeerAnswer =
+export type PeerResponse =
   | { readonly type: "done" }
   /** Nothing was done: there is another leader, or none, or it is handing over. */
   | { readonly type: "notLeader" }
@@ -383,8 +383,8 @@ function writeMessage(writer: ByteWriter, message: Message): void {
     case "recoveryResponse":
       writer.varint(message.context);
       writer.u64(message.vote);
-      for (const place of [message.lastIndex, message.lastTerm, message.commit, message.commitTerm])
-        writer.varint(place);
+      for (const field of [message.lastIndex, message.lastTerm, message.commit, message.commitTerm])
+        writer.varint(field);
       writer.varint(message.match);
       writer.varint(message.matchTerm);
       writer.u8(message.pair ? 1 : 0);
@@ -481,7 +481,7 @@ function readMessage(reader: ByteReader): Message {
   }
 }
 
-function writeCall(writer: ByteWriter, call: PeerCall): void {
+function writeCall(writer: ByteWriter, call: PeerRequest): void {
   writer.u8(callTypes.indexOf(call.type));
   switch (call.type) {
     case "leaseKeepAlive":
@@ -503,7 +503,7 @@ function writeCall(writer: ByteWriter, call: PeerCall): void {
   }
 }
 
-function readCall(reader: ByteReader): PeerCall {
+function readCall(reader: ByteReader): PeerRequest {
   const type = pick(callTypes, reader.u8());
   switch (type) {
     case "leaseKeepAlive":
@@ -534,7 +534,7 @@ function readError(reader: ByteReader): StoreError {
   return new StoreError(code, message, compactRevision > 0 ? { compactRevision } : {});
 }
 
-function writeAnswer(writer: ByteWriter, answer: PeerAnswer): void {
+function writeAnswer(writer: ByteWriter, answer: PeerResponse): void {
   writer.u8(answerTypes.indexOf(answer.type));
   switch (answer.type) {
     case "done":
@@ -562,7 +562,7 @@ function writeAnswer(writer: ByteWriter, answer: PeerAnswer): void {
   }
 }
 
-function readAnswer(reader: ByteReader): PeerAnswer {
+function readAnswer(reader: ByteReader): PeerResponse {
   const type = pick(answerTypes, reader.u8());
   switch (type) {
     case "done":

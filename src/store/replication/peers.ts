@@ -4,15 +4,15 @@ import type { PeerLink, PeerLinkOptions, PeerNetwork } from "../../env/peer_link
 import type { Message } from "../../raft/types.ts";
 import type { Member, MemberConnection } from "../cluster.ts";
 import { StoreError } from "../store.ts";
-import { RegisterWitness, registerKey, type WitnessPlace } from "../witness/register.ts";
-import { decodeFrame, encodeFrame, type PeerAnswer, type PeerCall, type PeerFrame } from "./peer_message.ts";
+import { RegisterWitness, registerKey, type WitnessRegisters } from "../witness/register.ts";
+import { decodeFrame, encodeFrame, type PeerFrame, type PeerRequest, type PeerResponse } from "./peer_message.ts";
 
 /** What the peers' frames are for. Every call is synchronous. */
 export interface PeerInbox {
   raft(message: Message): void;
   frame(from: bigint, frame: Exclude<PeerFrame, { readonly kind: "raft" | "call" | "answer" }>): void;
   /** A call that this member is to carry out; `publicKey` says who asks, member or not any more. */
-  call(publicKey: string, call: PeerCall): Promise<PeerAnswer>;
+  call(publicKey: string, call: PeerRequest): Promise<PeerResponse>;
   /** The last connection to a member has gone. */
   lost(id: bigint): void;
   /** There is a connection to a member (again). */
@@ -21,7 +21,7 @@ export interface PeerInbox {
 
 interface Waiting {
   readonly to: bigint;
-  readonly resolve: (answer: PeerAnswer) => void;
+  readonly resolve: (answer: PeerResponse) => void;
   readonly reject: (error: StoreError) => void;
   readonly timer: Timer;
 }
@@ -34,7 +34,7 @@ const witnessReplies: readonly Message["type"][] = [
   "heartbeatResponse",
   "recoveryResponse",
 ];
-const witnessCalls: readonly PeerCall["type"][] = ["update", "rejoin"];
+const witnessCalls: readonly PeerRequest["type"][] = ["update", "rejoin"];
 
 function isWitnessWord(frame: PeerFrame): boolean {
   if (frame.kind === "raft") return witnessReplies.includes(frame.message.type);
@@ -77,7 +77,7 @@ export class Peers {
     readonly network: PeerLinkOptions;
     readonly publicKey: string;
     readonly inbox: PeerInbox;
-    readonly witness?: WitnessPlace | undefined;
+    readonly witness?: WitnessRegisters | undefined;
   }): Promise<Peers> {
     let peers: Peers | undefined;
     const network = await options.link.open(options.network, {
@@ -96,7 +96,7 @@ export class Peers {
       readonly log: Log;
       readonly publicKey: string;
       readonly inbox: PeerInbox;
-      readonly witness?: WitnessPlace | undefined;
+      readonly witness?: WitnessRegisters | undefined;
     },
     network: PeerNetwork,
   ) {
@@ -109,7 +109,7 @@ export class Peers {
     const answered = (reply: Message) => {
       if (!this.#isClosed) this.#inbox.raft(reply);
     };
-    this.#register = new RegisterWitness({ place: options.witness, log: options.log, answered });
+    this.#register = new RegisterWitness({ registers: options.witness, log: options.log, answered });
   }
 
   get port(): number {
@@ -173,9 +173,9 @@ export class Peers {
   }
 
   /** Rejects with Unavailable when there is no answer in time: what became of the call is unknown then. */
-  call(to: bigint, call: PeerCall, timeoutMs: number): Promise<PeerAnswer> {
+  call(to: bigint, call: PeerRequest, timeoutMs: number): Promise<PeerResponse> {
     const number = this.#nextCall++;
-    const { promise, resolve, reject } = Promise.withResolvers<PeerAnswer>();
+    const { promise, resolve, reject } = Promise.withResolvers<PeerResponse>();
     const timer = this.#clock.schedule(timeoutMs, () => {
       this.#waiting.delete(number);
       reject(new StoreError("Unavailable", `Member ${to} did not respond within ${timeoutMs} ms`));
@@ -208,7 +208,7 @@ export class Peers {
       return;
     }
     if (frame.kind === "call") {
-      void this.#carryOut(from, frame.number, frame.call);
+      void this.#dispatch(from, frame.number, frame.call);
       return;
     }
     if (frame.kind === "raft" && !this.#isItself(from, frame.message.from)) return;
@@ -238,9 +238,9 @@ export class Peers {
    * The answer goes back by the connection that the call came by, or not at all: the peer may have been started again meanwhile, and have made
    * another call of the same number.
    */
-  async #carryOut(from: string, number: number, call: PeerCall): Promise<void> {
+  async #dispatch(from: string, number: number, call: PeerRequest): Promise<void> {
     const connection = this.#connected.get(from);
-    let answer: PeerAnswer;
+    let answer: PeerResponse;
     try {
       answer = await this.#inbox.call(from, call);
     } catch (error) {

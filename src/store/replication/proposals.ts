@@ -156,7 +156,7 @@ function asOffered({ offer = 0, change, data }: Proposal): ForwardedProposal {
 const rememberedOffers = 20_000;
 
 /** Why an offer was not taken; `error` absent: it may be taken as another one. */
-export interface Refusal {
+export interface Rejection {
   readonly error: StoreError | undefined;
 }
 
@@ -164,12 +164,12 @@ export interface Refusal {
  * What this leader has made of others' offers in its term. Each is decided once: one that comes a second time, over a new connection or from a
  * network that doubles what it carries, changes nothing. So its member can rely on a refusal.
  */
-export class TakenProposals {
+export class ProposalDeduplicator {
   #term = 0;
-  readonly #offers = new Map<bigint, Map<number, Refusal | "taken">>();
+  readonly #offers = new Map<bigint, Map<number, Rejection | "taken">>();
 
   /** "new": from now on it counts as taken. */
-  take(session: bigint, term: number, offer: number): Refusal | "taken" | "new" {
+  take(session: bigint, term: number, offer: number): Rejection | "taken" | "new" {
     if (term !== this.#term) {
       this.#term = term;
       this.#offers.clear();
@@ -191,7 +191,7 @@ export class TakenProposals {
   }
 
   /** It was not taken after all, and is not in this term. */
-  refused(session: bigint, offer: number, refusal: Refusal): void {
+  refused(session: bigint, offer: number, refusal: Rejection): void {
     this.#offers.get(session)?.set(offer, refusal);
   }
 }

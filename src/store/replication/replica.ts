@@ -6,24 +6,24 @@ import { Raft } from "../../raft/raft.ts";
 import { type Entry, type HardState, type MemberId, type Message, noMember, type Ready } from "../../raft/types.ts";
 import type { Member, StateHash } from "../cluster.ts";
 import type { MemberChange } from "../membership/members.ts";
-import { markPlaceLost, PlaceLostError } from "../membership/members_file.ts";
-import { type ClusterOptions, Neighbours } from "../membership/peer_discovery.ts";
+import { markRejoinRequired, RejoinRequiredError } from "../membership/members_file.ts";
+import { type ClusterOptions, PeerDiscovery } from "../membership/peer_discovery.ts";
 import { type Outcome, StateMachine } from "../mvcc/state_machine.ts";
 import type { LoadedSnapshot } from "../snapshot/snapshot.ts";
-import { OwnSnapshots } from "../snapshot/snapshotter.ts";
-import { SnapshotExchange } from "../snapshot/transfer.ts";
+import { Snapshotter } from "../snapshot/snapshotter.ts";
+import { SnapshotTransfer } from "../snapshot/transfer.ts";
 import { StoreError } from "../store.ts";
 import { Admission } from "../wal/admission.ts";
 import type { Wal, WalContents } from "../wal/wal.ts";
 import { type Command, decodeProposal, encodeProposal } from "./command.ts";
 import type { StatePoint } from "./corruption_check.ts";
 import { FullDisks } from "./full_disks.ts";
-import { lostQuorumText, spanText } from "./lost_quorum.ts";
-import type { PeerAnswer, PeerCall, PeerFrame } from "./peer_message.ts";
+import { lostQuorumText, roundedDuration } from "./lost_quorum.ts";
+import type { PeerFrame, PeerRequest, PeerResponse } from "./peer_message.ts";
 import type { Peers } from "./peers.ts";
-import { type Proposal, Proposals, type Refusal, TakenProposals } from "./proposals.ts";
+import { type Proposal, ProposalDeduplicator, Proposals, type Rejection } from "./proposals.ts";
 import { Reads } from "./reads.ts";
-import { TimeWatch } from "./tick_monitor.ts";
+import { TickMonitor } from "./tick_monitor.ts";
 import { type EntryVersions, ownVersions, PeerVersions } from "./versions.ts";
 
 export interface ReplicaOptions {
@@ -41,7 +41,7 @@ export interface ReplicaOptions {
   readonly cluster: ClusterOptions | undefined;
   readonly reads: "quorum" | "lease";
   /** Carries out a call, because this member leads. */
-  readonly onCall: (publicKey: string, call: LeaderCall) => Promise<PeerAnswer>;
+  readonly onCall: (publicKey: string, call: LeaderRequest) => Promise<PeerResponse>;
   /** May this change of members be proposed, as the leader sees it now? Throws InvalidArgument. */
   readonly checkChange: (command: Command) => void;
   /** Something may have been applied. */
@@ -52,7 +52,7 @@ export interface ReplicaOptions {
 type ForwardedProposals = Extract<PeerFrame, { readonly kind: "proposals" }>;
 
 /** What only the leader can answer. */
-export type LeaderCall = Exclude<PeerCall, { readonly type: "hashState" }>;
+export type LeaderRequest = Exclude<PeerRequest, { readonly type: "hashState" }>;
 
 /** One tick of raft's clock. The leader speaks every 200 ms; who has heard nothing for 1.5 to 3 s stands for election. */
 const tickMs = 100;
@@ -87,7 +87,7 @@ const hashTimeoutMs = 10 * 60_000;
 /** A moment without room is not worth another leader: the log tries again twice a second. */
 const fullForMs = 1000;
 /** Who takes the lead from a member without room may have none either, and give it back. */
-const giveLeadAgainMs = 30_000;
+const transferRetryMs = 30_000;
 /** Longer than any message is under way. */
 const otherNumberTicks = 80;
 /** Without a leader for so long it is no mere change of leader, for which requests wait: a quorum is missing. */
@@ -107,35 +107,35 @@ export class Replica {
   readonly #options: ReplicaOptions;
   readonly #log: Log;
   readonly #proposals = new Proposals();
-  readonly #forwarded = new TakenProposals();
+  readonly #forwarded = new ProposalDeduplicator();
   readonly #reads: Reads;
   /** Only where leases count on it. */
-  readonly #time: TimeWatch | undefined;
-  readonly #snapshots: SnapshotExchange;
+  readonly #time: TickMonitor | undefined;
+  readonly #snapshots: SnapshotTransfer;
   readonly #versions: PeerVersions;
   /** Names this run's proposals apart from those of other runs and members. */
   readonly #session: bigint;
   #nextNumber = 1;
   /** Since the leader was last offered again what it may have missed. */
-  #isConnectedAnew = false;
-  readonly #neighbours: Neighbours;
+  #hasReconnected = false;
+  readonly #neighbours: PeerDiscovery;
   /** The tick since which peers speak to another number than this member's, and never to its own. */
   #otherNumber: number | undefined;
-  #isLosingPlace = false;
+  #isMarkingRejoin = false;
   /** There was no room for the last entries that came: this member falls behind. */
-  #lacksRoom = false;
-  #hadRoomMs: number;
+  #isDiskFull = false;
+  #hadSpaceMs: number;
   readonly #fullDisks: FullDisks;
-  #mayGiveLeadFromMs = 0;
+  #mayTransferFromMs = 0;
   #ticker: Timer | undefined;
   #ticks = 0;
   #tickedMs = 0;
   #tickedWallMs = 0;
   #pumpPlanned = false;
   #applyLater: Timer | undefined;
-  #appendUnderWay: Promise<void> | undefined;
+  #appendInFlight: Promise<void> | undefined;
   readonly #admission: Admission;
-  readonly #ownSnapshots: OwnSnapshots;
+  readonly #ownSnapshots: Snapshotter;
   #wasLeader = false;
   #knownLeader: MemberId = noMember;
   /** On the monotonic clock, while no leader is known. */
@@ -148,7 +148,7 @@ export class Replica {
     this.#options = options;
     this.#log = options.log;
     this.#leaderlessSinceMs = options.clock.monotonicMs();
-    this.#hadRoomMs = options.clock.monotonicMs();
+    this.#hadSpaceMs = options.clock.monotonicMs();
     this.clusterId = contents.clusterId;
     this.memberId = contents.memberId;
     this.wal = contents.wal;
@@ -156,7 +156,7 @@ export class Replica {
       wal: this.wal,
       checkAlive: () => this.checkAlive(),
       write: () => this.planPump(),
-      underWay: () => this.#appendUnderWay,
+      underWay: () => this.#appendInFlight,
       fullDisk: () => this.#fullDisk(),
     });
     this.#session = randomId(options.random);
@@ -173,7 +173,7 @@ export class Replica {
       () => this.planPump(),
     );
     this.state.restore(snapshot.state, snapshot.versions);
-    if (options.reads === "lease") this.#time = new TimeWatch(options.clock, tickMs);
+    if (options.reads === "lease") this.#time = new TickMonitor(options.clock, tickMs);
     this.#reads = new Reads((context) => {
       this.#checkTime();
       return this.raft.readIndex(context);
@@ -199,12 +199,12 @@ export class Replica {
     for (const entry of contents.entries) logBytes += entry.data.length + entryOverhead;
     const { clusterId, memberId, state, wal, raft } = this;
     const made = () => this.planPump();
-    this.#ownSnapshots = new OwnSnapshots(
+    this.#ownSnapshots = new Snapshotter(
       { ...options, clusterId, memberId, state, wal, raft, made },
       snapshot,
       logBytes,
     );
-    this.#neighbours = new Neighbours({
+    this.#neighbours = new PeerDiscovery({
       disk: options.disk,
       clock: options.clock,
       log: options.log,
@@ -227,7 +227,7 @@ export class Replica {
       (to, frame) => this.peers?.sendFrame(to, frame) ?? false,
     );
     this.#fullDisks = new FullDisks(this.memberId, (to, frame) => this.peers?.sendFrame(to, frame) ?? false);
-    this.#snapshots = new SnapshotExchange({
+    this.#snapshots = new SnapshotTransfer({
       disk: options.disk,
       log: options.log,
       directory: options.directory,
@@ -289,24 +289,24 @@ export class Replica {
   }
 
   /** Who would only wait in vain is told so at once. Throws Unavailable; nothing was changed then. */
-  checkLed(): void {
+  checkHasLeader(): void {
     this.checkAlive();
     // One that has just been lost is known until `#noteLeader` has the time of that.
     if (this.raft.leader !== noMember || this.#knownLeader !== noMember || this.#isAlone) return;
     if (this.#options.clock.monotonicMs() - this.#leaderlessSinceMs >= electionsEndMs)
-      throw new StoreError("Unavailable", this.whyNotLed());
+      throw new StoreError("Unavailable", this.noLeaderReason());
   }
 
   /** For who is told that there is no leader. */
-  whyNotLed(): string {
+  noLeaderReason(): string {
     const forMs = this.#options.clock.monotonicMs() - this.#leaderlessSinceMs;
     const reached = lostQuorumText(this.state.members.list(), this.peers?.connections() ?? [], this.memberId);
-    return `There has been no leader for ${spanText(forMs)}, so writes and consistent reads fail: ${reached}`;
+    return `There has been no leader for ${roundedDuration(forMs)}, so writes and consistent reads fail: ${reached}`;
   }
 
   /** What the others do is not to be seen here while there is no room for it. Throws Unavailable; nothing was changed then. */
-  #checkRoom(): void {
-    if (this.#lacksRoom && this.wal.isFull && this.raft.role !== "leader") throw this.#withoutRoom();
+  #checkSpace(): void {
+    if (this.#isDiskFull && this.wal.isFull && this.raft.role !== "leader") throw this.#diskFullError();
   }
 
   /** Who asks may do so by way of another member. */
@@ -316,7 +316,7 @@ export class Replica {
     return `The disk of member ${this.state.members.nameOf(this.memberId)} is full (${directory})`;
   }
 
-  #withoutRoom(): StoreError {
+  #diskFullError(): StoreError {
     return new StoreError(
       "Unavailable",
       `${this.#fullDisk()}, so it is falling behind the others: free up disk space there, or use another server`,
@@ -329,19 +329,19 @@ export class Replica {
     return this.wal.isFull ? new Map([...this.#fullDisks.list(), [this.memberId, directory]]) : this.#fullDisks.list();
   }
 
-  #tellOfRoom(): void {
-    const state = !this.wal.isFull ? "room" : this.#lacksRoom ? "behind" : "full";
+  #reportDiskState(): void {
+    const state = !this.wal.isFull ? "room" : this.#isDiskFull ? "behind" : "full";
     const others = this.state.members.list().filter(({ id, role }) => id !== this.memberId && role !== "witness");
     const isNew = this.#fullDisks.tell(
       state,
       this.#options.directory,
       others.map(({ id }) => id),
     );
-    if (isNew) this.#refuseWithoutRoom();
+    if (isNew) this.#rejectIfDiskFull();
   }
 
   /** So many disks are full that nothing is committed any more. Throws Unavailable; nothing was changed then. */
-  #checkOthersRoom(): void {
+  #checkPeersSpace(): void {
     const full = this.#fullDisks.stopping(this.raft.conf);
     if (full.length === 0) return;
     const where = full.map((id) => `${this.state.members.nameOf(id)} (${this.#fullDisks.list().get(id)})`);
@@ -352,9 +352,9 @@ export class Replica {
   }
 
   /** What waits would wait in vain. */
-  #refuseWithoutRoom(): void {
+  #rejectIfDiskFull(): void {
     try {
-      this.#checkOthersRoom();
+      this.#checkPeersSpace();
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
       this.#proposals.rejectAll(error);
@@ -362,11 +362,11 @@ export class Replica {
   }
 
   /** A leader without room refuses every write, though others may have room. */
-  #giveLeadForRoom(nowMs: number): void {
-    if (!this.wal.isFull) this.#hadRoomMs = nowMs;
-    if (this.raft.role !== "leader" || nowMs - this.#hadRoomMs < fullForMs || nowMs < this.#mayGiveLeadFromMs) return;
+  #stepDownIfDiskFull(nowMs: number): void {
+    if (!this.wal.isFull) this.#hadSpaceMs = nowMs;
+    if (this.raft.role !== "leader" || nowMs - this.#hadSpaceMs < fullForMs || nowMs < this.#mayTransferFromMs) return;
     if (!this.raft.handOver()) return;
-    this.#mayGiveLeadFromMs = nowMs + giveLeadAgainMs;
+    this.#mayTransferFromMs = nowMs + transferRetryMs;
     this.#log.warn("the disk is full; transferring leadership to another member");
   }
 
@@ -386,16 +386,16 @@ export class Replica {
 
   /** Resolves when the command is committed and applied here. Offers it again by itself as long as that is safe. */
   async propose(command: Command): Promise<Outcome> {
-    this.checkLed();
-    this.#checkRoom();
-    this.#checkOthersRoom();
+    this.checkHasLeader();
+    this.#checkSpace();
+    this.#checkPeersSpace();
     const number = this.#nextNumber++;
     const data = encodeProposal({ session: this.#session, number, command });
     const limit = Math.min(this.#options.maxRequestBytes, this.wal.maxEntryBytes - entryOverhead);
     if (data.length > limit)
       throw new StoreError("TooLarge", `A request of ${data.length} bytes is too large: at most ${limit} are allowed`);
     const cost = data.length + entryOverhead;
-    if (this.raft.role === "leader" && !this.#admission.hasRoom(cost)) await this.#admission.makeRoom(cost);
+    if (this.raft.role === "leader" && !this.#admission.hasSpace(cost)) await this.#admission.makeSpace(cost);
     const { promise, resolve, reject } = Promise.withResolvers<Outcome>();
     const deadlineMs = this.#options.clock.monotonicMs() + this.#options.requestTimeoutMs;
     const change = isMemberChange(command);
@@ -428,8 +428,8 @@ export class Replica {
    */
   #offerAgain(): void {
     const { term, leader } = this.raft;
-    if (!this.#isConnectedAnew || leader === noMember) return;
-    this.#isConnectedAnew = false;
+    if (!this.#hasReconnected || leader === noMember) return;
+    this.#hasReconnected = false;
     if (leader === this.memberId) return;
     for (const proposal of this.#proposals.sentFor(term)) {
       const frame = { kind: "proposals", term, session: this.#session, proposals: [proposal] } as const;
@@ -438,13 +438,13 @@ export class Replica {
   }
 
   /** Hands on what nobody has yet. */
-  #placeProposals(): void {
+  #submitProposals(): void {
     if (!this.#proposals.hasUnplaced) return;
     const waiting = this.#proposals.takeUnplaced();
     const { term, leader } = this.raft;
     if (this.raft.role === "leader") {
       for (const proposal of waiting) {
-        const room = this.#admission.hasRoom(proposal.data.length + entryOverhead);
+        const room = this.#admission.hasSpace(proposal.data.length + entryOverhead);
         try {
           if (room && this.#offerToRaft(proposal.data, proposal.change)) this.#proposals.placed(proposal, term);
           else this.#proposals.returned(proposal.number);
@@ -491,10 +491,10 @@ export class Replica {
   }
 
   /** Undefined: it is in the log. */
-  async #tryForwarded(term: number, change: boolean, data: Uint8Array): Promise<Refusal | undefined> {
+  async #tryForwarded(term: number, change: boolean, data: Uint8Array): Promise<Rejection | undefined> {
     try {
       const cost = data.length + entryOverhead;
-      if (!this.#admission.hasRoom(cost)) await this.#admission.makeRoom(cost);
+      if (!this.#admission.hasSpace(cost)) await this.#admission.makeSpace(cost);
       return this.#leads(term) && this.#offerToRaft(data, change) ? undefined : { error: undefined };
     } catch (cause) {
       const error =
@@ -509,8 +509,8 @@ export class Replica {
 
   /** Resolves when the state is at least as new as everything acknowledged before the call (§6.4). Throws as `checkLed` does. */
   readBarrier(): Promise<void> {
-    this.checkLed();
-    this.#checkRoom();
+    this.checkHasLeader();
+    this.#checkSpace();
     return this.awaitLeader();
   }
 
@@ -538,7 +538,7 @@ export class Replica {
   #pump(): void {
     if (this.stopped !== undefined) return;
     if (this.raft.hasForgotten) {
-      this.#losePlace(
+      this.#stopAndRejoin(
         "This member's disk has lost writes that it had acknowledged (it was rolled back), so the member is rejoining the cluster",
       );
       return;
@@ -546,7 +546,7 @@ export class Replica {
     try {
       this.#checkTime();
       this.#offerAgain();
-      this.#placeProposals();
+      this.#submitProposals();
       this.#reads.flush(this.#ticks);
       while (this.#standAlone() || this.raft.hasReady(this.#applyLater === undefined)) {
         this.#handle(this.raft.ready(this.#applyLater === undefined));
@@ -585,8 +585,8 @@ export class Replica {
       this.#proposals.termApplied(last.term);
     }
     this.#reads.answered(ready.readStates, this.state.appliedIndex);
-    if (ready.snapshot !== undefined) this.#appendUnderWay = this.#install(ready);
-    else if (ready.hardState !== undefined) this.#appendUnderWay = this.#append(ready, ready.hardState);
+    if (ready.snapshot !== undefined) this.#appendInFlight = this.#install(ready);
+    else if (ready.hardState !== undefined) this.#appendInFlight = this.#append(ready, ready.hardState);
   }
 
   #apply(entry: Entry): void {
@@ -607,11 +607,11 @@ export class Replica {
     try {
       await this.wal.append({ hardState, entries: ready.entries });
     } catch (error) {
-      this.#appendUnderWay = undefined;
+      this.#appendInFlight = undefined;
       if (!this.#closed) this.#fail(error);
       return;
     }
-    this.#appendUnderWay = undefined;
+    this.#appendInFlight = undefined;
     if (this.stopped !== undefined) return;
     let bytes = 0;
     for (const entry of ready.entries) bytes += entry.data.length + entryOverhead;
@@ -640,11 +640,11 @@ export class Replica {
         return loaded;
       });
     } catch (error) {
-      this.#appendUnderWay = undefined;
+      this.#appendInFlight = undefined;
       if (!this.#closed) this.#fail(error);
       return;
     }
-    this.#appendUnderWay = undefined;
+    this.#appendInFlight = undefined;
     if (this.stopped !== undefined) return;
     this.#log.info("installed a snapshot from a peer", {
       index: snapshot.index,
@@ -680,14 +680,14 @@ export class Replica {
       for (const { data } of message.entries) cost += data.length + entryOverhead;
       // Without room for them they are as good as lost on the way: the leader sends them again.
       if (cost > 0) {
-        const lackedRoom = this.#lacksRoom;
-        this.#lacksRoom = this.#admission.isFullFor(cost);
-        if (this.#lacksRoom && !lackedRoom) {
+        const wasDiskFull = this.#isDiskFull;
+        this.#isDiskFull = this.#admission.isFullFor(cost);
+        if (this.#isDiskFull && !wasDiskFull) {
           // They would wait for what does not come.
-          this.#reads.rejectAll(this.#withoutRoom());
-          this.#proposals.rejectAll(this.#withoutRoom());
+          this.#reads.rejectAll(this.#diskFullError());
+          this.#proposals.rejectAll(this.#diskFullError());
         }
-        if (this.#lacksRoom) return;
+        if (this.#isDiskFull) return;
       }
     }
     if (message.type === "installSnapshot" || message.type === "propose") return;
@@ -710,7 +710,7 @@ export class Replica {
         return;
       case "disk":
         this.#fullDisks.heard(from, frame);
-        this.#refuseWithoutRoom();
+        this.#rejectIfDiskFull();
         return;
       case "proposalRefused":
         if ((frame.session ?? this.#session) === this.#session)
@@ -727,7 +727,7 @@ export class Replica {
     }
   }
 
-  async #answer(publicKey: string, call: PeerCall): Promise<PeerAnswer> {
+  async #answer(publicKey: string, call: PeerRequest): Promise<PeerResponse> {
     this.checkAlive();
     if (call.type === "hashState") return { type: "stateHash", ...(await this.hashState(call)) };
     if (this.raft.role !== "leader") return { type: "notLeader" };
@@ -755,8 +755,8 @@ export class Replica {
   }
 
   /** Asks the leader, which may be this member, until one answers or the time is over. */
-  async callLeader(call: LeaderCall): Promise<PeerAnswer> {
-    this.checkLed();
+  async callLeader(call: LeaderRequest): Promise<PeerResponse> {
+    this.checkHasLeader();
     const { clock, requestTimeoutMs } = this.#options;
     const deadlineMs = clock.monotonicMs() + requestTimeoutMs;
     while (true) {
@@ -776,7 +776,7 @@ export class Replica {
     }
   }
 
-  async #askLeader(call: LeaderCall, timeoutMs: number): Promise<PeerAnswer> {
+  async #askLeader(call: LeaderRequest, timeoutMs: number): Promise<PeerResponse> {
     if (this.raft.role === "leader") return this.#options.onCall(this.#options.cluster?.publicKey ?? "", call);
     const { leader } = this.raft;
     if (leader === noMember || this.peers === undefined) return { type: "notLeader" };
@@ -810,18 +810,18 @@ export class Replica {
    * This member's data is no part of the cluster any more: the others speak to another number, and have for long, or it has forgotten what it promised
    * under its own. The next start asks for a place; whom to ask is noted first, for the disk may know those of long ago.
    */
-  #losePlace(why: string): void {
+  #stopAndRejoin(why: string): void {
     this.#otherNumber = undefined;
-    if (this.#isLosingPlace) return;
-    this.#isLosingPlace = true;
+    if (this.#isMarkingRejoin) return;
+    this.#isMarkingRejoin = true;
     const { disk, directory } = this.#options;
     void this.#neighbours
       .noteKnown()
-      .then(() => markPlaceLost(disk, directory))
+      .then(() => markRejoinRequired(disk, directory))
       .then(
-        () => this.#fail(new PlaceLostError(why)),
+        () => this.#fail(new RejoinRequiredError(why)),
         (error: unknown) => {
-          this.#isLosingPlace = false;
+          this.#isMarkingRejoin = false;
           this.#log.warn("cannot record that this member must rejoin the cluster", { error: describeError(error) });
         },
       );
@@ -830,14 +830,14 @@ export class Replica {
   #found(id: MemberId): void {
     const { conf } = this.raft;
     if (this.stopped !== undefined) return;
-    if (conf.witnesses.includes(id)) this.#neighbours.tellWitness();
+    if (conf.witnesses.includes(id)) this.#neighbours.notifyWitness();
     else {
       this.#versions.found(id);
       this.#fullDisks.found(id);
       this.#neighbours.tell(id);
     }
     this.raft.reportReachable(id);
-    this.#isConnectedAnew = true;
+    this.#hasReconnected = true;
     this.planPump();
   }
 
@@ -883,9 +883,9 @@ export class Replica {
       this.#tickedMs = nowMs;
       this.#tickedWallMs = this.#options.clock.now();
       if (this.#otherNumber !== undefined && this.#ticks - this.#otherNumber > otherNumberTicks)
-        this.#losePlace("The other members know this member by a different ID, so it is rejoining the cluster");
-      this.#giveLeadForRoom(nowMs);
-      this.#tellOfRoom();
+        this.#stopAndRejoin("The other members know this member by a different ID, so it is rejoining the cluster");
+      this.#stepDownIfDiskFull(nowMs);
+      this.#reportDiskState();
       this.raft.tick();
       this.#time?.ticked();
       this.#snapshots.tick();
@@ -937,7 +937,7 @@ export class Replica {
     this.#endAll(new StoreError("Unavailable", "The store is closed"));
     this.wal.abandon();
     await this.peers?.close();
-    await this.#appendUnderWay;
+    await this.#appendInFlight;
     await this.#ownSnapshots.settled();
     await this.#neighbours.noted();
     await this.#snapshots.close();

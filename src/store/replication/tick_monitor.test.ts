@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { TimeWatch } from "./tick_monitor.ts";
+import { TickMonitor } from "./tick_monitor.ts";
 
 class HandClock {
   monotonic = 5000;
@@ -15,7 +15,7 @@ class HandClock {
 
 function begin() {
   const clock = new HandClock();
-  const watch = new TimeWatch(clock, 100);
+  const watch = new TickMonitor(clock, 100);
   const tick = (afterMs: number) => {
     clock.pass(afterMs);
     watch.ticked();

@@ -7,7 +7,7 @@ import type { Clock } from "../../env/clock.ts";
  *
  * Between two moments with `n` ticks between them no more than `n + 2` ticks' time has passed, as long as `slipped` says no at the second.
  */
-export class TimeWatch {
+export class TickMonitor {
   readonly #clock: Clock;
   readonly #tickMs: number;
   #ticks = 0;

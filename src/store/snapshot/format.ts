@@ -6,7 +6,7 @@ import type { Member } from "../cluster.ts";
 import { readMember, unknownMember, writeMember } from "../membership/members.ts";
 import { type Alarm, alarmKinds } from "../mvcc/alarms.ts";
 import { chainOf, Version } from "../mvcc/mvcc.ts";
-import { whatToDoAboutDamage } from "../recovery/corruption_advice.ts";
+import { corruptionAdvice } from "../recovery/corruption_advice.ts";
 import { StoreError } from "../store.ts";
 
 /*
@@ -151,7 +151,7 @@ export class SnapshotDecoder {
   }
 
   #corrupt(offset: number, what: string): StoreError {
-    return new StoreError("Corrupt", `${this.#path} is damaged at byte ${offset}: ${what}. ${whatToDoAboutDamage}`);
+    return new StoreError("Corrupt", `${this.#path} is damaged at byte ${offset}: ${what}. ${corruptionAdvice}`);
   }
 
   push(bytes: Uint8Array): void {

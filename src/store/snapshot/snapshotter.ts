@@ -13,7 +13,7 @@ const muchSmaller = 4;
 /** A snapshot that was only to save room and could not be made is not tried again before. */
 const shrinkAgainMs = 60_000;
 
-export interface OwnSnapshotsOptions {
+export interface SnapshotterOptions {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly log: Log;
@@ -30,8 +30,8 @@ export interface OwnSnapshotsOptions {
 }
 
 /** When a member writes its state to a snapshot, so that the log behind it may go: only ever in the wake of a write. */
-export class OwnSnapshots {
-  readonly #options: OwnSnapshotsOptions;
+export class Snapshotter {
+  readonly #options: SnapshotterOptions;
   /** Of the log since the last one. */
   #logBytes: number;
   #lastBytes: number;
@@ -40,12 +40,12 @@ export class OwnSnapshots {
   #stateBytes: number;
   #mayShrinkFromMs = 0;
   #lastIndex: number;
-  #underWay: Promise<void> | undefined;
+  #inProgress: Promise<void> | undefined;
   /** A peer's snapshot takes the place of this member's. */
   #isInstalling = false;
 
   /** `logBytes`: of the log after `last`. */
-  constructor(options: OwnSnapshotsOptions, last: LoadedSnapshot, logBytes: number) {
+  constructor(options: SnapshotterOptions, last: LoadedSnapshot, logBytes: number) {
     this.#options = options;
     this.#logBytes = logBytes;
     this.#lastBytes = last.bytes;
@@ -78,14 +78,14 @@ export class OwnSnapshots {
 
   /** Not while a peer's is being put in its place: the older state would come after it, and the log not follow on that. */
   begin(): void {
-    if (!this.#isInstalling) this.#underWay ??= this.#make();
+    if (!this.#isInstalling) this.#inProgress ??= this.#make();
   }
 
   /** Puts a peer's in the place of the last one; `install` resolves with it, or with nothing when the store has ended meanwhile. */
   async replace(install: () => Promise<LoadedSnapshot | undefined>): Promise<void> {
     this.#isInstalling = true;
     try {
-      await this.#underWay;
+      await this.#inProgress;
       const installed = await install();
       if (installed === undefined) return;
       const { bytes, state } = installed;
@@ -100,7 +100,7 @@ export class OwnSnapshots {
 
   /** What is being written has ended. */
   async settled(): Promise<void> {
-    await this.#underWay;
+    await this.#inProgress;
   }
 
   /** Three times the last snapshot's size while that is small: each snapshot is written for three times its size of log. */
@@ -147,7 +147,7 @@ export class OwnSnapshots {
       log.error("cannot write a snapshot", { error: describeError(error) });
     } finally {
       frozen.release();
-      this.#underWay = undefined;
+      this.#inProgress = undefined;
     }
   }
 }

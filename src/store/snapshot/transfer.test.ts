@@ -7,7 +7,7 @@ import { unknownMember } from "../membership/members.ts";
 import { Mvcc } from "../mvcc/mvcc.ts";
 import type { PeerFrame } from "../replication/peer_message.ts";
 import { readSnapshot, type SnapshotState, writeSnapshot } from "./snapshot.ts";
-import { SnapshotExchange } from "./transfer.ts";
+import { SnapshotTransfer } from "./transfer.ts";
 
 type Install = Extract<Message, { readonly type: "installSnapshot" }>;
 type Frame = Extract<PeerFrame, { readonly kind: `snapshot${string}` }>;
@@ -43,8 +43,8 @@ async function senderDisk(): Promise<SimulatedDisk> {
 
 /** A member that sends and one that receives; frames go from one to the other at once. */
 class Exchange {
-  readonly sending: SnapshotExchange;
-  receiving: SnapshotExchange;
+  readonly sending: SnapshotTransfer;
+  receiving: SnapshotTransfer;
   readonly target: SimulatedDisk;
   readonly sent: boolean[] = [];
   rotten = 0;
@@ -56,7 +56,7 @@ class Exchange {
 
   constructor(source: SimulatedDisk, target: SimulatedDisk) {
     this.target = target;
-    this.sending = new SnapshotExchange({
+    this.sending = new SnapshotTransfer({
       disk: source,
       log: silentLog,
       directory,
@@ -69,8 +69,8 @@ class Exchange {
   }
 
   /** The receiver starts anew, with what its disk has. */
-  begin(): SnapshotExchange {
-    return new SnapshotExchange({
+  begin(): SnapshotTransfer {
+    return new SnapshotTransfer({
       disk: this.target,
       log: { ...silentLog, warn: (text) => this.warnings.push(text) },
       directory,

@@ -10,7 +10,7 @@ type Offer = Extract<PeerFrame, { readonly kind: "snapshotOffer" }>;
 type Chunk = Extract<PeerFrame, { readonly kind: "snapshotChunk" }>;
 type Progress = Extract<PeerFrame, { readonly kind: "snapshotProgress" }>;
 
-export interface SnapshotExchangeOptions {
+export interface SnapshotTransferOptions {
   readonly disk: Disk;
   readonly log: Log;
   /** Where `snapshot` is. */
@@ -58,8 +58,8 @@ const incomingPrefix = "incoming-";
  * of it. A transfer that was cut off goes on where it was, also after a restart: what is there says whose it is by its name, and a file
  * that does not prove right in the end is fetched anew.
  */
-export class SnapshotExchange {
-  readonly #options: SnapshotExchangeOptions;
+export class SnapshotTransfer {
+  readonly #options: SnapshotTransferOptions;
   readonly #outgoing = new Map<MemberId, Outgoing>();
   #incoming: Incoming | undefined;
   /** The whole one that raft was told of. */
@@ -67,10 +67,10 @@ export class SnapshotExchange {
   /** One frame after the other: they write to a file. */
   #work: Promise<void> = Promise.resolve();
   /** What failed last, until something has gone well: an evil that stays is told once. */
-  #toldFailure = "";
+  #loggedFailure = "";
   #closed = false;
 
-  constructor(options: SnapshotExchangeOptions) {
+  constructor(options: SnapshotTransferOptions) {
     this.#options = options;
   }
 
@@ -127,8 +127,8 @@ export class SnapshotExchange {
         await step();
       } catch (error) {
         const failure = describeError(error);
-        const level = failure === this.#toldFailure ? "debug" : "warn";
-        this.#toldFailure = failure;
+        const level = failure === this.#loggedFailure ? "debug" : "warn";
+        this.#loggedFailure = failure;
         this.#options.log[level]("snapshot transfer failed; retrying", { error: failure });
       }
     });
@@ -246,7 +246,7 @@ export class SnapshotExchange {
       this.#options.send(from, { kind: "snapshotProgress", index, offset: length, state: "refused" });
       return;
     }
-    this.#toldFailure = "";
+    this.#loggedFailure = "";
     this.#arrived = { path, index, loaded };
     this.#done(message);
   }

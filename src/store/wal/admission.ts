@@ -25,7 +25,7 @@ export class Admission {
     this.#options = options;
   }
 
-  hasRoom(cost: number): boolean {
+  hasSpace(cost: number): boolean {
     return this.#options.wal.admits(this.#outstandingBytes + cost) === "yes";
   }
 
@@ -50,7 +50,7 @@ export class Admission {
   }
 
   /** Resolves when there is room for the caller, who uses it at once or not at all. */
-  async makeRoom(cost: number): Promise<void> {
+  async makeSpace(cost: number): Promise<void> {
     await this.#admit(cost);
     // It was counted as taken for the time between there and here; and the store may have ended since.
     this.wrote(cost);

@@ -5,16 +5,16 @@ import {
   decodeBatch,
   decodeRecordHeader,
   encodeBatch,
+  finishRecord,
   isTorn,
   recordHeaderBytes,
-  sealRecord,
 } from "./format.ts";
 
 function seal(batch: Batch, offset: number): Uint8Array {
   const writer = new ByteWriter();
   writer.fill(0, recordHeaderBytes);
   encodeBatch(writer, batch);
-  return sealRecord(writer, 7, 99, offset).slice();
+  return finishRecord(writer, 7, 99, offset).slice();
 }
 
 const batchOf = (data: Uint8Array): Batch => ({

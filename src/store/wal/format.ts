@@ -105,7 +105,7 @@ function survivesTearing(record: Uint8Array, offset: number): boolean {
 }
 
 /** Turns `[32 bytes of room][payload]` in `writer` into a record for `offset`. */
-export function sealRecord(writer: ByteWriter, sequence: number, salt: number, offset: number): Uint8Array {
+export function finishRecord(writer: ByteWriter, sequence: number, salt: number, offset: number): Uint8Array {
   const payloadLength = writer.length - recordHeaderBytes;
   writer.fill(filler, recordBytes(payloadLength) - writer.length);
   const record = writer.view();
@@ -159,7 +159,7 @@ export function readPayload(segment: Uint8Array, offset: number, record: RecordH
 }
 
 /** undefined: no whole record begins here. */
-export function readWholeRecord(
+export function readIntactRecord(
   segment: Uint8Array,
   offset: number,
   salt: number,

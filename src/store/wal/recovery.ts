@@ -1,7 +1,7 @@
 import type { Disk } from "../../env/disk.ts";
 import type { Log } from "../../env/log.ts";
 import type { Entry, HardState } from "../../raft/types.ts";
-import { whatToDoAboutDamage } from "../recovery/corruption_advice.ts";
+import { corruptionAdvice } from "../recovery/corruption_advice.ts";
 import { StoreError } from "../store.ts";
 import {
   type Batch,
@@ -38,7 +38,7 @@ export function segmentPath(directory: string, number: number): string {
 function corrupt(path: string, offset: number, what: string): StoreError {
   return new StoreError(
     "Corrupt",
-    `${path} is damaged at byte ${offset}: ${what}. A power failure cannot cause this; the disk or another process changed the file. ${whatToDoAboutDamage}`,
+    `${path} is damaged at byte ${offset}: ${what}. A power failure cannot cause this; the disk or another process changed the file. ${corruptionAdvice}`,
   );
 }
 
@@ -105,7 +105,7 @@ export async function readSegments(
   if (oldest !== undefined && oldest.header.number > 1 && sequence === undefined)
     throw new StoreError(
       "Corrupt",
-      `The log in ${directory} holds no record, and its first segment is number ${oldest.header.number}: segments are missing. ${whatToDoAboutDamage}`,
+      `The log in ${directory} holds no record, and its first segment is number ${oldest.header.number}: segments are missing. ${corruptionAdvice}`,
     );
   return { segments, leftovers, torn: tornTail(ended) };
 }
@@ -223,7 +223,7 @@ export function joinBatches(
         if (entry.index > expected)
           throw new StoreError(
             "Corrupt",
-            `The log in ${directory} lacks entries ${expected} to ${entry.index - 1}, which the snapshot does not hold either. ${whatToDoAboutDamage}`,
+            `The log in ${directory} lacks entries ${expected} to ${entry.index - 1}, which the snapshot does not hold either. ${corruptionAdvice}`,
           );
         if (entry.index < expected) entries.length = entry.index - first;
         entries.push(entry);
@@ -233,7 +233,7 @@ export function joinBatches(
   if (first > snapshot.index + 1)
     throw new StoreError(
       "Corrupt",
-      `The log in ${directory} begins after entry ${first - 1}, and the snapshot ends with ${snapshot.index}. ${whatToDoAboutDamage}`,
+      `The log in ${directory} begins after entry ${first - 1}, and the snapshot ends with ${snapshot.index}. ${corruptionAdvice}`,
     );
   return { hardState, entries: agrees ? entries : [] };
 }

@@ -5,7 +5,7 @@ import {
   decodeBatch,
   decodeSegmentHeader,
   firstRecordOffset,
-  readWholeRecord,
+  readIntactRecord,
   recordAlignment,
   recordBytes,
   segmentSalt,
@@ -79,7 +79,7 @@ function wholeRecords(bytes: Uint8Array, salt: number): { records: Found[]; some
   const records: Found[] = [];
   let end = firstRecordOffset;
   for (let at = firstRecordOffset; at < bytes.length; ) {
-    const record = readWholeRecord(bytes, at, salt);
+    const record = readIntactRecord(bytes, at, salt);
     let batch: Batch | undefined;
     try {
       if (record !== undefined) batch = decodeBatch(record.payload);

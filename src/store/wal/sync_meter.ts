@@ -29,7 +29,7 @@ export class SyncMeter {
   }
 
   ended(bytes: number): void {
-    const tookMs = this.underWayMs;
+    const tookMs = this.inFlightMs;
     this.#startedMs = undefined;
     this.count++;
     this.bytes += bytes;
@@ -42,7 +42,7 @@ export class SyncMeter {
   }
 
   /** For how long a sync has been going on; 0: none is. */
-  get underWayMs(): number {
+  get inFlightMs(): number {
     return this.#startedMs === undefined ? 0 : this.#clock.monotonicMs() - this.#startedMs;
   }
 

@@ -9,11 +9,11 @@ import {
   type Batch,
   encodeBatch,
   encodeSegmentHeader,
+  finishRecord,
   firstRecordOffset,
   recordBytes,
   recordHeaderBytes,
   type SegmentHeader,
-  sealRecord,
 } from "./format.ts";
 import { cutTail, joinBatches, type RecoveredSegment, readSegments, segmentPath } from "./recovery.ts";
 import { SyncMeter } from "./sync_meter.ts";
@@ -203,7 +203,7 @@ export class Wal {
     this.#encode(batch);
     const length = recordBytes(this.#writer.length - recordHeaderBytes);
     if (this.#offset + length > this.#current.size) await this.#roll(length);
-    const record = sealRecord(this.#writer, this.#sequence + 1, this.#current.header.salt, this.#offset);
+    const record = finishRecord(this.#writer, this.#sequence + 1, this.#current.header.salt, this.#offset);
     await this.#write(record);
     await this.#sync(this.#current.file, record.length);
     this.#current.holdsRecords = true;

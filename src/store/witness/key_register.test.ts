@@ -9,7 +9,7 @@ import { silentLog } from "../log.test_support.ts";
 import { membersOf } from "../membership/members.test_support.ts";
 import { StoreError } from "../store.ts";
 import { WitnessKey } from "./key_register.test_support.ts";
-import { witnessPlace } from "./register.ts";
+import { witnessRegisters } from "./register.ts";
 import { witnessRegisterContract } from "./register_contract.ts";
 
 setDefaultTimeout(15_000);
@@ -61,7 +61,7 @@ describe.skipIf(Bun.which("etcd") === null)("on a real server (needs etcd)", () 
 
 test("two members with data whose witness is a key of a third store survive the loss of either", async () => {
   const third = await openStore();
-  const witness = witnessPlace((id) => new WitnessKey(third, `/witness/${id}`));
+  const witness = witnessRegisters((id) => new WitnessKey(third, `/witness/${id}`));
   const cluster = await membersOf(2, 1, {}, witness);
   await cluster.addRegister();
   await cluster.clock.advance(5000);

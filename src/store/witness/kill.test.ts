@@ -13,13 +13,13 @@ import { realPeerLink } from "../../env/real/peer/link.ts";
 import { realPki } from "../../env/real/pki/pki.ts";
 import { realRandom } from "../../env/real/random.ts";
 import { freePort, until } from "../../env/real/real.test_support.ts";
-import type { Place } from "../cluster.ts";
+import type { MemberSlot } from "../cluster.ts";
 import { startEmbeddedStore } from "../embedded_store.ts";
 import { silentLog } from "../log.test_support.ts";
 import { IdText, MemberText, memberText, readIdText, readMemberText } from "../membership/members_file.ts";
 import type { ClusterOptions } from "../membership/peer_discovery.ts";
 import { witnessFilePath } from "./record_file.ts";
-import { holdsWitness, startWitness } from "./witness.ts";
+import { containsWitness, startWitness } from "./witness.ts";
 
 const PlaceText = z.object({ clusterId: IdText, memberId: IdText, members: z.array(MemberText) });
 const Orders = z.object({
@@ -42,7 +42,7 @@ async function runMember({ name, role, directory, port, identity, life, place: t
   // With the test it ends too.
   const words = createInterface({ input: process.stdin });
   words.on("close", () => process.exit(0));
-  const place: Place | undefined =
+  const place: MemberSlot | undefined =
     text === undefined
       ? undefined
       : {
@@ -59,12 +59,12 @@ async function runMember({ name, role, directory, port, identity, life, place: t
     self: { name, peerAddresses: [addressOf(port)], clientUrls: [] },
   };
   if (role === "witness") {
-    const isBack = await holdsWitness(realDisk, directory);
-    await startWitness({ ...effects, cluster, ...(place === undefined || isBack ? {} : { place }) });
+    const isBack = await containsWitness(realDisk, directory);
+    await startWitness({ ...effects, cluster, ...(place === undefined || isBack ? {} : { slot: place }) });
     tell("ready");
     return new Promise(() => undefined);
   }
-  const store = await startEmbeddedStore({ ...effects, cluster, ...(place === undefined ? {} : { place }) });
+  const store = await startEmbeddedStore({ ...effects, cluster, ...(place === undefined ? {} : { slot: place }) });
   await store.ready;
   const { memberId, clusterId } = store.status();
   while (store.members().some(({ id, role }) => id === memberId && role === "learner"))

@@ -7,9 +7,11 @@ import type { NewMember } from "../cluster.ts";
  * The place of witnesses that have no process: one register for each number that a witness had, empty until it is used first. Every
  * member with data reaches it, and takes the witness's part on it for itself.
  */
-export type WitnessPlace = (message: Message) => Promise<Message | undefined>;
+export type WitnessRegisters = (message: Message) => Promise<Message | undefined>;
 
-export function witnessPlace<Version>(registerOf: (witness: MemberId) => WitnessRegister<Version>): WitnessPlace {
+export function witnessRegisters<Version>(
+  registerOf: (witness: MemberId) => WitnessRegister<Version>,
+): WitnessRegisters {
   return (message) => stepWitnessOn(registerOf(message.to), message.to, message);
 }
 
@@ -26,32 +28,32 @@ export const registerMember: NewMember = {
 };
 
 /** A register that does not answer must not gather messages: each is sent again by who needs it. */
-const mostUnderWay = 16;
+const maxInFlight = 16;
 
 /** A member's way to such a witness: what it is told is carried out on the register, and its answers come back here. */
 export class RegisterWitness {
-  readonly #place: WitnessPlace;
+  readonly #registers: WitnessRegisters;
   readonly #log: Log;
   readonly #answered: (reply: Message) => void;
-  #underWay = 0;
+  #inFlight = 0;
   /** As far as is known: it counts as there until it fails. */
   isReached = true;
 
   constructor(options: {
-    readonly place: WitnessPlace;
+    readonly registers: WitnessRegisters;
     readonly log: Log;
     readonly answered: (reply: Message) => void;
   }) {
-    this.#place = options.place;
+    this.#registers = options.registers;
     this.#log = options.log;
     this.#answered = options.answered;
   }
 
   /** False: it was dropped. */
   send(message: Message): boolean {
-    if (this.#underWay >= mostUnderWay) return false;
-    this.#underWay++;
-    this.#place(message)
+    if (this.#inFlight >= maxInFlight) return false;
+    this.#inFlight++;
+    this.#registers(message)
       .then(
         (reply) => {
           if (!this.isReached) this.#log.info("the witness's register is responding again");
@@ -67,7 +69,7 @@ export class RegisterWitness {
         },
       )
       .finally(() => {
-        this.#underWay--;
+        this.#inFlight--;
       });
     return true;
   }

@@ -283,11 +283,11 @@ describe("two members with data and a witness on a register", () => {
       if (other === undefined) throw new Error("there are two members");
       for (let count = 0; count < 20; count++) await cluster.wait(put(leader.store, "a", String(count)));
       await cluster.clock.advance(20_000);
-      expect(cluster.place.swaps).toBe(0);
+      expect(cluster.registers.swaps).toBe(0);
       leader.kill();
       await cluster.until(() => other.store.status().isLeader);
       await cluster.wait(put(other.store, "a", "without the first"));
-      expect(cluster.place.swaps).toBeGreaterThan(0);
+      expect(cluster.registers.swaps).toBeGreaterThan(0);
       // The register remembers what the first one lacks.
       other.kill();
       await cluster.wait(leader.start());

@@ -3,17 +3,17 @@ import { type Disk, DiskError } from "../../env/disk.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { stepWitness, type WitnessRecord } from "../../raft/raft.ts";
 import type { Message } from "../../raft/types.ts";
-import type { Member, MemberConnection, Place } from "../cluster.ts";
+import type { Member, MemberConnection, MemberSlot } from "../cluster.ts";
 import {
-  clearPlaceLost,
-  isPlaceLost,
+  clearRejoinRequired,
+  isRejoinRequired,
   type KnownMembers,
-  markPlaceLost,
+  markRejoinRequired,
   readMembersFile,
   writeMembersFile,
 } from "../membership/members_file.ts";
 import type { ClusterOptions } from "../membership/peer_discovery.ts";
-import { askForPlace } from "../membership/rejoin.ts";
+import { requestMemberSlot } from "../membership/rejoin.ts";
 import type { PeerFrame } from "../replication/peer_message.ts";
 import { Peers } from "../replication/peers.ts";
 import { StoreError } from "../store.ts";
@@ -27,7 +27,7 @@ export interface WitnessOptions {
   readonly directory: string;
   readonly cluster: ClusterOptions;
   /** For an empty directory: the place that the others have made. */
-  readonly place?: Place;
+  readonly slot?: MemberSlot;
   /** The witness has stopped for good: the process should end and be started anew. */
   readonly onFailure?: (error: Error) => void;
 }
@@ -61,7 +61,7 @@ const tryAgainMs = 1000;
 const otherNumberMs = 8000;
 
 /** Whether there is a witness in the directory: then it has joined before. */
-export async function holdsWitness(disk: Disk, directory: string): Promise<boolean> {
+export async function containsWitness(disk: Disk, directory: string): Promise<boolean> {
   return (await readMembersFile(disk, directory)) !== undefined;
 }
 
@@ -70,9 +70,9 @@ export async function holdsWitness(disk: Disk, directory: string): Promise<boole
  * InvalidArgument when there is neither a witness in the directory nor a place, and when the others do not know it any more.
  */
 export async function startWitness(options: WitnessOptions): Promise<Witness> {
-  const { disk, directory, place, log, cluster } = options;
+  const { disk, directory, slot, log, cluster } = options;
   await disk.makeDirectory(directory);
-  if (place !== undefined) return WitnessProcess.start(options, await settleIn(disk, directory, place), place);
+  if (slot !== undefined) return WitnessProcess.start(options, await initializeWitness(disk, directory, slot), slot);
   const known = await readMembersFile(disk, directory);
   if (known === undefined)
     throw new StoreError("InvalidArgument", `There is no witness in ${directory}: it has to join a cluster first`);
@@ -81,12 +81,12 @@ export async function startWitness(options: WitnessOptions): Promise<Witness> {
     log.error("the witness's record is unusable; rejoining with a new member ID", { error: describeError(error) });
   });
   if (file !== undefined) return WitnessProcess.start(options, file, known);
-  const again = await askForPlace(known, cluster, options, "witness");
-  return WitnessProcess.start(options, await settleIn(disk, directory, again), again);
+  const again = await requestMemberSlot(known, cluster, options, "witness");
+  return WitnessProcess.start(options, await initializeWitness(disk, directory, again), again);
 }
 
 async function openOwn(disk: Disk, directory: string, { clusterId }: KnownMembers): Promise<WitnessFile> {
-  if (await isPlaceLost(disk, directory))
+  if (await isRejoinRequired(disk, directory))
     throw new StoreError(
       "Corrupt",
       `The witness in ${directory} is no longer a valid member and must rejoin the cluster`,
@@ -98,10 +98,10 @@ async function openOwn(disk: Disk, directory: string, { clusterId }: KnownMember
 }
 
 /** The record first: with the members' file the directory counts as a witness's. */
-async function settleIn(disk: Disk, directory: string, place: Place): Promise<WitnessFile> {
-  const file = await WitnessFile.create(disk, directory, place);
-  await writeMembersFile(disk, directory, place);
-  await clearPlaceLost(disk, directory);
+async function initializeWitness(disk: Disk, directory: string, slot: MemberSlot): Promise<WitnessFile> {
+  const file = await WitnessFile.create(disk, directory, slot);
+  await writeMembersFile(disk, directory, slot);
+  await clearRejoinRequired(disk, directory);
   return file;
 }
 
@@ -239,7 +239,7 @@ class WitnessProcess implements Witness {
       "Unavailable",
       "The other members know this witness by a different ID, so it is rejoining the cluster",
     );
-    void markPlaceLost(disk, directory).then(
+    void markRejoinRequired(disk, directory).then(
       () => this.#fail(error),
       (cause: unknown) =>
         log.warn("cannot record that this witness must rejoin the cluster", { error: describeError(cause) }),

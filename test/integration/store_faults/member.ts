@@ -60,7 +60,7 @@ async function start({ name, directory, address, identity, place, role }: Start)
     disk: realDisk,
     directory,
     cluster,
-    ...(place === undefined ? {} : { place }),
+    ...(place === undefined ? {} : { slot: place }),
     onFailure: (error: Error) => {
       console.error(error);
       process.exit(1);

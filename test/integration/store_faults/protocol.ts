@@ -5,7 +5,7 @@
  */
 import { z } from "zod";
 import type { Change } from "../../../src/sim/workloads/store/history.ts";
-import type { Member, NewMember, Place, StateHash } from "../../../src/store/cluster.ts";
+import type { Member, MemberSlot, NewMember, StateHash } from "../../../src/store/cluster.ts";
 import type { Alarm } from "../../../src/store/mvcc/alarms.ts";
 import type { RangeRequest, RangeResponse, StoreStatus, TxnRequest, TxnResponse } from "../../../src/store/store.ts";
 
@@ -25,7 +25,7 @@ export interface Start {
     readonly privateKeyPem: string;
     readonly publicKeySha256: string;
   };
-  readonly place: Place | undefined;
+  readonly place: MemberSlot | undefined;
   readonly role: "data" | "witness";
   readonly breaks: InjectedBug | undefined;
 }

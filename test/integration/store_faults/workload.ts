@@ -12,7 +12,7 @@ import { realPki } from "../../../src/env/real/pki/pki.ts";
 import { realRandom } from "../../../src/env/real/random.ts";
 import { SeededRandom } from "../../../src/sim/random.ts";
 import { broken, Violation } from "../../../src/sim/violation.ts";
-import { carryOut, chooseAction, learn, leasedKeys } from "../../../src/sim/workloads/store/client.ts";
+import { chooseAction, executeAction, learn, leasedKeys } from "../../../src/sim/workloads/store/client.ts";
 import { type Action, checkHistory, type Operation, type Watched } from "../../../src/sim/workloads/store/history.ts";
 import type { StoreWorkloadResult } from "../../../src/sim/workloads/store/store_workload.ts";
 import { eventually } from "../../e2e/support/command.ts";
@@ -265,7 +265,7 @@ class FaultRun {
   async #carryOut(member: MemberProcess, operation: Operation, random: SeededRandom): Promise<void> {
     const how = { nowMs: () => performance.now(), leaseSeconds: () => random.between(2, 4) };
     this.#inFlight++;
-    const carriedOut = carryOut(member, operation.action, how).finally(() => this.#inFlight--);
+    const carriedOut = executeAction(member, operation.action, how).finally(() => this.#inFlight--);
     operation.outcome = await this.#withTimeout(carriedOut);
   }
 

@@ -4,7 +4,7 @@ import { rfc3339 } from "../../../env/clock.ts";
 import type { HttpClient } from "../../../env/http.ts";
 import { describeError } from "../../../env/log.ts";
 import type { KeyPair, Pki } from "../../../env/pki.ts";
-import { fitsHost, type ServedCertificate } from "../../../ingress/certificates.ts";
+import { matchesHost, type ServedCertificate } from "../../../ingress/certificates.ts";
 import { tlsRetryAnnotation } from "../../../ingress/managed_tls.ts";
 import type { Secret } from "../../../kinds/core/secret.ts";
 import type { Observed } from "../../../kinds/kind.ts";
@@ -228,7 +228,7 @@ export class AcmeIssuer {
   async #verify(pair: KeyPair, hosts: readonly string[]): Promise<boolean> {
     const { pki } = this.#means;
     const info = (await pki.matches(pair)) ? await pki.inspect(pair.certificatePem) : undefined;
-    if (info === undefined || !hosts.every((host) => fitsHost(info.dnsNames, host)))
+    if (info === undefined || !hosts.every((host) => matchesHost(info.dnsNames, host)))
       throw new AcmeError("the CA returned a certificate for another key or other hosts", "badCertificate");
     return renewalTimeMs({ notBeforeMs: info.notBefore, notAfterMs: info.notAfter }) <= this.#context.clock.now();
   }

@@ -1,14 +1,14 @@
 import { runOrThrow } from "../../../env/real/host/run_tool.ts";
 import type { Netlink } from "../../../env/real/net/netlink.ts";
 import type { KernelView } from "../nftables/table.ts";
-import { type Flow, flowIn, flowsRequest, forgetRequest, isStale, unansweredRequest } from "./messages.ts";
-import { leadsRightly, type StaleMemory } from "./stale_entries.ts";
+import { deleteRequest, type Flow, flowsRequest, isStale, parseFlow, unrepliedRequest } from "./messages.ts";
+import { hasCurrentDestination, type StaleEntry } from "./stale_entries.ts";
 
 /**
  * Deletes the conntrack entries of UDP flows, so that the next datagram of each is routed again. Without netlink, it
  * runs the conntrack tool. If that is not installed either, the flows expire after their timeout.
  */
-export async function forgetFlows(stale: readonly StaleMemory[], netlink: Netlink | undefined): Promise<void> {
+export async function deleteFlows(stale: readonly StaleEntry[], netlink: Netlink | undefined): Promise<void> {
   if (stale.length === 0) return;
   if (netlink !== undefined) return forgetThose((flow) => stale.some((memory) => isStale(flow, memory)), netlink);
   for (const { address, port, endpoint } of stale) {
@@ -19,20 +19,20 @@ export async function forgetFlows(stale: readonly StaleMemory[], netlink: Netlin
 }
 
 /** At a start: flows that lead elsewhere than the table would lead them, for their endpoint left, or the proxy that served them. */
-export async function forgetPredecessors(view: KernelView, netlink: Netlink | undefined): Promise<void> {
+export async function deleteStaleFlowsAtStartup(view: KernelView, netlink: Netlink | undefined): Promise<void> {
   if (netlink === undefined) {
     await forget(["--reply-src", view.privateAddress]);
     await forget(["--orig-dst", view.serviceCidr]);
     return;
   }
-  const isRight = leadsRightly(view);
+  const isRight = hasCurrentDestination(view);
   forgetThose(({ address, port, endpoint }) => !isRight(address, port, endpoint), netlink);
 }
 
 function forgetThose(isMeant: (flow: Flow) => boolean, netlink: Netlink): void {
   for (const message of netlink.dump(flowsRequest)) {
-    const flow = flowIn(message, "udp");
-    if (flow !== undefined && isMeant(flow)) netlink.request(forgetRequest(flow));
+    const flow = parseFlow(message, "udp");
+    if (flow !== undefined && isMeant(flow)) netlink.request(deleteRequest(flow));
   }
 }
 
@@ -50,15 +50,15 @@ const answerMs = 200;
  * Calls by TCP to an endpoint that left and never answered them: its node is lost. The kernel would lead there each repetition of their first packet, and
  * for two minutes each new call that comes from the same port. Forgotten, they reach an endpoint of now. Nobody waits for it.
  */
-export class UnansweredCalls {
+export class UnrepliedConnections {
   readonly #netlink: Netlink;
-  #left = new Map<string | undefined, StaleMemory[]>();
+  #left = new Map<string | undefined, StaleEntry[]>();
 
   constructor(netlink: Netlink) {
     this.#netlink = netlink;
   }
 
-  forgetSoon(left: readonly StaleMemory[]): void {
+  forgetSoon(left: readonly StaleEntry[]): void {
     if (left.length > 0 && this.#left.size === 0) setTimeout(() => this.#takeDue(), answerMs).unref();
     for (const memory of left) this.#left.set(memory.endpoint, [...(this.#left.get(memory.endpoint) ?? []), memory]);
   }
@@ -70,13 +70,13 @@ export class UnansweredCalls {
     setTimeout(() => this.#forget(left), answerMs).unref();
   }
 
-  #forget(left: ReadonlyMap<string | undefined, readonly StaleMemory[]>): void {
+  #forget(left: ReadonlyMap<string | undefined, readonly StaleEntry[]>): void {
     try {
-      for (const message of this.#netlink.dump(unansweredRequest)) {
-        const flow = flowIn(message, "tcp");
+      for (const message of this.#netlink.dump(unrepliedRequest)) {
+        const flow = parseFlow(message, "tcp");
         if (flow === undefined || flow.isAnswered) continue;
         if (left.get(flow.endpoint)?.some((memory) => isStale(flow, memory)))
-          this.#netlink.request(forgetRequest(flow));
+          this.#netlink.request(deleteRequest(flow));
       }
     } catch {
       // They end by their time-out then.

@@ -1,7 +1,7 @@
 /** Netlink messages that list and delete conntrack entries (<linux/netfilter/nfnetlink_conntrack.h>). Pure. */
 import type { NetlinkMessage } from "../../../env/real/net/netlink.ts";
 import { ackFlag, attributesIn, dumpFlag, netlinkMessage } from "../../../env/real/net/netlink_message.ts";
-import type { StaleMemory } from "./stale_entries.ts";
+import type { StaleEntry } from "./stale_entries.ts";
 
 export interface Flow {
   /** Where the client sends to. */
@@ -24,17 +24,17 @@ const [status, statusMask, answered] = [3, 26, 2];
 export const flowsRequest = netlinkMessage({ type: get ?? 0, flags: dumpFlag, family: ipv4 });
 
 /** Linux before 5.15 lists the others too. */
-export const unansweredRequest = netlinkMessage({ type: get ?? 0, flags: dumpFlag, family: ipv4 }, [
+export const unrepliedRequest = netlinkMessage({ type: get ?? 0, flags: dumpFlag, family: ipv4 }, [
   [status, new Uint8Array(4)],
   [statusMask, Uint8Array.of(0, 0, 0, answered)],
 ]);
 
-export function forgetRequest({ tuple }: Flow): Uint8Array {
+export function deleteRequest({ tuple }: Flow): Uint8Array {
   return netlinkMessage({ type: remove ?? 0, flags: ackFlag, family: ipv4 }, [[1, tuple]]);
 }
 
 /** Undefined: it is none of that protocol over IPv4. */
-export function flowIn({ payload }: NetlinkMessage, protocol: keyof typeof protocols): Flow | undefined {
+export function parseFlow({ payload }: NetlinkMessage, protocol: keyof typeof protocols): Flow | undefined {
   const attributes = attributesIn(payload, 4);
   const tuple = attributes.get(1);
   const sent = tuple && endsOf(tuple, protocols[protocol]);
@@ -57,7 +57,7 @@ function endsOf(tuple: Uint8Array, wanted: number) {
   return { from: end(1), to: end(2) };
 }
 
-export function isStale({ address, port, endpoint }: Flow, memory: StaleMemory): boolean {
+export function isStale({ address, port, endpoint }: Flow, memory: StaleEntry): boolean {
   return (
     (memory.address === undefined || memory.address === address) &&
     memory.port === port &&

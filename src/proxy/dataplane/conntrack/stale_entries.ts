@@ -7,39 +7,39 @@ import type { Element } from "../nftables/forwarding.ts";
 import type { ElementChange, KernelView } from "../nftables/table.ts";
 
 /** Where callers were led from: one address, or every one of the node. */
-export interface RememberedFrontend {
+export interface TrackedFrontend {
   readonly address?: string;
   readonly protocol: string;
   readonly port: number;
 }
 
-export interface StaleMemory extends RememberedFrontend {
+export interface StaleEntry extends TrackedFrontend {
   /** "10.42.0.5 . 8080"; absent: nowhere, the packets stayed as they were. */
   readonly endpoint?: string;
 }
 
 /** Whether it leads callers of UDP somewhere. */
-const isLeading = ({ place, key }: Element) => /(endpoints|relays)$/.test(place) && key.includes("udp . ");
+const isUdpDestination = ({ setName, key }: Element) => /(endpoints|relays)$/.test(setName) && key.includes("udp . ");
 
 /** Flows of UDP that lead elsewhere than a caller would be led now. */
-export function staleFlows({ added, removed, parts }: ElementChange, privateAddress: string): StaleMemory[] {
-  if (![...added, ...removed].some(isLeading)) return [];
+export function staleFlows({ added, removed, parts }: ElementChange, privateAddress: string): StaleEntry[] {
+  if (![...added, ...removed].some(isUdpDestination)) return [];
   const idOf = (element: Element) => `${frontendId(element)} ${endpointOf(element, privateAddress)}`;
-  const now = new Set(parts.flatMap(({ after }) => after.filter(isLeading).map(idOf)));
-  const before = new Set(parts.flatMap((part) => part.before.filter(isLeading).map(frontendId)));
-  const stale = new Map<string, StaleMemory>();
-  for (const element of removed.filter(isLeading))
+  const now = new Set(parts.flatMap(({ after }) => after.filter(isUdpDestination).map(idOf)));
+  const before = new Set(parts.flatMap((part) => part.before.filter(isUdpDestination).map(frontendId)));
+  const stale = new Map<string, StaleEntry>();
+  for (const element of removed.filter(isUdpDestination))
     if (!now.has(idOf(element)))
       stale.set(idOf(element), { ...frontendOf(element), endpoint: endpointOf(element, privateAddress) });
   // A client that sent before there was anybody was answered by the machine itself, or by somebody outside.
-  for (const element of added.filter(isLeading))
+  for (const element of added.filter(isUdpDestination))
     if (!before.has(frontendId(element))) stale.set(frontendId(element), frontendOf(element));
   return [...stale.values()];
 }
 
 /** Endpoints to which the kernel leads callers of TCP no more. */
-export function leftTcpEndpoints({ removed, parts }: ElementChange): StaleMemory[] {
-  const isTcp = ({ place, key }: Element) => place.endsWith("endpoints") && key.includes("tcp . ");
+export function removedTcpEndpoints({ removed, parts }: ElementChange): StaleEntry[] {
+  const isTcp = ({ setName, key }: Element) => setName.endsWith("endpoints") && key.includes("tcp . ");
   if (!removed.some(isTcp)) return [];
   const idOf = (element: Element) => `${frontendId(element)} ${element.value}`;
   const now = new Set(parts.flatMap(({ after }) => after.filter(isTcp).map(idOf)));
@@ -52,11 +52,11 @@ export function leftTcpEndpoints({ removed, parts }: ElementChange): StaleMemory
  * For a start, when nobody knows what was before: whether a UDP flow leads where the table would lead it, or was never its concern. `address` and `port` are
  * those that the client sends to.
  */
-export function leadsRightly(view: KernelView): (address: string, port: number, endpoint: string) => boolean {
+export function hasCurrentDestination(view: KernelView): (address: string, port: number, endpoint: string) => boolean {
   const rightly = new Map<string, Set<string>>();
   for (const part of view.parts.values())
     for (const element of part) {
-      if (!isLeading(element)) continue;
+      if (!isUdpDestination(element)) continue;
       const id = frontendId(element);
       const endpoint = endpointOf(element, view.privateAddress);
       rightly.set(id, (rightly.get(id) ?? new Set()).add(endpoint));
@@ -75,24 +75,24 @@ function isInside(cidr: string): (address: string) => boolean {
 }
 
 /** Choices of clients with session affinity that hold no more. Without `endpoint`: all of the frontend. */
-export function staleChoices({ removed, parts }: ElementChange): StaleMemory[] {
-  const stale: StaleMemory[] = [];
-  const isSticky = ({ place }: Element) => place === "sticky" || place === "sticky_node_ports";
+export function staleAffinities({ removed, parts }: ElementChange): StaleEntry[] {
+  const stale: StaleEntry[] = [];
+  const isSticky = ({ setName }: Element) => setName === "sticky" || setName === "sticky_node_ports";
   for (const { before, after } of parts) {
     if (!before.some(isSticky)) continue;
-    const left = new Set(after.filter(({ place }) => place.endsWith("endpoints")).map(({ value }) => value));
+    const left = new Set(after.filter(({ setName }) => setName.endsWith("endpoints")).map(({ value }) => value));
     const isSame = after.some(isSticky);
     for (const element of before)
       if (!isSame && isSticky(element)) stale.push(frontendOf(element));
-      else if (isSame && element.place.endsWith("endpoints") && !left.has(element.value) && removed.includes(element))
+      else if (isSame && element.setName.endsWith("endpoints") && !left.has(element.value) && removed.includes(element))
         stale.push({ ...frontendOf(element), endpoint: element.value });
   }
   return stale;
 }
 
-function frontendOf({ place, key }: Element): RememberedFrontend {
+function frontendOf({ setName, key }: Element): TrackedFrontend {
   const words = key.split(" . ");
-  const isNode = place.startsWith("node_") || place === "sticky_node_ports";
+  const isNode = setName.startsWith("node_") || setName === "sticky_node_ports";
   const [address, protocol, port] = isNode ? [undefined, ...words] : words;
   return { ...(address === undefined ? {} : { address }), protocol: protocol ?? "", port: Number(port) };
 }
@@ -102,5 +102,5 @@ function frontendId(element: Element): string {
   return `${address} ${protocol} ${port}`;
 }
 
-const endpointOf = ({ place, value }: Element, privateAddress: string) =>
-  place.endsWith("relays") ? `${privateAddress} . ${value}` : value;
+const endpointOf = ({ setName, value }: Element, privateAddress: string) =>
+  setName.endsWith("relays") ? `${privateAddress} . ${value}` : value;

@@ -5,13 +5,13 @@ import { type Hello, maxLineBytes, parseHello, parseReply, type Reply, type Requ
 
 /** Any request, before its id is assigned. */
 type Question = Request extends infer R ? (R extends Request ? Omit<R, "id"> : never) : never;
-export type Answer = Extract<Reply, { ok: true }>;
+export type ControlResponse = Extract<Reply, { ok: true }>;
 
 /** One connection to a proxy's control socket. */
 export interface ControlConnection {
   readonly hello: Hello;
   /** Rejects with the proxy's words, or when the connection breaks first. */
-  request(question: Question): Promise<Answer>;
+  request(question: Question): Promise<ControlResponse>;
   readonly isOpen: boolean;
   /** Resolves when the connection is gone, for whatever reason. */
   readonly closed: Promise<void>;
@@ -28,7 +28,7 @@ const helloLimitMs = 3000;
 export function connectControl(path: string, clock: Clock): Promise<ControlConnection> {
   const socket = connect({ path });
   const reader = new LineReader(maxLineBytes);
-  const waiting = new Map<number, { resolve(answer: Answer): void; reject(error: Error): void }>();
+  const waiting = new Map<number, { resolve(answer: ControlResponse): void; reject(error: Error): void }>();
   const hello = Promise.withResolvers<ControlConnection>();
   const closed = Promise.withResolvers<void>();
   let greeted = false;
@@ -62,7 +62,7 @@ export function connectControl(path: string, clock: Clock): Promise<ControlConne
     else question?.reject(new Error(`The proxy returned an error: ${reply.error}`));
   };
   const request = (question: Question) =>
-    new Promise<Answer>((resolve, reject) => {
+    new Promise<ControlResponse>((resolve, reject) => {
       if (socket.destroyed) return reject(failure);
       const id = nextId++;
       waiting.set(id, { resolve, reject });

@@ -4,28 +4,28 @@ import { ipFamily } from "../../../lib/ip.ts";
 import { integer, ipv4, listOf, object, ProtocolError, text } from "./validation.ts";
 
 /** Validates the DNS part of a state from the state file or the control socket. */
-export function checkNames(value: unknown, at: string): ClusterNames {
+export function checkDnsState(value: unknown, at: string): ClusterNames {
   const names = object(value, at);
   return {
     domain: text(names.domain, `${at}.domain`),
     addresses: listOf(names.addresses, `${at}.addresses`, ipv4),
     namespaces: listOf(names.namespaces, `${at}.namespaces`, text),
     services: listOf(names.services, `${at}.services`, checkNamedService),
-    hosts: listOf(names.hosts ?? [], `${at}.hosts`, (item, place) => {
-      const host = object(item, place);
+    hosts: listOf(names.hosts ?? [], `${at}.hosts`, (item, itemPath) => {
+      const host = object(item, itemPath);
       return {
-        address: address(host.address, `${place}.address`),
-        names: listOf(host.names, `${place}.names`, text),
+        address: address(host.address, `${itemPath}.address`),
+        names: listOf(host.names, `${itemPath}.names`, text),
       };
     }),
-    aliases: listOf(names.aliases ?? [], `${at}.aliases`, (item, place) => {
-      const { name, target } = object(item, place);
-      return { name: text(name, `${place}.name`), target: text(target, `${place}.target`) };
+    aliases: listOf(names.aliases ?? [], `${at}.aliases`, (item, itemPath) => {
+      const { name, target } = object(item, itemPath);
+      return { name: text(name, `${itemPath}.name`), target: text(target, `${itemPath}.target`) };
     }),
     ...(names.rules === undefined ? {} : { rules: listOf(names.rules, `${at}.rules`, checkRuleBlock) }),
-    forwards: listOf(names.forwards ?? [], `${at}.forwards`, (item, place) => {
-      const { zone, servers } = object(item, place);
-      return { zone: text(zone, `${place}.zone`), servers: listOf(servers, `${place}.servers`, text) };
+    forwards: listOf(names.forwards ?? [], `${at}.forwards`, (item, itemPath) => {
+      const { zone, servers } = object(item, itemPath);
+      return { zone: text(zone, `${itemPath}.zone`), servers: listOf(servers, `${itemPath}.servers`, text) };
     }),
   };
 }
@@ -68,12 +68,12 @@ function checkGroup(value: unknown, at: string): EndpointGroup {
   const { ports, members } = object(value, at);
   return {
     ports: listOf(ports, `${at}.ports`, checkPort),
-    members: listOf(members, `${at}.members`, (item, place) => {
-      const member = object(item, place);
+    members: listOf(members, `${at}.members`, (item, itemPath) => {
+      const member = object(item, itemPath);
       const { hostname } = member;
       return {
-        address: address(member.address, `${place}.address`),
-        ...(hostname === undefined ? {} : { hostname: text(hostname, `${place}.hostname`) }),
+        address: address(member.address, `${itemPath}.address`),
+        ...(hostname === undefined ? {} : { hostname: text(hostname, `${itemPath}.hostname`) }),
       };
     }),
   };

@@ -7,11 +7,11 @@ import { array, integer, ipv4, object, ProtocolError, port, text } from "./valid
 export function checkHttp(value: unknown, at: string): HttpState {
   const { listeners, certificates } = object(value, at);
   each(listeners, `${at}.listeners`, checkListener);
-  each(certificates, `${at}.certificates`, (item, place) => {
-    const certificate = object(item, place);
-    each(certificate.hosts, `${place}.hosts`, text);
-    text(certificate.certificate, `${place}.certificate`);
-    text(certificate.key, `${place}.key`);
+  each(certificates, `${at}.certificates`, (item, itemPath) => {
+    const certificate = object(item, itemPath);
+    each(certificate.hosts, `${itemPath}.hosts`, text);
+    text(certificate.certificate, `${itemPath}.certificate`);
+    text(certificate.key, `${itemPath}.key`);
   });
   // Sound: what must be there is, and of what may be there the engine checks nothing but its type.
   return value as HttpState;
@@ -31,10 +31,10 @@ function checkListener(value: unknown, at: string): void {
   port(listener.port, `${at}.port`);
   if (listener.address !== undefined) ipv4(listener.address, `${at}.address`);
   if (typeof listener.tls !== "boolean") throw new ProtocolError(`${at}.tls is not true or false`);
-  each(listener.hosts, `${at}.hosts`, (item, place) => {
-    const host = object(item, place);
-    text(host.name, `${place}.name`);
-    each(host.routes, `${place}.routes`, checkRoute);
+  each(listener.hosts, `${at}.hosts`, (item, itemPath) => {
+    const host = object(item, itemPath);
+    text(host.name, `${itemPath}.name`);
+    each(host.routes, `${itemPath}.routes`, checkRoute);
   });
 }
 
@@ -53,11 +53,11 @@ function checkBackend(value: unknown, at: string): void {
   text(backend.key, `${at}.key`);
   integer(backend.weight, `${at}.weight`, 0);
   oneOf(backend.protocol, ["http", "https", "h2c", "h2"], `${at}.protocol`);
-  each(backend.endpoints, `${at}.endpoints`, (item, place) => {
-    const endpoint = object(item, place);
-    if (!isAddress(text(endpoint.address, `${place}.address`)))
-      throw new ProtocolError(`${place}.address is ${JSON.stringify(endpoint.address)}, expected an IP address`);
-    port(endpoint.port, `${place}.port`);
+  each(backend.endpoints, `${at}.endpoints`, (item, itemPath) => {
+    const endpoint = object(item, itemPath);
+    if (!isAddress(text(endpoint.address, `${itemPath}.address`)))
+      throw new ProtocolError(`${itemPath}.address is ${JSON.stringify(endpoint.address)}, expected an IP address`);
+    port(endpoint.port, `${itemPath}.port`);
   });
   checkFilters(backend.filters, `${at}.filters`);
 }
@@ -79,9 +79,9 @@ const filterTypes = [
 
 function checkFilters(value: unknown, at: string): void {
   if (value === undefined) return;
-  each(value, at, (item, place) => {
-    const filter = object(item, place);
-    oneOf(filter.type, filterTypes, `${place}.type`);
-    if (filter.backend !== undefined) checkBackend(filter.backend, `${place}.backend`);
+  each(value, at, (item, itemPath) => {
+    const filter = object(item, itemPath);
+    oneOf(filter.type, filterTypes, `${itemPath}.type`);
+    if (filter.backend !== undefined) checkBackend(filter.backend, `${itemPath}.backend`);
   });
 }

@@ -39,9 +39,9 @@ function oneOf<const T extends string | number>(known: readonly T[], value: unkn
 }
 
 function endpoints(value: unknown, at: string): EndpointAddress[] {
-  return listOf(value, at, (item, place) => {
-    const { address, port: number } = object(item, place);
-    return { address: ipv4(address, `${place}.address`), port: port(number, `${place}.port`) };
+  return listOf(value, at, (item, itemPath) => {
+    const { address, port: number } = object(item, itemPath);
+    return { address: ipv4(address, `${itemPath}.address`), port: port(number, `${itemPath}.port`) };
   });
 }
 

@@ -3,10 +3,10 @@
  * (a third) to the proxy process. The control plane and the tests share this file.
  */
 
-import type { HttpFigures } from "../../http_metrics.ts";
-import type { HealthCheck, MachinePort, ProxyState } from "../../state.ts";
+import type { HttpMetrics } from "../../http_metrics.ts";
+import type { HealthCheck, HostListeningPort, ProxyState } from "../../state.ts";
 import type { DataplaneStatus, HttpStatus } from "../dataplane.ts";
-import { checkNamedService, checkNames } from "./dns_validation.ts";
+import { checkDnsState, checkNamedService } from "./dns_validation.ts";
 import { checkHttp } from "./http_validation.ts";
 import { checkListener, protocolOf } from "./listener_validation.ts";
 import type { ListChange, StateChange } from "./state_change.ts";
@@ -39,7 +39,7 @@ export type Reply =
       readonly generation?: number;
       readonly status?: DataplaneStatus;
       /** By the keys of HTTP's routes. */
-      readonly figures?: Readonly<Record<string, HttpFigures>>;
+      readonly figures?: Readonly<Record<string, HttpMetrics>>;
     }
   | { readonly id: number; readonly ok: false; readonly error: string };
 
@@ -105,7 +105,7 @@ export function checkState(value: unknown): ProxyState {
     nodePortRange: { from: port(range.from, "nodePortRange.from"), to: port(range.to, "nodePortRange.to") },
     listeners: listOf(state.listeners, "state.listeners", checkListener),
     ...checkLists({ ownEndpoints, keptPorts, healthChecks }),
-    ...(names === undefined ? {} : { names: checkNames(names, "state.names") }),
+    ...(names === undefined ? {} : { names: checkDnsState(names, "state.names") }),
     ...(http === undefined ? {} : { http: checkHttp(http, "state.http") }),
   };
 }
@@ -147,7 +147,7 @@ function healthCheck(value: unknown, at: string): HealthCheck {
   };
 }
 
-function keptPort(value: unknown, at: string): MachinePort {
+function keptPort(value: unknown, at: string): HostListeningPort {
   const { protocol, address, port: number } = object(value, at);
   return {
     protocol: protocolOf(protocol, at),
@@ -169,9 +169,9 @@ function checkStatus(value: unknown): DataplaneStatus {
   };
 }
 
-function checkFigures(value: unknown): Readonly<Record<string, HttpFigures>> {
+function checkFigures(value: unknown): Readonly<Record<string, HttpMetrics>> {
   const numbers = (list: unknown, at: string) => array(list, at).map((item) => integer(item, at, 0));
-  const checked = Object.entries(object(value, "figures")).map(([key, item]): [string, HttpFigures] => {
+  const checked = Object.entries(object(value, "figures")).map(([key, item]): [string, HttpMetrics] => {
     const at = `figures of ${key}`;
     const route = object(item, at);
     const count = (name: string) => integer(Math.round(Number(route[name])), `${at}.${name}`, 0);

@@ -2,7 +2,7 @@ import { spawn } from "node:child_process";
 import { closeSync, existsSync, openSync, readFileSync, renameSync, statSync } from "node:fs";
 import { type Clock, sleep } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
-import type { HttpFigures } from "../../http_metrics.ts";
+import type { HttpMetrics } from "../../http_metrics.ts";
 import type { ProxyLink, ProxyState } from "../../state.ts";
 import type { DataplaneStatus } from "../dataplane.ts";
 import { ProxyDirectory } from "../directory.ts";
@@ -100,7 +100,7 @@ class Link implements ProxyConnection {
     return answer.status;
   }
 
-  async figures(): Promise<Readonly<Record<string, HttpFigures>>> {
+  async figures(): Promise<Readonly<Record<string, HttpMetrics>>> {
     const answer = await this.#connection?.request({ type: "figures" });
     return answer?.figures ?? {};
   }

@@ -7,13 +7,13 @@ import { Resolver } from "../../../dns/resolver.ts";
 import { framed } from "../../../dns/tcp_framing.ts";
 import { realClock } from "../../../env/real/clock.ts";
 import { realRandom } from "../../../env/real/random.ts";
-import { checkNames } from "../control/dns_validation.ts";
+import { checkDnsState } from "../control/dns_validation.ts";
 import type { Stream, StreamEvents, TcpSockets } from "../relay/stream.ts";
 import { bunTcp } from "../relay/tcp_bun.ts";
 import { nodeTcp } from "../relay/tcp_node.ts";
 import { bunUdp } from "../relay/udp_sockets.ts";
-import { startNamesServer } from "./server.ts";
-import { namesExchange } from "./upstream.ts";
+import { startDnsServer } from "./server.ts";
+import { upstreamExchange } from "./upstream.ts";
 
 const address = "127.0.0.1";
 const names = { domain: "cluster.local", addresses: ["10.43.0.10"], namespaces: [], services: [] };
@@ -27,7 +27,7 @@ async function serve(tcp: TcpSockets, exchange: Exchange) {
   const resolver = new Resolver({ clock: realClock, forwarder, servers: () => ["192.0.2.53:53"] });
   resolver.use(names, []);
   const ports = { udp: 0, tcp: 0 };
-  const server = await startNamesServer({ tcp, udp: bunUdp, clock: realClock, resolver, address, ports });
+  const server = await startDnsServer({ tcp, udp: bunUdp, clock: realClock, resolver, address, ports });
   cleanups.push(() => server.close());
   return server;
 }
@@ -48,7 +48,7 @@ describe.each([
   ["node:net", nodeTcp],
 ] as const)("over %s", (_, tcp) => {
   test("a response that needs TCP arrives complete, through two servers", async () => {
-    const exchange = namesExchange(bunUdp, tcp);
+    const exchange = upstreamExchange(bunUdp, tcp);
     const through =
       (server: { udpPort: number; tcpPort: number }): Exchange =>
       (_, query, over, signal) =>
@@ -95,6 +95,6 @@ test("a client that pipelines queries and reads nothing has few responses queued
 
 test("rules survive the state file, and a state without them is still read", () => {
   const { rules } = overrideNames('template IN A lan {\nanswer "{{ .Name }} A 192.0.2.1"\n}');
-  expect(checkNames(JSON.parse(JSON.stringify({ ...names, rules })), "names").rules).toEqual(rules);
-  expect(checkNames(names, "names").rules).toBeUndefined();
+  expect(checkDnsState(JSON.parse(JSON.stringify({ ...names, rules })), "names").rules).toEqual(rules);
+  expect(checkDnsState(names, "names").rules).toBeUndefined();
 });

@@ -4,7 +4,7 @@ import { type Clock, sleep } from "../../../env/clock.ts";
 import type { Listening, Stream, StreamEvents, TcpSockets } from "../relay/stream.ts";
 import type { UdpSocket, UdpSockets } from "../relay/udp_sockets.ts";
 
-export interface NamesServerOptions {
+export interface DnsServerOptions {
   readonly tcp: TcpSockets;
   readonly udp: UdpSockets;
   readonly clock: Clock;
@@ -14,7 +14,7 @@ export interface NamesServerOptions {
   readonly ports: { readonly udp: number; readonly tcp: number };
 }
 
-export interface NamesServer {
+export interface DnsServer {
   readonly udpPort: number;
   readonly tcpPort: number;
   close(): void;
@@ -27,7 +27,7 @@ const idleMs = 10_000;
 const maxPipelined = 16;
 
 /** Answers DNS queries on a private address, over UDP and TCP. */
-export async function startNamesServer(options: NamesServerOptions): Promise<NamesServer> {
+export async function startDnsServer(options: DnsServerOptions): Promise<DnsServer> {
   const { udp, tcp, resolver, address, ports } = options;
   const streams = new Set<QueryStream>();
   const socket: UdpSocket = await udp.bind(address, ports.udp, {
@@ -65,7 +65,7 @@ export async function startNamesServer(options: NamesServerOptions): Promise<Nam
 /** One client over TCP: each message has its length before it, in two bytes (RFC 7766). */
 class QueryStream implements StreamEvents {
   readonly stream: Stream;
-  readonly #options: NamesServerOptions;
+  readonly #options: DnsServerOptions;
   readonly #gone: () => void;
   readonly #closed = new AbortController();
   readonly #reader = new MessageReader();
@@ -75,7 +75,7 @@ class QueryStream implements StreamEvents {
   #isFull = false;
   #isPaused = false;
 
-  constructor(stream: Stream, options: NamesServerOptions, gone: () => void) {
+  constructor(stream: Stream, options: DnsServerOptions, gone: () => void) {
     this.stream = stream;
     this.#options = options;
     this.#gone = gone;

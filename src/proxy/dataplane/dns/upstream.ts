@@ -9,7 +9,7 @@ import type { UdpSocket, UdpSockets } from "../relay/udp_sockets.ts";
  * Queries upstream DNS servers, each time from a random source port. To forge a response, an attacker must guess both
  * the port and the query ID.
  */
-export function namesExchange(udp: UdpSockets, tcp: TcpSockets): Exchange {
+export function upstreamExchange(udp: UdpSockets, tcp: TcpSockets): Exchange {
   return (server, query, over, signal) => {
     const colon = server.lastIndexOf(":");
     const endpoint = { address: server.slice(0, colon), port: Number(server.slice(colon + 1)) };

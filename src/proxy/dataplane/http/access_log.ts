@@ -4,7 +4,7 @@ import type { Clock } from "../../../env/clock.ts";
 import type { Client, ClientRequest } from "./interfaces.ts";
 import { headerValue } from "./routing/route_table.ts";
 
-export interface LoggedAnswer {
+export interface LoggedResponse {
   readonly status: number;
   readonly sentBytes: number;
   readonly durationMs: number;
@@ -40,7 +40,7 @@ export class AccessLog {
     return this.#isOn;
   }
 
-  add(client: Client, request: ClientRequest, { status, sentBytes, durationMs, route }: LoggedAnswer): void {
+  add(client: Client, request: ClientRequest, { status, sentBytes, durationMs, route }: LoggedResponse): void {
     const time = new Date(this.#clock.now()).toISOString();
     const [referer, agent] = ["referer", "user-agent"].map((name) => quoted(headerValue(request.headers, name) ?? "-"));
     const what = quoted(`${request.method} ${request.target} HTTP/${client.version}`);

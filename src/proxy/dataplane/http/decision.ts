@@ -1,10 +1,10 @@
 import type { HttpHeaderChange, HttpRoute } from "../../../ingress/http_state.ts";
 import type { AccessControl, AccessVerdict } from "./access/access_control.ts";
-import { errorPage, type OwnAnswer } from "./error_pages.ts";
+import { errorPage, type LocalResponse } from "./error_pages.ts";
 import { forwardedHeaders } from "./filters/forwarded.ts";
 import { changeHeaders } from "./filters/header_change.ts";
 import { Plan } from "./filters/plan.ts";
-import type { CallHead, Client, ClientRequest } from "./interfaces.ts";
+import type { Client, ClientRequest, UpstreamRequestHead } from "./interfaces.ts";
 import { inheritedGuards } from "./routing/inherited_guards.ts";
 import { chooseBackend, type LiveBackend, type LiveRoute } from "./routing/live_route.ts";
 import { patternsLoading } from "./routing/pattern.ts";
@@ -25,14 +25,14 @@ export interface Decision {
   /** Absent: no route fits. */
   readonly live?: LiveRoute;
   readonly route?: HttpRoute;
-  readonly answer?: OwnAnswer;
+  readonly answer?: LocalResponse;
   /** Of every answer. */
   readonly answerChanges: readonly HttpHeaderChange[];
   /** To be called when the request is over. */
   readonly releases?: readonly (() => void)[];
   readonly call?: {
     readonly backend: LiveBackend;
-    readonly head: CallHead;
+    readonly head: UpstreamRequestHead;
     readonly mirrors: readonly LiveBackend[];
     readonly affinity: Affinity | undefined;
   };

@@ -1,7 +1,7 @@
 import type { Headers } from "./messages/head.ts";
 
 /** A response that the ingress proxy generates itself. */
-export interface OwnAnswer {
+export interface LocalResponse {
   readonly status: number;
   readonly headers: Headers;
   /** Text; sent as UTF-8. */
@@ -27,10 +27,10 @@ const explanations: Readonly<Record<number, readonly [title: string, text: strin
   504: ["Gateway timeout", "The application behind this site took too long to respond. Please try again in a moment."],
 };
 
-const pages = new Map<number, OwnAnswer>();
+const pages = new Map<number, LocalResponse>();
 
 /** A short HTML page for visitors. */
-export function errorPage(status: number): OwnAnswer {
+export function errorPage(status: number): LocalResponse {
   const known = pages.get(status);
   if (known !== undefined) return known;
   const [title, text] = explanations[status] ?? ["Error", "The server cannot complete this request."];
@@ -38,7 +38,7 @@ export function errorPage(status: number): OwnAnswer {
 <style>body{font:18px/1.5 system-ui,sans-serif;max-width:32em;margin:15vh auto;padding:0 1em;color:#234}small{color:#678}</style>
 <h1>${title}</h1><p>${text}</p><small>${status}</small></html>
 `;
-  const page: OwnAnswer = {
+  const page: LocalResponse = {
     status,
     headers: ["content-type", "text/html; charset=utf-8", "cache-control", "no-store"],
     body,

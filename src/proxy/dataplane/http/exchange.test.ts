@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import http2 from "node:http2";
 import net from "node:net";
 import { until } from "../../../env/real/real.test_support.ts";
-import { address, askHttp2, type Endpoint, HttpBench } from "./ingress_proxy.test_support.ts";
+import { address, type Endpoint, HttpBench, requestHttp2 } from "./ingress_proxy.test_support.ts";
 
 let bench: HttpBench;
 beforeEach(() => {
@@ -320,12 +320,12 @@ describe("a back end", () => {
     bench.cleanUp(() => session.destroy());
     const head = { ":method": "POST", ":authority": "a", te: "trailers" };
     const answers = await Promise.all(
-      Array.from({ length: 20 }, (_, n) => askHttp2(session, { ...head, ":path": "/echo" }, `${n}`)),
+      Array.from({ length: 20 }, (_, n) => requestHttp2(session, { ...head, ":path": "/echo" }, `${n}`)),
     );
     expect(answers.map(({ text, trailers }) => [text, trailers["grpc-status"]])).toEqual(
       answers.map((_, n) => [`${n}`, "0"]),
     );
-    const failed = await askHttp2(session, { ...head, ":path": "/fail" });
+    const failed = await requestHttp2(session, { ...head, ":path": "/fail" });
     expect(failed.headers["grpc-status"]).toBe("5");
     expect(failed.headers["content-length"]).toBeUndefined();
     // A client of HTTP/1.1 is served by it as well.

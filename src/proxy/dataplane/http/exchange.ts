@@ -4,12 +4,19 @@ import type { AccessLog } from "./access_log.ts";
 import type { Deadlines, Expiring } from "./deadlines.ts";
 import { type Decision, type DecisionTools, decide } from "./decision.ts";
 import type { Edge } from "./edge/edge.ts";
-import { errorPage, type OwnAnswer } from "./error_pages.ts";
+import { errorPage, type LocalResponse } from "./error_pages.ts";
 import { timeoutOf, type Wait } from "./exchange_timeouts.ts";
 import { checkedHead } from "./filters/filtered_head.ts";
 import { changeHeaders } from "./filters/header_change.ts";
 import { Mirror } from "./filters/mirror.ts";
-import type { Call, CallEvents, CallHead, Client, ClientEvents, ClientRequest } from "./interfaces.ts";
+import type {
+  Client,
+  ClientEvents,
+  ClientRequest,
+  UpstreamEvents,
+  UpstreamRequest,
+  UpstreamRequestHead,
+} from "./interfaces.ts";
 import { areValidFields, type Headers, type Spellings, withoutFraming } from "./messages/fields.ts";
 import { chunkedBody } from "./messages/head.ts";
 import type { LiveBackend, LiveRoute } from "./routing/live_route.ts";
@@ -40,7 +47,7 @@ const mirrorTimeoutMs = 60_000;
 const never = Number.POSITIVE_INFINITY;
 
 /** A request and its response: the choice of endpoint, retries, timeouts, and back-pressure in both directions. */
-export class Exchange implements ClientEvents, CallEvents, EndpointOutcome, Expiring, TunnelOwner {
+export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, Expiring, TunnelOwner {
   deadlineMs = never;
   slot = -1;
   isGrpc = false;
@@ -53,14 +60,14 @@ export class Exchange implements ClientEvents, CallEvents, EndpointOutcome, Expi
   #route: HttpRoute | undefined;
   #backend: LiveBackend | undefined;
   #affinity: Affinity | undefined;
-  #head: CallHead | undefined;
+  #head: UpstreamRequestHead | undefined;
   #endpoint: Endpoint | undefined;
   #tried: Set<Endpoint> | undefined;
   #failedSends = 0;
   /** The connection was open before. */
   #isReused = false;
   #connecting: { cancel(): void } | undefined;
-  #call: Call | undefined;
+  #call: UpstreamRequest | undefined;
   /** The backend's side of a WebSocket. */
   #tunnel: Wire | undefined;
   #mirrors: readonly Mirror[] = [];
@@ -140,7 +147,7 @@ export class Exchange implements ClientEvents, CallEvents, EndpointOutcome, Expi
     this.#attempt();
   }
 
-  #invalid(message: "request" | "response"): OwnAnswer {
+  #invalid(message: "request" | "response"): LocalResponse {
     this.#tools.edge.warn(
       `responded 500 because a route's settings produced an invalid ${message}; check its rewrites, redirects and headers`,
       {
@@ -155,7 +162,7 @@ export class Exchange implements ClientEvents, CallEvents, EndpointOutcome, Expi
     if (!this.#isOver) this.#fail(500);
   }
 
-  #mirror(backend: LiveBackend, head: CallHead): Mirror {
+  #mirror(backend: LiveBackend, head: UpstreamRequestHead): Mirror {
     const { deadlines, monotonicMs } = this.#tools;
     const mirror = new Mirror(backend, { ...head, upgrade: undefined }, deadlines, monotonicMs() + mirrorTimeoutMs);
     for (const part of this.#kept ?? []) mirror.data(part, 0, part.length);
@@ -419,7 +426,7 @@ export class Exchange implements ClientEvents, CallEvents, EndpointOutcome, Expi
     this.#finish();
   }
 
-  #answerOwn(answer: OwnAnswer): void {
+  #answerOwn(answer: LocalResponse): void {
     const changed = withoutFraming(this.#changed(answer.headers, answer.status));
     const { status, headers, body } = areValidFields(changed)
       ? { ...answer, headers: changed }
@@ -452,10 +459,10 @@ export class Exchange implements ClientEvents, CallEvents, EndpointOutcome, Expi
     const [status, sentBytes] = [this.#status, this.#sentBytes];
     if (accessLog.isOn(nowMs))
       accessLog.add(this.#client, this.#request, { status, sentBytes, durationMs, route: this.#live?.key ?? "-" });
-    const figures = this.#live?.figures;
-    if (figures === undefined) return;
-    figures.receivedBytes += this.#receivedBytes;
-    figures.sentBytes += sentBytes;
-    figures.count(status, durationMs);
+    const metrics = this.#live?.metrics;
+    if (metrics === undefined) return;
+    metrics.receivedBytes += this.#receivedBytes;
+    metrics.sentBytes += sentBytes;
+    metrics.count(status, durationMs);
   }
 }

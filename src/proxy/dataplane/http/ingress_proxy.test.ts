@@ -4,7 +4,7 @@ import http2 from "node:http2";
 import net from "node:net";
 import { dirname } from "node:path";
 import { until } from "../../../env/real/real.test_support.ts";
-import { askHttp2, HttpBench } from "./ingress_proxy.test_support.ts";
+import { HttpBench, requestHttp2 } from "./ingress_proxy.test_support.ts";
 import { bunWires } from "./transport/wire_bun.ts";
 import { nodeWires } from "./transport/wire_node.ts";
 
@@ -48,7 +48,7 @@ describe.each([
       const session = http2.connect(origin, { rejectUnauthorized: false });
       bench.cleanUp(() => session.destroy());
       const text = "0123456789".repeat(300_000);
-      const answer = await askHttp2(session, { ":method": "POST", ":path": "/" }, text);
+      const answer = await requestHttp2(session, { ":method": "POST", ":path": "/" }, text);
       expect(answer.text === text).toBe(true);
     }
   });
@@ -63,7 +63,7 @@ describe.each([
       const session = http2.connect(`${scheme}://127.0.0.1:${port}`, { rejectUnauthorized: false });
       bench.cleanUp(() => session.destroy());
       const answers = await Promise.all(
-        [1, 2, 3].map((n) => askHttp2(session, { ":method": "POST", ":path": `/${n}` }, `body ${n}`)),
+        [1, 2, 3].map((n) => requestHttp2(session, { ":method": "POST", ":path": `/${n}` }, `body ${n}`)),
       );
       expect(answers.map(({ status, text }) => [status, JSON.parse(text).body])).toEqual(
         [1, 2, 3].map((n) => [200, `body ${n}`]),

@@ -9,7 +9,7 @@ import { realClock } from "../../../env/real/clock.ts";
 import { realRandom } from "../../../env/real/random.ts";
 import type { HttpSettings } from "../../../ingress/http_settings.ts";
 import type { HttpBackend, HttpCertificate, HttpRoute, HttpState } from "../../../ingress/http_state.ts";
-import { HttpEngine } from "./ingress_proxy.ts";
+import { IngressProxy } from "./ingress_proxy.ts";
 import type { Wires } from "./transport/wire.ts";
 import { bunWires } from "./transport/wire_bun.ts";
 
@@ -32,7 +32,7 @@ export type TestRoute = Omit<HttpRoute, "key" | "backends" | "path"> & {
 let count = 0;
 
 export class HttpBench {
-  readonly engine: HttpEngine;
+  readonly ingressProxy: IngressProxy;
   readonly budget = { limit: 1000, open: 0, refused: 0 };
   /** For the next `apply`. */
   settings: Partial<HttpSettings> = {};
@@ -50,7 +50,7 @@ export class HttpBench {
   readonly accessLogPath = join(tmpdir(), `wherry-http-${process.pid}-${count++}`, "access.log");
 
   constructor(wires: Wires = bunWires, clock: Clock = realClock) {
-    this.engine = new HttpEngine({
+    this.ingressProxy = new IngressProxy({
       wires,
       clock,
       random: realRandom,
@@ -60,8 +60,8 @@ export class HttpBench {
       lookup: async (name) => ({ addresses: this.names.get(name) ?? [] }),
     });
     this.#cleanUps.push(() => {
-      this.engine.stop();
-      this.engine.abort();
+      this.ingressProxy.stop();
+      this.ingressProxy.abort();
     });
   }
 
@@ -94,8 +94,8 @@ export class HttpBench {
       certificates,
       settings: this.settings,
     };
-    await this.engine.apply(state).opened;
-    [this.port = 0, this.securePort = 0] = this.engine.boundPorts;
+    await this.ingressProxy.apply(state).opened;
+    [this.port = 0, this.securePort = 0] = this.ingressProxy.boundPorts;
   }
 
   get(host: string, path: string, init: RequestInit = {}): Promise<Response> {
@@ -146,7 +146,7 @@ const routeOf =
   });
 
 /** One request on a connection of HTTP/2. */
-export function askHttp2(
+export function requestHttp2(
   session: http2.ClientHttp2Session,
   headers: http2.OutgoingHttpHeaders,
   body = "",

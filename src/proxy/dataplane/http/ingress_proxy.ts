@@ -12,17 +12,17 @@ import { Edge } from "./edge/edge.ts";
 import type { ExchangeTools } from "./exchange.ts";
 import { requestIds } from "./filters/forwarded.ts";
 import { Listener, type ListenerOptions } from "./listener.ts";
-import { RouteFigures } from "./metrics.ts";
+import { RouteMetrics } from "./metrics.ts";
 import { Backends, filterBackends, type LiveRoute } from "./routing/live_route.ts";
 import { RouteTable } from "./routing/route_table.ts";
 import { Certificates, KeyPairs } from "./tls/certificates.ts";
 import { ClientTrusts } from "./tls/client_trust.ts";
 import { selfSigned } from "./tls/self_signed.ts";
 import type { KeyPair, Wires } from "./transport/wire.ts";
-import { BackendNames, type Lookup } from "./upstream/backend_resolver.ts";
+import { BackendResolver, type Lookup } from "./upstream/backend_resolver.ts";
 import { Endpoints } from "./upstream/endpoints.ts";
 
-export interface HttpEngineOptions {
+export interface IngressProxyOptions {
   readonly wires: Wires;
   readonly clock: Clock;
   readonly random: Random;
@@ -40,12 +40,12 @@ const retryMs = 5000;
 const fallbackName = "wherry.invalid";
 
 /** Serves the HTTP part of the state: listeners, routes, certificates. */
-export class HttpEngine implements HttpServer {
-  readonly #options: HttpEngineOptions;
+export class IngressProxy implements HttpServer {
+  readonly #options: IngressProxyOptions;
   readonly #listenerOptions: ListenerOptions;
   readonly #endpoints: Endpoints;
   readonly #backends: Backends;
-  readonly #figures = new Map<string, RouteFigures>();
+  readonly #metrics = new Map<string, RouteMetrics>();
   readonly #listeners = new Map<string, Listener>();
   /** They take no more clients, and have some. */
   readonly #draining = new Set<Listener>();
@@ -56,7 +56,7 @@ export class HttpEngine implements HttpServer {
   #ownPair: KeyPair | undefined;
   #retrying: Timer | undefined;
 
-  constructor(options: HttpEngineOptions) {
+  constructor(options: IngressProxyOptions) {
     const { wires, clock, random, log, budget, lookup } = options;
     this.#options = options;
     const edge = new Edge(clock, log, budget);
@@ -84,7 +84,7 @@ export class HttpEngine implements HttpServer {
       }),
       accessLog: new AccessLog(options.accessLogPath, clock),
     };
-    const names = new BackendNames({
+    const names = new BackendResolver({
       lookup,
       clusterNetworks: () => edge.settings.clusterNetworks,
       warn: (message, fields) => edge.warn(message, fields),
@@ -113,8 +113,8 @@ export class HttpEngine implements HttpServer {
   }
 
   /** By the keys of routes. */
-  get figures(): Readonly<Record<string, RouteFigures>> {
-    return Object.fromEntries(this.#figures);
+  get metrics(): Readonly<Record<string, RouteMetrics>> {
+    return Object.fromEntries(this.#metrics);
   }
 
   /** For tests, which ask for port 0. */
@@ -136,7 +136,7 @@ export class HttpEngine implements HttpServer {
     for (const listener of state.listeners) {
       const table = new RouteTable(listener.hosts, (route) => {
         backends.push(...route.backends, ...filterBackends(route));
-        return this.#backends.routeOf(route, this.#figuresOf(route.key));
+        return this.#backends.routeOf(route, this.#metricsOf(route.key));
       });
       const key = `${keyOf(listener)}${hasPreamble ? "/proxy" : ""}`;
       const live = this.#listeners.get(key) ?? new Listener(listener, table, this.#listenerOptions);
@@ -146,7 +146,7 @@ export class HttpEngine implements HttpServer {
     const lastChoiceMs = this.#backends.settle(backends);
     for (const [key, listener] of this.#listeners) if (!wanted.has(key)) this.#retire(key, listener);
     for (const [key, listener] of wanted) this.#listeners.set(key, listener);
-    this.#forgetFigures(state);
+    this.#pruneMetrics(state);
     return { lastChoiceMs, opened: this.#open() };
   }
 
@@ -208,17 +208,17 @@ export class HttpEngine implements HttpServer {
     });
   }
 
-  #figuresOf(key: string): RouteFigures {
-    const known = this.#figures.get(key) ?? new RouteFigures();
-    this.#figures.set(key, known);
+  #metricsOf(key: string): RouteMetrics {
+    const known = this.#metrics.get(key) ?? new RouteMetrics();
+    this.#metrics.set(key, known);
     return known;
   }
 
-  #forgetFigures(state: HttpState): void {
+  #pruneMetrics(state: HttpState): void {
     const present = new Set(
       state.listeners.flatMap(({ hosts }) => hosts.flatMap(({ routes }) => routes.map(({ key }) => key))),
     );
-    for (const key of this.#figures.keys()) if (!present.has(key)) this.#figures.delete(key);
+    for (const key of this.#metrics.keys()) if (!present.has(key)) this.#metrics.delete(key);
   }
 }
 

@@ -21,7 +21,7 @@ export interface ClientRequest {
 }
 
 /** The port and scheme that the client called: the listener's, or those that a trusted proxy reports. */
-export interface Entrance {
+export interface PublicListener {
   readonly port: number;
   /** The same, for headers. */
   readonly portText: string;
@@ -33,7 +33,7 @@ export interface Entrance {
 export interface Client {
   /** Of HTTP. */
   readonly version: "1.1" | "2";
-  readonly entrance: Entrance;
+  readonly entrance: PublicListener;
   /** Behind a trusted proxy, the address that it reports. */
   address(): string;
   peerCertificate(trust: ClientTrust): PeerCertificate;
@@ -90,7 +90,7 @@ export interface ClientConnection {
   leave(): void;
 }
 
-export interface CallHead {
+export interface UpstreamRequestHead {
   readonly method: string;
   readonly target: string;
   readonly authority: string;
@@ -101,7 +101,7 @@ export interface CallHead {
 }
 
 /** One request on a connection to an endpoint. */
-export interface Call {
+export interface UpstreamRequest {
   /** Of the request, not written yet. */
   readonly bufferedBytes: number;
   /** False: wait for `callWritable`. */
@@ -113,7 +113,7 @@ export interface Call {
   cancel(): void;
 }
 
-export interface CallEvents {
+export interface UpstreamEvents {
   informed(status: number, headers: Headers): void;
   /** As Client.answer. */
   answered(status: number, headers: Headers, length: number, spellings?: Spellings): void;

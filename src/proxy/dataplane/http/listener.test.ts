@@ -4,7 +4,7 @@ import net from "node:net";
 import tls from "node:tls";
 import { freePort, until } from "../../../env/real/real.test_support.ts";
 import type { HttpState } from "../../../ingress/http_state.ts";
-import { address, askHttp2, HttpBench } from "./ingress_proxy.test_support.ts";
+import { address, HttpBench, requestHttp2 } from "./ingress_proxy.test_support.ts";
 import { selfSigned } from "./tls/self_signed.ts";
 
 let bench: HttpBench;
@@ -59,10 +59,10 @@ describe("certificates", () => {
       servername: "a.example",
     });
     bench.cleanUp(() => session.destroy());
-    expect((await askHttp2(session, { ":path": "/" })).text).toBe("on");
+    expect((await requestHttp2(session, { ":path": "/" })).text).toBe("on");
     await bench.apply({ "": [{ to: [to] }] }, [pair("new", "a.example")]);
     expect(await seen("a.example")).toBe("new TLSv1.3");
-    expect((await askHttp2(session, { ":path": "/" })).text).toBe("on");
+    expect((await requestHttp2(session, { ":path": "/" })).text).toBe("on");
   });
 });
 
@@ -78,8 +78,8 @@ describe("a port", () => {
     await holder.stdout.getReader().read();
     const to = bench.backend(() => new Response("served"));
     const both = [taken, free].flatMap((port) => stateFor(port, to).listeners);
-    await bench.engine.apply({ listeners: both, certificates: [] }).opened;
-    expect(bench.engine.status.listeners).toEqual([
+    await bench.ingressProxy.apply({ listeners: both, certificates: [] }).opened;
+    expect(bench.ingressProxy.status.listeners).toEqual([
       {
         port: taken,
         address,
@@ -90,7 +90,7 @@ describe("a port", () => {
     expect(await (await fetch(`http://${address}:${free}/`)).text()).toBe("served");
     holder.kill();
     await holder.exited;
-    await until(() => bench.engine.status.listeners.every(({ problem }) => problem === undefined), "the port");
+    await until(() => bench.ingressProxy.status.listeners.every(({ problem }) => problem === undefined), "the port");
     expect(await (await fetch(`http://${address}:${taken}/`)).text()).toBe("served");
   });
 
@@ -106,9 +106,9 @@ describe("a port", () => {
     const to = bench.backend(() => new Response("served"));
     const own = stateFor(port, to).listeners;
     const both = [...own, ...own.map((listener) => ({ ...listener, address: "127.0.0.3" }))];
-    await bench.engine.apply({ listeners: both, certificates: [] }).opened;
-    expect(bench.engine.status.listeners.map(({ problem }) => problem)).toEqual([undefined, undefined]);
-    bench.engine.leave();
+    await bench.ingressProxy.apply({ listeners: both, certificates: [] }).opened;
+    expect(bench.ingressProxy.status.listeners.map(({ problem }) => problem)).toEqual([undefined, undefined]);
+    bench.ingressProxy.leave();
     // Longer than a successor would be looked for.
     await Bun.sleep(120);
     for (const place of [address, "127.0.0.3"])
@@ -124,10 +124,10 @@ describe("a port", () => {
       return new Response("slow");
     });
     const port = await freePort();
-    await bench.engine.apply(stateFor(port, to)).opened;
+    await bench.ingressProxy.apply(stateFor(port, to)).opened;
     const running = fetch(`http://${address}:${port}/`);
     await until(() => isAsked, "the request");
-    await bench.engine.apply({ listeners: [], certificates: [] }).opened;
+    await bench.ingressProxy.apply({ listeners: [], certificates: [] }).opened;
     const refused = await new Promise((resolve) =>
       net.connect(port, address).on("error", resolve).on("connect", resolve),
     );
@@ -145,12 +145,12 @@ test("a client of HTTP/2 that comes while a successor is waited for is sent on t
     port,
     bench.backend(() => new Response("served")),
   );
-  await bench.engine.apply(state).opened;
-  bench.engine.leave();
+  await bench.ingressProxy.apply(state).opened;
+  bench.ingressProxy.leave();
   const session = http2.connect(`http://${address}:${port}`).on("error", () => {});
   bench.cleanUp(() => session.destroy());
-  expect((await askHttp2(session, { ":path": "/" })).text).toBe("served");
-  await successor.engine.apply(state).opened;
+  expect((await requestHttp2(session, { ":path": "/" })).text).toBe("served");
+  await successor.ingressProxy.apply(state).opened;
   await until(() => bench.budget.open === 0, "the client's leave");
 }, 60_000);
 
@@ -160,7 +160,7 @@ test("no request fails while one engine takes over from another", async () => {
   const to = bench.backend(async (request) => new Response(await request.text()));
   const port = await freePort();
   const state = stateFor(port, to);
-  await bench.engine.apply(state).opened;
+  await bench.ingressProxy.apply(state).opened;
   const end = new AbortController();
   const failures: unknown[] = [];
   let answers = 0;
@@ -176,11 +176,11 @@ test("no request fails while one engine takes over from another", async () => {
   // There and back, several times: what matters is the moment of the change.
   let [serving, next] = [bench, successor];
   for (let change = 0; change < 6; change++) {
-    serving.engine.leave();
-    await next.engine.apply(state).opened;
+    serving.ingressProxy.leave();
+    await next.ingressProxy.apply(state).opened;
     const before = answers;
     await until(() => answers > before + 100 && serving.budget.open === 0, "the clients' move");
-    serving.engine.stop();
+    serving.ingressProxy.stop();
     [serving, next] = [next, serving];
   }
   end.abort();

@@ -5,8 +5,8 @@ import { Http2Client } from "./edge/client_http2.ts";
 import { ClientLink, type ClientOwner, type LinkOwner } from "./edge/client_link.ts";
 import type { Edge } from "./edge/edge.ts";
 import { Exchange, type ExchangeTools } from "./exchange.ts";
-import type { Client, ClientConnection, ClientEvents, ClientRequest, Entrance } from "./interfaces.ts";
-import { countSockets, everyAddress, handOnWaiting, holdersOf, type PortHolder } from "./port_holder.ts";
+import type { Client, ClientConnection, ClientEvents, ClientRequest, PublicListener } from "./interfaces.ts";
+import { countSockets, enableAcceptQueueMigration, everyAddress, holdersOf, type PortHolder } from "./port_holder.ts";
 import type { LiveRoute } from "./routing/live_route.ts";
 import type { RouteTable } from "./routing/route_table.ts";
 import type { AcceptedWire, TlsHost, WireListening, Wires } from "./transport/wire.ts";
@@ -26,7 +26,7 @@ const noIpv6 = /EAFNOSUPPORT|EADDRNOTAVAIL|EPROTONOSUPPORT/;
 
 /** A port of the node, and the clients that are connected to it. */
 export class Listener implements ClientOwner, LinkOwner {
-  readonly entrance: Entrance;
+  readonly entrance: PublicListener;
   isLeaving = false;
   table: RouteTable<LiveRoute>;
   /** Why the port is not open, as a message for the operator. */
@@ -168,7 +168,7 @@ export class Listener implements ClientOwner, LinkOwner {
 
   /** Accepts no more clients; connections close after their requests. */
   stop(): void {
-    handOnWaiting();
+    enableAcceptQueueMigration();
     for (const socket of this.#sockets) socket.stop();
     this.#sockets = [];
     this.#takeLeave();

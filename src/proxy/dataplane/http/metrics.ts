@@ -1,7 +1,7 @@
-import { durationBounds, type HttpFigures } from "../../http_metrics.ts";
+import { durationBounds, type HttpMetrics } from "../../http_metrics.ts";
 
 /** Metrics of one route since the process started. */
-export class RouteFigures implements HttpFigures {
+export class RouteMetrics implements HttpMetrics {
   requests = 0;
   /** By the first digit of the answer's status; 0: the client was gone before. */
   readonly classes = [0, 0, 0, 0, 0, 0];

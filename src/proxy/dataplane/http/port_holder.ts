@@ -28,9 +28,9 @@ function listeningOn(port: number, tables = ["tcp", "tcp6"]): readonly Listening
       .flatMap((line) => {
         // The inode is the tenth field; 0A is a socket that listens.
         const fields = line.trim().split(/\s+/);
-        const [place = "", portText] = (fields[1] ?? "").split(":");
+        const [hexAddress = "", portText] = (fields[1] ?? "").split(":");
         if (fields[3] !== "0A" || portText !== wanted) return [];
-        return [{ name: `socket:[${fields[9]}]`, address: addressOf(place) }];
+        return [{ name: `socket:[${fields[9]}]`, address: addressOf(hexAddress) }];
       }),
   );
 }
@@ -73,7 +73,7 @@ export function holdersOf(address: string, port: number): readonly PortHolder[] 
  * Connections that wait to be accepted at a socket that is closed go to another one of the same port, instead of being reset (Linux 5.14; a setting of
  * the network, which concerns nobody who does not share ports).
  */
-export function handOnWaiting(): void {
+export function enableAcceptQueueMigration(): void {
   try {
     writeFileSync("/proc/sys/net/ipv4/tcp_migrate_req", "1");
   } catch {

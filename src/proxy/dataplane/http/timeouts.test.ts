@@ -218,19 +218,19 @@ describe.each([
     client.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 99999999999\r\n\r\n");
     (await reached(backend)).socket.pause();
     flood(client);
-    const figures = () => bench.engine.figures["a/0"];
+    const metrics = () => bench.ingressProxy.metrics["a/0"];
     await until(() => {
       clock.advance(100);
-      return figures()?.requests === 1;
+      return metrics()?.requests === 1;
     }, "the timeout");
-    expect(figures()?.classes[5]).toBe(1);
+    expect(metrics()?.classes[5]).toBe(1);
   });
 
   test("the last response of a connection reaches a client that is slow to read it", async () => {
     const { backend, client } = await setUp();
     client.send("GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n").socket.pause();
     (await reached(backend)).send(`HTTP/1.1 200 OK\r\nContent-Length: 300003\r\n\r\n${"x".repeat(300_000)}END`);
-    await until(() => bench.engine.figures["a/0"]?.requests === 1, "the response");
+    await until(() => bench.ingressProxy.metrics["a/0"]?.requests === 1, "the response");
     clock.advance(30 * second);
     client.socket.resume();
     await client.hears("END");

@@ -3,9 +3,9 @@
  * share them: the exposure selects the first ("local"), and the number of endpoints the second ("pick_3"). Adding or
  * removing an endpoint therefore changes only map elements, never a rule. Pure.
  */
-import { outsidersFrom } from "./forwarding.ts";
+import { externalIndexOffset } from "./forwarding.ts";
 
-export interface ChainFacts {
+export interface ChainOptions {
   readonly clusterCidr: string;
   readonly privateAddress: string;
 }
@@ -14,8 +14,8 @@ export interface ChainFacts {
  * Bits of the connection's mark. `carried`: the kernel led it to an endpoint, so that firewalls can let it pass. `masked`: its caller is shown as the node.
  * The numbers are kube-proxy's and kubelet's in packets' marks, which others leave alone.
  */
-export const carriedMark = "0x8000";
-export const maskedMark = "0x4000";
+export const forwardedMark = "0x8000";
+export const masqueradeMark = "0x4000";
 /** A host outside the cluster connects to a pod or Service IP: firewalls are not opened for it (node/network/source_rules.ts). */
 export const outsiderMark = "0x1000";
 
@@ -25,28 +25,31 @@ export function chainOf(what: string): string | undefined {
 }
 
 const translate = "meta l4proto { tcp, udp } dnat ip addr . port to";
-const carry = [
-  `ct mark set ct mark | ${carriedMark}`,
+const forward = [
+  `ct mark set ct mark | ${forwardedMark}`,
   `${translate} ip saddr . ip daddr . meta l4proto . th dport map @affinity`,
 ];
-const mask = `ct mark set ct mark | ${maskedMark}`;
+const mask = `ct mark set ct mark | ${masqueradeMark}`;
 
 /** "" for frontends on one address, "node_" for node ports, whose address does not matter. */
-export type Reach = "" | "node_";
-const frontendOf = (reach: Reach) => `${reach === "" ? "ip daddr . " : ""}meta l4proto . th dport`;
+export type ChainPrefix = "" | "node_";
+const frontendOf = (reach: ChainPrefix) => `${reach === "" ? "ip daddr . " : ""}meta l4proto . th dport`;
 
 /** The chains for each sort of caller, which every table has. */
-export function exposureChains(reach: Reach, { clusterCidr, privateAddress }: ChainFacts): Record<string, string[]> {
+export function exposureChains(
+  reach: ChainPrefix,
+  { clusterCidr, privateAddress }: ChainOptions,
+): Record<string, string[]> {
   const at = frontendOf(reach);
   const toRelay = (map: string) => `meta l4proto { tcp, udp } dnat to ${privateAddress}:${at} map @${reach}${map}`;
   return {
-    [`${reach}host`]: [...carry, `${at} vmap @${reach}picks`],
+    [`${reach}host`]: [...forward, `${at} vmap @${reach}picks`],
     [`${reach}cluster`]: [`ip saddr != ${clusterCidr} ${mask}`, `goto ${reach}host`],
     [`${reach}outside`]: [mask, `goto ${reach}host`],
     [`${reach}local`]: [
       `fib saddr type local ${mask} goto ${reach}host`,
       `ip saddr ${clusterCidr} goto ${reach}host`,
-      ...carry,
+      ...forward,
       `${at} vmap @${reach}outsiders_picks`,
       "drop",
     ],
@@ -70,17 +73,17 @@ export function chainRules(name: string): string[] {
   const [, node, outsiders, count] = /^(node_)?(outsiders_)?pick_(\d+)$/.exec(name) ?? [];
   if (count === undefined) throw new Error(`No chain is named ${name}`);
   const reach = node === undefined ? "" : "node_";
-  const from = outsiders === undefined ? "" : ` offset ${outsidersFrom}`;
+  const from = outsiders === undefined ? "" : ` offset ${externalIndexOffset}`;
   return [`${translate} ${frontendOf(reach)} . numgen random mod ${count}${from} map @${reach}endpoints`];
 }
 
 /** Whether nft can add it to a table that is there: some versions cannot read the maps of endpoints again. */
-export const canComeLater = (name: string) => name.startsWith("remember_");
+export const canBeAddedLater = (name: string) => name.startsWith("remember_");
 
 const fewest = 16;
 
 /** The chains that elements lead to, and so many more that there are some for Services that grow. */
-export function chainsWithRoom(names: Iterable<string>): Set<string> {
+export function chainsWithSpares(names: Iterable<string>): Set<string> {
   const all = new Set(names);
   for (const kind of ["pick", "node_pick", "outsiders_pick", "node_outsiders_pick"]) {
     const counts = [...all].filter((name) => name.startsWith(`${kind}_`)).map((name) => Number(name.split("_").at(-1)));

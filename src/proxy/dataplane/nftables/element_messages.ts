@@ -3,7 +3,7 @@
  * to the nft script from table.ts, at a hundredth of the cost. Pure.
  */
 import { type Attribute, ackFlag, createFlag, netlinkMessage } from "../../../env/real/net/netlink_message.ts";
-import type { Element, Place } from "./forwarding.ts";
+import type { Element, SetName } from "./forwarding.ts";
 import { type ElementChange, tableName } from "./table.ts";
 
 const ipv4 = 2;
@@ -16,7 +16,7 @@ const protocols: Readonly<Record<string, number>> = { tcp: 6, udp: 17 };
 const elementsAMessage = 200;
 
 /** More of them go to nft as text: the socket holds a limited batch. */
-export const mostElements = 1000;
+export const maxBatchElements = 1000;
 
 export function elementBatch(
   { removed, added }: Pick<ElementChange, "removed" | "added">,
@@ -25,11 +25,11 @@ export function elementBatch(
   const table = tableName(serviceCidr);
   const messages: Uint8Array[] = [];
   const lists = [...listsOf(removed, deleteElements ?? 0, 0), ...listsOf(added, newElements ?? 0, createFlag)];
-  for (const [at, { type, flags, place, elements }] of lists.entries())
+  for (const [at, { type, flags, setName, elements }] of lists.entries())
     messages.push(
       netlinkMessage({ type, flags: at === lists.length - 1 ? flags | ackFlag : flags, family: ipv4 }, [
         [1, text(table)],
-        [2, text(place)],
+        [2, text(setName)],
         [3, elements.map((element): Attribute => [1, elementOf(element, type === newElements)])],
       ]),
     );
@@ -40,19 +40,19 @@ export function elementBatch(
 interface List {
   readonly type: number;
   readonly flags: number;
-  readonly place: Place;
+  readonly setName: SetName;
   readonly elements: Element[];
 }
 
 function listsOf(elements: readonly Element[], type: number, flags: number): List[] {
   const lists: List[] = [];
-  const open = new Map<Place, List>();
+  const open = new Map<SetName, List>();
   for (const element of elements) {
-    const { place } = element;
-    let list = open.get(place);
+    const { setName } = element;
+    let list = open.get(setName);
     if (list === undefined || list.elements.length === elementsAMessage) {
-      list = { type, flags, place, elements: [] };
-      open.set(place, list);
+      list = { type, flags, setName, elements: [] };
+      open.set(setName, list);
       lists.push(list);
     }
     list.elements.push(element);
@@ -60,8 +60,8 @@ function listsOf(elements: readonly Element[], type: number, flags: number): Lis
   return lists;
 }
 
-function elementOf({ place, key, value }: Element, withValue: boolean): Attribute[] {
-  const network = place === "sources" ? key.slice(key.lastIndexOf(" ") + 1) : undefined;
+function elementOf({ setName, key, value }: Element, withValue: boolean): Attribute[] {
+  const network = setName === "sources" ? key.slice(key.lastIndexOf(" ") + 1) : undefined;
   const attributes: Attribute[] = [[1, [[1, keyBytes(key, network && "first")]]]];
   if (network !== undefined) attributes.push([10, [[1, keyBytes(key, "last")]]]);
   if (withValue && value !== "") attributes.push([2, [resultOf(value)]]);

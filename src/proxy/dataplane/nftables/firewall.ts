@@ -14,12 +14,12 @@ import {
   iptablesTools,
   savedRules,
 } from "../../../env/real/net/iptables.ts";
-import { carriedMark, outsiderMark } from "./chains.ts";
+import { forwardedMark, outsiderMark } from "./chains.ts";
 
 const end = "-m comment --comment wherry-proxy -j ACCEPT";
-const bothMarks = `0x${(Number(carriedMark) | Number(outsiderMark)).toString(16)}`;
+const bothMarks = `0x${(Number(forwardedMark) | Number(outsiderMark)).toString(16)}`;
 /** Forwarded to an endpoint by the kernel, in both directions. */
-const carried = `-m connmark --mark ${carriedMark}/${bothMarks} ${end}`;
+const forwarded = `-m connmark --mark ${forwardedMark}/${bothMarks} ${end}`;
 /** Forwarded to the proxy's own sockets. */
 const relayed = (address: string) =>
   `-d ${address}/32 -m conntrack --ctstate DNAT -m connmark --mark 0x0/${outsiderMark} ${end}`;
@@ -34,10 +34,10 @@ export function missingRules(saved: string, address?: string): string[] {
     (line) => line.startsWith(":INPUT DROP") || (line.startsWith("-A INPUT ") && !isOurs(line)),
   );
   const forward = address === undefined ? undefined : blockingForwardChain(saved);
-  const input = address === undefined ? [carried] : [relayed(address), carried];
+  const input = address === undefined ? [forwarded] : [relayed(address), forwarded];
   const wanted = [
     ...(isClosed ? input.map((rule) => `INPUT ${rule}`) : []),
-    ...(forward === undefined ? [] : [`${forward} ${carried}`]),
+    ...(forward === undefined ? [] : [`${forward} ${forwarded}`]),
   ];
   return wanted.filter((rule) => !lines.includes(`-A ${rule}`));
 }
@@ -48,7 +48,7 @@ function outdatedRules(saved: string): string[] {
 }
 
 /** Inserts the missing rules first in their chains, and deletes outdated ones. Returns the chains, for the log. */
-export async function acceptCarried(address: string, withIpv6: boolean): Promise<string[]> {
+export async function addAcceptRules(address: string, withIpv6: boolean): Promise<string[]> {
   const opened = new Set<string>();
   const open = async (tool: IptablesTool, family: string, to?: string) => {
     // Without the tool there is no chain of it that drops.
@@ -64,7 +64,7 @@ export async function acceptCarried(address: string, withIpv6: boolean): Promise
 }
 
 /** No error when there are no such rules. */
-export async function forgetAccepts(): Promise<void> {
+export async function removeAcceptRules(): Promise<void> {
   for (const tool of [...(await iptablesTools()), ...(await ip6tablesTools())]) {
     const rules = ownRules((await savedRules(tool)) ?? "");
     if (rules.length > 0) await changeRules(tool, "-D", rules).catch(() => undefined);

@@ -14,7 +14,7 @@ export interface Relay {
 
 /** One element of a map or a set of the table, as nft writes it. */
 export interface Element {
-  readonly place: Place;
+  readonly setName: SetName;
   /** "10.43.0.9 . tcp . 80" */
   readonly key: string;
   /** "" in a set. */
@@ -22,7 +22,7 @@ export interface Element {
 }
 
 /** The maps and sets of the table whose elements follow the state. */
-export type Place =
+export type SetName =
   | "services"
   | "node_services"
   | "picks"
@@ -45,7 +45,7 @@ export type Place =
   | "loops";
 
 /** Endpoints for callers from outside stand in the same map as the others, from here on. */
-export const outsidersFrom = 65_536;
+export const externalIndexOffset = 65_536;
 
 const isLoopback = (address: string) => address.startsWith("127.");
 
@@ -64,9 +64,9 @@ export function isRelayed({ relay, frontend, endpoints, inside = [] }: Listener)
 }
 
 /** The private sockets that a listener needs. A node port has one also where the kernel carries it: for the machine's calls to its loopback. */
-export function relaysOf(listener: Listener, kernelCarries: boolean): Relay[] {
+export function relaysOf(listener: Listener, kernelForwards: boolean): Relay[] {
   const { endpoints, inside, frontend } = listener;
-  if (kernelCarries && !isRelayed(listener))
+  if (kernelForwards && !isRelayed(listener))
     return frontend.type === "nodePort" ? [{ of: "", endpoints: inside ?? endpoints }] : [];
   if (inside === undefined) return [{ of: "", endpoints }];
   return [
@@ -78,7 +78,7 @@ export function relaysOf(listener: Listener, kernelCarries: boolean): Relay[] {
 /** What the kernel is told of a listener that has its frontend. `portOf`: of its private sockets; undefined where there is none. */
 export function elementsOf(
   listener: Listener,
-  kernelCarries: boolean,
+  kernelForwards: boolean,
   portOf: (relay: Relay["of"]) => number | undefined,
 ): Element[] {
   const { frontend, endpoints, inside = endpoints, affinitySeconds, sources, isSilent } = listener;
@@ -87,7 +87,7 @@ export function elementsOf(
   const key = isNode ? `${protocol} . ${frontend.port}` : `${frontend.address} . ${protocol} . ${frontend.port}`;
   const exposure = exposureOf(listener);
   const elements: Element[] = [];
-  const add = (place: Place, value = "", at = key) => elements.push({ place, key: at, value });
+  const add = (setName: SetName, value = "", at = key) => elements.push({ setName, key: at, value });
   const services = isNode ? "node_services" : "services";
 
   if (sources !== undefined && !isNode) {
@@ -103,7 +103,7 @@ export function elementsOf(
   }
   const port = portOf("");
   if (port !== undefined) add(isNode ? "node_relays" : "relays", String(port));
-  if (!kernelCarries || isRelayed(listener)) {
+  if (!kernelForwards || isRelayed(listener)) {
     const outsidersPort = portOf("/outsiders");
     if (outsidersPort === undefined) return elements;
     if (endpoints.length > 0) add(isNode ? "node_outsiders_relays" : "outsiders_relays", String(outsidersPort));
@@ -112,14 +112,14 @@ export function elementsOf(
   }
   const node = isNode ? "node_" : "";
   add(services, `goto ${node}${exposure}`);
-  const lead = (of: "" | "outsiders_", to: readonly EndpointAddress[]) => {
+  const addEndpoints = (of: "" | "outsiders_", to: readonly EndpointAddress[]) => {
     if (to.length > 0) add(`${node}${of}picks`, `goto ${node}${of}pick_${to.length}`);
-    const from = of === "" ? 0 : outsidersFrom;
+    const from = of === "" ? 0 : externalIndexOffset;
     for (const [index, { address, port: toPort }] of to.entries())
       add(`${node}endpoints`, `${address} . ${toPort}`, `${key} . ${from + index}`);
   };
-  lead("", exposure === "local" ? inside : endpoints);
-  if (exposure === "local") lead("outsiders_", endpoints);
+  addEndpoints("", exposure === "local" ? inside : endpoints);
+  if (exposure === "local") addEndpoints("outsiders_", endpoints);
   if (affinitySeconds !== undefined) add(isNode ? "sticky_node_ports" : "sticky", `jump remember_${affinitySeconds}`);
   return elements;
 }
@@ -136,7 +136,7 @@ export function httpElements(
   const elements = new Map<string, Element>();
   for (const { port, address, publicPort = port } of http?.listeners ?? [])
     if (address === undefined && publicPort === port && open.has(port))
-      elements.set(`node:${port}/TCP`, { place: "node_relays", key: `tcp . ${port}`, value: String(port) });
+      elements.set(`node:${port}/TCP`, { setName: "node_relays", key: `tcp . ${port}`, value: String(port) });
   return elements;
 }
 
@@ -151,11 +151,11 @@ function outermost(networks: readonly string[]): string[] {
   const kept = parsed.filter(
     (one, at) =>
       !parsed.some(
-        (other, place) =>
-          place !== at &&
+        (other, otherAt) =>
+          otherAt !== at &&
           other.first <= one.first &&
           one.first + one.size <= other.first + other.size &&
-          (other.size > one.size || place < at),
+          (other.size > one.size || otherAt < at),
       ),
   );
   const dotted = (value: number) => [24, 16, 8, 0].map((shift) => Math.floor(value / 2 ** shift) % 256).join(".");

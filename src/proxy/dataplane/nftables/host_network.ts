@@ -3,11 +3,11 @@ import { hasLegacyTables } from "../../../env/real/net/iptables.ts";
 import { readKernelRoutes } from "../../../env/real/net/kernel_routes.ts";
 import { errorOf, type Netlink, openNetlink } from "../../../env/real/net/netlink.ts";
 import { RulesMonitor } from "../../../env/real/net/rules_monitor.ts";
-import { forgetFlows, forgetPredecessors, UnansweredCalls } from "../conntrack/cleanup.ts";
-import { leftTcpEndpoints, type StaleMemory, staleChoices, staleFlows } from "../conntrack/stale_entries.ts";
-import { canComeLater, chainsWithRoom } from "./chains.ts";
-import { elementBatch, mostElements } from "./element_messages.ts";
-import { acceptCarried, forgetAccepts } from "./firewall.ts";
+import { deleteFlows, deleteStaleFlowsAtStartup, UnrepliedConnections } from "../conntrack/cleanup.ts";
+import { removedTcpEndpoints, type StaleEntry, staleAffinities, staleFlows } from "../conntrack/stale_entries.ts";
+import { canBeAddedLater, chainsWithSpares } from "./chains.ts";
+import { elementBatch, maxBatchElements } from "./element_messages.ts";
+import { addAcceptRules, removeAcceptRules } from "./firewall.ts";
 import { hasIpv6Ports, publishIpv6Ports } from "./ipv6_ports.ts";
 import { RulesGeneration } from "./rules_generation.ts";
 import {
@@ -16,11 +16,11 @@ import {
   changedElements,
   changeText,
   type ElementChange,
+  fullTable,
   type KernelView,
+  probeTable,
   removeTable,
   tableName,
-  trialTable,
-  wholeTable,
 } from "./table.ts";
 
 /**
@@ -28,7 +28,7 @@ import {
  */
 export interface HostNetwork {
   /** Whether the kernel and its tool can lead callers to endpoints themselves. Without that, all goes through private sockets. */
-  canCarry(): Promise<boolean>;
+  canForward(): Promise<boolean>;
   /** Makes the private address exist, so that sockets can be bound to it, and routes the CIDR to this machine. */
   prepare(serviceCidr: string, privateAddress: string): Promise<void>;
   /** Makes the kernel do `view`: all of it, or nothing and an error. Cheap when little or nothing has changed. */
@@ -55,16 +55,16 @@ export class LinuxNetwork implements HostNetwork {
   /** Those that the table has, also when nothing leads to them any more. */
   #chains = new Set<string>();
   #netlink: Netlink | undefined;
-  #unanswered: UnansweredCalls | undefined;
+  #unanswered: UnrepliedConnections | undefined;
   /** Without netlink a process listens for others' changes. */
   #rules: RulesMonitor | RulesGeneration | undefined;
   #round = 0;
 
-  async canCarry(): Promise<boolean> {
+  async canForward(): Promise<boolean> {
     this.#netlink ??= await openNetlink();
-    this.#unanswered ??= this.#netlink && new UnansweredCalls(this.#netlink);
+    this.#unanswered ??= this.#netlink && new UnrepliedConnections(this.#netlink);
     this.#rules ??= this.#netlink === undefined ? new RulesMonitor() : new RulesGeneration(this.#netlink);
-    return nft(trialTable()).then(
+    return nft(probeTable()).then(
       () => true,
       () => false,
     );
@@ -81,7 +81,7 @@ export class LinuxNetwork implements HostNetwork {
         "",
       ].join("\n"),
     );
-    await acceptCarried(privateAddress, hasIpv6(this.#current));
+    await addAcceptRules(privateAddress, hasIpv6(this.#current));
   }
 
   apply(view: KernelView): Promise<void> {
@@ -110,19 +110,19 @@ export class LinuxNetwork implements HostNetwork {
     this.#current = view;
     if (!isSameTable || String(current.ipv6Ports ?? []) !== String(view.ipv6Ports ?? [])) {
       await publishIpv6Ports(view.serviceCidr, view.ipv6Ports ?? []);
-      if (hasIpv6(view)) await acceptCarried(view.privateAddress, true);
+      if (hasIpv6(view)) await addAcceptRules(view.privateAddress, true);
     }
-    if (current === undefined) await forgetPredecessors(view, this.#netlink);
-    else await forgetFlows(staleFlows(change, view.privateAddress), this.#netlink);
-    this.#unanswered?.forgetSoon(leftTcpEndpoints(change));
-    if (isSameTable) await forgetChoices(staleChoices(change), view);
+    if (current === undefined) await deleteStaleFlowsAtStartup(view, this.#netlink);
+    else await deleteFlows(staleFlows(change, view.privateAddress), this.#netlink);
+    this.#unanswered?.forgetSoon(removedTcpEndpoints(change));
+    if (isSameTable) await forgetChoices(staleAffinities(change), view);
   }
 
   async #change(change: ElementChange, view: KernelView): Promise<void> {
     const missing = [...chainsOf([change.added])].filter((name) => !this.#chains.has(name));
-    if (!missing.every(canComeLater))
+    if (!missing.every(canBeAddedLater))
       throw new Error("A Service has more endpoints than the nftables table has chains for");
-    const isSmall = change.added.length + change.removed.length <= mostElements;
+    const isSmall = change.added.length + change.removed.length <= maxBatchElements;
     if (this.#netlink === undefined || !isSmall) {
       await nft(addChains(missing, view.serviceCidr) + changeText(change, view.serviceCidr));
     } else {
@@ -141,8 +141,8 @@ export class LinuxNetwork implements HostNetwork {
   }
 
   async #replace(view: KernelView, old?: KernelView): Promise<void> {
-    await nft((old === undefined ? "" : removeTable(old.serviceCidr)) + wholeTable(view));
-    this.#chains = chainsWithRoom(chainsOf(view.parts.values()));
+    await nft((old === undefined ? "" : removeTable(old.serviceCidr)) + fullTable(view));
+    this.#chains = chainsWithSpares(chainsOf(view.parts.values()));
   }
 
   async restore(): Promise<readonly string[]> {
@@ -169,7 +169,7 @@ export class LinuxNetwork implements HostNetwork {
     if (!readKernelRoutes().has(`${view.serviceCidr} dev lo`)) {
       missing.push(`route ${view.serviceCidr}`);
       await this.prepare(view.serviceCidr, view.privateAddress);
-    } else if (askFirewalls) missing.push(...(await acceptCarried(view.privateAddress, hasIpv6(view))));
+    } else if (askFirewalls) missing.push(...(await addAcceptRules(view.privateAddress, hasIpv6(view))));
     return missing;
   }
 
@@ -189,7 +189,7 @@ export async function removeFromHost(serviceCidr: string, privateAddress = defau
   const others = await runOrThrow("ip", ["-4", "route", "show", "proto", String(routeProtocol)]);
   if (others.trim() !== "") return;
   await runOrThrow("ip", ["address", "del", `${privateAddress}/32`, "dev", "lo"]).catch(() => {});
-  await forgetAccepts();
+  await removeAcceptRules();
 }
 
 const hasIpv6 = (view: KernelView | undefined) => (view?.ipv6Ports?.length ?? 0) > 0;
@@ -202,7 +202,7 @@ async function removeRoute(serviceCidr: string): Promise<void> {
   );
 }
 
-async function forgetChoices(stale: readonly StaleMemory[], { serviceCidr }: KernelView): Promise<void> {
+async function forgetChoices(stale: readonly StaleEntry[], { serviceCidr }: KernelView): Promise<void> {
   if (stale.length === 0) return;
   const table = tableName(serviceCidr);
   const shown = await runOrThrow("nft", ["-n", "list", "map", "ip", table, "affinity"]);

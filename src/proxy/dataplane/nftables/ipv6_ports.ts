@@ -4,7 +4,7 @@
  * Real I/O.
  */
 import { run } from "../../../env/real/host/run_tool.ts";
-import { carriedMark } from "./chains.ts";
+import { forwardedMark } from "./chains.ts";
 import { tableName } from "./table.ts";
 
 /**
@@ -20,7 +20,7 @@ export async function publishIpv6Ports(serviceCidr: string, ports: readonly numb
   }
   chain input {
     type filter hook input priority raw; policy accept;
-    tcp dport @published ct mark set ct mark | ${carriedMark}
+    tcp dport @published ct mark set ct mark | ${forwardedMark}
   }
 }
 `;

@@ -2,9 +2,9 @@ import { describe, expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import fc from "fast-check";
 import type { Listener } from "../../state.ts";
-import { staleChoices, staleFlows } from "../conntrack/stale_entries.ts";
-import { type Element, elementsOf, type Place, relaysOf } from "./forwarding.ts";
-import { addChains, chainsOf, changedElements, changeText, type KernelView, trialTable, wholeTable } from "./table.ts";
+import { staleAffinities, staleFlows } from "../conntrack/stale_entries.ts";
+import { type Element, elementsOf, relaysOf, type SetName } from "./forwarding.ts";
+import { addChains, chainsOf, changedElements, changeText, fullTable, type KernelView, probeTable } from "./table.ts";
 
 const pod = (n: number, port = 8080) => ({ address: `10.42.0.${n}`, port });
 const at = (address: string, endpoints = [pod(5)], more: Partial<Listener> = {}): Listener => ({
@@ -17,7 +17,7 @@ const at = (address: string, endpoints = [pod(5)], more: Partial<Listener> = {})
 const node = (endpoints = [pod(5)], more: Partial<Listener> = {}) =>
   at("", endpoints, { frontend: { type: "nodePort", port: 30080 }, ...more });
 const facts = {
-  carries: true,
+  kernelForwards: true,
   serviceCidr: "10.43.0.0/16",
   clusterCidr: "10.42.0.0/16",
   privateAddress: "169.254.43.1",
@@ -27,14 +27,14 @@ const view = (parts: Record<string, readonly Element[]>): KernelView => ({
   parts: new Map(Object.entries(parts)),
 });
 /** With the private ports that it needs. */
-function told(listener: Listener, kernelCarries = true): Element[] {
-  const relays = relaysOf(listener, kernelCarries).map(({ of }) => of);
-  return elementsOf(listener, kernelCarries, (of) =>
+function told(listener: Listener, kernelForwards = true): Element[] {
+  const relays = relaysOf(listener, kernelForwards).map(({ of }) => of);
+  return elementsOf(listener, kernelForwards, (of) =>
     relays.includes(of) ? { "": 40001, "/outsiders": 40002 }[of] : undefined,
   );
 }
-const shown = (listener: Listener, kernelCarries = true) =>
-  told(listener, kernelCarries).map(({ place, key, value }) => `${place} ${key}${value && ` : ${value}`}`);
+const shown = (listener: Listener, kernelForwards = true) =>
+  told(listener, kernelForwards).map(({ setName, key, value }) => `${setName} ${key}${value && ` : ${value}`}`);
 
 describe("what the kernel is told of a listener", () => {
   test("is a chain by the number of its endpoints, and each of them", () => {
@@ -96,7 +96,7 @@ describe("what the kernel is told of a listener", () => {
 describe("the kernel's table", () => {
   test("is replaced whole in one transaction, with every chain that something leads to", () => {
     const local = told(node([pod(5)], { exposure: "local", inside: [pod(5)] }));
-    const text = wholeTable(view({ local }));
+    const text = fullTable(view({ local }));
     expect(text.startsWith("table ip wherry-proxy-10.43.0.0-16\ndelete table ip wherry-proxy-10.43.0.0-16\n")).toBe(
       true,
     );
@@ -109,7 +109,7 @@ describe("the kernel's table", () => {
     "is taken by this machine's kernel, and nft makes no swap of bytes of it, of which newer kernels refuse some (needs root and nft)",
     () => {
       const command = ["-n", "sh", "-c", "cat | nft --debug=netlink -f -"];
-      const { status, stdout, stderr } = spawnSync("unshare", command, { input: trialTable(), encoding: "utf8" });
+      const { status, stdout, stderr } = spawnSync("unshare", command, { input: probeTable(), encoding: "utf8" });
       expect([status, stderr]).toEqual([0, ""]);
       expect(stdout).toContain("lookup reg 1 set sources");
       expect(stdout).not.toContain("byteorder");
@@ -118,7 +118,7 @@ describe("the kernel's table", () => {
 
   test("has only what every nft knows where the kernel does not lead callers to endpoints", () => {
     const parts = new Map([["a", told(at("192.0.2.9", [pod(5)], { exposure: "local", inside: [pod(5)] }), false)]]);
-    const text = wholeTable({ ...facts, carries: false, parts });
+    const text = fullTable({ ...facts, kernelForwards: false, parts });
     expect(text).not.toMatch(/typeof|numgen|dynamic|ct original|ct mark|masquerade/);
     expect(text).toContain("192.0.2.9 . tcp . 80 : goto relay");
   });
@@ -141,14 +141,14 @@ add element ip wherry-proxy-10.43.0.0-16 endpoints { 10.43.0.5 . tcp . 80 . 0 : 
   });
 
   test("from any elements to any others, a change removes only what is there and leaves what is wanted", () => {
-    const place = fc.constantFrom<Place>("services", "closed");
-    const element = fc.record({ place, key: fc.constantFrom("a", "b", "c"), value: fc.constantFrom("1", "2") });
-    const part = fc.uniqueArray(element, { selector: ({ place: of, key }) => `${of} ${key}`, maxLength: 4 });
+    const setName = fc.constantFrom<SetName>("services", "closed");
+    const element = fc.record({ setName, key: fc.constantFrom("a", "b", "c"), value: fc.constantFrom("1", "2") });
+    const part = fc.uniqueArray(element, { selector: ({ setName: of, key }) => `${of} ${key}`, maxLength: 4 });
     const some = fc.dictionary(fc.constantFrom("x", "y"), part);
     const contents = (parts: Record<string, readonly Element[]>) =>
       new Map(
         Object.entries(parts).flatMap(([name, list]) =>
-          list.map(({ place: of, key, value }) => [`${of} ${name}${key}`, value] as const),
+          list.map(({ setName: of, key, value }) => [`${of} ${name}${key}`, value] as const),
         ),
       );
     const named = (parts: Record<string, readonly Element[]>) =>
@@ -159,12 +159,12 @@ add element ip wherry-proxy-10.43.0.0-16 endpoints { 10.43.0.5 . tcp . 80 . 0 : 
       fc.property(some, some, (before, after) => {
         const kernel = contents(before);
         const { removed, added } = changedElements(view(named(before)), view(named(after)));
-        for (const { place: of, key, value } of removed) {
+        for (const { setName: of, key, value } of removed) {
           // nft refuses to delete what is not there.
           expect(kernel.get(`${of} ${key}`)).toBe(value);
           kernel.delete(`${of} ${key}`);
         }
-        for (const { place: of, key, value } of added) {
+        for (const { setName: of, key, value } of added) {
           expect(kernel.has(`${of} ${key}`)).toBe(false);
           kernel.set(`${of} ${key}`, value);
         }
@@ -207,7 +207,7 @@ describe("what the kernel forgets", () => {
       told(at("10.43.0.5", endpoints, more));
     const choices = (from: readonly Element[], to: readonly Element[]) => {
       const [before, after] = [view({ a: from }), view({ a: to })];
-      return staleChoices(changedElements(before, after));
+      return staleAffinities(changedElements(before, after));
     };
     const tcp = { ...frontend, protocol: "tcp" };
     expect(choices(sticky([pod(5), pod(6)]), sticky([pod(6)]))).toEqual([{ ...tcp, endpoint: "10.42.0.5 . 8080" }]);

@@ -4,20 +4,20 @@
  */
 
 import {
-  type ChainFacts,
-  carriedMark,
+  type ChainOptions,
   chainOf,
   chainRules,
-  chainsWithRoom,
+  chainsWithSpares,
   exposureChains,
-  maskedMark,
+  forwardedMark,
+  masqueradeMark,
   outsiderMark,
 } from "./chains.ts";
-import type { Element, Place } from "./forwarding.ts";
+import type { Element, SetName } from "./forwarding.ts";
 
-export interface KernelView extends ChainFacts {
+export interface KernelView extends ChainOptions {
   /** Whether callers are led to endpoints. Without that the table has only what every nft knows. */
-  readonly carries: boolean;
+  readonly kernelForwards: boolean;
   readonly serviceCidr: string;
   /** The proxy's own HTTP ports that are opened in the host's firewall. `parts` does it for IPv4. */
   readonly ipv6Ports?: readonly number[];
@@ -49,7 +49,7 @@ const frontend = "ipv4_addr . inet_proto . inet_service";
 const nodePort = "inet_proto . inet_service";
 
 /** nft's words for each place. An index is a number of numgen's, which has no other name as a type. */
-const places: Readonly<Record<Place, string>> = {
+const setDeclarations: Readonly<Record<SetName, string>> = {
   services: `map services { type ${frontend} : verdict`,
   node_services: `map node_services { type ${nodePort} : verdict`,
   picks: `map picks { type ${frontend} : verdict`,
@@ -73,30 +73,30 @@ const places: Readonly<Record<Place, string>> = {
 };
 
 /** What only a table has that leads callers to endpoints. */
-const isOfEndpoints = (place: string) => /picks$|endpoints$|^sticky|^loops$/.test(place);
+const isOfEndpoints = (setName: string) => /picks$|endpoints$|^sticky|^loops$/.test(setName);
 
 /** The whole table, in place of whatever is there, in one transaction. */
-export function wholeTable(view: KernelView): string {
+export function fullTable(view: KernelView): string {
   const { serviceCidr: cidr, privateAddress: address } = view;
-  const elements = new Map<Place, string[]>();
+  const elements = new Map<SetName, string[]>();
   for (const part of view.parts.values())
     for (const element of part) {
-      const list = elements.get(element.place);
-      if (list === undefined) elements.set(element.place, [written(element)]);
+      const list = elements.get(element.setName);
+      if (list === undefined) elements.set(element.setName, [written(element)]);
       else list.push(written(element));
     }
-  const known = Object.entries(places).filter(([place]) => view.carries || !isOfEndpoints(place));
-  const declared = known.map(([place, words]) => {
+  const known = Object.entries(setDeclarations).filter(([setName]) => view.kernelForwards || !isOfEndpoints(setName));
+  const declared = known.map(([setName, words]) => {
     // Sound: the keys of `places` are places.
-    const list = elements.get(place as Place);
+    const list = elements.get(setName as SetName);
     return `  ${words}\n${list === undefined ? "" : `    elements = { ${list.join(", ")} }\n`}  }\n`;
   });
-  const leading = view.carries ? [...chainsWithRoom(chainsOf(view.parts.values()))] : [];
+  const targetChains = view.kernelForwards ? [...chainsWithSpares(chainsOf(view.parts.values()))] : [];
   const chains = [
-    ...leading.map((name) => chainText(name, chainRules(name))),
+    ...targetChains.map((name) => chainText(name, chainRules(name))),
     ...(["", "node_"] as const).flatMap((reach) =>
       Object.entries(exposureChains(reach, view))
-        .filter(([name]) => view.carries || name.endsWith("relay"))
+        .filter(([name]) => view.kernelForwards || name.endsWith("relay"))
         .map(([name, rules]) => chainText(name, rules)),
     ),
   ];
@@ -126,21 +126,21 @@ ${remember.join("\n")}
   }
   chain input {
     type nat hook input priority 95; policy accept;
-    ct mark & ${carriedMark} == ${carriedMark} jump remember
+    ct mark & ${forwardedMark} == ${forwardedMark} jump remember
   }
   chain leaving {
     type nat hook postrouting priority srcnat - 15; policy accept;
-    ct mark & ${carriedMark} == ${carriedMark} jump remember
+    ct mark & ${forwardedMark} == ${forwardedMark} jump remember
   }
   chain postrouting {
     type nat hook postrouting priority srcnat - 5; policy accept;
-    ct mark & ${carriedMark} != ${carriedMark} return
-    ct mark & ${maskedMark} == ${maskedMark} masquerade fully-random
+    ct mark & ${forwardedMark} != ${forwardedMark} return
+    ct mark & ${masqueradeMark} == ${masqueradeMark} masquerade fully-random
     ip saddr . ip daddr @loops masquerade fully-random
   }
 `;
   return `${removeTable(cidr)}table ip ${tableName(cidr)} {
-${declared.join("")}${view.carries ? affinity : ""}${chains.join("")}  chain refuse {
+${declared.join("")}${view.kernelForwards ? affinity : ""}${chains.join("")}  chain refuse {
     meta l4proto tcp reject with tcp reset
     reject
   }
@@ -170,7 +170,7 @@ ${guard}
     type nat hook output priority -105; policy accept;
     jump translate
   }
-${view.carries ? afterwards : ""}  chain refuse_input {
+${view.kernelForwards ? afterwards : ""}  chain refuse_input {
     type filter hook input priority filter - 5; policy accept;
 ${refuse}
     ct state new fib daddr type local meta l4proto . th dport @closed_node_ports jump refuse
@@ -198,9 +198,9 @@ export function changedElements(from: KernelView, to: KernelView): ElementChange
   const removed: Element[] = [];
   const added: Element[] = [];
   for (const { before, after } of parts) {
-    const old = new Map(before.map((element) => [`${element.place} ${element.key}`, element]));
+    const old = new Map(before.map((element) => [`${element.setName} ${element.key}`, element]));
     for (const element of after) {
-      const id = `${element.place} ${element.key}`;
+      const id = `${element.setName} ${element.key}`;
       if (old.get(id)?.value === element.value) old.delete(id);
       else added.push(element);
     }
@@ -232,13 +232,13 @@ export function addChains(names: readonly string[], serviceCidr: string): string
 export function changeText({ removed, added }: Pick<ElementChange, "removed" | "added">, serviceCidr: string): string {
   const table = `ip ${tableName(serviceCidr)}`;
   const lines = (verb: "add" | "delete", elements: readonly Element[]) => {
-    const byPlace = new Map<Place, string[]>();
+    const bySet = new Map<SetName, string[]>();
     for (const element of elements) {
-      const list = byPlace.get(element.place) ?? [];
+      const list = bySet.get(element.setName) ?? [];
       list.push(verb === "add" ? written(element) : element.key);
-      byPlace.set(element.place, list);
+      bySet.set(element.setName, list);
     }
-    return [...byPlace].map(([place, items]) => `${verb} element ${table} ${place} { ${items.join(", ")} }\n`);
+    return [...bySet].map(([setName, items]) => `${verb} element ${table} ${setName} { ${items.join(", ")} }\n`);
   };
   return [...lines("delete", removed), ...lines("add", added)].join("");
 }
@@ -246,15 +246,20 @@ export function changeText({ removed, added }: Pick<ElementChange, "removed" | "
 const written = ({ key, value }: Element) => (value === "" ? key : `${key} : ${value}`);
 
 /** A table with one of everything, made and taken away in one transaction: fails where kernel or nft lack something. */
-export function trialTable(): string {
+export function probeTable(): string {
   const key = "192.0.2.1 . tcp . 80";
   const part: Element[] = [
-    { place: "services", key, value: "goto local" },
-    { place: "picks", key, value: "goto pick_1" },
-    { place: "endpoints", key: `${key} . 0`, value: "192.0.2.2 . 80" },
-    { place: "sticky", key, value: "jump remember_60" },
-    { place: "sources", key: `${key} . 192.0.2.0/24`, value: "" },
+    { setName: "services", key, value: "goto local" },
+    { setName: "picks", key, value: "goto pick_1" },
+    { setName: "endpoints", key: `${key} . 0`, value: "192.0.2.2 . 80" },
+    { setName: "sticky", key, value: "jump remember_60" },
+    { setName: "sources", key: `${key} . 192.0.2.0/24`, value: "" },
   ];
-  const view = { carries: true, serviceCidr: "192.0.2.1/32", clusterCidr: "192.0.2.2/32", privateAddress: "192.0.2.3" };
-  return wholeTable({ ...view, parts: new Map([["", part]]) }) + removeTable(view.serviceCidr);
+  const view = {
+    kernelForwards: true,
+    serviceCidr: "192.0.2.1/32",
+    clusterCidr: "192.0.2.2/32",
+    privateAddress: "192.0.2.3",
+  };
+  return fullTable({ ...view, parts: new Map([["", part]]) }) + removeTable(view.serviceCidr);
 }

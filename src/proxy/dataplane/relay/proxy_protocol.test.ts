@@ -1,13 +1,15 @@
 import { expect, test } from "bun:test";
-import { proxyGreeting } from "./proxy_protocol.ts";
+import { proxyProtocolHeader } from "./proxy_protocol.ts";
 
 test("both versions name the client and where it called", () => {
   const [client, server] = [
     { address: "192.0.2.7", port: 50_000 },
     { address: "10.43.0.9", port: 443 },
   ];
-  expect(Buffer.from(proxyGreeting(1, client, server)).toString()).toBe("PROXY TCP4 192.0.2.7 10.43.0.9 50000 443\r\n");
-  expect(Buffer.from(proxyGreeting(2, client, server)).toString("hex")).toBe(
+  expect(Buffer.from(proxyProtocolHeader(1, client, server)).toString()).toBe(
+    "PROXY TCP4 192.0.2.7 10.43.0.9 50000 443\r\n",
+  );
+  expect(Buffer.from(proxyProtocolHeader(2, client, server)).toString("hex")).toBe(
     "0d0a0d0a000d0a515549540a2111000cc00002070a2b0009c35001bb",
   );
 });

@@ -5,7 +5,7 @@ const signature = [0x0d, 0x0a, 0x0d, 0x0a, 0x00, 0x0d, 0x0a, 0x51, 0x55, 0x49, 0
 /** Version 2, on behalf of a client; TCP over IPv4; twelve bytes follow. */
 const [proxied, tcpOverIpv4, addressBytes] = [0x21, 0x11, 12];
 
-export function proxyGreeting(version: 1 | 2, client: EndpointAddress, server: EndpointAddress): Uint8Array {
+export function proxyProtocolHeader(version: 1 | 2, client: EndpointAddress, server: EndpointAddress): Uint8Array {
   if (version === 1)
     return Buffer.from(`PROXY TCP4 ${client.address} ${server.address} ${client.port} ${server.port}\r\n`);
   const octets = ({ address }: EndpointAddress) => address.split(".").map(Number);

@@ -10,13 +10,13 @@ import { type ConnectionBudget, listenTcp, type TcpListener } from "./tcp.ts";
 import { listenUdp, type UdpListenerOptions } from "./udp.ts";
 
 /** Where a private socket is bound; port 0: the kernel's choice. */
-export interface RelayPlace extends EndpointAddress {
+export interface RelayAddress extends EndpointAddress {
   /** Where its clients call. */
   readonly frontend: EndpointAddress;
 }
 
 /** Whom new connections are led to, and how. */
-export interface Leading {
+export interface RelayTargets {
   readonly endpoints: readonly EndpointAddress[];
   readonly affinitySeconds: number | undefined;
   readonly asked: RelayOptions;
@@ -25,25 +25,25 @@ export interface Leading {
 export interface LiveRelay {
   readonly port: number;
   /** Resolves once that holds, with the moment at which an endpoint that left was chosen last: minus infinity when none left. */
-  lead(leading: Leading): Promise<number>;
+  setTargets(targets: RelayTargets): Promise<number>;
   /** Takes nobody new. Connections go on until they end by themselves. Never rejects. */
   stop(): Promise<void>;
 }
 
 export interface TcpRelays {
-  open(place: RelayPlace, leading: Leading): Promise<LiveRelay>;
+  open(bind: RelayAddress, targets: RelayTargets): Promise<LiveRelay>;
   /** Cuts every connection, also of relays that have stopped. Never rejects. */
   abort(): Promise<void>;
 }
 
-function steer(balancer: Balancer, { endpoints, affinitySeconds, asked }: Leading): number {
+function steer(balancer: Balancer, { endpoints, affinitySeconds, asked }: RelayTargets): number {
   balancer.prefersIdle = asked.balance === "leastConnections";
   return balancer.replace(endpoints, affinitySeconds);
 }
 
-function balancerFor(clock: Clock, leading: Leading): Balancer {
+function balancerFor(clock: Clock, targets: RelayTargets): Balancer {
   const balancer = new Balancer({ nowMs: () => clock.monotonicMs() });
-  steer(balancer, leading);
+  steer(balancer, targets);
   return balancer;
 }
 
@@ -57,14 +57,14 @@ export class LocalTcpRelays implements TcpRelays {
     this.#with = { sockets, clock, budget };
   }
 
-  async open(place: RelayPlace, leading: Leading): Promise<LiveRelay> {
-    const balancer = balancerFor(this.#with.clock, leading);
-    let { asked } = leading;
-    const listener = await listenTcp({ ...this.#with, ...place, balancer, asked: () => asked });
+  async open(bind: RelayAddress, targets: RelayTargets): Promise<LiveRelay> {
+    const balancer = balancerFor(this.#with.clock, targets);
+    let { asked } = targets;
+    const listener = await listenTcp({ ...this.#with, ...bind, balancer, asked: () => asked });
     this.#listening.add(listener);
     return {
       port: listener.port,
-      lead: async (next) => {
+      setTargets: async (next) => {
         asked = next.asked;
         return steer(balancer, next);
       },
@@ -84,13 +84,13 @@ export class LocalTcpRelays implements TcpRelays {
 
 export async function openUdpRelay(
   options: Omit<UdpListenerOptions, "balancer">,
-  leading: Leading,
+  targets: RelayTargets,
 ): Promise<LiveRelay> {
-  const balancer = balancerFor(options.clock, leading);
+  const balancer = balancerFor(options.clock, targets);
   const listener = await listenUdp({ ...options, balancer });
   return {
     port: listener.port,
-    lead: async (next) => {
+    setTargets: async (next) => {
       const chosenMs = steer(balancer, next);
       listener.endpointsChanged();
       return chosenMs;

@@ -1,7 +1,7 @@
 import type { Clock, Timer } from "../../../env/clock.ts";
 import type { Balancer } from "../../balancer.ts";
 import type { EndpointAddress, RelayOptions } from "../../state.ts";
-import { proxyGreeting } from "./proxy_protocol.ts";
+import { proxyProtocolHeader } from "./proxy_protocol.ts";
 import { Relay } from "./relay.ts";
 import type { TcpSockets } from "./stream.ts";
 
@@ -69,7 +69,8 @@ export async function listenTcp(options: TcpListenerOptions): Promise<TcpListene
       maxAttempts: options.maxAttempts ?? 8,
       greeting:
         version &&
-        (() => proxyGreeting(version, { address: clientAddress(), port: clientPort() }, options.frontend ?? options)),
+        (() =>
+          proxyProtocolHeader(version, { address: clientAddress(), port: clientPort() }, options.frontend ?? options)),
       finished: () => {
         budget.open--;
         relays.delete(relay);

@@ -10,7 +10,7 @@ import type { SimulatedNode } from "../../node.ts";
 import { namespace, workloadLabel } from "./objects.ts";
 
 /** What is not yet as the API says that it shall be, on any server; nothing when the fleet is at rest. CronJobs never rest: their Jobs may run. */
-export async function unsettled(nodes: readonly SimulatedNode[], via: SimulatedNode): Promise<string[]> {
+export async function fleetDifferences(nodes: readonly SimulatedNode[], via: SimulatedNode): Promise<string[]> {
   if (!via.isUp) return [`${via.name} does not serve`];
   const { client } = via.server;
   const of = { namespace };

@@ -25,7 +25,7 @@ export class FleetFaults {
       const node = this.#nodes[random.below(this.#nodes.length)];
       if (node === undefined) continue;
       const others = this.#nodes.filter((other) => other !== node).map(({ name }) => name);
-      const { network } = node.harbour;
+      const { network } = node.sharedNetwork;
       const running = [...node.engine.containers.values()].filter(({ state }) => state === "running");
       const faults: readonly [string, ...string[]] = ["process killed", "power lost", "cut off", "containers die"];
       const fault = random.pick(faults);

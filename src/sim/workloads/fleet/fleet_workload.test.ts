@@ -67,7 +67,7 @@ test(
       if (lost === undefined) throw new Error("the pods are on all servers");
       const uidNow = async () => (await clock.complete(client.get(podKind, lost), 20_000)).metadata.uid;
 
-      last.harbour.network.partition(["n3"], ["n1", "n2"]);
+      last.sharedNetwork.network.partition(["n3"], ["n1", "n2"]);
       await clock.advance(10_000);
       await clock.complete(client.delete(podKind, lost), 20_000);
       await clock.advance(600_000);

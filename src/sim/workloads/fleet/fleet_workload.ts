@@ -11,9 +11,9 @@ import type { Simulation } from "../../simulation.ts";
 import { Violation } from "../../violation.ts";
 import { Model } from "../node/model.ts";
 import { FleetChecker } from "./checker.ts";
-import { unsettled } from "./convergence.ts";
+import { fleetDifferences } from "./convergence.ts";
 import { FleetFaults } from "./faults.ts";
-import { namespace, wishesOf } from "./objects.ts";
+import { namespace, workloadSpecsOf } from "./objects.ts";
 import { FleetUser } from "./user.ts";
 
 export interface FleetWorkloadOptions {
@@ -47,19 +47,21 @@ export async function runFleetWorkload(sim: Simulation, options: FleetWorkloadOp
   const checker = new FleetChecker(nodes, first, new Model(), clock);
   const random = sim.random.fork();
   const { workloads, small = 0 } = options;
-  const wishes = Array.from({ length: workloads }, (_, at) => wishesOf(random, at, at >= workloads - small)).flat();
+  const workloadSpecs = Array.from({ length: workloads }, (_, at) =>
+    workloadSpecsOf(random, at, at >= workloads - small),
+  ).flat();
   const user = new FleetUser(sim, nodes, checker, options.forces ?? false);
   const end = new AbortController();
   sim.signal.addEventListener("abort", () => end.abort());
 
   const work = async (): Promise<FleetReport> => {
     const untilMs = clock.monotonicMs() + options.minutes * 60_000;
-    await Promise.all([faults.run(untilMs), user.run(wishes, 2 * (wishes.length - small), untilMs)]);
+    await Promise.all([faults.run(untilMs), user.run(workloadSpecs, 2 * (workloadSpecs.length - small), untilMs)]);
     trace.note("the faults are over");
-    const mendedMs = clock.monotonicMs();
+    const healedMs = clock.monotonicMs();
     await converge(sim, nodes, first);
     const { items } = await first.client.list(podKind, { namespace });
-    const convergedMs = clock.monotonicMs() - mendedMs;
+    const convergedMs = clock.monotonicMs() - healedMs;
     trace.note(`everything is as it shall be after ${convergedMs} ms`);
     return {
       changes: user.changes,
@@ -92,7 +94,7 @@ async function converge({ clock }: Simulation, nodes: readonly SimulatedNode[], 
   while (true) {
     let left: string[];
     try {
-      left = await unsettled(nodes, via);
+      left = await fleetDifferences(nodes, via);
     } catch (error) {
       if (!(error instanceof StatusError)) throw error;
       left = [`the API does not answer: ${error.message}`];

@@ -15,7 +15,7 @@ export const namespace = "default";
 /** On every pod: the workload that it belongs to. */
 export const workloadLabel = "workload";
 
-export interface Wish {
+export interface WorkloadSpec {
   readonly kind: AnyKind;
   readonly name: string;
   readonly body: Readonly<Record<string, unknown>>;
@@ -38,26 +38,26 @@ const kinds = [
 ] as const;
 
 /** The workload of that number, and the budget that some have. One that is small begins with one pod; the others with up to three. */
-export function wishesOf(random: SeededRandom, number: number, isSmall: boolean): Wish[] {
+export function workloadSpecsOf(random: SeededRandom, number: number, isSmall: boolean): WorkloadSpec[] {
   const drawn = kinds[number % kinds.length] ?? "Deployment";
   // These two are never small: one is on every node, the other comes again and again.
   const kind = isSmall && (drawn === "DaemonSet" || drawn === "CronJob") ? "ReplicationController" : drawn;
   const name = `${kind.toLowerCase()}-${number}`;
   // Every second StatefulSet keeps data.
-  const wish = wishOf(random, kind, name, number % 10 === 1, isSmall ? 1 : 3);
+  const workloadSpec = workloadSpecOf(random, kind, name, number % 10 === 1, isSmall ? 1 : 3);
   const hasBudget = !isSmall && (kind === "Deployment" || kind === "StatefulSet") && random.chance(0.5);
-  if (!hasBudget) return [wish];
+  if (!hasBudget) return [workloadSpec];
   const spec = { selector: { matchLabels: { [workloadLabel]: name } }, maxUnavailable: 1 };
-  return [wish, { kind: podDisruptionBudgetKind, name, body: { spec }, change: () => undefined }];
+  return [workloadSpec, { kind: podDisruptionBudgetKind, name, body: { spec }, change: () => undefined }];
 }
 
-function wishOf(
+function workloadSpecOf(
   random: SeededRandom,
   kind: (typeof kinds)[number],
   name: string,
   hasData: boolean,
   most: number,
-): Wish {
+): WorkloadSpec {
   const labels = { [workloadLabel]: name };
   const volumeMounts = hasData ? { volumeMounts: [{ name: "data", mountPath: "/data" }] } : {};
   const container = (image: string) => ({ name: "app", image, ...volumeMounts });

@@ -6,7 +6,7 @@ import { podDisruptionBudgetKind } from "../../../kinds/policy/pod_disruption_bu
 import type { SimulatedNode } from "../../node.ts";
 import type { Simulation } from "../../simulation.ts";
 import type { FleetChecker } from "./checker.ts";
-import { namespace, type Wish } from "./objects.ts";
+import { namespace, type WorkloadSpec } from "./objects.ts";
 
 /** Brings every wish in the first third of the time, then changes them and evicts pods that have a budget, through any server. */
 export class FleetUser {
@@ -26,44 +26,48 @@ export class FleetUser {
   }
 
   /** `steps`: about so often it changes or evicts something. A server that keeps a creation waiting holds up no change. */
-  async run(wishes: readonly Wish[], steps: number, untilMs: number): Promise<void> {
+  async run(workloadSpecs: readonly WorkloadSpec[], steps: number, untilMs: number): Promise<void> {
     const thirdMs = (untilMs - this.#sim.clock.monotonicMs()) / 3;
     await Promise.all([
-      this.#bring(wishes, Math.floor(thirdMs / wishes.length)),
-      sleep(this.#sim.clock, thirdMs).then(() => this.#meddle(wishes, Math.floor((2 * thirdMs) / steps), untilMs)),
+      this.#bring(workloadSpecs, Math.floor(thirdMs / workloadSpecs.length)),
+      sleep(this.#sim.clock, thirdMs).then(() =>
+        this.#meddle(workloadSpecs, Math.floor((2 * thirdMs) / steps), untilMs),
+      ),
     ]);
   }
 
-  async #bring(wishes: readonly Wish[], pauseMs: number): Promise<void> {
+  async #bring(workloadSpecs: readonly WorkloadSpec[], pauseMs: number): Promise<void> {
     const random = this.#sim.random.fork();
-    for (const wish of wishes) {
-      await this.#create(wish);
+    for (const workloadSpec of workloadSpecs) {
+      await this.#create(workloadSpec);
       await sleep(this.#sim.clock, random.below(2 * pauseMs));
     }
   }
 
-  async #meddle(wishes: readonly Wish[], pauseMs: number, untilMs: number): Promise<void> {
+  async #meddle(workloadSpecs: readonly WorkloadSpec[], pauseMs: number, untilMs: number): Promise<void> {
     const { clock } = this.#sim;
     const random = this.#sim.random.fork();
-    const budgeted = new Set(wishes.filter(({ kind }) => kind === podDisruptionBudgetKind).map(({ name }) => name));
+    const budgeted = new Set(
+      workloadSpecs.filter(({ kind }) => kind === podDisruptionBudgetKind).map(({ name }) => name),
+    );
     while (clock.monotonicMs() < untilMs) {
       await sleep(clock, random.below(2 * pauseMs));
       const pod = random.chance(0.3) ? this.#checker.somePod(random, budgeted) : undefined;
-      const wish = wishes[random.below(wishes.length)];
+      const workloadSpec = workloadSpecs[random.below(workloadSpecs.length)];
       if (pod !== undefined) await this.#evict(pod.metadata);
-      else if (wish !== undefined) await this.#change(wish);
+      else if (workloadSpec !== undefined) await this.#change(workloadSpec);
     }
   }
 
   /** Until it is there, however often a server fails to answer. */
-  async #create({ kind, name, body: fields }: Wish): Promise<void> {
+  async #create({ kind, name, body: fields }: WorkloadSpec): Promise<void> {
     const body = { apiVersion: kind.apiVersion, kind: kind.kind, metadata: { namespace, name }, ...fields };
     const call = { verb: "create", resource: kind, namespace, body } as const;
     for (let code = 0; code !== 200 && code !== 409; await sleep(this.#sim.clock, code === 200 ? 0 : 1000))
       code = await this.#ask(({ transport }) => transport.send(call));
   }
 
-  async #change({ kind, name, change }: Wish): Promise<void> {
+  async #change({ kind, name, change }: WorkloadSpec): Promise<void> {
     const body = change();
     if (body === undefined) return;
     const patchType = "application/merge-patch+json";

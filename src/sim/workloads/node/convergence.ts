@@ -7,7 +7,7 @@ import { serviceKind } from "../../../kinds/core/service.ts";
 import type { SimulatedNode } from "../../node.ts";
 
 /** What is not yet as the API says that it shall be; nothing when the node is at rest. */
-export async function unfinished(node: SimulatedNode): Promise<string[]> {
+export async function nodeDifferences(node: SimulatedNode): Promise<string[]> {
   const { client, engine, network, proxy } = node;
   const namespace = "default";
   const [nodes, deployments, replicaSets, pods, services] = await Promise.all([

@@ -120,7 +120,7 @@ export class Faults {
         name: "engine away",
         lasts: [500, 60_000],
         begin: () => {
-          engine.goAway();
+          engine.becomeUnavailable();
           return () => engine.comeBack();
         },
       },
@@ -188,9 +188,9 @@ export class Faults {
         name: "proxy away",
         lasts: [500, 30_000],
         begin: () => {
-          proxy.isAway = true;
+          proxy.isUnreachable = true;
           return () => {
-            proxy.isAway = false;
+            proxy.isUnreachable = false;
           };
         },
       },

@@ -11,7 +11,7 @@ import { SimulatedNode } from "../../node.ts";
 import type { Simulation } from "../../simulation.ts";
 import { broken, Violation } from "../../violation.ts";
 import { WorkloadClient } from "./client.ts";
-import { unfinished } from "./convergence.ts";
+import { nodeDifferences } from "./convergence.ts";
 import { Faults } from "./faults.ts";
 import { Model } from "./model.ts";
 import { PodChecker } from "./pod_checker.ts";
@@ -75,9 +75,9 @@ export async function runWorkload(sim: Simulation, { minutes, prepare }: Workloa
     const untilMs = clock.monotonicMs() + minutes * 60_000;
     await Promise.all([faults.run(untilMs), ...clients.map((client) => client.run(untilMs))]);
     trace.note("the faults are over");
-    const mendedMs = clock.monotonicMs();
-    await converge(node, () => clock.monotonicMs() - mendedMs > convergeLimitMs, sim);
-    const convergedMs = clock.monotonicMs() - mendedMs;
+    const healedMs = clock.monotonicMs();
+    await converge(node, () => clock.monotonicMs() - healedMs > convergeLimitMs, sim);
+    const convergedMs = clock.monotonicMs() - healedMs;
     trace.note(`everything is as it shall be after ${convergedMs} ms`);
     for (const client of clients) await client.verify();
     await compare(configMaps, clients, node, sim);
@@ -122,7 +122,7 @@ async function converge(node: SimulatedNode, isLate: () => boolean, { clock }: S
   while (true) {
     let left: string[];
     try {
-      left = await unfinished(node);
+      left = await nodeDifferences(node);
     } catch (error) {
       if (!(error instanceof StatusError)) throw error;
       left = [`the API does not answer: ${error.message}`];

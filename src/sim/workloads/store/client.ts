@@ -27,16 +27,16 @@ export function chooseAction(random: SeededRandom, known: ReadonlyMap<string, nu
   return { type: "read", keys: dice === 8 ? [key] : [...keys] };
 }
 
-export interface CarryOutOptions {
+export interface ExecuteOptions {
   readonly nowMs: () => number;
   readonly leaseSeconds: () => number;
 }
 
 /** Resolves with undefined when the answer leaves open what happened. */
-export async function carryOut(
+export async function executeAction(
   store: Pick<Store, "range" | "txn" | "leaseGrant">,
   action: Action,
-  { nowMs, leaseSeconds }: CarryOutOptions,
+  { nowMs, leaseSeconds }: ExecuteOptions,
 ): Promise<Outcome | undefined> {
   try {
     if (action.type === "read") {

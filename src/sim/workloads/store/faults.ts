@@ -360,7 +360,7 @@ export class StoreFaults {
   }
 
   #ofNetwork(): readonly [Fault, ...Fault[]] {
-    const { network, all, place } = this.#cluster;
+    const { network, all, registers } = this.#cluster;
     const names = () => all.map(({ name }) => name);
     return [
       {
@@ -388,11 +388,11 @@ export class StoreFaults {
         name: "the register fails",
         lasts: [500, 10_000],
         begin: (random) => {
-          place.lost = random.pick([0.1, 0.5, 1]);
-          place.latencyMs = [1, random.between(20, 2000)];
+          registers.lost = random.pick([0.1, 0.5, 1]);
+          registers.latencyMs = [1, random.between(20, 2000)];
           return () => {
-            place.lost = 0;
-            place.latencyMs = [1, 20];
+            registers.lost = 0;
+            registers.latencyMs = [1, 20];
           };
         },
       },

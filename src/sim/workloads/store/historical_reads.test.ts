@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { StoreError } from "../../../store/store.ts";
-import { checkRefusal, expectedPast, KnownHistory } from "./historical_reads.ts";
+import { checkRejectedRead, expectedHistoricalRead, KnownHistory } from "./historical_reads.ts";
 
 const all = { key: Uint8Array.of(0), end: Uint8Array.of(0) };
 
@@ -14,18 +14,18 @@ test("what a revision of the past was follows from what the first watcher was to
   change(4, "b", "3");
   change(5, "a", undefined);
   expect(known.newest).toBe(5);
-  expect(expectedPast(known, { ...all, revision: 1 })).toEqual([]);
+  expect(expectedHistoricalRead(known, { ...all, revision: 1 })).toEqual([]);
   const [a, b] = ["a=2 created 3 changed 3 version 1", "b=3 created 2 changed 4 version 2"];
-  expect(expectedPast(known, { ...all, revision: 4 })).toEqual([a, b]);
+  expect(expectedHistoricalRead(known, { ...all, revision: 4 })).toEqual([a, b]);
   const newestFirst = { by: "mod", order: "descend" } as const;
-  expect(expectedPast(known, { ...all, revision: 4, sort: newestFirst, limit: 1 })).toEqual([b]);
-  expect(expectedPast(known, { ...all, revision: 5 })).toEqual([b]);
+  expect(expectedHistoricalRead(known, { ...all, revision: 4, sort: newestFirst, limit: 1 })).toEqual([b]);
+  expect(expectedHistoricalRead(known, { ...all, revision: 5 })).toEqual([b]);
 });
 
 test("a revision is refused only when somebody wanted it compacted, or a member that asks nobody lags behind", () => {
   const compacted = (compactRevision: number) => new StoreError("Compacted", "", { compactRevision });
   const refused = (error: unknown, serializable = false) =>
-    checkRefusal(error, { ...all, revision: 7, serializable }, 9);
+    checkRejectedRead(error, { ...all, revision: 7, serializable }, 9);
   refused(compacted(8));
   expect(() => refused(compacted(7))).toThrow("refused as compacted to 7");
   expect(() => refused(compacted(10))).toThrow("nobody has asked for more than 9");

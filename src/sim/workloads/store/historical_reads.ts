@@ -46,7 +46,10 @@ export class KnownHistory {
 }
 
 /** A range of the past: the revision, mostly an order, sometimes a limit; now and then without asking the quorum. */
-export function choosePast(random: SeededRandom, newest: number): RangeRequest & { readonly revision: number } {
+export function chooseHistoricalRead(
+  random: SeededRandom,
+  newest: number,
+): RangeRequest & { readonly revision: number } {
   const by = random.pick(["key", "version", "create", "mod", "value"] as const);
   return {
     ...everything,
@@ -58,7 +61,7 @@ export function choosePast(random: SeededRandom, newest: number): RangeRequest &
 }
 
 /** What the answer to such a range must be, one line a key. */
-export function expectedPast(known: KnownHistory, { revision = 0, sort, limit = 0 }: RangeRequest): string[] {
+export function expectedHistoricalRead(known: KnownHistory, { revision = 0, sort, limit = 0 }: RangeRequest): string[] {
   const keys = known.at(revision);
   const sign = sort?.order === "descend" ? -1 : 1;
   const by = sort?.by ?? "key";
@@ -79,7 +82,7 @@ function lineOf({ key, value, create, mod, version }: PastKey): string {
  * A read of the past was refused. `compacted`: the newest revision to which anybody has asked to compact so far. Throws Violation when what
  * it asked for must be there.
  */
-export function checkRefusal(error: unknown, request: RangeRequest, compacted: number): void {
+export function checkRejectedRead(error: unknown, request: RangeRequest, compacted: number): void {
   if (!(error instanceof StoreError)) throw error;
   const { revision = 0, serializable = false } = request;
   if (error.code === "FutureRevision" && !serializable)

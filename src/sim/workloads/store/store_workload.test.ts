@@ -6,7 +6,7 @@ import { Mvcc } from "../../../store/mvcc/mvcc.ts";
 import { StateMachine } from "../../../store/mvcc/state_machine.ts";
 import { WatchHub } from "../../../store/mvcc/watch_hub.ts";
 import { decodeFrame, encodeFrame } from "../../../store/replication/peer_message.ts";
-import { TimeWatch } from "../../../store/replication/tick_monitor.ts";
+import { TickMonitor } from "../../../store/replication/tick_monitor.ts";
 import { WitnessFile, witnessFilePath } from "../../../store/witness/record_file.ts";
 import { simulate } from "../../simulation.ts";
 import { StoreMachine, type WitnessMachine } from "../../store_cluster.ts";
@@ -230,7 +230,7 @@ describe("a build that is broken on purpose is caught", () => {
   test("one that reads by a lease which it has slept over", async () => {
     const slipped = () => false;
     const stale = () => caught(seenWrong, { ...options, reads: "lease" }, 80);
-    expect(await patched(TimeWatch.prototype, { slipped }, stale)).toBe("caught");
+    expect(await patched(TickMonitor.prototype, { slipped }, stale)).toBe("caught");
   }, 120_000);
 
   test("one whose leases are not respected once the leader's connection has gone", async () => {

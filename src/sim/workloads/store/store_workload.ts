@@ -5,9 +5,23 @@ import type { SeededRandom } from "../../random.ts";
 import type { Simulation } from "../../simulation.ts";
 import { StoreCluster, StoreMachine, type WitnessMachine } from "../../store_cluster.ts";
 import { broken, Violation } from "../../violation.ts";
-import { type CarryOutOptions, carryOut, changesOf, chooseAction, everything, learn, leasedKeys } from "./client.ts";
+import {
+  changesOf,
+  chooseAction,
+  type ExecuteOptions,
+  everything,
+  executeAction,
+  learn,
+  leasedKeys,
+} from "./client.ts";
 import { StoreFaults } from "./faults.ts";
-import { checkRefusal, choosePast, expectedPast, KnownHistory, lineOfKey } from "./historical_reads.ts";
+import {
+  checkRejectedRead,
+  chooseHistoricalRead,
+  expectedHistoricalRead,
+  KnownHistory,
+  lineOfKey,
+} from "./historical_reads.ts";
 import { type Action, checkHistory, type Operation, type Watched } from "./history.ts";
 
 export interface StoreWorkloadOptions {
@@ -177,11 +191,11 @@ class StoreWorkload {
    * not caught up yet: the loss of that disk would be a second one.
    */
   #isEveryWordTwice(): boolean {
-    const { machines, witness, place } = this.#cluster;
+    const { machines, witness, registers } = this.#cluster;
     if (!this.#cluster.hasWitness) return true;
     const states = machines.map(({ store }) => store.status());
     const id = machines[0]?.store.members().find(({ role }) => role === "witness")?.id ?? 0n;
-    const record = witness?.witness.record ?? place.recordOf(id);
+    const record = witness?.witness.record ?? registers.recordOf(id);
     const told = Math.max(record.lastIndex, ...states.map(({ commitIndex }) => commitIndex));
     return states.every(({ appliedIndex }) => appliedIndex >= told);
   }
@@ -333,11 +347,11 @@ class StoreWorkload {
       await sleep(clock, random.between(0, 300));
       const machine = this.#anyone(random);
       if (machine === undefined) continue;
-      const request = choosePast(random, this.#known.newest);
+      const request = chooseHistoricalRead(random, this.#known.newest);
       const answer = machine.store.range(request).then(
         ({ kvs }) => kvs.map(lineOfKey).join("; "),
         (error: unknown) => {
-          checkRefusal(error, request, this.#compacted);
+          checkRejectedRead(error, request, this.#compacted);
           return undefined;
         },
       );
@@ -345,7 +359,7 @@ class StoreWorkload {
       try {
         const told = await Promise.race([answer, late]);
         if (told === undefined) continue;
-        const expected = expectedPast(this.#known, request).join("; ");
+        const expected = expectedHistoricalRead(this.#known, request).join("; ");
         if (told !== expected)
           broken(
             `${machine.name} was asked for ${JSON.stringify(request.sort)} at revision ${request.revision}: ${told}; it was ${expected}`,
@@ -369,7 +383,7 @@ class StoreWorkload {
       const action = chooseAction(random, known, () => this.#fresh());
       const operation: Operation = { client: name, action, invokedMs: clock.monotonicMs(), outcome: undefined };
       this.#operations.push(operation);
-      const answer = carryOut(machine.store, action, this.#answering(random));
+      const answer = executeAction(machine.store, action, this.#answering(random));
       const late = sleep(clock, clientTimeoutMs).then(() => undefined);
       operation.outcome = await Promise.race([answer, late]);
       learn(known, operation);
@@ -414,7 +428,7 @@ class StoreWorkload {
     return `v${this.#nextValue++}`;
   }
 
-  #answering(random: SeededRandom): CarryOutOptions {
+  #answering(random: SeededRandom): ExecuteOptions {
     return { nowMs: () => this.#sim.clock.monotonicMs(), leaseSeconds: () => random.between(2, 10) };
   }
 
@@ -453,7 +467,11 @@ class StoreWorkload {
   /** The first tries may still meet what the faults have left: a state that is taken over, a leader that is new or was not heard of yet. */
   async #lastWord(machine: StoreMachine): Promise<void> {
     const { clock, random } = this.#sim;
-    for (const endMs = clock.monotonicMs() + 3 * clientTimeoutMs; clock.monotonicMs() < endMs; await clock.advance(500)) {
+    for (
+      const endMs = clock.monotonicMs() + 3 * clientTimeoutMs;
+      clock.monotonicMs() < endMs;
+      await clock.advance(500)
+    ) {
       await clock.runUntil(() => machine.isUp, convergeMs, `${machine.name} to run`);
       const action: Action = { type: "write", changes: [{ key: "last", value: this.#fresh() }] };
       const invokedMs = clock.monotonicMs();
@@ -461,7 +479,7 @@ class StoreWorkload {
       this.#operations.push(operation);
       const late = sleep(clock, clientTimeoutMs).then(() => undefined);
       operation.outcome = await clock.complete(
-        Promise.race([carryOut(machine.store, action, this.#answering(random)), late]),
+        Promise.race([executeAction(machine.store, action, this.#answering(random)), late]),
         convergeMs,
       );
       if (operation.outcome?.type === "done") return;

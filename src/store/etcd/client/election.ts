@@ -130,7 +130,7 @@ export function whileTerm(request: TxnRequest, term: number): TxnRequest {
   };
 }
 
-export function voidTerm(term: number): StoreError {
+export function staleTermError(term: number): StoreError {
   return new StoreError(
     "Unavailable",
     `Rejected a transaction for term ${term}: that is not the leader's current term`,

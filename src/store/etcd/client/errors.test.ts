@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { GrpcCallError, type GrpcCode, grpcCodes } from "../../../protocols/grpc/grpc.ts";
 import { StoreError } from "../../store.ts";
-import { refusalOf } from "../protocol/errors.ts";
+import { toEtcdError } from "../protocol/errors.ts";
 import { failureOf } from "./errors.ts";
 
 const answered = (code: GrpcCode, message: string) => new GrpcCallError(code, message, { sent: true });
@@ -9,7 +9,7 @@ const answered = (code: GrpcCode, message: string) => new GrpcCallError(code, me
 test("a change whose outcome is unknown to Wherry's etcd port is not sent again, whether a leader is known there or not", () => {
   for (const hasLeader of [true, false]) {
     // What a store says of a proposal that was under way when its leader was lost.
-    const { code, message } = refusalOf(new StoreError("Unavailable", "the leader was lost"), () => hasLeader);
+    const { code, message } = toEtcdError(new StoreError("Unavailable", "the leader was lost"), () => hasLeader);
     const { error, again } = failureOf(answered(code, message), "execute a transaction");
     expect([error.code, again]).toEqual(["Unavailable", "reads"]);
   }

@@ -36,7 +36,7 @@ const notProposed = ["too many requests", "not leader", "not capable"];
 
 const away = /no leader|request timed out|server stopped|leader changed/;
 
-export function isAway(error: unknown): boolean {
+export function isUnavailable(error: unknown): boolean {
   return error instanceof GrpcError && error.code === grpcCodes.unavailable && away.test(error.message);
 }
 
@@ -58,7 +58,7 @@ export function failureOf(error: unknown, what: string): CallFailure {
     error: new StoreError(storeCode, `Cannot ${what}: ${message}`, { cause: error.cause }),
     again,
     isLate: code === grpcCodes.deadlineExceeded,
-    isAway: isAway(error),
+    isAway: isUnavailable(error),
   });
   const known = byText.find(([wanted, text]) => wanted === code && message.includes(text));
   if (known !== undefined) return fail(known[2], "never");

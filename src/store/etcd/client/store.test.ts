@@ -4,7 +4,7 @@ import { realClock } from "../../../env/real/clock.ts";
 import type { Store } from "../../store.ts";
 import { storeContract } from "../../store_contract.ts";
 import { EtcdSupply, type RealEtcd, realEffects } from "../etcd.test_support.ts";
-import { faceUnderTest } from "../server/server.test_support.ts";
+import { serverUnderTest } from "../server/server.test_support.ts";
 import { openEtcdStore } from "./store.ts";
 
 setDefaultTimeout(15_000);
@@ -39,7 +39,7 @@ describe.skipIf(Bun.which("etcd") === null)("on a real server (needs etcd)", () 
 
 /** etcd's services as Wherry serves them, and the client of etcd: what either lacks, the other shows. */
 storeContract("The store on a Wherry's etcd port", async () => {
-  const face = await faceUnderTest();
+  const face = await serverUnderTest();
   const store = await openEtcdStore({
     ...realEffects,
     endpoints: [`http://127.0.0.1:${face.server.port}`],

@@ -19,7 +19,7 @@ import {
 import { methods } from "../protocol/services.ts";
 import { EtcdClient, keyOf, ownKeys } from "./client.ts";
 import { EtcdCompaction } from "./compaction.ts";
-import { Election, voidTerm, whileTerm } from "./election.ts";
+import { Election, staleTermError, whileTerm } from "./election.ts";
 import { rangeMessage, rangeResult, txnMessage, txnResult } from "./messages.ts";
 import { EtcdWatches } from "./watches.ts";
 
@@ -128,7 +128,9 @@ class EtcdStore implements Store {
     // A certificate that is not trusted will not be later either.
     const isHopeless = ({ message }: StoreError) => /certificate|unknown ca/i.test(message);
     const call = { what: `use the etcd at ${where}`, repeatable: true, timeoutMs: startTimeoutMs, isHopeless };
-    const waiting = clock.schedule(slowStartWarningMs, () => log.warn("the store is waiting for etcd", { etcd: where }));
+    const waiting = clock.schedule(slowStartWarningMs, () =>
+      log.warn("the store is waiting for etcd", { etcd: where }),
+    );
     const { version } = await this.#client.call(methods.status, {}, call).finally(() => waiting.cancel());
     if (!isKnownVersion(version))
       throw new StoreError(
@@ -162,7 +164,7 @@ class EtcdStore implements Store {
   async txn(request: TxnRequest): Promise<TxnResponse> {
     const { term } = request;
     // A key that is not there has 0 as its create revision.
-    if (term !== undefined && term <= 0) throw voidTerm(term);
+    if (term !== undefined && term <= 0) throw staleTermError(term);
     const sent = txnMessage(term === undefined ? request : whileTerm(request, term));
     const options = { what: "execute a transaction", repeatable: isReadOnly(request) };
     let response: TxnResponse;
@@ -175,7 +177,7 @@ class EtcdStore implements Store {
     }
     if (term === undefined) return response;
     const [inner] = response.results;
-    if (!response.succeeded || inner?.type !== "txn") throw voidTerm(term);
+    if (!response.succeeded || inner?.type !== "txn") throw staleTermError(term);
     const { revision, succeeded, results } = inner;
     return { revision, succeeded, results };
   }

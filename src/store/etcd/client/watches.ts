@@ -8,7 +8,7 @@ import { StoreError, type Watch, type WatchEvent, type WatchListener, type Watch
 import type { responseHeader, watchCreateRequest, watchResponse } from "../protocol/kv_messages.ts";
 import { methods } from "../protocol/services.ts";
 import { closedError, keyOf, ownKeys } from "./client.ts";
-import { isAway } from "./errors.ts";
+import { isUnavailable } from "./errors.ts";
 import { watchEvent } from "./messages.ts";
 
 export interface WatchesOptions {
@@ -150,7 +150,7 @@ export class EtcdWatches {
     if (this.#isClosed) return;
     this.#stream = undefined;
     this.#byId.clear();
-    if (isAway(error)) this.#options.leave();
+    if (isUnavailable(error)) this.#options.leave();
     for (const watcher of this.#watchers) watcher.held = [];
     const { clock, random, log } = this.#options;
     this.#waitMs = Math.min(longestWaitMs, Math.max(firstWaitMs, this.#waitMs * 2));

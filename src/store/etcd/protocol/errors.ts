@@ -44,45 +44,45 @@ const texts = {
   corrupt: [grpcCodes.dataLoss, "etcdserver: corrupt cluster"],
 } as const satisfies Readonly<Record<string, readonly [GrpcCode, string]>>;
 
-export type Refusal = keyof typeof texts;
+export type EtcdErrorName = keyof typeof texts;
 
-export function refusal(name: Refusal, cause?: unknown): GrpcError {
+export function etcdError(name: EtcdErrorName, cause?: unknown): GrpcError {
   const [code, text] = texts[name];
   return new GrpcError(code, text, cause === undefined ? undefined : { cause });
 }
 
 /** What the caller is told of `error`. `hasLeader`: whether this member knows one. */
-export function refusalOf(error: unknown, hasLeader: () => boolean): GrpcError {
+export function toEtcdError(error: unknown, hasLeader: () => boolean): GrpcError {
   if (error instanceof GrpcError) return error;
   if (error instanceof MalformedMessage)
     return new GrpcError(grpcCodes.internal, `grpc: error unmarshalling request: ${error.message}`, { cause: error });
-  if (error instanceof StoreError) return refusalOfStore(error, hasLeader);
+  if (error instanceof StoreError) return fromStoreError(error, hasLeader);
   const text = error instanceof Error ? error.message : String(error);
   return new GrpcError(grpcCodes.unknown, text, { cause: error });
 }
 
-function refusalOfStore(error: StoreError, hasLeader: () => boolean): GrpcError {
+function fromStoreError(error: StoreError, hasLeader: () => boolean): GrpcError {
   switch (error.code) {
     case "Compacted":
-      return refusal("compacted", error);
+      return etcdError("compacted", error);
     case "FutureRevision":
-      return refusal("futureRevision", error);
+      return etcdError("futureRevision", error);
     case "NoSpace":
-      return refusal("noSpace", error);
+      return etcdError("noSpace", error);
     case "LeaseNotFound":
-      return refusal("leaseNotFound", error);
+      return etcdError("leaseNotFound", error);
     case "LeaseExists":
-      return refusal("leaseExists", error);
+      return etcdError("leaseExists", error);
     case "KeyNotFound":
-      return refusal("keyNotFound", error);
+      return etcdError("keyNotFound", error);
     case "DuplicateKey":
-      return refusal("duplicateKey", error);
+      return etcdError("duplicateKey", error);
     case "TooLarge":
-      return refusal("requestTooLarge", error);
+      return etcdError("requestTooLarge", error);
     case "Corrupt":
-      return refusal("corrupt", error);
+      return etcdError("corrupt", error);
     case "Unavailable":
-      return refusal(hasLeader() ? "timeout" : "noLeader", error);
+      return etcdError(hasLeader() ? "timeout" : "noLeader", error);
     case "InvalidArgument":
       return new GrpcError(grpcCodes.invalidArgument, error.message, { cause: error });
   }

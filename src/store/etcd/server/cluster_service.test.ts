@@ -5,12 +5,12 @@ import type { Message } from "../../../protocols/protobuf/schema.ts";
 import type { ClusterStore, Member } from "../../cluster.ts";
 import { StoreError } from "../../store.ts";
 import { type Method, methods } from "../protocol/services.ts";
-import { clusterCalls } from "./cluster_service.ts";
-import { ask, bytes, type FaceUnderTest, faceUnderTest, refusalTo, TestStream } from "./server.test_support.ts";
+import { clusterService } from "./cluster_service.ts";
+import { ask, bytes, errorFrom, type ServerUnderTest, serverUnderTest, TestStream } from "./server.test_support.ts";
 
-let face: FaceUnderTest;
+let face: ServerUnderTest;
 beforeAll(async () => {
-  face = await faceUnderTest();
+  face = await serverUnderTest();
   await ask(face, methods.put, { key: bytes("a"), value: bytes("1") });
 });
 afterAll(() => face.close());
@@ -32,7 +32,7 @@ async function askOf<Request, Response>(
   method: Method<Message<unknown, Request>, Message<Response, never>>,
   request: Request,
 ): Promise<Response> {
-  const call = new Map(clusterCalls(store)).get(method.path);
+  const call = new Map(clusterService(store)).get(method.path);
   if (call?.kind !== "unary") throw new Error(`${method.path} has one answer`);
   return method.response.decode(
     await call.handle(method.request.encode(request), { onCancel: () => undefined, header: () => undefined }),
@@ -64,7 +64,7 @@ describe("Cluster", () => {
   });
 
   test("a member is not added here, and the answer says how it is", async () => {
-    const refused = await refusalTo(ask(face, methods.memberAdd, { peerUrls: ["https://192.0.2.9:2380"] }));
+    const refused = await errorFrom(ask(face, methods.memberAdd, { peerUrls: ["https://192.0.2.9:2380"] }));
     expect(refused?.code).toBe(grpcCodes.failedPrecondition);
     expect(refused?.text).toContain("wherry token create");
   });
@@ -108,7 +108,7 @@ describe("Cluster", () => {
         "etcdserver: given member URLs are invalid",
       ],
     ] as const;
-    for (const [work, code, text] of refusals) expect(await refusalTo(work)).toEqual({ code, text });
+    for (const [work, code, text] of refusals) expect(await errorFrom(work)).toEqual({ code, text });
   });
 });
 
@@ -155,7 +155,7 @@ describe("Maintenance", () => {
     expect((await askOf(store, methods.alarm, clear)).alarms).toEqual(all.slice(0, 1));
     expect((await askOf(store, methods.alarm, { ...clear, memberId: 7n })).alarms).toEqual([]);
     expect(standing).toEqual([{ alarm: "CORRUPT", member: 0n }]);
-    expect(await refusalTo(askOf(store, methods.alarm, { ...clear, action: "ACTIVATE" }))).toMatchObject({
+    expect(await errorFrom(askOf(store, methods.alarm, { ...clear, action: "ACTIVATE" }))).toMatchObject({
       code: grpcCodes.unimplemented,
     });
   });
@@ -164,7 +164,7 @@ describe("Maintenance", () => {
     const own = await face.store.hashKv(0);
     expect(await ask(face, methods.hashKv, {})).toMatchObject({ hash: own.hash, compactRevision: 0 });
     expect((await ask(face, methods.hash, {})).hash).toBe(own.hash);
-    expect(await refusalTo(ask(face, methods.hashKv, { revision: 10_000 }))).toEqual({
+    expect(await errorFrom(ask(face, methods.hashKv, { revision: 10_000 }))).toEqual({
       code: grpcCodes.outOfRange,
       text: "etcdserver: mvcc: required revision is a future revision",
     });
@@ -204,7 +204,7 @@ describe("Maintenance", () => {
       moveLeader: () => Promise.reject(new StoreError("InvalidArgument", "it does not answer")),
     });
     const late = "etcdserver: request timed out, leader transfer took too long";
-    expect(await refusalTo(askOf(silent, methods.moveLeader, { targetId: 1n }))).toEqual({
+    expect(await errorFrom(askOf(silent, methods.moveLeader, { targetId: 1n }))).toEqual({
       code: grpcCodes.unknown,
       text: late,
     });

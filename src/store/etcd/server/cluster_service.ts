@@ -5,39 +5,39 @@ import type { Encodable } from "../../../protocols/protobuf/schema.ts";
 import { type ClusterStore, etcdScheme, type Member } from "../../cluster.ts";
 import { StoreError } from "../../store.ts";
 import type * as messages from "../protocol/cluster_messages.ts";
-import { type Refusal, refusal } from "../protocol/errors.ts";
+import { type EtcdErrorName, etcdError } from "../protocol/errors.ts";
 import { methods } from "../protocol/services.ts";
-import { type Answers, type Call, serverStreamCall, unaryCall } from "./handlers.ts";
+import { type Handler, type ResponseStream, serverStreamHandler, unaryHandler } from "./handlers.ts";
 import { headerOf } from "./header.ts";
 
 /** The etcd whose ways the faces follow: clients choose by it what they may ask. */
 export const etcdVersion = "3.4.31";
 
-export function clusterCalls(store: ClusterStore): Call[] {
+export function clusterService(store: ClusterStore): Handler[] {
   const headerAndMembers = () => ({ header: headerOf(store), members: store.members().map(memberOf) });
   return [
-    unaryCall(store, methods.memberList, async ({ linearizable }) => {
+    unaryHandler(store, methods.memberList, async ({ linearizable }) => {
       if (linearizable) await store.range({ key: new Uint8Array([0]), countOnly: true });
       return headerAndMembers();
     }),
-    unaryCall(store, methods.memberAdd, () => {
+    unaryHandler(store, methods.memberAdd, () => {
       throw new GrpcError(
         grpcCodes.failedPrecondition,
         "wherry: members are identified by key, not by URL. To add a server, create a token (wherry token create) and start the new server with it (wherry up --server URL --token TOKEN)",
       );
     }),
-    unaryCall(store, methods.memberRemove, async ({ id }) => {
+    unaryHandler(store, methods.memberRemove, async ({ id }) => {
       knownMember(store, id);
       await refusedAs(store.memberRemove(id), "memberNotEnoughStarted");
       return headerAndMembers();
     }),
-    unaryCall(store, methods.memberUpdate, async ({ id, peerUrls }) => {
+    unaryHandler(store, methods.memberUpdate, async ({ id, peerUrls }) => {
       knownMember(store, id);
       await store.memberUpdate(id, { peerAddresses: peerUrls.map(peerAddressOf) });
       return headerAndMembers();
     }),
-    unaryCall(store, methods.memberPromote, async ({ id }) => {
-      if (knownMember(store, id).role !== "learner") throw refusal("memberNotLearner");
+    unaryHandler(store, methods.memberPromote, async ({ id }) => {
+      if (knownMember(store, id).role !== "learner") throw etcdError("memberNotLearner");
       await refusedAs(store.memberPromote(id), "learnerNotReady");
       return headerAndMembers();
     }),
@@ -45,24 +45,24 @@ export function clusterCalls(store: ClusterStore): Call[] {
   ];
 }
 
-function maintenanceCalls(store: ClusterStore): Call[] {
+function maintenanceCalls(store: ClusterStore): Handler[] {
   return [
-    unaryCall(store, methods.status, () => statusOf(store)),
-    unaryCall(store, methods.alarm, ({ action, memberId, alarm }) => answerAlarm(store, action, memberId, alarm)),
+    unaryHandler(store, methods.status, () => statusOf(store)),
+    unaryHandler(store, methods.alarm, ({ action, memberId, alarm }) => answerAlarm(store, action, memberId, alarm)),
     // True: what was compacted is given back as it goes, and there is no more to do.
-    unaryCall(store, methods.defragment, () => ({ header: headerOf(store) })),
-    unaryCall(store, methods.hash, async () => {
+    unaryHandler(store, methods.defragment, () => ({ header: headerOf(store) })),
+    unaryHandler(store, methods.hash, async () => {
       const { hash, revision } = await store.hashKv(0);
       return { header: headerOf(store, revision), hash };
     }),
-    unaryCall(store, methods.hashKv, async ({ revision: asked }) => {
+    unaryHandler(store, methods.hashKv, async ({ revision: asked }) => {
       const { hash, revision, compactRevision } = await store.hashKv(asked);
       return { header: headerOf(store, revision), hash, compactRevision };
     }),
-    serverStreamCall(store, methods.snapshot, (_request, answers) => sendBackup(store, answers)),
-    unaryCall(store, methods.moveLeader, async ({ targetId }) => {
+    serverStreamHandler(store, methods.snapshot, (_request, answers) => sendBackup(store, answers)),
+    unaryHandler(store, methods.moveLeader, async ({ targetId }) => {
       if (!store.members().some(({ id, role }) => id === targetId && role === "voter"))
-        throw refusal("badLeaderTransferee");
+        throw etcdError("badLeaderTransferee");
       await refusedAs(store.moveLeader(targetId), "leaderTransferTimeout");
       return { header: headerOf(store) };
     }),
@@ -84,21 +84,21 @@ function memberOf({ id, name, peerAddresses, clientUrls, role }: Member): Encoda
 function peerAddressOf(text: string): string {
   const url = URL.parse(text);
   if (url === null || url.protocol !== "https:" || url.port === "" || url.pathname !== "/")
-    throw refusal("memberBadUrls");
+    throw etcdError("memberBadUrls");
   return url.host;
 }
 
 function knownMember(store: ClusterStore, id: bigint): Member {
   const member = store.members().find((member) => member.id === id);
-  if (member === undefined) throw refusal("memberNotFound");
+  if (member === undefined) throw etcdError("memberNotFound");
   return member;
 }
 
-async function refusedAs(work: Promise<void>, name: Refusal): Promise<void> {
+async function refusedAs(work: Promise<void>, name: EtcdErrorName): Promise<void> {
   try {
     await work;
   } catch (error) {
-    if (error instanceof StoreError && error.code === "InvalidArgument") throw refusal(name, error);
+    if (error instanceof StoreError && error.code === "InvalidArgument") throw etcdError(name, error);
     throw error;
   }
 }
@@ -153,7 +153,7 @@ const pieceBytes = 64 * 1024;
  */
 async function sendBackup(
   store: ClusterStore,
-  answers: Answers<Encodable<typeof messages.snapshotResponse>>,
+  answers: ResponseStream<Encodable<typeof messages.snapshotResponse>>,
 ): Promise<void> {
   const hash = createHash("sha256");
   let size = 0;

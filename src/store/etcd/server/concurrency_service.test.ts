@@ -2,12 +2,20 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { realClock } from "../../../env/real/clock.ts";
 import { grpcCodes } from "../../../protocols/grpc/grpc.ts";
 import { methods } from "../protocol/services.ts";
-import { etcdCalls } from "./all_services.ts";
-import { ask, bytes, type FaceUnderTest, faceUnderTest, refusalTo, TestStream, text } from "./server.test_support.ts";
+import { etcdServices } from "./all_services.ts";
+import {
+  ask,
+  bytes,
+  errorFrom,
+  type ServerUnderTest,
+  serverUnderTest,
+  TestStream,
+  text,
+} from "./server.test_support.ts";
 
-let face: FaceUnderTest;
+let face: ServerUnderTest;
 beforeAll(async () => {
-  face = await faceUnderTest();
+  face = await serverUnderTest();
 });
 afterAll(() => face.close());
 
@@ -28,7 +36,7 @@ describe("Lock", () => {
     const name = fresh();
     const lease = await grant();
     const { key } = await ask(face, methods.lock, { name, lease });
-    const lock = etcdCalls(face.store, realClock).get(methods.lock.path);
+    const lock = etcdServices(face.store, realClock).get(methods.lock.path);
     if (lock?.kind !== "unary") throw new Error("a lock is asked for once");
     const again = lock.handle(methods.lock.request.encode({ name, lease }), {
       onCancel: (gone) => gone(),
@@ -62,7 +70,7 @@ describe("Lock", () => {
     await ask(face, methods.lock, { name, lease: first });
     const request = methods.lock.request.encode({ name, lease: second });
     const impatient = face.channel.unary(methods.lock.path, request, { timeoutMs: 50 });
-    expect(await refusalTo(impatient)).toMatchObject({ code: grpcCodes.deadlineExceeded });
+    expect(await errorFrom(impatient)).toMatchObject({ code: grpcCodes.deadlineExceeded });
     await queue(name, 1);
     const third = ask(face, methods.lock, { name });
     await queue(name, 2);
@@ -74,7 +82,7 @@ describe("Lock", () => {
 describe("Election", () => {
   test("a leader is elected, speaks, is observed, resigns, and is followed by who waited", async () => {
     const name = fresh();
-    expect(await refusalTo(ask(face, methods.leader, { name }))).toEqual({
+    expect(await errorFrom(ask(face, methods.leader, { name }))).toEqual({
       code: grpcCodes.unknown,
       text: "election: no leader",
     });
@@ -92,7 +100,7 @@ describe("Election", () => {
     await ask(face, methods.resign, { leader });
     expect((await waiting).leader?.lease).toBe(second);
     expect(text((await observer.next()).kv?.value)).toBe("two");
-    expect(await refusalTo(ask(face, methods.proclaim, { leader, value: bytes("x") }))).toEqual({
+    expect(await errorFrom(ask(face, methods.proclaim, { leader, value: bytes("x") }))).toEqual({
       code: grpcCodes.unknown,
       text: "election: not leader",
     });
@@ -102,7 +110,7 @@ describe("Election", () => {
 
 test("health: serving while there is a leader; other services are not known", async () => {
   expect((await ask(face, methods.healthCheck, {})).status).toBe("SERVING");
-  expect(await refusalTo(ask(face, methods.healthCheck, { service: "x" }))).toMatchObject({ code: grpcCodes.notFound });
+  expect(await errorFrom(ask(face, methods.healthCheck, { service: "x" }))).toMatchObject({ code: grpcCodes.notFound });
   const stream = new TestStream(face, methods.healthWatch);
   stream.send({});
   expect((await stream.next()).status).toBe("SERVING");

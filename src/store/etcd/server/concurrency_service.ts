@@ -7,9 +7,9 @@ import type { Encodable } from "../../../protocols/protobuf/schema.ts";
 import type { ClusterStore } from "../../cluster.ts";
 import type { KeyRange, KeyValue, Operation, RangeRequest, StoreError, TxnRequest, WatchEvent } from "../../store.ts";
 import type * as messages from "../protocol/concurrency_messages.ts";
-import { refusal } from "../protocol/errors.ts";
+import { etcdError } from "../protocol/errors.ts";
 import { methods } from "../protocol/services.ts";
-import { type Answers, type Call, serverStreamCall, unaryCall } from "./handlers.ts";
+import { type Handler, type ResponseStream, serverStreamHandler, unaryHandler } from "./handlers.ts";
 import { headerOf } from "./header.ts";
 
 const noBytes = new Uint8Array(0);
@@ -20,37 +20,37 @@ const ownLeaseSeconds = 60;
  * Who waits for a name has a key under it, with a lease; who has the oldest key has the name. As etcd's recipes do it, so that
  * clients who do it themselves (etcdctl lock, elect) and those who call these services wait for each other.
  */
-export function recipeCalls(store: ClusterStore): Call[] {
+export function concurrencyService(store: ClusterStore): Handler[] {
   const notLeader = () => new GrpcError(grpcCodes.unknown, "election: not leader");
   const noLeaderGiven = () => new GrpcError(grpcCodes.unknown, '"leader" field must be provided');
   return [
-    unaryCall(store, methods.lock, async ({ name, lease }, call) => {
+    unaryHandler(store, methods.lock, async ({ name, lease }, call) => {
       const { key } = await acquire(store, name, lease, noBytes, call);
       return { header: headerOf(store), key };
     }),
-    unaryCall(store, methods.unlock, async ({ key }) => {
-      if (key.length === 0) throw refusal("emptyKey");
+    unaryHandler(store, methods.unlock, async ({ key }) => {
+      if (key.length === 0) throw etcdError("emptyKey");
       const { revision } = await store.txn({ compare: [], success: [{ type: "deleteRange", key }], failure: [] });
       return { header: headerOf(store, revision) };
     }),
-    unaryCall(store, methods.campaign, async ({ name, lease, value }, call) => {
+    unaryHandler(store, methods.campaign, async ({ name, lease, value }, call) => {
       const held = await acquire(store, name, lease, value, call);
       return { header: headerOf(store), leader: { name, key: held.key, rev: held.createRevision, lease: held.lease } };
     }),
-    unaryCall(store, methods.proclaim, async ({ leader, value }) => {
+    unaryHandler(store, methods.proclaim, async ({ leader, value }) => {
       if (leader === undefined) throw noLeaderGiven();
       const { key, rev, lease } = leader;
       const { succeeded, revision } = await store.txn(ifHeld(key, rev, { type: "put", key, value, lease }));
       if (!succeeded) throw notLeader();
       return { header: headerOf(store, revision) };
     }),
-    unaryCall(store, methods.leader, async ({ name }) => {
+    unaryHandler(store, methods.leader, async ({ name }) => {
       const { kv, revision } = await oldest(store, prefixOf(name));
       if (kv === undefined) throw new GrpcError(grpcCodes.unknown, "election: no leader");
       return { header: headerOf(store, revision), kv };
     }),
-    serverStreamCall(store, methods.observe, ({ name }, answers) => observe(store, name, answers)),
-    unaryCall(store, methods.resign, async ({ leader }) => {
+    serverStreamHandler(store, methods.observe, ({ name }, answers) => observe(store, name, answers)),
+    unaryHandler(store, methods.resign, async ({ leader }) => {
       if (leader === undefined) throw noLeaderGiven();
       const { key, rev } = leader;
       const { revision } = await store.txn(ifHeld(key, rev, { type: "deleteRange", key }));
@@ -61,7 +61,7 @@ export function recipeCalls(store: ClusterStore): Call[] {
 
 /** Done only while the key is the one of that creation. */
 function ifHeld(key: Uint8Array, createRevision: number, operation: Operation): TxnRequest {
-  if (key.length === 0) throw refusal("emptyKey");
+  if (key.length === 0) throw etcdError("emptyKey");
   const compare = { key, target: "create", result: "=", operand: createRevision } as const;
   return { compare: [compare], success: [operation], failure: [] };
 }
@@ -198,7 +198,7 @@ async function oldest(store: ClusterStore, prefix: KeyRange) {
 async function observe(
   store: ClusterStore,
   name: Uint8Array,
-  answers: Answers<Encodable<typeof messages.leaderResponse>>,
+  answers: ResponseStream<Encodable<typeof messages.leaderResponse>>,
 ): Promise<void> {
   const prefix = prefixOf(name);
   while (!answers.signal.aborted) {
@@ -217,7 +217,7 @@ async function tellWhileItStays(
   store: ClusterStore,
   key: Uint8Array,
   startRevision: number,
-  answers: Answers<Encodable<typeof messages.leaderResponse>>,
+  answers: ResponseStream<Encodable<typeof messages.leaderResponse>>,
 ): Promise<void> {
   let sent = Promise.resolve();
   let unsent = 0;
@@ -240,17 +240,17 @@ const mayBeUnsent = 1000;
 const lookAtHealthMs = 1000;
 
 /** Healthy: this member knows a leader, and the state is not known to be wrong. */
-export function healthCalls(store: ClusterStore, clock: Clock): Call[] {
+export function healthService(store: ClusterStore, clock: Clock): Handler[] {
   const health = () => {
     const { leaderId, alarm } = store.status();
     return leaderId !== 0n && alarm !== "CORRUPT" ? ("SERVING" as const) : ("NOT_SERVING" as const);
   };
   return [
-    unaryCall(store, methods.healthCheck, ({ service }) => {
+    unaryHandler(store, methods.healthCheck, ({ service }) => {
       if (service !== "") throw new GrpcError(grpcCodes.notFound, "unknown service");
       return { status: health() };
     }),
-    serverStreamCall(store, methods.healthWatch, async ({ service }, answers) => {
+    serverStreamHandler(store, methods.healthWatch, async ({ service }, answers) => {
       let told: string | undefined;
       while (!answers.signal.aborted) {
         const status = service === "" ? health() : ("SERVICE_UNKNOWN" as const);

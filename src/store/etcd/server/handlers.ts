@@ -1,9 +1,9 @@
 import type { GrpcError, ServerStream, StreamMethod, UnaryCall, UnaryMethod } from "../../../protocols/grpc/grpc.ts";
 import type { ClusterStore } from "../../cluster.ts";
-import { refusalOf } from "../protocol/errors.ts";
+import { toEtcdError } from "../protocol/errors.ts";
 
 /** One entry of GrpcMethods. */
-export type Call = readonly [path: string, method: UnaryMethod | StreamMethod];
+export type Handler = readonly [path: string, method: UnaryMethod | StreamMethod];
 
 /** As `services.ts` has it; types of request and answer follow. */
 export interface CallOf<Request, Response> {
@@ -13,18 +13,18 @@ export interface CallOf<Request, Response> {
 }
 
 /** A call of `store` with one request and one answer. What `handle` throws is told as etcd tells it. */
-export function unaryCall<Request, Response>(
+export function unaryHandler<Request, Response>(
   store: ClusterStore,
   { path, request, response }: CallOf<Request, Response>,
   handle: (request: Request, call: UnaryCall) => Promise<Response> | Response,
-): Call {
+): Handler {
   const method: UnaryMethod = {
     kind: "unary",
     async handle(bytes, call) {
       try {
         return response.encode(await handle(request.decode(bytes), call));
       } catch (error) {
-        throw asRefusal(store, error);
+        throw asEtcdError(store, error);
       }
     },
   };
@@ -32,7 +32,7 @@ export function unaryCall<Request, Response>(
 }
 
 /** Where the answers to one request go. */
-export interface Answers<Response> {
+export interface ResponseStream<Response> {
   /** Resolves when the client can take more. After the end, or when it went away, it does nothing. */
   send(response: Response): Promise<void>;
   /** Aborted when nobody listens any more. */
@@ -40,15 +40,15 @@ export interface Answers<Response> {
 }
 
 /** A call with one request and many answers: it ends when `handle` does. */
-export function serverStreamCall<Request, Response>(
+export function serverStreamHandler<Request, Response>(
   store: ClusterStore,
   { path, request, response }: CallOf<Request, Response>,
-  handle: (request: Request, answers: Answers<Response>) => Promise<void>,
-): Call {
+  handle: (request: Request, answers: ResponseStream<Response>) => Promise<void>,
+): Handler {
   const open = (call: ServerStream) => {
     const ending = new AbortController();
     let asked = false;
-    const answers: Answers<Response> = {
+    const answers: ResponseStream<Response> = {
       signal: ending.signal,
       async send(message) {
         if (!ending.signal.aborted && !call.send(response.encode(message))) await call.drained();
@@ -61,7 +61,7 @@ export function serverStreamCall<Request, Response>(
         const started = Promise.resolve(bytes).then((bytes) => handle(request.decode(bytes), answers));
         started.then(
           () => call.end(),
-          (error: unknown) => call.end(asRefusal(store, error)),
+          (error: unknown) => call.end(asEtcdError(store, error)),
         );
       },
       halfClosed() {
@@ -73,6 +73,6 @@ export function serverStreamCall<Request, Response>(
   return [path, { kind: "stream", open }];
 }
 
-export function asRefusal(store: ClusterStore, error: unknown): GrpcError {
-  return refusalOf(error, () => store.status().leaderId !== 0n);
+export function asEtcdError(store: ClusterStore, error: unknown): GrpcError {
+  return toEtcdError(error, () => store.status().leaderId !== 0n);
 }

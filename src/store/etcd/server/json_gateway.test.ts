@@ -7,11 +7,11 @@ import type { ServerStream } from "../../../protocols/grpc/grpc.ts";
 import { silentLog } from "../../log.test_support.ts";
 import { methods } from "../protocol/services.ts";
 import { jsonGateway } from "./json_gateway.ts";
-import { ask, bytes, type FaceUnderTest, faceUnderTest } from "./server.test_support.ts";
+import { ask, bytes, type ServerUnderTest, serverUnderTest } from "./server.test_support.ts";
 
-let face: FaceUnderTest;
+let face: ServerUnderTest;
 beforeAll(async () => {
-  face = await faceUnderTest();
+  face = await serverUnderTest();
 });
 afterAll(() => face.close());
 
@@ -152,7 +152,7 @@ test("who asks by HTTP/2 is told to ask by HTTP/1.1", async () => {
 });
 
 test("a store that is gone is not healthy", async () => {
-  const other = await faceUnderTest();
+  const other = await serverUnderTest();
   await other.store.close();
   const response = await fetch(`http://127.0.0.1:${other.server.port}/health`);
   expect([response.status, await response.json()]).toEqual([503, { health: "false" }]);

@@ -100,7 +100,7 @@ function sendJson(response: ServerResponse, status: number, body: unknown): void
   response.end(text);
 }
 
-function sendRefusal(response: ServerResponse, { code, message }: GrpcError): void {
+function sendError(response: ServerResponse, { code, message }: GrpcError): void {
   sendJson(response, statusOf(code), { error: message, message, code });
 }
 
@@ -166,7 +166,7 @@ async function answerOnce(
   } catch (error) {
     const refused = unreadable(error);
     if (refused.code === grpcCodes.internal) log.warn("a JSON request failed", { error: describeError(error) });
-    sendRefusal(response, refused);
+    sendError(response, refused);
   }
 }
 
@@ -259,7 +259,7 @@ class StreamOverHttp implements ServerStream {
     if (this.#over) return;
     this.#over = true;
     if (error !== undefined && !this.#response.headersSent) {
-      sendRefusal(this.#response, error);
+      sendError(this.#response, error);
       return;
     }
     this.#begin();

@@ -3,11 +3,11 @@ import { grpcCodes } from "../../../protocols/grpc/grpc.ts";
 import type { Encodable } from "../../../protocols/protobuf/schema.ts";
 import type * as messages from "../protocol/kv_messages.ts";
 import { methods } from "../protocol/services.ts";
-import { ask, bytes, type FaceUnderTest, faceUnderTest, refusalTo, text } from "./server.test_support.ts";
+import { ask, bytes, errorFrom, type ServerUnderTest, serverUnderTest, text } from "./server.test_support.ts";
 
-let face: FaceUnderTest;
+let face: ServerUnderTest;
 beforeAll(async () => {
-  face = await faceUnderTest({ maxRequestBytes: 4096 });
+  face = await serverUnderTest({ maxRequestBytes: 4096 });
 });
 afterAll(() => face.close());
 
@@ -146,9 +146,9 @@ describe("KV", () => {
         { code: grpcCodes.outOfRange, text: "etcdserver: mvcc: required revision has been compacted" },
       ],
     ] as const;
-    for (const [work, expected] of cases) expect(await refusalTo(work)).toEqual(expected);
+    for (const [work, expected] of cases) expect(await errorFrom(work)).toEqual(expected);
     expect((await ask(face, methods.txn, nested(100, 28))).responses).toHaveLength(100);
-    expect(await refusalTo(face.channel.unary(methods.put.path, new Uint8Array([0x0a, 9])))).toMatchObject({
+    expect(await errorFrom(face.channel.unary(methods.put.path, new Uint8Array([0x0a, 9])))).toMatchObject({
       code: grpcCodes.internal,
     });
   });
@@ -161,24 +161,24 @@ describe("KV", () => {
     const revision = later?.revision ?? 0;
     await ask(face, methods.compact, { revision });
     const compacted = { code: grpcCodes.outOfRange, text: "etcdserver: mvcc: required revision has been compacted" };
-    expect(await refusalTo(get(name, { revision: old }))).toEqual(compacted);
-    expect(await refusalTo(ask(face, methods.compact, { revision }))).toEqual(compacted);
+    expect(await errorFrom(get(name, { revision: old }))).toEqual(compacted);
+    expect(await errorFrom(ask(face, methods.compact, { revision }))).toEqual(compacted);
     expect(text((await get(name, { revision })).kvs[0]?.value)).toBe("2");
   });
 });
 
 test("a store over its quota and one that has stopped say so", async () => {
-  const small = await faceUnderTest({ quotaBytes: 20_000 });
+  const small = await serverUnderTest({ quotaBytes: 20_000 });
   const value = new Uint8Array(10_000);
   const write = (key: string) => ask(small, methods.put, { key: bytes(key), value });
   await write("a");
   await write("b");
   while (small.store.alarms().length === 0) await Promise.resolve(small.store.range({ key: bytes("a") }));
-  expect(await refusalTo(write("c"))).toEqual({
+  expect(await errorFrom(write("c"))).toEqual({
     code: grpcCodes.resourceExhausted,
     text: "etcdserver: mvcc: database space exceeded",
   });
   await small.store.close();
-  expect(await refusalTo(write("d"))).toMatchObject({ code: grpcCodes.unavailable });
+  expect(await errorFrom(write("d"))).toMatchObject({ code: grpcCodes.unavailable });
   await small.close();
 });

@@ -3,10 +3,10 @@
 import type { Decoded } from "../../../protocols/protobuf/schema.ts";
 import type { ClusterStore } from "../../cluster.ts";
 import type { Compare, KeyRange, KeyValue, Operation, OperationResult, RangeRequest, TxnRequest } from "../../store.ts";
-import { refusal } from "../protocol/errors.ts";
+import { etcdError } from "../protocol/errors.ts";
 import type * as messages from "../protocol/kv_messages.ts";
 import { methods } from "../protocol/services.ts";
-import { type Call, unaryCall } from "./handlers.ts";
+import { type Handler, unaryHandler } from "./handlers.ts";
 import { headerOf } from "./header.ts";
 
 type RangeInput = Decoded<typeof messages.rangeRequest>;
@@ -16,31 +16,31 @@ type DeleteInput = Decoded<typeof messages.deleteRangeRequest>;
 /** Comparisons, and operations of a branch; of nested transactions what is left of it (etcd's default). */
 const maxOperations = 128;
 
-export function kvCalls(store: ClusterStore): Call[] {
+export function kvService(store: ClusterStore): Handler[] {
   return [
-    unaryCall(store, methods.range, async (request) => {
+    unaryHandler(store, methods.range, async (request) => {
       const { revision, kvs, more, count } = await store.range(rangeOf(request));
       return { header: headerOf(store, revision), kvs, more, count };
     }),
-    unaryCall(store, methods.put, async (request) => {
+    unaryHandler(store, methods.put, async (request) => {
       const { revision, results } = await store.txn({ compare: [], success: [putOf(request)], failure: [] });
       return { header: headerOf(store, revision), prevKv: previousOf(results[0]) };
     }),
-    unaryCall(store, methods.deleteRange, async (request) => {
+    unaryHandler(store, methods.deleteRange, async (request) => {
       const { revision, results } = await store.txn({ compare: [], success: [deleteOf(request)], failure: [] });
       const result = results[0];
       if (result?.type !== "deleteRange") throw new Error("A delete operation had an unexpected result type");
       return { header: headerOf(store, revision), deleted: result.deleted, prevKvs: result.previous };
     }),
-    unaryCall(store, methods.txn, async (request) => {
+    unaryHandler(store, methods.txn, async (request) => {
       const { revision, succeeded, results } = await store.txn(txnOf(request, maxOperations));
       const inside = new Responses(revision, results);
       const responses = results.map((result) => inside.of(result));
       return { header: headerOf(store, revision), succeeded, responses };
     }),
-    unaryCall(store, methods.compact, async ({ revision }) => {
+    unaryHandler(store, methods.compact, async ({ revision }) => {
       // Revision 0 is always compacted.
-      if (revision < 1) throw refusal("compacted");
+      if (revision < 1) throw etcdError("compacted");
       await store.compact(revision);
       return { header: headerOf(store) };
     }),
@@ -49,7 +49,7 @@ export function kvCalls(store: ClusterStore): Call[] {
 
 /** As etcd reads it: no end is the one key. */
 export function keyRangeOf(key: Uint8Array, rangeEnd: Uint8Array): KeyRange {
-  if (key.length === 0) throw refusal("emptyKey");
+  if (key.length === 0) throw etcdError("emptyKey");
   return rangeEnd.length === 0 ? { key } : { key, end: rangeEnd };
 }
 
@@ -80,9 +80,9 @@ function rangeOf(request: RangeInput): RangeRequest {
 }
 
 function putOf({ key, value, lease, prevKv, ignoreValue, ignoreLease }: PutInput): Operation {
-  if (key.length === 0) throw refusal("emptyKey");
-  if (ignoreValue && value.length > 0) throw refusal("valueProvided");
-  if (ignoreLease && lease !== 0n) throw refusal("leaseProvided");
+  if (key.length === 0) throw etcdError("emptyKey");
+  if (ignoreValue && value.length > 0) throw etcdError("valueProvided");
+  if (ignoreLease && lease !== 0n) throw etcdError("leaseProvided");
   return { type: "put", key, value, lease, previous: prevKv, ignoreValue, ignoreLease };
 }
 
@@ -111,7 +111,7 @@ function compareOf(compare: Decoded<typeof messages.compare>): Compare {
 
 function txnOf(request: messages.TxnRequest, mayHave: number): TxnRequest {
   const most = Math.max(request.compare.length, request.success.length, request.failure.length);
-  if (most > mayHave) throw refusal("tooManyOperations");
+  if (most > mayHave) throw etcdError("tooManyOperations");
   const operation = (operation: messages.RequestOp) => operationOf(operation, mayHave - most);
   return {
     compare: request.compare.map(compareOf),
@@ -127,7 +127,7 @@ function operationOf(operation: messages.RequestOp, mayHave: number): Operation 
   if (requestDeleteRange !== undefined) return deleteOf(requestDeleteRange);
   if (requestTxn !== undefined) return { type: "txn", request: txnOf(requestTxn, mayHave) };
   // etcd's word for an empty operation.
-  throw refusal("keyNotFound");
+  throw etcdError("keyNotFound");
 }
 
 function previousOf(result: OperationResult | undefined): KeyValue | undefined {

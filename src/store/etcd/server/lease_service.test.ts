@@ -2,12 +2,20 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { realClock } from "../../../env/real/clock.ts";
 import { grpcCodes, type ServerStream } from "../../../protocols/grpc/grpc.ts";
 import { methods } from "../protocol/services.ts";
-import { etcdCalls } from "./all_services.ts";
-import { ask, bytes, type FaceUnderTest, faceUnderTest, refusalTo, TestStream, text } from "./server.test_support.ts";
+import { etcdServices } from "./all_services.ts";
+import {
+  ask,
+  bytes,
+  errorFrom,
+  type ServerUnderTest,
+  serverUnderTest,
+  TestStream,
+  text,
+} from "./server.test_support.ts";
 
-let face: FaceUnderTest;
+let face: ServerUnderTest;
 beforeAll(async () => {
-  face = await faceUnderTest();
+  face = await serverUnderTest();
 });
 afterAll(() => face.close());
 
@@ -34,13 +42,13 @@ describe("Lease", () => {
 
   test("one that is not there: no time to live, and refused where something is to be done with it", async () => {
     expect(await ask(face, methods.leaseTimeToLive, { id: 999n })).toMatchObject({ id: 999n, ttl: -1, grantedTtl: 0 });
-    expect(await refusalTo(ask(face, methods.leaseRevoke, { id: 999n }))).toEqual(notFound);
+    expect(await errorFrom(ask(face, methods.leaseRevoke, { id: 999n }))).toEqual(notFound);
     await grant(60, 77n);
-    expect(await refusalTo(grant(60, 77n))).toEqual({
+    expect(await errorFrom(grant(60, 77n))).toEqual({
       code: grpcCodes.failedPrecondition,
       text: "etcdserver: lease already exists",
     });
-    expect(await refusalTo(grant(9_000_000_001))).toEqual({
+    expect(await errorFrom(grant(9_000_000_001))).toEqual({
       code: grpcCodes.outOfRange,
       text: "etcdserver: too large lease TTL",
     });
@@ -63,7 +71,7 @@ describe("Lease", () => {
 
   test("who asks for ever and never reads the answers is let go", async () => {
     const { id } = await grant(60);
-    const call = etcdCalls(face.store, realClock).get(methods.leaseKeepAlive.path);
+    const call = etcdServices(face.store, realClock).get(methods.leaseKeepAlive.path);
     if (call?.kind !== "stream") throw new Error("keep-alives are a stream");
     let queuedBytes = 0;
     let answers = 0;
@@ -89,7 +97,7 @@ describe("Lease", () => {
         if (asked % 5000 === 0) while (answers < asked) await face.store.leaseKeepAlive(id);
       }
     };
-    expect(await refusalTo(askForEver())).toEqual({
+    expect(await errorFrom(askForEver())).toEqual({
       code: grpcCodes.resourceExhausted,
       text: "etcdserver: too many requests",
     });

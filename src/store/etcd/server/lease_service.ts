@@ -3,9 +3,9 @@
 import type { ServerStream, StreamReceiver } from "../../../protocols/grpc/grpc.ts";
 import type { ClusterStore } from "../../cluster.ts";
 import { StoreError } from "../../store.ts";
-import { refusal } from "../protocol/errors.ts";
+import { etcdError } from "../protocol/errors.ts";
 import { methods } from "../protocol/services.ts";
-import { asRefusal, type Call, unaryCall } from "./handlers.ts";
+import { asEtcdError, type Handler, unaryHandler } from "./handlers.ts";
 import { headerOf } from "./header.ts";
 
 /** A shorter one would not outlive an election (etcd's, at its usual election timeout). */
@@ -16,25 +16,25 @@ const mostKeepAlives = 10_000;
 /** Who asks, and never reads the answers, is let go. */
 const mustNotWaitBytes = 1024 * 1024;
 
-export function leaseCalls(store: ClusterStore): Call[] {
+export function leaseService(store: ClusterStore): Handler[] {
   return [
-    unaryCall(store, methods.leaseGrant, async ({ ttl, id }) => {
-      if (ttl > mostTtlSeconds) throw refusal("leaseTtlTooLarge");
+    unaryHandler(store, methods.leaseGrant, async ({ ttl, id }) => {
+      if (ttl > mostTtlSeconds) throw etcdError("leaseTtlTooLarge");
       const granted = await store.leaseGrant(Math.max(ttl, leastTtlSeconds), id);
       return { header: headerOf(store), id: granted.id, ttl: granted.ttlSeconds };
     }),
-    unaryCall(store, methods.leaseRevoke, async ({ id }) => {
+    unaryHandler(store, methods.leaseRevoke, async ({ id }) => {
       await store.leaseRevoke(id);
       return { header: headerOf(store) };
     }),
-    unaryCall(store, methods.leaseTimeToLive, async ({ id, keys: wantsKeys }) => {
+    unaryHandler(store, methods.leaseTimeToLive, async ({ id, keys: wantsKeys }) => {
       const lease = await unlessGone(store.leaseTimeToLive(id));
       if (lease === undefined) return { header: headerOf(store), id, ttl: -1 };
       const { grantedSeconds, remainingSeconds, keys } = lease;
       const told = { header: headerOf(store), id, ttl: remainingSeconds, grantedTtl: grantedSeconds };
       return wantsKeys ? { ...told, keys } : told;
     }),
-    unaryCall(store, methods.leaseLeases, async () => {
+    unaryHandler(store, methods.leaseLeases, async () => {
       const ids = await store.leaseList();
       return { header: headerOf(store), leases: ids.map((id) => ({ id })) };
     }),
@@ -52,11 +52,11 @@ function keepAlive(store: ClusterStore, call: ServerStream): StreamReceiver {
     waiting--;
     call.send(response.encode({ header: headerOf(store), id, ttl: lease?.ttlSeconds ?? 0 }));
   };
-  const end = (error: unknown) => call.end(asRefusal(store, error));
+  const end = (error: unknown) => call.end(asEtcdError(store, error));
   return {
     message(bytes) {
       const { id } = request.decode(bytes);
-      if (++waiting > mostKeepAlives || call.queuedBytes > mustNotWaitBytes) throw refusal("tooManyRequests");
+      if (++waiting > mostKeepAlives || call.queuedBytes > mustNotWaitBytes) throw etcdError("tooManyRequests");
       const kept = unlessGone(store.leaseKeepAlive(id));
       // It may fail before its turn comes.
       kept.catch(() => undefined);

@@ -7,7 +7,7 @@ import {
   type UnaryMethod,
 } from "../../../protocols/grpc/grpc.ts";
 import { VirtualClock } from "../../../sim/clock.ts";
-import { heedingLeader } from "./require_leader.ts";
+import { withRequireLeader } from "./require_leader.ts";
 
 const noLeader = { code: grpcCodes.unavailable, message: "etcdserver: no leader" };
 
@@ -27,7 +27,7 @@ function setting() {
     state.looks++;
     return state.hasLeader;
   };
-  const methods = heedingLeader(
+  const methods = withRequireLeader(
     new Map<string, StreamMethod | UnaryMethod>([
       ["/watch", method],
       ["/get", get],

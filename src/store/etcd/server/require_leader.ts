@@ -7,7 +7,7 @@ import type {
   StreamReceiver,
   UnaryMethod,
 } from "../../../protocols/grpc/grpc.ts";
-import { refusal } from "../protocol/errors.ts";
+import { etcdError } from "../protocol/errors.ts";
 
 /** Clients that want no member which is cut off send it with the value "true" (etcd: `clientv3.WithRequireLeader`). */
 const leaderHeader = "hasleader";
@@ -23,7 +23,7 @@ const lookEveryMs = 1000;
  * `methods`, but that who asks for a leader is refused with "etcdserver: no leader" while this member knows none, and its stream ended after a while:
  * a watch through a member that is cut off would be silent, and its client would not know that it should go to another one.
  */
-export function heedingLeader(methods: GrpcMethods, hasLeader: () => boolean, clock: Clock): GrpcMethods {
+export function withRequireLeader(methods: GrpcMethods, hasLeader: () => boolean, clock: Clock): GrpcMethods {
   const streams = new LeaderStreams(hasLeader, clock);
   const heeding = new Map<string, UnaryMethod | StreamMethod>();
   for (const [path, method] of methods)
@@ -35,7 +35,7 @@ function heedingUnary(method: UnaryMethod, hasLeader: () => boolean): UnaryMetho
   return {
     kind: "unary",
     handle(request, call) {
-      if (call.header(leaderHeader) === "true" && !hasLeader()) throw refusal("noLeader");
+      if (call.header(leaderHeader) === "true" && !hasLeader()) throw etcdError("noLeader");
       return method.handle(request, call);
     },
   };
@@ -97,7 +97,7 @@ class LeaderStream implements ServerStream, StreamReceiver {
   }
 
   leaderless(): void {
-    this.end(refusal("noLeader"));
+    this.end(etcdError("noLeader"));
     this.#receiver.cancelled();
   }
 

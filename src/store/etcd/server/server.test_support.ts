@@ -10,20 +10,20 @@ import type { ClusterStore } from "../../cluster.ts";
 import { type EmbeddedStoreOptions, openEmbeddedStore } from "../../embedded_store.ts";
 import { silentLog } from "../../log.test_support.ts";
 import type { Method } from "../protocol/services.ts";
-import { startEtcdFace } from "./server.ts";
+import { startEtcdServer } from "./server.ts";
 
 export const bytes = (text: string) => new TextEncoder().encode(text);
 export const text = (value: Uint8Array | undefined) =>
   value === undefined ? undefined : new TextDecoder().decode(value);
 
-export interface FaceUnderTest {
+export interface ServerUnderTest {
   readonly store: ClusterStore;
   readonly server: GrpcServer;
   readonly channel: GrpcChannel;
   close(): Promise<void>;
 }
 
-export async function faceUnderTest(options: Partial<EmbeddedStoreOptions> = {}): Promise<FaceUnderTest> {
+export async function serverUnderTest(options: Partial<EmbeddedStoreOptions> = {}): Promise<ServerUnderTest> {
   const random = new SeededRandom(1);
   const disk = new SimulatedDisk({ random });
   const store = await openEmbeddedStore({
@@ -35,12 +35,12 @@ export async function faceUnderTest(options: Partial<EmbeddedStoreOptions> = {})
     compaction: "off",
     ...options,
   });
-  return faceOf(store);
+  return serverOf(store);
 }
 
-export async function faceOf(store: ClusterStore): Promise<FaceUnderTest> {
+export async function serverOf(store: ClusterStore): Promise<ServerUnderTest> {
   const common = { clock: realClock, log: silentLog };
-  const server = await startEtcdFace({ store, listen: { address: "127.0.0.1", port: 0 }, tls: undefined, ...common });
+  const server = await startEtcdServer({ store, listen: { address: "127.0.0.1", port: 0 }, tls: undefined, ...common });
   const channel = openChannel({ endpoints: [`http://127.0.0.1:${server.port}`], ...common });
   const close = async () => {
     channel.close();
@@ -52,7 +52,7 @@ export async function faceOf(store: ClusterStore): Promise<FaceUnderTest> {
 
 /** Calls a method with one answer. */
 export async function ask<Request, Response>(
-  { channel }: Pick<FaceUnderTest, "channel">,
+  { channel }: Pick<ServerUnderTest, "channel">,
   method: Method<Message<unknown, Request>, Message<Response, never>>,
   request: Request,
 ): Promise<Response> {
@@ -69,7 +69,7 @@ export class TestStream<Request, Response> {
   end: { readonly error: GrpcError | undefined } | undefined;
 
   constructor(
-    { channel }: Pick<FaceUnderTest, "channel">,
+    { channel }: Pick<ServerUnderTest, "channel">,
     method: Method<Message<unknown, Request>, Message<Response, never>>,
   ) {
     this.#method = method;
@@ -122,7 +122,7 @@ export class TestStream<Request, Response> {
 }
 
 /** The code and text with which a call was refused. */
-export async function refusalTo(work: Promise<unknown>): Promise<{ code: number; text: string } | undefined> {
+export async function errorFrom(work: Promise<unknown>): Promise<{ code: number; text: string } | undefined> {
   try {
     await work;
     return undefined;

@@ -8,12 +8,12 @@ import { VirtualClock } from "../../../sim/clock.ts";
 import { silentLog } from "../../log.test_support.ts";
 import type * as messages from "../protocol/kv_messages.ts";
 import { methods } from "../protocol/services.ts";
-import { ask, bytes, type FaceUnderTest, faceUnderTest, TestStream, text } from "./server.test_support.ts";
-import { watchCalls } from "./watch_service.ts";
+import { ask, bytes, type ServerUnderTest, serverUnderTest, TestStream, text } from "./server.test_support.ts";
+import { watchService } from "./watch_service.ts";
 
-let face: FaceUnderTest;
+let face: ServerUnderTest;
 beforeAll(async () => {
-  face = await faceUnderTest();
+  face = await serverUnderTest();
 });
 afterAll(() => face.close());
 
@@ -185,7 +185,7 @@ function openTo(
   client: ServerStream,
   options: { fragmentBytes?: number; progressEveryMs?: number; clock?: VirtualClock } = {},
 ) {
-  const [call] = watchCalls({ store: face.store, clock: realClock, ...options });
+  const [call] = watchService({ store: face.store, clock: realClock, ...options });
   if (call?.[1].kind !== "stream") throw new Error("Watch is a stream");
   const receiver = call[1].open(client);
   return {
@@ -230,7 +230,7 @@ describe("a watch's stream", () => {
 
   test("so it is over a real connection, whose client has stopped reading", async () => {
     const name = fresh();
-    const [call] = watchCalls({ store: face.store, clock: realClock });
+    const [call] = watchService({ store: face.store, clock: realClock });
     if (call?.[1].kind !== "stream") throw new Error("Watch is a stream");
     const { open: openCall } = call[1];
     let served: ServerStream | undefined;
@@ -331,7 +331,7 @@ describe("a watch's stream", () => {
   });
 
   test("the store's end ends the stream", async () => {
-    const other = await faceUnderTest();
+    const other = await serverUnderTest();
     const stream = new TestStream(other, methods.watch);
     stream.send({ createRequest: { key: bytes("a") } });
     await stream.next();

@@ -12,15 +12,15 @@ import type { ServerStream, StreamReceiver } from "../../../protocols/grpc/grpc.
 import type { Decoded } from "../../../protocols/protobuf/schema.ts";
 import type { ClusterStore } from "../../cluster.ts";
 import type { KeyRange, StoreError, Watch, WatchEvent, WatchRequest } from "../../store.ts";
-import { refusal } from "../protocol/errors.ts";
+import { etcdError } from "../protocol/errors.ts";
 import type * as messages from "../protocol/kv_messages.ts";
 import { methods } from "../protocol/services.ts";
-import { asRefusal, type Call } from "./handlers.ts";
+import { asEtcdError, type Handler } from "./handlers.ts";
 import { headerOf } from "./header.ts";
 
 type CreateRequest = Decoded<typeof messages.watchCreateRequest>;
 
-export interface WatchCallsOptions {
+export interface WatchServiceOptions {
   readonly store: ClusterStore;
   readonly clock: Clock;
   /** A watch that wants it, and has no news, is told its revision this often. Default 10 minutes, as etcd. */
@@ -36,7 +36,7 @@ const mayWaitBytes = 1024 * 1024;
 /** Who asks, and never reads the answers, is let go. */
 const mustNotWaitBytes = 16 * 1024 * 1024;
 
-export function watchCalls(options: WatchCallsOptions): Call[] {
+export function watchService(options: WatchServiceOptions): Handler[] {
   return [[methods.watch.path, { kind: "stream", open: (call) => new WatchStream(options, call) }]];
 }
 
@@ -64,7 +64,7 @@ interface ClientWatch {
 }
 
 class WatchStream implements StreamReceiver {
-  readonly #options: WatchCallsOptions;
+  readonly #options: WatchServiceOptions;
   readonly #store: ClusterStore;
   readonly #call: ServerStream;
   readonly #watches = new Map<number, ClientWatch>();
@@ -77,7 +77,7 @@ class WatchStream implements StreamReceiver {
   #timer: Timer | undefined;
   #over = false;
 
-  constructor(options: WatchCallsOptions, call: ServerStream) {
+  constructor(options: WatchServiceOptions, call: ServerStream) {
     this.#options = options;
     this.#store = options.store;
     this.#call = call;
@@ -276,7 +276,7 @@ class WatchStream implements StreamReceiver {
 
   #answer(answer: Parameters<typeof methods.watch.response.encode>[0], revision?: number): void {
     if (this.#over) return;
-    if (this.#call.queuedBytes > mustNotWaitBytes) this.#end(refusal("tooManyRequests"));
+    if (this.#call.queuedBytes > mustNotWaitBytes) this.#end(etcdError("tooManyRequests"));
     else this.#call.send(this.#head(answer, revision));
   }
 
@@ -294,7 +294,7 @@ class WatchStream implements StreamReceiver {
   #end(error: unknown): void {
     if (this.#over) return;
     this.#leave();
-    this.#call.end(asRefusal(this.#store, error));
+    this.#call.end(asEtcdError(this.#store, error));
   }
 
   #leave(): void {

@@ -5,8 +5,8 @@ import { expandVariables } from "../../../../ingress/auth_variables.ts";
 import { clientKey } from "../../../../ingress/cidr.ts";
 import type { AuthService } from "../../../../ingress/http_access.ts";
 import type { HttpHeaderChange } from "../../../../ingress/http_state.ts";
-import type { OwnAnswer } from "../error_pages.ts";
-import type { CallHead, Client, ClientRequest } from "../interfaces.ts";
+import type { LocalResponse } from "../error_pages.ts";
+import type { Client, ClientRequest, UpstreamRequestHead } from "../interfaces.ts";
 import type { LiveBackend } from "../routing/live_route.ts";
 import { AuthCache } from "./auth_cache.ts";
 import { subrequestHeaders, verdictOf } from "./auth_headers.ts";
@@ -19,8 +19,8 @@ import { type AccessRequest, type AccessVerdict, denied } from "./verdict.ts";
 /** The part of a routing decision that a subrequest needs. */
 interface Routed {
   readonly route?: { readonly key: string };
-  readonly answer?: OwnAnswer;
-  readonly call?: { readonly backend: LiveBackend; readonly head: CallHead };
+  readonly answer?: LocalResponse;
+  readonly call?: { readonly backend: LiveBackend; readonly head: UpstreamRequestHead };
 }
 
 /** Routes a request as the Ingress listener for HTTPS or for HTTP would. Undefined if there is no such listener. */

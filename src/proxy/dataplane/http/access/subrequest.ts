@@ -1,5 +1,5 @@
 import type { Clock, Timer } from "../../../../env/clock.ts";
-import type { Call, CallEvents, CallHead } from "../interfaces.ts";
+import type { UpstreamEvents, UpstreamRequest, UpstreamRequestHead } from "../interfaces.ts";
 import type { Headers } from "../messages/head.ts";
 import type { LiveBackend } from "../routing/live_route.ts";
 import type { Wire } from "../transport/wire.ts";
@@ -22,16 +22,16 @@ const idempotent: ReadonlySet<string> = new Set(["GET", "HEAD", "PUT", "DELETE",
 /** Sends a request without a body and resolves with the response's headers. Never rejects. */
 export function sendSubrequest(
   backend: LiveBackend,
-  head: CallHead,
+  head: UpstreamRequestHead,
   clock: Clock,
   timeoutMs: number,
 ): Promise<SubrequestResult> {
   return new Promise((resolve) => new Subrequest(backend, head, clock, resolve).start(timeoutMs));
 }
 
-class Subrequest implements CallEvents, EndpointOutcome {
+class Subrequest implements UpstreamEvents, EndpointOutcome {
   readonly #backend: LiveBackend;
-  readonly #head: CallHead;
+  readonly #head: UpstreamRequestHead;
   readonly #clock: Clock;
   readonly #resolve: (result: SubrequestResult) => void;
   readonly #failed = new Set<Endpoint>();
@@ -40,12 +40,17 @@ class Subrequest implements CallEvents, EndpointOutcome {
   #isReused = false;
   #connecting: { cancel(): void } | undefined;
   #connectTimer: Timer | undefined;
-  #call: Call | undefined;
+  #call: UpstreamRequest | undefined;
   #timer: Timer | undefined;
   #hasResponse = false;
   #discardedBytes = 0;
 
-  constructor(backend: LiveBackend, head: CallHead, clock: Clock, resolve: (result: SubrequestResult) => void) {
+  constructor(
+    backend: LiveBackend,
+    head: UpstreamRequestHead,
+    clock: Clock,
+    resolve: (result: SubrequestResult) => void,
+  ) {
     this.#backend = backend;
     this.#head = head;
     this.#clock = clock;

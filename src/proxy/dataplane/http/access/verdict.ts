@@ -1,5 +1,5 @@
 import type { HttpHeaderChange } from "../../../../ingress/http_state.ts";
-import { errorPage, type OwnAnswer } from "../error_pages.ts";
+import { errorPage, type LocalResponse } from "../error_pages.ts";
 import type { Client, ClientRequest } from "../interfaces.ts";
 import type { Headers } from "../messages/head.ts";
 import type { LiveRoute } from "../routing/live_route.ts";
@@ -13,7 +13,7 @@ export interface AccessRequest {
 
 export interface AccessVerdict {
   /** If present, the request is denied and the client gets this response. */
-  readonly denial?: OwnAnswer;
+  readonly denial?: LocalResponse;
   readonly requestChange?: HttpHeaderChange;
   readonly responseChange?: HttpHeaderChange;
   /** Called once, when the request is over. */

@@ -1,7 +1,7 @@
 import { Buffer } from "node:buffer";
 import type { StreamEvents } from "../../relay/stream.ts";
 import { errorPage } from "../error_pages.ts";
-import type { Client, ClientConnection, ClientEvents, Entrance, Upgraded } from "../interfaces.ts";
+import type { Client, ClientConnection, ClientEvents, PublicListener, Upgraded } from "../interfaces.ts";
 import { BodyReader, type BodySink } from "../messages/body.ts";
 import type { Headers, Spellings } from "../messages/fields.ts";
 import { BadMessage, chunkedBody, noBody, parseRequestHead, type RequestHead, untilClose } from "../messages/head.ts";
@@ -67,7 +67,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     link.wire.events = this;
   }
 
-  get entrance(): Entrance {
+  get entrance(): PublicListener {
     return this.#origin.entrance;
   }
 

@@ -9,7 +9,7 @@ import {
 } from "../../../../protocols/http2/connection.ts";
 import { errorCode } from "../../../../protocols/http2/frames.ts";
 import { encodeHeaderList } from "../../../../protocols/http2/hpack.ts";
-import type { Client, ClientConnection, ClientEvents, ClientRequest, Entrance } from "../interfaces.ts";
+import type { Client, ClientConnection, ClientEvents, ClientRequest, PublicListener } from "../interfaces.ts";
 import { areValidHttp2Fields, type Headers } from "../messages/fields.ts";
 import { noBody } from "../messages/head.ts";
 import { maxHeadBytes } from "../messages/head_reader.ts";
@@ -165,7 +165,7 @@ class Http2Request implements StreamOwner, Client {
     this.#exchange.begin();
   }
 
-  get entrance(): Entrance {
+  get entrance(): PublicListener {
     return this.#origin.entrance;
   }
 

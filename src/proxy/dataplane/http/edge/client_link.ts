@@ -1,7 +1,7 @@
 import { Buffer } from "node:buffer";
 import { clientKey } from "../../../../ingress/cidr.ts";
 import type { StreamEvents } from "../../relay/stream.ts";
-import type { Client, ClientConnection, ClientEvents, ClientRequest, Entrance } from "../interfaces.ts";
+import type { Client, ClientConnection, ClientEvents, ClientRequest, PublicListener } from "../interfaces.ts";
 import type { AcceptedWire } from "../transport/wire.ts";
 import type { BufferHolder, Usage } from "./client_limits.ts";
 import type { Checked, Edge } from "./edge.ts";
@@ -20,7 +20,7 @@ export interface ClientOwner {
 }
 
 export interface LinkOwner {
-  readonly entrance: Entrance;
+  readonly entrance: PublicListener;
   /** The PROXY header and the TLS handshake are done. */
   serve(link: ClientLink): void;
   over(link: ClientLink): void;

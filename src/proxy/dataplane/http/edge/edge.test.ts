@@ -3,7 +3,7 @@ import tls from "node:tls";
 import { until } from "../../../../env/real/real.test_support.ts";
 import type { HttpRoute } from "../../../../ingress/http_state.ts";
 import { errorCode } from "../../../../protocols/http2/frames.ts";
-import { proxyGreeting } from "../../relay/proxy_protocol.ts";
+import { proxyProtocolHeader } from "../../relay/proxy_protocol.ts";
 import { address, HttpBench } from "../ingress_proxy.test_support.ts";
 import {
   dial,
@@ -83,8 +83,8 @@ describe.each([
       tls,
       hosts: ["ingress/x/y/0", "httproute/x/y/0"].map((key) => hosts(key, tls ? "<secure>" : "<plain>")),
     }));
-    await bench.engine.apply({ listeners, certificates: [], settings: { trustedProxies: [address] } }).opened;
-    [bench.port = 0] = bench.engine.boundPorts;
+    await bench.ingressProxy.apply({ listeners, certificates: [], settings: { trustedProxies: [address] } }).opened;
+    [bench.port = 0] = bench.ingressProxy.boundPorts;
     const https = get("X-Forwarded-Proto: https\r\n");
     expect(await seenBy(dial(bench), https)).toBe("secure");
     expect(await seenBy(dial(bench))).toBe("plain");
@@ -97,7 +97,9 @@ describe.each([
     async (version) => {
       bench.settings = { proxyProtocolFrom: [address], trustedProxies: [address] };
       await bench.apply({ a: [{ to: [echo()] }] });
-      const header = Buffer.from(proxyGreeting(version, { address: "192.0.2.7", port: 5 }, { address, port: 80 }));
+      const header = Buffer.from(
+        proxyProtocolHeader(version, { address: "192.0.2.7", port: 5 }, { address, port: 80 }),
+      );
       // The client's own header passes through a TCP load balancer, and must not count.
       const request = get("X-Forwarded-For: 6.6.6.6\r\n");
       expect(await seenBy(dial(bench), header.toString("latin1") + request)).toStartWith("192.0.2.7 http ");
@@ -187,7 +189,7 @@ describe.each([
     await bench.apply({ a: [{ filters: [{ type: "answer", status: 200, body }] }] });
     const client = dial(bench);
     client.send(get().repeat(600)).socket.pause();
-    const served = () => bench.engine.figures["a/0"]?.requests ?? 0;
+    const served = () => bench.ingressProxy.metrics["a/0"]?.requests ?? 0;
     await until(() => served() > 0, "the first response");
     expect(served()).toBeLessThan(600);
     client.socket.resume().end();

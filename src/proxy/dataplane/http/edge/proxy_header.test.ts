@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { proxyGreeting } from "../../relay/proxy_protocol.ts";
+import { proxyProtocolHeader } from "../../relay/proxy_protocol.ts";
 import { parseProxyHeader } from "./proxy_header.ts";
 
 const parse = (text: string) => parseProxyHeader(Buffer.from(text, "latin1"));
@@ -37,7 +37,7 @@ test("every prefix of a header is incomplete, and no damaged header throws or ov
     fc.nat(),
     fc.nat(255),
     (version, client, server, at, byte) => {
-      const header = Buffer.from(proxyGreeting(version, client, server));
+      const header = Buffer.from(proxyProtocolHeader(version, client, server));
       expect(parseProxyHeader(header)).toEqual({ length: header.length, address: client.address });
       expect(parseProxyHeader(header.subarray(0, at % header.length))).toBe("incomplete");
       header[at % header.length] = byte;

@@ -1,12 +1,12 @@
 /** What a trusted proxy reports about its client in `X-Forwarded-*` headers. Pure. */
 import { type CidrSet, parseCidr } from "../../../../ingress/cidr.ts";
 import { formatIp } from "../../../../lib/ip.ts";
-import type { Entrance } from "../interfaces.ts";
+import type { PublicListener } from "../interfaces.ts";
 import { type Headers, hostOf } from "../messages/fields.ts";
 
 export interface Origin {
   readonly address: string;
-  readonly entrance: Entrance;
+  readonly entrance: PublicListener;
 }
 
 /** `peer` is the proxy's own connection. Whatever it leaves out, or reports in an invalid form, stays as in `peer`. */

@@ -1,5 +1,5 @@
 import type { HttpFilter, HttpHeaderChange } from "../../../../ingress/http_state.ts";
-import type { OwnAnswer } from "../error_pages.ts";
+import type { LocalResponse } from "../error_pages.ts";
 import type { ClientRequest } from "../interfaces.ts";
 import { headerValue } from "../routing/route_table.ts";
 
@@ -7,7 +7,7 @@ type Cors = Extract<HttpFilter, { type: "cors" }>;
 
 export interface CorsOutcome {
   /** The response to a preflight request. */
-  readonly answer?: OwnAnswer;
+  readonly answer?: LocalResponse;
   /** Of the answer that the back end gives. */
   readonly change?: HttpHeaderChange;
 }

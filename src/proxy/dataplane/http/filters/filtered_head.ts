@@ -1,11 +1,11 @@
-import type { CallHead } from "../interfaces.ts";
+import type { UpstreamRequestHead } from "../interfaces.ts";
 import { areValidFields, hostOf, isValidTarget, withoutFraming } from "../messages/fields.ts";
 
 /**
  * A request head after filters have changed it, which they do with values from annotations and from the client.
  * Undefined if it is no longer valid. A filter may set Host, but not the framing.
  */
-export function checkedHead(head: CallHead): CallHead | undefined {
+export function checkedHead(head: UpstreamRequestHead): UpstreamRequestHead | undefined {
   const headers = withoutFraming(head.headers);
   const hostAt =
     headers === head.headers ? -1 : head.headers.findLastIndex((text, at) => at % 2 === 0 && text === "host");

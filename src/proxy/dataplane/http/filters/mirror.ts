@@ -1,5 +1,5 @@
 import type { Deadlines, Expiring } from "../deadlines.ts";
-import type { Call, CallEvents, CallHead } from "../interfaces.ts";
+import type { UpstreamEvents, UpstreamRequest, UpstreamRequestHead } from "../interfaces.ts";
 import type { Headers } from "../messages/head.ts";
 import type { LiveBackend } from "../routing/live_route.ts";
 import type { Wire } from "../transport/wire.ts";
@@ -9,13 +9,13 @@ import type { Endpoint, EndpointConnection, EndpointOutcome } from "../upstream/
 const maxWaitingBytes = 256 << 10;
 
 /** A copy of a request, whose answer nobody reads. It never holds the request up. */
-export class Mirror implements CallEvents, EndpointOutcome, Expiring {
+export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
   deadlineMs: number;
   slot = -1;
   readonly #deadlines: Deadlines;
-  readonly #head: CallHead;
+  readonly #head: UpstreamRequestHead;
   #connecting: { cancel(): void } | undefined;
-  #call: Call | undefined;
+  #call: UpstreamRequest | undefined;
   #waiting: Uint8Array[] = [];
   #waitingBytes = 0;
   #isPaused = false;
@@ -23,7 +23,7 @@ export class Mirror implements CallEvents, EndpointOutcome, Expiring {
   #isOver = false;
 
   /** The copy is abandoned at `deadlineMs`. */
-  constructor({ balancer }: LiveBackend, head: CallHead, deadlines: Deadlines, deadlineMs: number) {
+  constructor({ balancer }: LiveBackend, head: UpstreamRequestHead, deadlines: Deadlines, deadlineMs: number) {
     this.deadlineMs = deadlineMs;
     this.#deadlines = deadlines;
     deadlines.watch(this);

@@ -1,15 +1,15 @@
 import { accessFilterTypes, type HttpAccessFilter } from "../../../../ingress/http_access.ts";
 import type { HttpBackend, HttpFilter, HttpHeaderChange } from "../../../../ingress/http_state.ts";
-import { errorPage, type OwnAnswer } from "../error_pages.ts";
+import { errorPage, type LocalResponse } from "../error_pages.ts";
 import type { Client, ClientRequest } from "../interfaces.ts";
 import { nginxCorsOutcome } from "../routing/nginx_cors.ts";
-import { nginxRedirectAnswer, rewrittenTarget } from "../routing/nginx_rewrite.ts";
+import { nginxRedirectResponse, rewrittenTarget } from "../routing/nginx_rewrite.ts";
 import { expand } from "../routing/nginx_variables.ts";
 import { encodeUnprintable } from "../routing/request_path.ts";
 import type { Match } from "../routing/route_table.ts";
 import { corsOutcome } from "./cors.ts";
 import { changedTarget } from "./path_change.ts";
-import { redirectAnswer } from "./redirect.ts";
+import { redirectResponse } from "./redirect.ts";
 
 const isAccessFilter = (filter: HttpFilter): filter is HttpAccessFilter => accessFilterTypes.includes(filter.type);
 
@@ -18,7 +18,7 @@ export class Plan {
   target: string;
   authority: string;
   /** Given in place of a back end's. */
-  answer: OwnAnswer | undefined;
+  answer: LocalResponse | undefined;
   readonly requestChanges: HttpHeaderChange[] = [];
   readonly answerChanges: HttpHeaderChange[] = [];
   readonly mirrors: HttpBackend[] = [];
@@ -63,7 +63,7 @@ export class Plan {
         this.answerChanges.push(filter.change);
         break;
       case "redirect":
-        this.answer = redirectAnswer(filter, request, client.entrance, match);
+        this.answer = redirectResponse(filter, request, client.entrance, match);
         break;
       case "rewrite":
         if (filter.host !== undefined) this.authority = filter.host;
@@ -79,7 +79,7 @@ export class Plan {
         break;
       }
       case "nginxRedirect":
-        this.answer = nginxRedirectAnswer(filter, { client, request, match });
+        this.answer = nginxRedirectResponse(filter, { client, request, match });
         break;
       case "nginxRequestHeader":
         this.#setHeader(filter.name, expand(filter.value, { client, request, match }, encodeUnprintable));

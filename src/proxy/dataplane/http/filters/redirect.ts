@@ -1,6 +1,6 @@
 import type { HttpFilter } from "../../../../ingress/http_state.ts";
-import type { OwnAnswer } from "../error_pages.ts";
-import type { ClientRequest, Entrance } from "../interfaces.ts";
+import type { LocalResponse } from "../error_pages.ts";
+import type { ClientRequest, PublicListener } from "../interfaces.ts";
 import type { Match } from "../routing/route_table.ts";
 import { changedTarget } from "./path_change.ts";
 
@@ -9,20 +9,20 @@ type Redirect = Extract<HttpFilter, { type: "redirect" }>;
 const usualPorts: Readonly<Record<string, number>> = { http: 80, https: 443 };
 
 /** The redirect response. The port is omitted if it is the scheme's default. */
-export function redirectAnswer(
+export function redirectResponse(
   to: Redirect,
   request: ClientRequest,
-  entrance: Entrance,
+  entrance: PublicListener,
   match: Match<unknown>,
-): OwnAnswer {
+): LocalResponse {
   const scheme = to.scheme ?? (entrance.isSecure ? "https" : "http");
   // Another scheme is served on its usual port, unless told otherwise.
   const port = to.port ?? (to.scheme === undefined ? entrance.port : usualPorts[scheme]);
-  const place = port === usualPorts[scheme] ? "" : `:${port}`;
+  const portSuffix = port === usualPorts[scheme] ? "" : `:${port}`;
   const target = to.path === undefined ? request.target : changedTarget(to.path, request.target, match);
   return {
     status: to.status,
-    headers: ["location", `${scheme}://${to.host ?? request.host}${place}${target}`],
+    headers: ["location", `${scheme}://${to.host ?? request.host}${portSuffix}${target}`],
     body: "",
   };
 }

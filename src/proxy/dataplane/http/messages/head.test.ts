@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { BadMessage, chunkedBody, parseAnswerHead, parseRequestHead, untilClose } from "./head.ts";
+import { BadMessage, chunkedBody, parseRequestHead, parseResponseHead, untilClose } from "./head.ts";
 
 const request = (...lines: string[]) => parseRequestHead(`${lines.join("\r\n")}\r\n\r\n`);
 const get = (...lines: string[]) => request("GET / HTTP/1.1", "Host: a", ...lines);
@@ -96,7 +96,7 @@ describe("a request's head", () => {
 });
 
 describe("an answer's head", () => {
-  const answer = (method: string, ...lines: string[]) => parseAnswerHead(`${lines.join("\r\n")}\r\n\r\n`, method);
+  const answer = (method: string, ...lines: string[]) => parseResponseHead(`${lines.join("\r\n")}\r\n\r\n`, method);
 
   test("says how long the body is", () => {
     expect(answer("GET", "HTTP/1.1 200 OK", "Content-Length: 5").length).toBe(5);

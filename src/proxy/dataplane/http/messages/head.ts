@@ -46,7 +46,7 @@ export interface RequestHead extends MessageHead {
   readonly expectsContinue: boolean;
 }
 
-export interface AnswerHead extends MessageHead {
+export interface ResponseHead extends MessageHead {
   readonly status: number;
 }
 
@@ -222,7 +222,7 @@ export function parseRequestHead(text: string): RequestHead {
 const statusLine = /^HTTP\/1\.([01]) ([1-9]\d\d)(?: [^\r\n\0]*)?\r\n/;
 
 /** The answer to a request with that method. Throws BadMessage. */
-export function parseAnswerHead(text: string, method: string): AnswerHead {
+export function parseResponseHead(text: string, method: string): ResponseHead {
   const [line, minor, code] = statusLine.exec(text) ?? [];
   if (line === undefined) throw bad("invalid status line");
   const status = Number(code);

@@ -73,12 +73,13 @@ export class IngressBench {
     // The state takes the same way as to a real proxy: through JSON and the protocol's checks.
     const sent = JSON.stringify({ listeners: [{ port: 80, address, tls: false, hosts: plain }], certificates: [] });
     const state = checkHttp(JSON.parse(sent), "state");
-    await this.#bench.engine.apply({ ...state, listeners: state.listeners.map((one) => ({ ...one, port: 0 })) }).opened;
+    await this.#bench.ingressProxy.apply({ ...state, listeners: state.listeners.map((one) => ({ ...one, port: 0 })) })
+      .opened;
     return findings.flatMap(({ type, reason, message }) => (type === "Warning" ? [`${reason}: ${message}`] : []));
   }
 
   send(request: TestRequest | string): Promise<TestResponse> {
-    const port = this.#bench.engine.boundPorts[0] ?? 0;
+    const port = this.#bench.ingressProxy.boundPorts[0] ?? 0;
     return send({ host: address, port }, typeof request === "string" ? { target: request } : request);
   }
 

@@ -1,7 +1,7 @@
 import type { HttpBackend, HttpRoute } from "../../../../ingress/http_state.ts";
 import { Balancer } from "../../../balancer.ts";
 import type { Headers } from "../messages/fields.ts";
-import type { RouteFigures } from "../metrics.ts";
+import type { RouteMetrics } from "../metrics.ts";
 import type { Endpoint, Endpoints } from "../upstream/endpoints.ts";
 import { Canary } from "./canary.ts";
 import type { LiveBackend } from "./live_backend.ts";
@@ -15,7 +15,7 @@ export interface LiveRoute {
   /** Of their weights. */
   readonly weight: number;
   readonly canary: Canary | undefined;
-  readonly figures: RouteFigures;
+  readonly metrics: RouteMetrics;
   /** The backends that its filters call. */
   readonly filterBackends: ReadonlyMap<HttpBackend, LiveBackend>;
 }
@@ -42,7 +42,7 @@ export class Backends {
     return { state, balancer };
   }
 
-  routeOf(route: HttpRoute, figures: RouteFigures): LiveRoute {
+  routeOf(route: HttpRoute, metrics: RouteMetrics): LiveRoute {
     const backends = route.backends.filter(({ weight }) => weight > 0).map((backend) => this.want(backend));
     const canary = route.backends.find((backend) => backend.canary !== undefined);
     const called = filterBackends(route);
@@ -51,7 +51,7 @@ export class Backends {
       backends,
       weight: backends.reduce((sum, { state }) => sum + state.weight, 0),
       canary: canary?.canary && new Canary(this.want(canary), canary.canary),
-      figures,
+      metrics,
       filterBackends: new Map(called.map((backend) => [backend, this.want(backend)])),
     };
   }

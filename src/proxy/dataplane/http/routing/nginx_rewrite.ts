@@ -1,5 +1,5 @@
 import type { HttpVariable, NginxRedirect, NginxRewrite } from "../../../../ingress/http_nginx.ts";
-import type { OwnAnswer } from "../error_pages.ts";
+import type { LocalResponse } from "../error_pages.ts";
 import { expand, type RequestContext } from "./nginx_variables.ts";
 import { encodePath, encodeQueryText, encodeUnprintable, pathOf, queryOf } from "./request_path.ts";
 
@@ -21,7 +21,7 @@ export function rewrittenTarget(rewrite: NginxRewrite, context: RequestContext):
   return query === "" ? encodePath(path) : `${encodePath(path)}?${query}`;
 }
 
-export function nginxRedirectAnswer(redirect: NginxRedirect, context: RequestContext): OwnAnswer {
+export function nginxRedirectResponse(redirect: NginxRedirect, context: RequestContext): LocalResponse {
   const url = expand(redirect.url, context, (value, part) => (isDecoded(part) ? encodePath(value) : value));
   const query = queryFor(redirect, context);
   const location = encodeUnprintable(url) + (query === "" ? "" : `?${query}`);

@@ -4,17 +4,17 @@ import { CidrSet } from "../../../../ingress/cidr.ts";
 /** Resolves a name as for a pod. It has its own cache and timeout, and gives no address if it fails. */
 export type Lookup = (name: string) => Promise<{ readonly addresses: readonly string[] }>;
 
-export interface BackendNamesOptions {
+export interface BackendResolverOptions {
   readonly lookup: Lookup;
   readonly clusterNetworks: () => readonly string[];
   readonly warn: (message: string, fields: Readonly<Record<string, string>>) => void;
 }
 
 /** Finds the addresses of backends outside the cluster. */
-export class BackendNames {
-  readonly #options: BackendNamesOptions;
+export class BackendResolver {
+  readonly #options: BackendResolverOptions;
 
-  constructor(options: BackendNamesOptions) {
+  constructor(options: BackendResolverOptions) {
     this.#options = options;
   }
 

@@ -1,8 +1,8 @@
 import { describeError } from "../../../../env/log.ts";
 import type { StreamEvents } from "../../relay/stream.ts";
-import type { Call, CallEvents, CallHead } from "../interfaces.ts";
+import type { UpstreamEvents, UpstreamRequest, UpstreamRequestHead } from "../interfaces.ts";
 import { BodyReader, type BodySink } from "../messages/body.ts";
-import { type AnswerHead, chunkedBody, type Headers, parseAnswerHead } from "../messages/head.ts";
+import { chunkedBody, type Headers, parseResponseHead, type ResponseHead } from "../messages/head.ts";
 import { HeadReader } from "../messages/head_reader.ts";
 import { headerLines, lengthLine, noSpellings, writeChunk, writeLastChunk } from "../messages/serialize.ts";
 import type { Wire } from "../transport/wire.ts";
@@ -38,7 +38,7 @@ const usualSpellings = new Map(
 const nothing = new Uint8Array();
 
 /** A connection to an endpoint that speaks HTTP/1.1: one request at a time. */
-export class Http1Endpoint implements StreamEvents, Call, BodySink {
+export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
   readonly wire: Wire;
   /** Since when it is free, by its owner's clock. */
   freeSinceMs = 0;
@@ -46,7 +46,7 @@ export class Http1Endpoint implements StreamEvents, Call, BodySink {
   readonly #head = new HeadReader();
   readonly #body = new BodyReader();
   /** Of the request that is under way. */
-  #events: CallEvents | undefined;
+  #events: UpstreamEvents | undefined;
   #method = "";
   #isChunked = false;
   #isAsked = false;
@@ -60,7 +60,7 @@ export class Http1Endpoint implements StreamEvents, Call, BodySink {
   /** Of the last answer: the next one is often the same. */
   #lastText = "";
   #lastMethod = "";
-  #lastHead: AnswerHead | undefined;
+  #lastHead: ResponseHead | undefined;
 
   constructor(wire: Wire, owner: Http1EndpointOwner) {
     this.wire = wire;
@@ -76,7 +76,7 @@ export class Http1Endpoint implements StreamEvents, Call, BodySink {
     return this.wire.unwrittenBytes;
   }
 
-  ask(head: CallHead, events: CallEvents, spellings = noSpellings): Call {
+  ask(head: UpstreamRequestHead, events: UpstreamEvents, spellings = noSpellings): UpstreamRequest {
     this.#events = events;
     this.#method = head.method;
     this.#isChunked = head.length === chunkedBody;
@@ -181,16 +181,16 @@ export class Http1Endpoint implements StreamEvents, Call, BodySink {
     else if (at < chunk.length) this.#end();
   }
 
-  #parse(text: string): AnswerHead {
+  #parse(text: string): ResponseHead {
     if (text === this.#lastText && this.#method === this.#lastMethod && this.#lastHead !== undefined)
       return this.#lastHead;
-    this.#lastHead = parseAnswerHead(text, this.#method);
+    this.#lastHead = parseResponseHead(text, this.#method);
     this.#lastText = text;
     this.#lastMethod = this.#method;
     return this.#lastHead;
   }
 
-  #leave(events: CallEvents, head: AnswerHead, chunk: Uint8Array, at: number): void {
+  #leave(events: UpstreamEvents, head: ResponseHead, chunk: Uint8Array, at: number): void {
     // A tunnel carries whatever the client sends past the routes, so only a complete upgrade request opens one.
     if (head.upgrade === undefined || !this.#mayUpgrade || !this.#isAsked) {
       this.#fail("it switched protocols without a matching request");

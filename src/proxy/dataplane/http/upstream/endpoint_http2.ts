@@ -8,7 +8,7 @@ import {
 } from "../../../../protocols/http2/connection.ts";
 import { errorCode } from "../../../../protocols/http2/frames.ts";
 import { encodeHeaderList } from "../../../../protocols/http2/hpack.ts";
-import type { Call, CallEvents, CallHead } from "../interfaces.ts";
+import type { UpstreamEvents, UpstreamRequest, UpstreamRequestHead } from "../interfaces.ts";
 import { areValidHttp2Fields, type Headers, lengthOf, trimmedValue, withoutFraming } from "../messages/fields.ts";
 import { chunkedBody, noBody } from "../messages/head.ts";
 import { maxHeadBytes } from "../messages/head_reader.ts";
@@ -47,7 +47,7 @@ export class Http2Endpoint implements Http2ConnectionOwner {
     return this.http2.takesStreams && this.http2.hasRoom;
   }
 
-  ask(head: CallHead, events: CallEvents): Call {
+  ask(head: UpstreamRequestHead, events: UpstreamEvents): UpstreamRequest {
     return new Http2Call(this.http2, this.#scheme, head, events);
   }
 
@@ -69,10 +69,10 @@ export class Http2Endpoint implements Http2ConnectionOwner {
   }
 }
 
-class Http2Call implements StreamOwner, Call {
+class Http2Call implements StreamOwner, UpstreamRequest {
   readonly #http2: Http2Connection;
   readonly #stream: Http2Stream;
-  readonly #events: CallEvents;
+  readonly #events: UpstreamEvents;
   readonly #method: string;
   #isAnswered = false;
   /** What the response still owes according to its Content-Length; undefined without one. */
@@ -81,7 +81,7 @@ class Http2Call implements StreamOwner, Call {
   #unreadBytes = 0;
   #isOver = false;
 
-  constructor(http2: Http2Connection, scheme: string, head: CallHead, events: CallEvents) {
+  constructor(http2: Http2Connection, scheme: string, head: UpstreamRequestHead, events: UpstreamEvents) {
     this.#http2 = http2;
     this.#events = events;
     this.#method = head.method;

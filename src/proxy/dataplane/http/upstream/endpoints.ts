@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import type { Clock, Timer } from "../../../../env/clock.ts";
 import type { HttpBackend } from "../../../../ingress/http_state.ts";
 import type { EndpointAddress } from "../../../state.ts";
-import type { Call, CallEvents, CallHead } from "../interfaces.ts";
+import type { UpstreamEvents, UpstreamRequest, UpstreamRequestHead } from "../interfaces.ts";
 import type { Spellings } from "../messages/fields.ts";
 import type { WireOutcome, Wires } from "../transport/wire.ts";
 import { Http1Endpoint, type Http1EndpointOwner } from "./endpoint_http1.ts";
@@ -12,7 +12,7 @@ export type EndpointProtocol = HttpBackend["protocol"];
 
 /** A connection that can take a request now. */
 export interface EndpointConnection {
-  ask(head: CallHead, events: CallEvents, spellings?: Spellings): Call;
+  ask(head: UpstreamRequestHead, events: UpstreamEvents, spellings?: Spellings): UpstreamRequest;
 }
 
 export interface EndpointOutcome {

@@ -1,6 +1,6 @@
 /** The messages between the proxy and its thread. Each command gets a response, in order. */
 import type { MessagePort } from "node:worker_threads";
-import type { Leading, RelayPlace } from "../relays.ts";
+import type { RelayAddress, RelayTargets } from "../relays.ts";
 
 export interface ThreadSetup {
   readonly port: MessagePort;
@@ -9,12 +9,12 @@ export interface ThreadSetup {
   readonly budget: { readonly limit: number; readonly counts: Int32Array };
 }
 
-export type Order =
-  | { readonly type: "open"; readonly relay: number; readonly place: RelayPlace; readonly leading: Leading }
-  | { readonly type: "lead"; readonly relay: number; readonly leading: Leading }
+export type ThreadCommand =
+  | { readonly type: "open"; readonly relay: number; readonly bind: RelayAddress; readonly targets: RelayTargets }
+  | { readonly type: "setTargets"; readonly relay: number; readonly targets: RelayTargets }
   | { readonly type: "stop"; readonly relay: number }
   | { readonly type: "abort" }
   | { readonly type: "end" };
 
 /** To "open" the port; to "lead" how many milliseconds ago an endpoint that left was chosen last, for each thread has its own clock. */
-export type Answer = { readonly value: number } | { readonly error: string };
+export type ThreadResponse = { readonly value: number } | { readonly error: string };

@@ -17,7 +17,7 @@ import { errno, lastError, system, wouldBlock } from "./system_calls.ts";
  * The read buffer of all streams in the thread. One stream's data is written or copied before the next stream reads.
  */
 const buffer = new ArrayBuffer(256 * 1024);
-const bufferPlace = ptr(buffer);
+const bufferPointer = ptr(buffer);
 const [noSignal, shutWrite] = [0x4000, 1];
 
 /** A connected socket. The loop tells each change once, so it remembers whether there is more to read. */
@@ -59,7 +59,7 @@ export class EpollStream implements Stream, Watcher {
   /** Once: who sends without end must not keep others waiting. */
   #read(): void {
     if (!this.#mayRead) return;
-    const count = system.recv(this.#fd, bufferPlace, buffer.byteLength, 0);
+    const count = system.recv(this.#fd, bufferPointer, buffer.byteLength, 0);
     if (count > 0) {
       this.#hasInput = count === buffer.byteLength || this.#readsOn;
       this.events?.data(new Uint8Array(buffer, 0, count));

@@ -26,8 +26,8 @@ interface Pending {
 export class EventLoop implements Clock {
   readonly #fd = system.epoll_create1(closeOnExec);
   readonly #events = new Int32Array(batch * eventSize);
-  readonly #eventsPlace = ptr(this.#events);
-  readonly #wish = new Int32Array(eventSize);
+  readonly #eventsPointer = ptr(this.#events);
+  readonly #interest = new Int32Array(eventSize);
   /** By descriptor. Its number may be another's within one batch: events carry the serial too. */
   readonly #watchers: (Watcher | undefined)[] = [];
   readonly #serials: number[] = [];
@@ -64,10 +64,10 @@ export class EventLoop implements Clock {
   /** Until `release`. False: the kernel has no room for it. */
   watch(fd: number, watcher: Watcher): boolean {
     this.#serial = (this.#serial + 1) | 0;
-    this.#wish[0] = everyChange;
-    this.#wish[dataAt] = fd;
-    this.#wish[dataAt + 1] = this.#serial;
-    if (system.epoll_ctl(this.#fd, addOperation, fd, this.#wish) < 0) return false;
+    this.#interest[0] = everyChange;
+    this.#interest[dataAt] = fd;
+    this.#interest[dataAt + 1] = this.#serial;
+    if (system.epoll_ctl(this.#fd, addOperation, fd, this.#interest) < 0) return false;
     this.pass(fd, watcher);
     this.#serials[fd] = this.#serial;
     return true;
@@ -88,7 +88,7 @@ export class EventLoop implements Clock {
   turn(limitMs: number): boolean {
     const waitMs = this.#later.length > 0 ? 0 : Math.min(limitMs, this.#untilTimerMs());
     // Below 0: a signal has come between.
-    const count = system.epoll_wait(this.#fd, this.#eventsPlace, batch, waitMs);
+    const count = system.epoll_wait(this.#fd, this.#eventsPointer, batch, waitMs);
     const events = this.#events;
     for (let at = 0; at < count * eventSize; at += eventSize) {
       const fd = events[at + dataAt] ?? 0;

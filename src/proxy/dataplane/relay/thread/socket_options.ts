@@ -12,9 +12,9 @@ function set(fd: number, level: number, name: number, first: number, bytes = 4):
 }
 
 /** TCP_NODELAY. What a listener accepts has it too. */
-export const sendAtOnce = (fd: number): void => set(fd, tcpLevel, 1, 1);
+export const setNoDelay = (fd: number): void => set(fd, tcpLevel, 1, 1);
 /** TCP_QUICKACK. Without it the last packet of a handshake waits for the first bytes to go with, 200 ms at most; with it what waits is sent. */
-export const acknowledgeAtOnce = (fd: number, wanted: boolean): void => set(fd, tcpLevel, 12, Number(wanted));
+export const setQuickAck = (fd: number, wanted: boolean): void => set(fd, tcpLevel, 12, Number(wanted));
 /** SO_REUSEADDR: connections of an earlier life do not keep the port. */
 export const reuseAddress = (fd: number): void => set(fd, socketLevel, 2, 1);
 /** SO_LINGER, for no time. */

@@ -42,10 +42,10 @@ function load() {
 
 export const system = load();
 
-const errnoPlace = system.__errno_location();
-if (errnoPlace === null) throw new Error("The C library has no errno");
+const errnoPointer = system.__errno_location();
+if (errnoPointer === null) throw new Error("The C library has no errno");
 /** This thread's. Read as memory: another call in between could change it. */
-const errnoCell = new Int32Array(toArrayBuffer(errnoPlace, 0, 4));
+const errnoCell = new Int32Array(toArrayBuffer(errnoPointer, 0, 4));
 
 export const errno = (): number => errnoCell[0] ?? 0;
 export const [wouldBlock, inProgress] = [11, 115];

@@ -4,7 +4,7 @@ import type { EndpointAddress } from "../../../state.ts";
 import type { ConnectOutcome, Listening, TcpSockets } from "../stream.ts";
 import { EpollStream } from "./epoll_stream.ts";
 import { type EventLoop, failed, hungUp, type Watcher } from "./event_loop.ts";
-import { acknowledgeAtOnce, resetOnClose, reuseAddress, sendAtOnce } from "./socket_options.ts";
+import { resetOnClose, reuseAddress, setNoDelay, setQuickAck } from "./socket_options.ts";
 import { errno, inProgress, lastError, nonBlocking, system, wouldBlock } from "./system_calls.ts";
 
 const [internet, stream] = [2, 1];
@@ -16,19 +16,19 @@ const mostAccepts = 64;
 const acceptAgainMs = 100;
 
 /** struct sockaddr_in, and its length. */
-const place = new Uint8Array(16);
-const placeView = new DataView(place.buffer);
-const placeLength = Int32Array.of(place.length);
+const sockaddr = new Uint8Array(16);
+const sockaddrView = new DataView(sockaddr.buffer);
+const sockaddrLength = Int32Array.of(sockaddr.length);
 /** Endpoints are the same objects for many connections. */
-const places = new WeakMap<EndpointAddress, Uint8Array>();
+const sockaddrs = new WeakMap<EndpointAddress, Uint8Array>();
 
-function placeOf(endpoint: EndpointAddress): Uint8Array {
-  let known = places.get(endpoint);
+function sockaddrOf(endpoint: EndpointAddress): Uint8Array {
+  let known = sockaddrs.get(endpoint);
   if (known === undefined) {
     const { address, port } = endpoint;
-    known = new Uint8Array(place.length);
+    known = new Uint8Array(sockaddr.length);
     known.set([internet, 0, port >> 8, port & 255, ...address.split(".").map(Number)]);
-    places.set(endpoint, known);
+    sockaddrs.set(endpoint, known);
   }
   return known;
 }
@@ -53,26 +53,30 @@ class Listener implements Listening, Watcher {
     const fd = this.#fd;
     if (fd < 0) throw lastError("make a socket");
     reuseAddress(fd);
-    sendAtOnce(fd);
-    if (system.bind(fd, placeOf(at), place.length) < 0 || system.listen(fd, backlog) < 0 || !loop.watch(fd, this)) {
+    setNoDelay(fd);
+    if (
+      system.bind(fd, sockaddrOf(at), sockaddr.length) < 0 ||
+      system.listen(fd, backlog) < 0 ||
+      !loop.watch(fd, this)
+    ) {
       const error = lastError(`listen on ${at.address}:${at.port}`);
       this.stop();
       throw error;
     }
-    system.getsockname(fd, place, placeLength);
-    this.port = placeView.getUint16(2);
+    system.getsockname(fd, sockaddr, sockaddrLength);
+    this.port = sockaddrView.getUint16(2);
   }
 
   happened(): void {
     if (this.#isDue) return;
     for (let count = 0; count < mostAccepts; count++) {
       if (this.#fd < 0) return;
-      const fd = system.accept4(this.#fd, place, placeLength, nonBlocking | closeOnExec);
+      const fd = system.accept4(this.#fd, sockaddr, sockaddrLength, nonBlocking | closeOnExec);
       if (fd < 0) {
         if (errno() !== wouldBlock) this.#loop.schedule(acceptAgainMs, this.#goOn());
         return;
       }
-      this.#take(fd, placeView.getUint32(4), placeView.getUint16(2));
+      this.#take(fd, sockaddrView.getUint32(4), sockaddrView.getUint16(2));
     }
     this.#loop.later(this.#goOn());
   }
@@ -109,10 +113,10 @@ class Attempt implements Watcher {
     this.#outcome = outcome;
     const fd = this.#fd;
     if (fd >= 0) {
-      sendAtOnce(fd);
+      setNoDelay(fd);
       // Most clients have spoken by the time the endpoint answers: a packet less.
-      acknowledgeAtOnce(fd, false);
-      const hasBegun = system.connect(fd, placeOf(endpoint), place.length) === 0 || errno() === inProgress;
+      setQuickAck(fd, false);
+      const hasBegun = system.connect(fd, sockaddrOf(endpoint), sockaddr.length) === 0 || errno() === inProgress;
       if (hasBegun && loop.watch(fd, this)) return;
     }
     const error = lastError(`connect to ${endpoint.address}:${endpoint.port}`);
@@ -130,7 +134,7 @@ class Attempt implements Watcher {
     const backend = new EpollStream(this.#loop, this.#fd);
     this.#loop.pass(this.#fd, backend);
     backend.events = this.#outcome.opened(backend);
-    if (!backend.hasWritten) acknowledgeAtOnce(this.#fd, true);
+    if (!backend.hasWritten) setQuickAck(this.#fd, true);
     backend.happened(events);
   }
 

@@ -4,7 +4,7 @@ import type { Clock } from "../../../../env/clock.ts";
 import { describeError } from "../../../../env/log.ts";
 import { type LiveRelay, LocalTcpRelays } from "../relays.ts";
 import { SharedBudget } from "../shared_budget.ts";
-import type { Answer, Order, ThreadSetup } from "./commands.ts";
+import type { ThreadCommand, ThreadResponse, ThreadSetup } from "./commands.ts";
 import { EventLoop } from "./event_loop.ts";
 import { lastError } from "./system_calls.ts";
 import { epollTcp } from "./tcp_epoll.ts";
@@ -40,20 +40,20 @@ export async function runRelayThread(): Promise<void> {
   };
   if (!loop.watch(bell, { happened })) throw lastError("wait for commands");
 
-  const carryOut = async (order: Order): Promise<number> => {
-    switch (order.type) {
+  const execute = async (command: ThreadCommand): Promise<number> => {
+    switch (command.type) {
       case "open": {
-        const relay = await relays.open(order.place, order.leading);
-        live.set(order.relay, relay);
+        const relay = await relays.open(command.bind, command.targets);
+        live.set(command.relay, relay);
         return relay.port;
       }
-      case "lead": {
-        const chosenMs = await live.get(order.relay)?.lead(order.leading);
+      case "setTargets": {
+        const chosenMs = await live.get(command.relay)?.setTargets(command.targets);
         return loop.monotonicMs() - (chosenMs ?? Number.NEGATIVE_INFINITY);
       }
       case "stop":
-        await live.get(order.relay)?.stop();
-        live.delete(order.relay);
+        await live.get(command.relay)?.stop();
+        live.delete(command.relay);
         return 0;
       case "abort":
       case "end":
@@ -61,17 +61,17 @@ export async function runRelayThread(): Promise<void> {
         return 0;
     }
   };
-  const nextOrder = (): Order | undefined => receiveMessageOnPort(port)?.message;
+  const nextCommand = (): ThreadCommand | undefined => receiveMessageOnPort(port)?.message;
 
   const worked = collectAtRest(loop);
   while (true) {
-    for (let order = hasRung ? nextOrder() : undefined; order !== undefined; order = nextOrder()) {
-      const answer: Answer = await carryOut(order).then(
+    for (let command = hasRung ? nextCommand() : undefined; command !== undefined; command = nextCommand()) {
+      const answer: ThreadResponse = await execute(command).then(
         (value) => ({ value }),
         (error: unknown) => ({ error: describeError(error) }),
       );
       port.postMessage(answer);
-      if (order.type === "end") return loop.close();
+      if (command.type === "end") return loop.close();
     }
     hasRung = false;
     if (loop.turn(foreverMs)) worked();

@@ -9,7 +9,7 @@ import { system } from "./system_calls.ts";
 import { ThreadRelays } from "./thread_relays.ts";
 
 const address = "127.0.0.1";
-const place = { address, port: 0, frontend: { address, port: 80 } };
+const bind = { address, port: 0, frontend: { address, port: 80 } };
 const to = (...endpoints: EndpointAddress[]) => ({ endpoints, affinitySeconds: undefined, asked: {} });
 
 const cleanUps: (() => unknown)[] = [];
@@ -60,7 +60,7 @@ function ask(port: number): Promise<string> {
 test("both threads have one limit", async () => {
   const budget = new SharedBudget(3);
   const { relays } = await start(undefined, budget);
-  const { port } = await relays.open(place, to(backend().endpoint));
+  const { port } = await relays.open(bind, to(backend().endpoint));
   budget.open += 2;
   expect(await ask(port)).toBe("x");
   expect(await ask(port)).toMatch(/ECONNRESET|EPIPE/);
@@ -72,10 +72,10 @@ test("both threads have one limit", async () => {
 test("a port that is taken is told in words, and the next order is carried out", async () => {
   const { relays } = await start();
   const { endpoint } = backend();
-  expect(await relays.open({ ...place, ...endpoint }, to()).catch(String)).toEndWith(
+  expect(await relays.open({ ...bind, ...endpoint }, to()).catch(String)).toEndWith(
     `Cannot listen at ${address}:${endpoint.port}: EADDRINUSE`,
   );
-  expect(await ask((await relays.open(place, to(endpoint))).port)).toBe("x");
+  expect(await ask((await relays.open(bind, to(endpoint))).port)).toBe("x");
 });
 
 test("an endpoint that never answers is passed over after two seconds", async () => {
@@ -92,14 +92,14 @@ test("an endpoint that never answers is passed over after two seconds", async ()
   cleanUps.push(() => system.close(first));
   expect(system.connect(first, at, 16)).toBe(0);
   const { relays } = await start();
-  const { port } = await relays.open(place, to({ address, port: Buffer.from(at).readUInt16BE(2) }, backend().endpoint));
+  const { port } = await relays.open(bind, to({ address, port: Buffer.from(at).readUInt16BE(2) }, backend().endpoint));
   expect(await ask(port)).toBe("x");
 }, 30_000);
 
 test("what follows an urgent byte does not wait for more to come", async () => {
   const { relays } = await start();
   const { endpoint, said } = backend();
-  const { port } = await relays.open(place, to(endpoint));
+  const { port } = await relays.open(bind, to(endpoint));
   const fd = system.socket(2, 1, 0);
   cleanUps.push(() => system.close(fd));
   expect(system.connect(fd, Uint8Array.of(2, 0, port >> 8, port & 255, 127, 0, 0, 1, ...new Uint8Array(8)), 16)).toBe(
@@ -121,7 +121,7 @@ test("what follows an urgent byte does not wait for more to come", async () => {
 
 test("a thread that dies is told of once, and nobody waits for it", async () => {
   const { relays, failures } = await start("../../testdata/failing_thread.ts");
-  expect(await relays.open(place, to()).catch(String)).toEndWith("The proxy's thread has failed");
+  expect(await relays.open(bind, to()).catch(String)).toEndWith("The proxy's thread has failed");
   await relays.abort();
   expect(failures).toHaveLength(1);
 });

@@ -6,9 +6,9 @@
 import { MessageChannel, type MessagePort, Worker } from "node:worker_threads";
 import type { Clock } from "../../../../env/clock.ts";
 import { closeOnExec } from "../../../../env/real/net/libc.ts";
-import type { Leading, LiveRelay, RelayPlace, TcpRelays } from "../relays.ts";
+import type { LiveRelay, RelayAddress, RelayTargets, TcpRelays } from "../relays.ts";
 import type { SharedBudget } from "../shared_budget.ts";
-import type { Answer, Order, ThreadSetup } from "./commands.ts";
+import type { ThreadCommand, ThreadResponse, ThreadSetup } from "./commands.ts";
 import { lastError, nonBlocking, system } from "./system_calls.ts";
 
 export interface ThreadOptions {
@@ -42,7 +42,7 @@ export class ThreadRelays implements TcpRelays {
     this.#clock = clock;
     const { port1, port2 } = new MessageChannel();
     this.#port = port1;
-    port1.on("message", (answer: Answer) => {
+    port1.on("message", (answer: ThreadResponse) => {
       const asked = this.#waiting.shift();
       if ("error" in answer) asked?.reject(new Error(answer.error));
       else asked?.resolve(answer.value);
@@ -64,21 +64,21 @@ export class ThreadRelays implements TcpRelays {
     this.#failed?.(error);
   }
 
-  #ask(order: Order): Promise<number> {
+  #ask(command: ThreadCommand): Promise<number> {
     if (this.#death !== undefined) return Promise.reject(this.#death);
     const asked = Promise.withResolvers<number>();
     this.#waiting.push(asked);
-    this.#port.postMessage(order);
+    this.#port.postMessage(command);
     system.eventfd_write(this.#bell, 1);
     return asked.promise;
   }
 
-  async open(place: RelayPlace, leading: Leading): Promise<LiveRelay> {
+  async open(bind: RelayAddress, targets: RelayTargets): Promise<LiveRelay> {
     const relay = this.#count++;
     return {
-      port: await this.#ask({ type: "open", relay, place, leading }),
-      lead: async (next) => {
-        const agoMs = await this.#ask({ type: "lead", relay, leading: next });
+      port: await this.#ask({ type: "open", relay, bind, targets }),
+      setTargets: async (next) => {
+        const agoMs = await this.#ask({ type: "setTargets", relay, targets: next });
         return this.#clock.monotonicMs() - agoMs;
       },
       stop: () => this.#tell({ type: "stop", relay }),
@@ -96,7 +96,7 @@ export class ThreadRelays implements TcpRelays {
   }
 
   /** For what a dead thread has no need of. */
-  async #tell(order: Order): Promise<void> {
-    await this.#ask(order).catch(() => undefined);
+  async #tell(command: ThreadCommand): Promise<void> {
+    await this.#ask(command).catch(() => undefined);
   }
 }
