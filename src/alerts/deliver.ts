@@ -7,7 +7,7 @@ import type { MessageText } from "./message_text.ts";
 import type { NtfyTarget, Target, WebhookTarget } from "./settings.ts";
 import type { Alert } from "./state.ts";
 
-export interface Means {
+export interface DeliveryContext {
   readonly clock: Clock;
   readonly httpClient: HttpClient;
   readonly mailer: Mailer;
@@ -46,13 +46,13 @@ const [ntfyMost, discordMost, teamsMost] = [3500, 1900, 10_000];
 const cut = (text: string, most: number) => (text.length > most ? `${text.slice(0, most)}...` : text);
 
 /** Errors name the target's host, but never the rest of its URL, which may be secret. */
-export async function deliver(target: Target, message: Sent, means: Means): Promise<void> {
+export async function deliver(target: Target, message: Sent, context: DeliveryContext): Promise<void> {
   if ("mail" in target) {
     const { mail, from, server, user, password, ca, plain } = target;
     const { title: subject, body: text } = message;
     const access = user === undefined ? {} : { user, password: password ?? "" };
     const trust = ca === undefined ? {} : { caPem: ca };
-    await means.mailer.send({
+    await context.mailer.send({
       server,
       from,
       to: mail,
@@ -66,7 +66,7 @@ export async function deliver(target: Target, message: Sent, means: Means): Prom
     return;
   }
   const [url, headers, body] = "ntfy" in target ? ntfyRequest(target, message) : webhookRequest(target, message);
-  await call(means, url, {
+  await call(context, url, {
     method: "POST",
     headers: { ...headers, "content-type": "application/json" },
     body: JSON.stringify(body),
@@ -74,12 +74,15 @@ export async function deliver(target: Target, message: Sent, means: Means): Prom
 }
 
 /** Calls the heartbeat URL (a dead man's switch). */
-export async function sendHeartbeat(url: string, means: Pick<Means, "clock" | "httpClient">): Promise<void> {
-  await call(means, url, { method: "GET" });
+export async function sendHeartbeat(
+  url: string,
+  context: Pick<DeliveryContext, "clock" | "httpClient">,
+): Promise<void> {
+  await call(context, url, { method: "GET" });
 }
 
 async function call(
-  { clock, httpClient }: Pick<Means, "clock" | "httpClient">,
+  { clock, httpClient }: Pick<DeliveryContext, "clock" | "httpClient">,
   url: string,
   init: RequestInit,
 ): Promise<void> {

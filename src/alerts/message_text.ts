@@ -8,7 +8,7 @@ export interface MessageText {
   readonly body: string;
 }
 
-export interface Telling {
+export interface MessageContext {
   readonly cluster: string;
   readonly nowMs: number;
   /** "Europe/Berlin" */
@@ -20,7 +20,7 @@ const most = 8;
 
 const sentence = (text: string) => text.slice(0, 1).toUpperCase() + text.slice(1);
 
-export function messageText(message: Message, telling: Telling): MessageText {
+export function messageText(message: Message, telling: MessageContext): MessageText {
   const { cluster } = telling;
   const { begun, lasting, over } = message;
   const wrong = [...begun, ...lasting];
@@ -47,7 +47,7 @@ function shortened(text: string): string {
   return head.length > 100 ? `${head.slice(0, 97)}...` : head;
 }
 
-function wrongText({ finding, risk, command, sinceMs }: Alert, lasts: boolean, telling: Telling): string {
+function wrongText({ finding, risk, command, sinceMs }: Alert, lasts: boolean, telling: MessageContext): string {
   return [
     `${sentence(finding)}.`,
     `${lasts ? "Ongoing since" : "Since"} ${when(sinceMs, telling)}.`,
@@ -56,13 +56,13 @@ function wrongText({ finding, risk, command, sinceMs }: Alert, lasts: boolean, t
   ].join("\n");
 }
 
-function overText({ finding, sinceMs, goneMs = sinceMs }: Alert, telling: Telling): string {
+function overText({ finding, sinceMs, goneMs = sinceMs }: Alert, telling: MessageContext): string {
   const lasted = humanDuration(Math.max(0, goneMs - sinceMs));
   return `Resolved: ${finding}.\nIt lasted ${lasted}, until ${when(goneMs, telling)}.`;
 }
 
 /** "03:12 on Sunday, 20 December (Europe/Berlin)" */
-function when(ms: number, { timeZone, nowMs }: Telling): string {
+function when(ms: number, { timeZone, nowMs }: MessageContext): string {
   const part = (options: Intl.DateTimeFormatOptions, of = ms) =>
     new Intl.DateTimeFormat("en-GB", { timeZone, ...options }).format(of);
   const day = { weekday: "long", day: "numeric", month: "long" } as const;

@@ -3,19 +3,19 @@ import { z } from "zod";
 import { AlertState } from "./state.ts";
 
 /** On the Secret: asks for a trial message. What is in it comes back in the report. */
-export const trialAnnotation = "wherry.io/alerts-trial";
+export const testAlertAnnotation = "wherry.io/alerts-trial";
 
-export const Trial = z.object({
+export const TestAlert = z.object({
   asked: z.string(),
   results: z.array(z.object({ to: z.string(), problem: z.string().optional() })),
 });
-export type Trial = z.infer<typeof Trial>;
+export type TestAlert = z.infer<typeof TestAlert>;
 
 export interface AlertReport {
   readonly state: AlertState | undefined;
   /** What keeps messages from being sent. */
   readonly problem: string | undefined;
-  readonly trial: Trial | undefined;
+  readonly trial: TestAlert | undefined;
 }
 
 export function readReport(data: Readonly<Record<string, string>> | undefined): AlertReport {
@@ -29,7 +29,7 @@ export function readReport(data: Readonly<Record<string, string>> | undefined): 
   return {
     state: parsed(AlertState, data?.["state.json"]),
     problem: data?.problem,
-    trial: parsed(Trial, data?.["trial.json"]),
+    trial: parsed(TestAlert, data?.["trial.json"]),
   };
 }
 

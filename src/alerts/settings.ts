@@ -132,14 +132,14 @@ export const AlertSettings = AlertsFile.transform(({ alive, least, wait, pause, 
 export type AlertSettings = z.infer<typeof AlertSettings>;
 
 /** Names the invalid key, but never its value, which may be secret. */
-export class WrongSettings extends Error {
+export class InvalidSettingsError extends Error {
   override readonly name = "WrongSettings";
 }
 
 /** Of the Secret's data, in base64. Throws WrongSettings. */
 export function readSettings(data: Readonly<Record<string, string>> | undefined): AlertSettings {
   const encoded = data?.[settingsKey];
-  if (encoded === undefined) throw new WrongSettings(`the Secret has no key ${settingsKey}`);
+  if (encoded === undefined) throw new InvalidSettingsError(`the Secret has no key ${settingsKey}`);
   // Lines that end in a carriage return alone would all be part of the first comment.
   const text = Buffer.from(encoded, "base64").toString().replaceAll(/\r\n?/g, "\n");
   let value: unknown;
@@ -148,7 +148,7 @@ export function readSettings(data: Readonly<Record<string, string>> | undefined)
   } catch (error) {
     const at = (error as { readonly pos?: readonly number[] }).pos?.[0];
     const line = text.slice(0, at ?? 0).split("\n").length;
-    throw new WrongSettings(`${settingsKey} is not valid YAML${at === undefined ? "" : ` (line ${line})`}`);
+    throw new InvalidSettingsError(`${settingsKey} is not valid YAML${at === undefined ? "" : ` (line ${line})`}`);
   }
   const parsed = AlertSettings.safeParse(value ?? {});
   if (parsed.success) return parsed.data;
@@ -156,7 +156,7 @@ export function readSettings(data: Readonly<Record<string, string>> | undefined)
     const place = issue.path.map((part) => (typeof part === "number" ? `[${part}]` : `.${String(part)}`)).join("");
     return `${place.replace(/^\./, "") || settingsKey}: ${faultOf(issue)}`;
   });
-  throw new WrongSettings(texts.join("; "));
+  throw new InvalidSettingsError(texts.join("; "));
 }
 
 /** For people, without what is secret in it: a topic and a webhook's path let anyone write there. */

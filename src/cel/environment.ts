@@ -1,7 +1,7 @@
 import { check, type Declarations, type Problem } from "./checker.ts";
 import type { Range } from "./cost.ts";
 import { estimateCost, type Sizes } from "./estimate.ts";
-import { AccessAnswers, CostExceeded, Evaluation, Suspended, type Variables } from "./evaluation.ts";
+import { AccessDecisionCache, CostExceeded, Evaluation, Suspended, type Variables } from "./evaluation.ts";
 import { type Functions, functionsOf, isError, Library } from "./functions.ts";
 import { authorizerLibrary } from "./libraries/authorizer.ts";
 import { formatLibrary } from "./libraries/formats.ts";
@@ -56,7 +56,7 @@ export interface RunOptions {
   /** Default: maxCallCost. */
   readonly limit?: number;
   /** Shared by the expressions of one request. */
-  readonly answers?: AccessAnswers;
+  readonly answers?: AccessDecisionCache;
 }
 
 /** A compiled expression. It keeps no state: any number of runs may use it. */
@@ -98,7 +98,10 @@ export class Environment {
       const used = new Set(
         [...checked.references.values()].map((found) => ("variable" in found ? found.variable : "")),
       );
-      const run = (variables: Variables, { limit = maxCallCost, answers = new AccessAnswers() }: RunOptions = {}) => {
+      const run = (
+        variables: Variables,
+        { limit = maxCallCost, answers = new AccessDecisionCache() }: RunOptions = {},
+      ) => {
         const evaluation = new Evaluation(variables, answers, limit);
         try {
           const value = step(evaluation);
@@ -116,7 +119,7 @@ export class Environment {
         estimate: (sizes) => estimateCost(checked, sizes),
         run,
         async settle(variables, options = {}) {
-          const answers = options.answers ?? new AccessAnswers();
+          const answers = options.answers ?? new AccessDecisionCache();
           for (;;) {
             try {
               return run(variables, { ...options, answers });

@@ -1,4 +1,4 @@
-import type { AccessDecision, CheckLedger, Run } from "./functions.ts";
+import type { AccessChecker, AccessDecision, Run } from "./functions.ts";
 import type { Value } from "./values.ts";
 
 /** Thrown when an evaluation exceeds its cost limit. The expression cannot catch it. */
@@ -20,7 +20,7 @@ export class Suspended extends Error {
 }
 
 /** What authorizers said, for as long as one request lasts: a question is asked once, whichever expressions ask it. */
-export class AccessAnswers implements CheckLedger {
+export class AccessDecisionCache implements AccessChecker {
   readonly #answers = new Map<string, AccessDecision>();
 
   answer(key: string, ask: () => AccessDecision | Promise<AccessDecision>): AccessDecision {
@@ -45,11 +45,11 @@ export class Evaluation implements Run {
   /** Of folds and lets, by the place that the plan gave them. */
   readonly locals: (Value | undefined)[] = [];
   readonly variables: Variables;
-  readonly checks: CheckLedger;
+  readonly checks: AccessChecker;
   readonly #limit: number;
   #work = 0;
 
-  constructor(variables: Variables, checks: CheckLedger, limit: number) {
+  constructor(variables: Variables, checks: AccessChecker, limit: number) {
     this.variables = variables;
     this.checks = checks;
     this.#limit = limit;

@@ -30,10 +30,10 @@ export interface Overload {
 /** What a function may use of the evaluation that it is part of. */
 export interface Run extends Meter {
   /** Decisions of authorizers, asked for while the expression runs (authorizer.ts). */
-  readonly checks: CheckLedger;
+  readonly checks: AccessChecker;
 }
 
-export interface CheckLedger {
+export interface AccessChecker {
   /** Throws what suspends the evaluation where the answer is not there yet. One question is asked once. */
   answer(key: string, ask: () => AccessDecision | Promise<AccessDecision>): AccessDecision;
 }

@@ -49,7 +49,7 @@ interface Local {
 class Planner {
   readonly #checked: Checked;
   readonly #scopes: ReadonlyMap<string, Local>[] = [];
-  #places = 0;
+  #slots = 0;
 
   constructor(checked: Checked) {
     this.#checked = checked;
@@ -76,7 +76,7 @@ class Planner {
       case "fold":
         return this.#fold(expr);
       case "let": {
-        const place = this.#places++;
+        const place = this.#slots++;
         const lazy = this.step(expr.value);
         const body = this.#within(new Map([[expr.name, { place, lazy }]]), () => this.step(expr.body));
         return (run) => {
@@ -258,7 +258,7 @@ class Planner {
     const growsList = start.op === "list";
     const growsMap = start.op === "map";
     const init = this.step(start);
-    const places = { accumulator: this.#places++, first: this.#places++, second: this.#places++ };
+    const places = { accumulator: this.#slots++, first: this.#slots++, second: this.#slots++ };
     const [firstName = "", secondName] = variables;
     const outer = new Map<string, Local>([[accumulator, { place: places.accumulator }]]);
     const inner = new Map<string, Local>([...outer, [firstName, { place: places.first }]]);

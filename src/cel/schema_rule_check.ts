@@ -30,7 +30,7 @@ export function ruleProblems(schema: RuleSchema, path: string): FieldError[] {
   return [...check.errors, ...check.total(path)];
 }
 
-interface Place {
+interface SchemaContext {
   readonly path: string;
   /** Of a resource: it has a kind and a name. */
   readonly root: boolean;
@@ -44,9 +44,9 @@ class RuleCheck {
   readonly errors: FieldError[] = [];
   readonly #costs: { readonly path: string; readonly cost: number }[] = [];
 
-  node(schema: RuleSchema, place: Place): void {
-    const { path, uncomparable } = place;
-    const count = place.count === undefined ? undefined : childCount(schema, place.count);
+  node(schema: RuleSchema, context: SchemaContext): void {
+    const { path, uncomparable } = context;
+    const count = context.count === undefined ? undefined : childCount(schema, context.count);
     const go = (part: RuleSchema | undefined, step: string, within = uncomparable) => {
       if (part === undefined) return;
       const root = part["x-kubernetes-embedded-resource"] === true;
@@ -56,12 +56,12 @@ class RuleCheck {
     for (const [name, property] of Object.entries(schema.properties ?? {})) go(property, `properties[${name}]`);
     go(itemsOf(schema), "items", schema["x-kubernetes-list-type"] === "map" ? uncomparable : (uncomparable ?? path));
     const rules = schema["x-kubernetes-validations"] ?? [];
-    if (rules.length > 0) this.#rules(rules, schema, place);
+    if (rules.length > 0) this.#rules(rules, schema, context);
   }
 
-  #rules(rules: readonly SchemaRule[], schema: RuleSchema, place: Place): void {
-    const at = `${place.path}.x-kubernetes-validations`;
-    const type = schemaType(schema, place.root);
+  #rules(rules: readonly SchemaRule[], schema: RuleSchema, context: SchemaContext): void {
+    const at = `${context.path}.x-kubernetes-validations`;
+    const type = schemaType(schema, context.root);
     const form = rules.flatMap((rule, index) => formProblems(rule, `${at}[${index}]`, type));
     this.errors.push(...form);
     if (form.length > 0) return;
@@ -73,16 +73,16 @@ class RuleCheck {
     for (const [index, { rule, program, message, readsOldSelf }] of compileAll(rules, type).entries()) {
       const path = `${at}[${index}]`;
       if (typeof program === "string") this.errors.push(invalidRule(`${path}.rule`, rule, program));
-      else this.#cost(`${path}.rule`, "estimated rule cost", program, type, place.count ?? unboundedCount(type));
+      else this.#cost(`${path}.rule`, "estimated rule cost", program, type, context.count ?? unboundedCount(type));
       if (typeof message === "string") this.errors.push(invalidRule(`${path}.messageExpression`, rule, message));
       else if (message !== undefined)
         this.#cost(`${path}.messageExpression`, "estimated messageExpression cost", message, type, 1);
-      if (readsOldSelf && place.uncomparable !== undefined)
+      if (readsOldSelf && context.uncomparable !== undefined)
         this.errors.push(
           invalidValue(
             `${path}.rule`,
             rule.rule,
-            `oldSelf cannot be used on the uncorrelatable portion of the schema within ${place.uncomparable}`,
+            `oldSelf cannot be used on the uncorrelatable portion of the schema within ${context.uncomparable}`,
           ),
         );
       if (!readsOldSelf && typeof program !== "string" && rule.optionalOldSelf !== undefined)
@@ -164,13 +164,13 @@ function formProblems(rule: SchemaRule, path: string, type: SchemaType | undefin
     errors.push(invalidValue(`${path}.fieldPath`, fieldPath, "fieldPath must be non-empty if specified"));
   else if (hasBreak(fieldPath))
     errors.push(invalidValue(`${path}.fieldPath`, fieldPath, "fieldPath must not contain line breaks"));
-  if (fieldPath !== "" && !leadsSomewhere(fieldPath, type))
+  if (fieldPath !== "" && !isValidFieldPath(fieldPath, type))
     errors.push(invalidValue(`${path}.fieldPath`, fieldPath, "fieldPath must be a valid path"));
   return errors;
 }
 
 /** ".spec.replicas", ".labels['a/b']": through fields and maps, not through lists. */
-function leadsSomewhere(fieldPath: string, type: SchemaType | undefined): boolean {
+function isValidFieldPath(fieldPath: string, type: SchemaType | undefined): boolean {
   const steps = [...fieldPath.matchAll(/\.([^.[\]']+)|\['((?:[^'\\]|\\.)*)'\]/gy)];
   if (steps.reduce((length, [step]) => length + step.length, 0) !== fieldPath.length) return false;
   let node = type?.type;

@@ -1,7 +1,7 @@
 import type { Clock } from "../env/clock.ts";
 import { describeError, type Log } from "../env/log.ts";
 import { isConflict, isNamespaceTerminating, isNotFound } from "../kinds/meta/status_error.ts";
-import type { ControllerMeters } from "./controller_meters.ts";
+import type { ControllerMetrics } from "./controller_meters.ts";
 import type { WorkQueue } from "./workqueue.ts";
 
 export interface ReconcileResult {
@@ -16,7 +16,7 @@ export interface ControllerOptions {
   /** Event handlers put keys in here. */
   readonly queue: WorkQueue;
   /** Absent: nobody counts. */
-  readonly meters?: ControllerMeters | undefined;
+  readonly meters?: ControllerMetrics | undefined;
   /** Resolve when the caches that `reconcile` reads hold a whole list; no key is worked on before. */
   readonly synced: readonly Promise<unknown>[];
   /** Keys that are worked on at the same time. */

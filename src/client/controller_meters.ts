@@ -1,12 +1,12 @@
 /** Prometheus metrics for the controllers' work queues, with the names that Kubernetes uses. */
 import type { Clock } from "../env/clock.ts";
-import type { Family } from "../lib/prometheus_text.ts";
 import { Counter, Histogram } from "../lib/prometheus_metrics.ts";
+import type { Family } from "../lib/prometheus_text.ts";
 import type { WorkQueue } from "./workqueue.ts";
 
 const buckets = [1e-8, 1e-7, 1e-6, 1e-5, 1e-4, 1e-3, 1e-2, 1e-1, 1, 10];
 
-export class ControllerMeters {
+export class ControllerMetrics {
   readonly #clock: Clock;
   readonly #queues = new Map<string, WorkQueue>();
   readonly #adds = new Counter("workqueue_adds_total", "Total number of adds handled by workqueue");

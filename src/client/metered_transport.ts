@@ -15,7 +15,7 @@ const methods = {
   deletecollection: "DELETE",
 } as const;
 
-export class ClientMeters {
+export class ClientMetrics {
   readonly #clock: Clock;
   readonly #host: string;
   readonly #requests = new Counter(

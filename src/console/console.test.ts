@@ -6,7 +6,7 @@ import { withConsole } from "./console.ts";
 
 const host = "192.0.2.11:6443";
 
-function server(authorityKeyPem = "key") {
+function server(caKeyPem = "key") {
   const clock = new VirtualClock();
   const asked: (string | null)[] = [];
   const note = (request: Request) => {
@@ -18,7 +18,7 @@ function server(authorityKeyPem = "key") {
     app: async () => ({ "app.js": "script", "app.css": "style", "part-1.js": "part" }),
     address: host,
     isKnown: async (token) => token.startsWith("good"),
-    authorityKeyPem,
+    caKeyPem,
     clock,
     random: new SeededRandom(1),
   });

@@ -2,14 +2,14 @@
 import { z } from "zod";
 import type { HttpHandler, Peer } from "../env/http.ts";
 import type { AppFiles } from "./app_files.ts";
-import type { SealOptions } from "./encrypted_cookie.ts";
+import type { CookieKeyOptions } from "./encrypted_cookie.ts";
 import { callbackPath, type Issuer, OidcSignIn } from "./oidc_sign_in.ts";
 import { page, pageHeaders } from "./page.ts";
-import { ServedFiles, textAnswer } from "./served_files.ts";
+import { ServedFiles, textResponse } from "./served_files.ts";
 import { fitsBrowsers, type SessionCookie, sessionCookie } from "./session_cookie.ts";
 import { SignInCodes } from "./sign_in_codes.ts";
 
-export interface ConsoleOptions extends SealOptions {
+export interface ConsoleOptions extends CookieKeyOptions {
   readonly api: HttpHandler;
   /** Whether the API knows who shows this token. */
   readonly isKnown: (token: string) => Promise<boolean>;
@@ -113,7 +113,7 @@ class Desk {
       hasSession: this.#cookie.read(request) !== undefined,
       ...(await this.#files.forPage()),
     });
-    return textAnswer(text, pageHeaders("text/html; charset=utf-8", nonce), request.headers);
+    return textResponse(text, pageHeaders("text/html; charset=utf-8", nonce), request.headers);
   }
 
   async #file(path: string, asked: Headers): Promise<Response> {

@@ -4,14 +4,14 @@ import { z } from "zod";
 import type { Clock } from "../env/clock.ts";
 import type { Random } from "../env/random.ts";
 
-export interface SealOptions {
+export interface CookieKeyOptions {
   /** PEM; the same on all servers. */
-  readonly authorityKeyPem: string;
+  readonly caKeyPem: string;
   readonly clock: Clock;
   readonly random: Random;
 }
 
-export interface CookieForm<T> {
+export interface CookieSpec<T> {
   /** Browsers take a cookie of such a name only from the host itself, by HTTPS. */
   readonly name: `__Host-${string}`;
   /** Each has a key of its own. */
@@ -24,15 +24,15 @@ export interface CookieForm<T> {
 const [nonceBytes, tagBytes] = [12, 16];
 const Ending = z.object({ endsMs: z.number() });
 
-export class SealedCookie<T extends object> {
-  readonly #form: CookieForm<T>;
+export class EncryptedCookie<T extends object> {
+  readonly #form: CookieSpec<T>;
   readonly #key: Uint8Array;
-  readonly #options: SealOptions;
+  readonly #options: CookieKeyOptions;
 
-  constructor(form: CookieForm<T>, options: SealOptions) {
-    this.#form = form;
+  constructor(spec: CookieSpec<T>, options: CookieKeyOptions) {
+    this.#form = spec;
     this.#options = options;
-    this.#key = new Uint8Array(hkdfSync("sha256", options.authorityKeyPem, "", form.purpose, 32));
+    this.#key = new Uint8Array(hkdfSync("sha256", options.caKeyPem, "", spec.purpose, 32));
   }
 
   /** The value of Set-Cookie. */
@@ -42,8 +42,8 @@ export class SealedCookie<T extends object> {
     const nonce = random.bytes(nonceBytes);
     const cipher = createCipheriv("aes-256-gcm", this.#key, nonce);
     const text = JSON.stringify({ ...content, endsMs: clock.now() + lastsSeconds * 1000 });
-    const sealed = Buffer.concat([cipher.update(text), cipher.final()]);
-    return this.#setting(Buffer.concat([nonce, cipher.getAuthTag(), sealed]).toString("base64url"), lastsSeconds);
+    const encrypted = Buffer.concat([cipher.update(text), cipher.final()]);
+    return this.#setting(Buffer.concat([nonce, cipher.getAuthTag(), encrypted]).toString("base64url"), lastsSeconds);
   }
 
   /** The value of Set-Cookie that takes it away. */

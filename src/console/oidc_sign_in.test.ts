@@ -15,7 +15,7 @@ const cookiesOf = (answer: Response) =>
     .join("; ");
 
 function desk(discovery: object = {}) {
-  const seal = { authorityKeyPem: "key", clock: new VirtualClock(), random: new SeededRandom(1) };
+  const seal = { caKeyPem: "key", clock: new VirtualClock(), random: new SeededRandom(1) };
   const session = sessionCookie(seal);
   const issuer = { claims: {} as object | undefined, redeemed: [] as URLSearchParams[], warnings: [] as unknown[] };
   let nonce: string | null;

@@ -6,7 +6,7 @@ import { createHash } from "node:crypto";
 import { z } from "zod";
 import type { ClientInit, HttpClient } from "../env/http.ts";
 import { describeError, type Log } from "../env/log.ts";
-import { SealedCookie, type SealOptions } from "./encrypted_cookie.ts";
+import { type CookieKeyOptions, EncryptedCookie } from "./encrypted_cookie.ts";
 import { fitsBrowsers, type SessionCookie } from "./session_cookie.ts";
 
 export interface Issuer {
@@ -20,7 +20,7 @@ export interface Issuer {
   readonly log: Log;
 }
 
-export interface OidcOptions extends SealOptions {
+export interface OidcOptions extends CookieKeyOptions {
   readonly issuer: Issuer;
   readonly session: SessionCookie;
   readonly isKnown: (token: string) => Promise<boolean>;
@@ -49,14 +49,14 @@ const discoveryLastsMs = 10_000;
 
 export class OidcSignIn {
   readonly #options: OidcOptions;
-  readonly #attempt: SealedCookie<z.infer<typeof Attempt>>;
+  readonly #attempt: EncryptedCookie<z.infer<typeof Attempt>>;
   #discovery: { readonly atMs: number; readonly found: Promise<z.infer<typeof Discovery> | undefined> } | undefined;
 
   constructor(options: OidcOptions) {
     this.#options = options;
     // Lax: it has to come along when the issuer sends the browser back.
     const form = { purpose: "wherry console sign-in 1", lastsSeconds: 600, content: Attempt };
-    this.#attempt = new SealedCookie({ ...form, name: "__Host-wherry-oidc", sameSite: "Lax" }, options);
+    this.#attempt = new EncryptedCookie({ ...form, name: "__Host-wherry-oidc", sameSite: "Lax" }, options);
   }
 
   /** Sends the browser to the issuer. */

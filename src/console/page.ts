@@ -1,11 +1,11 @@
-import { words } from "./app/strings.ts";
+import { strings } from "./app/strings.ts";
 
 /**
  * Reloads the page if a script fails to load, for example after a network change. The page would stay empty otherwise.
  */
 const reloader = `addEventListener("error", ({ target }) => target === window || setTimeout(() => location.reload(), 1000), true)`;
 
-export interface PageFacts {
+export interface PageOptions {
   /** Another one for each. */
   readonly nonce: string;
   /** Where people may sign in; "": nowhere. */
@@ -19,12 +19,12 @@ export interface PageFacts {
 }
 
 /** What is seen until the application draws the same with more in it. */
-const frame = `<header><b>${words.product}</b><nav>${Object.entries(words.views)
+const frame = `<header><b>${strings.product}</b><nav>${Object.entries(strings.views)
   .map(([name, title]) => `<a href="#/${name}">${title}</a>`)
-  .join("")}</nav></header><main><p class="verdict">${words.home.wait}</p></main>`;
+  .join("")}</nav></header><main><p class="verdict">${strings.home.wait}</p></main>`;
 
 /** What a browser gets before the application. */
-export const page = ({ nonce, issuerHost, hasSession, parts, style }: PageFacts) => `<!doctype html>
+export const page = ({ nonce, issuerHost, hasSession, parts, style }: PageOptions) => `<!doctype html>
 <html lang="en">
 <head>
 <meta charset="utf-8">

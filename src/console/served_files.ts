@@ -3,7 +3,7 @@ import { promisify } from "node:util";
 import { gzip } from "node:zlib";
 import { sha256 } from "@noble/hashes/sha2.js";
 import type { AppFiles } from "./app_files.ts";
-import { type PageFacts, pageHeaders } from "./page.ts";
+import { type PageOptions, pageHeaders } from "./page.ts";
 
 const compress = promisify(gzip);
 
@@ -22,7 +22,7 @@ export class ServedFiles {
   }
 
   /** The parts that app.js cannot run without, and the style. Nothing where the application cannot be made: app.js says why. */
-  async forPage(): Promise<Pick<PageFacts, "parts" | "style">> {
+  async forPage(): Promise<Pick<PageOptions, "parts" | "style">> {
     const files = await this.#app().catch(() => undefined);
     const imports = (files?.["app.js"] ?? "").matchAll(/(?:from|import)"\.\/(part-\w+\.js)"/g);
     return { parts: [...imports].map(([, name = ""]) => name), style: files?.["app.css"] ?? "" };
@@ -38,12 +38,12 @@ export class ServedFiles {
     const type = name.endsWith(".js") ? "text/javascript; charset=utf-8" : "text/css; charset=utf-8";
     const headers = { ...pageHeaders(type), etag, vary: "accept-encoding" };
     if (asked.get("if-none-match") === etag) return new Response(null, { status: 304, headers });
-    return textAnswer(text, headers, asked, compressed);
+    return textResponse(text, headers, asked, compressed);
   }
 }
 
 /** Compressed for who takes it so. */
-export async function textAnswer(
+export async function textResponse(
   text: string,
   headers: Readonly<Record<string, string>>,
   asked: Headers,

@@ -45,7 +45,7 @@ export function testCluster(sim: Simulation): TestCluster {
  * Starts controllers as a leader's, of whose requests and answers every tenth is lost. What is returned ends the term: nothing that
  * they still send arrives.
  */
-export function unsteadyLeader({ api, clock, log, sim }: TestCluster, ...controllers: StartController[]): () => void {
+export function flakyLeader({ api, clock, log, sim }: TestCluster, ...controllers: StartController[]): () => void {
   const term = new AbortController();
   const signal = AbortSignal.any([term.signal, sim.signal]);
   const random = sim.random.fork();
@@ -65,7 +65,7 @@ export function unsteadyLeader({ api, clock, log, sim }: TestCluster, ...control
   return () => term.abort();
 }
 
-export interface NodePlay {
+export interface FakeNodeOptions {
   /** Virtual milliseconds until a pod is ready; undefined: never. */
   readyAfterMs(pod: ObservedPod): number | undefined;
   endsAfterMs?: number;
@@ -80,9 +80,9 @@ export interface NodePlay {
 }
 
 /** Plays the scheduler and the kubelet: binds, makes ready, and removes what is being deleted. */
-export function playNode(
+export function runFakeNode(
   { client, informers, clock }: Pick<ControlContext, "client" | "informers" | "clock">,
-  play: NodePlay,
+  play: FakeNodeOptions,
 ): void {
   const pods = informers.of(podKind);
   const known = new Set<string>();
@@ -212,7 +212,7 @@ export function daemonSetOf(
 }
 
 /** A tenth of the controllers' writes fail, watches break and history is lost, until the returned function is called. */
-export function disturb(
+export function injectFaults(
   { api, clock, sim: { random } }: TestCluster,
   isSpared: (call: ApiCall) => boolean = () => false,
 ): () => void {

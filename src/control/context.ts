@@ -1,5 +1,5 @@
 import type { Client } from "../client/client.ts";
-import type { ControllerMeters } from "../client/controller_meters.ts";
+import type { ControllerMetrics } from "../client/controller_meters.ts";
 import { EventRecorder } from "../client/events.ts";
 import type { Informers } from "../client/informers.ts";
 import type { Clock } from "../env/clock.ts";
@@ -15,7 +15,7 @@ export interface ControlContext {
   readonly log: Log;
   /** Default: "cluster.local". */
   readonly clusterDomain?: string | undefined;
-  readonly meters?: ControllerMeters | undefined;
+  readonly meters?: ControllerMetrics | undefined;
 }
 
 export function eventRecorder(context: ControlContext, component: string): EventRecorder {

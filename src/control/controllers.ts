@@ -1,5 +1,5 @@
 import type { Client } from "../client/client.ts";
-import type { ControllerMeters } from "../client/controller_meters.ts";
+import type { ControllerMetrics } from "../client/controller_meters.ts";
 import { Informers } from "../client/informers.ts";
 import type { Clock } from "../env/clock.ts";
 import type { Log } from "../env/log.ts";
@@ -18,7 +18,7 @@ import { runStaleDisruptionController } from "./disruption/stale_disruption.ts";
 import { type ApiServiceContext, runApiServiceController } from "./extensions/api_service.ts";
 import { runCustomResourceDefinitions } from "./extensions/custom_resource_definitions.ts";
 import { runFlowControlController } from "./extensions/flow_control.ts";
-import { type CertificateMeans, runCertificates } from "./ingress/certificates.ts";
+import { type CertificateOptions, runCertificates } from "./ingress/certificates.ts";
 import { HttpPorts } from "./ingress/http_ports.ts";
 import { runIngressController } from "./ingress/ingress_controller.ts";
 import { runNodeIpamController } from "./nodes/node_ipam.ts";
@@ -28,7 +28,7 @@ import { runTaintEvictionController } from "./nodes/taint_eviction.ts";
 import { runGarbageCollector } from "./objects/garbage_collector.ts";
 import { runNamespaceController } from "./objects/namespace.ts";
 import { runResourceQuotaController } from "./objects/resource_quota.ts";
-import { runAddressPosts } from "./services/address_leases.ts";
+import { runAddressLeases } from "./services/address_leases.ts";
 import { runClusterDnsController } from "./services/cluster_dns.ts";
 import { runEndpointSliceController } from "./services/endpoint_slice.ts";
 import { runEndpointSliceMirroring } from "./services/endpoint_slice_mirroring.ts";
@@ -56,7 +56,7 @@ export interface ControllersOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
-  readonly meters?: ControllerMeters;
+  readonly meters?: ControllerMetrics;
   /** The pod network, such as "10.42.0.0/16". Each node gets a /24 of it. */
   readonly clusterCidr: string;
   /** "10.43.0.10": the Service kube-dns has this address. Absent: there is none. */
@@ -84,7 +84,7 @@ export interface ControllersOptions {
   /** Nodes serve Ingresses. */
   readonly ingress?: boolean;
   /** By which the certificates are made that Ingresses ask for; absent: none are. */
-  readonly certificates?: CertificateMeans;
+  readonly certificates?: CertificateOptions;
   /** Absent: addresses of Services of type LoadBalancer are somebody else's affair. */
   readonly loadBalancer?: LoadBalancerOptions | undefined;
   /** What the server serves, custom resources among it. Default: the built-in kinds. */
@@ -156,7 +156,7 @@ function startAllOthers(
     ...(context.ingress ? [runIngressController({ ...context, httpPorts, hasAddressPool }, signal)] : []),
     ...(context.ingress && certificates ? [runCertificates({ ...context, certificates }, signal)] : []),
     ...(loadBalancer ? [runLoadBalancerController({ ...context, loadBalancer, httpPorts }, signal)] : []),
-    ...(loadBalancer ? [runAddressPosts({ ...context, pool: loadBalancer.pool }, signal)] : []),
+    ...(loadBalancer ? [runAddressLeases({ ...context, pool: loadBalancer.pool }, signal)] : []),
     ...(clusterDns ? [runClusterDnsController({ ...context, clusterDns }, signal)] : []),
   ];
 }

@@ -7,7 +7,7 @@ import type { KubeObject } from "../kinds/kind.ts";
  * these expectations. They are tracked per object rather than counted: a create is observed when the cache holds the
  * object or has reached a later resourceVersion, and a delete when the cache shows it. No timeout is needed.
  */
-export class Pending<T extends KubeObject> {
+export class Expectations<T extends KubeObject> {
   readonly #informer: Informer<T>;
   /** By the owner's key: uid and version of what was created. */
   readonly #created = new Map<string, Map<string, AnyObserved>>();

@@ -5,7 +5,7 @@ import { serviceKind } from "../kinds/core/service.ts";
 import { endpointSliceKind } from "../kinds/discovery/endpoint_slice.ts";
 import { editable } from "../kinds/kind.ts";
 import { simulate } from "../sim/simulation.ts";
-import { deploymentOf, disturb, playNode, testCluster } from "./cluster.test_support.ts";
+import { deploymentOf, injectFaults, runFakeNode, testCluster } from "./cluster.test_support.ts";
 import { isPodActive, isPodReady } from "./pod_state.ts";
 import { runEndpointSliceController } from "./services/endpoint_slice.ts";
 import { runDeploymentController } from "./workloads/deployment/controller.ts";
@@ -23,14 +23,14 @@ test("with failing requests, broken watches and lost history, rollouts keep thei
       const pods = informers.of(podKind);
       const slices = informers.of(endpointSliceKind);
       const deployments = informers.of(deploymentKind);
-      playNode(cluster, { readyAfterMs: () => 500 });
+      runFakeNode(cluster, { readyAfterMs: () => 500 });
       cluster.run(runDeploymentController, runReplicaSetController, runEndpointSliceController);
       await client.create(serviceKind, { metadata: web, spec: { selector: { app: "web" }, ports: [{ port: 80 }] } });
       const created = await client.create(deploymentKind, deploymentOf("web", { replicas: 6 }));
       const { maxSurge, maxUnavailable } = fenceposts(created);
 
       // A rollout counts what its ReplicaSets want: pods that cannot be deleted come on top, as in Kubernetes.
-      const faults = () => disturb(cluster, ({ verb }) => verb === "delete");
+      const faults = () => injectFaults(cluster, ({ verb }) => verb === "delete");
       let calmed = faults();
 
       const settled = (image: string) => {

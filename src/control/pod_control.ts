@@ -9,7 +9,7 @@ import { editable } from "../kinds/kind.ts";
 import { isNotFound, StatusError } from "../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 import type { ControlContext } from "./context.ts";
-import type { Pending } from "./expectations.ts";
+import type { Expectations } from "./expectations.ts";
 import { controllerReference } from "./ownership.ts";
 import type { ObservedPod } from "./pod_state.ts";
 
@@ -25,14 +25,14 @@ export class PodControl {
   readonly #client: Client;
   readonly #random: Random;
   readonly #events: EventRecorder;
-  readonly #pending: Pending<Pod>;
+  readonly #pending: Expectations<Pod>;
   /** By the owner's key: pods that may exist or not. */
   readonly #doubtful = new Map<string, Map<string, ObjectName>>();
 
   constructor(
     { client, random }: Pick<ControlContext, "client" | "random">,
     events: EventRecorder,
-    pending: Pending<Pod>,
+    pending: Expectations<Pod>,
   ) {
     this.#client = client;
     this.#random = random;

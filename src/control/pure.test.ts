@@ -5,9 +5,9 @@ import { type Node, nodeKind } from "../kinds/core/node.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Live, Observed } from "../kinds/kind.ts";
 import { freePodCidr } from "./nodes/node_ipam.ts";
-import { unheardConditions, wantedTaints } from "./nodes/node_lifecycle.ts";
+import { unknownConditions, wantedTaints } from "./nodes/node_lifecycle.ts";
 import { planPodGarbage } from "./nodes/pod_gc.ts";
-import { judge, type OwnerState } from "./objects/garbage_collector.ts";
+import { type OwnerState, planCollection } from "./objects/garbage_collector.ts";
 import { namespaceConditions } from "./objects/namespace.ts";
 import { claim } from "./ownership.ts";
 import { planDeployment } from "./workloads/deployment/plan.ts";
@@ -297,7 +297,9 @@ for (const [states, dependents, finalizers, want] of verdicts) {
   test(`an object whose owners are ${JSON.stringify(states)}${dependents ? ", itself an owner," : ""} ${finalizers} is judged`, () => {
     const base = pod("p");
     const object = { ...base, metadata: { ...base.metadata, finalizers } };
-    expect(judge(object, new Map(Object.entries(states)), dependents)).toEqual(want as ReturnType<typeof judge>);
+    expect(planCollection(object, new Map(Object.entries(states)), dependents)).toEqual(
+      want as ReturnType<typeof planCollection>,
+    );
   });
 }
 
@@ -346,7 +348,7 @@ for (const [name, view, want] of taints) {
 }
 
 test("what is written of a silent node is written once", () => {
-  const first = unheardConditions(node({ Ready: "True", Custom: "True" }), nowMs);
+  const first = unknownConditions(node({ Ready: "True", Custom: "True" }), nowMs);
   expect(first.map(({ type, status, reason }) => `${type} ${status} ${reason}`)).toEqual([
     "Custom True undefined",
     "Ready Unknown NodeStatusUnknown",
@@ -355,7 +357,7 @@ test("what is written of a silent node is written once", () => {
     "PIDPressure Unknown NodeStatusNeverUpdated",
   ]);
   const silent = { ...node({}), status: { conditions: first } };
-  expect(unheardConditions(silent, nowMs + 60_000)).toEqual(first);
+  expect(unknownConditions(silent, nowMs + 60_000)).toEqual(first);
 });
 
 test("an empty namespace says so, and a kind that fails is named", () => {

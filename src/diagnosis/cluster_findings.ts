@@ -9,10 +9,10 @@ import { timeMs } from "../kinds/meta/timestamp.ts";
 import { type CertificateView, certificateFindings } from "./certificate_findings.ts";
 import { command, quoted } from "./command_text.ts";
 import type { Finding } from "./finding.ts";
-import { inTrouble, isDone, isReady } from "./pod_view.ts";
+import { isDone, isPodFailing, isReady } from "./pod_view.ts";
 
 /** The input of the cluster checks. Data that could not be read is undefined or empty. */
-export interface ClusterFacts {
+export interface ClusterSnapshot {
   readonly nowMs: number;
   readonly servers:
     | {
@@ -38,21 +38,21 @@ export interface ClusterFacts {
 
 export type { CertificateView };
 
-export function clusterFindings(facts: ClusterFacts): Finding[] {
+export function clusterFindings(snapshot: ClusterSnapshot): Finding[] {
   return [
-    ...memberFindings(facts),
-    ...fullStoreFindings(facts),
-    ...facts.nodes.flatMap(nodeFindings),
-    ...clockFindings(facts),
-    ...backupFindings(facts),
-    ...facts.certificates.flatMap((one) => certificateFindings(one, facts.nowMs)),
-    ...podFindings(facts),
-    ...claimFindings(facts),
+    ...memberFindings(snapshot),
+    ...fullStoreFindings(snapshot),
+    ...snapshot.nodes.flatMap(nodeFindings),
+    ...clockFindings(snapshot),
+    ...backupFindings(snapshot),
+    ...snapshot.certificates.flatMap((one) => certificateFindings(one, snapshot.nowMs)),
+    ...podFindings(snapshot),
+    ...claimFindings(snapshot),
   ];
 }
 
 /** Ports of the machines that pods and Services ask for. */
-export function sharedPorts({ pods, services }: ClusterFacts): number[] {
+export function sharedPorts({ pods, services }: ClusterSnapshot): number[] {
   const ofPods = pods
     .filter(({ spec }) => spec.hostNetwork !== true)
     .flatMap(({ spec }) =>
@@ -67,7 +67,7 @@ export function sharedPorts({ pods, services }: ClusterFacts): number[] {
   return [...ofPods, ...ofServices];
 }
 
-function memberFindings({ servers }: ClusterFacts): Finding[] {
+function memberFindings({ servers }: ClusterSnapshot): Finding[] {
   if (servers === undefined) return [];
   const voting = servers.members.filter(({ role }) => role !== "learner");
   const lost = voting.filter(({ connected }) => !connected).map(({ name }) => name);
@@ -98,7 +98,7 @@ function memberFindings({ servers }: ClusterFacts): Finding[] {
 }
 
 /** A member with a full disk is connected, but does not count towards the quorum for writes. */
-function fullStoreFindings({ servers }: ClusterFacts): Finding[] {
+function fullStoreFindings({ servers }: ClusterSnapshot): Finding[] {
   const members = servers?.members ?? [];
   const voting = members.filter(({ role }) => role !== "learner");
   const writable = voting.filter(({ connected, fullDisk }) => connected && fullDisk === undefined).length;
@@ -177,7 +177,7 @@ function nodeFindings({ metadata: { name }, status, spec }: Observed<Node>): Fin
 /** A Lease is renewed every ten seconds. */
 const [aheadMs, behindMs] = [5000, 60_000];
 
-function clockFindings({ leases, nodes, nowMs }: ClusterFacts): Finding[] {
+function clockFindings({ leases, nodes, nowMs }: ClusterSnapshot): Finding[] {
   return leases.flatMap(({ metadata: { name }, spec }): Finding[] => {
     const renewed = timeMs(spec.renewTime);
     const node = nodes.find((one) => one.metadata.name === name);
@@ -199,7 +199,7 @@ function clockFindings({ leases, nodes, nowMs }: ClusterFacts): Finding[] {
   });
 }
 
-function backupFindings({ backups, servers }: ClusterFacts): Finding[] {
+function backupFindings({ backups, servers }: ClusterSnapshot): Finding[] {
   if (backups === undefined) return [];
   if (backups === "none")
     return [
@@ -228,8 +228,8 @@ function backupFindings({ backups, servers }: ClusterFacts): Finding[] {
 /** So many are named one by one. */
 const most = 5;
 
-function podFindings({ pods, nowMs }: ClusterFacts): Finding[] {
-  const failing = pods.filter((pod) => !isDone(pod) && inTrouble(pod, nowMs) && !isYoung(pod.metadata, nowMs));
+function podFindings({ pods, nowMs }: ClusterSnapshot): Finding[] {
+  const failing = pods.filter((pod) => !isDone(pod) && isPodFailing(pod, nowMs) && !isYoung(pod.metadata, nowMs));
   const findings = failing.slice(0, most).map((pod): Finding => {
     const { status, restarts } = podSummary(pod);
     const { namespace, name } = pod.metadata;
@@ -260,7 +260,7 @@ function podFindings({ pods, nowMs }: ClusterFacts): Finding[] {
 const isYoung = ({ creationTimestamp }: { readonly creationTimestamp: string }, nowMs: number) =>
   nowMs - (timeMs(creationTimestamp) ?? 0) < 120_000;
 
-function claimFindings({ claims, pods, nowMs }: ClusterFacts): Finding[] {
+function claimFindings({ claims, pods, nowMs }: ClusterSnapshot): Finding[] {
   return claims
     .filter(({ status, metadata }) => status.phase !== "Bound" && !isYoung(metadata, nowMs))
     .flatMap(({ metadata: { namespace, name }, status }): Finding[] => {

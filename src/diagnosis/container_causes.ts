@@ -3,17 +3,26 @@ import type { Observed } from "../kinds/kind.ts";
 import { addQuantities, formatQuantity, parseQuantity } from "../kinds/machinery/quantity.ts";
 import { command, target } from "./command_text.ts";
 import type { Cause, Remedy } from "./diagnosis.ts";
-import { endingText } from "./exit_code.ts";
+import { terminationText } from "./exit_code.ts";
 import { missingObject } from "./missing_object.ts";
 import type { Observation } from "./observation.ts";
-import { crashed, eventsOf, inTrouble, isDone, isTroubled, lastEnding, type Status, statusesOf } from "./pod_view.ts";
+import {
+  crashed,
+  eventsOf,
+  isContainerFailing,
+  isDone,
+  isPodFailing,
+  lastTermination,
+  type Status,
+  statusesOf,
+} from "./pod_view.ts";
 import { probeCause } from "./probe_cause.ts";
 
 /** Explains why containers of scheduled pods are not running. Replicas with the same cause are reported once. */
 export function containerCauses(observation: Observation): Cause[] {
   const found = new Map<string, Cause>();
   for (const pod of observation.pods) {
-    if (!inTrouble(pod, observation.nowMs) || isDone(pod) || !pod.spec.nodeName) continue;
+    if (!isPodFailing(pod, observation.nowMs) || isDone(pod) || !pod.spec.nodeName) continue;
     if (pod.status.reason === "Evicted") {
       const cause = evicted(pod);
       found.set(cause.id, cause);
@@ -30,7 +39,7 @@ export function containerCauses(observation: Observation): Cause[] {
 
 function causeOf(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
   const waiting = status.state?.waiting;
-  if (!isTroubled(status, observation.nowMs)) return undefined;
+  if (!isContainerFailing(status, observation.nowMs)) return undefined;
   switch (waiting?.reason) {
     case "ErrImagePull":
     case "ImagePullBackOff":
@@ -165,7 +174,7 @@ function cannotStart(observation: Observation, pod: Observed<Pod>, status: Statu
 }
 
 function memoryCause(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
-  const ending = lastEnding(status);
+  const ending = lastTermination(status);
   if (ending?.reason !== "OOMKilled") return undefined;
   const { workload } = observation;
   const container = [...(pod.spec.initContainers ?? []), ...pod.spec.containers].find(
@@ -187,7 +196,7 @@ function memoryCause(observation: Observation, pod: Observed<Pod>, status: Statu
   return {
     id: "OutOfMemory",
     summary: `the container ${status.name} exceeded its memory limit of ${limit}`,
-    evidence: `it was killed ${times(Math.max(1, status.restartCount))} (${endingText(ending)})`,
+    evidence: `it was killed ${times(Math.max(1, status.restartCount))} (${terminationText(ending)})`,
     remedy: {
       text: "Double the memory limit",
       command: command(["set", "resources", target(workload ?? podSubject(pod)), ...raise], pod.metadata.namespace),
@@ -240,7 +249,7 @@ function roomFor(volume: Volume | undefined, pod: Observed<Pod>, owner: string):
 }
 
 function crashCause(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
-  const ending = lastEnding(status);
+  const ending = lastTermination(status);
   if (ending === undefined || !crashed(status)) {
     const { reason, message } = status.state?.waiting ?? {};
     if (reason !== "CreateContainerError" && reason !== "RunContainerError") return undefined;
@@ -264,7 +273,7 @@ function crashCause(observation: Observation, pod: Observed<Pod>, status: Status
   const logs = ["logs", `pod/${pod.metadata.name}`, "-c", status.name, ...previous];
   return {
     id: "Crash",
-    summary: `the process in the container ${status.name} exited: ${endingText(ending)}`,
+    summary: `the process in the container ${status.name} exited: ${terminationText(ending)}`,
     evidence: ending.message,
     remedy: undo ?? see(pod, logs, "Read the container's full log"),
   };

@@ -2,9 +2,9 @@ import { podSummary } from "../kinds/core/pod/columns.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { integerValue, milliValue, parseQuantity } from "../kinds/machinery/quantity.ts";
-import { endingText } from "./exit_code.ts";
+import { terminationText } from "./exit_code.ts";
 import type { Observation } from "./observation.ts";
-import { lastEnding, statusesOf } from "./pod_view.ts";
+import { lastTermination, statusesOf } from "./pod_view.ts";
 
 /** One line for each container of a pod: its state, and its resource usage compared with its limits. */
 export function containerLines({ usage }: Observation, pod: Observed<Pod>): string[] {
@@ -12,14 +12,14 @@ export function containerLines({ usage }: Observation, pod: Observed<Pod>): stri
   return statusesOf(pod).map((status) => {
     const limits = all.find(({ name }) => name === status.name)?.resources?.limits;
     const used = usage.find((one) => one.pod === pod.metadata.name && one.container === status.name);
-    const ending = status.ready ? undefined : lastEnding(status);
+    const ending = status.ready ? undefined : lastTermination(status);
     const parts = [
       status.ready
         ? "ready"
         : status.state?.running
           ? "running, not ready"
           : (status.state?.waiting?.reason ?? "terminated"),
-      ending === undefined ? undefined : endingText(ending),
+      ending === undefined ? undefined : terminationText(ending),
       status.restartCount === 0 ? undefined : `${status.restartCount} restart${status.restartCount === 1 ? "" : "s"}`,
       against("memory", used && `${megabytes(used.memoryBytes)}Mi`, limits?.memory, (text) => {
         return `${megabytes(integerValue(parseQuantity(text)))}Mi`;

@@ -5,7 +5,7 @@ import type { Observation } from "./observation.ts";
 import { timelineOf } from "./timeline.ts";
 
 /** Diagnoses a deleted object from the event history. Returns undefined if the history does not mention it. */
-export function diagnoseGone(
+export function diagnoseDeleted(
   name: string,
   namespace: string,
   past: Observation["past"],
@@ -19,7 +19,7 @@ export function diagnoseGone(
     workload: undefined,
     past,
     lastLogLines: [],
-    deafPorts: [],
+    closedPorts: [],
     usage: [],
   };
   const isOwn = concerns(observation);

@@ -63,7 +63,7 @@ function shop({ container, spec, status, containerStatus, events = [], observati
     storageClasses: [],
     settings: [],
     lastLogLines: [],
-    deafPorts: [],
+    closedPorts: [],
     usage: [],
     past: [],
     ...observation,
@@ -174,7 +174,7 @@ const broken: readonly (readonly [name: string, given: Given, id: string, comman
       container: { ports: [{ containerPort: 80 }] },
       observation: {
         ...service({ app: "shop" }, { port: 80, targetPort: 8080 }),
-        deafPorts: [{ pod: "shop-1", port: 8080 }],
+        closedPorts: [{ pod: "shop-1", port: 8080 }],
       },
     },
     "WrongPort",

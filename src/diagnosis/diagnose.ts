@@ -8,8 +8,8 @@ import type { Cause, Diagnosis } from "./diagnosis.ts";
 import { pastLogLines } from "./event_history.ts";
 import { nodeCauses } from "./node_causes.ts";
 import type { Observation } from "./observation.ts";
-import { inTrouble, isDone, isReady } from "./pod_view.ts";
-import { creationCauses, placementCauses } from "./scheduling_causes.ts";
+import { isDone, isPodFailing, isReady } from "./pod_view.ts";
+import { creationCauses, schedulingCauses } from "./scheduling_causes.ts";
 import { serviceCauses } from "./service_causes.ts";
 import { timelineOf } from "./timeline.ts";
 
@@ -20,7 +20,7 @@ import { timelineOf } from "./timeline.ts";
 export function diagnose(observation: Observation): Diagnosis {
   const { subject, workload, pods, lastLogLines, nowMs } = observation;
   const waited = pods.filter((pod) => !isDone(pod));
-  const worst = waited.find((pod) => inTrouble(pod, nowMs));
+  const worst = waited.find((pod) => isPodFailing(pod, nowMs));
   const found =
     subject.kind === "Node"
       ? // What is on a node that is lost fails because of it.
@@ -28,7 +28,7 @@ export function diagnose(observation: Observation): Diagnosis {
       : [
           ...nodeCauses(observation),
           ...creationCauses(observation),
-          ...placementCauses(observation),
+          ...schedulingCauses(observation),
           ...containerCauses(observation),
           ...serviceCauses(observation),
           ...closedRouteCauses(observation.closedRoutes ?? []),
@@ -69,7 +69,7 @@ const podCount = (count: number) => `${count} pod${count === 1 ? "" : "s"}`;
 
 /** Each has its own cause: who asks about the node is told where to go on. */
 function failingPods({ pods, nowMs }: Observation): Cause[] {
-  const failing = pods.filter((pod) => !isDone(pod) && inTrouble(pod, nowMs));
+  const failing = pods.filter((pod) => !isDone(pod) && isPodFailing(pod, nowMs));
   const [first] = failing;
   if (first === undefined) return [];
   const names = failing.map(({ metadata }) => `${metadata.namespace}/${metadata.name}`);

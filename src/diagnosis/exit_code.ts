@@ -1,7 +1,7 @@
 import type { ContainerState } from "../kinds/core/pod.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 
-export type Ending = DeepReadonly<NonNullable<ContainerState["terminated"]>>;
+export type Termination = DeepReadonly<NonNullable<ContainerState["terminated"]>>;
 
 const meanings: ReadonlyMap<number, string> = new Map([
   [125, "the container could not be started"],
@@ -14,7 +14,7 @@ const meanings: ReadonlyMap<number, string> = new Map([
 ]);
 
 /** "exit code 137, killed for lack of memory". */
-export function endingText({ exitCode, reason }: Ending): string {
+export function terminationText({ exitCode, reason }: Termination): string {
   const meaning = reason === "OOMKilled" ? "killed for lack of memory" : meanings.get(exitCode);
   return `exit code ${exitCode}${meaning === undefined ? "" : `, ${meaning}`}`;
 }

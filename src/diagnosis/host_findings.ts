@@ -3,7 +3,7 @@ import { parseCidr } from "../lib/ip.ts";
 import type { Finding, Severity } from "./finding.ts";
 
 /** Checks one host. `sharedPorts` are the host ports that Services and pods use. */
-export function machineFindings(facts: HostDiagnostics, sharedPorts: readonly number[] = []): Finding[] {
+export function hostFindings(facts: HostDiagnostics, sharedPorts: readonly number[] = []): Finding[] {
   return [
     ...facts.disks.flatMap(diskFindings),
     ...memoryFindings(facts),

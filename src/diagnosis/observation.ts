@@ -31,7 +31,7 @@ export interface Observation {
   /** What the containers wrote last before they ended. */
   readonly lastLogLines: readonly LastLogLines[];
   /** Ports of pods at which nobody listens, though a Service leads there. */
-  readonly deafPorts: readonly PodPort[];
+  readonly closedPorts: readonly PodPort[];
   /** What containers use at this moment. */
   readonly usage: readonly ContainerUsage[];
 }

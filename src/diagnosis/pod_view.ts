@@ -3,7 +3,7 @@ import type { ContainerStatus, Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { timeMs } from "../kinds/meta/timestamp.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
-import type { Ending } from "./exit_code.ts";
+import type { Termination } from "./exit_code.ts";
 import type { Observation } from "./observation.ts";
 
 export type Status = DeepReadonly<ContainerStatus>;
@@ -22,27 +22,27 @@ export function statusesOf({ status }: Observed<Pod>): readonly Status[] {
 }
 
 /** How a container ended last; undefined: it never did. */
-export function lastEnding({ state, lastState }: Status): Ending | undefined {
+export function lastTermination({ state, lastState }: Status): Termination | undefined {
   return state?.terminated ?? lastState?.terminated;
 }
 
 /** It ended and should not have, or it ends again and again. */
 export function crashed(status: Status): boolean {
-  const ending = lastEnding(status);
+  const ending = lastTermination(status);
   return ending !== undefined && (ending.exitCode !== 0 || status.state?.waiting?.reason === "CrashLoopBackOff");
 }
 
 /** So long after a restart a container that is ready may well end again. */
 const watchfulMs = 10 * 60_000;
 
-export function isTroubled(status: Status, nowMs: number): boolean {
+export function isContainerFailing(status: Status, nowMs: number): boolean {
   const endedMs = timeMs(status.lastState?.terminated?.finishedAt);
   const restarted = status.restartCount > 0 && endedMs !== undefined && nowMs - endedMs < watchfulMs;
   return restarted || !(status.ready || status.state?.terminated?.exitCode === 0);
 }
 
-export function inTrouble(pod: Observed<Pod>, nowMs: number): boolean {
-  return !isReady(pod) || statusesOf(pod).some((status) => isTroubled(status, nowMs));
+export function isPodFailing(pod: Observed<Pod>, nowMs: number): boolean {
+  return !isReady(pod) || statusesOf(pod).some((status) => isContainerFailing(status, nowMs));
 }
 
 export function lastSeenMs(event: Observed<Event>): number {

@@ -60,7 +60,7 @@ function sums(a: Readonly<Record<string, string>>, b: Readonly<Record<string, st
 }
 
 /** Why pods have no node. */
-export function placementCauses(observation: Observation): Cause[] {
+export function schedulingCauses(observation: Observation): Cause[] {
   const pod = observation.pods.find((one) => !one.spec.nodeName && !isDone(one) && !isReady(one));
   if (pod === undefined) return [];
   const claims = claimCauses(observation);

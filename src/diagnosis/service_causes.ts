@@ -48,7 +48,7 @@ function selection({ pods, workload }: Observation, service: Observed<Service>):
   ];
 }
 
-function ports({ pods, deafPorts }: Observation, service: Observed<Service>): Cause[] {
+function ports({ pods, closedPorts }: Observation, service: Observed<Service>): Cause[] {
   const { selector = {}, ports: own = [] } = service.spec;
   const { name, namespace } = service.metadata;
   const behind = pods.filter((pod) => matches(selector, pod.metadata.labels) && isReady(pod) && !isDone(pod));
@@ -60,10 +60,12 @@ function ports({ pods, deafPorts }: Observation, service: Observed<Service>): Ca
     const wrong =
       typeof to === "string"
         ? !declared.some((one) => one.name === to)
-        : deafPorts.some((deaf) => deaf.port === to && behind.some(({ metadata }) => metadata.name === deaf.pod));
+        : closedPorts.some(
+            (closed) => closed.port === to && behind.some(({ metadata }) => metadata.name === closed.pod),
+          );
     if (!wrong) return [];
     const better = declared.find(
-      ({ containerPort }) => containerPort !== to && !deafPorts.some((deaf) => deaf.port === containerPort),
+      ({ containerPort }) => containerPort !== to && !closedPorts.some((closed) => closed.port === containerPort),
     );
     const patch = [{ op: "add", path: `/spec/ports/${at}/targetPort`, value: better?.containerPort }];
     return [

@@ -4,7 +4,7 @@ import { timeMs } from "../kinds/meta/timestamp.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 import type { Step } from "./diagnosis.ts";
 import { concerns } from "./event_history.ts";
-import { endingText } from "./exit_code.ts";
+import { terminationText } from "./exit_code.ts";
 import type { Observation } from "./observation.ts";
 import { lastSeenMs, statusesOf } from "./pod_view.ts";
 
@@ -92,7 +92,7 @@ function endings(pod: Observation["pods"][number]): Step[] {
     // An init container ends, and all is well.
     if (ending.exitCode === 0 && restartCount === 0) return [];
     const count = Math.max(1, restartCount + (now !== undefined && lastState?.terminated !== undefined ? 1 : 0));
-    return [{ atMs, text: `the container ${name} ended: ${endingText(ending)}`, count }];
+    return [{ atMs, text: `the container ${name} ended: ${terminationText(ending)}`, count }];
   });
 }
 

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import type { Service } from "../kinds/core/service.ts";
 import type { Endpoint, EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Live } from "../kinds/kind.ts";
-import { namesOf } from "./cluster_records.ts";
+import { clusterRecordsOf } from "./cluster_records.ts";
 
 const identity = { uid: "u", resourceVersion: "1", creationTimestamp: "2026-01-01T00:00:00Z", namespace: "default" };
 const service = (name: string, spec: NonNullable<Service["spec"]>): Live<Service> => ({
@@ -34,7 +34,7 @@ test("only what is ready has a name, and a change of order is none", () => {
     slice("c", [{ addresses: ["10.42.0.5"], conditions: { ready: false } }]),
     slice("d", [{ addresses: ["db.example.com"] }], "FQDN"),
   ];
-  const names = namesOf({ namespaces: [], services, slices });
+  const names = clusterRecordsOf({ namespaces: [], services, slices });
   const ports = [{ name: "sql", protocol: "tcp", port: 5432 }];
   expect(names.services).toEqual([
     { namespace: "default", name: "away", alias: "db.example.com", ports: [], endpoints: [] },
@@ -48,5 +48,7 @@ test("only what is ready has a name, and a change of order is none", () => {
       ],
     },
   ]);
-  expect(namesOf({ namespaces: [], services: services.toReversed(), slices: slices.toReversed() })).toEqual(names);
+  expect(clusterRecordsOf({ namespaces: [], services: services.toReversed(), slices: slices.toReversed() })).toEqual(
+    names,
+  );
 });

@@ -9,7 +9,7 @@ import type { Observed } from "../kinds/kind.ts";
 import { ipFamily } from "../lib/ip.ts";
 import type { Directive } from "./directives.ts";
 
-export interface ClusterNames {
+export interface ClusterRecords {
   /** The cluster's domain: "cluster.local". */
   readonly domain: string;
   /** Where clients ask; the first is the one that pods know: "10.43.0.10". */
@@ -84,13 +84,17 @@ export interface NamedEndpoint {
 
 const serviceNameLabel = "kubernetes.io/service-name";
 
-export interface NamedObjects {
+export interface RecordSources {
   readonly namespaces: Iterable<Observed<Namespace>>;
   readonly services: Iterable<Observed<Service>>;
   readonly slices: Iterable<Observed<EndpointSlice>>;
 }
 
-export function namesOf({ namespaces, services, slices }: NamedObjects): Pick<ClusterNames, "namespaces" | "services"> {
+export function clusterRecordsOf({
+  namespaces,
+  services,
+  slices,
+}: RecordSources): Pick<ClusterRecords, "namespaces" | "services"> {
   const groups = new Map<string, { readonly slice: string; readonly group: EndpointGroup }[]>();
   for (const slice of slices) {
     const { namespace = "", name, labels } = slice.metadata;

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { RecordType } from "dns-packet";
-import type { ClusterNames } from "./cluster_records.ts";
+import type { ClusterRecords } from "./cluster_records.ts";
 import { ClusterZone } from "./cluster_zone.ts";
 import { queryOf, shown } from "./dns.test_support.ts";
 import { readQuery, writeReply } from "./message.ts";
@@ -8,7 +8,7 @@ import { readQuery, writeReply } from "./message.ts";
 const http = { name: "http", protocol: "tcp", port: 80 };
 const served = { ports: [{ ...http, port: 8080 }], members: [{ address: "10.42.0.14" }, { address: "10.42.0.15" }] };
 const named = { ...served, members: [{ address: "10.42.0.14", hostname: "front" }, { address: "10.42.0.15" }] };
-const names: ClusterNames = {
+const names: ClusterRecords = {
   domain: "cluster.local",
   addresses: ["10.43.0.10"],
   namespaces: ["default", "empty"],

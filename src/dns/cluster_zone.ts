@@ -1,5 +1,5 @@
 import { ipFamily, parseCidr, parseIp } from "../lib/ip.ts";
-import type { ClusterNames, NamedPort, NamedService } from "./cluster_records.ts";
+import type { ClusterRecords, NamedPort, NamedService } from "./cluster_records.ts";
 import { isInZone } from "./domain_name.ts";
 import { type Reply, type ResourceRecord, recordType, responseCode, typeCode } from "./message.ts";
 import { addressOfReverse } from "./reverse_name.ts";
@@ -25,13 +25,13 @@ export interface ZoneOptions {
  * configuration (with `pods insecure`). A function of the names alone.
  */
 export class ClusterZone {
-  readonly #names: ClusterNames;
+  readonly #names: ClusterRecords;
   readonly #options: ZoneOptions;
   readonly #namespaces: ReadonlySet<string>;
   readonly #services = new Map<string, NamedService>();
   #reverse: ReadonlyMap<string, readonly string[]> | undefined;
 
-  constructor(names: ClusterNames, options: ZoneOptions) {
+  constructor(names: ClusterRecords, options: ZoneOptions) {
     this.#names = names;
     this.#options = options;
     this.#namespaces = new Set(names.namespaces);

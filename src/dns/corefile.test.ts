@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import { hostServers } from "./cluster_records.ts";
-import { hostsFileNames, noNames, overrideNames, serverNames } from "./corefile.ts";
+import { hostsFileRecords, noRecords, overrideRecords, serverRecords } from "./corefile.ts";
 
 test("hosts, zones and single names that people write for CoreDNS are understood, and the rest is named", () => {
-  const names = overrideNames(`
+  const names = overrideRecords(`
     log
     hosts /etc/coredns/more {   # comes first
       192.0.2.7 NAS.lan. nas   # in the cellar
@@ -38,7 +38,7 @@ test("hosts, zones and single names that people write for CoreDNS are understood
 });
 
 test("a server block holds for its zones, and one that asks nobody knows all of their names", () => {
-  const { forwards, hosts } = serverNames(`
+  const { forwards, hosts } = serverRecords(`
     one.example:53, two.example { errors
       forward . 192.0.2.53
     }
@@ -82,7 +82,7 @@ test("the Corefile of kubeadm changes nothing", () => {
     reload
     loadbalance
 }`;
-  expect(serverNames(corefile)).toEqual(noNames);
+  expect(serverRecords(corefile)).toEqual(noRecords);
 });
 
 test("k3s's Corefile changes nothing", () => {
@@ -96,11 +96,11 @@ test("k3s's Corefile changes nothing", () => {
     forward . /etc/resolv.conf
 }
 import /etc/coredns/custom/*.server`;
-  expect(serverNames(corefile)).toEqual(noNames);
+  expect(serverRecords(corefile)).toEqual(noRecords);
 });
 
 test("a BOM, CRLF, tabs, a brace on its own line and networks as zones are read", () => {
-  const { forwards, ignored } = serverNames(
+  const { forwards, ignored } = serverRecords(
     "\uFEFFa.example 10.1.0.0/16\r\n{\r\n\tforward . /etc/resolv.conf\r\n}\r\n",
   );
   expect(ignored).toEqual([]);
@@ -118,13 +118,13 @@ test.each([
   ["forward . 192.0.2.1", "expected a server block"],
   ["a.example {\n log", "is not closed"],
 ])("%j is reported", (text, part) => {
-  expect(serverNames(text).ignored.map(({ line, reason }) => `${line}: ${reason}`)).toEqual([
+  expect(serverRecords(text).ignored.map(({ line, reason }) => `${line}: ${reason}`)).toEqual([
     expect.stringContaining(part),
   ]);
 });
 
 test("a hosts file's comments and nonsense are passed over", () => {
-  expect(hostsFileNames("# nodes\n192.0.2.1 boat\n\nno address\n192.0.2.2\n")).toEqual([
+  expect(hostsFileRecords("# nodes\n192.0.2.1 boat\n\nno address\n192.0.2.2\n")).toEqual([
     { address: "192.0.2.1", names: ["boat"] },
   ]);
 });

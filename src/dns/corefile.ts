@@ -3,7 +3,7 @@ import { ipFamily } from "../lib/ip.ts";
 import { type ForwardedZone, type HostEntry, hostServers, type NameAlias, type RuleBlock } from "./cluster_records.ts";
 import { type Directive, DirectiveError, parseDirectives, zoneOf } from "./directives.ts";
 import { isValidName, unqualified } from "./domain_name.ts";
-import { forwardedServer } from "./upstream_address.ts";
+import { parseUpstreamAddress } from "./upstream_address.ts";
 
 export interface IgnoredLine {
   readonly line: string;
@@ -11,7 +11,7 @@ export interface IgnoredLine {
   readonly reason?: string;
 }
 
-export interface StaticNames {
+export interface StaticRecords {
   readonly hosts: readonly HostEntry[];
   readonly aliases: readonly NameAlias[];
   readonly forwards: readonly ForwardedZone[];
@@ -20,7 +20,7 @@ export interface StaticNames {
   readonly ignored: readonly IgnoredLine[];
 }
 
-export const noNames: StaticNames = { hosts: [], aliases: [], forwards: [], rules: [], ignored: [] };
+export const noRecords: StaticRecords = { hosts: [], aliases: [], forwards: [], rules: [], ignored: [] };
 
 const setOf = (words: string): ReadonlySet<string> => new Set(words.split(" "));
 /** Directives for logging, health checks and behaviour that is built into this server. */
@@ -33,21 +33,21 @@ const hostsTuning = setOf("fallthrough reload ttl");
 const forwardTuning = setOf("expire health_check max_concurrent max_fails policy prefer_udp");
 
 /** Lines of a hosts file: "192.0.2.7 nas.example nas". */
-export function hostsFileNames(text: string): HostEntry[] {
+export function hostsFileRecords(text: string): HostEntry[] {
   return parseDirectives(text).directives.flatMap(({ words }) => hostEntry(words) ?? []);
 }
 
 /** Directives for the root zone's server block, as in the keys *.override of coredns-custom. */
-export function overrideNames(text: string): StaticNames {
+export function overrideRecords(text: string): StaticRecords {
   return parsed(text, (directives) => blockNames(directives, ["."]));
 }
 
 /** Server blocks, as in a Corefile and the keys *.server of coredns-custom: "example.com { forward . 192.0.2.53 }". */
-export function serverNames(text: string): StaticNames {
+export function serverRecords(text: string): StaticRecords {
   return parsed(text, (directives) => joined(directives.map((server) => reported(server, serverBlockNames))));
 }
 
-export function joined(parts: readonly StaticNames[]): StaticNames {
+export function joined(parts: readonly StaticRecords[]): StaticRecords {
   return {
     hosts: parts.flatMap(({ hosts }) => hosts),
     aliases: parts.flatMap(({ aliases }) => aliases),
@@ -62,23 +62,23 @@ export function lineOf({ words, block }: Directive): string {
   return [...words, ...(words[0] === "rewrite" ? block.flatMap((line) => line.words) : [])].join(" ");
 }
 
-function parsed(text: string, read: (directives: readonly Directive[]) => StaticNames): StaticNames {
+function parsed(text: string, read: (directives: readonly Directive[]) => StaticRecords): StaticRecords {
   const { directives, problem } = parseDirectives(text);
   const last = directives.at(-1);
   const ignored = problem === undefined ? [] : [{ line: last === undefined ? "}" : lineOf(last), reason: problem }];
-  return joined([read(directives), { ...noNames, ignored }]);
+  return joined([read(directives), { ...noRecords, ignored }]);
 }
 
-function reported(directive: Directive, read: (directive: Directive) => Partial<StaticNames>): StaticNames {
+function reported(directive: Directive, read: (directive: Directive) => Partial<StaticRecords>): StaticRecords {
   try {
-    return { ...noNames, ...read(directive) };
+    return { ...noRecords, ...read(directive) };
   } catch (error) {
     if (!(error instanceof DirectiveError)) throw error;
-    return { ...noNames, ignored: [{ line: lineOf(directive), reason: error.message }] };
+    return { ...noRecords, ignored: [{ line: lineOf(directive), reason: error.message }] };
   }
 }
 
-function serverBlockNames(server: Directive): Partial<StaticNames> {
+function serverBlockNames(server: Directive): Partial<StaticRecords> {
   if (server.words[0] === "import") return importNames(server);
   if (server.block.length === 0) throw new DirectiveError('expected a server block, such as "example.com { ... }"');
   const zones = server.words.flatMap((word) => word.split(",").filter((zone) => zone !== "")).map(zoneOf);
@@ -88,7 +88,7 @@ function serverBlockNames(server: Directive): Partial<StaticNames> {
   return { ...names, forwards: [...names.forwards, ...closed.map((zone) => ({ zone, servers: [] }))] };
 }
 
-function blockNames(block: readonly Directive[], zones: readonly string[]): StaticNames {
+function blockNames(block: readonly Directive[], zones: readonly string[]): StaticRecords {
   const directives = block.filter(({ words }) => words[0] === "rewrite" || words[0] === "template");
   const names = block.map((directive) => reported(directive, () => directiveNames(directive, zones)));
   // A block without rules still shields its zones from the rules of enclosing zones.
@@ -96,7 +96,7 @@ function blockNames(block: readonly Directive[], zones: readonly string[]): Stat
   return { ...joined(names), rules };
 }
 
-function directiveNames(directive: Directive, zones: readonly string[]): Partial<StaticNames> {
+function directiveNames(directive: Directive, zones: readonly string[]): Partial<StaticRecords> {
   const [plugin = ""] = directive.words;
   if (plugin === "hosts") return hostsNames(directive);
   if (plugin === "forward") return forwardNames(directive, zones);
@@ -106,12 +106,12 @@ function directiveNames(directive: Directive, zones: readonly string[]): Partial
 }
 
 /** k3s's Corefile imports the keys of coredns-custom, which are read anyway. */
-function importNames({ words }: Directive): Partial<StaticNames> {
+function importNames({ words }: Directive): Partial<StaticRecords> {
   if (/\*\.(override|server)$/.test(words[1] ?? "")) return {};
   throw new DirectiveError("files and snippets cannot be imported; write their directives here");
 }
 
-function hostsNames(directive: Directive): Partial<StaticNames> {
+function hostsNames(directive: Directive): Partial<StaticRecords> {
   const [, file = ""] = directive.words;
   const ignored: IgnoredLine[] = [];
   if (file.startsWith("/") && !file.endsWith("/NodeHosts"))
@@ -131,12 +131,12 @@ function hostEntry([address = "", ...words]: readonly string[]): HostEntry | und
   return ipFamily(address) === undefined || names.length === 0 ? undefined : { address, names };
 }
 
-function forwardNames(directive: Directive, zones: readonly string[]): Partial<StaticNames> {
+function forwardNames(directive: Directive, zones: readonly string[]): Partial<StaticRecords> {
   const [, from = ".", ...to] = directive.words;
   if (to.length === 0) throw new DirectiveError("a zone and at least one server are required");
   const ignored: IgnoredLine[] = [];
   const servers = to.flatMap((word) => {
-    const server = word.startsWith("/") ? hostServers : forwardedServer(word);
+    const server = word.startsWith("/") ? hostServers : parseUpstreamAddress(word);
     if (server === undefined)
       ignored.push({ line: lineOf(directive), reason: `"${word}" is not an IP address of a plain DNS server` });
     return server ?? [];

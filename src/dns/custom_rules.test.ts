@@ -10,7 +10,7 @@ import { type Answer, decode, encode, type RecordType } from "dns-packet";
 import fc from "fast-check";
 import { VirtualClock } from "../sim/clock.ts";
 import { SeededRandom } from "../sim/random.ts";
-import { overrideNames, type StaticNames, serverNames } from "./corefile.ts";
+import { overrideRecords, type StaticRecords, serverRecords } from "./corefile.ts";
 import { CustomRules } from "./custom_rules.ts";
 import { queryOf } from "./dns.test_support.ts";
 import { Forwarder } from "./forwarder.ts";
@@ -144,7 +144,7 @@ function described(reply: Uint8Array): string {
   return ["rcode" in head ? head.rcode : "", ...records].join("; ");
 }
 
-function resolverOf(given: StaticNames) {
+function resolverOf(given: StaticRecords) {
   const clock = new VirtualClock();
   const asked: string[] = [];
   const exchange = async (server: string, query: Uint8Array) => {
@@ -162,7 +162,7 @@ function resolverOf(given: StaticNames) {
 }
 
 describe("Wherry", () => {
-  const given = serverNames(corefile(53, "192.0.2.54"));
+  const given = serverRecords(corefile(53, "192.0.2.54"));
   const { ask } = resolverOf(given);
 
   test("accepts every rule", () => {
@@ -232,7 +232,7 @@ describe.skipIf(!existsSync(coredns))("CoreDNS (needs coredns at the path in COR
 
 test("a rewrite to a Service is answered under the original name, also without an answer rule", async () => {
   const { ask, asked } = resolverOf(
-    overrideNames(String.raw`rewrite name regex .*\.lan web.default.svc.cluster.local`),
+    overrideRecords(String.raw`rewrite name regex .*\.lan web.default.svc.cluster.local`),
   );
   expect(await ask("shop.lan")).toBe("NOERROR; shop.lan 5 A 10.43.0.5");
   expect(await ask("shop.lan", "AAAA")).toStartWith("NOERROR; cluster.local 5 SOA");
@@ -241,7 +241,7 @@ test("a rewrite to a Service is answered under the original name, also without a
 
 test("a rewritten query goes to the servers of its own block, or to the cluster if the block forwards there", async () => {
   const { ask, asked } = resolverOf(
-    serverNames(`a.example {
+    serverRecords(`a.example {
       rewrite name suffix a.example up.example
       forward . 192.0.2.1
     }
@@ -258,7 +258,7 @@ test("a rewritten query goes to the servers of its own block, or to the cluster 
 
 test("in a zone without `forward`, a name from a template exists for every type", async () => {
   const { ask } = resolverOf(
-    serverNames(`lan {
+    serverRecords(`lan {
       template IN A {
         match ^ip(?P<hex>..)[.]
         answer "{{ .Name }} 60 IN A 10.0.0.{{ parseInt .Group.hex 16 8 }}"
@@ -275,12 +275,12 @@ test("in a zone without `forward`, a name from a template exists for every type"
 });
 
 test("a template's CNAME to itself fails instead of looping", async () => {
-  const { ask } = resolverOf(overrideNames('template IN A lan {\nanswer "{{ .Name }} 60 IN CNAME a.lan"\n}'));
+  const { ask } = resolverOf(overrideRecords('template IN A lan {\nanswer "{{ .Name }} 60 IN CNAME a.lan"\n}'));
   expect(await ask("b.lan")).toBe("SERVFAIL");
 });
 
 test("a pattern that makes a backtracking engine take exponential time is matched promptly", async () => {
-  const { ask } = resolverOf(overrideNames("rewrite name regex ^(([a.]+)+)+b$ a.up.example"));
+  const { ask } = resolverOf(overrideRecords("rewrite name regex ^(([a.]+)+)+b$ a.up.example"));
   expect(await ask(new Array(4).fill("a".repeat(60)).join("."))).toBe("NXDOMAIN");
 });
 
@@ -304,7 +304,7 @@ test.each([
   ['template IN A {\nanswer "{{ .Name 60 IN A 192.0.2.1"\n}', "is not closed"],
   ['template IN CAA {\nanswer "{{ .Name }} 60 IN CAA 0 issue x"\n}', "one of the types"],
 ])("%j is rejected with its reason, and other rules still apply", async (text, reason) => {
-  const given = overrideNames(`${text}\nrewrite name suffix .lan .up.example`);
+  const given = overrideRecords(`${text}\nrewrite name suffix .lan .up.example`);
   expect(new CustomRules(given.rules).rejected.map((one) => one.reason)).toEqual([expect.stringContaining(reason)]);
   expect(await resolverOf(given).ask("a.lan")).toBe("NOERROR; a.lan 30 A 192.0.2.12");
 });
@@ -316,7 +316,7 @@ test("no damaged configuration stops the server from responding", async () => {
   await fc.assert(
     fc.asyncProperty(edits, async (changes) => {
       const text = changes.reduce((all, [at, cut, added]) => all.slice(0, at) + added + all.slice(at + cut), valid);
-      const { ask } = resolverOf(serverNames(text));
+      const { ask } = resolverOf(serverRecords(text));
       for (const [name, type] of cases) expect(await ask(name, type)).toMatch(/^[A-Z]+(;|$)/);
     }),
     { seed: 21, numRuns: 40 },

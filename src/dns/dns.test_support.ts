@@ -1,13 +1,13 @@
 /** Messages by a library that is not ours: what it reads, clients read. */
 import { type Answer, decode, encode, type OptAnswer, RECURSION_DESIRED, type RecordType } from "dns-packet";
 
-export interface AskOptions {
+export interface QueryOptions {
   /** EDNS, with so many bytes by UDP. */
   readonly udpBytes?: number;
   readonly id?: number;
 }
 
-export function queryOf(name: string, type: RecordType, { udpBytes, id = 4711 }: AskOptions = {}): Uint8Array {
+export function queryOf(name: string, type: RecordType, { udpBytes, id = 4711 }: QueryOptions = {}): Uint8Array {
   const opt = { type: "OPT", name: ".", udpPayloadSize: udpBytes, flags: 0, options: [] } as unknown as OptAnswer;
   return encode({
     type: "query",

@@ -49,7 +49,7 @@ const silentMs = 10_000;
  */
 export class Forwarder {
   readonly #options: ForwarderOptions;
-  readonly #underWay = new Map<string, Promise<UpstreamReply | undefined>>();
+  readonly #inFlight = new Map<string, Promise<UpstreamReply | undefined>>();
   readonly #silentUntilMs = new Map<ServerAddress, number>();
   #lastReplyMs = Number.NEGATIVE_INFINITY;
   /** No server has said anything since a question was given up. */
@@ -61,11 +61,11 @@ export class Forwarder {
 
   /** Undefined: none of them could tell. `key` is the same for the same question. */
   ask(key: string, query: Query, servers: readonly ServerAddress[]): Promise<UpstreamReply | undefined> {
-    const same = this.#underWay.get(key);
+    const same = this.#inFlight.get(key);
     if (same !== undefined) return same;
-    if (this.#underWay.size >= mostQuestions) return Promise.resolve(undefined);
-    const asking = this.#race(query, servers).finally(() => this.#underWay.delete(key));
-    this.#underWay.set(key, asking);
+    if (this.#inFlight.size >= mostQuestions) return Promise.resolve(undefined);
+    const asking = this.#race(query, servers).finally(() => this.#inFlight.delete(key));
+    this.#inFlight.set(key, asking);
     return asking;
   }
 

@@ -231,7 +231,7 @@ function writeSections(query: Query, reply: Reply, mostBytes: number): Uint8Arra
 }
 
 /** For what cannot be read as a query: its header alone, with the reason. */
-export function writeRefusal(bytes: Uint8Array, code: ResponseCode): Uint8Array {
+export function writeErrorReply(bytes: Uint8Array, code: ResponseCode): Uint8Array {
   const reply = new Uint8Array(code > 15 ? headerBytes + optBytes : headerBytes);
   reply.set(bytes.subarray(0, 3));
   reply[2] = 0x80 | (at(bytes, 2) & 0x79);
@@ -255,13 +255,13 @@ class Writer {
   #bytes = new Uint8Array(512);
   #length = 0;
   /** Names that stand in the message already, to point at. */
-  readonly #places = new Map<string, number>();
+  readonly #offsets = new Map<string, number>();
 
   constructor(head: Uint8Array, question: string) {
     this.#append(head);
     let place = headerBytes;
     for (let rest = question; rest !== "" && !rest.includes("\\"); rest = rest.slice(rest.indexOf(".") + 1)) {
-      this.#places.set(rest, place);
+      this.#offsets.set(rest, place);
       if (!rest.includes(".")) break;
       place += rest.indexOf(".") + 1;
     }
@@ -273,7 +273,7 @@ class Writer {
     this.#record(record);
     if (this.#length <= room) return true;
     this.#length = before;
-    for (const [name, place] of this.#places) if (place >= before) this.#places.delete(name);
+    for (const [name, place] of this.#offsets) if (place >= before) this.#offsets.delete(name);
     return false;
   }
 
@@ -343,7 +343,7 @@ class Writer {
   }
 
   #name(name: string, isCompressed = true): void {
-    const whole = isCompressed ? this.#places.get(name) : undefined;
+    const whole = isCompressed ? this.#offsets.get(name) : undefined;
     if (whole !== undefined) {
       this.#uint16(0xc000 | whole);
       return;
@@ -354,12 +354,12 @@ class Writer {
     const isPlain = !name.includes("\\");
     let rest = name;
     for (const label of labels) {
-      const known = isCompressed && isPlain ? this.#places.get(rest) : undefined;
+      const known = isCompressed && isPlain ? this.#offsets.get(rest) : undefined;
       if (known !== undefined) {
         this.#uint16(0xc000 | known);
         return;
       }
-      if (isPlain && this.#length < 0x4000 && !this.#places.has(rest)) this.#places.set(rest, this.#length);
+      if (isPlain && this.#length < 0x4000 && !this.#offsets.has(rest)) this.#offsets.set(rest, this.#length);
       this.#append(labelBytes(label));
       rest = rest.slice(label.length + 1);
     }

@@ -16,7 +16,7 @@ const longestQuery = 300;
  * Whole replies by whole queries: pods ask the same again and again, and most of what an answer costs is to read the question and to write the answer. Holds
  * nothing that a change of names outlives: whoever changes them clears it.
  */
-export class QuickAnswers {
+export class PacketCache {
   readonly #limit: number;
   readonly #answers = new Map<number, Answer>();
 

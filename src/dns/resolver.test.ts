@@ -3,7 +3,7 @@ import { type Answer, decode, encode, type RecordType } from "dns-packet";
 import { constant, assert as holds, oneof, property, uint8Array } from "fast-check";
 import { VirtualClock } from "../sim/clock.ts";
 import { SeededRandom } from "../sim/random.ts";
-import type { ClusterNames, NamedService } from "./cluster_records.ts";
+import type { ClusterRecords, NamedService } from "./cluster_records.ts";
 import { queryOf, shown } from "./dns.test_support.ts";
 import { Forwarder } from "./forwarder.ts";
 import { Resolver } from "./resolver.ts";
@@ -17,7 +17,7 @@ const alias = (name: string, target: string): NamedService => ({
   endpoints: [],
 });
 const crowd = Array.from({ length: 100 }, (_, n) => ({ address: `10.42.0.${n + 1}` }));
-const names: ClusterNames = {
+const names: ClusterRecords = {
   domain: "cluster.local",
   addresses: ["10.43.0.10"],
   namespaces: ["default"],

@@ -1,5 +1,5 @@
 import type { Clock } from "../env/clock.ts";
-import { type ClusterNames, hostServers } from "./cluster_records.ts";
+import { type ClusterRecords, hostServers } from "./cluster_records.ts";
 import { ClusterZone, type ZoneAnswer } from "./cluster_zone.ts";
 import { CustomRules, type RuleResult } from "./custom_rules.ts";
 import { unqualified } from "./domain_name.ts";
@@ -12,10 +12,10 @@ import {
   readQuery,
   recordType,
   responseCode,
-  writeRefusal,
+  writeErrorReply,
   writeReply,
 } from "./message.ts";
-import { QuickAnswers } from "./packet_cache.ts";
+import { PacketCache } from "./packet_cache.ts";
 import { ReplyCache } from "./reply_cache.ts";
 import { StaticZone } from "./static_zone.ts";
 import { decodeUpstreamReply, type UpstreamReply, writeForwarded } from "./upstream_reply.ts";
@@ -37,7 +37,7 @@ export class Resolver {
   readonly #options: ResolverOptions;
   readonly #cache = new ReplyCache();
   /** For UDP, where nearly all ask. */
-  readonly #quick = new QuickAnswers();
+  readonly #quick = new PacketCache();
   #zone: ClusterZone | undefined;
   #static: StaticZone | undefined;
   #forwards = "";
@@ -50,7 +50,7 @@ export class Resolver {
     this.#options = options;
   }
 
-  use(names: ClusterNames, networks: readonly string[]): void {
+  use(names: ClusterRecords, networks: readonly string[]): void {
     this.#quick.clear();
     const forwards = JSON.stringify(names.forwards ?? []);
     // Other servers are asked now, and may know better.
@@ -74,7 +74,7 @@ export class Resolver {
     if (quick !== undefined) return quick;
     const query = readQuery(new Uint8Array(message));
     if (query === undefined) return undefined;
-    if ("code" in query) return writeRefusal(message, query.code);
+    if ("code" in query) return writeErrorReply(message, query.code);
     const mostBytes = over === "udp" ? query.udpBytes : mostTcpBytes;
     const ruled = this.#rules.apply(query.name, query.type);
     const own = ruled === undefined ? this.#known(query.name, query.type) : undefined;

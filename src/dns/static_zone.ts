@@ -1,4 +1,4 @@
-import type { ClusterNames, ForwardedZone } from "./cluster_records.ts";
+import type { ClusterRecords, ForwardedZone } from "./cluster_records.ts";
 import { isInZone } from "./domain_name.ts";
 import type { ServerAddress } from "./forwarder.ts";
 import { type Reply, type ResourceRecord, responseCode, typeCode } from "./message.ts";
@@ -12,7 +12,7 @@ export class StaticZone {
   readonly #records = new Map<string, ResourceRecord[]>();
   readonly #forwards: readonly ForwardedZone[];
 
-  constructor({ hosts = [], forwards = [] }: Pick<ClusterNames, "hosts" | "forwards">) {
+  constructor({ hosts = [], forwards = [] }: Pick<ClusterRecords, "hosts" | "forwards">) {
     // The longest first: it is the most exact.
     this.#forwards = forwards.toSorted((a, b) => b.zone.length - a.zone.length);
     const add = (record: ResourceRecord) => {

@@ -5,7 +5,7 @@ import type { ServerAddress } from "./forwarder.ts";
  * Normalizes "192.0.2.53", "192.0.2.53:5353", "[2001:db8::53]:53" or "dns://..." to an address with a port. Returns
  * undefined for anything else.
  */
-export function forwardedServer(text: string): ServerAddress | undefined {
+export function parseUpstreamAddress(text: string): ServerAddress | undefined {
   const plain = text.replace(/^dns:\/\//, "");
   if (ipFamily(plain) !== undefined) return `${plain}:53`;
   const [, address = "", port = ""] = /^\[?([^\]]+?)\]?:(\d{1,5})$/.exec(plain) ?? [];

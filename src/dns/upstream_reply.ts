@@ -24,7 +24,7 @@ export interface UpstreamReply {
   /** Where each answer ends. */
   readonly answerEnds: readonly number[];
   /** Where times to live stand. */
-  readonly ttlPlaces: readonly number[];
+  readonly ttlOffsets: readonly number[];
   /** For how long it holds; 0: only for who asked. */
   readonly ttlSeconds: number;
   readonly isTruncated: boolean;
@@ -45,7 +45,7 @@ export function readUpstreamReply(bytes: Uint8Array): UpstreamReply | undefined 
   const code = at(bytes, 3) & 15;
   const answers = uint16(bytes, 6);
   const answerEnds: number[] = [];
-  const ttlPlaces: number[] = [];
+  const ttlOffsets: number[] = [];
   let end = questionEnd;
   let ttlSeconds = Number.POSITIVE_INFINITY;
   let denialSeconds: number | undefined;
@@ -57,7 +57,7 @@ export function readUpstreamReply(bytes: Uint8Array): UpstreamReply | undefined 
       return undefined;
     }
     end = fixed + 10 + uint16(bytes, fixed + 8);
-    ttlPlaces.push(fixed + 4);
+    ttlOffsets.push(fixed + 4);
     const ttl = ttlAt(bytes, fixed + 4);
     if (index < answers) {
       answerEnds.push(end);
@@ -70,14 +70,14 @@ export function readUpstreamReply(bytes: Uint8Array): UpstreamReply | undefined 
   // An SOA record beside answers means that a CNAME chain ends without the requested type.
   const limitSeconds = denialSeconds ?? (isAnswer ? ttlSeconds : plainDenialSeconds);
   const kept = new Uint8Array(bytes.subarray(0, end));
-  const authority = ttlPlaces.length - answerEnds.length;
+  const authority = ttlOffsets.length - answerEnds.length;
   kept.set([answerEnds.length >> 8, answerEnds.length & 255, authority >> 8, authority & 255, 0, 0], 6);
   return {
     bytes: kept,
     code,
     questionEnd,
     answerEnds,
-    ttlPlaces,
+    ttlOffsets,
     ttlSeconds: isAnswer || isDenial ? Math.min(ttlSeconds, limitSeconds) : 0,
     isTruncated,
   };
@@ -113,7 +113,7 @@ export function writeForwarded(query: Query, reply: UpstreamReply, ageSeconds: n
   bytes[10] = 0;
   bytes[11] = query.hasEdns ? 1 : 0;
   if (ageSeconds > 0)
-    for (const place of reply.ttlPlaces)
+    for (const place of reply.ttlOffsets)
       if (place < length) writeUint32(bytes, place, Math.max(0, uint32(bytes, place) - ageSeconds));
   return bytes;
 }
@@ -131,16 +131,16 @@ const nameLayouts: ReadonlyMap<number, readonly [offset: number, count: number]>
 
 /** The response as records, to be sent under another question. */
 export function decodeUpstreamReply(reply: UpstreamReply, ageSeconds: number): Reply {
-  const { bytes, code, answerEnds, ttlPlaces, isTruncated } = reply;
+  const { bytes, code, answerEnds, ttlOffsets, isTruncated } = reply;
   const failure = { code: responseCode.SERVFAIL, isForwarded: true };
   if (isTruncated || (code !== responseCode.NOERROR && code !== responseCode.NXDOMAIN)) return failure;
   const records: ResourceRecord[] = [];
   let start = reply.questionEnd;
-  for (const ttlPlace of ttlPlaces) {
+  for (const ttlOffset of ttlOffsets) {
     const owner = readName(bytes, start, true);
-    const type = uint16(bytes, ttlPlace - 4);
-    const data = ttlPlace + 6;
-    const end = data + uint16(bytes, ttlPlace + 4);
+    const type = uint16(bytes, ttlOffset - 4);
+    const data = ttlOffset + 6;
+    const end = data + uint16(bytes, ttlOffset + 4);
     const [offset, count] = nameLayouts.get(type) ?? [end - data, 0];
     const names: string[] = [];
     let position = data + offset;
@@ -151,7 +151,7 @@ export function decodeUpstreamReply(reply: UpstreamReply, ageSeconds: number): R
       position = name.end;
     }
     if (owner === undefined || position > end) return failure;
-    const ttl = Math.max(0, ttlAt(bytes, ttlPlace) - ageSeconds);
+    const ttl = Math.max(0, ttlAt(bytes, ttlOffset) - ageSeconds);
     const [before, after] = [bytes.subarray(data, data + offset), bytes.subarray(position, end)];
     records.push({ name: owner.text, ttl, type: "other", code: type, before, names, after });
     start = end;

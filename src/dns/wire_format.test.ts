@@ -4,7 +4,7 @@ import { type Answer, decode, encode, TRUNCATED_RESPONSE } from "dns-packet";
 import fc from "fast-check";
 import { VirtualClock } from "../sim/clock.ts";
 import { SeededRandom } from "../sim/random.ts";
-import { overrideNames } from "./corefile.ts";
+import { overrideRecords } from "./corefile.ts";
 import { queryOf } from "./dns.test_support.ts";
 import { type Exchange, Forwarder } from "./forwarder.ts";
 import { addressQuery, type Query, readName, readQuery, responseCode, writeReply } from "./message.ts";
@@ -59,7 +59,7 @@ function resolverWith(exchange: Exchange): Resolver {
   const clock = new VirtualClock();
   const forwarder = new Forwarder({ exchange, clock, random: new SeededRandom(1) });
   const resolver = new Resolver({ clock, forwarder, servers: () => ["192.0.2.53:53"] });
-  const rules = overrideNames("rewrite name regex (.*)\\.b\\.$ {1}.a answer auto");
+  const rules = overrideRecords("rewrite name regex (.*)\\.b\\.$ {1}.a answer auto");
   resolver.use({ domain: "example", addresses: ["10.43.0.10"], namespaces: [], services: [], ...rules }, []);
   return resolver;
 }

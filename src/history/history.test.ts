@@ -5,7 +5,7 @@ import { VirtualClock } from "../sim/clock.ts";
 import { SimulatedDisk } from "../sim/devices/disk.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { History } from "./history.ts";
-import type { PastEvent } from "./history_event.ts";
+import type { HistoryEvent } from "./history_event.ts";
 
 const folder = "/data/history";
 const hourMs = 3_600_000;
@@ -14,7 +14,7 @@ const hourMs = 3_600_000;
 class World {
   readonly clock = new VirtualClock();
   readonly disk = new SimulatedDisk({ random: new SeededRandom(7) });
-  readonly events = new Map<string, { readonly event: PastEvent; readonly revision: number }>();
+  readonly events = new Map<string, { readonly event: HistoryEvent; readonly revision: number }>();
   revision = 1;
   ending = new AbortController();
   readonly limits: { readonly maxDays?: number; readonly maxBytes?: number };
@@ -37,7 +37,7 @@ class World {
     });
   }
 
-  async *#after(revision: number): AsyncGenerator<readonly PastEvent[]> {
+  async *#after(revision: number): AsyncGenerator<readonly HistoryEvent[]> {
     for (const [uid, { event }] of this.events) if (event.lastMs < this.clock.now() - hourMs) this.events.delete(uid);
     yield [...this.events.values()].filter((one) => one.revision > revision).map(({ event }) => event);
   }
@@ -46,7 +46,7 @@ class World {
   say(message: string, { uid = `${this.revision}`, namespace = "shop" } = {}): void {
     const before = this.events.get(uid)?.event;
     const now = this.clock.now();
-    const event: PastEvent = {
+    const event: HistoryEvent = {
       namespace,
       kind: "Pod",
       name: "web-0",

@@ -2,7 +2,7 @@
 import { sleep } from "../env/clock.ts";
 import type { Env } from "../env/env.ts";
 import { describeError } from "../env/log.ts";
-import { addTo, type PastEvent } from "./history_event.ts";
+import { addTo, type HistoryEvent } from "./history_event.ts";
 import { HistoryFiles, type HistoryFilesOptions } from "./history_files.ts";
 
 /** What the store tells now, where it is kept for an hour. */
@@ -10,7 +10,7 @@ export interface Recent {
   /** The store's, when it was asked. */
   readonly revision: number;
   /** Of those that changed after a revision, some at a time. */
-  readonly events: AsyncIterable<readonly PastEvent[]>;
+  readonly events: AsyncIterable<readonly HistoryEvent[]>;
 }
 
 export interface HistoryOptions extends HistoryFilesOptions, Pick<Env, "clock" | "disk" | "log"> {
@@ -28,7 +28,7 @@ export class History {
   readonly #options: HistoryOptions;
   readonly #files: HistoryFiles;
   /** Seen, and not written yet. */
-  readonly #waiting = new Map<string, PastEvent>();
+  readonly #waiting = new Map<string, HistoryEvent>();
   #oldestMs = 0;
   #revision: number | undefined;
   #last: Promise<unknown> = Promise.resolve();
@@ -56,7 +56,7 @@ export class History {
   }
 
   /** Until this moment, each thing once, the latest last. */
-  async read(sinceMs: number, wanted: (event: PastEvent) => boolean): Promise<readonly PastEvent[]> {
+  async read(sinceMs: number, wanted: (event: HistoryEvent) => boolean): Promise<readonly HistoryEvent[]> {
     return this.#inTurn(async () => {
       // Without a store that answers, what is written has to do.
       await this.#look().catch(() => undefined);

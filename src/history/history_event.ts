@@ -5,7 +5,7 @@ import type { Observed } from "../kinds/kind.ts";
 import { timeMs } from "../kinds/meta/timestamp.ts";
 
 /** One line of the history: an event on an object, with the number of its occurrences. */
-export const PastEvent = z.object({
+export const HistoryEvent = z.object({
   namespace: z.string(),
   /** What it is about: "Pod", "web-0", "spec.containers{web}". */
   kind: z.string(),
@@ -26,12 +26,12 @@ export const PastEvent = z.object({
   /** What a container wrote last before it ended. */
   lastLines: z.array(z.string()).optional(),
 });
-export type PastEvent = z.infer<typeof PastEvent>;
+export type HistoryEvent = z.infer<typeof HistoryEvent>;
 
 const longestMessage = 1024;
 const cut = (text: string) => (text.length > longestMessage ? `${text.slice(0, longestMessage - 3)}...` : text);
 
-export function pastEvent(event: Observed<Event>): PastEvent {
+export function historyEvent(event: Observed<Event>): HistoryEvent {
   const { metadata, involvedObject, series, source, reportingComponent } = event;
   const lastMs =
     timeMs(series?.lastObservedTime ?? event.lastTimestamp ?? event.eventTime ?? metadata.creationTimestamp) ?? 0;
@@ -53,14 +53,14 @@ export function pastEvent(event: Observed<Event>): PastEvent {
 }
 
 /** Equal for what happened again: numbers, addresses and ids in its words may differ. */
-export function sameness({ namespace, kind, name, part, type, reason, message }: PastEvent): string {
+export function deduplicationKey({ namespace, kind, name, part, type, reason, message }: HistoryEvent): string {
   // user1 is not user2.
   const words = reason === changeReason ? message : message.replace(/[0-9a-f]{12,}|\d+/g, "#");
   return JSON.stringify([namespace, kind, name, part, type, reason, words]);
 }
 
 /** Of two that are the same, in the words of the later one. What one Event says is counted once, however often it was read. */
-export function joined(a: PastEvent, b: PastEvent): PastEvent {
+export function joined(a: HistoryEvent, b: HistoryEvent): HistoryEvent {
   const [older, newer] = a.lastMs <= b.lastMs ? [a, b] : [b, a];
   const isOne = a.uid === b.uid;
   const lastLines = newer.lastLines ?? older.lastLines;
@@ -74,19 +74,19 @@ export function joined(a: PastEvent, b: PastEvent): PastEvent {
 }
 
 /** Two servers' accounts of the same: neither knows less for having been asked second. */
-export function agreed(a: PastEvent, b: PastEvent): PastEvent {
+export function mergeReplicas(a: HistoryEvent, b: HistoryEvent): HistoryEvent {
   const one = joined(a, b);
   return { ...one, before: Math.max(a.before + a.count, b.before + b.count) - one.count };
 }
 
-export function addTo(known: Map<string, PastEvent>, event: PastEvent, join = joined): void {
-  const key = sameness(event);
+export function addTo(known: Map<string, HistoryEvent>, event: HistoryEvent, join = joined): void {
+  const key = deduplicationKey(event);
   const present = known.get(key);
   known.set(key, present === undefined ? event : join(present, event));
 }
 
 /** For whoever reads Events. */
-export function asEvent(past: PastEvent): Observed<Event> {
+export function asEvent(past: HistoryEvent): Observed<Event> {
   const { namespace, kind, name, part, uid, lastLines, by } = past;
   const [component = "", host = ""] = by.split("/");
   const time = (ms: number) => `${new Date(ms).toISOString().slice(0, 19)}Z`;
@@ -115,7 +115,7 @@ export function asEvent(past: PastEvent): Observed<Event> {
   };
 }
 
-export function pastEventOf(event: Observed<Event>): PastEvent {
+export function historyEventOf(event: Observed<Event>): HistoryEvent {
   const lines = event.metadata.annotations?.[lastLinesAnnotation];
-  return { ...pastEvent(event), ...(lines === undefined ? {} : { lastLines: lines.split("\n") }) };
+  return { ...historyEvent(event), ...(lines === undefined ? {} : { lastLines: lines.split("\n") }) };
 }

@@ -2,7 +2,7 @@
 import { gunzipSync, gzipSync } from "node:zlib";
 import type { Disk } from "../env/disk.ts";
 import { describeError, type Log } from "../env/log.ts";
-import { addTo, PastEvent } from "./history_event.ts";
+import { addTo, HistoryEvent } from "./history_event.ts";
 
 export interface HistoryFilesOptions {
   readonly disk: Disk;
@@ -56,7 +56,7 @@ export class HistoryFiles {
   }
 
   /** On the disk when it resolves. A power cut before that leaves what was there. */
-  async write(events: readonly PastEvent[], revision: number, nowMs: number): Promise<void> {
+  async write(events: readonly HistoryEvent[], revision: number, nowMs: number): Promise<void> {
     const { disk, folder } = this.#options;
     await disk.makeDirectory(folder);
     const placeAt = (ms: number) => ({ from: stampOf(ms), to: stampOf(ms), revision });
@@ -68,8 +68,8 @@ export class HistoryFiles {
   }
 
   /** What `wanted` takes of those that happened since `sinceMs`, the same only once. */
-  async read(sinceMs: number, wanted: (event: PastEvent) => boolean): Promise<Map<string, PastEvent>> {
-    const found = new Map<string, PastEvent>();
+  async read(sinceMs: number, wanted: (event: HistoryEvent) => boolean): Promise<Map<string, HistoryEvent>> {
+    const found = new Map<string, HistoryEvent>();
     for (const piece of await this.#pieces())
       if (piece.to >= stampOf(sinceMs))
         for (const event of await this.#load(piece)) if (event.lastMs >= sinceMs && wanted(event)) addTo(found, event);
@@ -89,18 +89,18 @@ export class HistoryFiles {
     return whole.sort((a, b) => (a.to < b.to ? -1 : a.to > b.to ? 1 : a.revision - b.revision));
   }
 
-  async #save(place: Omit<Piece, "file">, events: readonly PastEvent[]): Promise<void> {
+  async #save(place: Omit<Piece, "file">, events: readonly HistoryEvent[]): Promise<void> {
     const { disk, folder } = this.#options;
     const text = events.map((event) => `${JSON.stringify(event)}\n`).join("");
     await disk.writeFileAtomic(`${folder}/${fileOf(place)}`, gzipSync(text, { level: 9 }));
   }
 
-  async #load({ file }: Piece): Promise<PastEvent[]> {
+  async #load({ file }: Piece): Promise<HistoryEvent[]> {
     const { disk, folder, log } = this.#options;
     try {
       const packed = await disk.readFile(`${folder}/${file}`);
       const text = new TextDecoder().decode(gunzipSync(packed, { maxOutputLength: unpackedBytes }));
-      return text.split("\n").flatMap((line) => (line === "" ? [] : [PastEvent.parse(JSON.parse(line))]));
+      return text.split("\n").flatMap((line) => (line === "" ? [] : [HistoryEvent.parse(JSON.parse(line))]));
     } catch (error) {
       log.warn("cannot read an event history file", { file, error: describeError(error) });
       return [];
@@ -119,7 +119,7 @@ export class HistoryFiles {
       if (day === dayOf(now) && small.length <= mostPieces) continue;
       // Only neighbours: what lies between two would count as held by the whole.
       if (small.length !== pieces.length) continue;
-      const known = new Map<string, PastEvent>();
+      const known = new Map<string, HistoryEvent>();
       for (const piece of small) for (const event of await this.#load(piece)) addTo(known, event);
       await this.#save({ from: first.from, to: last.to, revision: last.revision }, [...known.values()]);
       for (const { file } of small) await disk.remove(`${folder}/${file}`);

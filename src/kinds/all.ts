@@ -141,4 +141,4 @@ export const allKinds: readonly AnyKind[] = [
 ];
 
 /** Served besides, while no other server does. */
-export const standInKinds: readonly AnyKind[] = [podMetricsKind, nodeMetricsKind];
+export const fallbackKinds: readonly AnyKind[] = [podMetricsKind, nodeMetricsKind];

@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import type { NetworkPolicyPeer, NetworkPolicySpec } from "../kinds/networking/network_policy.ts";
 import { admittedClients } from "./admitted_clients.ts";
-import type { PolicedPod } from "./policy_plan.ts";
+import type { PolicyPod } from "./policy_plan.ts";
 
-const pods: PolicedPod[] = ["web", "till"].map((app, at) => ({
+const pods: PolicyPod[] = ["web", "till"].map((app, at) => ({
   namespace: "shop",
   labels: { app },
   address: `10.42.0.${at + 2}`,

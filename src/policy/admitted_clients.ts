@@ -8,7 +8,7 @@ import type { NetworkPolicyPeer, NetworkPolicyPort } from "../kinds/networking/n
 import type { DeepReadonly } from "../kinds/schema.ts";
 import { formatIp, type IpFamily, parseIp } from "../lib/ip.ts";
 import { selectedControllers, selectsPod } from "./ingress_proxy.ts";
-import { type PolicedPod, type PolicyFacts, restricts, rulesOf } from "./policy_plan.ts";
+import { type PolicyInputs, type PolicyPod, restricts, rulesOf } from "./policy_plan.ts";
 import { joined, type Range } from "./ranges.ts";
 import { addressBits, blockRanges } from "./rule_text.ts";
 
@@ -16,16 +16,16 @@ import { addressBits, blockRanges } from "./rule_text.ts";
 export type AdmittedClients = (address: string, port: number) => readonly string[] | undefined;
 
 type Peer = DeepReadonly<NetworkPolicyPeer>;
-type Facts = Pick<PolicyFacts, "policies" | "pods" | "namespaces">;
+type Inputs = Pick<PolicyInputs, "policies" | "pods" | "namespaces">;
 
 /** Works out only what it is asked. */
-export function admittedClients(facts: Facts): AdmittedClients {
-  let byAddress: ReadonlyMap<string, PolicedPod> | undefined;
+export function admittedClients(inputs: Inputs): AdmittedClients {
+  let byAddress: ReadonlyMap<string, PolicyPod> | undefined;
   return (address, port) => {
-    byAddress ??= new Map(facts.pods.map((pod) => [pod.address, pod]));
+    byAddress ??= new Map(inputs.pods.map((pod) => [pod.address, pod]));
     const pod = byAddress.get(address);
     if (pod === undefined) return undefined;
-    const selecting = facts.policies.filter(
+    const selecting = inputs.policies.filter(
       ({ metadata, spec }) =>
         metadata?.namespace === pod.namespace &&
         restricts(spec, "ingress") &&
@@ -37,10 +37,10 @@ export function admittedClients(facts: Facts): AdmittedClients {
       .filter(({ ports }) => ports.length === 0 || ports.some((one) => isPort(one, pod, port)));
     const peers = rules.flatMap((rule) => rule.peers);
     // A policy that admits the ingress controller admits all of its clients.
-    const isController = (peer: Peer) => selectedControllers(peer, pod.namespace, facts.namespaces).length > 0;
+    const isController = (peer: Peer) => selectedControllers(peer, pod.namespace, inputs.namespaces).length > 0;
     if (rules.some((rule) => rule.peers.length === 0) || peers.some(isController)) return undefined;
     const networks = (family: IpFamily) =>
-      joined(peers.flatMap((peer) => rangesOf(peer, family, pod.namespace, facts))).flatMap((range) =>
+      joined(peers.flatMap((peer) => rangesOf(peer, family, pod.namespace, inputs))).flatMap((range) =>
         networksOf(range, family),
       );
     const [ipv4, ipv6] = [networks("IPv4"), networks("IPv6")];
@@ -50,14 +50,14 @@ export function admittedClients(facts: Facts): AdmittedClients {
   };
 }
 
-function isPort({ protocol = "TCP", port, endPort }: DeepReadonly<NetworkPolicyPort>, pod: PolicedPod, asked: number) {
+function isPort({ protocol = "TCP", port, endPort }: DeepReadonly<NetworkPolicyPort>, pod: PolicyPod, asked: number) {
   if (protocol !== "TCP") return false;
   if (typeof port === "string")
     return pod.ports.some((one) => one.protocol === "tcp" && one.name === port && one.port === asked);
   return port === undefined || (port <= asked && asked <= (endPort ?? port));
 }
 
-function rangesOf(peer: Peer, family: IpFamily, ownNamespace: string, { pods, namespaces }: Facts): Range[] {
+function rangesOf(peer: Peer, family: IpFamily, ownNamespace: string, { pods, namespaces }: Inputs): Range[] {
   if (peer.ipBlock !== undefined) return blockRanges(peer.ipBlock, family);
   return pods.flatMap((pod) => {
     const ip = selectsPod(peer, ownNamespace, namespaces, pod) ? parseIp(pod.address) : undefined;

@@ -9,14 +9,14 @@ import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { type NetworkPolicy, networkPolicyKind } from "../kinds/networking/network_policy.ts";
 import { type AdmittedClients, admittedClients } from "./admitted_clients.ts";
-import { type PolicedPod, type PolicyFacts, policyView } from "./policy_plan.ts";
-import { policedPod } from "./policy_pod.ts";
-import type { NodePlace, PolicyLink } from "./policy_view.ts";
-import { Surroundings, type SurroundingsOptions } from "./referenced_objects.ts";
+import { type PolicyInputs, type PolicyPod, policyView } from "./policy_plan.ts";
+import { policyPod } from "./policy_pod.ts";
+import type { NodeNetwork, PolicyLink } from "./policy_view.ts";
+import { ReferencedObjects, type ReferencedObjectsOptions } from "./referenced_objects.ts";
 
-export interface PolicyControllerOptions extends SurroundingsOptions {
+export interface PolicyControllerOptions extends ReferencedObjectsOptions {
   readonly link: PolicyLink;
-  readonly node: NodePlace;
+  readonly node: NodeNetwork;
   /** Where the cluster's DNS answers, if the nodes are its servers. */
   readonly clusterDns?: string | undefined;
   /** Told of all pods whose callers policies choose, by their addresses, and of whom these admit: once the policies are known, and with every change. */
@@ -47,7 +47,7 @@ export class PolicyController {
   readonly #policies: Informer<NetworkPolicy>;
   readonly #own = new Map<string, OwnPod>();
   readonly #waiting = new Set<{ readonly since: number; readonly resolve: () => void }>();
-  #surroundings: Surroundings | undefined;
+  #referenced: ReferencedObjects | undefined;
   /** Counts what was observed; the kernel accounts for the first `#carriedOut`. */
   #observed = 1;
   #carriedOut = 0;
@@ -98,7 +98,7 @@ export class PolicyController {
         await sleep(clock, Math.min(firstPauseMs * 2 ** failures++, longestPauseMs), signal);
       }
     }
-    this.#surroundings?.end();
+    this.#referenced?.end();
     await following;
   }
 
@@ -123,7 +123,7 @@ export class PolicyController {
   }
 
   released(podUid: string): void {
-    if (this.#own.delete(podUid) && this.#surroundings !== undefined) this.#changed();
+    if (this.#own.delete(podUid) && this.#referenced !== undefined) this.#changed();
   }
 
   /** Puts back what others have removed, if `look` says that they may have. */
@@ -145,15 +145,15 @@ export class PolicyController {
   }
 
   async #carryOut(signal: AbortSignal): Promise<void> {
-    if (this.#policies.list().length > 0 && this.#surroundings === undefined)
-      this.#surroundings = new Surroundings(this.#options, () => this.#changed());
+    if (this.#policies.list().length > 0 && this.#referenced === undefined)
+      this.#referenced = new ReferencedObjects(this.#options, () => this.#changed());
     const ended = new Promise<void>((resolve) => signal.addEventListener("abort", () => resolve(), { once: true }));
-    await Promise.race([this.#surroundings?.synced, ended]);
+    await Promise.race([this.#referenced?.synced, ended]);
     if (signal.aborted) return;
     const observed = this.#observed;
-    const facts = this.#facts();
-    const view = facts && policyView(facts);
-    const admitted = facts === undefined ? () => undefined : admittedClients(facts);
+    const inputs = this.#inputs();
+    const view = inputs && policyView(inputs);
+    const admitted = inputs === undefined ? () => undefined : admittedClients(inputs);
     this.#options.restricted?.(new Set(view?.sets.get("ingress")?.elements.keys()), admitted);
     await this.#inTurn(() => this.#options.link.apply(view));
     this.#carriedOut = observed;
@@ -164,27 +164,27 @@ export class PolicyController {
     }
   }
 
-  #facts(): PolicyFacts | undefined {
+  #inputs(): PolicyInputs | undefined {
     const policies = this.#policies.list();
-    if (policies.length === 0 || this.#surroundings === undefined) {
-      this.#surroundings?.end();
-      this.#surroundings = undefined;
+    if (policies.length === 0 || this.#referenced === undefined) {
+      this.#referenced?.end();
+      this.#referenced = undefined;
       return undefined;
     }
     const { node, clusterDns } = this.#options;
-    const { namespaces, frontends } = this.#surroundings;
-    return { node, clusterDns, frontends, policies, pods: this.#pods(this.#surroundings), namespaces };
+    const { namespaces, frontends } = this.#referenced;
+    return { node, clusterDns, frontends, policies, pods: this.#pods(this.#referenced), namespaces };
   }
 
   /** The node knows its own pods' addresses before the API does. */
-  #pods({ pods }: Surroundings): PolicedPod[] {
+  #pods({ pods }: ReferencedObjects): PolicyPod[] {
     const { nodeName } = this.#options;
     const listed = pods.list();
     const known = new Set(listed.map(({ metadata }) => metadata.uid));
     const early = [...this.#own.values()].filter(({ pod }) => !known.has(pod.metadata.uid));
     return [
-      ...early.map(({ pod, address }) => policedPod(pod, nodeName, address)),
-      ...listed.map((pod) => policedPod(pod, nodeName, this.#own.get(pod.metadata.uid)?.address)),
+      ...early.map(({ pod, address }) => policyPod(pod, nodeName, address)),
+      ...listed.map((pod) => policyPod(pod, nodeName, this.#own.get(pod.metadata.uid)?.address)),
     ].filter((pod) => pod !== undefined);
   }
 }

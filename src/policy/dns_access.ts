@@ -16,7 +16,7 @@ const ports = { udp: "dns", tcp: "dns-tcp" } as const;
 type Namespaces = ReadonlyMap<string, Readonly<Record<string, string>>>;
 
 /** Protocols by which a pod with these policies on what it sends may not ask for names. */
-export function nameless(
+export function blockedDnsProtocols(
   policies: readonly DeepReadonly<NetworkPolicy>[],
   clusterDns: string,
   namespaces: Namespaces,

@@ -3,7 +3,7 @@ import type { NetworkPolicyPeer, NetworkPolicyPort } from "../kinds/networking/n
 import { proxyRuleText } from "./ingress_proxy.ts";
 
 const frontends = [80, 443].map((port) => ({ address: "192.0.2.1", port }));
-const facts = { clusterCidr: "10.42.0.0/16", frontends, namespaces: new Map() };
+const inputs = { clusterCidr: "10.42.0.0/16", frontends, namespaces: new Map() };
 
 const namespace = (name: string) => ({ namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": name } } });
 const labelled = (name: string) => ({ podSelector: { matchLabels: { "app.kubernetes.io/name": name } } });
@@ -22,7 +22,7 @@ test.each<[string, NetworkPolicyPeer[], NetworkPolicyPort[], number[]]>([
   ["another namespace", [namespace("monitoring")], [], []],
   ["port 8443 anywhere", [], [{ port: 8443 }], []],
 ])("an egress rule for %s opens the right ingress ports", (_, peers, ports, expected) => {
-  const text = proxyRuleText({ peers, ports }, "shop", facts).join("\n");
+  const text = proxyRuleText({ peers, ports }, "shop", inputs).join("\n");
   expect([...text.matchAll(/192\.0\.2\.1 \. (\d+)/g)].map(([, port]) => Number(port)).sort((a, b) => a - b)).toEqual(
     expected,
   );

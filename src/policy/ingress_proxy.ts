@@ -19,7 +19,7 @@ export interface Frontend {
   readonly port: number;
 }
 
-export interface ProxyFacts {
+export interface ProxyInputs {
   readonly clusterCidr: string;
   readonly frontends: readonly Frontend[];
   readonly namespaces: ReadonlyMap<string, Labels>;
@@ -57,7 +57,7 @@ const usualControllers = [
 export function selectsPod(
   { namespaceSelector, podSelector = {} }: Peer,
   ownNamespace: string,
-  namespaces: ProxyFacts["namespaces"],
+  namespaces: ProxyInputs["namespaces"],
   { namespace, labels }: { readonly namespace: string; readonly labels: Labels },
 ): boolean {
   const assumed = { "kubernetes.io/metadata.name": namespace, [nameLabel]: namespace, name: namespace };
@@ -69,13 +69,13 @@ export function selectsPod(
 }
 
 /** The usual ingress controllers that the peer selects. */
-export function selectedControllers(peer: Peer, ownNamespace: string, namespaces: ProxyFacts["namespaces"]) {
+export function selectedControllers(peer: Peer, ownNamespace: string, namespaces: ProxyInputs["namespaces"]) {
   if (peer.ipBlock !== undefined) return [];
   return usualControllers.filter((controller) => selectsPod(peer, ownNamespace, namespaces, controller));
 }
 
 /** The nft rules, in addition to `ruleText`, by which an egress rule of a policy in `namespace` reaches the proxy. */
-export function proxyRuleText({ peers, ports }: PolicyRule, namespace: string, facts: ProxyFacts): string[] {
+export function proxyRuleText({ peers, ports }: PolicyRule, namespace: string, inputs: ProxyInputs): string[] {
   const allows = (wanted: number | string) =>
     ports.length === 0 ||
     ports.some(({ protocol = "TCP", port, endPort }) => {
@@ -83,7 +83,7 @@ export function proxyRuleText({ peers, ports }: PolicyRule, namespace: string, f
       if (typeof port !== "number" || typeof wanted !== "number") return port === undefined || port === wanted;
       return port <= wanted && wanted <= (endPort ?? port);
     });
-  const controllers = peers.flatMap((peer) => selectedControllers(peer, namespace, facts.namespaces));
+  const controllers = peers.flatMap((peer) => selectedControllers(peer, namespace, inputs.namespaces));
   const isOpenEverywhere = (port: number) =>
     peers.length === 0
       ? [port, ...(nginxPorts[port] ?? [])].some(allows)
@@ -94,8 +94,8 @@ export function proxyRuleText({ peers, ports }: PolicyRule, namespace: string, f
     return blocks.some(({ from, to }) => from <= value && value <= to);
   };
 
-  const proxyPorts = [...new Set([80, 443, ...facts.frontends.map(({ port }) => port)])].sort((a, b) => a - b);
-  const frontends = facts.frontends
+  const proxyPorts = [...new Set([80, 443, ...inputs.frontends.map(({ port }) => port)])].sort((a, b) => a - b);
+  const frontends = inputs.frontends
     .filter(({ address, port }) => isOpenEverywhere(port) || (allows(port) && isInBlock(address)))
     .map(({ address, port }) => `${address} . ${port}`);
   const rule = (match: string, elements: readonly (number | string)[]) =>
@@ -110,7 +110,7 @@ export function proxyRuleText({ peers, ports }: PolicyRule, namespace: string, f
     ),
     // Other nodes and Gateway addresses, unless a Service or a host port has taken the connection to a pod.
     ...rule(
-      `ip daddr != ${facts.clusterCidr} meta l4proto tcp ct original ip daddr . ct original proto-dst`,
+      `ip daddr != ${inputs.clusterCidr} meta l4proto tcp ct original ip daddr . ct original proto-dst`,
       frontends.sort(),
     ),
   ];

@@ -3,7 +3,7 @@
  * kernel_policies.ts runs the script.
  */
 import { formatIp, parseCidr } from "../lib/ip.ts";
-import type { NodePlace, PolicySet, PolicyView } from "./policy_view.ts";
+import type { NodeNetwork, PolicySet, PolicyView } from "./policy_view.ts";
 
 export const policyTable = "wherry-policy";
 const table = `ip ${policyTable}`;
@@ -15,7 +15,7 @@ export const removeTable = `table ${table}\ndelete table ${table}\n`;
 const masked = "0x4000";
 
 /** The first address of each node's network is the node's own, also the far end of a tunnel: no pod has it. */
-function gateways({ podCidr, clusterCidr }: NodePlace): { readonly own: string; readonly any: string } {
+function gateways({ podCidr, clusterCidr }: NodeNetwork): { readonly own: string; readonly any: string } {
   const [pods, cluster] = [parseCidr(podCidr), parseCidr(clusterCidr)];
   if (pods === undefined || cluster === undefined)
     throw new Error(`Invalid pod CIDR "${podCidr}" or cluster CIDR "${clusterCidr}"`);
@@ -29,7 +29,7 @@ function gateways({ podCidr, clusterCidr }: NodePlace): { readonly own: string; 
  * Replies and what belongs to a connection pass: who may begin one has been decided, and open ones outlive a policy that closes them. Where a caller will be shown as the node
  * to a pod of another one, this node decides for that one, and says so by its own address in the pods' network.
  */
-function hooks({ podCidr, clusterCidr, bridge }: NodePlace): string {
+function hooks({ podCidr, clusterCidr, bridge }: NodeNetwork): string {
   const { own, any } = gateways({ podCidr, clusterCidr, bridge });
   return `  chain forward {
     type filter hook forward priority filter - 4; policy accept;
@@ -62,7 +62,7 @@ function hooks({ podCidr, clusterCidr, bridge }: NodePlace): string {
 }
 
 /** In place of whatever is there, in one transaction. */
-export function wholeTable({ node, sets, chains }: PolicyView): string {
+export function fullTableScript({ node, sets, chains }: PolicyView): string {
   return `${removeTable}table ${table} {\n${declared(sets, chains)}${hooks(node)}}\n`;
 }
 
@@ -90,7 +90,7 @@ function setText(name: string, { type, elements }: PolicySet): string {
 const elementText = ([key, value]: readonly [string, string]) => (value === "" ? key : `${key} : ${value}`);
 
 /** "" when nothing differs. */
-export function changedTable(from: PolicyView, to: PolicyView): string {
+export function tableDiffScript(from: PolicyView, to: PolicyView): string {
   const newSets = new Map([...to.sets].filter(([name]) => !from.sets.has(name)));
   const newChains = new Map([...to.chains].filter(([name]) => !from.chains.has(name)));
   const lines: string[] = [];

@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import type { NetworkPolicySpec } from "../kinds/networking/network_policy.ts";
-import { type PolicedPod, policyView } from "./policy_plan.ts";
+import { type PolicyPod, policyView } from "./policy_plan.ts";
 
-const pod = (name: string, labels: Record<string, string>, more: Partial<PolicedPod> = {}): PolicedPod => ({
+const pod = (name: string, labels: Record<string, string>, more: Partial<PolicyPod> = {}): PolicyPod => ({
   namespace: "shop",
   labels,
   address: name,

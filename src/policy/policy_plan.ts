@@ -3,15 +3,15 @@ import { labelMatcher, requirementsOf } from "../kinds/meta/label_selector.ts";
 import type { LabelSelector } from "../kinds/meta/meta.ts";
 import type { NetworkPolicy, NetworkPolicyPeer, NetworkPolicySpec } from "../kinds/networking/network_policy.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
-import { nameless } from "./dns_access.ts";
-import { type Frontend, type ProxyFacts, proxyRuleText } from "./ingress_proxy.ts";
-import type { NodePlace, PolicySet, PolicyView } from "./policy_view.ts";
+import { blockedDnsProtocols } from "./dns_access.ts";
+import { type Frontend, type ProxyInputs, proxyRuleText } from "./ingress_proxy.ts";
+import type { NodeNetwork, PolicySet, PolicyView } from "./policy_view.ts";
 import { type Direction, type PolicyRule, peerKey, type RuleSets, ruleText, shortHash } from "./rule_text.ts";
 
 type Labels = Readonly<Record<string, string>>;
 
 /** What policies see of a pod that has an address of its own. */
-export interface PolicedPod {
+export interface PolicyPod {
   readonly namespace: string;
   readonly labels: Labels;
   readonly address: string;
@@ -27,21 +27,21 @@ export interface NamedPort {
   readonly port: number;
 }
 
-export interface PolicyFacts {
-  readonly node: NodePlace;
+export interface PolicyInputs {
+  readonly node: NodeNetwork;
   /** Where the cluster's DNS answers, if the nodes are its servers. */
   readonly clusterDns?: string | undefined;
   /** Where Ingresses and Gateways are served. If absent, egress rules do not consider the ingress proxy. */
   readonly frontends?: readonly Frontend[] | undefined;
   readonly policies: readonly DeepReadonly<NetworkPolicy>[];
-  readonly pods: readonly PolicedPod[];
+  readonly pods: readonly PolicyPod[];
   /** Labels by name. */
   readonly namespaces: ReadonlyMap<string, Labels>;
 }
 
 const directions: readonly Direction[] = ["ingress", "egress"];
 
-export function policyView({ node, clusterDns, frontends, policies, pods, namespaces }: PolicyFacts): PolicyView {
+export function policyView({ node, clusterDns, frontends, policies, pods, namespaces }: PolicyInputs): PolicyView {
   const proxy = frontends && { clusterCidr: node.clusterCidr, frontends, namespaces };
   const ruleSets = new PodSets(pods, namespaces);
   const chains = new Map<string, readonly string[]>();
@@ -68,7 +68,7 @@ export function policyView({ node, clusterDns, frontends, policies, pods, namesp
       shared.set(key, chain);
       verdicts[direction].set(pod.address, `jump ${chain}`);
       if (direction === "egress" && clusterDns !== undefined)
-        for (const protocol of nameless(restricting, clusterDns, namespaces))
+        for (const protocol of blockedDnsProtocols(restricting, clusterDns, namespaces))
           silent.set(`${pod.address} . ${protocol}`, "");
       selves.set(`${pod.address} . ${pod.address}`, "");
     }
@@ -110,7 +110,7 @@ function policyText(
   direction: Direction,
   { metadata, spec }: DeepReadonly<NetworkPolicy>,
   sets: RuleSets,
-  proxy: ProxyFacts | undefined,
+  proxy: ProxyInputs | undefined,
 ): string[] {
   const namespace = metadata?.namespace ?? "";
   return rulesOf(spec, direction).flatMap((rule) => [
@@ -127,10 +127,10 @@ function matcherOf(selector: DeepReadonly<LabelSelector> | undefined): (labels: 
 /** Sets of pods that rules ask for, each filled once. */
 class PodSets implements RuleSets {
   readonly found = new Map<string, PolicySet>();
-  readonly #pods: ReadonlyMap<string, readonly PolicedPod[]>;
-  readonly #namespaces: PolicyFacts["namespaces"];
+  readonly #pods: ReadonlyMap<string, readonly PolicyPod[]>;
+  readonly #namespaces: PolicyInputs["namespaces"];
 
-  constructor(pods: readonly PolicedPod[], namespaces: PolicyFacts["namespaces"]) {
+  constructor(pods: readonly PolicyPod[], namespaces: PolicyInputs["namespaces"]) {
     this.#pods = Map.groupBy(pods, ({ namespace }) => namespace);
     this.#namespaces = namespaces;
   }

@@ -1,12 +1,12 @@
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
-import type { PolicedPod } from "./policy_plan.ts";
+import type { PolicyPod } from "./policy_plan.ts";
 
 /**
  * Returns undefined if policies do not apply to the pod, because it has no address of its own or has terminated.
  * `address` is the address that the node has assigned, which reaches the API later.
  */
-export function policedPod(pod: Observed<Pod>, nodeName: string, address = pod.status.podIP): PolicedPod | undefined {
+export function policyPod(pod: Observed<Pod>, nodeName: string, address = pod.status.podIP): PolicyPod | undefined {
   const { metadata, spec, status } = pod;
   const isOver = status.phase === "Succeeded" || status.phase === "Failed";
   if (spec.hostNetwork || isOver || !address) return undefined;

@@ -3,14 +3,14 @@
  * Chains and most sets are named after their content or selector, so two views differ only in names and elements.
  */
 export interface PolicyView {
-  readonly node: NodePlace;
+  readonly node: NodeNetwork;
   readonly sets: ReadonlyMap<string, PolicySet>;
   /** Rules as nft writes them. */
   readonly chains: ReadonlyMap<string, readonly string[]>;
 }
 
 /** Where the node is in the pods' network. */
-export interface NodePlace {
+export interface NodeNetwork {
   /** "10.42.1.0/24" */
   readonly podCidr: string;
   readonly clusterCidr: string;

@@ -9,10 +9,10 @@ import { type Pod, podKind } from "../kinds/core/pod.ts";
 import { type Gateway, gatewayKind } from "../kinds/gateway/gateway.ts";
 import type { KubeObject, Observed } from "../kinds/kind.ts";
 import type { Frontend } from "./ingress_proxy.ts";
-import { policedPod } from "./policy_pod.ts";
+import { policyPod } from "./policy_pod.ts";
 import { gatewayFrontends, nodeFrontends } from "./proxy_frontends.ts";
 
-export interface SurroundingsOptions {
+export interface ReferencedObjectsOptions {
   readonly client: Client;
   readonly clock: Clock;
   readonly random: Random;
@@ -21,7 +21,7 @@ export interface SurroundingsOptions {
 }
 
 /** The objects that policies refer to. They cost memory, so they are watched only while there are policies. */
-export class Surroundings {
+export class ReferencedObjects {
   readonly pods: Informer<Pod>;
   readonly #namespaces: Informer<Namespace>;
   readonly #nodes: Informer<Node>;
@@ -30,7 +30,7 @@ export class Surroundings {
   readonly synced: Promise<unknown>;
 
   /** `changed` is called when a field that policies depend on changes. */
-  constructor(options: SurroundingsOptions, changed: () => void) {
+  constructor(options: ReferencedObjectsOptions, changed: () => void) {
     const watch = <T extends KubeObject>(informer: Informer<T>, relevant: (object: Observed<T>) => unknown) => {
       informer.on({
         add: changed,
@@ -43,7 +43,7 @@ export class Surroundings {
       void informer.run(this.#ending.signal);
       return informer;
     };
-    this.pods = watch(new Informer(podKind, options), (pod) => policedPod(pod, options.nodeName));
+    this.pods = watch(new Informer(podKind, options), (pod) => policyPod(pod, options.nodeName));
     this.#namespaces = watch(new Informer(namespaceKind, options), ({ metadata }) => metadata.labels);
     this.#nodes = watch(new Informer(nodeKind, options), nodeFrontends);
     this.#gateways = watch(new Informer(gatewayKind, options), gatewayFrontends);

@@ -1,14 +1,14 @@
 import type { EventRecorder } from "../client/events.ts";
 import type { Informer } from "../client/informer.ts";
-import type { ClusterNames, ForwardedZone, HostEntry, NamedService } from "../dns/cluster_records.ts";
+import type { ClusterRecords, ForwardedZone, HostEntry, NamedService } from "../dns/cluster_records.ts";
 import {
-  hostsFileNames,
+  hostsFileRecords,
   joined,
   lineOf,
-  noNames,
-  overrideNames,
-  type StaticNames,
-  serverNames,
+  noRecords,
+  overrideRecords,
+  type StaticRecords,
+  serverRecords,
 } from "../dns/corefile.ts";
 import { CustomRules } from "../dns/custom_rules.ts";
 import type { Log } from "../env/log.ts";
@@ -38,8 +38,8 @@ const configMapNames: ReadonlySet<string> = new Set(["coredns-custom", "coredns"
 export class ObservedDns {
   readonly #options: DnsOptions;
   readonly synced: Promise<unknown>;
-  #given = noNames;
-  #last: ClusterNames | undefined;
+  #given = noRecords;
+  #last: ClusterRecords | undefined;
   /** Of the last ones, all but the Services. */
   #rest = "";
 
@@ -63,10 +63,10 @@ export class ObservedDns {
   }
 
   /** `ofNode` are addresses of this node where it answers too. The same object as before when nothing has changed. */
-  current(services: readonly NamedService[], ofNode: readonly string[]): ClusterNames {
+  current(services: readonly NamedService[], ofNode: readonly string[]): ClusterRecords {
     const { domain, address, namespaces, nodes, forwards } = this.#options;
     const { hosts, aliases, rules } = this.#given;
-    const names: ClusterNames = {
+    const names: ClusterRecords = {
       domain,
       addresses: [address, ...ofNode],
       namespaces: namespaces.list().map(({ metadata }) => metadata.name),
@@ -103,15 +103,15 @@ export class ObservedDns {
   }
 }
 
-function namesIn({ data = {} }: Observed<ConfigMap>): StaticNames {
+function namesIn({ data = {} }: Observed<ConfigMap>): StaticRecords {
   // Rules are ordered, and CoreDNS imports files in the order of their names.
   const entries = Object.entries(data).sort(([a], [b]) => (a < b ? -1 : 1));
   const parts = entries.map(([key, text]) => {
-    if (key === "NodeHosts") return { ...noNames, hosts: hostsFileNames(text) };
-    if (key === "Corefile" || key.endsWith(".server")) return serverNames(text);
-    if (key.endsWith(".override")) return overrideNames(text);
+    if (key === "NodeHosts") return { ...noRecords, hosts: hostsFileRecords(text) };
+    if (key === "Corefile" || key.endsWith(".server")) return serverRecords(text);
+    if (key.endsWith(".override")) return overrideRecords(text);
     const reason = "only the keys *.override, *.server, Corefile and NodeHosts are read";
-    return { ...noNames, ignored: [{ line: key, reason }] };
+    return { ...noRecords, ignored: [{ line: key, reason }] };
   });
   return joined(parts);
 }

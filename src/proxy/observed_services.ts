@@ -1,5 +1,5 @@
 import type { Informer } from "../client/informer.ts";
-import { type NamedService, namesOf } from "../dns/cluster_records.ts";
+import { clusterRecordsOf, type NamedService } from "../dns/cluster_records.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
@@ -126,7 +126,7 @@ export class ObservedServices {
       listeners: serviceListeners(service, slices, this.#options).sort((a, b) => (a.key < b.key ? -1 : 1)),
       ownEndpoints: ownEndpointsOf(slices, this.#options.nodeName),
       healthChecks: check === undefined ? [] : [check],
-      named: namesOf({ namespaces: [], services: [service], slices }).services,
+      named: clusterRecordsOf({ namespaces: [], services: [service], slices }).services,
       problems: [
         ...parseProxyAnnotations(service).problems.map((message) => ({
           service,

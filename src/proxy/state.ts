@@ -1,4 +1,4 @@
-import type { ClusterNames } from "../dns/cluster_records.ts";
+import type { ClusterRecords } from "../dns/cluster_records.ts";
 import type { HttpState } from "../ingress/http_state.ts";
 import type { HttpMetrics } from "./http_metrics.ts";
 
@@ -24,7 +24,7 @@ export interface ProxyState {
   /** Node ports at which load balancers ask whether this node has endpoints. Absent: there are none. */
   readonly healthChecks?: readonly HealthCheck[];
   /** What the proxy answers as the cluster's DNS server. Absent: it is none. */
-  readonly names?: ClusterNames;
+  readonly names?: ClusterRecords;
   /** What it serves as HTTP, for Ingresses and Gateways. Absent: nothing. */
   readonly http?: HttpState;
 }

@@ -1,11 +1,11 @@
 /** What runs on one server alone: the one that has the lead. */
 
 import type { KubeletDirectory } from "../api/kubelet_link.ts";
-import type { ControllerMeters } from "../client/controller_meters.ts";
+import type { ControllerMetrics } from "../client/controller_meters.ts";
 import type { CertificateAuthority } from "../control/access/certificate_signing.ts";
 import type { IssueSecretToken } from "../control/access/token_secrets.ts";
 import { startControllers } from "../control/controllers.ts";
-import type { CertificateMeans } from "../control/ingress/certificates.ts";
+import type { CertificateOptions } from "../control/ingress/certificates.ts";
 import { startScheduler } from "../control/scheduler/scheduler.ts";
 import { describeError } from "../env/log.ts";
 import { idText } from "../store/membership/members_file.ts";
@@ -89,7 +89,7 @@ export function lead(
   api: ApiServer,
   { checkExtension, readExtension }: ApiFront,
   { store, servers }: Datastore,
-  meters: ControllerMeters,
+  meters: ControllerMetrics,
   config: Config,
   env: ServerEnv,
   parts: Parts,
@@ -100,7 +100,7 @@ export function lead(
     certify: (pem, certification) => pki.certify(api.authority, pem, certification),
   };
   const { caFile, ...acme } = config.acme;
-  const certificates: CertificateMeans = {
+  const certificates: CertificateOptions = {
     pki,
     http: env.httpClient,
     addressesOf: (host) => env.addressesOf(host),

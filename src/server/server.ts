@@ -5,7 +5,7 @@
 
 import type { ImageDesk } from "../api/image_service.ts";
 import type { KubeletDirectory, KubeletLink } from "../api/kubelet_link.ts";
-import { ControllerMeters } from "../client/controller_meters.ts";
+import { ControllerMetrics } from "../client/controller_meters.ts";
 import type { HttpState } from "../ingress/http_state.ts";
 import { namespaceKind } from "../kinds/core/namespace.ts";
 import type { ProxyController } from "../proxy/controller.ts";
@@ -55,7 +55,7 @@ async function startParts(config: Config, env: ServerEnv, parts: Parts): Promise
   parts.atEnd("store", () => datastore.store.close());
   parts.keep("membership", datastore.keepPlace(parts.ending));
 
-  const meters = new ControllerMeters(env.clock);
+  const meters = new ControllerMetrics(env.clock);
   let kubelet: KubeletLink | undefined;
   let images: ImageDesk | undefined;
   let kubelets: KubeletDirectory = () => undefined;

@@ -2,7 +2,7 @@ import { scaleOf } from "../api/registry/subresources/scale.ts";
 import type { ApiCall, ResourceRef, Transport, TransportEvent, WatchCall } from "../client/transport.ts";
 import { type Clock, rfc3339 } from "../env/clock.ts";
 import { nameSuffix, type Random, uuid } from "../env/random.ts";
-import { allKinds, standInKinds } from "../kinds/all.ts";
+import { allKinds, fallbackKinds } from "../kinds/all.ts";
 import { gatewayKind } from "../kinds/gateway/gateway.ts";
 import { gatewayClassKind } from "../kinds/gateway/gateway_class.ts";
 import { grpcRouteKind } from "../kinds/gateway/grpc_route.ts";
@@ -334,7 +334,7 @@ function replicasIn(body: unknown): unknown {
 }
 
 function kindOf(resource: ResourceRef): AnyKind {
-  const kind = [...allKinds, ...standInKinds, ...gatewayKinds].find(
+  const kind = [...allKinds, ...fallbackKinds, ...gatewayKinds].find(
     (each) => resourceKey(each) === resourceKey(resource),
   );
   if (kind === undefined) throw new StatusError(404, "NotFound", "the server could not find the requested resource");

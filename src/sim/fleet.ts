@@ -1,6 +1,6 @@
 /** Several servers of one cluster, each a whole node on a machine of its own, in one network. */
 import { ClusterMembers } from "../api/cluster_service.ts";
-import { authorityHash, bootstrapTokenSecret, formatJoinToken } from "../kinds/core/bootstrap_token.ts";
+import { bootstrapTokenSecret, caHash, formatJoinToken } from "../kinds/core/bootstrap_token.ts";
 import { secretKind } from "../kinds/core/secret.ts";
 import { SharedNetwork, SimulatedNode, type SimulatedNodeOptions } from "./node.ts";
 import type { Simulation } from "./simulation.ts";
@@ -20,7 +20,7 @@ export async function firstServer(
   const secret = bootstrapTokenSecret(joinToken.id, joinToken.secret, "2026-01-02T00:00:00Z", "the test");
   await clock.complete(first.server.client.create(secretKind, secret), 1000);
   const authority = new TextDecoder().decode(await first.disk.readFile("/var/lib/wherry/pki/ca.crt"));
-  const text = formatJoinToken({ ...joinToken, authoritySha256: authorityHash(authority) });
+  const text = formatJoinToken({ ...joinToken, caSha256: caHash(authority) });
   return { first, flags: ["--server", "https://192.0.2.1:6443", "--token", text] };
 }
 

@@ -10,7 +10,7 @@ import type { Browser, Locator, Page } from "playwright-core";
 import { realClock } from "../../src/env/real/clock.ts";
 import { realPki } from "../../src/env/real/pki/pki.ts";
 import { realRandom } from "../../src/env/real/random.ts";
-import type { Course } from "../../src/kinds/metrics/forecast.ts";
+import type { TimeSeries } from "../../src/kinds/metrics/forecast.ts";
 import { type BrowserHost, browserHost, browserOn } from "./support/browser_host.ts";
 import { eventually } from "./support/command.ts";
 import { boat, consoleObjects, markup, markupName } from "./support/console_objects.ts";
@@ -240,7 +240,7 @@ test("logs hold what a dead container wrote, and the last lines of a pod that is
 });
 
 test("requests and restarts are counted and plotted, with deploys marked", async () => {
-  const course = async (): Promise<Course> =>
+  const course = async (): Promise<TimeSeries> =>
     JSON.parse(await kubectl(["get", "--raw", "/wherry/v1/timeseries?namespace=default"]));
   const sum = async (what: "requests" | "restarts", name: string) =>
     (await course()).nodes

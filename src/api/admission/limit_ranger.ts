@@ -1,5 +1,5 @@
 import { type LimitRange, limitRangeKind } from "../../kinds/core/limit_range.ts";
-import { podAmounts } from "../../kinds/core/pod/resources.ts";
+import { podResources } from "../../kinds/core/pod/resources.ts";
 import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import { Pod } from "../../kinds/core/pod.ts";
 import type { LimitRangeItem } from "../../kinds/core/quota/limit_range_spec.ts";
@@ -105,7 +105,7 @@ function problemsOf(item: LimitRangeItem, request: AdmissionRequest): string[] {
   const { spec } = checkMessage(Pod, request.object).object;
   if (spec === undefined) return [];
   if (item.type === "Pod")
-    return amountProblems(item, { requests: podAmounts(spec, "requests"), limits: podAmounts(spec, "limits") });
+    return amountProblems(item, { requests: podResources(spec, "requests"), limits: podResources(spec, "limits") });
   if (item.type !== "Container") return [];
   return [...spec.containers, ...(spec.initContainers ?? [])].flatMap(({ resources }) =>
     amountProblems(item, { requests: quantitiesOf(resources?.requests), limits: quantitiesOf(resources?.limits) }),

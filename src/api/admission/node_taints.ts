@@ -1,4 +1,4 @@
-import { tolerateLostNodes } from "../../kinds/core/pod/admission.ts";
+import { addDefaultTolerations } from "../../kinds/core/pod/admission.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { AdmissionPlugin } from "./admission.ts";
 import { newPodSpec } from "./new_pod.ts";
@@ -10,7 +10,7 @@ export const tolerateLostNodesFirst: AdmissionPlugin = {
   name: "DefaultTolerationSeconds",
   mutate(request) {
     const spec = newPodSpec(request);
-    if (spec !== undefined) tolerateLostNodes(spec);
+    if (spec !== undefined) addDefaultTolerations(spec);
   },
 };
 

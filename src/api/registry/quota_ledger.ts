@@ -1,6 +1,6 @@
 import type { Clock } from "../../env/clock.ts";
 import { Pod } from "../../kinds/core/pod.ts";
-import { isInScope, unsaidAmounts, usageOf } from "../../kinds/core/quota/usage.ts";
+import { isInScope, missingQuotaResources, usageOf } from "../../kinds/core/quota/usage.ts";
 import { type ResourceQuota, resourceQuotaKind } from "../../kinds/core/resource_quota.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import { checkMessage, checkObject } from "../../kinds/machinery/check.ts";
@@ -161,7 +161,7 @@ function refusalOf(kind: AnyKind, put: ApiObject) {
 /** Throws Forbidden for a new pod that does not say how much it takes of what the quota limits: it might take anything. */
 function checkSaid(kind: AnyKind, { metadata, spec = {}, status }: ResourceQuota, put: ApiObject): void {
   if (kind.plural !== "pods" || kind.group !== "" || !isInScope(spec, kind, put)) return;
-  const unsaid = unsaidAmounts(
+  const unsaid = missingQuotaResources(
     Object.keys(status?.hard ?? {}),
     checkMessage(Pod, put).object.spec ?? { containers: [] },
   );

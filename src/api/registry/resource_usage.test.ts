@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { allKinds, standInKinds } from "../../kinds/all.ts";
+import { allKinds, fallbackKinds } from "../../kinds/all.ts";
 import type { UsageReport } from "../../kinds/metrics/usage_report.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
 import type { KubeletLink } from "../kubelet_link.ts";
@@ -29,7 +29,7 @@ const kubeletThat = (report: UsageReport | undefined): KubeletLink => {
 
 /** Two nodes with a pod each; what is asked is answered by the reader that comes back. */
 async function clusterWith(far: UsageReport | undefined) {
-  const kinds = new KindRegistry([...allKinds, ...standInKinds]);
+  const kinds = new KindRegistry([...allKinds, ...fallbackKinds]);
   const kubelets = (nodeName: string) => kubeletThat(nodeName === "near" ? report("web-near") : far);
   const cluster = await TestCluster.started({ kinds, kubelets });
   for (const name of ["near", "far"]) {

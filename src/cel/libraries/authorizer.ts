@@ -3,7 +3,7 @@ import { type AccessDecision, Library, type Run } from "../functions.ts";
 import { CelError, ObjectValue } from "../values.ts";
 
 /** An authorization check that an expression requests, for an RBAC resource or a URL path. */
-export interface AccessQuestion {
+export interface AccessCheck {
   readonly verb: string;
   /** "namespace:name" of a service account in place of who made the request. */
   readonly serviceAccount?: string;
@@ -18,19 +18,19 @@ export interface AccessQuestion {
 }
 
 /** The value of the variable `authorizer`. An answer that comes later suspends the evaluation: see `evaluate` in evaluator.ts. */
-export type Authorizer = (question: AccessQuestion) => AccessDecision | Promise<AccessDecision>;
+export type Authorizer = (question: AccessCheck) => AccessDecision | Promise<AccessDecision>;
 
 const prefix = "kubernetes.authorization.";
 
 /** An authorizer, or a question that is being put together; each step makes a new one. */
-export class QuestionValue extends ObjectValue {
+export class AuthorizerValue extends ObjectValue {
   readonly typeName: string;
   readonly authorizer: Authorizer;
-  readonly question: Omit<AccessQuestion, "verb">;
+  readonly question: Omit<AccessCheck, "verb">;
   constructor(
     type: "Authorizer" | "PathCheck" | "GroupCheck" | "ResourceCheck",
     authorizer: Authorizer,
-    question: Omit<AccessQuestion, "verb">,
+    question: Omit<AccessCheck, "verb">,
   ) {
     super();
     this.typeName = prefix + type;
@@ -54,7 +54,7 @@ class DecisionValue extends ObjectValue {
   }
 }
 
-function check({ authorizer, question }: QuestionValue, verb: string, run: Run): DecisionValue {
+function check({ authorizer, question }: AuthorizerValue, verb: string, run: Run): DecisionValue {
   const whole = { ...question, verb };
   return new DecisionValue(run.checks.answer(JSON.stringify(whole), () => authorizer(whole)));
 }
@@ -63,19 +63,19 @@ function check({ authorizer, question }: QuestionValue, verb: string, run: Run):
 const checkCost = fixed(350_000);
 const resource = `${prefix}ResourceCheck`;
 const step =
-  (type: "PathCheck" | "GroupCheck" | "ResourceCheck", field: keyof AccessQuestion) =>
-  ({ authorizer, question }: QuestionValue, value: string) =>
-    new QuestionValue(type, authorizer, { ...question, [field]: value });
+  (type: "PathCheck" | "GroupCheck" | "ResourceCheck", field: keyof AccessCheck) =>
+  ({ authorizer, question }: AuthorizerValue, value: string) =>
+    new AuthorizerValue(type, authorizer, { ...question, [field]: value });
 
 export const authorizerLibrary = new Library()
   .add(`${prefix}Authorizer.path(string) -> ${prefix}PathCheck`, step("PathCheck", "path"))
   .add(`${prefix}Authorizer.group(string) -> ${prefix}GroupCheck`, step("GroupCheck", "group"))
   .add(
     `${prefix}Authorizer.serviceAccount(string, string) -> ${prefix}Authorizer`,
-    ({ authorizer }: QuestionValue, namespace: string, name: string) =>
+    ({ authorizer }: AuthorizerValue, namespace: string, name: string) =>
       namespace === "" || name === ""
         ? new CelError("invalid service account: namespace and name must not be empty")
-        : new QuestionValue("Authorizer", authorizer, { serviceAccount: `${namespace}:${name}` }),
+        : new AuthorizerValue("Authorizer", authorizer, { serviceAccount: `${namespace}:${name}` }),
   )
   .add(`${prefix}GroupCheck.resource(string) -> ${resource}`, step("ResourceCheck", "resource"))
   .add(`${resource}.subresource(string) -> ${resource}`, step("ResourceCheck", "subresource"))

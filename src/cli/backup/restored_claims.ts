@@ -4,7 +4,7 @@ import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import { type PersistentVolumeClaim, storageClassAnnotation } from "../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
-import { localPathPlace } from "../../kinds/storage/local_path.ts";
+import { localPathLocation } from "../../kinds/storage/local_path.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 
 export type Claim = Observed<PersistentVolumeClaim>;
@@ -78,7 +78,7 @@ function planWithoutVolume(
   const twin = present.find((volume) => isSameStorage(old, volume));
   if (twin !== undefined)
     return { action: "hold", why: `${gone}, and its storage now belongs to the volume ${twin.metadata.name}` };
-  const node = localPathPlace(old)?.nodeName ?? imageVolumeOf(old)?.node;
+  const node = localPathLocation(old)?.nodeName ?? imageVolumeOf(old)?.node;
   const isReachable = node === undefined || nodes.includes(node);
   const isRetained = old.spec.persistentVolumeReclaimPolicy === "Retain";
   // In another cluster the storage may still be in use by the original one.
@@ -115,7 +115,7 @@ const isSameStorage = (a: Volume, b: Volume) => isDeepStrictEqual(storageOf(a), 
 
 export function locationOf(volume: Volume): string {
   const { csi, nfs, hostPath, local } = volume.spec;
-  const location = localPathPlace(volume);
+  const location = localPathLocation(volume);
   if (location !== undefined) return `${location.path} on node ${location.nodeName}`;
   if (csi !== undefined) return `${csi.volumeHandle} of ${csi.driver}`;
   if (nfs !== undefined) return `${nfs.server}:${nfs.path}`;

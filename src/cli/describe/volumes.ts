@@ -13,7 +13,7 @@ import { addQuantities, formatQuantity, integerValue, parseQuantity } from "../.
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { csiStorageCapacityKind } from "../../kinds/storage/csi_storage_capacity.ts";
-import { localPathPlace } from "../../kinds/storage/local_path.ts";
+import { localPathLocation } from "../../kinds/storage/local_path.ts";
 import { isDefaultClass, storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { ageOf } from "../../lib/duration.ts";
 import type { ApiConnection } from "../client/api_connection.ts";
@@ -172,7 +172,7 @@ function sourceLines(spec: Observed<PersistentVolume>["spec"]): string[] {
 /** The location of the data. For a local volume, also the disk's free space and the total requested on that disk. */
 async function locationLines(api: ApiConnection, volume: Observed<PersistentVolume>): Promise<string[]> {
   const { local, hostPath, nfs, csi } = volume.spec;
-  const location = localPathPlace(volume);
+  const location = localPathLocation(volume);
   if (location === undefined) {
     const text =
       local?.path ??
@@ -191,7 +191,7 @@ async function locationLines(api: ApiConnection, volume: Observed<PersistentVolu
   const volumes = await readIfAllowed(readList(api, persistentVolumeKind, undefined));
   if (room?.capacity === undefined || volumes === undefined) return lines;
   const there = volumes.filter(
-    (each) => localPathPlace(each)?.nodeName === location.nodeName && classOf(each) === className,
+    (each) => localPathLocation(each)?.nodeName === location.nodeName && classOf(each) === className,
   );
   const promised = there.reduce(
     (sum, { spec }) => addQuantities(sum, parseQuantity(spec.capacity?.storage ?? "0")),

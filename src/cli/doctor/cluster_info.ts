@@ -1,6 +1,6 @@
 import { backupProblem } from "../../backup/backup_problem.ts";
 import { clusterCaName, isRenewedAutomatically } from "../../diagnosis/certificate_findings.ts";
-import type { CertificateView, ClusterFacts } from "../../diagnosis/cluster_findings.ts";
+import type { CertificateView, ClusterSnapshot } from "../../diagnosis/cluster_findings.ts";
 import { leaseKind } from "../../kinds/coordination/lease.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
@@ -15,7 +15,7 @@ import { readMembers } from "../status/members.ts";
 const nothing = { nodes: [], leases: [], pods: [], claims: [], services: [], backups: undefined, certificates: [] };
 
 /** Rejects if the API is unreachable. Omits objects that the user may not read. */
-export async function readClusterInfo(cli: Cli): Promise<ClusterFacts> {
+export async function readClusterInfo(cli: Cli): Promise<ClusterSnapshot> {
   const { api } = await cli.session();
   await api.json({ method: "GET", path: "/version" });
   const servers = await readMembers(api).catch(() => undefined);

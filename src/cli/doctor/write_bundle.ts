@@ -1,4 +1,4 @@
-import type { ClusterFacts } from "../../diagnosis/cluster_findings.ts";
+import type { ClusterSnapshot } from "../../diagnosis/cluster_findings.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
 import { lastSeenMs, statusesOf } from "../../diagnosis/pod_view.ts";
 import { rfc3339 } from "../../env/clock.ts";
@@ -11,7 +11,7 @@ interface Found {
   readonly findings: readonly Finding[];
   readonly machine: HostDiagnostics | undefined;
   /** A string is the reason why the cluster could not be read. */
-  readonly cluster: ClusterFacts | string;
+  readonly cluster: ClusterSnapshot | string;
 }
 
 /**
@@ -43,7 +43,7 @@ export async function writeBundle(cli: Cli, path: string, { findings, machine, c
   );
 }
 
-function clusterReport({ servers, nodes, pods, claims, services }: ClusterFacts) {
+function clusterReport({ servers, nodes, pods, claims, services }: ClusterSnapshot) {
   return {
     servers,
     nodes: nodes.map(({ metadata, status, spec }) => ({

@@ -2,7 +2,7 @@ import { sleep } from "../../env/clock.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
-import { publishedAuthority, type TlsMode, tlsAnnotation } from "../../kinds/networking/tls_annotation.ts";
+import { internalCaConfigMap, type TlsMode, tlsAnnotation } from "../../kinds/networking/tls_annotation.ts";
 import type { Cli } from "../cli.ts";
 import { type ApiConnection, resourcePath } from "../client/api_connection.ts";
 import { type AnyObject, findObject, readList } from "../client/object.ts";
@@ -71,7 +71,7 @@ export async function exposeHost(cli: Cli, service: AnyObject, host: string, fla
   await cli.warn(words ?? `The certificate has not been issued yet: see wherry describe ingress ${name}`);
   if (flags.tls === "internal")
     await cli.warn(
-      `To trust the certificate, install the cluster's CA in your browser or system. Print the CA with: wherry get configmap ${publishedAuthority.name} -n ${publishedAuthority.namespace} -o jsonpath='{.data.ca\\.crt}'`,
+      `To trust the certificate, install the cluster's CA in your browser or system. Print the CA with: wherry get configmap ${internalCaConfigMap.name} -n ${internalCaConfigMap.namespace} -o jsonpath='{.data.ca\\.crt}'`,
     );
 }
 

@@ -1,4 +1,4 @@
-import { inTrouble, isDone, lastSeenMs } from "../../diagnosis/pod_view.ts";
+import { isDone, isPodFailing, lastSeenMs } from "../../diagnosis/pod_view.ts";
 import { sleep } from "../../env/clock.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
@@ -84,7 +84,7 @@ async function troubles(cli: Cli): Promise<string> {
     readList(api, eventKind, undefined, { fieldSelector: "type=Warning" }),
   ]);
   const nowMs = cli.env.clock.now();
-  const failing = pods.filter((pod) => !isDone(pod) && inTrouble(pod, nowMs));
+  const failing = pods.filter((pod) => !isDone(pod) && isPodFailing(pod, nowMs));
   const podRows = failing.map((pod) => {
     const { status, restarts } = podSummary(pod);
     const { namespace, name, creationTimestamp } = pod.metadata;

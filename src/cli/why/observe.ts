@@ -1,5 +1,5 @@
 import type { LastLogLines, Observation, PodPort, Setting, WorkloadView } from "../../diagnosis/observation.ts";
-import { inTrouble, isReady, lastEnding, statusesOf } from "../../diagnosis/pod_view.ts";
+import { isPodFailing, isReady, lastTermination, statusesOf } from "../../diagnosis/pod_view.ts";
 import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
 import { cronJobKind } from "../../kinds/batch/cron_job.ts";
 import { jobKind } from "../../kinds/batch/job.ts";
@@ -68,9 +68,9 @@ export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Prom
         : services.filter(
             ({ metadata, spec }) => metadata.name === name || pods.some((pod) => selectsPod(spec.selector ?? {}, pod)),
           );
-  const [settings, lastLogLines, deafPorts, metrics, closedRoutes] = await Promise.all([
+  const [settings, lastLogLines, closedPorts, metrics, closedRoutes] = await Promise.all([
     isNode ? [] : settingsOf(session, pods),
-    wordsOf(session, pods.filter((pod) => inTrouble(pod, cli.env.clock.now())).slice(0, 3)),
+    wordsOf(session, pods.filter((pod) => isPodFailing(pod, cli.env.clock.now())).slice(0, 3)),
     findClosedPorts(cli, session, pods, concerned),
     readMetrics(cli, { plural: "pods", namespace }).catch(() => []),
     concerned.length === 0 ? [] : readClosedRoutes(cli, namespace),
@@ -93,7 +93,7 @@ export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Prom
     storageClasses,
     settings,
     lastLogLines,
-    deafPorts,
+    closedPorts,
     usage: metrics.flatMap(({ metadata, containers = [] }) =>
       containers.map((container) => ({
         pod: metadata.name,
@@ -190,7 +190,7 @@ const wordCount = 10;
 async function wordsOf({ api }: Session, pods: readonly Observed<Pod>[]): Promise<LastLogLines[]> {
   const ended = pods.flatMap((pod) =>
     statusesOf(pod)
-      .filter((status) => lastEnding(status) !== undefined)
+      .filter((status) => lastTermination(status) !== undefined)
       .map((status) => ({ pod: pod.metadata, status })),
   );
   const read = async ({ pod, status }: (typeof ended)[number]): Promise<LastLogLines[]> => {

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { ApiFailure, steadily } from "./api.ts";
+import { ApiFailure, withRetries } from "./api.ts";
 
 test("what the server cannot answer for a moment is asked again, what it refuses is not", async () => {
   const answers = (...statuses: readonly number[]) => {
@@ -9,7 +9,7 @@ test("what the server cannot answer for a moment is asked again, what it refuses
       if (status !== undefined) throw new ApiFailure(status, `HTTP ${status}`);
       return asked;
     };
-    return steadily(ask);
+    return withRetries(ask);
   };
   expect(await answers(0, 503)).toBe(3);
   await expect(answers(0, 401)).rejects.toThrow("HTTP 401");

@@ -67,7 +67,7 @@ export async function call(path: string, options: Call = {}): Promise<Response> 
 const againMs = 500;
 
 /** Until the server answers: one that begins anew, or renews its certificate, says nothing for a moment. Rejects with what it refuses; `meanwhile` is told why it takes longer. */
-export async function steadily<T>(ask: () => Promise<T>, meanwhile?: (failure: ApiFailure) => void): Promise<T> {
+export async function withRetries<T>(ask: () => Promise<T>, meanwhile?: (failure: ApiFailure) => void): Promise<T> {
   for (;;) {
     try {
       return await ask();
@@ -111,7 +111,7 @@ export async function whoAmI(): Promise<string> {
 }
 
 /** Rejects with ApiFailure. */
-export async function carryOut({ method, path, contentType, body }: Change): Promise<void> {
+export async function applyChange({ method, path, contentType, body }: Change): Promise<void> {
   const signed = method === "PATCH" ? withQuery(path, `fieldManager=${encodeURIComponent(manager)}`) : path;
   await (await call(signed, { method, contentType, body: JSON.stringify(body) })).arrayBuffer();
 }

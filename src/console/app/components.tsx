@@ -3,11 +3,11 @@ import { useEffect, useState } from "preact/hooks";
 import { ageOf } from "../../lib/duration.ts";
 import type { ApiFailure } from "./api.ts";
 import type { AppHealth } from "./model/apps.ts";
-import { words } from "./strings.ts";
+import { strings } from "./strings.ts";
 
 /** Shows health as text as well as colour. */
 export function Health({ health }: { readonly health: AppHealth }) {
-  return <span class={`health ${health}`}>{words.health[health]}</span>;
+  return <span class={`health ${health}`}>{strings.health[health]}</span>;
 }
 
 export function Age({ since, nowMs }: { readonly since: string; readonly nowMs: number }) {
@@ -16,7 +16,7 @@ export function Age({ since, nowMs }: { readonly since: string; readonly nowMs: 
 
 export function Failure({ failure }: { readonly failure: ApiFailure | undefined }) {
   if (failure === undefined) return null;
-  const text = failure.status === 0 ? words.offline : failure.message;
+  const text = failure.status === 0 ? strings.offline : failure.message;
   return (
     <p class={failure.status === 0 ? "failure offline" : "failure"} role="alert">
       {text}
@@ -37,7 +37,7 @@ export function Command({ line }: { readonly line: string }) {
     <span class="command">
       <code>{line}</code>
       <button type="button" class="quiet" onClick={copy}>
-        {copied ? words.copied : words.copy}
+        {copied ? strings.copied : strings.copy}
       </button>
     </span>
   );
@@ -52,7 +52,7 @@ export function Card({ title, children }: { readonly title: string; readonly chi
   );
 }
 
-export function Fact({ name, children }: { readonly name: string; readonly children: ComponentChildren }) {
+export function Stat({ name, children }: { readonly name: string; readonly children: ComponentChildren }) {
   return (
     <div class="fact">
       <dt>{name}</dt>
@@ -61,12 +61,12 @@ export function Fact({ name, children }: { readonly name: string; readonly child
   );
 }
 
-export function Head({ names }: { readonly names: readonly string[] }) {
+export function TableHead({ names }: { readonly names: readonly string[] }) {
   return (
     <thead>
       <tr>
         {names.map((name) => (
-          <th key={name} class={name === words.apps.age ? "number" : undefined}>
+          <th key={name} class={name === strings.apps.age ? "number" : undefined}>
             {name}
           </th>
         ))}
@@ -99,7 +99,7 @@ export function useFirst<T>(all: readonly T[], atFirst: number): readonly [reado
   const [count, setCount] = useState(atFirst);
   const more = all.length > count && (
     <button type="button" class="more" onClick={() => setCount(count * 4)}>
-      {words.more(count, all.length)}
+      {strings.more(count, all.length)}
     </button>
   );
   return [all.slice(0, count), more];

@@ -1,11 +1,11 @@
 import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 import { ApiFailure, read } from "./api.ts";
-import { type Form, type LiveObject, type LiveState, liveObjects } from "./live_objects.ts";
+import { type ListFormat, type LiveObject, type LiveState, liveObjects } from "./live_objects.ts";
 
 const nothing: LiveState<never> = { items: [], columns: [], loaded: false, failure: undefined };
 
 /** Watches the objects at a path. With an undefined path, nothing is watched. */
-export function useLive<T extends LiveObject>(path: string | undefined, form: Form = "objects"): LiveState<T> {
+export function useLive<T extends LiveObject>(path: string | undefined, form: ListFormat = "objects"): LiveState<T> {
   const [, redraw] = useState(0);
   useLayoutEffect(() => {
     if (path === undefined) return undefined;

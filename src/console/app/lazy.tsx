@@ -1,9 +1,9 @@
 import type { ComponentType, FunctionComponent } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { words } from "./strings.ts";
+import { strings } from "./strings.ts";
 
 /** A view whose code the browser loads when it is first opened. */
-export function lazily<Props extends object>(load: () => Promise<ComponentType<Props>>): FunctionComponent<Props> {
+export function lazyView<Props extends object>(load: () => Promise<ComponentType<Props>>): FunctionComponent<Props> {
   let loaded: ComponentType<Props> | undefined;
   return (props) => {
     const [state, setState] = useState<"loading" | "loaded" | "failed">(loaded === undefined ? "loading" : "loaded");
@@ -21,7 +21,7 @@ export function lazily<Props extends object>(load: () => Promise<ComponentType<P
     if (View !== undefined) return <View {...props} />;
     // After an upgrade the server has other parts than this page asks for.
     return (
-      <p class={state === "failed" ? "failure" : "empty"}>{state === "failed" ? words.renewed : words.home.wait}</p>
+      <p class={state === "failed" ? "failure" : "empty"}>{state === "failed" ? strings.renewed : strings.home.wait}</p>
     );
   };
 }

@@ -21,17 +21,17 @@ export interface LiveState<T> {
 }
 
 /** Whole objects, their metadata alone, or rows as the server prints them. */
-export type Form = "objects" | "metadata" | "table";
+export type ListFormat = "objects" | "metadata" | "table";
 
 const as = (kind: string) => `application/json;as=${kind};v=v1;g=meta.k8s.io`;
-const accepted: Readonly<Record<Form, { readonly list: string; readonly watch: string }>> = {
+const accepted: Readonly<Record<ListFormat, { readonly list: string; readonly watch: string }>> = {
   objects: { list: "application/json", watch: "application/json" },
   metadata: { list: as("PartialObjectMetadataList"), watch: as("PartialObjectMetadata") },
   table: { list: as("Table"), watch: as("Table") },
 };
 
 /** A list, a table, or what a watch tells of one object. */
-interface Told {
+interface WatchPayload {
   readonly metadata: LiveObject["metadata"] & { readonly resourceVersion?: string };
   readonly items?: readonly LiveObject[];
   readonly columnDefinitions?: readonly Column[] | null;
@@ -49,7 +49,7 @@ const keptMs = 15_000;
 
 export class LiveObjects<T extends LiveObject> {
   readonly #path: string;
-  readonly #form: Form;
+  readonly #form: ListFormat;
   readonly #objects = new Map<string, T>();
   readonly #watchers = new Set<() => void>();
   #ending: AbortController | undefined;
@@ -59,7 +59,7 @@ export class LiveObjects<T extends LiveObject> {
   #next: Omit<LiveState<T>, "items"> = { columns: [], loaded: false, failure: undefined };
   state: LiveState<T> = { items: [], columns: [], loaded: false, failure: undefined };
 
-  constructor(path: string, form: Form) {
+  constructor(path: string, form: ListFormat) {
     this.#form = form;
     this.#path = path;
   }
@@ -89,7 +89,7 @@ export class LiveObjects<T extends LiveObject> {
     let pauseMs = firstPauseMs;
     while (!signal.aborted) {
       try {
-        const list = await read<Told>(anyState(this.#path), { signal, accept: accepted[this.#form].list });
+        const list = await read<WatchPayload>(anyState(this.#path), { signal, accept: accepted[this.#form].list });
         this.#objects.clear();
         for (const item of this.#itemsOf(list, list.items ?? [])) this.#objects.set(keyOfRow(item), item);
         this.#tell({ failure: undefined, loaded: true, columns: list.columnDefinitions ?? [] });
@@ -114,7 +114,7 @@ export class LiveObjects<T extends LiveObject> {
     const query = `watch=true&allowWatchBookmarks=true&resourceVersion=${from}`;
     const answer = await call(withQuery(this.#path, query), { signal, accept: accepted[this.#form].watch });
     for await (const line of linesOf(answer)) {
-      const { type, object } = JSON.parse(line) as { readonly type: string; readonly object: Told };
+      const { type, object } = JSON.parse(line) as { readonly type: string; readonly object: WatchPayload };
       if (type === "ERROR") return;
       if (type === "BOOKMARK") continue;
       for (const item of this.#itemsOf(object, [object]))
@@ -124,7 +124,7 @@ export class LiveObjects<T extends LiveObject> {
     }
   }
 
-  #itemsOf({ rows = [] }: Told, objects: readonly LiveObject[]): readonly T[] {
+  #itemsOf({ rows = [] }: WatchPayload, objects: readonly LiveObject[]): readonly T[] {
     const items =
       this.#form === "table" ? rows.map(({ cells, object }) => ({ cells, metadata: object.metadata })) : objects;
     // Sound: whoever names a path and a form names its type.
@@ -162,7 +162,7 @@ export async function* linesOf(answer: Response): AsyncGenerator<string> {
 const lists = new Map<string, LiveObjects<LiveObject>>();
 
 /** One a path, whoever asks. */
-export function liveObjects<T extends LiveObject>(path: string, form: Form): LiveObjects<T> {
+export function liveObjects<T extends LiveObject>(path: string, form: ListFormat): LiveObjects<T> {
   const known = lists.get(`${form} ${path}`) ?? new LiveObjects<LiveObject>(path, form);
   lists.set(`${form} ${path}`, known);
   // Sound: whoever names a path names its type.

@@ -1,25 +1,25 @@
 /** The console's entry point: session, routing and namespace selection. */
 import { render } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
-import { type ApiFailure, call, steadily, whenSignedOut, whoAmI } from "./api.ts";
+import { type ApiFailure, call, whenSignedOut, whoAmI, withRetries } from "./api.ts";
 import { useCluster } from "./cluster.ts";
 import { Failure } from "./components.tsx";
 import { linkTo, type Polled, useNow, usePolled, useRoute } from "./hooks.ts";
-import { lazily } from "./lazy.tsx";
+import { lazyView } from "./lazy.tsx";
 import type { Members } from "./model/members.ts";
 import { anyState } from "./model/paths.ts";
-import { words } from "./strings.ts";
-import { allowOwnStyles } from "./style_nonce.ts";
+import { strings } from "./strings.ts";
+import { addStyleNonces } from "./style_nonce.ts";
 import { Apps } from "./views/apps.tsx";
 import { Home } from "./views/home.tsx";
 import { issuerFailure, SignIn, signIn } from "./views/sign_in.tsx";
 
 // The first page does not wait for what only others need.
-const AppView = lazily(async () => (await import("./views/app.tsx")).AppView);
-const Browse = lazily(async () => (await import("./views/browse.tsx")).Browse);
-const ObjectView = lazily(async () => (await import("./views/object.tsx")).ObjectView);
-const Servers = lazily(async () => (await import("./views/servers.tsx")).Servers);
-const Shell = lazily(async () => (await import("./views/terminal.tsx")).TerminalView);
+const AppView = lazyView(async () => (await import("./views/app.tsx")).AppView);
+const Browse = lazyView(async () => (await import("./views/browse.tsx")).Browse);
+const ObjectView = lazyView(async () => (await import("./views/object.tsx")).ObjectView);
+const Servers = lazyView(async () => (await import("./views/servers.tsx")).Servers);
+const Shell = lazyView(async () => (await import("./views/terminal.tsx")).TerminalView);
 
 const hasSession = document.querySelector<HTMLMetaElement>("meta[name=session]")?.content === "true";
 /** By `wherry console`, or on the way back from an issuer. */
@@ -31,13 +31,13 @@ function Console() {
     hasSession && !handedOver.test(location.hash) ? "" : undefined,
   );
   const [failure, setFailure] = useState<ApiFailure>();
-  const ask = () => steadily(whoAmI).then(setUser, () => setUser(null));
+  const ask = () => withRetries(whoAmI).then(setUser, () => setUser(null));
   useLayoutEffect(() => {
     const [, key, value = ""] = handedOver.exec(location.hash) ?? [];
     // A code is good once: neither the address nor the history keeps it.
     if (key !== undefined) history.replaceState(null, "", "/console/");
     if (key === "failed") setFailure(issuerFailure(value));
-    const entering = key === "code" ? steadily(() => signIn({ code: value })) : Promise.resolve();
+    const entering = key === "code" ? withRetries(() => signIn({ code: value })) : Promise.resolve();
     void entering.catch(setFailure).then(ask);
     return whenSignedOut(() => setUser(null));
   }, []);
@@ -47,10 +47,10 @@ function Console() {
 }
 
 const views = [
-  ["home", words.views.home],
-  ["apps", words.views.apps],
-  ["browse", words.views.browse],
-  ["servers", words.views.servers],
+  ["home", strings.views.home],
+  ["apps", strings.views.apps],
+  ["browse", strings.views.browse],
+  ["servers", strings.views.servers],
 ] as const;
 
 /** Of which view a page is a part. */
@@ -71,7 +71,7 @@ function Views({ user }: { readonly user: string }) {
   return (
     <>
       <header>
-        <b>{words.product}</b>
+        <b>{strings.product}</b>
         <nav>
           {views.map(([name, title]) => (
             <a key={name} href={linkTo(name)} aria-current={(above[view] ?? view) === name ? "page" : undefined}>
@@ -80,10 +80,10 @@ function Views({ user }: { readonly user: string }) {
           ))}
         </nav>
         <label class="namespace">
-          {words.namespace}
+          {strings.namespace}
           <input
             list="namespaces"
-            placeholder={words.everyNamespace}
+            placeholder={strings.everyNamespace}
             value={namespace ?? ""}
             onChange={({ currentTarget }) => setNamespace(currentTarget.value.trim() || undefined)}
           />
@@ -94,13 +94,13 @@ function Views({ user }: { readonly user: string }) {
           </datalist>
         </label>
         <button type="button" class="quiet" title={user} onClick={leave}>
-          {words.signIn.out}
+          {strings.signIn.out}
         </button>
       </header>
       <main>
-        {members.value?.hasQuorum === false && <p class="failure">{words.noQuorum}</p>}
-        {cluster.failure?.status === 403 && namespace === undefined && <p class="failure">{words.forbidden}</p>}
-        {isAway && <Away members={members.value} />}
+        {members.value?.hasQuorum === false && <p class="failure">{strings.noQuorum}</p>}
+        {cluster.failure?.status === 403 && namespace === undefined && <p class="failure">{strings.forbidden}</p>}
+        {isAway && <Unreachable members={members.value} />}
         {!isAway && (cluster.failure?.status !== 403 || namespace !== undefined) && (
           <Failure failure={cluster.failure} />
         )}
@@ -111,13 +111,13 @@ function Views({ user }: { readonly user: string }) {
 }
 
 /** This server does not answer: the others have a console too. */
-function Away({ members }: { readonly members: Members | undefined }) {
+function Unreachable({ members }: { readonly members: Members | undefined }) {
   const others = (members?.members ?? []).flatMap(({ name, clientUrls: [url = ""] = [] }) =>
     url.startsWith("https://") && url !== location.origin ? [{ name, url }] : [],
   );
   return (
     <p class="failure elsewhere" role="alert">
-      {words.offline} {others.length > 0 && words.elsewhere}
+      {strings.offline} {others.length > 0 && strings.elsewhere}
       {others.map(({ name, url }) => (
         <a key={name} href={`${url}/console/`}>
           {name}
@@ -160,6 +160,6 @@ function View({ view, rest, namespace, cluster, members, nowMs }: ViewProps) {
 
 // A link that is pasted where the console is open loads nothing by itself.
 addEventListener("hashchange", () => handedOver.test(location.hash) && location.reload());
-allowOwnStyles();
+addStyleNonces();
 document.body.replaceChildren();
 render(<Console />, document.body);

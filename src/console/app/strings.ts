@@ -1,7 +1,7 @@
 /** All of the console's UI strings. */
 const count = (number: number, thing: string) => `${number} ${thing}${number === 1 ? "" : "s"}`;
 
-export const words = {
+export const strings = {
   product: "Wherry",
   views: { home: "Overview", apps: "Apps", browse: "All objects", servers: "Servers" },
   signIn: {
@@ -46,7 +46,7 @@ export const words = {
     of: (part: string, whole: string) => `${part} of ${whole}`,
     fullIn: "Full",
     byWherry: "Written by Wherry",
-    byMachine: "Written by host",
+    byHost: "Written by host",
     watched: "Measured over",
     fills: (node: string, path: string, pace: string, days: string) =>
       `${node}: the disk of ${path} grows by ${pace} a day and will be full in ${days}`,
@@ -175,8 +175,8 @@ export const words = {
   },
   servers: {
     member: "Store",
-    leads: "leader",
-    follows: "follower",
+    leader: "leader",
+    follower: "follower",
     away: "unreachable",
     witness: "witness",
     lag: (changes: number) => (changes === 0 ? "up to date" : `${count(changes, "change")} behind`),

@@ -3,7 +3,7 @@
  * content security policy blocks them without the nonce. This is safe because untrusted markup never becomes an
  * element.
  */
-export function allowOwnStyles(): void {
+export function addStyleNonces(): void {
   const nonce = document.querySelector<HTMLScriptElement>("script[nonce]")?.nonce ?? "";
   const create = document.createElement.bind(document);
   document.createElement = (name: string, options?: ElementCreationOptions) => {

@@ -22,7 +22,7 @@ export function runClusterRoleAggregation(context: ControlContext, signal: Abort
   const reconcile = async (name: string) => {
     const role = roles.get(undefined, name);
     if (role?.aggregationRule === undefined) return;
-    const rules = gatheredRules(role, roles.list());
+    const rules = aggregatedRules(role, roles.list());
     if (same(rules, role.rules ?? [])) return;
     await client.update(clusterRoleKind, { ...editable(role), rules: editable(rules) });
   };
@@ -33,7 +33,7 @@ export function runClusterRoleAggregation(context: ControlContext, signal: Abort
 }
 
 /** In the order of the selectors, then of the names; each rule once. */
-export function gatheredRules(
+export function aggregatedRules(
   { metadata, aggregationRule }: Observed<ClusterRole>,
   roles: readonly Observed<ClusterRole>[],
 ): DeepReadonly<PolicyRule>[] {

@@ -9,7 +9,7 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import { podMetricsKind } from "../../kinds/metrics/usage.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
 import { simulate } from "../../sim/simulation.ts";
-import { deploymentOf, playNode, type TestCluster, testCluster } from "../cluster.test_support.ts";
+import { deploymentOf, runFakeNode, type TestCluster, testCluster } from "../cluster.test_support.ts";
 import { runDeploymentController } from "../workloads/deployment/controller.ts";
 import { runReplicaSetController } from "../workloads/replica_set/controller.ts";
 import { runAutoscalerController } from "./horizontal_pod_autoscaler.ts";
@@ -32,7 +32,7 @@ async function withAutoscaler(
   await simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const { client, api } = cluster;
-    playNode(cluster, { readyAfterMs: () => 500 });
+    runFakeNode(cluster, { readyAfterMs: () => 500 });
     const kinds = new KindRegistry(allKinds);
     cluster.run(runDeploymentController, runReplicaSetController, (context, signal) =>
       runAutoscalerController({ ...context, kinds, readExtension }, signal),

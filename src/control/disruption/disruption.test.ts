@@ -8,7 +8,7 @@ import type { OwnerReference } from "../../kinds/meta/meta.ts";
 import { podDisruptionBudgetKind } from "../../kinds/policy/pod_disruption_budget.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
 import { type Simulation, simulate } from "../../sim/simulation.ts";
-import { deploymentOf, playNode, type TestCluster, testCluster } from "../cluster.test_support.ts";
+import { deploymentOf, runFakeNode, type TestCluster, testCluster } from "../cluster.test_support.ts";
 import { podCondition } from "../pod_state.ts";
 import { runDeploymentController } from "../workloads/deployment/controller.ts";
 import { runReplicaSetController } from "../workloads/replica_set/controller.ts";
@@ -47,7 +47,7 @@ const said = async ({ client }: TestCluster) =>
 test("a budget in numbers or percent counts by what the workload wants, rounded up", () =>
   simulate(1, async (sim) => {
     const made = cluster(sim);
-    playNode(made, { readyAfterMs: () => 100 });
+    runFakeNode(made, { readyAfterMs: () => 100 });
     await made.client.create(deploymentKind, deploymentOf("web", { replicas: 5 }));
     for (const [name, spec] of Object.entries({
       "min-2": { minAvailable: 2 },
@@ -78,7 +78,7 @@ test("a budget in numbers or percent counts by what the workload wants, rounded 
 test("a pod whose eviction was allowed does not count until it goes, or for two minutes", () =>
   simulate(2, async (sim) => {
     const made = cluster(sim);
-    playNode(made, { readyAfterMs: () => 100 });
+    runFakeNode(made, { readyAfterMs: () => 100 });
     for (const name of ["a", "b"]) await made.client.create(podKind, aPod(name));
     await made.client.create(podDisruptionBudgetKind, guard("guard", { minAvailable: 1 }));
     await sim.clock.advance(5000);
@@ -102,7 +102,7 @@ test("a pod whose eviction was allowed does not count until it goes, or for two 
 test("a budget that cannot be counted allows nothing, and says why", () =>
   simulate(3, async (sim) => {
     const made = cluster(sim);
-    playNode(made, { readyAfterMs: () => 100 });
+    runFakeNode(made, { readyAfterMs: () => 100 });
     const owner = { apiVersion: "v1", kind: "ConfigMap", name: "odd", uid: "odd", controller: true };
     await made.client.create(podKind, aPod("odd", [owner]));
     await made.client.create(podDisruptionBudgetKind, guard("part", { maxUnavailable: 1 }));
@@ -127,7 +127,7 @@ test("a budget that cannot be counted allows nothing, and says why", () =>
 test("a budget without pods, or over pods that nobody manages, says so", () =>
   simulate(4, async (sim) => {
     const made = cluster(sim);
-    playNode(made, { readyAfterMs: () => 100 });
+    runFakeNode(made, { readyAfterMs: () => 100 });
     await made.client.create(podDisruptionBudgetKind, guard("early", { maxUnavailable: 1 }));
     await sim.clock.advance(1000);
     expect(await said(made)).toContainEqual(["early NoPods", "No matching pods found"]);

@@ -16,7 +16,7 @@ export interface ApiServiceContext extends ControlContext {
 }
 
 /** One that is away is looked for soon, so that who waits for it need not wait long. */
-const awayAgainMs = 2000;
+const unavailableRetryMs = 2000;
 const presentAgainMs = 10_000;
 const managed = "kube-aggregator.kubernetes.io/automanaged";
 
@@ -125,7 +125,7 @@ export function runApiServiceController(context: ApiServiceContext, signal: Abor
       await client.patch(apiServiceKind, { name }, merge, patch, { subresource: "status" });
     }
     if (!apiService.spec.service) return;
-    return { requeueAfterMs: found.status === "True" ? presentAgainMs : awayAgainMs };
+    return { requeueAfterMs: found.status === "True" ? presentAgainMs : unavailableRetryMs };
   };
 
   const { synced } = apiServices;

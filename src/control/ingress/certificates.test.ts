@@ -2,10 +2,10 @@ import { expect, setDefaultTimeout, test } from "bun:test";
 import { challengePath, challengeSecret } from "../../ingress/managed_tls.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
-import { startAuthority } from "./acme/ca.test_support.ts";
+import { startTestCa } from "./acme/ca.test_support.ts";
 import { certificateId } from "./acme/renewal_info.ts";
 import { CertificateCluster, certificateFor, nodeAddress, pki } from "./certificates.test_support.ts";
-import { textIn } from "./secret_data.ts";
+import { secretText } from "./secret_data.ts";
 
 setDefaultTimeout(60_000);
 
@@ -17,7 +17,7 @@ async function setUp({ hasNode = true } = {}) {
   const cluster = new CertificateCluster();
   const failing = new Set<string>();
   const startCa = () =>
-    startAuthority(async (name, token) => (failing.has(name) ? "" : cluster.responseTo(name, challengePath + token)));
+    startTestCa(async (name, token) => (failing.has(name) ? "" : cluster.responseTo(name, challengePath + token)));
   const ca = await startCa();
   if (hasNode) await cluster.addNode();
   cluster.lead({ directoryUrl: ca.directoryUrl });
@@ -145,7 +145,7 @@ test.concurrent("an existing Secret is taken over before it expires, and otherwi
   await cluster.addSecret("shared", await certificateFor(["*.example.com"], 89));
   for (const name of ["expiring", "fresh", "shared"]) await cluster.addIngress(name, [host]);
   await cluster.issued("expiring", expiring.certificatePem);
-  const previous = ["previous.crt", "previous.key"].map((key) => textIn(cluster.secret("expiring"), key));
+  const previous = ["previous.crt", "previous.key"].map((key) => secretText(cluster.secret("expiring"), key));
   expect(previous).toEqual([expiring.certificatePem, expiring.privateKeyPem]);
   expect(await cluster.event("fresh")).toContain("CertificateKept: Secret fresh-tls was not issued by Wherry");
   expect(await cluster.event("shared")).toContain("is also valid for *.example.com, so Wherry does not renew it");
@@ -186,7 +186,8 @@ test.concurrent("a certificate is renewed early if the CA advises it, but not in
   await cluster.addSecret("web", revoked, { ...managed, annotations: { "wherry.io/acme-directory": ca.directoryUrl } });
   await cluster.addIngress("web", [host]);
   await cluster.issued("web", revoked.certificatePem);
-  ca.renewalInfo = (id) => (id === certificateId(textIn(cluster.secret("web"), "tls.crt") ?? "") ? new Date(0) : 503);
+  ca.renewalInfo = (id) =>
+    id === certificateId(secretText(cluster.secret("web"), "tls.crt") ?? "") ? new Date(0) : 503;
   await cluster.addIngress("later", [other]);
   await cluster.issued("later");
   expect(world.orders()).toEqual([`${host} replaces ${certificateId(revoked.certificatePem)}`, other]);

@@ -17,8 +17,8 @@ import { serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { FakeApi } from "../../sim/fake_api.ts";
-import { type CertificateMeans, runCertificates } from "./certificates.ts";
-import { textIn } from "./secret_data.ts";
+import { type CertificateOptions, runCertificates } from "./certificates.ts";
+import { secretText } from "./secret_data.ts";
 
 export const silentLog: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silentLog };
 export const nodeAddress = "192.0.2.1";
@@ -83,10 +83,10 @@ export class CertificateCluster implements Disposable {
   }
 
   /** Starts a leader in place of the previous one. */
-  lead(settings: Pick<CertificateMeans, "directoryUrl"> & Partial<CertificateMeans>): void {
+  lead(settings: Pick<CertificateOptions, "directoryUrl"> & Partial<CertificateOptions>): void {
     this.#stopLeader.abort();
     this.#stopLeader = new AbortController();
-    const certificates: CertificateMeans = {
+    const certificates: CertificateOptions = {
       pki,
       http: this.#http,
       addressesOf: async (host) => this.dns.get(host) ?? [nodeAddress],
@@ -124,7 +124,7 @@ export class CertificateCluster implements Disposable {
   async issued(name: string, previous?: string): Promise<{ readonly pem: string; readonly names: readonly string[] }> {
     return this.until(() => {
       const secret = this.secret(name);
-      const [pem, found] = [textIn(secret, "tls.crt"), secret && certificateIn(secret)];
+      const [pem, found] = [secretText(secret, "tls.crt"), secret && certificateIn(secret)];
       return pem && pem !== previous && found && "names" in found ? { pem, names: found.names } : undefined;
     });
   }

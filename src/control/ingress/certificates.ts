@@ -7,10 +7,10 @@ import { onSpecChange } from "../../ingress/spec_changes.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { ingressClassKind } from "../../kinds/networking/ingress_class.ts";
-import { publishedAuthority, type TlsMode } from "../../kinds/networking/tls_annotation.ts";
+import { internalCaConfigMap, type TlsMode } from "../../kinds/networking/tls_annotation.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { same } from "../same.ts";
-import { AcmeIssuer, type AcmeMeans } from "./acme/acme_issuer.ts";
+import { AcmeIssuer, type AcmeOptions } from "./acme/acme_issuer.ts";
 import { challengeNodes } from "./acme/http_challenges.ts";
 import { CertificateEvents, eventRepeatMs } from "./certificate_events.ts";
 import { type CertificateSpec, certificateSpecs, secretState, uncoveredHosts } from "./certificate_plan.ts";
@@ -18,22 +18,22 @@ import { storeCertificate } from "./certificate_secrets.ts";
 import { issueInternally } from "./internal_ca.ts";
 import { readSecret } from "./secret_data.ts";
 
-export type CertificateMeans = AcmeMeans;
+export type CertificateOptions = AcmeOptions;
 
 /** Timers do not follow the wall clock, so due times are recomputed this often. */
 const resyncMs = 6 * 3_600_000;
 const concurrentOrders = 8;
 
 export async function runCertificates(
-  context: ControlContext & { readonly certificates: CertificateMeans },
+  context: ControlContext & { readonly certificates: CertificateOptions },
   signal: AbortSignal,
 ): Promise<void> {
-  const { client, informers, clock, certificates: means } = context;
+  const { client, informers, clock, certificates: acmeOptions } = context;
   const ingresses = informers.of(ingressKind);
   const classes = informers.of(ingressClassKind);
   const nodes = informers.of(nodeKind);
   const events = new CertificateEvents(eventRecorder(context, "certificates"), context);
-  const acme = new AcmeIssuer(context, means, events, () => challengeNodes(nodes.list()), signal);
+  const acme = new AcmeIssuer(context, acmeOptions, events, () => challengeNodes(nodes.list()), signal);
   // Separate queues, so that an unresponsive ACME CA does not delay internal certificates.
   const queues: Record<TlsMode, WorkQueue> = { auto: new WorkQueue(clock), internal: new WorkQueue(clock) };
 
@@ -60,7 +60,7 @@ export async function runCertificates(
   /** Returns the time until the next reconcile. */
   const sync = async (spec: CertificateSpec): Promise<number> => {
     const secret = await readSecret(client, { namespace: spec.namespace, name: spec.secretName });
-    const state = secretState(secret, spec, means.directoryUrl);
+    const state = secretState(secret, spec, acmeOptions.directoryUrl);
     if (state.owner === "other") {
       const message = `Secret ${spec.secretName} ${state.why}, so Wherry does not renew it. Delete the Secret or use another secretName to have a certificate issued`;
       events.state(spec, "Warning", "CertificateNotManaged", message);
@@ -76,8 +76,13 @@ export async function runCertificates(
     }
     if (spec.mode === "auto") return acme.sync(spec, secret, state);
     if (isCurrent) return leftMs;
-    await storeCertificate(client, spec, await issueInternally(client, means.pki, spec.hosts), means.directoryUrl);
-    const { namespace, name } = publishedAuthority;
+    await storeCertificate(
+      client,
+      spec,
+      await issueInternally(client, acmeOptions.pki, spec.hosts),
+      acmeOptions.directoryUrl,
+    );
+    const { namespace, name } = internalCaConfigMap;
     events.issued(
       spec,
       `for ${spec.hosts.join(", ")}; clients must trust the CA in ConfigMap ${namespace}/${name}, key ca.crt`,

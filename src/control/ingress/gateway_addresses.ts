@@ -62,7 +62,7 @@ export function gatewaySlice(service: Observed<Service>, nodes: readonly Observe
 }
 
 /** Keeps the Service and resolves to its addresses; none until the pool has given one. */
-export async function keepGatewayAddress(
+export async function reconcileGatewayAddress(
   client: Client,
   gateway: Observed<Gateway>,
   nodes: readonly Observed<Node>[],

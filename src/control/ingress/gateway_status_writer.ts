@@ -10,7 +10,7 @@ import { same } from "../same.ts";
 import { classStatus, gatewayStatus, routeStatus } from "./gateway_status.ts";
 
 /** Writes the status of each Gateway API object. Rejects if a write fails; the next reconcile retries it. */
-export async function tellGateways(
+export async function writeGatewayStatuses(
   { client, clock }: Pick<ControlContext, "client" | "clock">,
   { classes, gateways, routes }: GatewayRoutes,
   addressesOf: (gateway: Observed<Gateway>) => Promise<readonly string[]>,

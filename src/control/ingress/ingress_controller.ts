@@ -10,10 +10,10 @@ import { ingressClassKind } from "../../kinds/networking/ingress_class.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { same } from "../same.ts";
 import { ensureClasses } from "./built_in_classes.ts";
-import { keepGatewayAddress } from "./gateway_addresses.ts";
-import { tellGateways } from "./gateway_status_writer.ts";
+import { reconcileGatewayAddress } from "./gateway_addresses.ts";
+import { writeGatewayStatuses } from "./gateway_status_writer.ts";
 import type { HttpPorts } from "./http_ports.ts";
-import { IngressStatuses } from "./ingress_status_writer.ts";
+import { IngressStatusWriter } from "./ingress_status_writer.ts";
 import { servingAddresses, shadowedPorts } from "./serving_nodes.ts";
 
 /** The only queue key. All objects are reconciled together, because they can conflict with each other. */
@@ -39,7 +39,7 @@ export function runIngressController(context: IngressContext, signal: AbortSigna
   const queue = new WorkQueue(clock);
   const look = () => queue.addAfter(everything, coalesceMs);
   const routes = new ObservedRoutes({ ...context, services }, look, signal);
-  const statuses = new IngressStatuses(context, eventRecorder(context, "ingress-controller"));
+  const statuses = new IngressStatusWriter(context, eventRecorder(context, "ingress-controller"));
   let areClassesThere = false;
   queue.add(everything);
 
@@ -66,8 +66,8 @@ export function runIngressController(context: IngressContext, signal: AbortSigna
       ...shadowedPorts(services.list(), addresses),
     ];
     const againAfterMs = await statuses.tell(found.ingresses, ingresses.list(), { addresses, portProblems });
-    await tellGateways(context, found.gateways, async (gateway) =>
-      context.hasAddressPool ? keepGatewayAddress(context.client, gateway, nodes.list()) : addresses,
+    await writeGatewayStatuses(context, found.gateways, async (gateway) =>
+      context.hasAddressPool ? reconcileGatewayAddress(context.client, gateway, nodes.list()) : addresses,
     );
     return { requeueAfterMs: againAfterMs ?? lookAgainMs };
   };

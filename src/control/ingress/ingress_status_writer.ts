@@ -5,7 +5,7 @@ import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
 import type { ControlContext } from "../context.ts";
 import { same } from "../same.ts";
-import { SettledFindings } from "./stable_findings.ts";
+import { StableFindings } from "./stable_findings.ts";
 
 /** "all" (the default) lists every node that serves the Ingress in its status; "one" lists a single node. */
 const addressesAnnotation = "wherry.io/addresses";
@@ -25,10 +25,10 @@ function addressesProblem(ingress: Observed<Ingress>): IngressFinding[] {
 }
 
 /** Says in each Ingress where it is served, and in its events what is not as it asks. */
-export class IngressStatuses {
+export class IngressStatusWriter {
   readonly #context: Pick<ControlContext, "client" | "clock">;
   readonly #events: EventRecorder;
-  readonly #findings = new SettledFindings();
+  readonly #findings = new StableFindings();
   /** By uid: whose addresses came from here. */
   readonly #told = new Set<string>();
 

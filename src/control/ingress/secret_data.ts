@@ -3,24 +3,24 @@ import { type Secret, secretKind } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
 
-export interface SecretPlace {
+export interface SecretRef {
   readonly namespace: string;
   readonly name: string;
 }
 
 const merge = "application/merge-patch+json";
 
-export async function readSecret(client: Client, place: SecretPlace): Promise<Observed<Secret> | undefined> {
-  return client.get(secretKind, place).catch((error: unknown) => {
+export async function readSecret(client: Client, secretRef: SecretRef): Promise<Observed<Secret> | undefined> {
+  return client.get(secretKind, secretRef).catch((error: unknown) => {
     if (isNotFound(error)) return undefined;
     throw error;
   });
 }
 
 /** Merges values into a Secret's data; null removes a key. Creates the Secret if it does not exist. */
-export async function keepInSecret(
+export async function mergeIntoSecret(
   client: Client,
-  place: SecretPlace,
+  secretRef: SecretRef,
   texts: Readonly<Record<string, string | null>>,
   more: Pick<Secret, "type"> & { readonly labels?: Readonly<Record<string, string>> } = {},
 ): Promise<Observed<Secret>> {
@@ -31,7 +31,7 @@ export async function keepInSecret(
   const labelled = labels ? { labels: { ...labels } } : {};
   for (;;) {
     try {
-      return await client.patch(secretKind, place, merge, { metadata: labelled, data });
+      return await client.patch(secretKind, secretRef, merge, { metadata: labelled, data });
     } catch (error) {
       if (!isNotFound(error)) throw error;
     }
@@ -40,7 +40,7 @@ export async function keepInSecret(
     );
     try {
       return await client.create(secretKind, {
-        metadata: { ...place, ...labelled },
+        metadata: { ...secretRef, ...labelled },
         ...(type ? { type } : {}),
         data: present,
       });
@@ -50,7 +50,7 @@ export async function keepInSecret(
   }
 }
 
-export function textIn(secret: Observed<Secret> | undefined, key: string): string | undefined {
+export function secretText(secret: Observed<Secret> | undefined, key: string): string | undefined {
   const text = secret?.data?.[key];
   return text === undefined ? undefined : Buffer.from(text, "base64").toString();
 }

@@ -7,7 +7,7 @@ import type { IngressFinding } from "../../ingress/ingress_routes.ts";
 const settleMs = 5_000;
 
 /** Each finding once, as long as it stays so. */
-export class SettledFindings {
+export class StableFindings {
   readonly #sinceMs = new Map<string, number>();
   readonly #told = new Set<string>();
 

@@ -56,7 +56,7 @@ export function wantedTaints(node: Observed<Node>, nowMs: number): DeepReadonly<
 }
 
 /** What stands in the status of a node that is not heard of. */
-export function unheardConditions(node: Observed<Node>, nowMs: number): DeepReadonly<NodeCondition>[] {
+export function unknownConditions(node: Observed<Node>, nowMs: number): DeepReadonly<NodeCondition>[] {
   const now = rfc3339(nowMs);
   const others = (node.status.conditions ?? []).filter(({ type }) => !heartbeatConditions.includes(type));
   const lost = heartbeatConditions.map((type): DeepReadonly<NodeCondition> => {
@@ -137,7 +137,7 @@ export function runNodeLifecycleController(
     const isGone = async () => address !== undefined && (await isMachineSilent?.(address)) === true;
     const isLost = reachable === false ? silentMs >= lostGraceMs || (await isGone()) : silentMs >= graceMs;
     if (isLost) {
-      const conditions = unheardConditions(node, clock.now());
+      const conditions = unknownConditions(node, clock.now());
       if (!same(conditions, node.status.conditions ?? [])) {
         const wasReady = conditionOf(node, "Ready")?.status === "True";
         const copy = editable(node);

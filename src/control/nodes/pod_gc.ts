@@ -20,7 +20,7 @@ export interface PodGarbage {
   readonly lost: boolean;
 }
 
-export interface NodeFate {
+export interface NodeState {
   /** There is no such node any more. */
   isGone(nodeName: string): boolean;
   /** Somebody has said that the machine is switched off: what was to end there has ended. */
@@ -28,7 +28,7 @@ export interface NodeFate {
 }
 
 /** Pods that nobody will ever finish: of nodes that are gone, and ended ones beyond a number that no one reads any more. */
-export function planPodGarbage(pods: readonly ObservedPod[], nodes: NodeFate, keep = keepTerminated): PodGarbage[] {
+export function planPodGarbage(pods: readonly ObservedPod[], nodes: NodeState, keep = keepTerminated): PodGarbage[] {
   const garbage = new Map<ObservedPod, PodGarbage>();
   for (const pod of pods) {
     const { nodeName } = pod.spec;
@@ -59,7 +59,7 @@ export async function runPodGarbageCollector(context: ControlContext, signal: Ab
     for (const { metadata } of nodes.list()) missing.delete(metadata.name);
     for (const name of goneSince.keys()) if (!missing.has(name)) goneSince.delete(name);
     for (const name of missing) if (!goneSince.has(name)) goneSince.set(name, now);
-    const fate: NodeFate = {
+    const fate: NodeState = {
       isGone: (name) => now - (goneSince.get(name) ?? now) >= quarantineMs,
       isOutOfService(name) {
         const { spec, status } = nodes.get(undefined, name) ?? {};

@@ -28,7 +28,11 @@ export type Verdict =
   | { readonly action: "delete"; readonly policy: "Background" | "Foreground" | "Orphan" };
 
 /** What becomes of an object, from what its owners are. `hasDependents`: it owns something itself. */
-export function judge(object: AnyObserved, states: ReadonlyMap<string, OwnerState>, hasDependents: boolean): Verdict {
+export function planCollection(
+  object: AnyObserved,
+  states: ReadonlyMap<string, OwnerState>,
+  hasDependents: boolean,
+): Verdict {
   const gone = [...states].filter(([, state]) => state !== "solid").map(([uid]) => uid);
   if (states.size === 0 || gone.length === 0) return { action: "keep" };
   if (gone.length < states.size) return { action: "release", from: gone };
@@ -39,7 +43,7 @@ export function judge(object: AnyObserved, states: ReadonlyMap<string, OwnerStat
   return { action: "delete", policy: finalizers.includes(foreground) ? "Foreground" : "Background" };
 }
 
-interface Place {
+interface ObjectLocation {
   readonly kind: AnyKind;
   readonly informer: Informer<KubeObject>;
   readonly key: string;
@@ -55,7 +59,7 @@ export function runGarbageCollector(
 ): Promise<void> {
   const { client, informers, clock } = context;
   const queue = new WorkQueue(clock);
-  const places = new Map<string, Place>();
+  const locations = new Map<string, ObjectLocation>();
   /** By apiVersion and plural. */
   const followed = new Map<string, { readonly kind: AnyKind; readonly informer: Informer<KubeObject> }>();
 
@@ -65,11 +69,11 @@ export function runGarbageCollector(
     informer.addIndex(byOwnerUid, ({ metadata }) => (metadata.ownerReferences ?? []).map(({ uid }) => uid));
     const look = (object: AnyObserved) => {
       const { uid, ownerReferences = [], deletionTimestamp } = object.metadata;
-      places.set(uid, { kind, informer, key: keyOf(object) });
+      locations.set(uid, { kind, informer, key: keyOf(object) });
       if (ownerReferences.length > 0 || deletionTimestamp !== undefined) queue.add(uid);
     };
-    const tellOwners = ({ metadata }: AnyObserved) => {
-      for (const { uid } of metadata.ownerReferences ?? []) if (places.has(uid)) queue.add(uid);
+    const enqueueOwnersOf = ({ metadata }: AnyObserved) => {
+      for (const { uid } of metadata.ownerReferences ?? []) if (locations.has(uid)) queue.add(uid);
     };
     informer.on({
       add: look,
@@ -77,15 +81,15 @@ export function runGarbageCollector(
         const { ownerReferences, deletionTimestamp, finalizers } = object.metadata;
         const before = old.metadata;
         const ownersChanged = JSON.stringify(ownerReferences) !== JSON.stringify(before.ownerReferences);
-        if (ownersChanged) tellOwners(old);
+        if (ownersChanged) enqueueOwnersOf(old);
         const goesNow = deletionTimestamp !== before.deletionTimestamp;
         const finalizersChanged = JSON.stringify(finalizers) !== JSON.stringify(before.finalizers);
         if (ownersChanged || goesNow || finalizersChanged) look(object);
       },
       delete: (object) => {
         const { uid } = object.metadata;
-        places.delete(uid);
-        tellOwners(object);
+        locations.delete(uid);
+        enqueueOwnersOf(object);
         for (const dependent of dependentsOf(uid)) queue.add(dependent.metadata.uid);
       },
     });
@@ -112,16 +116,16 @@ export function runGarbageCollector(
   signal.addEventListener("abort", context.kinds.onChange(followKinds), { once: true });
 
   const reconcile: ControllerOptions["reconcile"] = async (uid) => {
-    const place = places.get(uid);
-    const object = place?.informer.byKey(place.key);
-    if (place === undefined || object?.metadata.uid !== uid) return;
+    const location = locations.get(uid);
+    const object = location?.informer.byKey(location.key);
+    if (location === undefined || object?.metadata.uid !== uid) return;
     const { deletionTimestamp, finalizers = [] } = object.metadata;
     if (deletionTimestamp !== undefined) {
-      if (finalizers.includes(orphan)) await leaveBehind(place.kind, object);
-      else if (finalizers.includes(foreground)) await endForeground(place.kind, object);
+      if (finalizers.includes(orphan)) await leaveBehind(location.kind, object);
+      else if (finalizers.includes(foreground)) await endForeground(location.kind, object);
       return;
     }
-    if ((object.metadata.ownerReferences ?? []).length > 0) await collect(place.kind, object);
+    if ((object.metadata.ownerReferences ?? []).length > 0) await collect(location.kind, object);
   };
 
   const collect = async (kind: AnyKind, cached: AnyObserved) => {
@@ -134,7 +138,7 @@ export function runGarbageCollector(
       queue.addRateLimited(cached.metadata.uid);
       return;
     }
-    const verdict = judge(latest, states, dependentsOf(latest.metadata.uid).length > 0);
+    const verdict = planCollection(latest, states, dependentsOf(latest.metadata.uid).length > 0);
     if (verdict.action === "release") {
       const left = owners.filter(({ uid }) => !verdict.from.includes(uid));
       await setOwners(client, kind, latest, left);
@@ -151,14 +155,14 @@ export function runGarbageCollector(
   const ownerStates = async (object: AnyObserved): Promise<Map<string, OwnerState>> => {
     const states = new Map<string, OwnerState>();
     for (const { uid, apiVersion, kind: kindName, name } of object.metadata.ownerReferences ?? []) {
-      const place = places.get(uid);
-      const kind = place?.kind ?? context.kinds.byKind(apiVersion, kindName);
+      const location = locations.get(uid);
+      const kind = location?.kind ?? context.kinds.byKind(apiVersion, kindName);
       // A kind that is not served now may be again; a cluster-scoped object cannot name an owner in a namespace.
       if (kind === undefined || (kind.namespaced && object.metadata.namespace === undefined)) {
         states.set(uid, "solid");
         continue;
       }
-      const owner = place?.informer.byKey(place.key) ?? (await find(kind, object.metadata.namespace, name));
+      const owner = location?.informer.byKey(location.key) ?? (await find(kind, object.metadata.namespace, name));
       const reachable = !kind.namespaced || owner?.metadata.namespace === object.metadata.namespace;
       if (owner?.metadata.uid !== uid || !reachable) states.set(uid, "absent");
       else states.set(uid, isEndingForeground(owner) ? "waiting" : "solid");

@@ -14,7 +14,7 @@ import { same } from "../same.ts";
 const finalizer = "kubernetes";
 
 /** The objects of one kind that remain in a terminating namespace after all were deleted. */
-export interface Remainder {
+export interface RemainingObjects {
   /** "pods." or "deployments.apps". */
   readonly resource: string;
   readonly count: number;
@@ -26,7 +26,7 @@ export interface Remainder {
 /** The conditions of a namespace that is going, with Kubernetes' reasons and messages. */
 export function namespaceConditions(
   before: Observed<Namespace>["status"]["conditions"],
-  remainders: readonly Remainder[],
+  remainders: readonly RemainingObjects[],
   nowMs: number,
 ): NamespaceCondition[] {
   const errors = remainders.flatMap(({ error }) => error ?? []);
@@ -90,7 +90,7 @@ export function runNamespaceController(
   };
   namespaces.on({ add: enqueue, update: enqueue });
 
-  const emptyOf = async (kind: AnyKind, namespace: string): Promise<Remainder> => {
+  const emptyOf = async (kind: AnyKind, namespace: string): Promise<RemainingObjects> => {
     const resource = `${kind.plural}.${kind.group}`;
     const none = new Map<string, number>();
     try {
@@ -141,7 +141,7 @@ export function runNamespaceController(
   );
 }
 
-function remains(remainders: readonly Remainder[]): boolean {
+function remains(remainders: readonly RemainingObjects[]): boolean {
   return remainders.some(({ count, error }) => count > 0 || error !== undefined);
 }
 

@@ -1,20 +1,20 @@
 import type { ObservedPod } from "../pod_state.ts";
 import { type NodeView, withPod } from "./node_view.ts";
-import type { Misfit, NodeCheck, SchedulerPlugin } from "./plugin.ts";
+import type { FilterFailure, NodeCheck, SchedulerPlugin } from "./plugin.ts";
 
 /** Why a pod is currently unschedulable. */
-export interface Refusal {
+export interface Unschedulable {
   /** Kubernetes' words: "0/3 nodes are available: 1 Insufficient cpu, 2 node(s) were unschedulable." */
   readonly message: string;
   /** The rules that refused a node, by name: only what concerns them can help. Empty: there is no node at all. */
   readonly by: ReadonlySet<string>;
   /** By node's name; empty where a rule refused all nodes whatever they are like. */
-  readonly misfits: ReadonlyMap<string, Misfit>;
+  readonly filterFailures: ReadonlyMap<string, FilterFailure>;
 }
 
-export type Choice =
+export type FilterResult =
   | { readonly fitting: readonly NodeView[]; readonly refusal?: undefined }
-  | { readonly fitting?: undefined; readonly refusal: Refusal };
+  | { readonly fitting?: undefined; readonly refusal: Unschedulable };
 
 /** Pods that nodes are kept free for, by node's name: others were ended to make room for them. */
 export type Nominated = ReadonlyMap<string, readonly ObservedPod[]>;
@@ -25,34 +25,34 @@ export function fittingNodes(
   nodes: readonly NodeView[],
   plugins: readonly SchedulerPlugin[],
   nominated: Nominated = new Map(),
-): Choice {
-  const none = { by: new Set<string>(), misfits: new Map<string, Misfit>() };
+): FilterResult {
+  const none = { by: new Set<string>(), filterFailures: new Map<string, FilterFailure>() };
   if (nodes.length === 0) return { refusal: { ...none, message: "no nodes available to schedule pods" } };
   const rules = prepareRules(pod, nodes, plugins);
   if ("refusal" in rules) {
-    const message = `${headOf(nodes)}: ${rules.refusal}. not found`;
+    const message = `${unavailablePrefix(nodes)}: ${rules.refusal}. not found`;
     return { refusal: { ...none, message, by: new Set([rules.name]) } };
   }
   // A pod must fit beside those that are to come, and without them too, for they may not come.
   const later = nodes.map((view) => (nominated.get(view.node.metadata.name) ?? []).reduce(withPod, view));
   const laterRules = nominated.size > 0 ? prepareRules(pod, later, plugins) : undefined;
   const fitting: NodeView[] = [];
-  const misfits = new Map<string, Misfit>();
+  const filterFailures = new Map<string, FilterFailure>();
   const by = new Set<string>();
   for (const [at, view] of nodes.entries()) {
     const crowded = later[at];
-    const soon = laterRules && !("refusal" in laterRules) && crowded ? misfitOf(laterRules, crowded) : undefined;
-    const why = soon ?? misfitOf(rules, view);
+    const soon = laterRules && !("refusal" in laterRules) && crowded ? filterFailureOf(laterRules, crowded) : undefined;
+    const why = soon ?? filterFailureOf(rules, view);
     if (why === undefined) {
       fitting.push(view);
       continue;
     }
-    misfits.set(view.node.metadata.name, why.misfit);
+    filterFailures.set(view.node.metadata.name, why.filterFailure);
     by.add(why.name);
   }
   if (fitting.length > 0) return { fitting };
-  const reasons = [...misfits.values()].flatMap((misfit) => misfit.reasons);
-  return { refusal: { message: `${headOf(nodes)}: ${counted(reasons)}.`, by, misfits } };
+  const reasons = [...filterFailures.values()].flatMap((filterFailure) => filterFailure.reasons);
+  return { refusal: { message: `${unavailablePrefix(nodes)}: ${reasonCounts(reasons)}.`, by, filterFailures } };
 }
 
 type Rules = readonly { readonly name: string; readonly check: NodeCheck }[];
@@ -72,32 +72,37 @@ function prepareRules(
   return rules;
 }
 
-function misfitOf(rules: Rules, view: NodeView): { readonly name: string; readonly misfit: Misfit } | undefined {
+function filterFailureOf(
+  rules: Rules,
+  view: NodeView,
+): { readonly name: string; readonly filterFailure: FilterFailure } | undefined {
   for (const { name, check } of rules) {
-    const misfit = check(view);
-    if (misfit !== undefined) return { name, misfit };
+    const filterFailure = check(view);
+    if (filterFailure !== undefined) return { name, filterFailure };
   }
   return undefined;
 }
 
 /** Why the pod would not fit on one of the nodes as they are given; undefined: it would. */
-export function misfitOn(
+export function filterFailureOn(
   pod: ObservedPod,
   view: NodeView,
   nodes: readonly NodeView[],
   plugins: readonly SchedulerPlugin[],
-): Misfit | undefined {
+): FilterFailure | undefined {
   const rules = prepareRules(pod, nodes, plugins);
-  return "refusal" in rules ? { reasons: [rules.refusal], resolvable: false } : misfitOf(rules, view)?.misfit;
+  return "refusal" in rules
+    ? { reasons: [rules.refusal], resolvable: false }
+    : filterFailureOf(rules, view)?.filterFailure;
 }
 
 /** "0/3 nodes are available" */
-export function headOf(nodes: readonly unknown[]): string {
+export function unavailablePrefix(nodes: readonly unknown[]): string {
   return `0/${nodes.length} nodes are available`;
 }
 
 /** "1 Insufficient cpu, 2 node(s) were unschedulable" */
-export function counted(texts: readonly string[]): string {
+export function reasonCounts(texts: readonly string[]): string {
   const counts = new Map<string, number>();
   for (const text of texts) counts.set(text, (counts.get(text) ?? 0) + 1);
   return [...counts]

@@ -5,10 +5,10 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { ObservedPod } from "../pod_state.ts";
 import type { NodeView } from "./node_view.ts";
-import type { ClusterChange, Misfit, SchedulerPlugin } from "./plugin.ts";
+import type { ClusterChange, FilterFailure, SchedulerPlugin } from "./plugin.ts";
 import { podRequests } from "./requests.ts";
 
-type NodeFacts = Observed<Node>;
+type ObservedNode = Observed<Node>;
 
 const unschedulableTaint = { key: "node.kubernetes.io/unschedulable", effect: "NoSchedule" };
 
@@ -16,21 +16,21 @@ const unschedulableTaint = { key: "node.kubernetes.io/unschedulable", effect: "N
 function aboutNode(
   name: string,
   reason: string,
-  suits: (pod: ObservedPod, node: NodeFacts) => boolean,
+  suits: (pod: ObservedPod, node: ObservedNode) => boolean,
 ): SchedulerPlugin {
-  const misfit: Misfit = { reasons: [reason], resolvable: false };
+  const filterFailure: FilterFailure = { reasons: [reason], resolvable: false };
   return {
     name,
     prepare:
       (pod) =>
       ({ node }) =>
-        suits(pod, node) ? undefined : misfit,
+        suits(pod, node) ? undefined : filterFailure,
     mayHelp: (pod, { what, now, before }) =>
       what === "node" && now !== undefined && suits(pod, now) && (before === undefined || !suits(pod, before)),
   };
 }
 
-export function toleratesTaints({ spec }: ObservedPod, node: NodeFacts): boolean {
+export function toleratesTaints({ spec }: ObservedPod, node: ObservedNode): boolean {
   const tolerations = spec.tolerations ?? [];
   return (node.spec.taints ?? []).every(
     (taint) => taint.effect === "PreferNoSchedule" || tolerates(tolerations, taint),
@@ -61,8 +61,11 @@ const nodeNames: SchedulerPlugin = {
   name: "NodeAffinity",
   prepare(pod) {
     const names = namedNodes(pod);
-    const misfit: Misfit = { reasons: ["node(s) didn't satisfy plugin(s) [NodeAffinity]"], resolvable: false };
-    return names && (({ node }) => (names.has(node.metadata.name) ? undefined : misfit));
+    const filterFailure: FilterFailure = {
+      reasons: ["node(s) didn't satisfy plugin(s) [NodeAffinity]"],
+      resolvable: false,
+    };
+    return names && (({ node }) => (names.has(node.metadata.name) ? undefined : filterFailure));
   },
   mayHelp: (_, { what, before }) => what === "node" && before === undefined,
 };
@@ -71,11 +74,11 @@ const nodePorts: SchedulerPlugin = {
   name: "NodePorts",
   prepare(pod) {
     if (!hasPorts(pod)) return undefined;
-    const misfit: Misfit = {
+    const filterFailure: FilterFailure = {
       reasons: ["node(s) didn't have free ports for the requested pod ports"],
       resolvable: true,
     };
-    return ({ pods }) => (portsTaken(pod, pods) ? misfit : undefined);
+    return ({ pods }) => (portsTaken(pod, pods) ? filterFailure : undefined);
   },
   mayHelp: (pod, change) =>
     change.what === "node"
@@ -114,7 +117,7 @@ function hasMore({ before, now }: Extract<ClusterChange, { what: "node" }>): boo
   return Object.entries(now?.status.allocatable ?? {}).some(([name, amount]) => had[name] !== amount);
 }
 
-function insufficient(pod: ObservedPod, view: NodeView): Misfit | undefined {
+function insufficient(pod: ObservedPod, view: NodeView): FilterFailure | undefined {
   const reasons: string[] = [];
   const podsAllowed = view.allocatable.get("pods");
   if (podsAllowed !== undefined && view.pods.length + 1 > podsAllowed) reasons.push("Too many pods");
@@ -129,7 +132,7 @@ function insufficient(pod: ObservedPod, view: NodeView): Misfit | undefined {
 }
 
 /** Rules about a node and what it has to give, in Kubernetes' order: the first that is broken is named. */
-export const nodeRules: readonly SchedulerPlugin[] = [
+export const nodeFilters: readonly SchedulerPlugin[] = [
   nodeNames,
   aboutNode(
     "NodeUnschedulable",

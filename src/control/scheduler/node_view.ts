@@ -4,7 +4,7 @@ import type { ObservedPod } from "../pod_state.ts";
 import { type Amounts, add, amountsOf, podLoad, podRequests } from "./requests.ts";
 
 /** Pods that are equivalent for scheduling: same namespace, labels and pod affinity terms. */
-export interface AlikePods {
+export interface EquivalentPods {
   readonly one: ObservedPod;
   readonly count: number;
 }
@@ -14,7 +14,7 @@ export interface NodeView {
   readonly node: Observed<Node>;
   readonly pods: readonly ObservedPod[];
   /** The pods again, by what makes them alike, which is the same text on every node. */
-  readonly alike: ReadonlyMap<string, AlikePods>;
+  readonly alike: ReadonlyMap<string, EquivalentPods>;
   /** How many of the pods say beside whom they want to be, or not. */
   readonly choosy: number;
   readonly allocatable: Amounts;

@@ -4,7 +4,7 @@ import type { ControlContext } from "../context.ts";
 import type { ObservedPod } from "../pod_state.ts";
 import type { NodeView } from "./node_view.ts";
 
-export interface Misfit {
+export interface FilterFailure {
   /** Kubernetes' reason texts, which are counted in the message that users see. */
   readonly reasons: readonly string[];
   /** Removing pods from the node could help. */
@@ -12,7 +12,7 @@ export interface Misfit {
 }
 
 /** Why the pod that a rule was prepared for cannot run on the node; undefined: it can, as far as this rule goes. */
-export type NodeCheck = (view: NodeView) => Misfit | undefined;
+export type NodeCheck = (view: NodeView) => FilterFailure | undefined;
 
 /** What became of a node, or of a pod that takes room on one: it came (nothing before), changed, or went (nothing now). */
 export type ClusterChange =
@@ -57,4 +57,4 @@ export interface PluginHost extends ControlContext {
   retry(concerns?: (pod: ObservedPod) => boolean): void;
 }
 
-export type MakePlugin = (host: PluginHost) => SchedulerPlugin;
+export type PluginFactory = (host: PluginHost) => SchedulerPlugin;

@@ -2,10 +2,10 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { PodDisruptionBudget } from "../../kinds/policy/pod_disruption_budget.ts";
 import type { ObservedPod } from "../pod_state.ts";
 import { fittingNodes } from "./filter.ts";
-import { nodeRules } from "./node_filters.ts";
+import { nodeFilters } from "./node_filters.ts";
 import type { NodeView } from "./node_view.ts";
 import { type NamespaceLabels, podAffinityRule } from "./pod_affinity.ts";
-import { type Preemption, planPreemption, refusalText } from "./preemption.ts";
+import { type Preemption, planPreemption, unschedulableMessage } from "./preemption.ts";
 import { bestNode } from "./score.ts";
 import { topologySpread } from "./topology_spread.ts";
 
@@ -22,11 +22,11 @@ export function chooseNode(
   budgets: readonly Observed<PodDisruptionBudget>[] = [],
   labelsOf: NamespaceLabels = () => undefined,
 ): Chosen {
-  const plugins = [...nodeRules, topologySpread, podAffinityRule(labelsOf)];
+  const plugins = [...nodeFilters, topologySpread, podAffinityRule(labelsOf)];
   const { fitting, refusal } = fittingNodes(pod, nodes, plugins);
   if (refusal === undefined) return { nodeName: bestNode(pod, fitting, nodes, labelsOf)?.node.metadata.name ?? "" };
-  if (refusal.misfits.size === 0) return { message: refusal.message };
+  if (refusal.filterFailures.size === 0) return { message: refusal.message };
   const plan = planPreemption(pod, refusal, { nodes, plugins, budgets, nominated: undefined });
-  const message = refusalText(refusal, plan);
+  const message = unschedulableMessage(refusal, plan);
   return plan.nodeName === undefined ? { message } : { message, preemption: plan };
 }

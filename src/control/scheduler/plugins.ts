@@ -1,6 +1,6 @@
 import { imageVolumes } from "./image_volumes.ts";
-import { nodeRules } from "./node_filters.ts";
-import type { MakePlugin, SchedulerPlugin } from "./plugin.ts";
+import { nodeFilters } from "./node_filters.ts";
+import type { PluginFactory, SchedulerPlugin } from "./plugin.ts";
 import { podAffinity } from "./pod_affinity.ts";
 import { topologySpread } from "./topology_spread.ts";
 import { volumeBinding } from "./volume_binding.ts";
@@ -8,13 +8,13 @@ import { volumeLimits } from "./volume_limits.ts";
 import { volumeRestrictions } from "./volume_restrictions.ts";
 
 const ready =
-  (rule: SchedulerPlugin): MakePlugin =>
+  (rule: SchedulerPlugin): PluginFactory =>
   () =>
     rule;
 
 /** All plugins, in Kubernetes' order. The first plugin that rejects a node provides the reason. */
-export const plugins: readonly MakePlugin[] = [
-  ...nodeRules.map(ready),
+export const plugins: readonly PluginFactory[] = [
+  ...nodeFilters.map(ready),
   volumeRestrictions,
   volumeLimits,
   volumeBinding,

@@ -3,7 +3,7 @@ import type { PodAffinityTerm } from "../../kinds/core/pod/node_selector.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { ObservedPod } from "../pod_state.ts";
 import type { NodeView } from "./node_view.ts";
-import type { Misfit, PluginHost, SchedulerPlugin } from "./plugin.ts";
+import type { FilterFailure, PluginHost, SchedulerPlugin } from "./plugin.ts";
 import { selects } from "./selector_cache.ts";
 import { changesDomain, domainOf } from "./topology_spread.ts";
 
@@ -12,9 +12,9 @@ type Term = DeepReadonly<PodAffinityTerm>;
 /** Returns a namespace's labels, for terms with a namespaceSelector. */
 export type NamespaceLabels = (name: string) => Readonly<Record<string, string>> | undefined;
 
-const notBeside: Misfit = { reasons: ["node(s) didn't match pod affinity rules"], resolvable: false };
-const notApart: Misfit = { reasons: ["node(s) didn't match pod anti-affinity rules"], resolvable: true };
-const notWelcome: Misfit = {
+const notBeside: FilterFailure = { reasons: ["node(s) didn't match pod affinity rules"], resolvable: false };
+const notApart: FilterFailure = { reasons: ["node(s) didn't match pod anti-affinity rules"], resolvable: true };
+const notWelcome: FilterFailure = {
   reasons: ["node(s) didn't satisfy existing pods anti-affinity rules"],
   resolvable: true,
 };
@@ -81,27 +81,27 @@ export function podAffinityRule(labelsOf: NamespaceLabels): SchedulerPlugin {
 }
 
 /** How much a pod and those that are there wish to be together, or apart, by node; undefined where nobody wishes anything. */
-export function affinityWishes(
+export function affinityScores(
   pod: ObservedPod,
   nodes: readonly NodeView[],
   labelsOf: NamespaceLabels,
 ): ((view: NodeView) => number) | undefined {
   const means = meaning(labelsOf);
-  const own = wishesOf(pod);
-  const wishes = new Domains();
+  const own = preferencesOf(pod);
+  const preferences = new Domains();
   const concerned = own.length > 0 || nodes.some(hasChoosy) ? nodes : nowhere;
   forAlike(
     concerned,
     (other) => [
       ...own.filter(({ term }) => means(term, pod, other)),
-      ...wishesOf(other).filter(({ term }) => means(term, other, pod)),
+      ...preferencesOf(other).filter(({ term }) => means(term, other, pod)),
       ...wantsBeside(other)
         .filter((term) => means(term, other, pod))
         .map((term) => ({ term, weight: 1 })),
     ],
-    (view, { term, weight }, count) => wishes.add(view, term, weight * count),
+    (view, { term, weight }, count) => preferences.add(view, term, weight * count),
   );
-  return wishes.isEmpty ? undefined : (view) => wishes.near(view);
+  return preferences.isEmpty ? undefined : (view) => preferences.near(view);
 }
 
 const hasChoosy = ({ choosy }: NodeView) => choosy > 0;
@@ -154,11 +154,11 @@ function domainsOf(nodes: readonly NodeView[], termsAbout: (other: ObservedPod) 
   return domains;
 }
 
-function wishesOf({ spec }: ObservedPod): { readonly term: Term; readonly weight: number }[] {
+function preferencesOf({ spec }: ObservedPod): { readonly term: Term; readonly weight: number }[] {
   const { podAffinity: beside, podAntiAffinity: apart } = spec.affinity ?? {};
-  const wishes = (sign: number, terms = beside?.preferredDuringSchedulingIgnoredDuringExecution) =>
+  const preferences = (sign: number, terms = beside?.preferredDuringSchedulingIgnoredDuringExecution) =>
     (terms ?? []).map(({ podAffinityTerm: term, weight }) => ({ term, weight: sign * weight }));
-  return [...wishes(1), ...wishes(-1, apart?.preferredDuringSchedulingIgnoredDuringExecution ?? [])];
+  return [...preferences(1), ...preferences(-1, apart?.preferredDuringSchedulingIgnoredDuringExecution ?? [])];
 }
 
 /** Whether `owner`'s term is about `other`: without namespaces or their selector, it is about the owner's namespace. */

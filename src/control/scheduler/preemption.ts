@@ -2,7 +2,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { protects } from "../../kinds/policy/disruption.ts";
 import type { PodDisruptionBudget } from "../../kinds/policy/pod_disruption_budget.ts";
 import { type ObservedPod, podCondition } from "../pod_state.ts";
-import { counted, headOf, misfitOn, type Refusal } from "./filter.ts";
+import { filterFailureOn, reasonCounts, type Unschedulable, unavailablePrefix } from "./filter.ts";
 import { type NodeView, withoutPods, withPod } from "./node_view.ts";
 import type { SchedulerPlugin } from "./plugin.ts";
 
@@ -23,7 +23,7 @@ export type PreemptionPlan =
     };
 
 /** All that is said to people of a pod without a node. */
-export function refusalText(refusal: Refusal, plan: PreemptionPlan | undefined): string {
+export function unschedulableMessage(refusal: Unschedulable, plan: PreemptionPlan | undefined): string {
   if (plan === undefined || plan.nodeName !== undefined) return refusal.message;
   return `${refusal.message} no new claims to deallocate, preemption: ${plan.message}`;
 }
@@ -45,17 +45,21 @@ interface Candidate extends Preemption {
  * Which pods of lower priority have to end so that a refused pod fits: on the node where the fewest budgets are broken, then where the
  * least important pods go, then the fewest.
  */
-export function planPreemption(pod: ObservedPod, refusal: Refusal, situation: Situation): PreemptionPlan {
+export function planPreemption(pod: ObservedPod, refusal: Unschedulable, situation: Situation): PreemptionPlan {
   const { nodes, nominated } = situation;
   if (pod.spec.preemptionPolicy === "Never")
     return { message: "not eligible due to preemptionPolicy=Never.", waits: false };
   const kept = nodes.find(({ node }) => node.metadata.name === nominated);
-  if (kept && refusal.misfits.get(kept.node.metadata.name)?.resolvable !== false && kept.pods.some(isMakingRoom(pod)))
+  if (
+    kept &&
+    refusal.filterFailures.get(kept.node.metadata.name)?.resolvable !== false &&
+    kept.pods.some(isMakingRoom(pod))
+  )
     return { message: "not eligible due to a terminating pod on the nominated node.", waits: true };
   const reasons: string[] = [];
   const candidates: Candidate[] = [];
   for (const view of nodes) {
-    if (refusal.misfits.get(view.node.metadata.name)?.resolvable !== true) {
+    if (refusal.filterFailures.get(view.node.metadata.name)?.resolvable !== true) {
       reasons.push("Preemption is not helpful for scheduling");
       continue;
     }
@@ -67,7 +71,7 @@ export function planPreemption(pod: ObservedPod, refusal: Refusal, situation: Si
     (least, each) => (least === undefined || isLessHarm(each, least) ? each : least),
     undefined,
   );
-  return best ?? { message: `${headOf(nodes)}: ${counted(reasons)}.`, waits: false };
+  return best ?? { message: `${unavailablePrefix(nodes)}: ${reasonCounts(reasons)}.`, waits: false };
 }
 
 const priorityOf = ({ spec }: ObservedPod) => spec.priority ?? 0;
@@ -88,7 +92,7 @@ function candidateOn(
   const lesser = view.pods.filter((other) => priorityOf(other) < priorityOf(pod));
   if (lesser.length === 0) return { reasons: ["No preemption victims found for incoming pod"] };
   const why = (changed: NodeView) =>
-    misfitOn(
+    filterFailureOn(
       pod,
       changed,
       nodes.map((each) => (each === view ? changed : each)),
@@ -96,8 +100,8 @@ function candidateOn(
     );
   const gone = new Set(lesser);
   let left = withoutPods(view, (other) => gone.has(other));
-  const misfit = why(left);
-  if (misfit !== undefined) return { reasons: misfit.reasons };
+  const filterFailure = why(left);
+  if (filterFailure !== undefined) return { reasons: filterFailure.reasons };
   const { guarded, others } = byBudget([...lesser].sort(byImportance), budgets);
   const victims: ObservedPod[] = [];
   let violations = 0;

@@ -13,12 +13,12 @@ import type { ControlContext } from "../context.ts";
 import { isPodTerminal, type ObservedPod, podCondition } from "../pod_state.ts";
 import { same } from "../same.ts";
 import { ClusterState } from "./cluster_state.ts";
-import { fittingNodes, type Refusal } from "./filter.ts";
+import { fittingNodes, type Unschedulable } from "./filter.ts";
 import { Nominations } from "./nominations.ts";
 import { outcomes, schedulerName } from "./outcome.ts";
-import type { ClusterChange, MakePlugin, SchedulerPlugin } from "./plugin.ts";
+import type { ClusterChange, PluginFactory, SchedulerPlugin } from "./plugin.ts";
 import { plugins as allPlugins } from "./plugins.ts";
-import { planPreemption, refusalText } from "./preemption.ts";
+import { planPreemption, unschedulableMessage } from "./preemption.ts";
 import { SchedulingQueue } from "./queue.ts";
 import { bestNode } from "./score.ts";
 
@@ -59,7 +59,7 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
   /** Pods that were given a node, which the cache does not show yet, by uid. */
   const assumed = new Set<string>();
 
-  const make = (makePlugin: MakePlugin): SchedulerPlugin => {
+  const make = (makePlugin: PluginFactory): SchedulerPlugin => {
     let name = "";
     const retry = (concerns: (pod: ObservedPod) => boolean = () => true) =>
       queue.wake((key, refusedBy) => {
@@ -154,10 +154,10 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
     });
   };
 
-  const refuse = async (pod: ObservedPod, refusal: Refusal) => {
+  const refuse = async (pod: ObservedPod, refusal: Unschedulable) => {
     const before = nominations.nodeOf(pod);
     const plan =
-      refusal.misfits.size > 0
+      refusal.filterFailures.size > 0
         ? planPreemption(pod, refusal, {
             nodes: nominations.applied(state.views, pod),
             plugins,
@@ -168,7 +168,7 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
     if (plan?.nodeName === undefined) {
       const kept = plan?.waits ? before : undefined;
       if (kept === undefined) nominations.remove(pod.metadata.uid);
-      await carryOut.refuse(pod, refusalText(refusal, plan), kept);
+      await carryOut.refuse(pod, unschedulableMessage(refusal, plan), kept);
       return;
     }
     const outranked = nominations.outrankedBy(pod, plan.nodeName);
@@ -180,7 +180,7 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
         return carryOut.withdraw(other);
       }),
     );
-    await carryOut.refuse(pod, refusalText(refusal, plan), plan.nodeName);
+    await carryOut.refuse(pod, unschedulableMessage(refusal, plan), plan.nodeName);
     if (!(await carryOut.preempt(pod, plan))) queue.changed(keyOf(pod));
   };
 

@@ -4,9 +4,9 @@ import type { Observed } from "../../kinds/kind.ts";
 import { controllerOf } from "../ownership.ts";
 import type { ObservedPod } from "../pod_state.ts";
 import type { NodeView } from "./node_view.ts";
-import { affinityWishes, type NamespaceLabels } from "./pod_affinity.ts";
+import { affinityScores, type NamespaceLabels } from "./pod_affinity.ts";
 import { podLoad } from "./requests.ts";
-import { unevenness } from "./topology_spread.ts";
+import { spreadSkew } from "./topology_spread.ts";
 
 /**
  * Returns the best of the feasible nodes, or undefined if there is none. The weights match Kubernetes: 3 for taints, 2
@@ -19,15 +19,15 @@ export function bestNode(
   labelsOf: NamespaceLabels = () => undefined,
 ): NodeView | undefined {
   if (fitting.length < 2) return fitting[0];
-  const uneven = unevenness(pod, all) ?? ((view: NodeView) => siblings(pod, view));
-  const wishes = affinityWishes(pod, all, labelsOf);
+  const uneven = spreadSkew(pod, all) ?? ((view: NodeView) => siblings(pod, view));
+  const preferences = affinityScores(pod, all, labelsOf);
   const parts: readonly [weight: number, values: readonly number[]][] = [
     [1, fitting.map((view) => roomAfter(pod, view))],
     [1, imagesThere(pod, fitting, all)],
     [2, inverted(fitting.map(uneven))],
     [3, inverted(fitting.map((view) => untoleratedPreferences(pod, view)))],
     [2, normalized(fitting.map((view) => preferredAffinity(pod, view)))],
-    [2, wishes ? stretched(fitting.map(wishes)) : []],
+    [2, preferences ? stretched(fitting.map(preferences)) : []],
   ];
   let best: NodeView | undefined;
   let bestScore = -1;

@@ -4,16 +4,16 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { ObservedPod } from "../pod_state.ts";
 import { toleratesTaints } from "./node_filters.ts";
 import type { NodeView } from "./node_view.ts";
-import type { ClusterChange, Misfit, SchedulerPlugin } from "./plugin.ts";
+import type { ClusterChange, FilterFailure, SchedulerPlugin } from "./plugin.ts";
 import { selects } from "./selector_cache.ts";
 
 type Constraint = DeepReadonly<TopologySpreadConstraint>;
 
-const noDomain: Misfit = {
+const noDomain: FilterFailure = {
   reasons: ["node(s) didn't match pod topology spread constraints (missing required label)"],
   resolvable: false,
 };
-const uneven: Misfit = { reasons: ["node(s) didn't match pod topology spread constraints"], resolvable: true };
+const uneven: FilterFailure = { reasons: ["node(s) didn't match pod topology spread constraints"], resolvable: true };
 
 /** Spreads matching pods evenly over topology domains, such as zones or nodes. */
 export const topologySpread: SchedulerPlugin = {
@@ -46,7 +46,7 @@ export const topologySpread: SchedulerPlugin = {
 };
 
 /** How many pods more than elsewhere a node's domains have, where even spreading is only wished for; 0 is best. */
-export function unevenness(pod: ObservedPod, nodes: readonly NodeView[]): ((view: NodeView) => number) | undefined {
+export function spreadSkew(pod: ObservedPod, nodes: readonly NodeView[]): ((view: NodeView) => number) | undefined {
   const constraints = constraintsOf(pod, "ScheduleAnyway");
   if (constraints.length === 0) return undefined;
   const rules = constraints.map((constraint) => {

@@ -13,7 +13,7 @@ import { claimOf, claimsOf } from "../storage/pod_claims.ts";
 import { bestVolume, type Claim, classOf, has, requestOf, type StoredVolume } from "../storage/volume_match.ts";
 import { ClaimsToBind } from "./claims_to_bind.ts";
 import type { NodeView } from "./node_view.ts";
-import type { Misfit, PluginHost, Reservation, SchedulerPlugin } from "./plugin.ts";
+import type { FilterFailure, PluginHost, Reservation, SchedulerPlugin } from "./plugin.ts";
 import { StorageCapacity } from "./storage_capacity.ts";
 
 /** How the pod's unbound claims would be satisfied on one node. */
@@ -22,7 +22,7 @@ interface Plan {
   readonly provision: readonly Claim[];
 }
 
-const misfit = (reason: string): Misfit => ({ reasons: [reason], resolvable: false });
+const filterFailure = (reason: string): FilterFailure => ({ reasons: [reason], resolvable: false });
 
 /**
  * A pod runs where its volumes can be reached. Claims of classes that wait for their first consumer get theirs now: a free volume that the
@@ -58,7 +58,7 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
   classes.on({ add: () => host.retry(usesClaims), update: () => host.retry(usesClaims) });
 
   /** The smallest claims choose first, so that they do not take what only a larger one needs. */
-  const planFor = (unbound: readonly Claim[], view: NodeView): Plan | Misfit => {
+  const planFor = (unbound: readonly Claim[], view: NodeView): Plan | FilterFailure => {
     const taken = new Set(chosen.keys());
     const bind: { claim: Claim; volume: StoredVolume }[] = [];
     const provision: Claim[] = [];
@@ -74,8 +74,9 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
         bind.push({ claim, volume });
       } else if (selected === view.node.metadata.name) provision.push(claim);
       else if (selected !== undefined || storageClass === undefined || !canProvision(storageClass, view))
-        return misfit("node(s) didn't find available persistent volumes to bind");
-      else if (!capacity.suffices(claim, storageClass, view)) return misfit("node(s) did not have enough free storage");
+        return filterFailure("node(s) didn't find available persistent volumes to bind");
+      else if (!capacity.suffices(claim, storageClass, view))
+        return filterFailure("node(s) did not have enough free storage");
       else provision.push(claim);
     }
     return { bind, provision };
@@ -113,8 +114,8 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
       for (const claim of bound) {
         const volume = volumes.get(undefined, claim.spec.volumeName ?? "");
         if (volume === undefined)
-          return misfit("node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)");
-        if (!reaches(volume, view.node)) return misfit("node(s) had volume node affinity conflict");
+          return filterFailure("node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)");
+        if (!reaches(volume, view.node)) return filterFailure("node(s) had volume node affinity conflict");
       }
       const plan = planFor(unbound, view);
       return "bind" in plan ? undefined : plan;

@@ -1,18 +1,18 @@
 import { expect, test } from "bun:test";
-import { addressPostOf } from "../../kinds/coordination/address_lease.ts";
+import { addressLeaseOf } from "../../kinds/coordination/address_lease.ts";
 import { leaseKind } from "../../kinds/coordination/lease.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import { simulate } from "../../sim/simulation.ts";
 import { testCluster } from "../cluster.test_support.ts";
-import { type PostsView, planPosts, runAddressPosts } from "./address_leases.ts";
+import { type AddressLeasesView, planAddressLeases, runAddressLeases } from "./address_leases.ts";
 import { AddressPool } from "./load_balancer_pool.ts";
 
 const anywhere = (...addresses: string[]) => new Map(addresses.map((address) => [address, undefined]));
 const on = (names: string, ...networks: string[]) =>
   [...names].map((name) => ({ name, networks: networks.length === 0 ? undefined : networks }));
-const plan = (view: Partial<PostsView>) =>
-  planPosts({ addresses: new Map(), nodes: on("abc"), present: [], ...view }).map(
+const plan = (view: Partial<AddressLeasesView>) =>
+  planAddressLeases({ addresses: new Map(), nodes: on("abc"), present: [], ...view }).map(
     ({ address, holder, standby }) => `${address} ${holder} ${standby ?? "-"}`,
   );
 
@@ -45,7 +45,7 @@ test("a lost node's addresses go to its stand-by; a Service's end takes the Leas
     const away = new Set<string>();
     const isServerReachable = (name: string) => !away.has(name);
     const pool = AddressPool.parse(["192.0.2.100"]);
-    cluster.run((context, signal) => runAddressPosts({ ...context, pool, isServerReachable }, signal));
+    cluster.run((context, signal) => runAddressLeases({ ...context, pool, isServerReachable }, signal));
     const { client, clock } = cluster;
     for (const name of ["a", "b"]) await client.create(nodeKind, { metadata: { name } });
     const metadata = { namespace: "default", name: "web" };
@@ -63,7 +63,7 @@ test("a lost node's addresses go to its stand-by; a Service's end takes the Leas
     );
     const posts = async () => {
       const { items } = await client.list(leaseKind);
-      return items.map((lease) => `${addressPostOf(lease)?.holder} ${lease.spec.leaseTransitions}`).join();
+      return items.map((lease) => `${addressLeaseOf(lease)?.holder} ${lease.spec.leaseTransitions}`).join();
     };
     await clock.advance(1000);
     expect(await posts()).toBe("a 0");

@@ -2,14 +2,14 @@ import { type ControllerOptions, runController } from "../../client/controller.t
 import { Informer } from "../../client/informer.ts";
 import { rfc3339Micro } from "../../env/clock.ts";
 import {
-  type AddressPost,
+  type AddressLease,
   addressLabel,
-  addressPostOf,
-  postNamespace,
-  setAddressPost,
+  addressLeaseNamespace,
+  addressLeaseOf,
+  setAddressLease,
 } from "../../kinds/coordination/address_lease.ts";
 import { type Lease, leaseKind } from "../../kinds/coordination/lease.ts";
-import { machineReportOf } from "../../kinds/core/host_report.ts";
+import { hostReportOf } from "../../kinds/core/host_report.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
 import { isAlreadyExists, isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
@@ -20,22 +20,22 @@ import { addressesOf, isOurs } from "./load_balancer_plan.ts";
 import type { AddressPool } from "./load_balancer_pool.ts";
 import { watchLoadBalancers } from "./load_balancer_watch.ts";
 
-export interface PostsView {
+export interface AddressLeasesView {
   /** The addresses assigned to Services, each with the nodes that may announce it; undefined means any node. */
   readonly addresses: ReadonlyMap<string, ReadonlySet<string> | undefined>;
   /** Nodes that are heard of, sorted by name, and the networks that they are on; undefined: they have not said yet. */
   readonly nodes: readonly { readonly name: string; readonly networks: readonly string[] | undefined }[];
-  readonly present: readonly AddressPost[];
+  readonly present: readonly AddressLease[];
 }
 
 /**
  * Who holds each address: whoever does, for as long as it may; else its stand-by; else the node with the fewest. None where nobody is there. An address
  * whose Services have pods on no node at all stays where it is: callers are refused, not left without an answer.
  */
-export function planPosts({ addresses, nodes, present }: PostsView): AddressPost[] {
+export function planAddressLeases({ addresses, nodes, present }: AddressLeasesView): AddressLease[] {
   const before = new Map(present.map((post) => [post.address, post]));
   const load = new Map<string, number>();
-  const posts: AddressPost[] = [];
+  const posts: AddressLease[] = [];
   for (const address of [...addresses.keys()].sort()) {
     const wanted = addresses.get(address);
     const onNetwork = nodes.filter(({ networks }) => networks?.some((network) => isWithin(address, network)) ?? true);
@@ -66,7 +66,7 @@ const askForServersEveryMs = 500;
 const lostMs = 2000;
 
 /** Keeps the Leases that say which node answers for which address of the pool. */
-export async function runAddressPosts(
+export async function runAddressLeases(
   context: ControlContext & {
     /** Absent: what there was of one is tidied away. */
     readonly pool: AddressPool | undefined;
@@ -79,7 +79,7 @@ export async function runAddressPosts(
   const { services, nodes, endpointNodes, synced, queue, look } = watchLoadBalancers(context);
   const leases = new Informer(leaseKind, {
     ...context,
-    select: { namespace: postNamespace, labelSelector: addressLabel },
+    select: { namespace: addressLeaseNamespace, labelSelector: addressLabel },
   });
   const events = eventRecorder(context, "load-balancer");
   leases.on({ add: look, update: look, delete: look });
@@ -111,19 +111,19 @@ export async function runAddressPosts(
     const wanted = addresses();
     if (wanted.size === 0 && present.length === 0) return undefined;
     const there = nodes.list().filter(isThere);
-    const posts = planPosts({
+    const posts = planAddressLeases({
       addresses: wanted,
       nodes: there
-        .map((node) => ({ name: node.metadata.name, networks: machineReportOf(node)?.networks }))
+        .map((node) => ({ name: node.metadata.name, networks: hostReportOf(node)?.networks }))
         .sort((a, b) => (a.name < b.name ? -1 : 1)),
-      present: present.flatMap((lease) => addressPostOf(lease) ?? []),
+      present: present.flatMap((lease) => addressLeaseOf(lease) ?? []),
     });
     for (const post of posts) {
       const lease = present.find(({ metadata }) => metadata.labels?.[addressLabel] === post.address);
-      const before = lease && addressPostOf(lease);
+      const before = lease && addressLeaseOf(lease);
       if (lease !== undefined && same(before, post)) continue;
       const copy: Lease = lease === undefined ? {} : editable(lease);
-      setAddressPost(copy, post);
+      setAddressLease(copy, post);
       if (before?.holder !== post.holder) {
         const leaseTransitions = (lease?.spec.leaseTransitions ?? -1) + 1;
         copy.spec = { ...copy.spec, acquireTime: rfc3339Micro(clock.now()), leaseTransitions };

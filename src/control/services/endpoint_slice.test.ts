@@ -5,7 +5,7 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { type Service, serviceKind } from "../../kinds/core/service.ts";
 import { endpointSliceKind } from "../../kinds/discovery/endpoint_slice.ts";
 import { type Simulation, simulate } from "../../sim/simulation.ts";
-import { deploymentOf, playNode, testCluster } from "../cluster.test_support.ts";
+import { deploymentOf, runFakeNode, testCluster } from "../cluster.test_support.ts";
 import { runDeploymentController } from "../workloads/deployment/controller.ts";
 import { runReplicaSetController } from "../workloads/replica_set/controller.ts";
 import { runEndpointSliceController } from "./endpoint_slice.ts";
@@ -13,7 +13,7 @@ import { runEndpointsController } from "./endpoints.ts";
 
 function cluster(sim: Simulation, readyAfterMs: () => number | undefined = () => 1000) {
   const made = testCluster(sim);
-  playNode(made, { readyAfterMs });
+  runFakeNode(made, { readyAfterMs });
   made.run(runDeploymentController, runReplicaSetController, runEndpointSliceController, runEndpointsController);
   const slices = made.informers.of(endpointSliceKind);
   const endpoints = made.informers.of(endpointsKind);

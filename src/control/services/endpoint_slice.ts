@@ -9,7 +9,7 @@ import { type EndpointSlice, endpointSliceKind } from "../../kinds/discovery/end
 import type { Observed } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import type { ControlContext } from "../context.ts";
-import { Pending } from "../expectations.ts";
+import { Expectations } from "../expectations.ts";
 import {
   type EndpointSlicePlan,
   managedBy,
@@ -29,7 +29,7 @@ export function runEndpointSliceController(context: ControlContext, signal: Abor
   const byService = "service";
   slices.addIndex(byService, ownServiceKeys);
   const queue = new WorkQueue(clock);
-  const pending = new Pending(slices);
+  const pending = new Expectations(slices);
 
   const enqueue = (service: ObservedService) => queue.add(keyOf(service));
   services.on({ add: enqueue, update: enqueue, delete: enqueue });
@@ -74,7 +74,7 @@ export function runEndpointSliceController(context: ControlContext, signal: Abor
 /** First what takes endpoints out or in of slices that are there: a pod that ends must be gone at once. */
 export async function writeSlices(
   client: Client,
-  pending: Pending<EndpointSlice>,
+  pending: Expectations<EndpointSlice>,
   key: string,
   plan: EndpointSlicePlan,
 ): Promise<void> {

@@ -8,7 +8,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { ipFamily } from "../../lib/ip.ts";
 import type { ControlContext } from "../context.ts";
-import { Pending } from "../expectations.ts";
+import { Expectations } from "../expectations.ts";
 import { controllerReference } from "../ownership.ts";
 import { serviceKeysOf, writeSlices } from "./endpoint_slice.ts";
 import {
@@ -37,7 +37,7 @@ export function runEndpointSliceMirroring(context: ControlContext, signal: Abort
   const mirroredKeys = serviceKeysOf(managedBy);
   slices.addIndex(byService, mirroredKeys);
   const queue = new WorkQueue(clock);
-  const pending = new Pending(slices);
+  const pending = new Expectations(slices);
 
   const enqueue = (object: Parameters<typeof keyOf>[0]) => queue.add(keyOf(object));
   services.on({ add: enqueue, update: enqueue, delete: enqueue });

@@ -4,7 +4,7 @@ import { reportAnnotations } from "../../kinds/core/host_report.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { type Service, serviceKind } from "../../kinds/core/service.ts";
 import { simulate } from "../../sim/simulation.ts";
-import { disturb, testCluster } from "../cluster.test_support.ts";
+import { injectFaults, testCluster } from "../cluster.test_support.ts";
 import { runLoadBalancerController } from "./load_balancer.ts";
 import { AddressPool } from "./load_balancer_pool.ts";
 
@@ -77,7 +77,7 @@ test("no two Services have one address, whatever fails meanwhile", async () => {
     await simulate(seed, async (sim) => {
       const cluster = testCluster(sim);
       const pool = AddressPool.parse(["192.0.2.100-192.0.2.104"]);
-      const calm = disturb(cluster, ({ resource }) => resource.plural === "events");
+      const calm = injectFaults(cluster, ({ resource }) => resource.plural === "events");
       cluster.run((context, signal) =>
         runLoadBalancerController({ ...context, loadBalancer: { pool, serverPorts: [] } }, signal),
       );

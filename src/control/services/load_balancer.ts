@@ -8,7 +8,7 @@ import { type ControlContext, eventRecorder } from "../context.ts";
 import type { HttpPorts } from "../ingress/http_ports.ts";
 import type { ObservedPod } from "../pod_state.ts";
 import { same } from "../same.ts";
-import { addressesOf, isOurs, isReachedAtNode, planAddresses, type Verdict } from "./load_balancer_plan.ts";
+import { addressesOf, isOurs, planAddresses, usesHostAddress, type Verdict } from "./load_balancer_plan.ts";
 import type { AddressPool } from "./load_balancer_pool.ts";
 import { watchLoadBalancers } from "./load_balancer_watch.ts";
 import type { ObservedService } from "./service_pods.ts";
@@ -61,7 +61,7 @@ export function runLoadBalancerController(context: LoadBalancerContext, signal: 
   const pods = informers.of(podKind);
   const events = eventRecorder(context, "load-balancer");
   httpPorts?.onChange(look);
-  const lookIfReached = (pod: ObservedPod) => isReachedAtNode(pod) && look();
+  const lookIfReached = (pod: ObservedPod) => usesHostAddress(pod) && look();
   pods.on({ add: lookIfReached, update: lookIfReached, delete: lookIfReached });
 
   const tell = ({ service, addresses, problem }: Verdict) => {
@@ -77,7 +77,7 @@ export function runLoadBalancerController(context: LoadBalancerContext, signal: 
     const verdicts = planAddresses({
       services: all,
       nodes: nodes.list(),
-      hostPods: pods.list().filter(isReachedAtNode),
+      hostPods: pods.list().filter(usesHostAddress),
       nodesWithEndpoints: endpointNodes.of,
       ...loadBalancer,
       httpPorts: httpPorts?.inUse ?? [],

@@ -16,14 +16,14 @@ const metadataOf = (name: string, namespace?: string) => ({
   creationTimestamp: `2026-01-01T00:00:${String(made++ % 60).padStart(2, "0")}Z`,
 });
 
-interface Wishes {
+interface ServiceOptions {
   readonly ports?: readonly number[];
   readonly has?: string;
   readonly annotations?: Record<string, string>;
   readonly spec?: Service["spec"];
 }
 
-function service(name: string, { ports = [80], has, annotations, spec }: Wishes = {}): Observed<Service> {
+function service(name: string, { ports = [80], has, annotations, spec }: ServiceOptions = {}): Observed<Service> {
   return {
     apiVersion: "v1",
     kind: "Service",

@@ -2,7 +2,7 @@
  * Assigns addresses to LoadBalancer Services. A Service never loses its address to a later one. Pure. DESIGN.md has the
  * rules.
  */
-import { machineReportOf } from "../../kinds/core/host_report.ts";
+import { hostReportOf } from "../../kinds/core/host_report.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { matchesMap } from "../../kinds/meta/label_selector.ts";
@@ -92,7 +92,7 @@ function planNodeAddresses(ours: readonly ObservedService[], view: LoadBalancerV
       const pod = pods.find((one) => inTheWay(one, service, ports));
       if (pod !== undefined) conflicts.push(`pod ${pod.metadata.namespace}/${pod.metadata.name} on ${name}`);
       if (pod !== undefined || held.includes(nodeAddress(node) ?? "")) return pod === undefined;
-      const report = machineReportOf(node);
+      const report = hostReportOf(node);
       const port = ports.find((one) => report?.ports.includes(one));
       // One of the Service's own pods may be that program.
       const isTaken = port !== undefined && !pods.some((one) => one.spec.hostNetwork && selects(service, one));
@@ -150,7 +150,7 @@ function selects({ metadata, spec: { selector = {} } }: ObservedService, pod: Ob
 }
 
 /** Whether callers of its node's address may reach it. */
-export function isReachedAtNode(pod: ObservedPod): boolean {
+export function usesHostAddress(pod: ObservedPod): boolean {
   return pod.spec.hostNetwork === true || hostPortsOf(pod).length > 0;
 }
 
@@ -181,12 +181,12 @@ function planPool(ours: readonly ObservedService[], view: LoadBalancerView, pool
   const give = (service: ObservedService, address: string) =>
     given.set(address, [...(given.get(address) ?? []), service]);
   const decide = (service: ObservedService, held: string | undefined): Verdict => {
-    const wish = wishOf(service);
+    const requested = requestedAddressOf(service);
     const keep = (problem?: Verdict["problem"]): Verdict => {
       if (held !== undefined) give(service, held);
       return { service, addresses: held === undefined ? [] : [held], problem };
     };
-    if (wish === undefined) {
+    if (requested === undefined) {
       if (held !== undefined) return keep();
       const isFree = (address: string) => obstacle(service, address) === undefined;
       const shared = sharingKeyOf(service) && [...given.keys()].find(isFree);
@@ -196,10 +196,10 @@ function planPool(ours: readonly ObservedService[], view: LoadBalancerView, pool
       give(service, found);
       return { service, addresses: [found] };
     }
-    const why = wish.includes(":") ? `${wish} is not an IPv4 address` : obstacle(service, wish);
+    const why = requested.includes(":") ? `${requested} is not an IPv4 address` : obstacle(service, requested);
     if (why !== undefined) return keep({ reason: "AddressRefused", message: why });
-    give(service, wish);
-    return { service, addresses: [wish] };
+    give(service, requested);
+    return { service, addresses: [requested] };
   };
   // First what each may keep, so that no wish and no newcomer takes it.
   const held = new Map<ObservedService, string>();
@@ -226,7 +226,7 @@ function annotationOf({ metadata }: ObservedService, names: readonly string[]): 
 }
 
 /** The address that the Service asks for: of several, for both families, the first of IPv4. */
-function wishOf(service: ObservedService): string | undefined {
+function requestedAddressOf(service: ObservedService): string | undefined {
   const listed = annotationOf(service, addressAnnotations)
     .split(",")
     .map((address) => address.trim());

@@ -5,7 +5,7 @@ import { isDefaultClass, type StorageClass } from "../../kinds/storage/storage_c
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { bestVolume, type Claim, classOf, has, isFor, mismatch, type StoredVolume } from "./volume_match.ts";
 
-export interface Notice {
+export interface ClaimEvent {
   readonly type: "Normal" | "Warning";
   readonly reason: string;
   readonly message: string;
@@ -16,21 +16,21 @@ export type ClaimPlan =
   | { readonly action: "bind"; readonly volume: StoredVolume }
   | { readonly action: "setClass"; readonly className: string }
   /** Whoever provisions for the class is to make a volume: the claim names him. */
-  | { readonly action: "provision"; readonly provisioner: string; readonly notice: Notice }
-  | { readonly action: "wait"; readonly notice: Notice | undefined }
-  | { readonly action: "lose"; readonly notice: Notice };
+  | { readonly action: "provision"; readonly provisioner: string; readonly notice: ClaimEvent }
+  | { readonly action: "wait"; readonly notice: ClaimEvent | undefined }
+  | { readonly action: "lose"; readonly notice: ClaimEvent };
 
-export interface ClaimSurroundings {
+export interface ClaimContext {
   readonly volumes: readonly StoredVolume[];
   readonly classes: readonly Observed<StorageClass>[];
   /** Names of the pods that use the claim and have no node yet. */
   readonly waitingPods: readonly string[];
 }
 
-const normal = (reason: string, message: string): Notice => ({ type: "Normal", reason, message });
-const warning = (reason: string, message: string): Notice => ({ type: "Warning", reason, message });
+const normal = (reason: string, message: string): ClaimEvent => ({ type: "Normal", reason, message });
+const warning = (reason: string, message: string): ClaimEvent => ({ type: "Warning", reason, message });
 
-export function planClaim(claim: Claim, around: ClaimSurroundings): ClaimPlan {
+export function planClaim(claim: Claim, around: ClaimContext): ClaimPlan {
   if (has(claim, volumeAnnotations.bindCompleted)) return planBound(claim, around.volumes);
   return claim.spec.volumeName ? planNamed(claim, around.volumes) : planUnbound(claim, around);
 }
@@ -67,7 +67,7 @@ function planNamed(claim: Claim, volumes: readonly StoredVolume[]): ClaimPlan {
   return { action: "wait", notice: warning("VolumeMismatch", `Cannot bind to requested volume "${name}": ${why}`) };
 }
 
-function planUnbound(claim: Claim, { volumes, classes, waitingPods }: ClaimSurroundings): ClaimPlan {
+function planUnbound(claim: Claim, { volumes, classes, waitingPods }: ClaimContext): ClaimPlan {
   const className = classOf(claim);
   const storageClass = classes.find(({ metadata }) => metadata.name === className);
   const isDelayed = storageClass?.volumeBindingMode === "WaitForFirstConsumer";
@@ -90,7 +90,7 @@ function planUnbound(claim: Claim, { volumes, classes, waitingPods }: ClaimSurro
   return { action: "provision", provisioner, notice: normal("ExternalProvisioning", message) };
 }
 
-function awaitedPod(pods: readonly string[]): Notice {
+function awaitedPod(pods: readonly string[]): ClaimEvent {
   if (pods.length === 0)
     return normal("WaitForFirstConsumer", "waiting for first consumer to be created before binding");
   return normal(

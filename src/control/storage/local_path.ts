@@ -10,7 +10,7 @@ import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
 import {
   localPathClass,
   localPathFinalizer,
-  localPathPlace,
+  localPathLocation,
   localPathProvisioner,
 } from "../../kinds/storage/local_path.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
@@ -45,7 +45,7 @@ export function runLocalPathController(context: ControlContext, signal: AbortSig
     if (isOurs && !claim.spec.volumeName) queue.add(keyOf(claim));
   };
   const lookAtVolume = (volume: StoredVolume) => {
-    if (localPathPlace(volume) !== undefined) queue.add(volume.metadata.name);
+    if (localPathLocation(volume) !== undefined) queue.add(volume.metadata.name);
   };
   const lookAtAll = () => {
     for (const claim of claims.list()) lookAtClaim(claim);
@@ -93,7 +93,7 @@ export function runLocalPathController(context: ControlContext, signal: AbortSig
   };
 
   const reconcileVolume = async (volume: StoredVolume) => {
-    const place = localPathPlace(volume);
+    const place = localPathLocation(volume);
     if (place === undefined || nodes.get(undefined, place.nodeName) !== undefined) return;
     const isWanted = volume.status.phase === "Released" && volume.spec.persistentVolumeReclaimPolicy === "Delete";
     if (volume.metadata.deletionTimestamp === undefined) {
@@ -126,7 +126,7 @@ function isReady({ metadata, status }: Observed<Node>): boolean {
 
 /** Of those that take pods the one with the fewest local volumes; of equals the first by name. */
 function emptiestNode(nodes: readonly Observed<Node>[], volumes: readonly StoredVolume[]): string | undefined {
-  const places = volumes.map((volume) => localPathPlace(volume)?.nodeName);
+  const places = volumes.map((volume) => localPathLocation(volume)?.nodeName);
   const [best] = nodes
     .filter((node) => isReady(node) && !node.spec.unschedulable)
     .map(({ metadata: { name } }) => ({ name, count: places.filter((place) => place === name).length }))

@@ -11,7 +11,7 @@ import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
 import { same } from "../same.ts";
-import { type Notice, planClaim } from "./claim_plan.ts";
+import { type ClaimEvent, planClaim } from "./claim_plan.ts";
 import { byClaim, claimKeysOf, claimsOf } from "./pod_claims.ts";
 import { type Claim, has, isFor, type StoredVolume } from "./volume_match.ts";
 import { planVolume } from "./volume_plan.ts";
@@ -73,7 +73,7 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
   classes.on({ add: lookAtWaiting, update: lookAtWaiting });
   pods.on({ add: lookAtClaimsOf });
 
-  const say = (claim: Claim, notice: Notice | undefined) => {
+  const say = (claim: Claim, notice: ClaimEvent | undefined) => {
     if (notice === undefined) return;
     const { type, reason, message } = notice;
     const before = told.get(claim.metadata.uid);

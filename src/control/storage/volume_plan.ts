@@ -1,7 +1,7 @@
 /**
  * Decides the next action for a PersistentVolume from the claim that it refers to. Pure; volume_binder.ts executes it.
  */
-import { passingPath } from "../../kinds/storage/local_path.ts";
+import { deletableHostPath } from "../../kinds/storage/local_path.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { type Claim, has, type StoredVolume, sameMode } from "./volume_match.ts";
 
@@ -44,7 +44,7 @@ function planReleased(volume: StoredVolume): VolumePlan {
       reason: "VolumeFailedRecycle",
       message: "the reclaim policy Recycle is not supported: the volume's data is retained",
     };
-  const isOthers = !provisioner.startsWith("kubernetes.io/") || passingPath(volume) !== undefined;
+  const isOthers = !provisioner.startsWith("kubernetes.io/") || deletableHostPath(volume) !== undefined;
   if (policy !== "Delete" || isOthers) return { action: "phase", phase: "Released" };
   const message =
     hostPath !== undefined

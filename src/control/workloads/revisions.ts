@@ -44,7 +44,7 @@ export function planRevision(template: DeepReadonly<PodTemplateSpec>, revisions:
 }
 
 /** The oldest of `revisions` that are too many for the limit; a revision that is `live` stays. */
-export function beyondLimit(
+export function excessRevisions(
   revisions: readonly Revision[],
   limit: number | undefined,
   live: (revision: Revision) => boolean = () => false,
@@ -67,7 +67,7 @@ export interface RevisionOwner {
 }
 
 /** Carries a step out. `collisionCount` is to be kept in the set's status. */
-export async function settleRevision(
+export async function applyRevisionStep(
   client: Client,
   owner: RevisionOwner,
   step: RevisionStep,

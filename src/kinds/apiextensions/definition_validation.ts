@@ -44,8 +44,7 @@ export function validateDefinition(
   for (const field of ["plural", "singular", "kind", "listKind"] as const)
     if (!spec.names[field]) errors.push(requiredValue(`spec.names.${field}`));
   errors.push(...validateNames(spec.names, "spec.names"), ...validateConversion(spec.conversion));
-  if (old !== undefined && isEstablished(old))
-    errors.push(...validateAuthorities(spec.conversion, old.spec.conversion));
+  if (old !== undefined && isEstablished(old)) errors.push(...validateCaBundle(spec.conversion, old.spec.conversion));
   if (spec.preserveUnknownFields === true && old?.spec.preserveUnknownFields !== true)
     errors.push(
       invalidValue(
@@ -90,7 +89,7 @@ function validateVersions(
 ): FieldError[] {
   const errors: FieldError[] = [];
   /** The path of a part of a version. */
-  const placeOf = (part: "schema" | "subresources" | "additionalPrinterColumns" | "selectableFields") => {
+  const versionPath = (part: "schema" | "subresources" | "additionalPrinterColumns" | "selectableFields") => {
     const same = versions.every(
       (version) => version[part] !== undefined && sameValue(version[part], versions[0]?.[part]),
     );
@@ -98,10 +97,10 @@ function validateVersions(
       same ? `spec.${part === "schema" ? "validation" : part}` : `spec.versions[${index}].${part}`;
   };
   const places = {
-    schema: placeOf("schema"),
-    subresources: placeOf("subresources"),
-    additionalPrinterColumns: placeOf("additionalPrinterColumns"),
-    selectableFields: placeOf("selectableFields"),
+    schema: versionPath("schema"),
+    subresources: versionPath("subresources"),
+    additionalPrinterColumns: versionPath("additionalPrinterColumns"),
+    selectableFields: versionPath("selectableFields"),
   };
   const reported = new Set<string>();
   const once = (path: string, check: () => FieldError[]) => {
@@ -277,7 +276,7 @@ function validateConversion(conversion: DeepReadonly<CustomResourceConversion> |
 }
 
 /** Installers fill in the authorities after they have made the definition; once it serves, they are not replaced by nonsense. */
-function validateAuthorities(
+function validateCaBundle(
   conversion: DeepReadonly<CustomResourceConversion> | undefined,
   old: DeepReadonly<CustomResourceConversion> | undefined,
 ): FieldError[] {

@@ -11,7 +11,7 @@ import { LabelSelector, ObjectMeta } from "../meta/meta.ts";
 import { invalidValue, notSupportedValue, requiredValue } from "../meta/status_error.ts";
 import { type Infer, int32, int64, intOrString, list, message, optional, required, string, time } from "../schema.ts";
 import {
-  checkAtMostAll,
+  checkAtMost100Percent,
   checkCollisionCount,
   checkNumberOrPercent,
   isZero,
@@ -107,8 +107,8 @@ function validateUpdateStrategy({ type, rollingUpdate }: DaemonSetUpdateStrategy
   const errors = [
     ...checkNumberOrPercent(maxUnavailable, `${at}.maxUnavailable`),
     ...checkNumberOrPercent(maxSurge, `${at}.maxSurge`),
-    ...checkAtMostAll(maxUnavailable, `${at}.maxUnavailable`),
-    ...checkAtMostAll(maxSurge, `${at}.maxSurge`),
+    ...checkAtMost100Percent(maxUnavailable, `${at}.maxUnavailable`),
+    ...checkAtMost100Percent(maxSurge, `${at}.maxSurge`),
   ];
   if (!isZero(maxUnavailable) && !isZero(maxSurge))
     errors.push(invalidValue(`${at}.maxSurge`, maxSurge, "may not be set when maxUnavailable is non-zero"));

@@ -22,7 +22,7 @@ import {
   time,
 } from "../schema.ts";
 import {
-  checkAtMostAll,
+  checkAtMost100Percent,
   checkNumberOrPercent,
   isZero,
   templateWarnings,
@@ -138,7 +138,7 @@ function validateStrategy({ type, rollingUpdate }: DeploymentStrategy): Errors {
   ];
   if (isZero(maxUnavailable) && isZero(maxSurge))
     errors.push(invalidValue(`${path}.maxUnavailable`, maxUnavailable, "may not be 0 when `maxSurge` is 0"));
-  return [...errors, ...checkAtMostAll(maxUnavailable, `${path}.maxUnavailable`)];
+  return [...errors, ...checkAtMost100Percent(maxUnavailable, `${path}.maxUnavailable`)];
 }
 
 export const deploymentKind = defineKind<typeof Deployment>({

@@ -12,7 +12,7 @@ import { validateAnnotations, validateLabels } from "../meta/metadata_validation
 import { forbiddenValue, invalidValue } from "../meta/status_error.ts";
 import { type Infer, int32, int64, intOrString, list, message, optional, required, string, time } from "../schema.ts";
 import {
-  checkAtMostAll,
+  checkAtMost100Percent,
   checkCollisionCount,
   checkNumberOrPercent,
   isZero,
@@ -166,7 +166,7 @@ function validateUpdateStrategy({ type, rollingUpdate }: StatefulSetUpdateStrate
   if (maxUnavailable === undefined) return errors;
   errors.push(...checkNumberOrPercent(maxUnavailable, `${at}.maxUnavailable`));
   if (isZero(maxUnavailable)) errors.push(invalidValue(`${at}.maxUnavailable`, maxUnavailable, "cannot be 0"));
-  return [...errors, ...checkAtMostAll(maxUnavailable, `${at}.maxUnavailable`)];
+  return [...errors, ...checkAtMost100Percent(maxUnavailable, `${at}.maxUnavailable`)];
 }
 
 const changeable = [

@@ -83,6 +83,6 @@ export function isZero(value: number | string): boolean {
   return value === 0 || percentOf(value) === 0;
 }
 
-export function checkAtMostAll(value: number | string, path: string): Errors {
+export function checkAtMost100Percent(value: number | string, path: string): Errors {
   return (percentOf(value) ?? 0) > 100 ? [invalidValue(path, value, "must not be greater than 100%")] : [];
 }

@@ -157,11 +157,11 @@ export function renamed(value: unknown, rename: (key: string) => string): unknow
   return Object.fromEntries(Object.entries(value).map(([key, member]) => [rename(key), renamed(member, rename)]));
 }
 
-export const capital = (key: string) => key.charAt(0).toUpperCase() + key.slice(1);
-export const small = (key: string) => key.charAt(0).toLowerCase() + key.slice(1);
+export const capitalize = (key: string) => key.charAt(0).toUpperCase() + key.slice(1);
+export const uncapitalize = (key: string) => key.charAt(0).toLowerCase() + key.slice(1);
 
 /** undefined unless it is JSON that fits: anybody may write an annotation. */
-export function carriedPart<M extends Message>(
+export function parseAnnotation<M extends Message>(
   schema: M,
   annotation: string | undefined,
   make: (parsed: unknown) => unknown,

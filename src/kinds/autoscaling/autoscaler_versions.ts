@@ -11,15 +11,15 @@ import {
   type MetricStatus,
 } from "./autoscaler.ts";
 import {
-  capital,
-  carriedPart,
+  capitalize,
   listed,
   metricInV1,
   metricOf,
+  parseAnnotation,
   renamed,
-  small,
   statusInV1,
   statusOf,
+  uncapitalize,
 } from "./autoscaler_annotations.ts";
 
 export const CrossVersionObjectReferenceV1 = message(
@@ -88,14 +88,18 @@ export const autoscalerConversion: Conversion<HorizontalPodAutoscalerV1, Horizon
     };
     const { [carried.metrics]: metrics, [carried.behavior]: behavior, ...others } = metadata?.annotations ?? {};
     const { [carried.currentMetrics]: currentMetrics, [carried.conditions]: conditions, ...annotations } = others;
-    const saidSpec = carriedPart(HorizontalPodAutoscalerSpec, metrics, (parsed) => ({
+    const saidSpec = parseAnnotation(HorizontalPodAutoscalerSpec, metrics, (parsed) => ({
       metrics: listed(parsed).map(metricOf),
     }));
-    const saidBehavior = carriedPart(HorizontalPodAutoscalerBehavior, behavior, (parsed) => renamed(parsed, small));
-    const saidStatus = carriedPart(HorizontalPodAutoscalerStatus, currentMetrics, (parsed) => ({
+    const saidBehavior = parseAnnotation(HorizontalPodAutoscalerBehavior, behavior, (parsed) =>
+      renamed(parsed, uncapitalize),
+    );
+    const saidStatus = parseAnnotation(HorizontalPodAutoscalerStatus, currentMetrics, (parsed) => ({
       currentMetrics: listed(parsed).map(statusOf),
     }));
-    const saidConditions = carriedPart(HorizontalPodAutoscalerStatus, conditions, (parsed) => ({ conditions: parsed }));
+    const saidConditions = parseAnnotation(HorizontalPodAutoscalerStatus, conditions, (parsed) => ({
+      conditions: parsed,
+    }));
     const all = [
       ...(saidSpec?.metrics ?? []),
       ...(targetCPUUtilizationPercentage === undefined ? [] : [cpu(targetCPUUtilizationPercentage)]),
@@ -129,7 +133,7 @@ export const autoscalerConversion: Conversion<HorizontalPodAutoscalerV1, Horizon
     const others = metrics.filter((metric) => !isCpuUtilization(metric));
     if (others.length > 0) annotations[carried.metrics] = JSON.stringify(others.map(metricInV1));
     if (currentMetrics.length > 0) annotations[carried.currentMetrics] = JSON.stringify(currentMetrics.map(statusInV1));
-    if (behavior !== undefined) annotations[carried.behavior] = JSON.stringify(renamed(behavior, capital));
+    if (behavior !== undefined) annotations[carried.behavior] = JSON.stringify(renamed(behavior, capitalize));
     if (conditions.length > 0) annotations[carried.conditions] = JSON.stringify(conditions);
     const target = metrics.find(isCpuUtilization)?.resource?.target.averageUtilization;
     const current = currentMetrics.findLast(({ type, resource }) => type === "Resource" && resource?.name === "cpu");

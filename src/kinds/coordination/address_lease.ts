@@ -7,12 +7,12 @@ import { ipFamily } from "../../lib/ip.ts";
 import type { Observed } from "../kind.ts";
 import type { Lease } from "./lease.ts";
 
-export const postNamespace = "kube-system";
+export const addressLeaseNamespace = "kube-system";
 /** On each of those Leases; its value is the address. */
 export const addressLabel = "wherry.io/load-balancer-address";
 const standbyAnnotation = "wherry.io/standby";
 
-export interface AddressPost {
+export interface AddressLease {
   readonly address: string;
   /** A node's name. */
   readonly holder: string;
@@ -21,7 +21,7 @@ export interface AddressPost {
 }
 
 /** Undefined: the Lease is none of these, or somebody has emptied it. */
-export function addressPostOf({ metadata, spec }: Observed<Lease>): AddressPost | undefined {
+export function addressLeaseOf({ metadata, spec }: Observed<Lease>): AddressLease | undefined {
   const address = metadata.labels?.[addressLabel] ?? "";
   const { holderIdentity: holder } = spec;
   if (ipFamily(address) !== "IPv4" || !holder) return undefined;
@@ -29,10 +29,10 @@ export function addressPostOf({ metadata, spec }: Observed<Lease>): AddressPost 
 }
 
 /** Writes the post into a Lease. */
-export function setAddressPost(lease: Lease, { address, holder, standby }: AddressPost): void {
+export function setAddressLease(lease: Lease, { address, holder, standby }: AddressLease): void {
   lease.metadata = {
     ...lease.metadata,
-    namespace: postNamespace,
+    namespace: addressLeaseNamespace,
     name: `load-balancer-${address}`,
     labels: { ...lease.metadata?.labels, [addressLabel]: address },
     annotations: { ...lease.metadata?.annotations, [standbyAnnotation]: standby ?? "" },

@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
 import {
-  authorityHash,
   bootstrapTokenSecret,
+  caHash,
   formatJoinToken,
+  joinTokenProblem,
   parseJoinToken,
-  refuseJoin,
   tokenCharacters,
 } from "./bootstrap_token.ts";
 import type { Secret } from "./secret.ts";
@@ -20,10 +20,10 @@ const stored = (id: string, secret: string, expiresAt: string, change: Partial<S
 };
 
 test("a join token comes back from its text, and nothing else is taken for one", () => {
-  const token = { authoritySha256: authorityHash("PEM\n"), id: "abc123", secret: "0123456789abcdef" };
+  const token = { caSha256: caHash("PEM\n"), id: "abc123", secret: "0123456789abcdef" };
   const text = formatJoinToken(token);
   expect(parseJoinToken(` ${text}\n`)).toEqual(token);
-  expect(authorityHash("PEM")).toBe(token.authoritySha256);
+  expect(caHash("PEM")).toBe(token.caSha256);
   for (const wrong of ["", text.slice(1), `${text}0`, text.replace("w1", "w2"), text.toUpperCase()])
     expect(parseJoinToken(wrong)).toBeUndefined();
 });
@@ -31,15 +31,15 @@ test("a join token comes back from its text, and nothing else is taken for one",
 test("a token lets in only with its secret, before its end, and for joining", () => {
   const secret = "0123456789abcdef";
   const valid = stored("abc123", secret, "2026-01-02T00:00:00Z");
-  expect(refuseJoin(valid, secret, nowMs)).toBeUndefined();
-  expect(refuseJoin(valid, "0123456789abcdee", nowMs)).toContain("is unknown");
-  expect(refuseJoin(undefined, secret, nowMs)).toContain("is unknown");
-  expect(refuseJoin(undefined, "", nowMs)).toContain("is unknown");
-  expect(refuseJoin(stored("abc123", secret, "2026-01-01T00:00:00Z"), secret, nowMs)).toContain("expired");
-  expect(refuseJoin(stored("abc123", secret, "soon"), secret, nowMs)).toContain("expired");
-  expect(refuseJoin(stored("abc123", secret, "", { type: "Opaque" }), secret, nowMs)).toContain("is unknown");
+  expect(joinTokenProblem(valid, secret, nowMs)).toBeUndefined();
+  expect(joinTokenProblem(valid, "0123456789abcdee", nowMs)).toContain("is unknown");
+  expect(joinTokenProblem(undefined, secret, nowMs)).toContain("is unknown");
+  expect(joinTokenProblem(undefined, "", nowMs)).toContain("is unknown");
+  expect(joinTokenProblem(stored("abc123", secret, "2026-01-01T00:00:00Z"), secret, nowMs)).toContain("expired");
+  expect(joinTokenProblem(stored("abc123", secret, "soon"), secret, nowMs)).toContain("expired");
+  expect(joinTokenProblem(stored("abc123", secret, "", { type: "Opaque" }), secret, nowMs)).toContain("is unknown");
   const { "usage-bootstrap-wherry-join": _, ...data } = valid.data ?? {};
-  expect(refuseJoin({ ...valid, data }, secret, nowMs)).toContain("not a join token");
+  expect(joinTokenProblem({ ...valid, data }, secret, nowMs)).toContain("not a join token");
 });
 
 test("token characters are drawn evenly from the alphabet", () => {

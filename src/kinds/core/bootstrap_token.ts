@@ -17,26 +17,26 @@ const tokenText = /^w1\.([0-9a-f]{64})\.([a-z0-9]{6})\.([a-z0-9]{16})$/;
 
 export interface JoinToken {
   /** SHA-256 of the authority's certificate, PEM as the server has it, hexadecimal. */
-  readonly authoritySha256: string;
+  readonly caSha256: string;
   /** Six characters, public. */
   readonly id: string;
   /** Sixteen characters. */
   readonly secret: string;
 }
 
-export function authorityHash(certificatePem: string): string {
+export function caHash(certificatePem: string): string {
   return createHash("sha256").update(certificatePem.trim()).digest("hex");
 }
 
-export function formatJoinToken({ authoritySha256, id, secret }: JoinToken): string {
-  return `w1.${authoritySha256}.${id}.${secret}`;
+export function formatJoinToken({ caSha256, id, secret }: JoinToken): string {
+  return `w1.${caSha256}.${id}.${secret}`;
 }
 
 /** undefined: it is no join token. */
 export function parseJoinToken(text: string): JoinToken | undefined {
-  const [, authoritySha256, id, secret] = tokenText.exec(text.trim()) ?? [];
-  if (authoritySha256 === undefined || id === undefined || secret === undefined) return undefined;
-  return { authoritySha256, id, secret };
+  const [, caSha256, id, secret] = tokenText.exec(text.trim()) ?? [];
+  if (caSha256 === undefined || id === undefined || secret === undefined) return undefined;
+  return { caSha256, id, secret };
 }
 
 const alphabet = "abcdefghijklmnopqrstuvwxyz0123456789";
@@ -69,7 +69,7 @@ export function bootstrapTokenSecret(id: string, secret: string, expiresAt: stri
 }
 
 /** undefined: the token lets its bearer join; else why not. */
-export function refuseJoin(
+export function joinTokenProblem(
   stored: DeepReadonly<Secret> | undefined,
   presented: string,
   nowMs: number,

@@ -29,7 +29,11 @@ interface Sealable {
 }
 
 /** Once immutable, always immutable; `fields` may not change. */
-export function checkSealed<T extends Sealable>(object: T, old: T, fields: readonly (keyof T & string)[]): Errors {
+export function checkImmutableData<T extends Sealable>(
+  object: T,
+  old: T,
+  fields: readonly (keyof T & string)[],
+): Errors {
   if (old.immutable !== true) return [];
   const detail = "field is immutable when `immutable` is set";
   const errors: Errors = object.immutable === true ? [] : [forbiddenValue("immutable", detail)];
@@ -37,7 +41,7 @@ export function checkSealed<T extends Sealable>(object: T, old: T, fields: reado
   return errors;
 }
 
-export function checkTwice(data: Texts, binaryData: Texts): Errors {
+export function checkDuplicateKeys(data: Texts, binaryData: Texts): Errors {
   return Object.keys(data)
     .filter((key) => Object.hasOwn(binaryData, key))
     .map((key) => invalidValue(`data[${key}]`, key, "duplicate of key present in binaryData"));

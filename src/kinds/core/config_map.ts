@@ -2,7 +2,7 @@ import { defineKind } from "../kind.ts";
 import { ageColumn, nameColumn } from "../machinery/columns.ts";
 import { ObjectMeta } from "../meta/meta.ts";
 import { boolean, bytes, type DeepReadonly, type Infer, map, message, optional, string } from "../schema.ts";
-import { checkKeys, checkSealed, checkSize, checkTwice } from "./config_data_validation.ts";
+import { checkDuplicateKeys, checkImmutableData, checkKeys, checkSize } from "./config_data_validation.ts";
 
 export const ConfigMap = message("io.k8s.api.core.v1.ConfigMap", {
   apiVersion: optional([], string),
@@ -38,11 +38,11 @@ export const configMapKind = defineKind<typeof ConfigMap>({
   validate(configMap, { old }) {
     const { data = {}, binaryData = {} } = configMap;
     return [
-      ...checkTwice(data, binaryData),
+      ...checkDuplicateKeys(data, binaryData),
       ...checkKeys(data, "data"),
       ...checkKeys(binaryData, "binaryData"),
       ...checkSize(data, binaryData),
-      ...(old === undefined ? [] : checkSealed<Content>(configMap, old, ["data", "binaryData"])),
+      ...(old === undefined ? [] : checkImmutableData<Content>(configMap, old, ["data", "binaryData"])),
     ];
   },
 });

@@ -12,7 +12,7 @@ import { ObjectMeta } from "../meta/meta.ts";
 import { duplicateValue, requiredValue } from "../meta/status_error.ts";
 import { type DeepReadonly, type Infer, int32, list, message, optional, required, string } from "../schema.ts";
 import { ObjectReference } from "./reference.ts";
-import { checkOrdinaryIp } from "./service/validation.ts";
+import { checkNonSpecialIp } from "./service/validation.ts";
 
 export const EndpointAddress = message(
   "io.k8s.api.core.v1.EndpointAddress",
@@ -69,7 +69,7 @@ function validateSubset({ addresses = [], notReadyAddresses = [], ports = [] }: 
     for (const [index, { ip, hostname }] of list.entries()) {
       const at = `${path}.${field}[${index}]`;
       const wrong = checkIp(ip, `${at}.ip`);
-      errors.push(...(wrong.length > 0 ? wrong : checkOrdinaryIp(ip, `${at}.ip`)));
+      errors.push(...(wrong.length > 0 ? wrong : checkNonSpecialIp(ip, `${at}.ip`)));
       if (hostname) errors.push(...checkDnsLabel(hostname, `${at}.hostname`));
     }
   const names = new Set<string>();

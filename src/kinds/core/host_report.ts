@@ -5,7 +5,7 @@
 import type { Observed } from "../kind.ts";
 import type { Node } from "./node.ts";
 
-export interface MachineReport {
+export interface HostReport {
   /** Where programs of the machine listen, at the node's address: "22/TCP". */
   readonly ports: readonly string[];
   /** Those that the machine is on: "192.0.2.0/24". */
@@ -18,13 +18,13 @@ const networksAnnotation = "wherry.io/networks";
 const listed = (text: string) => text.split(",").filter((part) => part !== "");
 
 /** Undefined: it has not said yet. */
-export function machineReportOf({ metadata: { annotations = {} } }: Observed<Node>): MachineReport | undefined {
+export function hostReportOf({ metadata: { annotations = {} } }: Observed<Node>): HostReport | undefined {
   const [ports, networks] = [annotations[portsAnnotation], annotations[networksAnnotation]];
   return ports === undefined || networks === undefined
     ? undefined
     : { ports: listed(ports), networks: listed(networks) };
 }
 
-export function reportAnnotations({ ports, networks }: MachineReport): Record<string, string> {
+export function reportAnnotations({ ports, networks }: HostReport): Record<string, string> {
   return { [portsAnnotation]: ports.join(), [networksAnnotation]: networks.join() };
 }

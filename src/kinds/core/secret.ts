@@ -4,7 +4,7 @@ import { checkImmutable, type Errors } from "../machinery/validation.ts";
 import { ObjectMeta } from "../meta/meta.ts";
 import { invalidValue, requiredValue } from "../meta/status_error.ts";
 import { boolean, bytes, type DeepReadonly, type Infer, map, message, optional, string } from "../schema.ts";
-import { checkKeys, checkSealed, checkSize } from "./config_data_validation.ts";
+import { checkImmutableData, checkKeys, checkSize } from "./config_data_validation.ts";
 
 export const Secret = message("io.k8s.api.core.v1.Secret", {
   apiVersion: optional([], string),
@@ -103,7 +103,7 @@ export const secretKind = defineKind<typeof Secret>({
       ...validateType(secret),
       ...(old === undefined
         ? []
-        : [...checkImmutable(secret.type, old.type, "type"), ...checkSealed<Content>(secret, old, ["data"])]),
+        : [...checkImmutable(secret.type, old.type, "type"), ...checkImmutableData<Content>(secret, old, ["data"])]),
     ];
   },
 });

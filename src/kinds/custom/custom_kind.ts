@@ -29,7 +29,7 @@ type Version = Definition["spec"]["versions"][number];
  * Creates one kind for each served version of a CRD, or none before its names are accepted. The storage version of a
  * terminating CRD is always served, so that its objects can be deleted.
  */
-export function customKinds(definition: Definition, serving: Serving = {}): readonly AnyKind[] {
+export function customKinds(definition: Definition, serving: ServingOptions = {}): readonly AnyKind[] {
   if (!isConditionTrue(definition, "NamesAccepted") && !isConditionTrue(definition, "Established")) return [];
   const { group, versions: all } = definition.spec;
   const { plural } = definition.status.acceptedNames ?? definition.spec.names;
@@ -51,7 +51,7 @@ export function customKinds(definition: Definition, serving: Serving = {}): read
 }
 
 /** What only a server has. */
-export interface Serving {
+export interface ServingOptions {
   /** Absent, objects are not checked for patterns and rules. */
   readonly engine?: SchemaEngine | undefined;
   /** Absent, versions differ in their name only. */
@@ -66,7 +66,7 @@ function kindOf(
   definition: Definition,
   version: Version,
   versions: Versions,
-  { loadEngine, ...serving }: Serving,
+  { loadEngine, ...serving }: ServingOptions,
 ): AnyKind {
   let { engine } = serving;
   const { group, scope } = definition.spec;

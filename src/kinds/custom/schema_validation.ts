@@ -63,7 +63,7 @@ export function schemaProblems(
   return engine === undefined || errors.length > 0 ? errors : [...engine.ruleProblems(schema, path)];
 }
 
-interface Place {
+interface SchemaContext {
   readonly root: boolean;
   /** Within apiVersion, kind or metadata of an object. */
   readonly inMetadata: boolean;
@@ -74,14 +74,14 @@ interface Place {
 const unsupported = ["id", "additionalItems", "patternProperties", "definitions", "dependencies", "$ref"] as const;
 
 /** Keywords that custom resources do not have, and what the others say together. */
-function keywordProblems(schema: JsonSchema, path: string, place: Place): FieldError[] {
+function keywordProblems(schema: JsonSchema, path: string, context: SchemaContext): FieldError[] {
   const errors: FieldError[] = [];
   const { type = "", additionalProperties, properties = {} } = schema;
   if (type === "null")
     errors.push(forbiddenValue(`${path}.type`, "type cannot be set to null, use nullable as an alternative"));
   if (type !== "" && !types.includes(type)) errors.push(notSupportedValue(`${path}.type`, type, types));
-  if (schema.default !== undefined && place.noDefault !== undefined)
-    errors.push(forbiddenValue(`${path}.default`, `must not be set ${place.noDefault}`));
+  if (schema.default !== undefined && context.noDefault !== undefined)
+    errors.push(forbiddenValue(`${path}.default`, `must not be set ${context.noDefault}`));
   for (const keyword of unsupported) {
     const value = schema[keyword];
     if (value !== undefined && value !== "" && !(isRecord(value) && Object.keys(value).length === 0))
@@ -89,7 +89,7 @@ function keywordProblems(schema: JsonSchema, path: string, place: Place): FieldE
   }
   if (Array.isArray(schema.items))
     errors.push(forbiddenValue(`${path}.items`, "items must be a schema object and not an array"));
-  if (place.inMetadata && schema["x-kubernetes-embedded-resource"] === true)
+  if (context.inMetadata && schema["x-kubernetes-embedded-resource"] === true)
     errors.push(forbiddenValue(`${path}.x-kubernetes-embedded-resource`, "must not be used inside of resource meta"));
   if (schema.uniqueItems === true)
     errors.push(
@@ -108,18 +108,18 @@ function keywordProblems(schema: JsonSchema, path: string, place: Place): FieldE
 
   const inner = {
     root: false,
-    inMetadata: place.inMetadata,
-    ...(place.noDefault ? { noDefault: place.noDefault } : {}),
+    inMetadata: context.inMetadata,
+    ...(context.noDefault ? { noDefault: context.noDefault } : {}),
   };
   const values = additionalProperties === true ? undefined : valuesOf(schema);
   if (values !== undefined) {
-    const within = place.inMetadata ? { noDefault: "inside additionalProperties applying to object metadata" } : {};
+    const within = context.inMetadata ? { noDefault: "inside additionalProperties applying to object metadata" } : {};
     errors.push(...keywordProblems(values, `${path}.additionalProperties`, { ...inner, ...within }));
   }
-  const isResource = place.root || schema["x-kubernetes-embedded-resource"] === true;
+  const isResource = context.root || schema["x-kubernetes-embedded-resource"] === true;
   for (const [name, property] of Object.entries(properties)) {
     const meta = isResource && resourceFields.includes(name);
-    const within = meta ? { inMetadata: true, ...(place.root ? { noDefault: `in top-level ${name}` } : {}) } : {};
+    const within = meta ? { inMetadata: true, ...(context.root ? { noDefault: `in top-level ${name}` } : {}) } : {};
     errors.push(...keywordProblems(property, `${path}.properties[${name}]`, { ...inner, ...within }));
   }
   const items = itemsOf(schema);
@@ -224,21 +224,21 @@ function keyProblems(keys: readonly string[], items: JsonSchema | undefined, pat
   return errors;
 }
 
-interface DefaultPlace {
+interface DefaultContext {
   readonly root: boolean;
   readonly inMetadata: boolean;
   readonly engine: SchemaEngine | undefined;
 }
 
 /** A default is a value like any other: of its schema's type, with no unknown fields. */
-function defaultProblems(schema: JsonSchema, path: string, place: DefaultPlace): FieldError[] {
+function defaultProblems(schema: JsonSchema, path: string, context: DefaultContext): FieldError[] {
   const errors: FieldError[] = [];
-  const { engine } = place;
+  const { engine } = context;
   const embedded = schema["x-kubernetes-embedded-resource"] === true;
   const preset = schema.default;
   if (preset !== undefined) {
     const at = `${path}.default`;
-    if (!place.inMetadata && !sameValue(prune(schema, preset, {}, embedded).object, preset))
+    if (!context.inMetadata && !sameValue(prune(schema, preset, {}, embedded).object, preset))
       errors.push(invalidValue(at, preset, "must not have unknown fields"));
     const found = [
       ...validateEmbedded(schema, preset, ""),
@@ -249,9 +249,9 @@ function defaultProblems(schema: JsonSchema, path: string, place: DefaultPlace):
       errors.push({ ...error, field: error.field === "<nil>" || error.field === "" ? at : `${at}.${error.field}` });
   }
   const items = itemsOf(schema);
-  if (items !== undefined) errors.push(...defaultProblems(items, `${path}.items`, { ...place, root: false }));
+  if (items !== undefined) errors.push(...defaultProblems(items, `${path}.items`, { ...context, root: false }));
   for (const [name, property] of Object.entries(schema.properties ?? {})) {
-    const inMetadata = place.inMetadata || ((place.root || embedded) && resourceFields.includes(name));
+    const inMetadata = context.inMetadata || ((context.root || embedded) && resourceFields.includes(name));
     errors.push(...defaultProblems(property, `${path}.properties[${name}]`, { root: false, inMetadata, engine }));
   }
   return errors;

@@ -60,7 +60,7 @@ function invariants(schema: JsonSchema, level: Level, path: string): FieldError[
   return errors;
 }
 
-interface Place {
+interface SchemaContext {
   readonly level: Level;
   readonly path: string;
   readonly embedded: boolean;
@@ -73,7 +73,7 @@ const absent: Readonly<Record<Level, string>> = {
   field: "must not be empty for specified object fields",
 };
 
-function typeErrors(type: string, { level, path, embedded, untyped }: Place): FieldError[] {
+function typeErrors(type: string, { level, path, embedded, untyped }: SchemaContext): FieldError[] {
   const at = `${path}.type`;
   if (embedded && type !== "object") {
     const detail = "must be object if x-kubernetes-embedded-resource is true";

@@ -1,6 +1,6 @@
 import { ipFamily } from "../../lib/ip.ts";
 import { ObjectReference } from "../core/reference.ts";
-import { checkOrdinaryIp } from "../core/service/validation.ts";
+import { checkNonSpecialIp } from "../core/service/validation.ts";
 import { defineKind } from "../kind.ts";
 import { ageColumn, nameColumn, shortList } from "../machinery/columns.ts";
 import { dnsSubdomainProblems, labelValueProblems, type NameCheck } from "../machinery/names.ts";
@@ -136,7 +136,7 @@ function validateEndpoint(endpoint: Endpoint, addressType: string, path: string)
     else if (addressType === "IPv4" || addressType === "IPv6")
       errors.push(
         ...(ipFamily(address) === addressType
-          ? checkOrdinaryIp(address, at)
+          ? checkNonSpecialIp(address, at)
           : [invalidValue(at, address, `must be a valid ${addressType} address`)]),
       );
   }

@@ -71,7 +71,7 @@ function withSpec(kind: Pick<AnyKind, "schema" | "custom">, value: unknown): unk
 
 const problemLimit = 100;
 /** Of a path in a message: where a key of a map stands on the way, it may be as long as the body. */
-export const longestPath = 2048;
+export const maxPathLength = 2048;
 
 /** Where the check is: field names, list indexes, and map keys (marked, because Go leaves them out of type errors). */
 class Run {
@@ -96,7 +96,7 @@ class Run {
       else text += `${text === "" ? "" : "."}${typeof step === "string" ? step : step.key}`;
     }
     const whole = text === "" ? name : `${text}.${name}`;
-    const problem = `unknown field ${JSON.stringify(shortened(whole, longestPath))}`;
+    const problem = `unknown field ${JSON.stringify(truncated(whole, maxPathLength))}`;
     if (!this.problems.includes(problem)) this.problems.push(problem);
   }
 
@@ -108,7 +108,7 @@ class Run {
 }
 
 /** For messages: what somebody sent is not sent back whole. */
-export function shortened(text: string, longest: number): string {
+export function truncated(text: string, longest: number): string {
   return text.length > longest ? `${text.slice(0, longest)}...` : text;
 }
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { configMapKind } from "../core/config_map.ts";
 import { podKind } from "../core/pod.ts";
-import { demandedValue, fieldMatcher, parseFieldSelector } from "./field_selector.ts";
+import { fieldMatcher, parseFieldSelector, requiredFieldValue } from "./field_selector.ts";
 
 const metadata = {
   name: "web",
@@ -56,7 +56,7 @@ describe("a field selector", () => {
   });
 
   test("tells the one name that it demands", () => {
-    expect(demandedValue(parseFieldSelector("metadata.name=web"), "metadata.name")).toBe("web");
-    expect(demandedValue(parseFieldSelector("metadata.name!=web"), "metadata.name")).toBeUndefined();
+    expect(requiredFieldValue(parseFieldSelector("metadata.name=web"), "metadata.name")).toBe("web");
+    expect(requiredFieldValue(parseFieldSelector("metadata.name!=web"), "metadata.name")).toBeUndefined();
   });
 });

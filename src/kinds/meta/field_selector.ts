@@ -1,5 +1,5 @@
 import type { AnyKind, FieldGetter, KubeObject, Observed } from "../kind.ts";
-import { mostRequirements, SelectorError, tooManyRequirements } from "./label_selector.ts";
+import { maxRequirements, SelectorError, tooManyRequirements } from "./label_selector.ts";
 
 export interface FieldRequirement {
   readonly field: string;
@@ -10,7 +10,7 @@ export interface FieldRequirement {
 /** Parses `fieldSelector=`: terms with =, == or != between commas; a backslash escapes `\`, `,` and `=`. */
 export function parseFieldSelector(text: string): readonly FieldRequirement[] {
   const found = terms(text);
-  if (found.length > mostRequirements) throw tooManyRequirements();
+  if (found.length > maxRequirements) throw tooManyRequirements();
   return found.map((term) => {
     const match = /^((?:\\.|[^\\=!])*?)(!=|==|=)(.*)$/s.exec(term);
     if (match === null) throw new SelectorError(`invalid selector: '${text}'; can't understand '${term}'`);
@@ -83,7 +83,7 @@ function unknownField(kind: AnyKind, field: string): string {
 }
 
 /** The value that a selector demands of a field, for example the one name of a `metadata.name=web` watch. */
-export function demandedValue(requirements: readonly FieldRequirement[], field: string): string | undefined {
+export function requiredFieldValue(requirements: readonly FieldRequirement[], field: string): string | undefined {
   return requirements.find((requirement) => requirement.field === field && requirement.operator === "=")?.value;
 }
 

@@ -134,7 +134,7 @@ export function parseLabelSelector(text: string): LabelRequirements {
 }
 
 /** Each is asked of each object: more would only serve to keep the server busy. */
-export const mostRequirements = 1000;
+export const maxRequirements = 1000;
 
 const special = /^(==|!=|[=!(),<>])$/;
 
@@ -167,7 +167,7 @@ class Parser {
     if (!this.#isWord(this.#peek()) && this.#peek() !== "!")
       throw unparsable(`found '${this.#peek()}', expected: !, identifier, or 'end of string'`);
     for (;;) {
-      if (requirements.length === mostRequirements) throw tooManyRequirements();
+      if (requirements.length === maxRequirements) throw tooManyRequirements();
       requirements.push(this.#requirement());
       const separator = this.#take();
       if (separator === "") return requirements;
@@ -243,7 +243,7 @@ function checked(requirement: LabelRequirement): LabelRequirement {
 }
 
 export function tooManyRequirements(): SelectorError {
-  return new SelectorError(`the selector has more than ${mostRequirements} requirements`);
+  return new SelectorError(`the selector has more than ${maxRequirements} requirements`);
 }
 
 function unparsable(detail: string): SelectorError {

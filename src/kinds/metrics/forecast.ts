@@ -1,7 +1,7 @@
 /**
  * Disk and certificate forecasts, and an application's time series: what each node reports, and what the API returns.
  */
-import type { UsageCourse } from "./usage_report.ts";
+import type { UsageTimeSeries } from "./usage_report.ts";
 
 /** The API's documented paths. */
 export const forecastPath = "/wherry/v1/forecast";
@@ -13,7 +13,7 @@ export const timeSeriesPath = "/wherry/v1/timeseries";
  */
 export const legacyForecastPath = "/wherry/v1/outlook";
 
-export interface DiskOutlook {
+export interface DiskForecast {
   /** One of those that Wherry uses on it. */
   readonly path: string;
   readonly sizeBytes: number;
@@ -24,10 +24,10 @@ export interface DiskOutlook {
   readonly growthBytesPerDay?: number | undefined;
 }
 
-export interface NodeOutlook {
+export interface NodeForecast {
   /** So long this server has been looking, a day at most. */
   readonly watchedMinutes: number;
-  readonly disks: readonly DiskOutlook[];
+  readonly disks: readonly DiskForecast[];
   /** In that time, to disks: by Wherry's server, and by everything on the machine. */
   readonly ownWrittenBytes: number;
   readonly machineWrittenBytes: number;
@@ -37,8 +37,8 @@ export interface NodeOutlook {
   readonly nowMs: number;
 }
 
-export interface Outlook {
-  readonly nodes: readonly (NodeOutlook & {
+export interface Forecast {
+  readonly nodes: readonly (NodeForecast & {
     readonly name: string;
     /** So far at least its clock is ahead of that of the server that was asked; below zero: behind. */
     readonly clockAheadMs: number;
@@ -56,7 +56,7 @@ export interface Outlook {
 /** The earlier name of `timeSeriesPath`, used like `legacyForecastPath`. It takes the query of `usageCoursePath`. */
 export const legacyTimeSeriesPath = "/wherry/v1/course";
 
-export interface CourseWish {
+export interface TimeSeriesQuery {
   readonly namespace: string;
   /** How far back, and in how many steps. */
   readonly minutes: number;
@@ -64,33 +64,33 @@ export interface CourseWish {
 }
 
 /** So many in each step, the newest last. */
-export interface Counted {
+export interface CountSeries {
   readonly name: string;
   readonly counts: readonly number[];
 }
 
 /** Of one namespace on one node. */
-export interface NodeCourse extends Pick<UsageCourse, "stepMinutes" | "pods"> {
+export interface NodeTimeSeries extends Pick<UsageTimeSeries, "stepMinutes" | "pods"> {
   /** By pod. */
-  readonly restarts: readonly Counted[];
+  readonly restarts: readonly CountSeries[];
   /** By Service, through Ingresses and Gateways. */
-  readonly requests: readonly Counted[];
+  readonly requests: readonly CountSeries[];
 }
 
-export interface Course {
-  readonly nodes: readonly NodeCourse[];
+export interface TimeSeries {
+  readonly nodes: readonly NodeTimeSeries[];
   readonly silent: readonly string[];
 }
 
 const dayMinutes = 1440;
 
 /** undefined: `minutes` or `steps` is no whole number from 1 to 1440, or there is no namespace. */
-export function courseWishOf(query: URLSearchParams): CourseWish | undefined {
+export function parseTimeSeriesQuery(query: URLSearchParams): TimeSeriesQuery | undefined {
   const namespace = query.get("namespace");
   const [minutes, steps] = [Number(query.get("minutes") ?? dayMinutes), Number(query.get("steps") ?? 96)];
   const fit = [minutes, steps].every((number) => Number.isInteger(number) && number >= 1 && number <= dayMinutes);
   return namespace && fit ? { namespace, minutes, steps } : undefined;
 }
 
-export const courseQuery = ({ namespace, minutes, steps }: CourseWish) =>
+export const formatTimeSeriesQuery = ({ namespace, minutes, steps }: TimeSeriesQuery) =>
   new URLSearchParams({ namespace, minutes: String(minutes), steps: String(steps) });

@@ -29,15 +29,15 @@ export type NodeTraffic = z.infer<typeof NodeTraffic>;
 export const nodeTrafficPath = "/wherry/v1/traffic";
 
 /** One end of a call. */
-export type TrafficEnd =
+export type TrafficPeer =
   /** A workload; or a Service without pods of its own, as the API's. */
   | { readonly kind: string; readonly namespace: string; readonly name: string }
   /** "hidden": in a namespace whose pods the asker may not see. */
   | { readonly kind: "outside" | "node" | "hidden" };
 
-export interface TrafficCall {
-  readonly from: TrafficEnd;
-  readonly to: TrafficEnd;
+export interface TrafficFlow {
+  readonly from: TrafficPeer;
+  readonly to: TrafficPeer;
   /** Within two minutes. Of HTTP through an Ingress there are requests instead. */
   readonly connections: number;
   readonly bytesPerSecond: number;
@@ -47,7 +47,7 @@ export interface TrafficCall {
 export interface ClusterTraffic {
   /** As with NodeTraffic. */
   readonly seconds: number;
-  readonly calls: readonly TrafficCall[];
+  readonly calls: readonly TrafficFlow[];
   /** Nodes that said nothing. */
   readonly silent: readonly string[];
 }

@@ -54,19 +54,19 @@ export const UsageHistoryReport = z.object({
 export type UsageHistoryReport = z.infer<typeof UsageHistoryReport>;
 
 /** Over time, for a plot: a figure a step, the newest last; null where nothing was there. */
-export interface UsageCourse {
+export interface UsageTimeSeries {
   readonly stepMinutes: number;
-  readonly node: CourseOf;
-  readonly pods: readonly (CourseOf & { readonly name: string })[];
+  readonly node: UsageSeries;
+  readonly pods: readonly (UsageSeries & { readonly name: string })[];
 }
 
-export interface CourseOf {
+export interface UsageSeries {
   readonly cpuMillis: readonly (number | null)[];
   readonly memoryBytes: readonly (number | null)[];
 }
 
 /** With the query `minutes`: how far back; `steps`: how many figures; `namespace`: whose pods, without it none. */
-export const usageCoursePath = "/wherry/v1/usage-course";
+export const usageTimeSeriesPath = "/wherry/v1/usage-course";
 
 /** With the query `minutes`: how far back. */
 export const usageHistoryPath = "/wherry/v1/usage-history";

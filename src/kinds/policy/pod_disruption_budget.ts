@@ -1,4 +1,4 @@
-import { checkAtMostAll, checkNumberOrPercent } from "../apps/workload_validation.ts";
+import { checkAtMost100Percent, checkNumberOrPercent } from "../apps/workload_validation.ts";
 import { defineKind } from "../kind.ts";
 import { ageColumn, nameColumn } from "../machinery/columns.ts";
 import { checkNotNegative, checkOneOf, type Errors, validateLabelSelector } from "../machinery/validation.ts";
@@ -58,7 +58,7 @@ function validateBudget(spec: PodDisruptionBudgetSpec): Errors {
     errors.push(invalidValue("spec", spec, "minAvailable and maxUnavailable cannot be both set"));
   for (const [field, value] of Object.entries({ minAvailable, maxUnavailable }))
     if (value !== undefined)
-      errors.push(...checkNumberOrPercent(value, `spec.${field}`), ...checkAtMostAll(value, `spec.${field}`));
+      errors.push(...checkNumberOrPercent(value, `spec.${field}`), ...checkAtMost100Percent(value, `spec.${field}`));
   if (selector !== undefined) errors.push(...validateLabelSelector(selector, "spec.selector"));
   const policies = ["AlwaysAllow", "IfHealthyBudget"];
   return [

@@ -23,7 +23,7 @@ import type {
 } from "./device_request.ts";
 
 /** The maximum number of requests, constraints, configurations or selectors in one list. */
-export const mostDeviceItems = 32;
+export const maxDeviceItems = 32;
 const mostAlternatives = 8;
 /** Bytes, also of opaque parameters. */
 const longestExpression = 10 * 1024;
@@ -119,7 +119,7 @@ function validateExact(request: DeepReadonly<ExactDeviceRequest>, path: string):
     deviceClassName === ""
       ? [requiredValue(`${path}.deviceClassName`)]
       : checkDnsSubdomain(deviceClassName, `${path}.deviceClassName`);
-  errors.push(...checkList(selectors, mostDeviceItems, `${path}.selectors`, validateSelector));
+  errors.push(...checkList(selectors, maxDeviceItems, `${path}.selectors`, validateSelector));
   if (allocationMode === "All") {
     if (count !== 0)
       errors.push(invalidValue(`${path}.count`, count, "must not be specified when allocationMode is 'All'"));
@@ -161,7 +161,7 @@ export function requestNamesOf({ requests = [] }: DeepReadonly<DeviceClaim>): Re
 
 export function checkRequestNames(names: readonly string[] | undefined, known: ReadonlySet<string>, path: string) {
   return [
-    ...checkList(names, mostDeviceItems, path, (name, at) => checkRequestName(name, known, at)),
+    ...checkList(names, maxDeviceItems, path, (name, at) => checkRequestName(name, known, at)),
     ...checkUnique(names, path, (name) => name),
   ];
 }
@@ -191,12 +191,12 @@ export function validateDeviceClaim(claim: DeepReadonly<DeviceClaim>, path: stri
   const { requests, constraints, config } = claim;
   const known = requestNamesOf(claim);
   return [
-    ...checkList(requests, mostDeviceItems, `${path}.requests`, validateRequest),
+    ...checkList(requests, maxDeviceItems, `${path}.requests`, validateRequest),
     ...checkUnique(requests, `${path}.requests`, ({ name }) => name),
-    ...checkList(constraints, mostDeviceItems, `${path}.constraints`, (constraint, at) =>
+    ...checkList(constraints, maxDeviceItems, `${path}.constraints`, (constraint, at) =>
       validateConstraint(constraint, known, at),
     ),
-    ...checkList(config, mostDeviceItems, `${path}.config`, ({ requests, opaque }, at) => [
+    ...checkList(config, maxDeviceItems, `${path}.config`, ({ requests, opaque }, at) => [
       ...checkRequestNames(requests, known, `${at}.requests`),
       ...validateConfiguration(opaque, at),
     ]),

@@ -26,7 +26,7 @@ import {
   checkRequestNames,
   checkUnique,
   defaultDeviceClaim,
-  mostDeviceItems,
+  maxDeviceItems,
   requestNamesOf,
   validateConfiguration,
   validateDeviceClaim,
@@ -133,7 +133,7 @@ function validateAllocation(allocation: AllocationResult, claim: ResourceClaim, 
   const { devices = {}, nodeSelector } = allocation;
   const known = requestNamesOf(claim.spec.devices ?? {});
   return [
-    ...checkList(devices.results, mostDeviceItems, `${path}.devices.results`, (result, at) => [
+    ...checkList(devices.results, maxDeviceItems, `${path}.devices.results`, (result, at) => [
       ...checkRequestName(result.request, known, `${at}.request`),
       ...checkDriverName(result.driver, `${at}.driver`),
       ...checkPoolName(result.pool, `${at}.pool`),
@@ -142,7 +142,7 @@ function validateAllocation(allocation: AllocationResult, claim: ResourceClaim, 
       ...checkShareId(result.shareID, `${at}.shareID`),
     ]),
     // Those of the class and those of the claim.
-    ...checkList(devices.config, 2 * mostDeviceItems, `${path}.devices.config`, ({ source, requests, opaque }, at) => [
+    ...checkList(devices.config, 2 * maxDeviceItems, `${path}.devices.config`, ({ source, requests, opaque }, at) => [
       ...checkOneOf(source, ["FromClaim", "FromClass"], `${at}.source`, "required"),
       ...checkRequestNames(requests, known, `${at}.requests`),
       ...validateConfiguration(opaque, at),

@@ -26,6 +26,6 @@ export function inlineVolumeHandle(podUid: string, volume: string): string {
 }
 
 /** The folder for a volume before pods get it, below that of its driver. */
-export function stagingFolder(volumeHandle: string): string {
+export function stagingDirectory(volumeHandle: string): string {
   return sha256(volumeHandle);
 }

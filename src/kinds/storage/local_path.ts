@@ -24,7 +24,7 @@ export const localPathFinalizer = "wherry.io/local-path";
  * The path of a hostPath volume that a person made for a try: below /tmp, with the policy Delete. Kubernetes removes those itself, and no others
  * of that type.
  */
-export function passingPath({ metadata, spec }: Observed<PersistentVolume>): string | undefined {
+export function deletableHostPath({ metadata, spec }: Observed<PersistentVolume>): string | undefined {
   const isProvisioned = metadata.annotations?.[volumeAnnotations.provisionedBy] !== undefined;
   const path = spec.hostPath?.path ?? "";
   const isPassing = /^\/tmp\/[^/]/.test(path) && !path.split("/").includes("..");
@@ -33,12 +33,12 @@ export function passingPath({ metadata, spec }: Observed<PersistentVolume>): str
 
 const hostName = "kubernetes.io/hostname";
 
-/** The volume for a claim, in a folder of its own below `baseFolder`. One claim has one name: two nodes can never both make it. */
+/** The volume for a claim, in a folder of its own below `baseDirectory`. One claim has one name: two nodes can never both make it. */
 export function localPathVolume(
   claim: Observed<PersistentVolumeClaim>,
   storageClass: DeepReadonly<StorageClass>,
   nodeName: string,
-  baseFolder: string,
+  baseDirectory: string,
 ): PersistentVolume & { readonly metadata: { readonly name: string } } {
   const { namespace = "", name, uid, resourceVersion } = claim.metadata;
   const volumeName = `pvc-${uid}`;
@@ -53,7 +53,7 @@ export function localPathVolume(
       accessModes: [...(claim.spec.accessModes ?? [])],
       capacity: { storage: claim.spec.resources?.requests?.storage ?? "0" },
       claimRef: { apiVersion: "v1", kind: "PersistentVolumeClaim", namespace, name, uid, resourceVersion },
-      local: { path: `${baseFolder}/${folderName(volumeName, namespace, name)}` },
+      local: { path: `${baseDirectory}/${directoryName(volumeName, namespace, name)}` },
       nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions: [requirement] }] } },
       persistentVolumeReclaimPolicy: storageClass.reclaimPolicy ?? "Delete",
       storageClassName: storageClass.metadata?.name ?? "",
@@ -62,10 +62,10 @@ export function localPathVolume(
   };
 }
 
-const folderName = (volume: string, namespace: string, claim: string) => `${volume}_${namespace}_${claim}`;
+const directoryName = (volume: string, namespace: string, claim: string) => `${volume}_${namespace}_${claim}`;
 
 /** Node and folder of a volume that `localPathVolume` made; undefined for any other, also one that only says so. */
-export function localPathPlace({
+export function localPathLocation({
   metadata,
   spec,
 }: Observed<PersistentVolume>): { readonly nodeName: string; readonly path: string } | undefined {
@@ -73,7 +73,7 @@ export function localPathPlace({
   if (metadata.annotations?.[volumeAnnotations.provisionedBy] !== localPathProvisioner) return undefined;
   const [term] = nodeAffinity?.required?.nodeSelectorTerms ?? [];
   const nodeName = term?.matchExpressions?.find(({ key }) => key === hostName)?.values?.[0];
-  const folder = folderName(metadata.name, claimRef?.namespace ?? "", claimRef?.name ?? "");
+  const folder = directoryName(metadata.name, claimRef?.namespace ?? "", claimRef?.name ?? "");
   if (nodeName === undefined || !local?.path.endsWith(`/${folder}`)) return undefined;
   return { nodeName, path: local.path };
 }

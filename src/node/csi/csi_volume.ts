@@ -2,7 +2,7 @@
 import type { PersistentVolumeSpec } from "../../kinds/core/persistent_volume_spec.ts";
 import type { SecretReference } from "../../kinds/core/reference.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { inlineVolumeHandle, stagingFolder } from "../../kinds/storage/csi_names.ts";
+import { inlineVolumeHandle, stagingDirectory } from "../../kinds/storage/csi_names.ts";
 import type { KubeletRoot } from "../kubelet_root.ts";
 import type { VolumeRequest } from "../volumes/storage_plugin.ts";
 import type { csiAccessModes, StringMap } from "./csi_messages.ts";
@@ -99,7 +99,7 @@ export function stagingPath(directory: KubeletRoot, { driver, handle, name, isBl
   const base = `${directory.plugins}/kubernetes.io/csi`;
   return isBlock
     ? `${base}/volumeDevices/staging/${name}`
-    : `${base}/${driver}/${stagingFolder(handle)}/globalmount`;
+    : `${base}/${driver}/${stagingDirectory(handle)}/globalmount`;
 }
 
 /** Where a pod gets it. */

@@ -1,6 +1,6 @@
 /** Which pod goes first, and what it is told. Pure; order and texts are the kubelet's. */
 
-import { podAmountsWithOverhead } from "../../kinds/core/pod/resources.ts";
+import { podResourcesWithOverhead } from "../../kinds/core/pod/resources.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { formatQuantity, integerValue, quantityOf, tryParseQuantity } from "../../kinds/machinery/quantity.ts";
@@ -35,7 +35,7 @@ function excessOf(candidate: Candidate, resource: StarvedResource): number {
     resource === "memory"
       ? [sum(candidate.memory), "memory"]
       : [sum(candidate.disk) + candidate.volumeBytes, "ephemeral-storage"];
-  const request = podAmountsWithOverhead(candidate.pod.spec, "requests").get(name);
+  const request = podResourcesWithOverhead(candidate.pod.spec, "requests").get(name);
   return used - (request === undefined ? 0 : integerValue(request));
 }
 

@@ -1,6 +1,6 @@
 /** Pods that write more to the node's disk than they said they would. Pure; texts are the kubelet's. */
 
-import { podAmountsWithOverhead } from "../../kinds/core/pod/resources.ts";
+import { podResourcesWithOverhead } from "../../kinds/core/pod/resources.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { formatQuantity, integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
@@ -28,7 +28,7 @@ export function storageExcess({ spec }: Observed<Pod>, disk: PodDisk): Excess | 
     const message = `Usage of EmptyDir volume "${name}" exceeds the limit "${formatQuantity(limit)}". `;
     return { signal: "emptydirfs.limit", message };
   }
-  const whole = podAmountsWithOverhead(spec, "limits").get("ephemeral-storage");
+  const whole = podResourcesWithOverhead(spec, "limits").get("ephemeral-storage");
   if (whole !== undefined && sum(disk.layers, disk.logs, disk.volumes) > integerValue(whole)) {
     const message = `Pod ephemeral local storage usage exceeds the total limit of containers ${formatQuantity(whole)}. `;
     return { signal: "ephemeralpodfs.limit", message };

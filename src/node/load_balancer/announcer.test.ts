@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { Client } from "../../client/client.ts";
-import { type AddressPost, addressLabel, setAddressPost } from "../../kinds/coordination/address_lease.ts";
+import { type AddressLease, addressLabel, setAddressLease } from "../../kinds/coordination/address_lease.ts";
 import { type Lease, leaseKind } from "../../kinds/coordination/lease.ts";
 import { editable } from "../../kinds/kind.ts";
 import { SimAddresses } from "../../sim/devices/load_balancer_addresses.ts";
@@ -58,10 +58,10 @@ function fleet(sim: Simulation, names: readonly string[]) {
       },
       AbortSignal.any([stop.signal, sim.signal]),
     );
-  const post = async (wanted: Omit<AddressPost, "address">) => {
+  const post = async (wanted: Omit<AddressLease, "address">) => {
     const { items } = await client.list(leaseKind, { labelSelector: addressLabel });
     const lease: Lease = items[0] === undefined ? {} : editable(items[0]);
-    setAddressPost(lease, { address, ...wanted });
+    setAddressLease(lease, { address, ...wanted });
     await (items[0] === undefined ? client.create(leaseKind, lease) : client.update(leaseKind, lease));
   };
   const holders = () =>

@@ -4,10 +4,10 @@ import { type Clock, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
 import {
-  type AddressPost,
+  type AddressLease,
   addressLabel,
-  addressPostOf,
-  postNamespace,
+  addressLeaseNamespace,
+  addressLeaseOf,
 } from "../../kinds/coordination/address_lease.ts";
 import { leaseKind } from "../../kinds/coordination/lease.ts";
 import type { AddressLink } from "./address_link.ts";
@@ -68,7 +68,7 @@ export function mayHold(standing: AnnouncerState): boolean {
  */
 export async function runAddressAnnouncer(options: AddressAnnouncerOptions, signal: AbortSignal): Promise<void> {
   const { clock, link, nodeName } = options;
-  const select = { namespace: postNamespace, labelSelector: addressLabel };
+  const select = { namespace: addressLeaseNamespace, labelSelector: addressLabel };
   const leases = new Informer(leaseKind, { ...options, select });
   let wake = () => {};
   const changed = () => wake();
@@ -77,14 +77,14 @@ export async function runAddressAnnouncer(options: AddressAnnouncerOptions, sign
   const running = leases.run(signal);
   await Promise.race([leases.synced, running]);
   const watch = new AddressWatch(options);
-  let posts: readonly AddressPost[] = [];
+  let posts: readonly AddressLease[] = [];
   while (!signal.aborted) {
     const woken = new Promise<void>((resolve) => {
       wake = resolve;
     });
     posts = leases
       .list()
-      .flatMap((lease) => addressPostOf(lease) ?? [])
+      .flatMap((lease) => addressLeaseOf(lease) ?? [])
       .filter(({ holder, standby }) => holder === nodeName || standby === nodeName);
     await watch.look(posts);
     // Who is alone has nobody to look out for.
@@ -118,7 +118,7 @@ class AddressWatch {
     return this.#complaint === "";
   }
 
-  async look(posts: readonly AddressPost[]): Promise<void> {
+  async look(posts: readonly AddressLease[]): Promise<void> {
     const { clock, nodeName, link } = this.#options;
     const shared = posts.filter(({ standby }) => standby !== undefined);
     // So far there was nothing to ask for; and what there is now, the cluster has just said.
@@ -142,7 +142,7 @@ class AddressWatch {
   }
 
   /** Hears what others say, and asks anew for what this node may have to take, or to give up. Resolves with the time of that. */
-  async #listen(shared: readonly AddressPost[], isConnected: boolean): Promise<number> {
+  async #listen(shared: readonly AddressLease[], isConnected: boolean): Promise<number> {
     const { clock, link, neighbours, nodeName } = this.#options;
     const known = new Set(shared.map(({ address }) => address));
     for (const address of this.#answeredMs.keys()) if (!known.has(address)) this.#answeredMs.delete(address);
@@ -177,7 +177,7 @@ class AddressWatch {
     askCluster().then(answered, () => undefined);
   }
 
-  async hold(posts: readonly AddressPost[]): Promise<void> {
+  async hold(posts: readonly AddressLease[]): Promise<void> {
     const { link, log } = this.#options;
     const wanted = posts.map(({ address, standby }) => ({ address, isShared: standby !== undefined }));
     const text = JSON.stringify(wanted);

@@ -17,11 +17,11 @@ import { editable, type Observed } from "../../kinds/kind.ts";
 import { compareQuantities, integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
 import {
+  deletableHostPath,
   localPathFinalizer,
-  localPathPlace,
+  localPathLocation,
   localPathProvisioner,
   localPathVolume,
-  passingPath,
 } from "../../kinds/storage/local_path.ts";
 import { type StorageClass, storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
@@ -71,7 +71,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
     if (isAskedFor(claim, nodeName) || claim.spec.volumeName) queue.add(keyOf(claim));
   };
   const lookAtVolume = (volume: Volume) => {
-    if (localPathPlace(volume)?.nodeName !== nodeName && passingPath(volume) === undefined) return;
+    if (localPathLocation(volume)?.nodeName !== nodeName && deletableHostPath(volume) === undefined) return;
     queue.add(volume.metadata.name);
     const { namespace, name } = volume.spec.claimRef ?? {};
     queue.add(`${namespace}/${name}`);
@@ -136,7 +136,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
     } catch (error) {
       if (!isAlreadyExists(error)) throw error;
       const made = await client.get(persistentVolumeKind, volume.metadata);
-      if (localPathPlace(made)?.path !== path || localPathPlace(made)?.nodeName !== nodeName)
+      if (localPathLocation(made)?.path !== path || localPathLocation(made)?.nodeName !== nodeName)
         await directories.removeEmpty(path);
     }
     queue.add(space);
@@ -146,7 +146,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
   /** The folder grows by itself; what bounds it, and what people read, are to follow. */
   const expand = async (claim: Claim) => {
     const volume = volumes.get(undefined, claim.spec.volumeName ?? "");
-    const place = volume && localPathPlace(volume);
+    const place = volume && localPathLocation(volume);
     if (
       place?.nodeName !== nodeName ||
       claim.status.phase !== "Bound" ||
@@ -184,13 +184,13 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
     const volume = await client.get(persistentVolumeKind, { name });
     if (volume.metadata.uid !== seen.metadata.uid || !isReleased(volume)) return undefined;
     const { uid, resourceVersion } = volume.metadata;
-    const passing = passingPath(volume);
+    const passing = deletableHostPath(volume);
     if (passing !== undefined) {
       await directories.remove(passing);
       await client.delete(persistentVolumeKind, { name }, { preconditions: { uid } });
       return undefined;
     }
-    const place = localPathPlace(volume);
+    const place = localPathLocation(volume);
     if (place === undefined) return undefined;
     if (volume.spec.persistentVolumeReclaimPolicy === "Delete") {
       // Refused when somebody changes the volume in this moment, such as its policy. The finalizer keeps it until the folder is gone.

@@ -2,11 +2,11 @@
 
 import { type NodeTraffic, nodeTrafficPath } from "../../kinds/metrics/traffic_report.ts";
 import {
-  type UsageCourse,
   type UsageHistoryReport,
-  usageCoursePath,
+  type UsageTimeSeries,
   usageHistoryPath,
   usageReportPath,
+  usageTimeSeriesPath,
 } from "../../kinds/metrics/usage_report.ts";
 import { exposition, type Family } from "../../lib/prometheus_text.ts";
 import { containerMetrics } from "./container_metrics.ts";
@@ -17,7 +17,7 @@ import { type SummarySources, summary } from "./summary.ts";
 
 export interface MetricsRoutesSources extends KubeletMetricsSources, SummarySources {
   past(minutes: number): UsageHistoryReport;
-  course(minutes: number, steps: number, namespace: string | undefined): UsageCourse;
+  course(minutes: number, steps: number, namespace: string | undefined): UsageTimeSeries;
   /** Who calls whom; absent where nobody counts. */
   readonly traffic?: (() => Promise<NodeTraffic>) | undefined;
 }
@@ -29,7 +29,7 @@ export async function handleMetricsRequest(sources: MetricsRoutesSources, url: U
       return Response.json(sources.usage());
     case usageHistoryPath:
       return Response.json(sources.past(Number(url.searchParams.get("minutes")) || 60));
-    case usageCoursePath: {
+    case usageTimeSeriesPath: {
       const number = (name: string, otherwise: number) => Math.floor(Number(url.searchParams.get(name))) || otherwise;
       const namespace = url.searchParams.get("namespace") ?? undefined;
       return Response.json(

@@ -1,5 +1,5 @@
 /** What the node and its containers used in the last 24 hours, also those that have ended since. */
-import type { CourseOf, PastUsage, UsageCourse, UsageHistoryReport } from "../../kinds/metrics/usage_report.ts";
+import type { PastUsage, UsageHistoryReport, UsageSeries, UsageTimeSeries } from "../../kinds/metrics/usage_report.ts";
 import { type MinuteSample, MinuteSamples, maxMinutes } from "./minute_samples.ts";
 
 export interface ContainerMinute extends MinuteSample {
@@ -33,7 +33,7 @@ export class UsageHistory {
   }
 
   /** The same minutes in `steps` parts of whole minutes, with the pods of one namespace. */
-  course(minute: number, count: number, steps: number, namespace: string | undefined): UsageCourse {
+  course(minute: number, count: number, steps: number, namespace: string | undefined): UsageTimeSeries {
     const parts = Math.max(1, Math.min(steps, count, maxMinutes));
     const stepMinutes = Math.ceil(Math.min(count, maxMinutes) / parts);
     const from = minute - stepMinutes * parts;
@@ -84,7 +84,7 @@ export class UsageHistory {
 }
 
 /** The averages of `steps` parts of the last `count` minutes before `to`. */
-function courseOf(all: readonly MinuteSamples[], to: number, count: number, steps: number): CourseOf {
+function courseOf(all: readonly MinuteSamples[], to: number, count: number, steps: number): UsageSeries {
   const size = count / steps;
   const parts = Array.from({ length: steps }, (_, step) =>
     pastOf(all, to - count + 1 + step * size, to - count + (step + 1) * size),

@@ -3,7 +3,7 @@
  * container is noted at a slow pace, and whenever somebody asks. All else is read when it is asked for.
  */
 import { type Clock, nextAlignedTick } from "../../env/clock.ts";
-import type { UsageCourse, UsageHistoryReport, UsageReport } from "../../kinds/metrics/usage_report.ts";
+import type { UsageHistoryReport, UsageReport, UsageTimeSeries } from "../../kinds/metrics/usage_report.ts";
 import type { ObservedContainer } from "../container/runtime.ts";
 import { Cgroups } from "./cgroups.ts";
 import { hostCpuMicros, hostWorkingSetBytes } from "./host_stats.ts";
@@ -92,7 +92,7 @@ export class UsageTracker {
   }
 
   /** The same over time, in `steps` parts. */
-  course(minutes: number, steps: number, namespace: string | undefined): UsageCourse {
+  course(minutes: number, steps: number, namespace: string | undefined): UsageTimeSeries {
     return this.#history.course(this.#minuteNow(), minutes, steps, namespace);
   }
 

@@ -4,7 +4,7 @@
  */
 import type { Node } from "../../kinds/core/node.ts";
 import { hostPortTaken, matchesNodeSelection, tolerates } from "../../kinds/core/pod/node_fit.ts";
-import { podAmountsWithOverhead } from "../../kinds/core/pod/resources.ts";
+import { podResourcesWithOverhead } from "../../kinds/core/pod/resources.ts";
 import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -75,9 +75,9 @@ function isRejected(pod: Observed<Pod>, pressures: readonly PressureCondition[])
 }
 
 function shortage({ pod, neighbours, allocatable }: AdmissionInput): AdmissionRejection | undefined {
-  const asked = podAmountsWithOverhead(pod.spec, "requests");
+  const asked = podResourcesWithOverhead(pod.spec, "requests");
   const storageOf = (spec: DeepReadonly<PodSpec>) => {
-    const quantity = podAmountsWithOverhead(spec, "requests").get("ephemeral-storage");
+    const quantity = podResourcesWithOverhead(spec, "requests").get("ephemeral-storage");
     return quantity === undefined ? 0 : integerValue(quantity);
   };
   const sum = (amountOf: (one: AdmittedPod) => number) => neighbours.reduce((total, one) => total + amountOf(one), 0);

@@ -5,7 +5,7 @@
  */
 
 import { ResourceRequirements } from "../../kinds/core/pod/container.ts";
-import { podAmountsWithOverhead } from "../../kinds/core/pod/resources.ts";
+import { podResourcesWithOverhead } from "../../kinds/core/pod/resources.ts";
 import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -89,7 +89,7 @@ function withResources(pod: Observed<Pod>, given: (name: string) => Resources | 
 
 /** What the pod's requests take of the node. */
 export function podAllocation(spec: DeepReadonly<PodSpec>): PodAllocation {
-  const requests = podAmountsWithOverhead(spec, "requests");
+  const requests = podResourcesWithOverhead(spec, "requests");
   const [cpu, memory] = [requests.get("cpu"), requests.get("memory")];
   return { cpuMillis: cpu ? milliValue(cpu) : 0, memoryBytes: memory ? integerValue(memory) : 0 };
 }

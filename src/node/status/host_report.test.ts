@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { Client } from "../../client/client.ts";
-import { machineReportOf } from "../../kinds/core/host_report.ts";
+import { hostReportOf } from "../../kinds/core/host_report.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { FakeApi } from "../../sim/fake_api.ts";
 import { simulate } from "../../sim/simulation.ts";
@@ -32,7 +32,7 @@ test("a Node says where programs of its machine are reached, and writes only wha
     await clock.advance(5000);
     await client.create(nodeKind, { metadata: { name: "a" } });
     await clock.advance(2000);
-    const told = async () => machineReportOf(await client.get(nodeKind, { name: "a" }))?.ports;
+    const told = async () => hostReportOf(await client.get(nodeKind, { name: "a" }))?.ports;
     expect(await told()).toEqual(["22/TCP", "53/UDP", "80/TCP"]);
     const writes = () => api.calls.filter((call) => call.startsWith("patch")).length;
     const before = writes();

@@ -1,7 +1,7 @@
 import type { Client } from "../../client/client.ts";
 import { type Clock, nextAlignedTick, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
-import { type MachineReport, machineReportOf, reportAnnotations } from "../../kinds/core/host_report.ts";
+import { type HostReport, hostReportOf, reportAnnotations } from "../../kinds/core/host_report.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 
 interface MachinePort {
@@ -54,14 +54,14 @@ export async function runHostReport(options: HostReportOptions, signal: AbortSig
     try {
       const nowMs = clock.monotonicMs();
       if (told === undefined) {
-        const before = machineReportOf(await client.get(nodeKind, { name: nodeName }));
+        const before = hostReportOf(await client.get(nodeKind, { name: nodeName }));
         for (const port of before?.ports ?? []) kept.set(port, nowMs + keptAtStartMs);
         told = JSON.stringify(before ?? "nothing");
       }
       for (const port of reachedPorts(await machinePorts(), nodeIp))
         kept.set(port, Math.max(kept.get(port) ?? 0, nowMs + keptForMs));
       for (const [port, untilMs] of kept) if (nowMs > untilMs) kept.delete(port);
-      const report: MachineReport = { ports: inOrder(kept.keys()), networks: machineNetworks() };
+      const report: HostReport = { ports: inOrder(kept.keys()), networks: machineNetworks() };
       if (JSON.stringify(report) !== told) {
         const body = { metadata: { annotations: reportAnnotations(report) } };
         await client.patch(nodeKind, { name: nodeName }, "application/merge-patch+json", body);

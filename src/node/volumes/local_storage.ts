@@ -1,6 +1,6 @@
 /** `local` PersistentVolumes, including those of the local-path provisioner. */
 import { describeError } from "../../env/log.ts";
-import { localPathPlace } from "../../kinds/storage/local_path.ts";
+import { localPathLocation } from "../../kinds/storage/local_path.ts";
 import { KeyedMutex } from "../csi/keyed_mutex.ts";
 import type { PodFiles } from "../host.ts";
 import { fsGroupOf } from "./pod_volumes.ts";
@@ -37,7 +37,7 @@ export function localStorage(files: PodFiles): StoragePlugin {
     if (await isLocalVolumeInUse(files, root.slice(0, root.lastIndexOf("/")), name)) return;
     // Databases refuse to start if their files become group-writable, so by default a local-path volume is changed
     // only once.
-    const isProvisioned = persistent !== undefined && localPathPlace(persistent.volume) !== undefined;
+    const isProvisioned = persistent !== undefined && localPathLocation(persistent.volume) !== undefined;
     const { fsGroupChangePolicy = isProvisioned ? "OnRootMismatch" : "Always" } = pod.spec.securityContext ?? {};
     await files.applyFsGroup(pathOf(wanted), group, fsGroupChangePolicy === "OnRootMismatch");
   }

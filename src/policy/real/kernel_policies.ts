@@ -1,6 +1,6 @@
 /** Applies NetworkPolicies to this host's kernel by running nft. */
 import { run, runOrThrow } from "../../env/real/host/run_tool.ts";
-import { changedTable, policyTable, removeTable, wholeTable } from "../kernel_table.ts";
+import { fullTableScript, policyTable, removeTable, tableDiffScript } from "../kernel_table.ts";
 import type { PolicyLink, PolicyView } from "../policy_view.ts";
 
 export class KernelPolicies implements PolicyLink {
@@ -11,12 +11,12 @@ export class KernelPolicies implements PolicyLink {
     const current = this.#current;
     if (view === undefined) {
       if (current !== "nothing") await runOrThrow("nft", ["-f", "-"], removeTable);
-    } else if (current === undefined || current === "nothing") await runOrThrow("nft", ["-f", "-"], wholeTable(view));
+    } else if (current === undefined || current === "nothing") await runOrThrow("nft", ["-f", "-"], fullTableScript(view));
     else {
-      const change = changedTable(current, view);
+      const change = tableDiffScript(current, view);
       // The table may be gone, or not be what it was: then all of it.
       if (change !== "" && (await run("nft", ["-f", "-"], change)).code !== 0)
-        await runOrThrow("nft", ["-f", "-"], wholeTable(view));
+        await runOrThrow("nft", ["-f", "-"], fullTableScript(view));
     }
     this.#current = view ?? "nothing";
   }
@@ -26,7 +26,7 @@ export class KernelPolicies implements PolicyLink {
     if (view === undefined || view === "nothing") return [];
     const shown = await run("nft", ["list", "chain", "ip", policyTable, "forward"]);
     if (shown.stdout.includes("vmap @ingress") || this.#current !== view) return [];
-    await runOrThrow("nft", ["-f", "-"], wholeTable(view));
+    await runOrThrow("nft", ["-f", "-"], fullTableScript(view));
     return [`nft table ${policyTable}`];
   }
 }

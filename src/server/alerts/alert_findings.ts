@@ -7,7 +7,7 @@ import { BackupState, scheduleObject } from "../../backup/schedule.ts";
 import type { Client } from "../../client/client.ts";
 import { applicationFindings } from "../../diagnosis/application_findings.ts";
 import { clusterCaName, isRenewedAutomatically } from "../../diagnosis/certificate_findings.ts";
-import { type CertificateView, type ClusterFacts, clusterFindings } from "../../diagnosis/cluster_findings.ts";
+import { type CertificateView, type ClusterSnapshot, clusterFindings } from "../../diagnosis/cluster_findings.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
 import { diskFindings } from "../../diagnosis/host_findings.ts";
 import { abortAfter } from "../../env/clock.ts";
@@ -27,7 +27,7 @@ import { isNotFound } from "../../kinds/meta/status_error.ts";
 export interface FindingSources extends Pick<Env, "clock" | "pki"> {
   readonly client: Client;
   readonly kubelets: KubeletDirectory;
-  readonly servers: () => ClusterFacts["servers"];
+  readonly servers: () => ClusterSnapshot["servers"];
   /** Of the cluster; its servers renew their own certificates. */
   readonly authorityPem: string;
 }
@@ -48,7 +48,7 @@ export async function alertFindings(sources: FindingSources): Promise<Finding[]>
       backupState(client, clock.now()),
       servedCertificates(sources),
     ]);
-  const facts: ClusterFacts = {
+  const facts: ClusterSnapshot = {
     nowMs: clock.now(),
     servers: servers(),
     nodes: nodes.items,
@@ -74,7 +74,7 @@ export async function alertFindings(sources: FindingSources): Promise<Finding[]>
   ];
 }
 
-async function backupState(client: Client, nowMs: number): Promise<ClusterFacts["backups"]> {
+async function backupState(client: Client, nowMs: number): Promise<ClusterSnapshot["backups"]> {
   try {
     const { data } = await client.get(configMapKind, scheduleObject);
     const state = BackupState.safeParse(data);

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { readReport, trialAnnotation } from "../../alerts/report.ts";
+import { readReport, testAlertAnnotation } from "../../alerts/report.ts";
 import { alertsObject, settingsKey } from "../../alerts/settings.ts";
 import { type TestCluster, testCluster } from "../../control/cluster.test_support.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
@@ -215,7 +215,7 @@ test("a test message is sent once and reported, even if its target is slow", () 
     await world.set(settings);
     world.lead();
     await client.patch(secretKind, alertsObject, "application/merge-patch+json", {
-      metadata: { annotations: { [trialAnnotation]: "1" } },
+      metadata: { annotations: { [testAlertAnnotation]: "1" } },
     });
     await world.advance(0.5);
     const { trial } = readReport((await client.get(configMapKind, alertsObject)).data);

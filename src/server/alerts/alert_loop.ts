@@ -1,8 +1,8 @@
 /** The alert loop, which runs on the leader and executes the decisions of alerts/plan.ts. */
-import { type Means, sendHeartbeat } from "../../alerts/deliver.ts";
+import { type DeliveryContext, sendHeartbeat } from "../../alerts/deliver.ts";
 import { observed, withTargets } from "../../alerts/plan.ts";
-import { type AlertReport, readReport, reportData, trialAnnotation } from "../../alerts/report.ts";
-import { type AlertSettings, alertsObject, readSettings, WrongSettings } from "../../alerts/settings.ts";
+import { type AlertReport, readReport, reportData, testAlertAnnotation } from "../../alerts/report.ts";
+import { type AlertSettings, alertsObject, InvalidSettingsError, readSettings } from "../../alerts/settings.ts";
 import { noAlerts } from "../../alerts/state.ts";
 import type { Client } from "../../client/client.ts";
 import { EventRecorder } from "../../client/events.ts";
@@ -15,7 +15,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { Messenger } from "./notifier.ts";
 
-export interface AlertOptions extends Means {
+export interface AlertOptions extends DeliveryContext {
   readonly client: Client;
   readonly log: Log;
   readonly nodeName: string;
@@ -113,7 +113,7 @@ class AlertLoop {
       this.#wrongVersion = "";
       return settings;
     } catch (error) {
-      if (!(error instanceof WrongSettings)) throw error;
+      if (!(error instanceof InvalidSettingsError)) throw error;
       const problem = `invalid alert settings: ${error.message}`;
       const { resourceVersion } = secret.metadata;
       if (resourceVersion !== this.#wrongVersion) this.#warn(secret, "AlertsMisconfigured", problem);
@@ -125,7 +125,7 @@ class AlertLoop {
 
   /** `wherry alerts test` */
   async #startTrial(secret: Observed<Secret>, settings: AlertSettings): Promise<void> {
-    const asked = secret.metadata.annotations?.[trialAnnotation];
+    const asked = secret.metadata.annotations?.[testAlertAnnotation];
     if (asked === undefined || asked === this.#report.trial?.asked || asked === this.#startedTrial) return;
     this.#startedTrial = asked;
     const trial = this.#messenger.tryAll(settings).then((results) => {

@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { DeliveryRejected, deliver, type Means, type Sent } from "../../alerts/deliver.ts";
+import { type DeliveryContext, DeliveryRejected, deliver, type Sent } from "../../alerts/deliver.ts";
 import { messageText } from "../../alerts/message_text.ts";
 import { delivered, isWithin, type Message, messageFor } from "../../alerts/plan.ts";
 import { type AlertSettings, addressOf, nameOf, type Target } from "../../alerts/settings.ts";
@@ -28,12 +28,12 @@ const longestRetryAfterMs = 3_600_000;
 
 /** Sends to each target in the background, so that a stuck target delays nothing else. */
 export class Messenger {
-  readonly #means: Means;
+  readonly #means: DeliveryContext;
   readonly #failures = new Map<string, Failure>();
   /** By target. An entry stays until `collect` has taken its result. */
   readonly #deliveries = new Map<string, Delivery>();
 
-  constructor(means: Means) {
+  constructor(means: DeliveryContext) {
     this.#means = means;
   }
 

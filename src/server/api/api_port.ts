@@ -14,7 +14,7 @@ import { createAuthenticator } from "../../api/http/authentication.ts";
 import type { ImageDesk } from "../../api/image_service.ts";
 import type { KubeletDirectory } from "../../api/kubelet_link.ts";
 import { createJsonBytes } from "../../api/registry/storage/json_bytes.ts";
-import type { ControllerMeters } from "../../client/controller_meters.ts";
+import type { ControllerMetrics } from "../../client/controller_meters.ts";
 import type { AppFiles } from "../../console/app_files.ts";
 import { withConsole } from "../../console/console.ts";
 import { sleep } from "../../env/clock.ts";
@@ -46,7 +46,7 @@ export interface ApiPortOptions {
   readonly datastore: Datastore;
   readonly credentials: CredentialOptions;
   readonly kubelets: KubeletDirectory;
-  readonly meters: ControllerMeters;
+  readonly meters: ControllerMetrics;
   readonly history: HistoryDesk | undefined;
   readonly images: () => ImageDesk | undefined;
 }
@@ -124,7 +124,7 @@ export async function serveApi(
           app: consoleApp,
           address: `${config.nodeIp}:${config.httpsListenPort}`,
           issuer: oidc && { ...oidc, httpClient: env.httpClient, log: log.with({ area: "console" }) },
-          authorityKeyPem: authority.privateKeyPem,
+          caKeyPem: authority.privateKeyPem,
           isKnown: async (token) => (await core.authentication.tokens.identityOf(token)) !== undefined,
           clock,
           random,

@@ -9,11 +9,11 @@ import { ValueSeal } from "../../api/registry/storage/encryption.ts";
 import { collectionPrefix } from "../../api/registry/storage/keys.ts";
 import { ensureSystemObjects } from "../../api/registry/system_objects.ts";
 import { Client } from "../../client/client.ts";
-import { ClientMeters } from "../../client/metered_transport.ts";
+import { ClientMetrics } from "../../client/metered_transport.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import type { KeyPair } from "../../env/pki.ts";
-import { allKinds, standInKinds } from "../../kinds/all.ts";
+import { allKinds, fallbackKinds } from "../../kinds/all.ts";
 import { loadGatewayDefinitions } from "../../kinds/gateway/definitions.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
 import { KeyRing, keyBytes, loadEncryptionKeys } from "../datastore/encryption.ts";
@@ -36,7 +36,7 @@ export interface ApiServer {
   readonly seal: ValueSeal;
   readonly encryption: KeyRing;
   /** What the clients below have asked. */
-  readonly requests: ClientMeters;
+  readonly requests: ClientMetrics;
   /** With the rights of an administrator. */
   readonly admin: Client;
   /** Settled when the default roles are there, or could not be brought up to date. */
@@ -67,7 +67,7 @@ export async function openApiServer(
   ]);
   const adminToken = await loadAdminToken(credentials, config.server === undefined ? config.token : undefined);
 
-  const kinds = new KindRegistry([...allKinds, ...standInKinds]);
+  const kinds = new KindRegistry([...allKinds, ...fallbackKinds]);
   const core = createApiCore({
     store,
     kinds,
@@ -101,7 +101,7 @@ export async function openApiServer(
     whileLeading(store, parts.ending, (_term, signal) => keepApiAddresses(servers, env, ensureObjects, signal)),
   );
 
-  const requests = new ClientMeters(clock, `${config.nodeIp}:${config.httpsListenPort}`);
+  const requests = new ClientMetrics(clock, `${config.nodeIp}:${config.httpsListenPort}`);
   const failover = new ApiFailover({ ...env, servers, caPem: authority.certificatePem, adminToken });
   parts.keep("api failover", failover.run(parts.ending));
   // Other servers' requests for logs and exec are verified with these keys, and a full disk would prevent reading them.

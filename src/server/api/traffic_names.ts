@@ -4,7 +4,7 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { ObjectMeta } from "../../kinds/meta/meta.ts";
-import type { NodeTraffic, TrafficCall, TrafficEnd } from "../../kinds/metrics/traffic_report.ts";
+import type { NodeTraffic, TrafficFlow, TrafficPeer } from "../../kinds/metrics/traffic_report.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 
 interface Owned {
@@ -18,7 +18,7 @@ export interface TrafficObjects {
   readonly makers: readonly Owned[];
 }
 
-type Named = Extract<TrafficEnd, { readonly name: string }>;
+type Named = Extract<TrafficPeer, { readonly name: string }>;
 type Call = NodeTraffic["calls"][number];
 
 /** The busiest first. Of namespaces that are not seen no name is told, and nothing of what goes on between two of them. */
@@ -26,11 +26,11 @@ export function namedTraffic(
   reports: readonly NodeTraffic[],
   objects: TrafficObjects,
   isSeen: (namespace: string) => boolean,
-): TrafficCall[] {
+): TrafficFlow[] {
   const names = new Names(objects);
-  const found = new Map<string, TrafficCall>();
-  const shown = (end: TrafficEnd): TrafficEnd => ("name" in end && !isSeen(end.namespace) ? { kind: "hidden" } : end);
-  const add = (whole: Pick<TrafficCall, "from" | "to">, more: Omit<TrafficCall, "from" | "to">) => {
+  const found = new Map<string, TrafficFlow>();
+  const shown = (end: TrafficPeer): TrafficPeer => ("name" in end && !isSeen(end.namespace) ? { kind: "hidden" } : end);
+  const add = (whole: Pick<TrafficFlow, "from" | "to">, more: Omit<TrafficFlow, "from" | "to">) => {
     const [from, to] = [shown(whole.from), shown(whole.to)];
     if (!("name" in from || "name" in to)) return;
     const key = JSON.stringify([from, to]);
@@ -47,7 +47,7 @@ export function namedTraffic(
   for (const { seconds, calls, requests } of reports) {
     const rate = (count: number) => (seconds === 0 ? 0 : count / seconds);
     for (const call of calls) {
-      const from: TrafficEnd | undefined =
+      const from: TrafficPeer | undefined =
         call.from === "outside" || call.from === "node" ? { kind: call.from } : names.ofPod(call.from);
       const to = names.called(call);
       if (from !== undefined && to !== undefined)

@@ -6,7 +6,7 @@ import type { Client } from "../../client/client.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
-import { courseQuery, legacyForecastPath, legacyTimeSeriesPath } from "../../kinds/metrics/forecast.ts";
+import { formatTimeSeriesQuery, legacyForecastPath, legacyTimeSeriesPath } from "../../kinds/metrics/forecast.ts";
 import { servedCertificates } from "../alerts/alert_findings.ts";
 
 export interface ClusterDiaryOptions extends Pick<Env, "clock" | "pki"> {
@@ -59,7 +59,11 @@ export function clusterDiary(options: ClusterDiaryOptions): DiaryDesk {
       return { nodes, silent, certificates };
     },
     async course(wish) {
-      const { told, silent } = await askNodes(options, `${legacyTimeSeriesPath}?${courseQuery(wish)}`, NodeCourse);
+      const { told, silent } = await askNodes(
+        options,
+        `${legacyTimeSeriesPath}?${formatTimeSeriesQuery(wish)}`,
+        NodeCourse,
+      );
       return { nodes: told.map(({ report }) => report), silent };
     },
   };

@@ -1,5 +1,5 @@
 /** The increase of counters in each minute of the last day. Minutes without an increase take no memory. */
-import type { Counted } from "../../kinds/metrics/forecast.ts";
+import type { CountSeries } from "../../kinds/metrics/forecast.ts";
 
 export const dayMinutes = 1440;
 /** Beyond that those go that grew longest ago. */
@@ -37,7 +37,7 @@ export class DayCounts {
   }
 
   /** Of the keys that begin with `prefix`, named by the rest; the last step ends with `minute`. */
-  course(prefix: string, minute: number, stepMinutes: number, steps: number): Counted[] {
+  course(prefix: string, minute: number, stepMinutes: number, steps: number): CountSeries[] {
     return [...this.#grown].flatMap(([key, minutes]) => {
       if (!key.startsWith(prefix)) return [];
       const counts = new Array<number>(steps).fill(0);

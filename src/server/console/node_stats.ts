@@ -7,15 +7,15 @@ import { type Clock, sleep } from "../../env/clock.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import {
-  type CourseWish,
-  courseQuery,
-  courseWishOf,
+  formatTimeSeriesQuery,
   legacyForecastPath,
   legacyTimeSeriesPath,
-  type NodeCourse,
-  type NodeOutlook,
+  type NodeForecast,
+  type NodeTimeSeries,
+  parseTimeSeriesQuery,
+  type TimeSeriesQuery,
 } from "../../kinds/metrics/forecast.ts";
-import { type UsageCourse, usageCoursePath } from "../../kinds/metrics/usage_report.ts";
+import { type UsageTimeSeries, usageTimeSeriesPath } from "../../kinds/metrics/usage_report.ts";
 import type { DiskStats, FileSystemStats } from "../../node/metrics/disk_stats.ts";
 import type { KernelFiles } from "../../node/metrics/kernel_files.ts";
 import { DayCounts, dayMinutes } from "./day_counts.ts";
@@ -75,14 +75,14 @@ export class NodeDiary {
       serve: async (method, pathAndQuery, signal) => {
         const [path, query] = method === "GET" ? pathAndQuery.split("?") : [];
         if (path === legacyForecastPath) return Response.json(await this.outlook());
-        const wish = path === legacyTimeSeriesPath ? courseWishOf(new URLSearchParams(query)) : undefined;
+        const wish = path === legacyTimeSeriesPath ? parseTimeSeriesQuery(new URLSearchParams(query)) : undefined;
         if (wish !== undefined) return Response.json(await this.course(wish, signal));
         return kubelet.serve(method, pathAndQuery, signal);
       },
     };
   }
 
-  async outlook(): Promise<NodeOutlook> {
+  async outlook(): Promise<NodeForecast> {
     const { clock, revision } = this.#options;
     await this.#look();
     return {
@@ -98,11 +98,15 @@ export class NodeDiary {
     };
   }
 
-  async course(wish: CourseWish, signal: AbortSignal): Promise<NodeCourse> {
+  async course(wish: TimeSeriesQuery, signal: AbortSignal): Promise<NodeTimeSeries> {
     await this.#look();
-    const answer = await this.#options.kubelet.serve("GET", `${usageCoursePath}?${courseQuery(wish)}`, signal);
+    const answer = await this.#options.kubelet.serve(
+      "GET",
+      `${usageTimeSeriesPath}?${formatTimeSeriesQuery(wish)}`,
+      signal,
+    );
     // Sound: it is of this very process.
-    const { stepMinutes, node, pods } = (await answer.json()) as UsageCourse;
+    const { stepMinutes, node, pods } = (await answer.json()) as UsageTimeSeries;
     const steps = [`${wish.namespace}/`, this.#minute(), stepMinutes, node.cpuMillis.length] as const;
     return { stepMinutes, pods, restarts: this.#restarts.course(...steps), requests: this.#requests.course(...steps) };
   }

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { readArchive } from "../../backup/archive.ts";
 import { restoreBackup } from "../../backup/restore.ts";
 import { bodyChunks } from "../../env/http.ts";
-import { authorityHash, formatJoinToken } from "../../kinds/core/bootstrap_token.ts";
+import { caHash, formatJoinToken } from "../../kinds/core/bootstrap_token.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { SimulatedPki } from "../../sim/devices/pki.ts";
 import { firstServer, joinToken, membersAt } from "../../sim/fleet.ts";
@@ -33,7 +33,7 @@ test("a cluster is restored on another machine with another address, and becomes
     expect((await clock.complete(restored.client.get(secretKind, till.metadata), 1000)).data).toEqual(till.data);
 
     const authority = new TextDecoder().decode(await restored.disk.readFile(`${dataDir}/pki/ca.crt`));
-    const joining = formatJoinToken({ ...joinToken, authoritySha256: authorityHash(authority) });
+    const joining = formatJoinToken({ ...joinToken, caSha256: caHash(authority) });
     const flags = ["--server", "https://192.0.2.11:6443", "--token", joining];
     for (const number of [2, 3]) {
       const node = new SimulatedNode(sim, { name: `m${number}`, address: `192.0.2.1${number}`, sharedNetwork, flags });

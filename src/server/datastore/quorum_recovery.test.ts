@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { authorityHash, formatJoinToken } from "../../kinds/core/bootstrap_token.ts";
+import { caHash, formatJoinToken } from "../../kinds/core/bootstrap_token.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { fleet, joinToken, membersAt } from "../../sim/fleet.ts";
 import { SimulatedNode } from "../../sim/node.ts";
@@ -27,7 +27,7 @@ test("the last server of three goes on alone with all that it has, when it is to
     await clock.complete(third.start(), 60_000, "the next start");
     expect((await membersAt(third, sim)).clusterId).toBe(clusterId);
     const authority = new TextDecoder().decode(await third.disk.readFile("/var/lib/wherry/pki/ca.crt"));
-    const token = formatJoinToken({ ...joinToken, authoritySha256: authorityHash(authority) });
+    const token = formatJoinToken({ ...joinToken, caSha256: caHash(authority) });
     const flags = ["--server", `https://${third.address}:6443`, "--token", token];
     const fourth = new SimulatedNode(sim, {
       name: "n4",

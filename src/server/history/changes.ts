@@ -8,7 +8,7 @@ import type { ChangeListener } from "../../api/registry/registry.ts";
 import { Expiry } from "../../api/registry/storage/ttl_leases.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
-import type { PastEvent } from "../../history/history_event.ts";
+import type { HistoryEvent } from "../../history/history_event.ts";
 import { changeReason } from "../../kinds/core/event_history.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Store } from "../../store/store.ts";
@@ -26,7 +26,7 @@ export function noteChanges(store: Store, { clock, log }: Pick<Env, "clock" | "l
     if (fields.length === 0) return;
     const named = fields.slice(0, mostFields).map((field) => field.replace(/^\.(.*template\.spec\.)?/, ""));
     const more = fields.length > mostFields ? ` and ${fields.length - mostFields} more` : "";
-    const event: PastEvent = {
+    const event: HistoryEvent = {
       namespace,
       kind: kind.kind,
       name,

@@ -5,12 +5,12 @@
 import type { KubeletLink } from "../../api/kubelet_link.ts";
 import { Expiry } from "../../api/registry/storage/ttl_leases.ts";
 import type { Informer } from "../../client/informer.ts";
-import { endingText } from "../../diagnosis/exit_code.ts";
-import { lastEnding, type Status, statusesOf } from "../../diagnosis/pod_view.ts";
+import { terminationText } from "../../diagnosis/exit_code.ts";
+import { lastTermination, type Status, statusesOf } from "../../diagnosis/pod_view.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
-import type { PastEvent } from "../../history/history_event.ts";
+import type { HistoryEvent } from "../../history/history_event.ts";
 import { crashReason } from "../../kinds/core/event_history.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -51,10 +51,10 @@ export function newCrashes(pod: Observed<Pod>, before: Observed<Pod> | undefined
   if (pod.metadata.deletionTimestamp !== undefined) return [];
   const known = before && statusesOf(before);
   return statusesOf(pod).filter((status) => {
-    const ending = lastEnding(status);
+    const ending = lastTermination(status);
     if (ending === undefined || ending.exitCode === 0 || (timeMs(ending.finishedAt) ?? 0) < sinceMs) return false;
     const old = known?.find(({ name }) => name === status.name);
-    return old === undefined || lastEnding(old)?.containerID !== ending.containerID;
+    return old === undefined || lastTermination(old)?.containerID !== ending.containerID;
   });
 }
 
@@ -66,23 +66,23 @@ async function tell(
   signal: AbortSignal,
 ): Promise<void> {
   const { clock, nodeName, store } = options;
-  const ending = lastEnding(status);
+  const ending = lastTermination(status);
   if (ending === undefined) return;
   const { namespace = "default", name, uid } = metadata;
   const key = keyBytes(`${lastWordsPrefix}${uid}/${status.name}`);
   const endedMs = timeMs(ending.finishedAt) ?? clock.now();
   const { kvs } = await store.range({ key, serializable: true });
-  const told = kvs[0] && (JSON.parse(new TextDecoder().decode(kvs[0].value)) as PastEvent);
+  const told = kvs[0] && (JSON.parse(new TextDecoder().decode(kvs[0].value)) as HistoryEvent);
   // After a restart all pods are new.
   if (told !== undefined && told.lastMs >= endedMs) return;
-  const event: PastEvent = {
+  const event: HistoryEvent = {
     namespace,
     kind: "Pod",
     name,
     part: `spec.containers{${status.name}}`,
     type: "Warning",
     reason: crashReason,
-    message: `the container ${status.name} ended: ${endingText(ending)}`,
+    message: `the container ${status.name} ended: ${terminationText(ending)}`,
     by: `kubelet/${nodeName}`,
     firstMs: told?.firstMs ?? endedMs,
     lastMs: endedMs,

@@ -3,7 +3,7 @@ import type { HistoryDesk, HistoryWish } from "../../api/history_service.ts";
 import { abortAfter, rfc3339 } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import type { History } from "../../history/history.ts";
-import { addTo, agreed, asEvent, type PastEvent, pastEventOf } from "../../history/history_event.ts";
+import { addTo, asEvent, type HistoryEvent, historyEventOf, mergeReplicas } from "../../history/history_event.ts";
 import { historyPath } from "../../kinds/core/event_history.ts";
 import type { Event } from "../../kinds/core/event_versions.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -27,14 +27,14 @@ export function historyDesk(options: HistoryDeskOptions): HistoryDesk {
   return {
     async read(wish) {
       const { namespace, sinceMs, withLines, isOwn } = wish;
-      const isWanted = (event: PastEvent) => namespace === undefined || event.namespace === namespace;
+      const isWanted = (event: HistoryEvent) => namespace === undefined || event.namespace === namespace;
       const [own, ...told] = await Promise.all([
         history.read(sinceMs, isWanted),
         ...(isOwn ? [] : others()).map((server) => ask(options, server, wish).catch(() => [])),
       ]);
-      const all = new Map<string, PastEvent>();
+      const all = new Map<string, HistoryEvent>();
       for (const event of own) addTo(all, event);
-      for (const event of told.flat()) addTo(all, event, agreed);
+      for (const event of told.flat()) addTo(all, event, mergeReplicas);
       const latest = [...all.values()].sort((a, b) => a.lastMs - b.lastMs).slice(-most);
       return latest.map(({ lastLines, ...event }) => asEvent(withLines && lastLines ? { ...event, lastLines } : event));
     },
@@ -48,7 +48,7 @@ async function ask(
   { clock, httpClient, caPem, token }: HistoryDeskOptions,
   server: string,
   { namespace, sinceMs }: HistoryWish,
-): Promise<PastEvent[]> {
+): Promise<HistoryEvent[]> {
   const query = new URLSearchParams({ own: "", since: rfc3339(sinceMs), ...(namespace ? { namespace } : {}) });
   const limit = abortAfter(clock, waitMs);
   try {
@@ -57,7 +57,7 @@ async function ask(
       tls: { caPem },
       signal: limit.signal,
     });
-    return answer.ok ? Events.parse(await answer.json()).items.map(pastEventOf) : [];
+    return answer.ok ? Events.parse(await answer.json()).items.map(historyEventOf) : [];
   } finally {
     limit.cancel();
   }

@@ -2,7 +2,7 @@
 import type { Expiry } from "../../api/registry/storage/ttl_leases.ts";
 import type { Client } from "../../client/client.ts";
 import type { Recent } from "../../history/history.ts";
-import { PastEvent, pastEvent } from "../../history/history_event.ts";
+import { HistoryEvent, historyEvent } from "../../history/history_event.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { keyBytes } from "../../store/bytes.ts";
 import type { Store } from "../../store/store.ts";
@@ -15,7 +15,7 @@ export const keptSeconds = 3600;
 const pageSize = 500;
 
 /** What is no Event, and belongs into every server's history. */
-export async function keepForHistory(store: Store, expiry: Expiry, event: PastEvent): Promise<void> {
+export async function keepForHistory(store: Store, expiry: Expiry, event: HistoryEvent): Promise<void> {
   const [key, value] = [keyBytes(lastWordsPrefix + event.uid), new TextEncoder().encode(JSON.stringify(event))];
   const lease = await expiry.lease(keptSeconds);
   await store.txn({ compare: [], success: [{ type: "put", key, value, lease }], failure: [] });
@@ -25,16 +25,16 @@ export async function keepForHistory(store: Store, expiry: Expiry, event: PastEv
 export async function recentEvents(client: Client, store: Store, afterRevision: number): Promise<Recent> {
   const first = await client.list(eventKind, { limit: pageSize, resourceVersion: "0" });
   const revision = Number(first.resourceVersion);
-  async function* events(): AsyncGenerator<readonly PastEvent[]> {
+  async function* events(): AsyncGenerator<readonly HistoryEvent[]> {
     const { kvs } = await store.range({
       key: keyBytes(lastWordsPrefix),
       end: keyBytes(lastWordsEnd),
       minModRevision: afterRevision + 1,
       serializable: true,
     });
-    yield kvs.map(({ value }) => PastEvent.parse(JSON.parse(new TextDecoder().decode(value))));
+    yield kvs.map(({ value }) => HistoryEvent.parse(JSON.parse(new TextDecoder().decode(value))));
     for (let page = first; ; page = await client.list(eventKind, { limit: pageSize, continue: page.continue })) {
-      yield page.items.filter(({ metadata }) => Number(metadata.resourceVersion) > afterRevision).map(pastEvent);
+      yield page.items.filter(({ metadata }) => Number(metadata.resourceVersion) > afterRevision).map(historyEvent);
       if (page.continue === undefined) return;
     }
   }

@@ -1,14 +1,14 @@
 import { expect, test } from "bun:test";
 import { PlaceGrant } from "../../api/cluster_service.ts";
 import { describeError } from "../../env/log.ts";
-import { authorityHash, formatJoinToken } from "../../kinds/core/bootstrap_token.ts";
+import { caHash, formatJoinToken } from "../../kinds/core/bootstrap_token.ts";
 import { VirtualClock } from "../../sim/clock.ts";
 import { silentLog } from "../../store/log.test_support.ts";
 import { askToJoin } from "./join.ts";
 
 const authority = "-----BEGIN CERTIFICATE-----";
 const token = formatJoinToken({
-  authoritySha256: authorityHash(authority),
+  caSha256: caHash(authority),
   id: "abcdef",
   secret: "0123456789abcdef",
 });

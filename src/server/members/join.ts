@@ -5,7 +5,7 @@ import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { readBodyText } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
-import { authorityHash, parseJoinToken } from "../../kinds/core/bootstrap_token.ts";
+import { caHash, parseJoinToken } from "../../kinds/core/bootstrap_token.ts";
 import { abortedWith } from "../../lib/abort.ts";
 import { etcdScheme, type MemberDetails, type MemberSlot } from "../../store/cluster.ts";
 import { readIdText, readMemberText } from "../../store/membership/members_file.ts";
@@ -85,7 +85,7 @@ export async function askToJoin<T>(
         throw new JoinError(
           `Cannot join ${server}: /cacerts returned HTTP status ${authority.status}, so this is not a Wherry server. Check the address`,
         );
-      if (authorityHash(caPem) !== token.authoritySha256)
+      if (caHash(caPem) !== token.caSha256)
         throw new JoinError(
           `Cannot join ${server}: the token is for a different cluster (the server's CA does not match the token). ` +
             "Check the address. If the cluster was re-created, create a new token on it",

@@ -9,13 +9,13 @@ import { nextAlignedTick, rfc3339, sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import {
-  authorityHash,
   bootstrapTokenName,
   bootstrapTokenNamespace,
   bootstrapTokenSecret,
+  caHash,
   formatJoinToken,
+  joinTokenProblem,
   parseJoinToken,
-  refuseJoin,
   tokenCharacters,
 } from "../../kinds/core/bootstrap_token.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
@@ -86,8 +86,8 @@ export function createClusterDesk(options: DeskOptions): ClusterDesk {
       const [id, secret] = [characters(6), characters(16)];
       const expiresAt = rfc3339(clock.now() + ttlSeconds * 1000);
       await client.create(secretKind, bootstrapTokenSecret(id, secret, expiresAt, description));
-      const authoritySha256 = authorityHash(authority.certificatePem);
-      return { token: formatJoinToken({ authoritySha256, id, secret }), expiresAt };
+      const caSha256 = caHash(authority.certificatePem);
+      return { token: formatJoinToken({ caSha256, id, secret }), expiresAt };
     },
 
     members: async () => membersSeenBy(store, options.clock),
@@ -114,7 +114,7 @@ async function checkToken({ client, clock }: DeskOptions, text: string): Promise
     if (isNotFound(error)) return undefined;
     throw error;
   });
-  const why = refuseJoin(stored, token.secret, clock.now());
+  const why = joinTokenProblem(stored, token.secret, clock.now());
   if (why !== undefined) throw refused(`${why}: create a new one with wherry token create`);
 }
 

@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { AddressPool } from "../../control/services/load_balancer_pool.ts";
 import type { ForwardedZone } from "../../dns/cluster_records.ts";
-import { forwardedServer } from "../../dns/upstream_address.ts";
+import { parseUpstreamAddress } from "../../dns/upstream_address.ts";
 import type { HttpSettings } from "../../ingress/http_settings.ts";
 import { dnsSubdomainProblems } from "../../kinds/machinery/names.ts";
 import { type PodNetworkMode, podNetworkModes } from "../../node/network/pod_network_mode.ts";
@@ -57,7 +57,7 @@ function network(bits: { readonly from: number; readonly to: number }) {
 
 const forwardedZone = z.string().transform((text, context) => {
   const [zone = "", server = "", ...more] = text.split("=").map((part) => part.trim());
-  const address = forwardedServer(server);
+  const address = parseUpstreamAddress(server);
   if (
     address !== undefined &&
     more.length === 0 &&

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { customResourceDefinitionKind, isConditionTrue } from "../../kinds/apiextensions/custom_resource_definition.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
-import { authorityHash, formatJoinToken } from "../../kinds/core/bootstrap_token.ts";
+import { caHash, formatJoinToken } from "../../kinds/core/bootstrap_token.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
@@ -120,7 +120,7 @@ test("who shows no valid token to join by hears nothing of what is wrong with th
     if (!first) throw new Error("there are three");
     const authority = new TextDecoder().decode(await first.disk.readFile("/var/lib/wherry/pki/ca.crt"));
     const join = async (secret: string, body: string) => {
-      const shown = formatJoinToken({ ...joinToken, secret, authoritySha256: authorityHash(authority) });
+      const shown = formatJoinToken({ ...joinToken, secret, caSha256: caHash(authority) });
       const init = { method: "POST", headers: { authorization: `Bearer ${shown}` }, body };
       const request = new Request("https://n1:6443/wherry/v1/join", init);
       return (await sim.clock.complete(first.http.fetch(6443, request), 5000)).status;

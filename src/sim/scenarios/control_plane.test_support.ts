@@ -3,7 +3,7 @@ import { ensureSystemObjects } from "../../api/registry/system_objects.ts";
 import { Client } from "../../client/client.ts";
 import { Informers } from "../../client/informers.ts";
 import type { Transport } from "../../client/transport.ts";
-import { playNode } from "../../control/cluster.test_support.ts";
+import { runFakeNode } from "../../control/cluster.test_support.ts";
 import { startControllers } from "../../control/controllers.ts";
 import type { ApiServiceContext } from "../../control/extensions/api_service.ts";
 import { startScheduler } from "../../control/scheduler/scheduler.ts";
@@ -82,7 +82,7 @@ export async function startControlPlane(sim: Simulation, options: ControlPlaneOp
       );
       const lost = new AbortController();
       sim.signal.addEventListener("abort", () => lost.abort(), { once: true });
-      playNode(
+      runFakeNode(
         { client, informers, clock },
         { nodeName: name, binds: false, readyAfterMs: options.readyAfterMs ?? (() => 1000) },
       );

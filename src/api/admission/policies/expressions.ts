@@ -1,7 +1,7 @@
 import { type Compiled, Environment, maxRequestCost, type Program } from "../../../cel/environment.ts";
-import { AccessAnswers, type Variables } from "../../../cel/evaluation.ts";
+import { AccessDecisionCache, type Variables } from "../../../cel/evaluation.ts";
 import { fromJson } from "../../../cel/json.ts";
-import { type Authorizer as CelAuthorizer, QuestionValue } from "../../../cel/libraries/authorizer.ts";
+import { AuthorizerValue, type Authorizer as CelAuthorizer } from "../../../cel/libraries/authorizer.ts";
 import {
   bool,
   dyn,
@@ -124,7 +124,7 @@ export function compileExpression(environment: Environment, source: string, want
 
 /** What is the same for all expressions about one request. */
 export class RequestValues {
-  readonly answers = new AccessAnswers();
+  readonly answers = new AccessDecisionCache();
   /** In the version that is seen. */
   readonly request: AdmissionRequest;
   readonly #namespace: StoredObject | undefined;
@@ -153,8 +153,8 @@ export class RequestValues {
       request: fromJson(requestOf(request), requestType),
       namespaceObject: fromJson(this.#namespace, namespaceType),
       params: fromJson(params),
-      authorizer: new QuestionValue("Authorizer", this.#authorizer, {}),
-      "authorizer.requestResource": new QuestionValue("ResourceCheck", this.#authorizer, resource),
+      authorizer: new AuthorizerValue("Authorizer", this.#authorizer, {}),
+      "authorizer.requestResource": new AuthorizerValue("ResourceCheck", this.#authorizer, resource),
     };
   }
 }
@@ -187,14 +187,14 @@ export class BudgetExceeded extends Error {
 /** Expressions that share a budget. */
 export class Budget {
   #left: number;
-  readonly #answers: AccessAnswers;
+  readonly #answers: AccessDecisionCache;
 
-  constructor(answers: AccessAnswers, cost = maxRequestCost) {
+  constructor(answers: AccessDecisionCache, cost = maxRequestCost) {
     this.#answers = answers;
     this.#left = cost;
   }
 
-  get answers(): AccessAnswers {
+  get answers(): AccessDecisionCache {
     return this.#answers;
   }
 

@@ -1,4 +1,4 @@
-import { longestPath, shortened } from "../../../kinds/machinery/check.ts";
+import { maxPathLength, truncated } from "../../../kinds/machinery/check.ts";
 
 /** What JSON.parse does not say: where a text breaks the grammar, in Go's words, and which keys occur twice. */
 export interface JsonScan {
@@ -106,7 +106,8 @@ export function scanJson(text: string): JsonScan {
       at++;
       if (seen.has(key)) {
         space();
-        if (duplicates.length < maxDuplicates) duplicates.push({ key, path: shortened(here, longestPath), offset: at });
+        if (duplicates.length < maxDuplicates)
+          duplicates.push({ key, path: truncated(here, maxPathLength), offset: at });
       } else seen.add(key);
       value(here, depth);
       space();

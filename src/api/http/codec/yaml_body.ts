@@ -15,7 +15,7 @@ import {
   Parser,
   type SchemaOptions,
 } from "yaml";
-import { shortened } from "../../../kinds/machinery/check.ts";
+import { truncated } from "../../../kinds/machinery/check.ts";
 import { parseJson } from "../../../lib/json/text.ts";
 import { kubernetesTags } from "../../../lib/yaml/numbers.ts";
 import { withLineFeeds } from "../../../lib/yaml/text.ts";
@@ -95,7 +95,7 @@ function repetitions(text: string, duplicates: readonly { readonly key: string; 
 
 const longestKey = 1024;
 const repeated = (line: number, key: unknown) =>
-  `line ${line}: key ${JSON.stringify(typeof key === "string" ? shortened(key, longestKey) : key)} already set in map`;
+  `line ${line}: key ${JSON.stringify(typeof key === "string" ? truncated(key, longestKey) : key)} already set in map`;
 
 const options: ParseOptions & DocumentOptions & SchemaOptions = {
   version: "1.1",

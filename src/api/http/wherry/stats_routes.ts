@@ -1,5 +1,5 @@
 import { badRequest } from "../../../kinds/meta/status_error.ts";
-import { courseWishOf } from "../../../kinds/metrics/forecast.ts";
+import { parseTimeSeriesQuery } from "../../../kinds/metrics/forecast.ts";
 import { authorize } from "../../authorization.ts";
 import type { Identity } from "../../core.ts";
 import type { HttpOptions } from "../options.ts";
@@ -17,7 +17,7 @@ export async function serveOutlook({ diary, authorizer }: HttpOptions, identity:
 /** The last day of a namespace, for who may list its pods. */
 export async function serveCourse({ diary, authorizer }: HttpOptions, identity: Identity, url: URL): Promise<Response> {
   if (diary === undefined) return pathNotFound();
-  const wish = courseWishOf(url.searchParams);
+  const wish = parseTimeSeriesQuery(url.searchParams);
   if (wish === undefined)
     throw badRequest(
       `Invalid query ${JSON.stringify(url.search)}: the parameters are namespace, minutes (1 to 1440) and steps (1 to 1440)`,

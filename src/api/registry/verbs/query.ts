@@ -1,6 +1,6 @@
 import type { AnyKind } from "../../../kinds/kind.ts";
 import { byteLength } from "../../../kinds/machinery/names.ts";
-import { demandedValue, fieldMatcher, parseFieldSelector } from "../../../kinds/meta/field_selector.ts";
+import { fieldMatcher, parseFieldSelector, requiredFieldValue } from "../../../kinds/meta/field_selector.ts";
 import { labelMatcher, parseLabelSelector, SelectorError } from "../../../kinds/meta/label_selector.ts";
 import { validateFieldManager } from "../../../kinds/meta/metadata_validation.ts";
 import {
@@ -85,7 +85,7 @@ export function selectionOf(kind: AnyKind, query: Query): Selection {
     return {
       name,
       everything: labels.length === 0 && fields.length === 0,
-      demand: demandOf(kind, (field) => demandedValue(fields, field)),
+      demand: demandOf(kind, (field) => requiredFieldValue(fields, field)),
       matches: (object) => hasLabels(object.metadata.labels) && matchesFields(object),
     };
   } catch (error) {

@@ -1,8 +1,8 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { closedRouteFindings } from "../../../diagnosis/closed_routes.ts";
-import { type ClusterFacts, clusterFindings, sharedPorts } from "../../../diagnosis/cluster_findings.ts";
+import { type ClusterSnapshot, clusterFindings, sharedPorts } from "../../../diagnosis/cluster_findings.ts";
 import { type Finding, severities } from "../../../diagnosis/finding.ts";
-import { beforeInstallFindings, machineFindings } from "../../../diagnosis/host_findings.ts";
+import { beforeInstallFindings, hostFindings } from "../../../diagnosis/host_findings.ts";
 import type { HostDiagnostics } from "../../../env/host_inspector.ts";
 import type { Cli } from "../../cli.ts";
 import { applyFixes } from "../../doctor/auto_fix.ts";
@@ -59,7 +59,7 @@ export function define(cli: Cli) {
 async function checkBeforeInstall(cli: Cli, dataDir: string, dockerHost: string | undefined): Promise<void> {
   const hostInfo = await inspect(cli, dataDir, dockerHost);
   const isThere = await cli.env.disk.exists(dataDir);
-  const found = bySeverity([...machineFindings(hostInfo), ...(isThere ? [] : beforeInstallFindings(hostInfo))]);
+  const found = bySeverity([...hostFindings(hostInfo), ...(isThere ? [] : beforeInstallFindings(hostInfo))]);
   for (const finding of found) await cli.print(`\n${findingText(finding, textWidth(cli.env.terminal))}`);
   if (found.some(({ severity }) => severity === "high")) throw new ExitError(1);
   await cli.print(`${found.length === 0 ? "" : "\n"}Wherry can run on this host.`);
@@ -85,14 +85,14 @@ async function dataDirectory({ env }: Cli, named: string | undefined): Promise<s
 
 function allFindings(
   machine: HostDiagnostics | undefined,
-  cluster: ClusterFacts | string,
-  own: ClusterFacts["certificates"],
+  cluster: ClusterSnapshot | string,
+  own: ClusterSnapshot["certificates"],
 ): Finding[] {
   return [
     ...(typeof cluster === "string"
       ? [unreachable(cluster, machine)]
       : clusterFindings({ ...cluster, certificates: [...own, ...cluster.certificates] })),
-    ...(machine === undefined ? [] : machineFindings(machine, typeof cluster === "string" ? [] : sharedPorts(cluster))),
+    ...(machine === undefined ? [] : hostFindings(machine, typeof cluster === "string" ? [] : sharedPorts(cluster))),
   ];
 }
 

@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import { trialAnnotation } from "../../../alerts/report.ts";
+import { testAlertAnnotation } from "../../../alerts/report.ts";
 import { alertsObject, readSettings } from "../../../alerts/settings.ts";
 import { sleep } from "../../../env/clock.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
@@ -34,7 +34,7 @@ export function define(cli: Cli) {
       if (to.length === 0)
         throw new Error(`the Secret ${name} has no alert targets: add one under "to" in alerts.yaml`);
       const asked = new Date(clock.now()).toISOString();
-      const body = { metadata: { annotations: { [trialAnnotation]: asked } } };
+      const body = { metadata: { annotations: { [testAlertAnnotation]: asked } } };
       await api.json({ method: "PATCH", path, contentType: "application/merge-patch+json", body });
       // The leader sends the test message, as it does real alerts.
       for (const sinceMs = clock.monotonicMs(); clock.monotonicMs() - sinceMs < limitMs; ) {

@@ -1,5 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { diagnoseGone } from "../../../diagnosis/deleted_object.ts";
+import { diagnoseDeleted } from "../../../diagnosis/deleted_object.ts";
 import { diagnose } from "../../../diagnosis/diagnose.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
@@ -24,7 +24,7 @@ export function define(cli: Cli) {
           const { api, namespace } = await cli.session();
           const name = args.at(-1)?.split("/").at(-1) ?? "";
           const nowMs = cli.env.clock.now();
-          const gone = diagnoseGone(name, namespace, await pastEvents(api, namespace, nowMs), nowMs);
+          const gone = diagnoseDeleted(name, namespace, await pastEvents(api, namespace, nowMs), nowMs);
           if (gone === undefined) throw absent;
           return gone;
         },

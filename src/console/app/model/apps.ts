@@ -1,5 +1,5 @@
 /** Groups each workload with its pods, Services and Ingresses into an app. Pure. */
-import { inTrouble, isDone, isReady } from "../../../diagnosis/pod_view.ts";
+import { isDone, isPodFailing, isReady } from "../../../diagnosis/pod_view.ts";
 import type { DaemonSet } from "../../../kinds/apps/daemon_set.ts";
 import type { Deployment } from "../../../kinds/apps/deployment.ts";
 import type { ReplicaSet } from "../../../kinds/apps/replica_set.ts";
@@ -205,7 +205,7 @@ const startupGraceMs = 60_000;
 function healthOf(living: readonly Observed<Pod>[], ready: number, wanted: number, nowMs: number): AppHealth {
   if (living.length === 0 && wanted === 0) return "idle";
   const isYoung = (pod: Observed<Pod>) => nowMs - Date.parse(pod.metadata.creationTimestamp) < startupGraceMs;
-  const troubled = living.filter((pod) => inTrouble(pod, nowMs));
+  const troubled = living.filter((pod) => isPodFailing(pod, nowMs));
   const waitsInVain = troubled.some((pod) =>
     pod.status.containerStatuses?.some(({ state }) => /BackOff|Err|Invalid/.test(state?.waiting?.reason ?? "")),
   );

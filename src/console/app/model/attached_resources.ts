@@ -1,7 +1,7 @@
 /** An app's volumes, ConfigMaps and Secrets. Pure. */
 import type { App } from "./apps.ts";
 
-export interface Belonging {
+export interface AttachedResource {
   /** Of the core group; absent: it is no object, such as a folder of the node. */
   readonly plural?: "persistentvolumeclaims" | "configmaps" | "secrets";
   readonly kind: string;
@@ -14,9 +14,9 @@ const claim = { plural: "persistentvolumeclaims", kind: "PersistentVolumeClaim" 
 const configMap = { plural: "configmaps", kind: "ConfigMap" } as const;
 const secret = { plural: "secrets", kind: "Secret" } as const;
 
-export function belongingsOf({ template, pods }: Pick<App, "template" | "pods">): Belonging[] {
-  const found = new Map<string, Belonging>();
-  const add = (what: Pick<Belonging, "plural" | "kind">, name: string | undefined, uses: readonly string[]) => {
+export function attachedResourcesOf({ template, pods }: Pick<App, "template" | "pods">): AttachedResource[] {
+  const found = new Map<string, AttachedResource>();
+  const add = (what: Pick<AttachedResource, "plural" | "kind">, name: string | undefined, uses: readonly string[]) => {
     if (!name) return;
     const key = `${what.kind}/${name}`;
     found.set(key, { ...what, name, uses: [...new Set([...(found.get(key)?.uses ?? []), ...uses])] });

@@ -14,7 +14,7 @@ export interface Discovery {
   }[];
 }
 
-export const discoveryForm = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
+export const discoveryMediaType = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
 
 export interface ServedKind {
   /** "apps/v1", "v1". */

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { lagOf, outlookFindings } from "./forecast.ts";
+import { forecastFindings, lagOf } from "./forecast.ts";
 
 const node = (growthBytesPerDay: number | undefined, watchedMinutes = 1440, availableBytes = 50e9) => ({
   name: "n1",
@@ -12,7 +12,7 @@ const node = (growthBytesPerDay: number | undefined, watchedMinutes = 1440, avai
   clockAheadMs: 0,
 });
 const found = (...what: Parameters<typeof node>) =>
-  outlookFindings({ nodes: [node(...what)] }).map(({ severity, finding }) => `${severity} ${finding}`);
+  forecastFindings({ nodes: [node(...what)] }).map(({ severity, finding }) => `${severity} ${finding}`);
 
 test("a disk that is full within two weeks is a finding, once it has been watched for two hours", () => {
   expect(found(5e9)).toEqual([
@@ -25,7 +25,7 @@ test("a disk that is full within two weeks is a finding, once it has been watche
 
 test("a clock is off against the server's, whatever the browser's says", () => {
   const nodes = [4000, -90_000].map((clockAheadMs) => ({ ...node(0), clockAheadMs }));
-  expect(outlookFindings({ nodes }).map(({ finding }) => finding)).toEqual([
+  expect(forecastFindings({ nodes }).map(({ finding }) => finding)).toEqual([
     "the clock of n1 is 90 s behind this server's",
   ]);
 });

@@ -1,12 +1,12 @@
 /** Forecasts of full disks and certificate expiry, clock skew, and replication lag. Pure. */
 import type { Finding } from "../../../diagnosis/finding.ts";
 import { diskFindings } from "../../../diagnosis/host_findings.ts";
-import type { DiskOutlook, Outlook } from "../../../kinds/metrics/forecast.ts";
-import { words } from "../strings.ts";
+import type { DiskForecast, Forecast } from "../../../kinds/metrics/forecast.ts";
+import { strings } from "../strings.ts";
 import { bytesText } from "./usage.ts";
 
 /** undefined: not known yet. Infinite: it does not grow. */
-export function daysUntilFull({ availableBytes, growthBytesPerDay }: DiskOutlook): number | undefined {
+export function daysUntilFull({ availableBytes, growthBytesPerDay }: DiskForecast): number | undefined {
   if (growthBytesPerDay === undefined) return undefined;
   return growthBytesPerDay > 0 ? availableBytes / growthBytesPerDay : Number.POSITIVE_INFINITY;
 }
@@ -19,25 +19,25 @@ const [urgentDays, soonDays] = [3, 14];
 
 const clockLeewayMs = 5000;
 
-export function outlookFindings({ nodes }: Pick<Outlook, "nodes">): Finding[] {
-  return [...clockFindings(nodes), ...roomFindings(nodes)];
+export function forecastFindings({ nodes }: Pick<Forecast, "nodes">): Finding[] {
+  return [...clockFindings(nodes), ...diskSpaceFindings(nodes)];
 }
 
-function clockFindings(nodes: Outlook["nodes"]): Finding[] {
+function clockFindings(nodes: Forecast["nodes"]): Finding[] {
   return nodes
     .filter(({ clockAheadMs }) => Math.abs(clockAheadMs) > clockLeewayMs)
     .map(({ name, clockAheadMs }) => ({
       id: "ClockOff",
       about: name,
       severity: "high",
-      finding: words.home.clockOff(name, Math.round(clockAheadMs / 1000)),
-      risk: words.home.clockRisk,
+      finding: strings.home.clockOff(name, Math.round(clockAheadMs / 1000)),
+      risk: strings.home.clockRisk,
       command: "timedatectl set-ntp true   # on both hosts",
       autoFixable: false,
     }));
 }
 
-function roomFindings(nodes: Outlook["nodes"]): Finding[] {
+function diskSpaceFindings(nodes: Forecast["nodes"]): Finding[] {
   return nodes.flatMap(({ name, disks, watchedMinutes }) =>
     disks.flatMap((disk): Finding[] => {
       const full = diskFindings(disk).map((one) => ({ ...one, about: name, finding: `${name}: ${one.finding}` }));
@@ -48,8 +48,8 @@ function roomFindings(nodes: Outlook["nodes"]): Finding[] {
         id: "DiskFills",
         about: name,
         severity: days < urgentDays ? "high" : "medium",
-        finding: words.home.fills(name, disk.path, pace, words.days(days)),
-        risk: words.home.fillsRisk,
+        finding: strings.home.fills(name, disk.path, pace, strings.days(days)),
+        risk: strings.home.fillsRisk,
         command: `du -xh --max-depth=2 ${disk.path} | sort -h | tail   # on ${name}`,
         autoFixable: false,
       };
@@ -59,7 +59,7 @@ function roomFindings(nodes: Outlook["nodes"]): Finding[] {
 }
 
 /** Changes that this server has not applied yet, of those that the foremost has. */
-export function lagOf({ nodes }: Pick<Outlook, "nodes">, name: string): number | undefined {
+export function lagOf({ nodes }: Pick<Forecast, "nodes">, name: string): number | undefined {
   const own = nodes.find((node) => node.name === name);
   return own && Math.max(...nodes.map(({ revision }) => revision)) - own.revision;
 }

@@ -7,7 +7,7 @@ const app = (parts: object) =>
   ({ name: "web", word: "deployment", parts: [], pods: [], services: [], ...parts }) as unknown as App;
 const pod = (name: string, ...cpuMillis: (number | null)[]) => ({ name, cpuMillis, memoryBytes: cpuMillis });
 const counted = (name: string, ...counts: number[]) => ({ name, counts });
-const courses = [
+const allSeries = [
   {
     stepMinutes: 15,
     pods: [pod("web-a1-xyzab", null, 10, 20), pod("web-admin-b2-xyzab", 5, 5, 5)],
@@ -23,15 +23,15 @@ const courses = [
 ];
 
 test("an app's load is that of its pods and Services on all nodes, also of pods that are gone", () => {
-  expect(loadOf(app({ parts: ["web-a1"], services: [service] }), courses, 3, 3_600_000)).toEqual({
+  expect(loadOf(app({ parts: ["web-a1"], services: [service] }), allSeries, 3, 3_600_000)).toEqual({
     times: [1800, 2700, 3600],
     cpuMillis: [null, 10, 21],
     memoryBytes: [null, 10, 21],
     requestsPerMinute: [0, 3, 1],
     restarts: [0, 3, 1],
   });
-  expect(loadOf(app({ word: "statefulset" }), courses, 3, 0).cpuMillis).toEqual([7, 7, 7]);
-  expect(loadOf(app({}), courses, 3, 0)).toMatchObject({ cpuMillis: [null, null, null], restarts: [0, 0, 0] });
+  expect(loadOf(app({ word: "statefulset" }), allSeries, 3, 0).cpuMillis).toEqual([7, 7, 7]);
+  expect(loadOf(app({}), allSeries, 3, 0)).toMatchObject({ cpuMillis: [null, null, null], restarts: [0, 0, 0] });
   expect(loadOf(app({}), [], 3, 0).times).toEqual([]);
 });
 

@@ -1,5 +1,5 @@
 /** An app's resource usage over a day, combined from each node's time series. Pure. */
-import type { Counted, CourseWish, NodeCourse } from "../../../kinds/metrics/forecast.ts";
+import type { CountSeries, NodeTimeSeries, TimeSeriesQuery } from "../../../kinds/metrics/forecast.ts";
 import type { App } from "./apps.ts";
 
 export interface Load {
@@ -14,32 +14,32 @@ export interface Load {
 }
 
 /** A day; of an app that is younger less, else it would be a point at the right edge. */
-export function spanOf(ageMs: number): Omit<CourseWish, "namespace"> {
+export function spanOf(ageMs: number): Omit<TimeSeriesQuery, "namespace"> {
   const minutes = [15, 60, 240].find((span) => ageMs < (span - 1) * 60_000) ?? 1440;
   return { minutes, steps: minutes === 1440 ? 288 : minutes };
 }
 
 /** Of all nodes together; processor and memory are null in a step in which no pod was there. */
-export function loadOf(app: App, courses: readonly NodeCourse[], steps: number, nowMs: number): Load {
-  const own = courses.flatMap(({ pods }) => pods.filter(({ name }) => isOf(app, name)));
-  const stepMinutes = courses[0]?.stepMinutes ?? 1;
+export function loadOf(app: App, allSeries: readonly NodeTimeSeries[], steps: number, nowMs: number): Load {
+  const own = allSeries.flatMap(({ pods }) => pods.filter(({ name }) => isOf(app, name)));
+  const stepMinutes = allSeries[0]?.stepMinutes ?? 1;
   const each = <T>(of: (step: number) => T) =>
-    Array.from({ length: courses.length === 0 ? 0 : steps }, (_, step) => of(step));
+    Array.from({ length: allSeries.length === 0 ? 0 : steps }, (_, step) => of(step));
   const sums = (of: (pod: (typeof own)[number]) => readonly (number | null)[]) =>
     each((step) => {
       const there = own.flatMap((pod) => of(pod)[step] ?? []);
       return there.length === 0 ? null : there.reduce((sum, value) => sum + value, 0);
     });
-  const counts = (all: readonly Counted[]) =>
+  const counts = (all: readonly CountSeries[]) =>
     each((step) => all.reduce((sum, one) => sum + (one.counts[step] ?? 0), 0));
   const services = new Set(app.services.map(({ metadata }) => metadata.name));
-  const requests = courses.flatMap((course) => course.requests.filter(({ name }) => services.has(name)));
+  const requests = allSeries.flatMap((nodeSeries) => nodeSeries.requests.filter(({ name }) => services.has(name)));
   return {
     times: each((step) => Math.round(nowMs / 1000) - (steps - 1 - step) * stepMinutes * 60),
     cpuMillis: sums(({ cpuMillis }) => cpuMillis),
     memoryBytes: sums(({ memoryBytes }) => memoryBytes),
     requestsPerMinute: counts(requests).map((count) => count / stepMinutes),
-    restarts: counts(courses.flatMap(({ restarts }) => restarts.filter(({ name }) => isOf(app, name)))),
+    restarts: counts(allSeries.flatMap(({ restarts }) => restarts.filter(({ name }) => isOf(app, name)))),
   };
 }
 

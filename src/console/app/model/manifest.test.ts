@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { clashesOf, patchOf, withoutManagers, yamlOf } from "./manifest.ts";
+import { conflictsOf, patchOf, withoutManagers, yamlOf } from "./manifest.ts";
 
 test("an object reads in the usual order, and the same to kubectl", () => {
   const object = {
@@ -18,6 +18,6 @@ test("only what was changed is sent, and a field that two have changed is named"
   const base = { spec: { replicas: 1, paused: true, ports: [80], time: null }, status: { ready: 1 } };
   const mine = patchOf(base, { ...base, spec: { replicas: 2, ports: [80, 443], time: null } });
   expect(mine).toEqual({ spec: { replicas: 2, paused: null, ports: [80, 443] } });
-  expect(clashesOf(mine, { spec: { replicas: 2 }, status: { ready: 0 } })).toEqual([]);
-  expect(clashesOf(mine, { spec: { ports: [8080] } })).toEqual(["spec.ports"]);
+  expect(conflictsOf(mine, { spec: { replicas: 2 }, status: { ready: 0 } })).toEqual([]);
+  expect(conflictsOf(mine, { spec: { ports: [8080] } })).toEqual(["spec.ports"]);
 });

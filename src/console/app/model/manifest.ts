@@ -39,11 +39,11 @@ export function patchOf(from: Json, to: Json): Json {
 }
 
 /** Fields to which two patches give different values. */
-export function clashesOf(mine: Json, theirs: Json): string[] {
+export function conflictsOf(mine: Json, theirs: Json): string[] {
   return Object.entries(mine).flatMap(([key, value]) => {
     if (!Object.hasOwn(theirs, key)) return [];
     const other = theirs[key];
-    if (isRecord(value) && isRecord(other)) return clashesOf(value, other).map((below) => `${key}.${below}`);
+    if (isRecord(value) && isRecord(other)) return conflictsOf(value, other).map((below) => `${key}.${below}`);
     return JSON.stringify(value) === JSON.stringify(other) ? [] : [key];
   });
 }

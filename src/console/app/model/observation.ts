@@ -6,7 +6,7 @@ import type { PersistentVolumeClaim } from "../../../kinds/core/persistent_volum
 import type { Observed } from "../../../kinds/kind.ts";
 import type { App } from "./apps.ts";
 
-export interface Surroundings {
+export interface RelatedObjects {
   readonly events: readonly Observed<Event>[];
   /** Of the last days. */
   readonly past: readonly Observed<Event>[];
@@ -22,7 +22,7 @@ export function subjectOf(app: App): Pick<Observation, "subject" | "workload"> {
   return { subject, workload: word === "pod" ? undefined : workload };
 }
 
-export function observationOf(app: App, { events, past, nodes, claims }: Surroundings, nowMs: number): Observation {
+export function observationOf(app: App, { events, past, nodes, claims }: RelatedObjects, nowMs: number): Observation {
   const mounted = new Set(
     app.pods.flatMap(({ spec }) => spec.volumes?.flatMap((volume) => volume.persistentVolumeClaim?.claimName ?? [])),
   );
@@ -38,7 +38,7 @@ export function observationOf(app: App, { events, past, nodes, claims }: Surroun
     storageClasses: [],
     settings: [],
     lastLogLines: [],
-    deafPorts: [],
+    closedPorts: [],
     usage: [],
   };
 }

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { Event } from "../../../kinds/core/event_versions.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { marksOf } from "./plot_markers.ts";
+import { plotMarkersOf } from "./plot_markers.ts";
 
 const at = (hour: number) => `2026-01-01T0${hour}:00:00Z`;
 const revision = (name: string, number: number, hour: number) => ({
@@ -21,7 +21,7 @@ test("deploys, a way back, and warnings are marked when they happened", () => {
     event(3, { type: "Warning", reason: "BackOff" }),
     event(2, { message: "Scaled up replica set web-b from 0 to 1" }),
   ];
-  const marks = marksOf([revision("web-a", 3, 1), revision("web-b", 2, 2)], events);
+  const marks = plotMarkersOf([revision("web-a", 3, 1), revision("web-b", 2, 2)], events);
   expect(marks.map(({ atMs, text }) => `${new Date(atMs).getUTCHours()} ${text}`)).toEqual([
     "4 rollback to revision 3 (web:1)",
     "3 BackOff",

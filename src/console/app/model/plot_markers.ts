@@ -2,11 +2,11 @@
 import { lastSeenMs } from "../../../diagnosis/pod_view.ts";
 import type { Event } from "../../../kinds/core/event_versions.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { words } from "../strings.ts";
+import { strings } from "../strings.ts";
 import { shortImage } from "./apps.ts";
 import type { Revision } from "./revisions.ts";
 
-export interface Mark {
+export interface PlotMarker {
   readonly atMs: number;
   readonly kind: "deploy" | "event";
   readonly text: string;
@@ -15,22 +15,22 @@ export interface Mark {
 const mostWarnings = 100;
 
 /** Each revision and each warning, the latest first. `events`: the app's, in that order. */
-export function marksOf(revisions: readonly Revision[], events: readonly Observed<Event>[]): Mark[] {
-  const deploys = revisions.flatMap(({ name, number, madeAt, images }): Mark[] => {
-    const made: Mark = {
+export function plotMarkersOf(revisions: readonly Revision[], events: readonly Observed<Event>[]): PlotMarker[] {
+  const deploys = revisions.flatMap(({ name, number, madeAt, images }): PlotMarker[] => {
+    const made: PlotMarker = {
       atMs: Date.parse(madeAt),
       kind: "deploy",
-      text: words.load.deploy(number, images.map(shortImage)),
+      text: strings.load.deploy(number, images.map(shortImage)),
     };
     // A ReplicaSet that is gone back to keeps its age: only an event tells when that was.
     const wasGoneBackTo = revisions.some((other) => other.number < number && other.madeAt > madeAt);
     const back =
       wasGoneBackTo && events.find(({ message }) => message?.startsWith(`Scaled up replica set ${name} from 0 `));
-    return back ? [made, { ...made, atMs: lastSeenMs(back), text: words.load.again(made.text) }] : [made];
+    return back ? [made, { ...made, atMs: lastSeenMs(back), text: strings.load.again(made.text) }] : [made];
   });
   const warnings = events
     .filter(({ type }) => type === "Warning")
     .slice(0, mostWarnings)
-    .map((event): Mark => ({ atMs: lastSeenMs(event), kind: "event", text: event.reason ?? "" }));
+    .map((event): PlotMarker => ({ atMs: lastSeenMs(event), kind: "event", text: event.reason ?? "" }));
   return [...deploys, ...warnings].sort((a, b) => b.atMs - a.atMs);
 }

@@ -1,13 +1,13 @@
 import { expect, test } from "bun:test";
-import { boxHeight, boxWidth, pictureOf } from "./traffic_graph.ts";
+import { boxHeight, boxWidth, trafficGraphOf } from "./traffic_graph.ts";
 
 const call = (from: string, to: string, bytesPerSecond = 1000) => ({ from, to, bytesPerSecond });
-const rowsOf = (boxes: ReturnType<typeof pictureOf>["boxes"]) =>
+const rowsOf = (boxes: ReturnType<typeof trafficGraphOf>["boxes"]) =>
   [...Map.groupBy(boxes, ({ y }) => y)].sort(([a], [b]) => a - b).map(([, row]) => row.map(({ key }) => key));
 
 test("callers stand above those they call, also in a circle, and who has no calls stands last", () => {
   const calls = [call("front", "cart"), call("cart", "db"), call("front", "db"), call("db", "cart"), call("db", "db")];
-  const { boxes, lines } = pictureOf(["alone", "db", "cart", "front"], calls, 800);
+  const { boxes, lines } = trafficGraphOf(["alone", "db", "cart", "front"], calls, 800);
   expect(rowsOf(boxes)).toEqual([["front"], ["cart"], ["db"], ["alone"]]);
   expect(lines.map(({ from, to }) => `${from} ${to}`)).toEqual(["front cart", "cart db", "front db", "db cart"]);
 });
@@ -16,7 +16,7 @@ test("sixty applications fit a phone: no box leaves it or covers another", () =>
   const keys = Array.from({ length: 60 }, (_, at) => `app${at}`);
   const calls = keys.slice(1).map((key, at) => call(keys[Math.floor(at / 7)] ?? "", key));
   const width = 330;
-  const { boxes, height } = pictureOf(keys, calls, width);
+  const { boxes, height } = trafficGraphOf(keys, calls, width);
   expect(boxes).toHaveLength(60);
   for (const [at, { x, y }] of boxes.entries()) {
     expect([x >= 0, x + boxWidth <= width, y + boxHeight <= height]).toEqual([true, true, true]);

@@ -1,5 +1,5 @@
 /** Lays out the traffic graph: apps are boxes in rows, with clients above the apps that they call. Pure. */
-import type { TrafficCall, TrafficEnd } from "../../../kinds/metrics/traffic_report.ts";
+import type { TrafficFlow, TrafficPeer } from "../../../kinds/metrics/traffic_report.ts";
 
 export interface Call {
   readonly from: string;
@@ -23,7 +23,7 @@ export interface Line {
   readonly middle: readonly [x: number, y: number];
 }
 
-export interface Picture {
+export interface TrafficGraph {
   readonly boxes: readonly Box[];
   readonly lines: readonly Line[];
   readonly height: number;
@@ -33,15 +33,15 @@ export const boxWidth = 106;
 export const boxHeight = 44;
 const [gap, rowGap, layerGap] = [8, 14, 56];
 
-export function keyOf(end: TrafficEnd): string {
+export function keyOf(end: TrafficPeer): string {
   return "name" in end ? `${end.kind}/${end.namespace}/${end.name}` : end.kind;
 }
 
-export const callsOf = (calls: readonly TrafficCall[]): Call[] =>
+export const callsOf = (calls: readonly TrafficFlow[]): Call[] =>
   calls.map(({ from, to, bytesPerSecond }) => ({ from: keyOf(from), to: keyOf(to), bytesPerSecond }));
 
 /** `keys`: all that are to be seen; who neither calls nor is called stands last. */
-export function pictureOf(keys: readonly string[], calls: readonly Call[], width: number): Picture {
+export function trafficGraphOf(keys: readonly string[], calls: readonly Call[], width: number): TrafficGraph {
   const between = calls.filter(({ from, to }) => from !== to && keys.includes(from) && keys.includes(to));
   const layers = ordered(layersOf(keys, between), between);
   const quiet = keys.filter((key) => !between.some(({ from, to }) => from === key || to === key));

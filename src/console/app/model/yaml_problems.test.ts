@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { FieldSchemas } from "./field_schemas.ts";
-import { cursorAt, placeOfField, problemsOf } from "./yaml_problems.ts";
+import { cursorAt, problemsOf, rangeOfField } from "./yaml_problems.ts";
 
 const port = {
   type: "object",
@@ -43,7 +43,7 @@ test("what the schema allows is not marked, and broken YAML once", () => {
 const text = "labels:\n  a.io/b: c\nports:\n- number: 80\n- number: 81\n  protocol: TCP\n  pro";
 
 test("a field that the server names is found; one that is missing, at what should hold it", () => {
-  const at = (field: string) => text.slice(placeOfField(text, field).from).split("\n")[0];
+  const at = (field: string) => text.slice(rangeOfField(text, field).from).split("\n")[0];
   expect(["ports[1].protocol", "ports[0].protocol", "labels[a.io/b]", "nothing", ""].map(at)).toEqual([
     "protocol: TCP",
     "number: 80",

@@ -1,6 +1,6 @@
 /** Validates a manifest as it is typed, and finds the field at the cursor. Pure. */
 import { isMap, isNode, isScalar, isSeq, parseDocument } from "yaml";
-import { words } from "../strings.ts";
+import { strings } from "../strings.ts";
 import { type FieldSchemas, type Schema, typesOf } from "./field_schemas.ts";
 
 export interface Problem {
@@ -9,9 +9,9 @@ export interface Problem {
   readonly message: string;
 }
 
-const { editor: texts } = words;
+const { editor: texts } = strings;
 
-function placeOf(node: unknown): Pick<Problem, "from" | "to"> {
+function rangeOf(node: unknown): Pick<Problem, "from" | "to"> {
   const [from = 0, to = 0] = (isNode(node) && node.range) || [];
   return { from, to };
 }
@@ -31,7 +31,7 @@ function* check(node: unknown, schema: Schema, named: unknown, schemas: FieldSch
   const found = typeOf(node);
   if (found === undefined) return;
   const wanted = typesOf(schema);
-  const place = placeOf(isScalar(node) ? node : (named ?? node));
+  const place = rangeOf(isScalar(node) ? node : (named ?? node));
   if (wanted.length > 0 && !wanted.includes(found) && !(found === "integer" && wanted.includes("number"))) {
     const needsQuotes = isScalar(node) && wanted.includes("string");
     yield { ...place, message: texts.wrongType(wanted.join(" or "), found) + (needsQuotes ? texts.quote : "") };
@@ -47,7 +47,7 @@ function* check(node: unknown, schema: Schema, named: unknown, schemas: FieldSch
       const name = String(isScalar(key) ? key.value : key);
       const field = schemas.field(schema, name);
       if (field !== undefined) yield* check(value, field, key, schemas);
-      else yield { ...placeOf(key), message: texts.unknown(name, nearest(name, Object.keys(schema.properties ?? {}))) };
+      else yield { ...rangeOf(key), message: texts.unknown(name, nearest(name, Object.keys(schema.properties ?? {}))) };
     }
   }
 }
@@ -74,14 +74,14 @@ function nearest(typed: string, names: readonly string[]): string | undefined {
 }
 
 /** Where a field stands that the server names, "spec.containers[0].image"; of one that is missing, what should hold it. */
-export function placeOfField(text: string, field: string): Pick<Problem, "from" | "to"> {
+export function rangeOfField(text: string, field: string): Pick<Problem, "from" | "to"> {
   let node: unknown = parseDocument(text).contents;
   let place = { from: 0, to: text.includes("\n") ? text.indexOf("\n") : text.length };
   for (const [step, bracketed = step] of field.matchAll(/\[([^\]]*)\]|[^.[]+/g)) {
     const pair = isMap(node) ? node.items.find(({ key }) => isScalar(key) && key.value === bracketed) : undefined;
     node = isSeq(node) ? node.items[Number(bracketed)] : pair?.value;
     if (node === undefined) break;
-    place = placeOf(pair?.key ?? (isMap(node) ? node.items[0]?.key : node));
+    place = rangeOf(pair?.key ?? (isMap(node) ? node.items[0]?.key : node));
   }
   return place;
 }

@@ -9,7 +9,7 @@ import type { PersistentVolumeClaim } from "../../../kinds/core/persistent_volum
 import { podSummary } from "../../../kinds/core/pod/columns.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { type ApiFailure, carryOut } from "../api.ts";
+import { type ApiFailure, applyChange } from "../api.ts";
 import type { Cluster } from "../cluster.ts";
 import { Age, Card, Command, Failure, Health, useFirst } from "../components.tsx";
 import { linkTo, useLive, usePolled } from "../hooks.ts";
@@ -17,11 +17,11 @@ import { type Action, changeOf, commandsOf, verbsOf } from "../model/actions.ts"
 import type { App } from "../model/apps.ts";
 import { observationOf } from "../model/observation.ts";
 import { pathOf } from "../model/paths.ts";
-import { marksOf } from "../model/plot_markers.ts";
+import { plotMarkersOf } from "../model/plot_markers.ts";
 import { recordedRevisionsOf, revisionsOf } from "../model/revisions.ts";
-import { words } from "../strings.ts";
+import { strings } from "../strings.ts";
 import { Addresses } from "./apps.tsx";
-import { Belongings } from "./attached_resources.tsx";
+import { AttachedResources } from "./attached_resources.tsx";
 import { eventsOf, History } from "./history.tsx";
 import { LoadCard } from "./load.tsx";
 import { Logs } from "./logs.tsx";
@@ -56,33 +56,33 @@ export function AppView({ cluster, nowMs, namespace, word, name }: AppViewProps)
   );
   const past = history.value?.items ?? [];
   const own = useMemo(() => (app ? eventsOf(app, events.items, past) : []), [uid, events.items, history.value]);
-  if (app === undefined) return <p class="empty">{cluster.loaded ? words.app.gone : words.home.wait}</p>;
+  if (app === undefined) return <p class="empty">{cluster.loaded ? strings.app.gone : strings.home.wait}</p>;
   const around = { events: events.items, past, nodes: nodes.items, claims: claims.items };
   return (
     <>
       <h1>
         {app.name} <Health health={app.health} />
-        <small>{words.app.summary(app.word, app.namespace, app.images, app.ready, app.wanted)}</small>
+        <small>{strings.app.summary(app.word, app.namespace, app.images, app.ready, app.wanted)}</small>
       </h1>
       {app.health === "bad" && <Why diagnosis={diagnose(observationOf(app, around, nowMs))} />}
       <div class="beside">
         {app.addresses.length > 0 && (
-          <Card title={words.app.reached}>
+          <Card title={strings.app.reached}>
             <Addresses app={app} />
           </Card>
         )}
         <Actions app={app} />
       </div>
-      <LoadCard app={app} marks={marksOf(revisions, own)} nowMs={nowMs} />
+      <LoadCard app={app} marks={plotMarkersOf(revisions, own)} nowMs={nowMs} />
       <Logs app={app} events={own} />
       {app.pods.length > 0 && (
-        <Card title={words.app.pods}>
+        <Card title={strings.app.pods}>
           <Pods app={app} nowMs={nowMs} />
         </Card>
       )}
-      <Belongings app={app} claims={claims.items} nowMs={nowMs} />
+      <AttachedResources app={app} claims={claims.items} nowMs={nowMs} />
       <Revisions app={app} revisions={revisions} nowMs={nowMs} />
-      <Card title={words.app.events}>
+      <Card title={strings.app.events}>
         <History events={own} nowMs={nowMs} />
         <Command line={`wherry events -n ${app.namespace} --since 7d`} />
       </Card>
@@ -92,7 +92,7 @@ export function AppView({ cluster, nowMs, namespace, word, name }: AppViewProps)
 
 function Why({ diagnosis: { causes } }: { readonly diagnosis: Diagnosis }) {
   return (
-    <Card title={words.app.why}>
+    <Card title={strings.app.why}>
       <ol class="causes">
         {causes.map(({ id, summary, evidence, remedy }) => (
           <li key={`${id}${summary}`}>
@@ -114,12 +114,12 @@ function Pods({ app, nowMs }: { readonly app: App; readonly nowMs: number }) {
       <table>
         <thead>
           <tr>
-            <th>{words.app.pod}</th>
-            <th>{words.app.status}</th>
-            <th class="number">{words.app.restarts}</th>
-            <th>{words.app.node}</th>
-            <th class="number">{words.apps.age}</th>
-            <th>{words.app.shell}</th>
+            <th>{strings.app.pod}</th>
+            <th>{strings.app.status}</th>
+            <th class="number">{strings.app.restarts}</th>
+            <th>{strings.app.node}</th>
+            <th class="number">{strings.apps.age}</th>
+            <th>{strings.app.shell}</th>
           </tr>
         </thead>
         <tbody>
@@ -131,17 +131,17 @@ function Pods({ app, nowMs }: { readonly app: App; readonly nowMs: number }) {
                 <td>
                   <a href={linkTo("object", "v1", "pods", namespace, name)}>{name}</a>
                 </td>
-                <td data-name={words.app.status}>
+                <td data-name={strings.app.status}>
                   {status} {ready}/{total}
                 </td>
-                <td class="number" data-name={words.app.restarts}>
+                <td class="number" data-name={strings.app.restarts}>
                   {restarts}
                 </td>
-                <td data-name={words.app.node}>{pod.spec.nodeName}</td>
-                <td class="number" data-name={words.apps.age}>
+                <td data-name={strings.app.node}>{pod.spec.nodeName}</td>
+                <td class="number" data-name={strings.apps.age}>
                   <Age since={creationTimestamp} nowMs={nowMs} />
                 </td>
-                <td data-name={words.app.shell}>
+                <td data-name={strings.app.shell}>
                   {running(pod).map((container) => (
                     <a key={container} class="address" href={linkTo("shell", namespace, name, container)}>
                       {container}
@@ -171,7 +171,7 @@ function Actions({ app }: { readonly app: App }) {
   const resource = { group: groups[app.word] ?? "apps/v1", plural: `${app.word}s` };
   const verbs = verbsOf(resource, ["patch"]);
   const act = (action: Action) =>
-    carryOut(changeOf(action, resource, app)).then(() => setFailure(undefined), setFailure);
+    applyChange(changeOf(action, resource, app)).then(() => setFailure(undefined), setFailure);
   const scale: Action = { verb: "scale", replicas: typed ?? app.replicas ?? 1 };
   const restart = (): Action => ({ verb: "restart", at: new Date().toISOString() });
   const submit = (event: SubmitEvent) => {
@@ -179,11 +179,11 @@ function Actions({ app }: { readonly app: App }) {
     void act(scale);
   };
   return (
-    <Card title={words.app.actions}>
+    <Card title={strings.app.actions}>
       {verbs.includes("scale") && (
         <form class="bar" onSubmit={submit}>
           <label>
-            {words.app.replicas}
+            {strings.app.replicas}
             <input
               type="number"
               required
@@ -193,19 +193,19 @@ function Actions({ app }: { readonly app: App }) {
               onInput={({ currentTarget }) => setTyped(currentTarget.valueAsNumber || 0)}
             />
           </label>
-          <button type="submit">{words.browse.verbs.scale}</button>
+          <button type="submit">{strings.browse.verbs.scale}</button>
           <Command line={commandsOf(scale, resource, [app]).join()} />
         </form>
       )}
       {verbs.includes("restart") && (
         <div class="bar">
-          <button type="button" onClick={() => confirm(words.app.confirmRestart) && act(restart())}>
-            {words.browse.verbs.restart}
+          <button type="button" onClick={() => confirm(strings.app.confirmRestart) && act(restart())}>
+            {strings.browse.verbs.restart}
           </button>
           <Command line={commandsOf(restart(), resource, [app]).join()} />
         </div>
       )}
-      <a href={linkTo("object", resource.group, resource.plural, app.namespace, app.name)}>{words.app.manifest}</a>
+      <a href={linkTo("object", resource.group, resource.plural, app.namespace, app.name)}>{strings.app.manifest}</a>
       <Failure failure={failure} />
     </Card>
   );

@@ -5,7 +5,7 @@ import { linkTo, usePolled } from "../hooks.ts";
 import type { App } from "../model/apps.ts";
 import { pathOf } from "../model/paths.ts";
 import { bytesText, cpuText, type UsageOfPod, usageOf } from "../model/usage.ts";
-import { words } from "../strings.ts";
+import { strings } from "../strings.ts";
 
 interface AppsProps {
   readonly cluster: Cluster;
@@ -31,22 +31,22 @@ export function Apps({ cluster, namespace, nowMs }: AppsProps) {
     100,
   );
   if (cluster.failure !== undefined && all.length === 0) return null;
-  if (cluster.loaded && all.length === 0) return <p class="empty">{words.apps.none}</p>;
+  if (cluster.loaded && all.length === 0) return <p class="empty">{strings.apps.none}</p>;
   return (
     <>
       <div class="bar">
-        <Search name={words.apps.filter} value={filter} set={setFilter} />
+        <Search name={strings.apps.filter} value={filter} set={setFilter} />
       </div>
       <table class="apps">
         <thead>
           <tr>
-            <th>{words.apps.name}</th>
-            <th>{words.apps.pods}</th>
-            <th>{words.apps.version}</th>
-            <th>{words.apps.address}</th>
-            <th class="number">{words.apps.cpu}</th>
-            <th class="number">{words.apps.memory}</th>
-            <th class="number">{words.apps.age}</th>
+            <th>{strings.apps.name}</th>
+            <th>{strings.apps.pods}</th>
+            <th>{strings.apps.version}</th>
+            <th>{strings.apps.address}</th>
+            <th class="number">{strings.apps.cpu}</th>
+            <th class="number">{strings.apps.memory}</th>
+            <th class="number">{strings.apps.age}</th>
           </tr>
         </thead>
         <tbody>
@@ -84,20 +84,20 @@ function Row({ app, nowMs, usage }: RowProps) {
         <a href={linkTo("app", app.namespace, app.word, app.name)}>{app.name}</a>
         <small>{app.namespace}</small>
       </td>
-      <td data-name={words.apps.pods}>
+      <td data-name={strings.apps.pods}>
         <Health health={app.health} /> {app.ready}/{app.wanted}
       </td>
-      <td data-name={words.apps.version}>{app.images.join(", ")}</td>
-      <td data-name={words.apps.address}>
+      <td data-name={strings.apps.version}>{app.images.join(", ")}</td>
+      <td data-name={strings.apps.address}>
         <Addresses app={app} most={2} />
       </td>
-      <td class="number" data-name={words.apps.cpu}>
+      <td class="number" data-name={strings.apps.cpu}>
         {cpuText(usage.cpuMilli)}
       </td>
-      <td class="number" data-name={words.apps.memory}>
+      <td class="number" data-name={strings.apps.memory}>
         {bytesText(usage.memoryBytes)}
       </td>
-      <td class="number" data-name={words.apps.age}>
+      <td class="number" data-name={strings.apps.age}>
         <Age since={app.createdAt} nowMs={nowMs} />
       </td>
     </tr>

@@ -1,13 +1,13 @@
 import type { PersistentVolumeClaim } from "../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { Age, Card, Command, Head, useFirst } from "../components.tsx";
+import { Age, Card, Command, TableHead, useFirst } from "../components.tsx";
 import { linkTo, useLive } from "../hooks.ts";
 import { kubectl } from "../model/actions.ts";
 import type { App } from "../model/apps.ts";
-import { type Belonging, belongingsOf } from "../model/attached_resources.ts";
+import { type AttachedResource, attachedResourcesOf } from "../model/attached_resources.ts";
 import { changesOf, type Managed } from "../model/changes.ts";
 import { pathOf } from "../model/paths.ts";
-import { words } from "../strings.ts";
+import { strings } from "../strings.ts";
 
 interface BelongingsProps {
   readonly app: App;
@@ -15,23 +15,23 @@ interface BelongingsProps {
   readonly nowMs: number;
 }
 
-const { belongings: texts } = words;
+const { belongings: texts } = strings;
 const mostFields = 6;
 
 /** An app's volumes, configuration and recent changes. Requests only the metadata of ConfigMaps and Secrets. */
-export function Belongings({ app, claims, nowMs }: BelongingsProps) {
-  const all = belongingsOf(app);
+export function AttachedResources({ app, claims, nowMs }: BelongingsProps) {
+  const all = attachedResourcesOf(app);
   const listed = (plural: string) =>
     all.some((one) => one.plural === plural) ? pathOf("v1", plural, app.namespace) : undefined;
   const lists = {
     configmaps: useLive<Pick<Managed, "metadata">>(listed("configmaps"), "metadata"),
     secrets: useLive<Pick<Managed, "metadata">>(listed("secrets"), "metadata"),
   };
-  const settingOf = ({ plural, name }: Belonging) =>
+  const settingOf = ({ plural, name }: AttachedResource) =>
     plural === "configmaps" || plural === "secrets"
       ? { isKnown: lists[plural].loaded, found: lists[plural].items.find(({ metadata }) => metadata.name === name) }
       : { isKnown: false, found: undefined };
-  const stateOf = (one: Belonging) => {
+  const stateOf = (one: AttachedResource) => {
     const { isKnown, found } = settingOf(one);
     if (isKnown && found === undefined) return <span class="health bad">{texts.missing}</span>;
     const claim = claims.find(({ metadata }) => one.plural === "persistentvolumeclaims" && metadata.name === one.name);
@@ -51,7 +51,7 @@ export function Belongings({ app, claims, nowMs }: BelongingsProps) {
       {all.length > 0 && (
         <Card title={texts.title}>
           <table>
-            <Head names={[texts.name, texts.uses, words.app.status]} />
+            <TableHead names={[texts.name, texts.uses, strings.app.status]} />
             <tbody>
               {first.map((one) => (
                 <tr key={`${one.kind}/${one.name}`}>
@@ -64,7 +64,7 @@ export function Belongings({ app, claims, nowMs }: BelongingsProps) {
                     <span class="quiet">{one.kind}</span>
                   </td>
                   <td data-name={texts.uses}>{one.uses.map(texts.use).join(", ")}</td>
-                  <td data-name={words.app.status}>{stateOf(one) || null}</td>
+                  <td data-name={strings.app.status}>{stateOf(one) || null}</td>
                 </tr>
               ))}
             </tbody>
@@ -75,7 +75,7 @@ export function Belongings({ app, claims, nowMs }: BelongingsProps) {
       {changes.length > 0 && (
         <Card title={texts.changes}>
           <table class="changes">
-            <Head names={[texts.object, texts.by, texts.fields, words.apps.age]} />
+            <TableHead names={[texts.object, texts.by, texts.fields, strings.apps.age]} />
             <tbody>
               {changes.map(({ object, by, at, fields }) => (
                 <tr key={`${object}${by}${fields[0]}`}>
@@ -85,7 +85,7 @@ export function Belongings({ app, claims, nowMs }: BelongingsProps) {
                     {fields.slice(0, mostFields).join(", ")}
                     {fields.length > mostFields && texts.andMore(fields.length - mostFields)}
                   </td>
-                  <td class="number" data-name={words.apps.age}>
+                  <td class="number" data-name={strings.apps.age}>
                     {at && <Age since={at} nowMs={nowMs} />}
                   </td>
                 </tr>

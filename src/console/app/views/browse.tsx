@@ -2,10 +2,10 @@ import { useMemo, useState } from "preact/hooks";
 import { Command, Failure, Search, useFirst } from "../components.tsx";
 import { linkTo, useLive, usePolled } from "../hooks.ts";
 import { kubectl, nameOf } from "../model/actions.ts";
-import { type Discovery, discoveryForm, kindsOf, type ServedKind } from "../model/discovery.ts";
+import { type Discovery, discoveryMediaType, kindsOf, type ServedKind } from "../model/discovery.ts";
 import { pathOf } from "../model/paths.ts";
 import { cellOf, keyOfRow, type Order, type Row, rowsOf } from "../model/table.ts";
-import { words } from "../strings.ts";
+import { strings } from "../strings.ts";
 import { Bulk } from "./bulk.tsx";
 
 interface BrowseProps {
@@ -15,12 +15,12 @@ interface BrowseProps {
   readonly nowMs: number;
 }
 
-const { browse: texts } = words;
+const { browse: texts } = strings;
 
 /** Every kind that the cluster serves, custom ones too. */
 export function Browse({ namespace, group, plural, nowMs }: BrowseProps) {
-  const core = usePolled<Discovery>("/api", 60_000, discoveryForm);
-  const groups = usePolled<Discovery>("/apis", 60_000, discoveryForm);
+  const core = usePolled<Discovery>("/api", 60_000, discoveryMediaType);
+  const groups = usePolled<Discovery>("/apis", 60_000, discoveryMediaType);
   const [filter, setFilter] = useState("");
   const [selector, setSelector] = useState("");
   const kinds = useMemo(() => kindsOf(core.value, groups.value), [core.value, groups.value]);
@@ -87,7 +87,7 @@ function KindTable({ kind, namespace, filter, selector, nowMs }: KindTableProps)
   const shown = [...columns.flatMap(({ name, priority }, at) => (priority === 0 ? [{ name, at }] : []))].toSpliced(
     1,
     0,
-    ...(showsNamespace ? [{ name: words.namespace, at: -1 }] : []),
+    ...(showsNamespace ? [{ name: strings.namespace, at: -1 }] : []),
   );
   const toggle = (key: string) => setMarked((before) => before.symmetricDifference(new Set([key])));
   const where = [...(showsNamespace ? ["-A"] : []), ...(selector === "" ? [] : ["-l", selector])];

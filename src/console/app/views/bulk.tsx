@@ -1,9 +1,9 @@
 import { useState } from "preact/hooks";
-import { ApiFailure, carryOut } from "../api.ts";
+import { ApiFailure, applyChange } from "../api.ts";
 import { Command, Failure } from "../components.tsx";
 import { type Action, changeOf, commandsOf, labelAction, type Target, type Verb, verbsOf } from "../model/actions.ts";
 import type { ServedKind } from "../model/discovery.ts";
-import { words } from "../strings.ts";
+import { strings } from "../strings.ts";
 
 interface BulkProps {
   readonly kind: ServedKind;
@@ -12,7 +12,7 @@ interface BulkProps {
   readonly done: (failed: readonly Target[]) => void;
 }
 
-const { browse: texts } = words;
+const { browse: texts } = strings;
 const atOnce = 8;
 
 /** One action for all chosen rows; its commands are shown before it is carried out. */
@@ -31,7 +31,7 @@ export function Bulk({ kind, targets, done }: BulkProps) {
     const work = async () => {
       for (let target = waiting.shift(); target !== undefined; target = waiting.shift()) {
         const one = target;
-        await carryOut(changeOf(action, kind, one)).catch((error: Error) => failed.set(one, error.message));
+        await applyChange(changeOf(action, kind, one)).catch((error: Error) => failed.set(one, error.message));
       }
     };
     await Promise.all(Array.from({ length: atOnce }, work));

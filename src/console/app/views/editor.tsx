@@ -10,8 +10,8 @@ import { ApiFailure, read } from "../api.ts";
 import { Command } from "../components.tsx";
 import { kubectl, type Resource } from "../model/actions.ts";
 import { FieldSchemas, type OpenApi } from "../model/field_schemas.ts";
-import { cursorAt, type Problem, placeOfField, problemsOf } from "../model/yaml_problems.ts";
-import { words } from "../strings.ts";
+import { cursorAt, type Problem, problemsOf, rangeOfField } from "../model/yaml_problems.ts";
+import { strings } from "../strings.ts";
 
 export interface EditorProps {
   readonly resource: Resource;
@@ -28,7 +28,7 @@ interface Verdict {
   readonly problems: readonly (Problem & { readonly line: number })[];
 }
 
-const { editor: texts } = words;
+const { editor: texts } = strings;
 const pauseMs = 400;
 
 /** YAML in CodeMirror: checked by the kind's schema and then by the server while it is typed, each field explained. */
@@ -84,7 +84,7 @@ export function Editor(props: EditorProps) {
         autocompletion({ override: [(context) => completionsOf(context, schemas)], icons: false }),
         linter(lint, { delay: pauseMs }),
         keymap.of([...defaultKeymap, ...historyKeymap, indentWithTab]),
-        EditorView.contentAttributes.of({ "aria-label": words.app.manifest }),
+        EditorView.contentAttributes.of({ "aria-label": strings.app.manifest }),
         listener,
       ],
     });
@@ -124,7 +124,7 @@ async function refusalsOf(text: string, tryOut: EditorProps["tryOut"]): Promise<
     const causes = error instanceof ApiFailure ? error.causes : [];
     const told = causes.length > 0 ? causes : [{ message: error instanceof Error ? error.message : String(error) }];
     return told.map(({ field = "", message }) => ({
-      ...placeOfField(text, field),
+      ...rangeOfField(text, field),
       message: field === "" ? message : `${field}: ${message}`,
     }));
   }

@@ -1,42 +1,42 @@
 import { certificateLabel } from "../../../diagnosis/certificate_findings.ts";
-import { forecastPath, type Outlook } from "../../../kinds/metrics/forecast.ts";
-import { Card, Command, Fact, Head, useFirst } from "../components.tsx";
+import { type Forecast, forecastPath } from "../../../kinds/metrics/forecast.ts";
+import { Card, Command, Stat, TableHead, useFirst } from "../components.tsx";
 import { daysUntil, daysUntilFull } from "../model/forecast.ts";
 import { bytesText } from "../model/usage.ts";
-import { words } from "../strings.ts";
+import { strings } from "../strings.ts";
 
-interface OutlookProps {
-  readonly outlook: Outlook;
+interface ForecastProps {
+  readonly forecast: Forecast;
   readonly nowMs: number;
 }
 
-const { home: texts } = words;
+const { home: texts } = strings;
 
 const fullText = (days: number | undefined) =>
   days === undefined
     ? texts.measuring
     : days === Number.POSITIVE_INFINITY
       ? texts.notGrowing
-      : texts.within(words.days(days));
+      : texts.within(strings.days(days));
 
 /** The earliest certificate expiry, the first disk to fill up, and the bytes written. */
-export function OutlookFacts({ outlook: { nodes, certificates }, nowMs }: OutlookProps) {
+export function ForecastStats({ forecast: { nodes, certificates }, nowMs }: ForecastProps) {
   const days = nodes.flatMap(({ disks }) => disks.flatMap((disk) => daysUntilFull(disk) ?? []));
   const ends = Math.min(...certificates.map(({ notAfterMs }) => notAfterMs));
   const watched = Math.max(0, ...nodes.map(({ watchedMinutes }) => watchedMinutes));
   return (
     <>
-      <Fact name={texts.firstCertificate}>{words.days(daysUntil(ends, nowMs))}</Fact>
-      <Fact name={texts.firstDisk}>{fullText(days.length === 0 ? undefined : Math.min(...days))}</Fact>
-      <Fact name={texts.writtenIn(words.minutes(watched))}>
+      <Stat name={texts.firstCertificate}>{strings.days(daysUntil(ends, nowMs))}</Stat>
+      <Stat name={texts.firstDisk}>{fullText(days.length === 0 ? undefined : Math.min(...days))}</Stat>
+      <Stat name={texts.writtenIn(strings.minutes(watched))}>
         {bytesText(nodes.reduce((sum, { ownWrittenBytes }) => sum + ownWrittenBytes, 0))}
-      </Fact>
+      </Stat>
     </>
   );
 }
 
 /** Each disk and each certificate. */
-export function OutlookTables({ outlook: { nodes, silent, certificates }, nowMs }: OutlookProps) {
+export function ForecastTables({ forecast: { nodes, silent, certificates }, nowMs }: ForecastProps) {
   const [first, more] = useFirst(
     certificates.toSorted((a, b) => a.notAfterMs - b.notAfterMs),
     5,
@@ -45,7 +45,7 @@ export function OutlookTables({ outlook: { nodes, silent, certificates }, nowMs 
     <>
       <Card title={texts.disks}>
         <table class="disks">
-          <Head names={[texts.disk, texts.free, texts.fullIn, texts.byWherry, texts.byMachine, texts.watched]} />
+          <TableHead names={[texts.disk, texts.free, texts.fullIn, texts.byWherry, texts.byHost, texts.watched]} />
           <tbody>
             {nodes.flatMap((node) =>
               node.disks.map((disk, at) => (
@@ -56,23 +56,23 @@ export function OutlookTables({ outlook: { nodes, silent, certificates }, nowMs 
                   <td data-name={texts.free}>{texts.of(bytesText(disk.availableBytes), bytesText(disk.sizeBytes))}</td>
                   <td data-name={texts.fullIn}>{fullText(daysUntilFull(disk))}</td>
                   <td data-name={texts.byWherry}>{at === 0 && bytesText(node.ownWrittenBytes)}</td>
-                  <td data-name={texts.byMachine}>{at === 0 && bytesText(node.machineWrittenBytes)}</td>
-                  <td data-name={texts.watched}>{at === 0 && words.minutes(node.watchedMinutes)}</td>
+                  <td data-name={texts.byHost}>{at === 0 && bytesText(node.machineWrittenBytes)}</td>
+                  <td data-name={texts.watched}>{at === 0 && strings.minutes(node.watchedMinutes)}</td>
                 </tr>
               )),
             )}
           </tbody>
         </table>
-        {silent.length > 0 && <p class="quiet">{words.traffic.silent + silent.join(", ")}</p>}
+        {silent.length > 0 && <p class="quiet">{strings.traffic.silent + silent.join(", ")}</p>}
       </Card>
       <Card title={texts.certificates}>
         <table>
-          <Head names={[texts.certificate, texts.endsIn, texts.endsOn]} />
+          <TableHead names={[texts.certificate, texts.endsIn, texts.endsOn]} />
           <tbody>
             {first.map(({ name, notAfterMs }) => (
               <tr key={name}>
                 <td>{certificateLabel(name)}</td>
-                <td data-name={texts.endsIn}>{words.days(daysUntil(notAfterMs, nowMs))}</td>
+                <td data-name={texts.endsIn}>{strings.days(daysUntil(notAfterMs, nowMs))}</td>
                 <td data-name={texts.endsOn}>{new Date(notAfterMs).toISOString().slice(0, 10)}</td>
               </tr>
             ))}

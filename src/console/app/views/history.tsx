@@ -6,7 +6,7 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { Age, useFirst } from "../components.tsx";
 import type { App } from "../model/apps.ts";
 import { subjectOf } from "../model/observation.ts";
-import { words } from "../strings.ts";
+import { strings } from "../strings.ts";
 
 /** The app's events, newest first. `events` are the live ones; `past` are from the event history. */
 export function eventsOf(
@@ -26,7 +26,7 @@ export function eventsOf(
 /** What happened to an app, with what its containers wrote before they ended. */
 export function History({ events, nowMs }: { readonly events: readonly Observed<Event>[]; readonly nowMs: number }) {
   const [own, more] = useFirst(events, 10);
-  if (own.length === 0) return <p class="quiet">{words.app.noEvents}</p>;
+  if (own.length === 0) return <p class="quiet">{strings.app.noEvents}</p>;
   return (
     <>
       <ul class="events">
@@ -38,7 +38,7 @@ export function History({ events, nowMs }: { readonly events: readonly Observed<
               {event.message}
               {lines !== undefined && (
                 <details>
-                  <summary>{words.app.lastLines}</summary>
+                  <summary>{strings.app.lastLines}</summary>
                   <pre>{lines}</pre>
                 </details>
               )}

@@ -1,18 +1,18 @@
 import { type BackupView, backupProblem } from "../../../backup/backup_problem.ts";
-import { type ClusterFacts, clusterFindings } from "../../../diagnosis/cluster_findings.ts";
+import { type ClusterSnapshot, clusterFindings } from "../../../diagnosis/cluster_findings.ts";
 import { type Finding, severities } from "../../../diagnosis/finding.ts";
 import type { Node } from "../../../kinds/core/node.ts";
 import type { PersistentVolumeClaim } from "../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { legacyForecastPath, type Outlook } from "../../../kinds/metrics/forecast.ts";
+import { type Forecast, legacyForecastPath } from "../../../kinds/metrics/forecast.ts";
 import type { Cluster } from "../cluster.ts";
-import { Age, Command, Fact, Failure } from "../components.tsx";
+import { Age, Command, Failure, Stat } from "../components.tsx";
 import { type Polled, useLive, usePolled } from "../hooks.ts";
-import { outlookFindings } from "../model/forecast.ts";
+import { forecastFindings } from "../model/forecast.ts";
 import type { Members } from "../model/members.ts";
 import { anyState, pathOf } from "../model/paths.ts";
-import { words } from "../strings.ts";
-import { OutlookFacts, OutlookTables } from "./forecast.tsx";
+import { strings } from "../strings.ts";
+import { ForecastStats, ForecastTables } from "./forecast.tsx";
 
 interface ConfigMapView {
   readonly data?: Readonly<Record<string, string>>;
@@ -29,13 +29,13 @@ export function Home({ cluster, members, nowMs }: HomeProps) {
   const nodes = useLive<Observed<Node>>(pathOf("v1", "nodes", undefined));
   const claims = useLive<Observed<PersistentVolumeClaim>>(pathOf("v1", "persistentvolumeclaims", undefined));
   const backup = usePolled<ConfigMapView>(anyState(pathOf("v1", "configmaps", "kube-system", "wherry-backup")), 60_000);
-  const { value: outlook, failure: noOutlook } = usePolled<Outlook>(legacyForecastPath, 30_000);
+  const { value: forecast, failure: noForecast } = usePolled<Forecast>(legacyForecastPath, 30_000);
   // Sound: whoever writes this ConfigMap writes these keys.
   const lastBackup = backup.value?.data as BackupView | undefined;
   const known = nodes.loaded && cluster.loaded && (members.value ?? members.failure) !== undefined;
-  if (nodes.failure?.status === 403) return <p class="verdict">{words.home.unknown}</p>;
+  if (nodes.failure?.status === 403) return <p class="verdict">{strings.home.unknown}</p>;
   if (!known) return <Waiting failure={nodes.failure} />;
-  const facts: ClusterFacts = {
+  const facts: ClusterSnapshot = {
     nowMs,
     servers: members.value,
     nodes: nodes.items,
@@ -50,32 +50,32 @@ export function Home({ cluster, members, nowMs }: HomeProps) {
         : backup.failure?.status === 404
           ? "none"
           : undefined,
-    certificates: outlook?.certificates ?? [],
+    certificates: forecast?.certificates ?? [],
   };
-  const findings = [...clusterFindings(facts), ...(outlook ? outlookFindings(outlook) : [])].sort(
+  const findings = [...clusterFindings(facts), ...(forecast ? forecastFindings(forecast) : [])].sort(
     (a, b) => severities.indexOf(a.severity) - severities.indexOf(b.severity),
   );
   const worst = findings[0]?.severity;
   const apps = cluster.apps.filter(({ health }) => health !== "idle");
   // Without a majority nobody writes that into their Nodes.
   const away = new Set(members.value?.members.flatMap(({ name, connected }) => (connected ? [] : [name])));
-  const { home } = words;
+  const { home } = strings;
   const verdict = worst === undefined ? home.yes : worst === "high" ? home.no : home.mostly;
   // No yes before all is heard, and none of a server that has fallen silent.
-  const isHeard = (outlook ?? noOutlook) !== undefined && (backup.value ?? backup.failure) !== undefined;
+  const isHeard = (forecast ?? noForecast) !== undefined && (backup.value ?? backup.failure) !== undefined;
   const isSettled = worst === "high" || (isHeard && members.failure?.status !== 0);
   return (
     <>
       <p class={`verdict ${isSettled ? (worst ?? "fine") : ""}`}>{isSettled ? verdict : home.wait}</p>
       <dl class="facts">
-        <Fact name={home.tolerates}>{members.value?.tolerates ?? "?"}</Fact>
-        <Fact name={home.nodes}>
+        <Stat name={home.tolerates}>{members.value?.tolerates ?? "?"}</Stat>
+        <Stat name={home.nodes}>
           {nodes.items.filter((node) => isReady(node) && !away.has(node.metadata.name)).length}/{nodes.items.length}
-        </Fact>
-        <Fact name={home.apps}>
+        </Stat>
+        <Stat name={home.apps}>
           {apps.filter(({ health }) => health === "good").length}/{apps.length}
-        </Fact>
-        <Fact name={home.backup}>
+        </Stat>
+        <Stat name={home.backup}>
           {lastBackup?.last === undefined ? (
             facts.backups === undefined ? (
               "?"
@@ -85,15 +85,15 @@ export function Home({ cluster, members, nowMs }: HomeProps) {
           ) : (
             <Age since={lastBackup.last} nowMs={nowMs} />
           )}
-        </Fact>
-        {outlook && <OutlookFacts outlook={outlook} nowMs={nowMs} />}
+        </Stat>
+        {forecast && <ForecastStats forecast={forecast} nowMs={nowMs} />}
       </dl>
       <ul class="findings">
         {findings.map((finding) => (
           <FindingItem key={`${finding.id}${finding.finding}`} finding={finding} />
         ))}
       </ul>
-      {outlook && <OutlookTables outlook={outlook} nowMs={nowMs} />}
+      {forecast && <ForecastTables forecast={forecast} nowMs={nowMs} />}
     </>
   );
 }
@@ -102,7 +102,7 @@ const isReady = ({ status }: Observed<Node>) =>
   status.conditions?.some((condition) => condition.type === "Ready" && condition.status === "True") === true;
 
 function Waiting({ failure }: { readonly failure: Parameters<typeof Failure>[0]["failure"] }) {
-  return failure === undefined ? <p class="verdict">{words.home.wait}</p> : <Failure failure={failure} />;
+  return failure === undefined ? <p class="verdict">{strings.home.wait}</p> : <Failure failure={failure} />;
 }
 
 function FindingItem({ finding: { severity, finding, risk, command } }: { readonly finding: Finding }) {
@@ -110,7 +110,7 @@ function FindingItem({ finding: { severity, finding, risk, command } }: { readon
     <li class={`finding ${severity}`}>
       <strong>{finding}</strong>
       <p>
-        {words.home.risk}
+        {strings.home.risk}
         {risk}
       </p>
       <Command line={command} />

@@ -8,7 +8,7 @@ import { LiveLogs, sourcesOf } from "../live_logs.ts";
 import { kubectl } from "../model/actions.ts";
 import type { App } from "../model/apps.ts";
 import { type LogLine, LogLines } from "../model/log_lines.ts";
-import { words } from "../strings.ts";
+import { strings } from "../strings.ts";
 
 const [kept, shown] = [20_000, 200];
 /** Each followed log is a stream on the one connection, which watches also use. */
@@ -32,8 +32,8 @@ export function Logs({ app, events }: LogsProps) {
   const named = app.word === "cronjob" && pod === undefined ? [app.pods.at(-1)?.metadata.name ?? app.name] : what;
   const choice = useMemo(
     () => (
-      <select aria-label={words.app.pod} value={only} onChange={({ currentTarget }) => setOnly(currentTarget.value)}>
-        <option value="">{words.logs.allPods}</option>
+      <select aria-label={strings.app.pod} value={only} onChange={({ currentTarget }) => setOnly(currentTarget.value)}>
+        <option value="">{strings.logs.allPods}</option>
         {app.pods.map(({ metadata: { name } }) => (
           <option key={name}>{name}</option>
         ))}
@@ -42,7 +42,7 @@ export function Logs({ app, events }: LogsProps) {
     [app.pods.map(({ metadata }) => metadata.name).join(), only],
   );
   return (
-    <Card title={words.app.logs}>
+    <Card title={strings.app.logs}>
       <Lines key={pod?.metadata.uid} pods={pods} events={pod === undefined ? events : []} choice={choice} />
       <Command line={kubectl(["logs", "-f", ...named, "--all-containers", "--prefix"], app.namespace)} />
     </Card>
@@ -82,7 +82,7 @@ function Lines({ pods, events, choice }: LinesProps) {
       const [name = "", last] = [event.involvedObject.name, event.metadata.annotations?.[lastLinesAnnotation]];
       if (last === undefined) continue;
       told.add(name);
-      for (const text of last.split("\n")) add(words.logs.gone(name), text, lastSeenMs(event));
+      for (const text of last.split("\n")) add(strings.logs.gone(name), text, lastSeenMs(event));
     }
   }, [events, pods]);
   // Who does not follow reads: the lines stand still.
@@ -95,7 +95,7 @@ function Lines({ pods, events, choice }: LinesProps) {
   return (
     <>
       <div class="bar">
-        <Search name={words.logs.search} value={search} set={setSearch} />
+        <Search name={strings.logs.search} value={search} set={setSearch} />
         {choice}
         <label>
           <input
@@ -103,15 +103,15 @@ function Lines({ pods, events, choice }: LinesProps) {
             checked={isFollowing}
             onChange={({ currentTarget }) => setFollowing(currentTarget.checked)}
           />
-          {words.logs.follow}
+          {strings.logs.follow}
         </label>
       </div>
-      {sources.length > mostFollowed && <p class="quiet">{words.logs.some(mostFollowed, sources.length)}</p>}
+      {sources.length > mostFollowed && <p class="quiet">{strings.logs.some(mostFollowed, sources.length)}</p>}
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: it scrolls, by keyboard too */}
-      <div class="logs" ref={box} tabIndex={0} role="log" aria-label={words.app.logs} aria-live="off">
+      <div class="logs" ref={box} tabIndex={0} role="log" aria-label={strings.app.logs} aria-live="off">
         <div>
-          {rows.length === shown && <p class="quiet">{words.logs.dropped}</p>}
-          {rows.length === 0 && <p class="quiet">{search === "" ? words.logs.waiting : words.logs.notFound}</p>}
+          {rows.length === shown && <p class="quiet">{strings.logs.dropped}</p>}
+          {rows.length === 0 && <p class="quiet">{search === "" ? strings.logs.waiting : strings.logs.notFound}</p>}
           {rows}
         </div>
       </div>

@@ -1,15 +1,15 @@
 import { useMemo, useState } from "preact/hooks";
 import { parse } from "yaml";
-import { ApiFailure, carryOut, read } from "../api.ts";
+import { ApiFailure, applyChange, read } from "../api.ts";
 import { Command, Failure } from "../components.tsx";
 import { linkTo, usePolled } from "../hooks.ts";
-import { lazily } from "../lazy.tsx";
+import { lazyView } from "../lazy.tsx";
 import { changeOf, commandsOf, kubectl, nameOf } from "../model/actions.ts";
-import { clashesOf, type Json, patchOf, withoutManagers, yamlOf } from "../model/manifest.ts";
+import { conflictsOf, type Json, patchOf, withoutManagers, yamlOf } from "../model/manifest.ts";
 import { anyState, pathOf } from "../model/paths.ts";
-import { words } from "../strings.ts";
+import { strings } from "../strings.ts";
 
-const Editor = lazily(async () => (await import("./editor.tsx")).Editor);
+const Editor = lazyView(async () => (await import("./editor.tsx")).Editor);
 
 interface ObjectProps {
   readonly group: string;
@@ -39,7 +39,7 @@ export function ObjectView({ group, plural, namespace, name }: ObjectProps) {
   const target = { name, namespace, uid: value?.metadata.uid };
 
   const send = (body: Json, isTrial: boolean) =>
-    carryOut({
+    applyChange({
       method: "PATCH",
       path: `${path}?fieldValidation=Strict${isTrial ? "&dryRun=All" : ""}`,
       contentType: "application/merge-patch+json",
@@ -49,11 +49,11 @@ export function ObjectView({ group, plural, namespace, name }: ObjectProps) {
     try {
       const mine = patchOf(base, parse(text));
       const now = withoutManagers(await read<AnyObject>(path));
-      const clashes = clashesOf(mine, patchOf(base, now));
-      if (clashes.length > 0) throw new ApiFailure(409, words.editor.clash(clashes));
+      const clashes = conflictsOf(mine, patchOf(base, now));
+      if (clashes.length > 0) throw new ApiFailure(409, strings.editor.clash(clashes));
       await send(mine, false);
       setDraft(undefined);
-      setOutcome(words.browse.saved);
+      setOutcome(strings.browse.saved);
       again();
     } catch (error) {
       setOutcome(error instanceof ApiFailure ? error : new ApiFailure(400, String(error)));
@@ -64,8 +64,8 @@ export function ObjectView({ group, plural, namespace, name }: ObjectProps) {
     if (value !== undefined) setDraft({ base: withoutManagers(value), text: present, isSound: true });
   };
   const remove = () => {
-    if (!confirm([words.browse.confirm, ...commandsOf({ verb: "delete" }, resource, [target])].join("\n"))) return;
-    carryOut(changeOf({ verb: "delete" }, resource, target)).then(() => {
+    if (!confirm([strings.browse.confirm, ...commandsOf({ verb: "delete" }, resource, [target])].join("\n"))) return;
+    applyChange(changeOf({ verb: "delete" }, resource, target)).then(() => {
       location.hash = linkTo("browse", group, plural);
     }, setOutcome);
   };
@@ -84,19 +84,19 @@ export function ObjectView({ group, plural, namespace, name }: ObjectProps) {
         {draft === undefined ? (
           <>
             <button type="button" disabled={value === undefined} onClick={edit}>
-              {words.browse.edit}
+              {strings.browse.edit}
             </button>
             <button type="button" class="danger" disabled={value === undefined} onClick={remove}>
-              {words.browse.verbs.delete}
+              {strings.browse.verbs.delete}
             </button>
           </>
         ) : (
           <>
             <button type="button" disabled={!draft.isSound} onClick={() => save(draft)}>
-              {words.browse.save}
+              {strings.browse.save}
             </button>
             <button type="button" class="quiet" onClick={() => setDraft(undefined)}>
-              {words.browse.cancel}
+              {strings.browse.cancel}
             </button>
           </>
         )}

@@ -1,6 +1,6 @@
 import { useEffect, useRef } from "preact/hooks";
 import uPlot from "uplot";
-import type { Mark } from "../model/plot_markers.ts";
+import type { PlotMarker } from "../model/plot_markers.ts";
 
 interface PlotProps {
   readonly name: string;
@@ -8,7 +8,7 @@ interface PlotProps {
   readonly times: readonly number[];
   readonly values: readonly (number | null)[];
   readonly text: (value: number) => string;
-  readonly marks: readonly Mark[];
+  readonly marks: readonly PlotMarker[];
   /** Of things that are counted: bars, and whole numbers on the axis. */
   readonly isCount?: boolean;
 }
@@ -94,7 +94,11 @@ export function Plot({ name, times, values, text, marks, isCount = false }: Plot
 }
 
 /** A deploy is a dashed line, an event a wedge at the top: a colour is never the only sign. */
-function drawMarks(plot: uPlot, marks: readonly Mark[], colours: Readonly<Record<Mark["kind"], string>>): void {
+function drawMarks(
+  plot: uPlot,
+  marks: readonly PlotMarker[],
+  colours: Readonly<Record<PlotMarker["kind"], string>>,
+): void {
   const { ctx, bbox } = plot;
   const unit = 4 * devicePixelRatio;
   ctx.save();

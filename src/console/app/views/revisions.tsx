@@ -1,12 +1,12 @@
 import { useMemo, useState } from "preact/hooks";
 import { ageOf } from "../../../lib/duration.ts";
-import { type ApiFailure, carryOut } from "../api.ts";
+import { type ApiFailure, applyChange } from "../api.ts";
 import { Card, Command, Failure } from "../components.tsx";
 import { kubectl } from "../model/actions.ts";
 import { type App, shortImage } from "../model/apps.ts";
 import { pathOf } from "../model/paths.ts";
 import { differenceOf, type Revision } from "../model/revisions.ts";
-import { words } from "../strings.ts";
+import { strings } from "../strings.ts";
 
 interface RevisionsProps {
   readonly app: App;
@@ -15,7 +15,7 @@ interface RevisionsProps {
   readonly nowMs: number;
 }
 
-const { revisions: texts } = words;
+const { revisions: texts } = strings;
 
 /** What a workload was before: any revision beside any other, and a way back. */
 export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
@@ -28,7 +28,7 @@ export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
   if (from === undefined || to === undefined) return null;
   const goBack = () => {
     if (!confirm(texts.confirm(from.number))) return;
-    carryOut({
+    applyChange({
       method: "PATCH",
       path: pathOf("apps/v1", `${app.word}s`, app.namespace, app.name),
       contentType: "application/json-patch+json",

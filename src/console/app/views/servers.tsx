@@ -3,7 +3,7 @@ import { isDone, isReady } from "../../../diagnosis/pod_view.ts";
 import type { Node } from "../../../kinds/core/node.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { integerValue, milliValue, parseQuantity } from "../../../kinds/machinery/quantity.ts";
-import { legacyForecastPath, type Outlook } from "../../../kinds/metrics/forecast.ts";
+import { type Forecast, legacyForecastPath } from "../../../kinds/metrics/forecast.ts";
 import type { Cluster } from "../cluster.ts";
 import { Failure } from "../components.tsx";
 import { type Polled, useLive, usePolled } from "../hooks.ts";
@@ -12,7 +12,7 @@ import { lagOf } from "../model/forecast.ts";
 import type { Members } from "../model/members.ts";
 import { pathOf } from "../model/paths.ts";
 import { bytesText, cpuText, type UsageOfNode, usageOf } from "../model/usage.ts";
-import { words } from "../strings.ts";
+import { strings } from "../strings.ts";
 import { keyOfApp, Traffic } from "./traffic.tsx";
 
 interface ServersProps {
@@ -24,7 +24,7 @@ interface ServersProps {
 export function Servers({ cluster, members }: ServersProps) {
   const nodes = useLive<Observed<Node>>(pathOf("v1", "nodes", undefined));
   const metrics = usePolled<{ readonly items: readonly UsageOfNode[] }>("/apis/metrics.k8s.io/v1beta1/nodes", 10_000);
-  const { value: outlook } = usePolled<Outlook>(legacyForecastPath, 10_000);
+  const { value: forecast } = usePolled<Forecast>(legacyForecastPath, 10_000);
   const others = members.value?.members.filter(
     ({ name }) => !nodes.items.some(({ metadata }) => metadata.name === name),
   );
@@ -44,22 +44,22 @@ export function Servers({ cluster, members }: ServersProps) {
           return (
             <section class={`card server ${ready ? "" : "bad"}`} key={name}>
               <h2>{name}</h2>
-              <Role members={members.value} name={name} lag={outlook && lagOf(outlook, name)} />
+              <Role members={members.value} name={name} lag={forecast && lagOf(forecast, name)} />
               {used !== undefined && (
                 <>
                   <Meter
-                    name={words.servers.cpu}
+                    name={strings.servers.cpu}
                     share={used.cpuMilli / milliValue(parseQuantity(cpu))}
                     text={`${cpuText(used.cpuMilli)} / ${cpu}`}
                   />
                   <Meter
-                    name={words.servers.memory}
+                    name={strings.servers.memory}
                     share={used.memoryBytes / integerValue(parseQuantity(memory))}
                     text={`${bytesText(used.memoryBytes)} / ${bytesText(integerValue(parseQuantity(memory)))}`}
                   />
                 </>
               )}
-              <p>{words.servers.pods(pods.length)}</p>
+              <p>{strings.servers.pods(pods.length)}</p>
               <Pods apps={apps} node={name} chosen={chosen} choose={choose} />
             </section>
           );
@@ -72,7 +72,7 @@ export function Servers({ cluster, members }: ServersProps) {
         ))}
       </div>
       <Traffic apps={apps} chosen={chosen} choose={choose} />
-      {members.failure !== undefined && <p class="quiet">{words.servers.noMembers}</p>}
+      {members.failure !== undefined && <p class="quiet">{strings.servers.noMembers}</p>}
     </>
   );
 }
@@ -122,13 +122,13 @@ function Role({ members, name, lag }: RoleProps) {
   const member = members?.members.find((one) => one.name === name);
   if (member === undefined) return null;
   const { connected, isLeader, role, roundTripMs } = member;
-  const state = !connected ? words.servers.away : isLeader ? words.servers.leads : words.servers.follows;
+  const state = !connected ? strings.servers.away : isLeader ? strings.servers.leader : strings.servers.follower;
   const trip = roundTripMs === undefined || isLeader || !connected ? "" : `, ${roundTripMs.toFixed(1)} ms`;
   return (
     <p class={connected ? "role" : "role away"}>
-      {words.servers.member}: {role === "witness" ? `${words.servers.witness}, ` : ""}
+      {strings.servers.member}: {role === "witness" ? `${strings.servers.witness}, ` : ""}
       {state}
-      {connected && !isLeader && lag !== undefined && `, ${words.servers.lag(lag)}`}
+      {connected && !isLeader && lag !== undefined && `, ${strings.servers.lag(lag)}`}
       {trip}
     </p>
   );

@@ -1,13 +1,13 @@
 import { useState } from "preact/hooks";
 import type { OidcFailure } from "../../oidc_sign_in.ts";
-import { ApiFailure, call, steadily } from "../api.ts";
+import { ApiFailure, call, withRetries } from "../api.ts";
 import { Failure } from "../components.tsx";
-import { words } from "../strings.ts";
+import { strings } from "../strings.ts";
 
 /** The OIDC issuer that users can sign in with, which the server writes into the page. */
 const issuer = decodeURIComponent(document.querySelector<HTMLMetaElement>("meta[name=issuer]")?.content ?? "");
 
-const reasons: Readonly<Record<OidcFailure, string>> = words.signIn.failures;
+const reasons: Readonly<Record<OidcFailure, string>> = strings.signIn.failures;
 
 /** In the page's own words: anybody can write an address. */
 export function issuerFailure(why: string): ApiFailure | undefined {
@@ -26,20 +26,20 @@ export function SignIn({
   const [refusal, setRefusal] = useState(failure);
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
-    steadily(() => signIn({ token }), setRefusal).then(signedIn, setRefusal);
+    withRetries(() => signIn({ token }), setRefusal).then(signedIn, setRefusal);
   };
   return (
     <main class="sign-in">
-      <h1>{words.product}</h1>
+      <h1>{strings.product}</h1>
       {issuer !== "" && (
         <a class="button" href="/console/oidc">
-          {words.signIn.at(issuer)}
+          {strings.signIn.at(issuer)}
         </a>
       )}
       <form onSubmit={submit}>
-        <p>{words.signIn.hint}</p>
+        <p>{strings.signIn.hint}</p>
         <label>
-          {words.signIn.token}
+          {strings.signIn.token}
           <input
             type="password"
             autocomplete="off"
@@ -48,7 +48,7 @@ export function SignIn({
             onInput={({ currentTarget }) => setToken(currentTarget.value)}
           />
         </label>
-        <button type="submit">{words.signIn.submit}</button>
+        <button type="submit">{strings.signIn.submit}</button>
         <Failure failure={refusal} />
       </form>
     </main>

@@ -4,7 +4,7 @@ import { useEffect, useRef } from "preact/hooks";
 import { Command } from "../components.tsx";
 import { kubectl } from "../model/actions.ts";
 import { pathOf } from "../model/paths.ts";
-import { words } from "../strings.ts";
+import { strings } from "../strings.ts";
 
 interface ShellProps {
   readonly namespace: string;
@@ -53,7 +53,7 @@ export function TerminalView({ namespace, pod, container }: ShellProps) {
       if (bytes[0] === stdout || bytes[0] === stderr) terminal.write(bytes.subarray(1));
       else if (bytes[0] === outcome) terminal.write(`\r\n${endOf(bytes.subarray(1))}\r\n`);
     };
-    socket.onclose = () => terminal.write(`\r\n${words.shell.ended}\r\n`);
+    socket.onclose = () => terminal.write(`\r\n${strings.shell.ended}\r\n`);
     terminal.onData((text) => send(stdin, text));
     terminal.onResize(tellSize);
     const resized = new ResizeObserver(() => fit.fit());
@@ -69,7 +69,7 @@ export function TerminalView({ namespace, pod, container }: ShellProps) {
       <h1>
         {pod}
         <small>
-          {container}. {words.shell.leave}
+          {container}. {strings.shell.leave}
         </small>
       </h1>
       <div class="shell" ref={place} />

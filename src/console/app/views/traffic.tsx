@@ -1,13 +1,13 @@
 import { useEffect, useRef, useState } from "preact/hooks";
-import type { ClusterTraffic, TrafficCall, TrafficEnd } from "../../../kinds/metrics/traffic_report.ts";
+import type { ClusterTraffic, TrafficFlow, TrafficPeer } from "../../../kinds/metrics/traffic_report.ts";
 import { Health } from "../components.tsx";
 import { linkTo, usePolled } from "../hooks.ts";
 import type { App } from "../model/apps.ts";
-import { boxHeight, boxWidth, callsOf, keyOf, pictureOf } from "../model/traffic_graph.ts";
+import { boxHeight, boxWidth, callsOf, keyOf, trafficGraphOf } from "../model/traffic_graph.ts";
 import { bytesText } from "../model/usage.ts";
-import { words } from "../strings.ts";
+import { strings } from "../strings.ts";
 
-const { traffic: texts } = words;
+const { traffic: texts } = strings;
 
 interface TrafficProps {
   readonly apps: readonly App[];
@@ -25,7 +25,7 @@ export function Traffic({ apps, chosen, choose }: TrafficProps) {
   return (
     <section class="card traffic">
       <h2>{texts.title}</h2>
-      {traffic.value === undefined && traffic.failure === undefined && <p class="quiet">{words.home.wait}</p>}
+      {traffic.value === undefined && traffic.failure === undefined && <p class="quiet">{strings.home.wait}</p>}
       {traffic.failure !== undefined && <p class="quiet">{texts.failed}</p>}
       {traffic.value !== undefined && calls.length === 0 && <p class="quiet">{texts.none}</p>}
       {calls.length > 0 && (
@@ -49,7 +49,7 @@ export function Traffic({ apps, chosen, choose }: TrafficProps) {
 }
 
 interface DrawingProps extends Omit<TrafficProps, "apps"> {
-  readonly calls: readonly TrafficCall[];
+  readonly calls: readonly TrafficFlow[];
   readonly known: ReadonlyMap<string, App>;
 }
 
@@ -57,7 +57,7 @@ function Drawing({ calls, known, chosen, choose }: DrawingProps) {
   const [place, width] = useWidth();
   const [pointed, point] = useState<string>();
   const ends = new Map(calls.flatMap(({ from, to }) => [from, to].map((end) => [keyOf(end), end] as const)));
-  const { boxes, lines, height } = pictureOf([...ends.keys()].sort(outsideFirst), callsOf(calls), width);
+  const { boxes, lines, height } = trafficGraphOf([...ends.keys()].sort(outsideFirst), callsOf(calls), width);
   const middle = pointed ?? (chosen !== undefined && ends.has(chosen) ? chosen : undefined);
   const near = new Set(
     lines.filter(({ from, to }) => from === middle || to === middle).flatMap(({ from, to }) => [from, to]),
@@ -126,9 +126,9 @@ const fewLines = 12;
 
 const outsideFirst = (a: string, b: string) => Number(a.includes("/")) - Number(b.includes("/")) || a.localeCompare(b);
 
-const nameOf = (end: TrafficEnd) => ("name" in end ? end.name : texts.ends[end.kind]);
+const nameOf = (end: TrafficPeer) => ("name" in end ? end.name : texts.ends[end.kind]);
 
-function BoxText({ end, app }: { readonly end: TrafficEnd | undefined; readonly app: App | undefined }) {
+function BoxText({ end, app }: { readonly end: TrafficPeer | undefined; readonly app: App | undefined }) {
   if (end === undefined) return null;
   return (
     <>
@@ -140,7 +140,7 @@ function BoxText({ end, app }: { readonly end: TrafficEnd | undefined; readonly 
   );
 }
 
-function rateText({ bytesPerSecond, requestsPerSecond }: TrafficCall): string {
+function rateText({ bytesPerSecond, requestsPerSecond }: TrafficFlow): string {
   if (requestsPerSecond !== undefined) return `${amount(requestsPerSecond)}/s`;
   return `${bytesText(bytesPerSecond)}/s`;
 }
@@ -148,7 +148,7 @@ function rateText({ bytesPerSecond, requestsPerSecond }: TrafficCall): string {
 const amount = (value: number) => (value < 10 ? value.toFixed(1) : String(Math.round(value)));
 
 interface ChosenProps {
-  readonly calls: readonly TrafficCall[];
+  readonly calls: readonly TrafficFlow[];
   readonly chosen: string;
   readonly app: App | undefined;
 }
@@ -174,8 +174,8 @@ function Chosen({ calls, chosen, app }: ChosenProps) {
   );
 }
 
-function Table({ calls }: { readonly calls: readonly TrafficCall[] }) {
-  const whole = (end: TrafficEnd) => ("name" in end ? `${end.namespace}/${end.name}` : nameOf(end));
+function Table({ calls }: { readonly calls: readonly TrafficFlow[] }) {
+  const whole = (end: TrafficPeer) => ("name" in end ? `${end.namespace}/${end.name}` : nameOf(end));
   return (
     <table>
       <thead>

@@ -3,7 +3,7 @@ import { z } from "zod";
 import type { Client } from "../../../client/client.ts";
 import type { Clock } from "../../../env/clock.ts";
 import type { Pki } from "../../../env/pki.ts";
-import { keepInSecret, readSecret, textIn } from "../secret_data.ts";
+import { mergeIntoSecret, readSecret, secretText } from "../secret_data.ts";
 
 const Backoff = z.object({
   /** "refused": the CA rejected the request, which counts against its rate limits. "failed": anything else. */
@@ -67,17 +67,17 @@ export class AccountStore {
   /** Creates the key if there is none. */
   keyPem(pki: Pick<Pki, "createPeerIdentity">): Promise<string> {
     return this.#serialized(async () => {
-      const stored = textIn(await readSecret(this.#client, accountSecret), "key");
+      const stored = secretText(await readSecret(this.#client, accountSecret), "key");
       if (stored !== undefined) return stored;
       const { privateKeyPem: key } = await pki.createPeerIdentity("ACME account");
-      await keepInSecret(this.#client, accountSecret, { key });
+      await mergeIntoSecret(this.#client, accountSecret, { key });
       return key;
     });
   }
 
   /** Unreadable data counts as empty. */
   async backoffs(): Promise<Backoffs> {
-    const text = textIn(await readSecret(this.#client, accountSecret), "backoff");
+    const text = secretText(await readSecret(this.#client, accountSecret), "backoff");
     try {
       return z.record(z.string(), Backoff).parse(JSON.parse(text ?? "{}"));
     } catch {
@@ -93,7 +93,7 @@ export class AccountStore {
         ([, backoff]) => backoff !== undefined && backoff.notBeforeMs > this.#clock.now() - 2 * dayMs,
       );
       const backoff = JSON.stringify(Object.fromEntries(entries));
-      if (backoff !== JSON.stringify(before)) await keepInSecret(this.#client, accountSecret, { backoff });
+      if (backoff !== JSON.stringify(before)) await mergeIntoSecret(this.#client, accountSecret, { backoff });
     });
   }
 

@@ -31,7 +31,7 @@ import { type AcmeServer, AcmeSession } from "./acme_session.ts";
 import { type ChallengeNode, type ChallengeOptions, ipv6Problems, whileServing } from "./http_challenges.ts";
 import { certificateId, RenewalAdvisor } from "./renewal_info.ts";
 
-export interface AcmeMeans extends AcmeServer {
+export interface AcmeOptions extends AcmeServer {
   readonly pki: Pki;
   readonly http: HttpClient;
   /** The host's A and AAAA records. Rejects if the lookup fails. */
@@ -48,7 +48,7 @@ const nodeGraceMs = 20_000;
 
 export class AcmeIssuer {
   readonly #context: ControlContext;
-  readonly #means: AcmeMeans;
+  readonly #options: AcmeOptions;
   readonly #events: CertificateEvents;
   readonly #challenges: ChallengeOptions;
   readonly #store: AccountStore;
@@ -60,23 +60,23 @@ export class AcmeIssuer {
 
   constructor(
     context: ControlContext,
-    means: AcmeMeans,
+    acmeOptions: AcmeOptions,
     events: CertificateEvents,
     nodes: () => readonly ChallengeNode[],
     signal: AbortSignal,
   ) {
     const { client, clock, log, random } = context;
     this.#context = context;
-    this.#means = means;
+    this.#options = acmeOptions;
     this.#events = events;
-    this.#challenges = { client, clock, random, http: means.http, nodes, signal };
+    this.#challenges = { client, clock, random, http: acmeOptions.http, nodes, signal };
     this.#store = new AccountStore(client, clock);
     this.#session = new AcmeSession({
-      ...means,
+      ...acmeOptions,
       clock,
       log,
       signal,
-      accountKeyPem: () => this.#store.keyPem(means.pki),
+      accountKeyPem: () => this.#store.keyPem(acmeOptions.pki),
     });
     this.#advisor = new RenewalAdvisor(this.#session, clock);
   }
@@ -93,7 +93,7 @@ export class AcmeIssuer {
     if (spec.hosts.some((host) => this.#hostsInFlight.has(host))) return 1000;
     for (const host of spec.hosts) this.#hostsInFlight.add(host);
     try {
-      const isSameCa = secret?.metadata.annotations?.[directoryAnnotation] === this.#means.directoryUrl;
+      const isSameCa = secret?.metadata.annotations?.[directoryAnnotation] === this.#options.directoryUrl;
       // A certificate of another CA is not worth retaining for a host that has a problem.
       const waitMs = await this.#attempt(spec, renewAtMs === 0 ? undefined : state.current, isDue, isSameCa);
       return isDue ? waitMs : Math.min(waitMs, renewAtMs - clock.now());
@@ -105,7 +105,7 @@ export class AcmeIssuer {
   /** The CA can bring a renewal forward, but cannot postpone it. */
   async #schedule(secret: Observed<Secret> | undefined, { current, renewAtMs }: WritableState) {
     const { client, clock } = this.#context;
-    const { directoryUrl } = this.#means;
+    const { directoryUrl } = this.#options;
     if (current === undefined || secret?.metadata.labels?.[managedLabel] !== "auto" || renewAtMs <= clock.now())
       return { renewAtMs, nextCheckMs: renewAtMs };
     const advice = await this.#advisor.advice(current.certificate);
@@ -175,7 +175,7 @@ export class AcmeIssuer {
     const records = new Map<string, readonly string[]>();
     const problems: HostProblem[] = [];
     const check = async (host: string) => {
-      const found = host.startsWith("*.") ? [] : await this.#means.addressesOf(host).catch(describeError);
+      const found = host.startsWith("*.") ? [] : await this.#options.addressesOf(host).catch(describeError);
       const message = typeof found === "string" ? found : dnsProblem(host, found, ours);
       if (message !== undefined) {
         // A host that resolves elsewhere may still reach the cluster through a proxy.
@@ -201,7 +201,7 @@ export class AcmeIssuer {
       if (certain.length > 0)
         return new Map(certain.map(({ host, message }) => [this.#hostKey(host), { kind: "failed", message }]));
       for (const { message } of ipv6) this.#events.state(spec, "Warning", "CertificateCheckAAAA", message);
-      const { requestPem, privateKeyPem } = await this.#means.pki.createRequest(hosts);
+      const { requestPem, privateKeyPem } = await this.#options.pki.createRequest(hosts);
       const certificatePem = await orderCertificate({
         session: this.#session,
         clock,
@@ -213,7 +213,7 @@ export class AcmeIssuer {
       });
       const isAlreadyDue = await this.#verify({ certificatePem, privateKeyPem }, hosts);
       if (replaces !== undefined) this.#advisor.postpone(certificatePem);
-      await storeCertificate(client, spec, { certificatePem, privateKeyPem }, this.#means.directoryUrl);
+      await storeCertificate(client, spec, { certificatePem, privateKeyPem }, this.#options.directoryUrl);
       this.#events.issued(spec, `for ${hosts.join(", ")}`);
       if (!isAlreadyDue) return new Map();
       const message = "the new certificate is already due for renewal: check this server's clock";
@@ -226,7 +226,7 @@ export class AcmeIssuer {
 
   /** Rejects if the certificate is not the requested one. Resolves to whether it is already due for renewal. */
   async #verify(pair: KeyPair, hosts: readonly string[]): Promise<boolean> {
-    const { pki } = this.#means;
+    const { pki } = this.#options;
     const info = (await pki.matches(pair)) ? await pki.inspect(pair.certificatePem) : undefined;
     if (info === undefined || !hosts.every((host) => matchesHost(info.dnsNames, host)))
       throw new AcmeError("the CA returned a certificate for another key or other hosts", "badCertificate");
@@ -257,12 +257,12 @@ export class AcmeIssuer {
   }
 
   #hostKey(host: string): string {
-    return `${this.#means.directoryUrl} host ${host}`;
+    return `${this.#options.directoryUrl} host ${host}`;
   }
 
   /** Includes the account settings, so that correcting them ends the back-off. */
   #orderKey(hosts: readonly string[]): string {
-    const { directoryUrl, email, externalAccount } = this.#means;
+    const { directoryUrl, email, externalAccount } = this.#options;
     const digest = createHash("sha256")
       .update(JSON.stringify([hosts, email, externalAccount]))
       .digest("hex");

@@ -7,13 +7,13 @@ import type { Challenge } from "../../../ingress/managed_tls.ts";
 import { pki, silentLog } from "../certificates.test_support.ts";
 import { orderCertificate } from "./acme_order.ts";
 import { AcmeSession, type SessionOptions } from "./acme_session.ts";
-import { startAuthority } from "./ca.test_support.ts";
+import { startTestCa } from "./ca.test_support.ts";
 
 const { signal } = new AbortController();
 
 async function setUp(settings: Partial<SessionOptions> = {}) {
   let served: readonly Challenge[] = [];
-  const ca = await startAuthority(
+  const ca = await startTestCa(
     async (host) => served.find((one) => one.host === host && !host.startsWith("bad"))?.answer,
   );
   const { privateKeyPem } = await pki.createPeerIdentity("account");

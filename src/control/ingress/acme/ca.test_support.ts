@@ -13,7 +13,7 @@ interface Head {
   readonly kid?: string;
 }
 
-export interface TestAuthority extends AsyncDisposable {
+export interface TestCa extends AsyncDisposable {
   readonly directoryUrl: string;
   readonly authorityPem: string;
   /** "newOrder shop.example.com" and so on. */
@@ -34,10 +34,10 @@ export interface TestAuthority extends AsyncDisposable {
  * A small authority after RFC 8555, on loopback only. It checks signatures and nonces, and asks `answerOf` in place of the host. Certificates are good
  * for `days`.
  */
-export async function startAuthority(
+export async function startTestCa(
   answerOf: (host: string, token: string) => Promise<string | undefined>,
   days = 90,
-): Promise<TestAuthority> {
+): Promise<TestCa> {
   const pki = realPki(realClock, realRandom);
   const authority = await pki.createCa("Test authority", 3650);
   const nonces = new Set<string>();
@@ -158,7 +158,7 @@ export async function startAuthority(
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   // Sound: it listens on a TCP port.
   base = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const made: TestAuthority = {
+  const made: TestCa = {
     directoryUrl: `${base}/directory`,
     authorityPem: authority.certificatePem,
     calls: [],

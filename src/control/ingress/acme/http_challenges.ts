@@ -8,7 +8,7 @@ import type { Node } from "../../../kinds/core/node.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import type { ControlContext } from "../../context.ts";
 import { isIpv6 } from "../certificate_plan.ts";
-import { keepInSecret } from "../secret_data.ts";
+import { mergeIntoSecret } from "../secret_data.ts";
 
 export interface ChallengeNode {
   /** Where other nodes reach it. */
@@ -46,7 +46,7 @@ export async function whileServing<T>(
   use: () => Promise<T>,
 ): Promise<T> {
   const write = (value: (challenge: Challenge) => string | null) =>
-    keepInSecret(
+    mergeIntoSecret(
       options.client,
       challengeSecret,
       Object.fromEntries(challenges.map((one) => [`${one.host}_${one.token}`, value(one)])),

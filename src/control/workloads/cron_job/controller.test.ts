@@ -4,7 +4,7 @@ import { jobKind } from "../../../kinds/batch/job.ts";
 import { eventKind } from "../../../kinds/core/event.ts";
 import { editable } from "../../../kinds/kind.ts";
 import { simulate } from "../../../sim/simulation.ts";
-import { type TestCluster, testCluster, unsteadyLeader } from "../../cluster.test_support.ts";
+import { flakyLeader, type TestCluster, testCluster } from "../../cluster.test_support.ts";
 import { isFinished } from "../job/conditions.ts";
 import { runCronJobController } from "./controller.ts";
 
@@ -178,7 +178,7 @@ test("with lost requests, lost answers and changing leaders every minute has one
         for (const { metadata } of api.stored(jobKind)) made.set(metadata.uid, metadata.name);
       };
       const lead = () => {
-        const resign = unsteadyLeader(cluster, runCronJobController);
+        const resign = flakyLeader(cluster, runCronJobController);
         clock.schedule(sim.random.between(1000, 50_000), () => {
           resign();
           if (!sim.signal.aborted) lead();

@@ -7,15 +7,21 @@ import { podKind } from "../../../kinds/core/pod.ts";
 import { editable } from "../../../kinds/kind.ts";
 import { SeededRandom } from "../../../sim/random.ts";
 import { type Simulation, simulate } from "../../../sim/simulation.ts";
-import { daemonSetOf, disturb, type NodePlay, playNode, testCluster } from "../../cluster.test_support.ts";
+import {
+  daemonSetOf,
+  type FakeNodeOptions,
+  injectFaults,
+  runFakeNode,
+  testCluster,
+} from "../../cluster.test_support.ts";
 import { isPodActive, isPodReady } from "../../pod_state.ts";
 import { runDaemonSetController } from "./controller.ts";
 
 const agent = { namespace: "default", name: "agent" };
 
-async function cluster(sim: Simulation, nodeNames: readonly string[], play: Partial<NodePlay> = {}) {
+async function cluster(sim: Simulation, nodeNames: readonly string[], play: Partial<FakeNodeOptions> = {}) {
   const made = testCluster(sim);
-  playNode(made, { readyAfterMs: () => 1000, ...play });
+  runFakeNode(made, { readyAfterMs: () => 1000, ...play });
   made.run(runDaemonSetController);
   const { client, informers, clock } = made;
   const pods = informers.of(podKind);
@@ -212,7 +218,7 @@ test("whatever fails, an update never takes more pods away than may be missing, 
       const { client, api, change, rolledOut, places } = made;
       const updateStrategy = { type: "RollingUpdate", rollingUpdate: { maxUnavailable, maxSurge } };
       await client.create(daemonSetKind, daemonSetOf("agent", { updateStrategy, minReadySeconds }));
-      const calm = disturb(made);
+      const calm = injectFaults(made);
       await rolledOut(600_000);
       calm();
       const of = (value: number | string) => (value === "50%" ? Math.ceil(names.length / 2) : Number(value));
@@ -225,7 +231,7 @@ test("whatever fails, an update never takes more pods away than may be missing, 
         if (active.length > most) found.push(`${active.length} for ${names.length} nodes`);
       };
       await change(image(2));
-      const calmAgain = disturb(made);
+      const calmAgain = injectFaults(made);
       await rolledOut(900_000);
       calmAgain();
       await made.clock.advance(120_000);

@@ -8,14 +8,14 @@ import { podKind } from "../../../kinds/core/pod.ts";
 import { editable, type Observed } from "../../../kinds/kind.ts";
 import { matchesSelector } from "../../../kinds/meta/label_selector.ts";
 import { type ControlContext, eventRecorder } from "../../context.ts";
-import { Pending } from "../../expectations.ts";
+import { Expectations } from "../../expectations.ts";
 import { enqueueOwners } from "../../owner_events.ts";
 import { claim, claimable, enforceClaims } from "../../ownership.ts";
 import { PodControl } from "../../pod_control.ts";
 import type { ObservedPod } from "../../pod_state.ts";
 import { same } from "../../same.ts";
 import { BackOff } from "../back_off.ts";
-import { beyondLimit, planRevision, type Revision, revisionHashLabel, settleRevision } from "../revisions.ts";
+import { applyRevisionStep, excessRevisions, planRevision, type Revision, revisionHashLabel } from "../revisions.ts";
 import { daemonPod, type ObservedDaemonSet } from "./nodes.ts";
 import { type DaemonSetPlan, planDaemonSet } from "./plan.ts";
 
@@ -29,7 +29,7 @@ export function runDaemonSetController(context: ControlContext, signal: AbortSig
   const [podsFor, revisionsFor] = [claimable(pods), claimable(revisions)];
   const events = eventRecorder(context, "daemonset-controller");
   const queue = new WorkQueue(clock);
-  const pending = new Pending(pods);
+  const pending = new Expectations(pods);
   const control = new PodControl(context, events, pending);
   const failures = new BackOff(1000, 15 * 60_000);
 
@@ -68,7 +68,7 @@ export function runDaemonSetController(context: ControlContext, signal: AbortSig
     const tookHistory = await enforceClaims(client, daemonSetKind, set, controllerRevisionKind, history);
     if (tookPods || tookHistory) return;
     if (!settled) return { requeueAfterMs: 1000 };
-    const { revision, collisionCount } = await settleRevision(
+    const { revision, collisionCount } = await applyRevisionStep(
       client,
       { set, template, hashLabel: revisionHashLabel, collisionCount: set.status.collisionCount ?? 0 },
       planRevision(template, history.owned),
@@ -131,7 +131,7 @@ export function runDaemonSetController(context: ControlContext, signal: AbortSig
     const live = new Set(members.map(({ metadata }) => metadata.labels?.[revisionHashLabel]));
     const past = history.filter(({ metadata }) => metadata.uid !== present.metadata.uid);
     const isLive = ({ metadata }: Revision) => live.has(metadata.labels?.[revisionHashLabel]);
-    for (const { metadata } of beyondLimit(past, set.spec.revisionHistoryLimit, isLive))
+    for (const { metadata } of excessRevisions(past, set.spec.revisionHistoryLimit, isLive))
       await client.delete(controllerRevisionKind, metadata, { preconditions: { uid: metadata.uid } });
   };
 

@@ -31,7 +31,7 @@ export interface DaemonSetPlan {
 }
 
 /** What is on one node, oldest first. */
-interface Place {
+interface NodeState {
   readonly name: string;
   readonly shouldRun: boolean;
   readonly mayStay: boolean;
@@ -48,7 +48,7 @@ interface Steps {
 
 export function planDaemonSet(view: DaemonSetView): DaemonSetPlan {
   const { set, pods, nowMs } = view;
-  const places = placesOf(view);
+  const places = nodeStatesOf(view);
   const steps: Steps = { create: [], remove: [], replace: [] };
   if (set.metadata.deletionTimestamp === undefined) {
     const bounds = boundsOf(set, places.filter(({ shouldRun }) => shouldRun).length);
@@ -67,7 +67,7 @@ export function planDaemonSet(view: DaemonSetView): DaemonSetPlan {
   };
 }
 
-function placesOf({ set, nodes, pods, isLeaving }: DaemonSetView): Place[] {
+function nodeStatesOf({ set, nodes, pods, isLeaving }: DaemonSetView): NodeState[] {
   const byNode = new Map<string, ObservedPod[]>();
   for (const pod of [...pods].sort(byAge)) {
     const name = targetNode(pod);
@@ -100,7 +100,7 @@ function boundsOf(set: ObservedDaemonSet, desired: number): { maxSurge: number; 
 }
 
 /** One pod where one belongs, none elsewhere. With surge a new one may stand beside an old one until it is available. */
-function keepPlace(view: DaemonSetView, place: Place, surges: boolean, steps: Steps): void {
+function keepPlace(view: DaemonSetView, place: NodeState, surges: boolean, steps: Steps): void {
   const { name, shouldRun, mayStay, pods, live } = place;
   if (!mayStay) {
     steps.remove.push(...pods.filter((pod) => !view.isLeaving(pod)));
@@ -139,7 +139,7 @@ function isAvailable({ set, nowMs }: DaemonSetView, pod: ObservedPod): boolean {
 }
 
 /** Old pods go, as many as may be unavailable; those that are unavailable anyway go at once. Their nodes get new ones when they are gone. */
-function updateInPlace(view: DaemonSetView, places: readonly Place[], maxUnavailable: number, steps: Steps): void {
+function updateInPlace(view: DaemonSetView, places: readonly NodeState[], maxUnavailable: number, steps: Steps): void {
   const wanted = places.filter(({ shouldRun }) => shouldRun);
   const working = wanted.filter(({ live }) => live.some((pod) => isAvailable(view, pod)));
   let room = maxUnavailable - (wanted.length - working.length);
@@ -155,7 +155,7 @@ function updateInPlace(view: DaemonSetView, places: readonly Place[], maxUnavail
 }
 
 /** New pods come beside old ones, as many as the surge allows; beside one that is unavailable anyway at once. */
-function updateWithSurge(view: DaemonSetView, places: readonly Place[], maxSurge: number, steps: Steps): void {
+function updateWithSurge(view: DaemonSetView, places: readonly NodeState[], maxSurge: number, steps: Steps): void {
   const surging = places.filter(
     ({ live }) =>
       live.some((pod) => !isUpdated(view, pod)) && live.some((pod) => isUpdated(view, pod) && !isAvailable(view, pod)),
@@ -172,7 +172,7 @@ function updateWithSurge(view: DaemonSetView, places: readonly Place[], maxSurge
   }
 }
 
-function daemonSetStatus(view: DaemonSetView, places: readonly Place[]): DaemonSetStatus {
+function daemonSetStatus(view: DaemonSetView, places: readonly NodeState[]): DaemonSetStatus {
   const wanted = places.filter(({ shouldRun }) => shouldRun);
   const oldest = wanted.flatMap(({ pods }) => pods.slice(0, 1));
   const ready = oldest.filter(isPodReady);

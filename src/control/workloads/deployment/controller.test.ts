@@ -7,7 +7,7 @@ import { editable } from "../../../kinds/kind.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { SeededRandom } from "../../../sim/random.ts";
 import { type Simulation, simulate } from "../../../sim/simulation.ts";
-import { deploymentOf, playNode, testCluster } from "../../cluster.test_support.ts";
+import { deploymentOf, runFakeNode, testCluster } from "../../cluster.test_support.ts";
 import { isPodActive, isPodReady } from "../../pod_state.ts";
 import { runReplicaSetController } from "../replica_set/controller.ts";
 import { runDeploymentController } from "./controller.ts";
@@ -18,7 +18,7 @@ const web = { namespace: "default", name: "web" };
 
 function cluster(sim: Simulation, readyAfterMs: () => number | undefined = () => 1000) {
   const made = testCluster(sim);
-  playNode(made, { readyAfterMs });
+  runFakeNode(made, { readyAfterMs });
   made.run(runDeploymentController, runReplicaSetController);
   const { client, informers, clock } = made;
   const deployments = informers.of(deploymentKind);

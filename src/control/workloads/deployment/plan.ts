@@ -22,9 +22,9 @@ import {
   getCondition,
   hasProgressDeadline,
   isComplete,
-  judgeProgress,
   setCondition,
   untilDeadlineMs,
+  updateProgress,
 } from "./status.ts";
 import { sameTemplate, templateHash, templateHashLabel } from "./template_hash.ts";
 
@@ -109,7 +109,7 @@ export function planDeployment({ deployment, replicaSets, pods, nowMs }: Deploym
       else if (newDraft !== undefined && getCondition(status, "Progressing") === undefined)
         noteProgress(status, "FoundNewReplicaSet", `Found new replica set "${name}"`, nowMs);
     }
-    if (create === undefined) judgeProgress(deployment, status, drafts, newDraft, nowMs);
+    if (create === undefined) updateProgress(deployment, status, drafts, newDraft, nowMs);
   }
   const mayClean = clean && (paused || isComplete(deployment, status));
   const requeueAfterMs = rollout ? untilDeadlineMs(deployment, status, nowMs) : undefined;

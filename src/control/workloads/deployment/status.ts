@@ -121,7 +121,7 @@ function deadlineMs(deployment: Observed<Deployment>, status: DeploymentStatus):
 }
 
 /** Brings Progressing and ReplicaFailure up to date during a rollout, with Kubernetes' reasons and messages. */
-export function judgeProgress(
+export function updateProgress(
   deployment: Observed<Deployment>,
   status: DeploymentStatus,
   drafts: Drafts,

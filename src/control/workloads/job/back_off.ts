@@ -1,7 +1,7 @@
 import type { Job } from "../../../kinds/batch/job.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import type { ObservedPod } from "../../pod_state.ts";
-import { endedMs, hasFailed, isTracked } from "./pod.ts";
+import { finishedAtMs, hasFailed, isTracked } from "./pod.ts";
 
 const firstPauseMs = 10_000;
 const longestPauseMs = 600_000;
@@ -23,13 +23,13 @@ export function failuresInARow(
   pods: readonly ObservedPod[],
 ): readonly PodFailure[] {
   const succeeded = pods.filter(({ status }) => status.phase === "Succeeded");
-  const successMs = Math.max(0, ...succeeded.map(endedMs));
+  const successMs = Math.max(0, ...succeeded.map(finishedAtMs));
   const failures = new Map(before.map((failure) => [failure.uid, failure]));
   for (const pod of pods) {
     const { uid, deletionTimestamp } = pod.metadata;
     // One that the Job itself did away with, when it was suspended or made smaller, is no longer tracked.
     const ownDoing = deletionTimestamp !== undefined && !isTracked(pod);
-    if (!failures.has(uid) && hasFailed(job, pod) && !ownDoing) failures.set(uid, { uid, atMs: endedMs(pod) });
+    if (!failures.has(uid) && hasFailed(job, pod) && !ownDoing) failures.set(uid, { uid, atMs: finishedAtMs(pod) });
   }
   return [...failures.values()]
     .filter(({ atMs }) => atMs > successMs)

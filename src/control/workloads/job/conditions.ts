@@ -20,7 +20,7 @@ export function isFinished(job: Observed<Job>): boolean {
 }
 
 /** The verdict that the status has already. */
-export function standingVerdict(job: Observed<Job>): Verdict | undefined {
+export function recordedVerdict(job: Observed<Job>): Verdict | undefined {
   for (const [type, succeeded] of [["SuccessCriteriaMet", true] as const, ["FailureTarget", false] as const]) {
     const condition = trueCondition(job, type);
     if (condition !== undefined) return { succeeded, reason: condition.reason ?? "", message: condition.message ?? "" };

@@ -4,7 +4,13 @@ import type { JobSpec } from "../../../kinds/batch/job_spec.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { editable, type Observed } from "../../../kinds/kind.ts";
 import { simulate } from "../../../sim/simulation.ts";
-import { type NodePlay, playNode, type TestCluster, testCluster, unsteadyLeader } from "../../cluster.test_support.ts";
+import {
+  type FakeNodeOptions,
+  flakyLeader,
+  runFakeNode,
+  type TestCluster,
+  testCluster,
+} from "../../cluster.test_support.ts";
 import { isPodActive, type ObservedPod } from "../../pod_state.ts";
 import { isFinished } from "./conditions.ts";
 import { runJobController } from "./controller.ts";
@@ -44,7 +50,7 @@ const conditions = ({ status }: Observed<Job>) =>
 /** Runs a Job on a played node. */
 async function withJob(
   job: Job,
-  exit: NodePlay["exit"],
+  exit: FakeNodeOptions["exit"],
   check: (
     cluster: TestCluster,
     until: (what: string, seen: (job: Observed<Job>) => boolean) => Promise<void>,
@@ -52,7 +58,7 @@ async function withJob(
 ): Promise<void> {
   await simulate(1, async (sim) => {
     const cluster = testCluster(sim);
-    playNode(cluster, { readyAfterMs: () => 500, ...(exit === undefined ? {} : { exit }) });
+    runFakeNode(cluster, { readyAfterMs: () => 500, ...(exit === undefined ? {} : { exit }) });
     cluster.run(runJobController, runJobOrphans, runTtlAfterFinished);
     await cluster.client.create(jobKind, job);
     await check(cluster, (what, seen) =>
@@ -214,12 +220,12 @@ describe("a Job", () => {
         const cluster = testCluster(sim);
         const { api, client, clock } = cluster;
         const exit = (pod: ObservedPod) => (indexOf(pod) === 1 ? { afterMs: 1000, code: 0 } : undefined);
-        playNode(cluster, { readyAfterMs: () => 500, exit });
+        runFakeNode(cluster, { readyAfterMs: () => 500, exit });
         cluster.informers.start(sim.signal);
         const successPolicy = { rules: [{ succeededIndexes: "1" }] };
         await client.create(jobKind, indexed(4, { successPolicy, backoffLimit: 0 }));
         for (let terms = 0; !api.stored(jobKind).some(isFinished); terms++) {
-          const resign = unsteadyLeader(cluster, runJobController, runJobOrphans);
+          const resign = flakyLeader(cluster, runJobController, runJobOrphans);
           await clock.advance(terms === 0 ? 1500 : sim.random.between(50, 700));
           resign();
           expect(terms).toBeLessThan(1000);
@@ -249,7 +255,7 @@ test("with failing requests, broken watches and changing leaders no index succee
       const { clock, random } = sim;
       const cluster = testCluster(sim);
       const { client, api, informers } = cluster;
-      playNode(cluster, {
+      runFakeNode(cluster, {
         readyAfterMs: () => random.between(10, 2000),
         exit: () => ({ afterMs: random.between(10, 5000), code: random.chance(0.3) ? 1 : 0 }),
       });
@@ -263,7 +269,7 @@ test("with failing requests, broken watches and changing leaders no index succee
       const spec = { completions: 12, parallelism: 5, backoffLimit: 1000 };
       await client.create(jobKind, isIndexed ? indexed(12, spec) : jobOf(spec));
 
-      const lead = () => unsteadyLeader(cluster, runJobController, runJobOrphans);
+      const lead = () => flakyLeader(cluster, runJobController, runJobOrphans);
       let resign = lead();
       const disturb = () => {
         if (random.chance(0.5)) api.dropWatches();

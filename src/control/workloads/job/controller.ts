@@ -8,7 +8,7 @@ import { editable, type Observed } from "../../../kinds/kind.ts";
 import { matchesSelector } from "../../../kinds/meta/label_selector.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import { type ControlContext, eventRecorder } from "../../context.ts";
-import { Pending } from "../../expectations.ts";
+import { Expectations } from "../../expectations.ts";
 import { enqueueOwners } from "../../owner_events.ts";
 import { claim, claimable, enforceClaims } from "../../ownership.ts";
 import { PodControl } from "../../pod_control.ts";
@@ -32,7 +32,7 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
   const podsFor = claimable(pods);
   const events = eventRecorder(context, "job-controller");
   const queue = new WorkQueue(clock);
-  const pending = new Pending(pods);
+  const pending = new Expectations(pods);
   const control = new PodControl(context, events, pending);
   /** Pods that are tracked no longer, though the cache still says so. */
   const untracked = new Set<string>();

@@ -11,7 +11,10 @@ export interface FailureVerdict {
 }
 
 /** What the first rule that fits says of a failed pod. */
-export function judgeFailure(policy: DeepReadonly<PodFailurePolicy> | undefined, pod: ObservedPod): FailureVerdict {
+export function matchFailurePolicy(
+  policy: DeepReadonly<PodFailurePolicy> | undefined,
+  pod: ObservedPod,
+): FailureVerdict {
   const { namespace, name } = pod.metadata;
   for (const [index, { action, onExitCodes, onPodConditions = [] }] of (policy?.rules ?? []).entries()) {
     const exit = onExitCodes && failedContainer(onExitCodes, pod);

@@ -4,11 +4,19 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { isPodTerminal, type ObservedPod } from "../../pod_state.ts";
 import { burstReplicas, deletionOrder } from "../replica_set/plan.ts";
 import { failuresInARow, type PodFailure, untilRetryMs } from "./back_off.ts";
-import { standingVerdict, type Verdict } from "./conditions.ts";
+import { recordedVerdict, type Verdict } from "./conditions.ts";
 import { freeIndexes, union, withIndexes } from "./index_ranges.ts";
-import { completionIndex, earlierFailures, endedMs, isIndexed, isTracked, jobPod, replacesOnlyFailed } from "./pod.ts";
+import {
+  completionIndex,
+  earlierFailures,
+  finishedAtMs,
+  isIndexed,
+  isTracked,
+  jobPod,
+  replacesOnlyFailed,
+} from "./pod.ts";
 import { type JobTally, tallyJob } from "./tally.ts";
-import { judgeJob, untilDeadlineMs } from "./verdict.ts";
+import { jobVerdict, untilDeadlineMs } from "./verdict.ts";
 
 export interface JobView {
   /** Read after the pods, so its counts include every pod whose finalizer has been removed. */
@@ -44,16 +52,16 @@ export function planJob({ job, pods, isSettled, failures, nowMs }: JobView): Job
   const tally = tallyJob(job, pods);
   const { active } = tally;
   const soon = isSettled ? {} : { requeueAfterMs: 1000 };
-  if (standingVerdict(job) !== undefined) return { ...nothing, end: active, ...soon };
+  if (recordedVerdict(job) !== undefined) return { ...nothing, end: active, ...soon };
   if (!isSettled) return { ...nothing, ...soon };
-  const verdict = judgeJob(job, pods, tally, nowMs);
+  const verdict = jobVerdict(job, pods, tally, nowMs);
   if (verdict !== undefined) return { ...nothing, verdict };
 
   const wanted = job.spec.suspend === true ? 0 : wantedPods(job, tally);
   const dismiss = surplus(job, active, wanted).slice(0, burstReplicas);
   const track = active.filter((pod) => !isTracked(pod) && !dismiss.includes(pod));
   const untilDeadline = untilDeadlineMs(job, nowMs);
-  const waiting = replacesOnlyFailed(job) ? pods.filter(isEnding) : [];
+  const waiting = replacesOnlyFailed(job) ? pods.filter(isTerminating) : [];
   const missing = Math.min(wanted - active.length - waiting.length, burstReplicas);
   if (dismiss.length > 0 || missing <= 0) return { ...nothing, dismiss, track, ...soonest(untilDeadline) };
 
@@ -69,7 +77,7 @@ export function planJob({ job, pods, isSettled, failures, nowMs }: JobView): Job
     const failed = tally.toReplace.get(index);
     if (failed === undefined) return 0;
     const { counted, ignored } = earlierFailures(failed);
-    return untilRetryMs(counted + ignored + 1, endedMs(failed), nowMs);
+    return untilRetryMs(counted + ignored + 1, finishedAtMs(failed), nowMs);
   });
   const due = indexes.filter((_, at) => pauses[at] === 0);
   return {
@@ -80,7 +88,7 @@ export function planJob({ job, pods, isSettled, failures, nowMs }: JobView): Job
   };
 }
 
-export function isEnding(pod: ObservedPod): boolean {
+export function isTerminating(pod: ObservedPod): boolean {
   return pod.metadata.deletionTimestamp !== undefined && !isPodTerminal(pod);
 }
 

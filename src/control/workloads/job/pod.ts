@@ -5,7 +5,7 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { podFromTemplate } from "../../pod_control.ts";
 import { type ObservedPod, podCondition } from "../../pod_state.ts";
-import { judgeFailure } from "./failure_policy.ts";
+import { matchFailurePolicy } from "./failure_policy.ts";
 
 /** A pod with this finalizer is not yet in its Job's counts. Only the Job controller removes it. */
 export const trackingFinalizer = "batch.kubernetes.io/job-tracking";
@@ -41,7 +41,7 @@ export function hasFailed(job: Observed<Job>, { metadata, status }: ObservedPod)
 }
 
 /** When it ended, as far as anything tells. Milliseconds. */
-export function endedMs(pod: ObservedPod): number {
+export function finishedAtMs(pod: ObservedPod): number {
   const { metadata, status } = pod;
   const ends = (status.containerStatuses ?? []).map(({ state }) => timeMs(state?.terminated?.finishedAt));
   const known = ends.filter((end) => end !== undefined);
@@ -92,7 +92,7 @@ function failureNotes(job: Observed<Job>, replaced: ObservedPod | undefined): Re
   if (job.spec.backoffLimitPerIndex === undefined) return {};
   if (replaced === undefined) return { [failuresKey]: "0" };
   const { counted, ignored } = earlierFailures(replaced);
-  const counts = judgeFailure(job.spec.podFailurePolicy, replaced).counts;
+  const counts = matchFailurePolicy(job.spec.podFailurePolicy, replaced).counts;
   const ignoredNow = ignored + (counts ? 0 : 1);
   return {
     [failuresKey]: String(counted + (counts ? 1 : 0)),

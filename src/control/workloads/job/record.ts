@@ -4,10 +4,10 @@ import type { JobCondition, JobStatus } from "../../../kinds/batch/job_status.ts
 import { editable, type Observed } from "../../../kinds/kind.ts";
 import { isPodActive, isPodReady, type ObservedPod } from "../../pod_state.ts";
 import { nonZero } from "../deployment/status.ts";
-import { standingVerdict, type Verdict } from "./conditions.ts";
-import { judgeFailure } from "./failure_policy.ts";
+import { recordedVerdict, type Verdict } from "./conditions.ts";
+import { matchFailurePolicy } from "./failure_policy.ts";
 import { writeIndexes } from "./index_ranges.ts";
-import { isEnding } from "./plan.ts";
+import { isTerminating } from "./plan.ts";
 import { completionIndex, hasFailed, isIndexed, isTracked } from "./pod.ts";
 import { tallyJob } from "./tally.ts";
 
@@ -60,7 +60,7 @@ export function recordJob({ job, pods, created, verdict, isSettled, nowMs }: Job
   const succeeded = isIndexed(job) ? tally.succeeded : (before.succeeded ?? 0) + moved("succeeded");
   const failed = (before.failed ?? 0) + moved("failed");
 
-  const standing = standingVerdict(job);
+  const standing = recordedVerdict(job);
   const isDeleted = metadata.deletionTimestamp !== undefined;
   const release: ObservedPod[] = [];
   for (const pod of pods) {
@@ -78,12 +78,12 @@ export function recordJob({ job, pods, created, verdict, isSettled, nowMs }: Job
       if (!isIndexed(job)) uncounted.succeeded.push(uid);
       // Those that a Job ends count as failures, unless it has succeeded without them.
     } else if (standing?.succeeded === true ? phase === "Failed" : isOver) {
-      if (judgeFailure(spec.podFailurePolicy, pod).counts) uncounted.failed.push(uid);
+      if (matchFailurePolicy(spec.podFailurePolicy, pod).counts) uncounted.failed.push(uid);
     }
   }
 
   const active = pods.filter(isPodActive);
-  const terminating = pods.filter(isEnding).length;
+  const terminating = pods.filter(isTerminating).length;
   const conditions = editable(before.conditions ?? []);
   const events: JobRecord["events"][number][] = [];
   let { startTime, completionTime } = before;

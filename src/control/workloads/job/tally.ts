@@ -1,10 +1,10 @@
 import type { Job } from "../../../kinds/batch/job.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { isPodActive, type ObservedPod } from "../../pod_state.ts";
-import { standingVerdict } from "./conditions.ts";
-import { judgeFailure } from "./failure_policy.ts";
+import { recordedVerdict } from "./conditions.ts";
+import { matchFailurePolicy } from "./failure_policy.ts";
 import { countIndexes, hasIndex, type IndexRanges, readIndexes, withIndexes } from "./index_ranges.ts";
-import { completionIndex, earlierFailures, endedMs, hasFailed, isIndexed, isTracked } from "./pod.ts";
+import { completionIndex, earlierFailures, finishedAtMs, hasFailed, isIndexed, isTracked } from "./pod.ts";
 
 /** A Job's current counts: those in its status, plus the pods that are not counted yet. */
 export interface JobTally {
@@ -34,7 +34,7 @@ export function tallyJob(job: Observed<Job>, pods: readonly ObservedPod[]): JobT
   );
   const newlySucceeded = fresh.filter(({ status: { phase } }) => phase === "Succeeded");
   const newlyFailed = fresh.filter((pod) => hasFailed(job, pod));
-  const counting = newlyFailed.filter((pod) => judgeFailure(spec.podFailurePolicy, pod).counts);
+  const counting = newlyFailed.filter((pod) => matchFailurePolicy(spec.podFailurePolicy, pod).counts);
   const active = pods.filter(isPodActive);
 
   const completions = spec.completions ?? 0;
@@ -45,7 +45,7 @@ export function tallyJob(job: Observed<Job>, pods: readonly ObservedPod[]): JobT
       )
     : [];
   const limit = spec.backoffLimitPerIndex;
-  const isDecided = standingVerdict(job) !== undefined;
+  const isDecided = recordedVerdict(job) !== undefined;
   const failedIndexes =
     limit === undefined
       ? undefined
@@ -55,7 +55,7 @@ export function tallyJob(job: Observed<Job>, pods: readonly ObservedPod[]): JobT
             .filter((pod) => {
               // A Job that has its verdict ends the others itself.
               if (isDecided && pod.metadata.deletionTimestamp !== undefined) return false;
-              const { counts, failsIndex } = judgeFailure(spec.podFailurePolicy, pod);
+              const { counts, failsIndex } = matchFailurePolicy(spec.podFailurePolicy, pod);
               return failsIndex || (counts && earlierFailures(pod).counted >= limit);
             })
             .flatMap((pod) => indexOf(pod) ?? []),
@@ -88,5 +88,8 @@ export function tallyJob(job: Observed<Job>, pods: readonly ObservedPod[]): JobT
 
 function isLater(pod: ObservedPod, other: ObservedPod): boolean {
   const failures = (each: ObservedPod) => earlierFailures(each).counted + earlierFailures(each).ignored;
-  return failures(pod) - failures(other) > 0 || (failures(pod) === failures(other) && endedMs(pod) > endedMs(other));
+  return (
+    failures(pod) - failures(other) > 0 ||
+    (failures(pod) === failures(other) && finishedAtMs(pod) > finishedAtMs(other))
+  );
 }

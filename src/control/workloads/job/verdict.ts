@@ -3,7 +3,7 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import type { ObservedPod } from "../../pod_state.ts";
 import type { Verdict } from "./conditions.ts";
-import { judgeFailure } from "./failure_policy.ts";
+import { matchFailurePolicy } from "./failure_policy.ts";
 import { countIndexes, countShared, readIndexes } from "./index_ranges.ts";
 import { hasFailed } from "./pod.ts";
 import type { JobTally } from "./tally.ts";
@@ -12,7 +12,7 @@ import type { JobTally } from "./tally.ts";
  * Decides the outcome of a Job that has none yet, or returns undefined if the Job continues. Failures take precedence
  * over successes, in the same order as in Kubernetes.
  */
-export function judgeJob(
+export function jobVerdict(
   job: Observed<Job>,
   pods: readonly ObservedPod[],
   tally: JobTally,
@@ -21,7 +21,7 @@ export function judgeJob(
   const { spec } = job;
   const failure = (reason: string, message: string): Verdict => ({ succeeded: false, reason, message });
   for (const pod of spec.podFailurePolicy === undefined ? [] : pods) {
-    const message = hasFailed(job, pod) ? judgeFailure(spec.podFailurePolicy, pod).failsJob : undefined;
+    const message = hasFailed(job, pod) ? matchFailurePolicy(spec.podFailurePolicy, pod).failsJob : undefined;
     if (message !== undefined) return failure("PodFailurePolicy", message);
   }
   if (tally.failed > backoffLimit(job) || restartsTooOften(job, pods))

@@ -1,10 +1,10 @@
 import { replicaSetKind } from "../../../kinds/apps/replica_set.ts";
 import { editable } from "../../../kinds/kind.ts";
 import type { ControlContext } from "../../context.ts";
-import { keepReplicas } from "./reconcile.ts";
+import { reconcileReplicas } from "./reconcile.ts";
 
 export function runReplicaSetController(context: ControlContext, signal: AbortSignal): Promise<void> {
-  return keepReplicas(
+  return reconcileReplicas(
     {
       kind: replicaSetKind,
       component: "replicaset-controller",

@@ -8,7 +8,7 @@ import { podKind } from "../../../kinds/core/pod.ts";
 import type { Kind, KubeObject, Observed } from "../../../kinds/kind.ts";
 import { matchesSelector } from "../../../kinds/meta/label_selector.ts";
 import { type ControlContext, eventRecorder } from "../../context.ts";
-import { Pending } from "../../expectations.ts";
+import { Expectations } from "../../expectations.ts";
 import { enqueueOwners } from "../../owner_events.ts";
 import { byControllerUid, claim, claimable, controllerOf, controllerUids, enforceClaims } from "../../ownership.ts";
 import { PodControl, podFromTemplate } from "../../pod_control.ts";
@@ -29,7 +29,7 @@ export interface ReplicaKind<T extends KubeObject> {
 }
 
 /** Keeps as many pods as each object of the kind wants. The decisions are in plan.ts. */
-export function keepReplicas<T extends KubeObject>(
+export function reconcileReplicas<T extends KubeObject>(
   of: ReplicaKind<T>,
   context: ControlContext,
   signal: AbortSignal,
@@ -42,7 +42,7 @@ export function keepReplicas<T extends KubeObject>(
   const podsFor = claimable(pods);
   const events = eventRecorder(context, of.component);
   const queue = new WorkQueue(clock);
-  const pending = new Pending(pods);
+  const pending = new Expectations(pods);
   const control = new PodControl(context, events, pending);
 
   enqueueOwners({

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { replicationControllerKind } from "../../../kinds/core/replication_controller.ts";
 import { simulate } from "../../../sim/simulation.ts";
-import { playNode, testCluster } from "../../cluster.test_support.ts";
+import { runFakeNode, testCluster } from "../../cluster.test_support.ts";
 import { isPodActive } from "../../pod_state.ts";
 import { runReplicationController } from "./replication_controller.ts";
 
@@ -11,7 +11,7 @@ test("a ReplicationController takes over a pod that matches, lets it go when it 
     const cluster = testCluster(sim);
     const { client, clock, informers } = cluster;
     const pods = informers.of(podKind);
-    playNode(cluster, { readyAfterMs: () => 1000 });
+    runFakeNode(cluster, { readyAfterMs: () => 1000 });
     cluster.run(runReplicationController);
     const metadata = { namespace: "default", name: "first", labels: { app: "web" } };
     await client.create(podKind, { metadata, spec: { containers: [{ name: "main" }] } });

@@ -1,11 +1,11 @@
 import { replicationControllerKind } from "../../../kinds/core/replication_controller.ts";
 import { editable } from "../../../kinds/kind.ts";
 import type { ControlContext } from "../../context.ts";
-import { keepReplicas } from "./reconcile.ts";
+import { reconcileReplicas } from "./reconcile.ts";
 
 /** A ReplicationController is a ReplicaSet whose selector is a map of labels. */
 export function runReplicationController(context: ControlContext, signal: AbortSignal): Promise<void> {
-  return keepReplicas(
+  return reconcileReplicas(
     {
       kind: replicationControllerKind,
       component: "replication-controller",

@@ -8,7 +8,13 @@ import { editable } from "../../../kinds/kind.ts";
 import { KindRegistry } from "../../../kinds/registry.ts";
 import { SeededRandom } from "../../../sim/random.ts";
 import { type Simulation, simulate } from "../../../sim/simulation.ts";
-import { disturb, type NodePlay, playNode, statefulSetOf, testCluster } from "../../cluster.test_support.ts";
+import {
+  type FakeNodeOptions,
+  injectFaults,
+  runFakeNode,
+  statefulSetOf,
+  testCluster,
+} from "../../cluster.test_support.ts";
 import { runGarbageCollector } from "../../objects/garbage_collector.ts";
 import { isPodActive, isPodReady, type ObservedPod } from "../../pod_state.ts";
 import { runStatefulSetController } from "./controller.ts";
@@ -21,9 +27,9 @@ const claimTemplates = [
   },
 ];
 
-function cluster(sim: Simulation, play: Partial<NodePlay> = {}) {
+function cluster(sim: Simulation, play: Partial<FakeNodeOptions> = {}) {
   const made = testCluster(sim);
-  playNode(made, { readyAfterMs: () => 1000, ...play });
+  runFakeNode(made, { readyAfterMs: () => 1000, ...play });
   made.run(runStatefulSetController);
   const { client, informers, clock, api } = made;
   const pods = informers.of(podKind);
@@ -314,7 +320,7 @@ test("whatever fails, an update never takes more pods away than may be missing, 
       };
       const spec = { replicas, updateStrategy, podManagementPolicy, minReadySeconds };
       await client.create(statefulSetKind, statefulSetOf("db", { ...spec, volumeClaimTemplates: claimTemplates }));
-      const calm = disturb(made);
+      const calm = injectFaults(made);
       await rolledOut(600_000);
       calm();
       const allowed = maxUnavailable === "50%" ? Math.max(1, Math.floor(replicas / 2)) : Number(maxUnavailable ?? 1);
@@ -324,7 +330,7 @@ test("whatever fails, an update never takes more pods away than may be missing, 
         fewest = Math.min(fewest, working.length);
       };
       await change(image(2));
-      const calmAgain = disturb(made);
+      const calmAgain = injectFaults(made);
       await rolledOut(900_000);
       calmAgain();
       expect({ seed, fewest, enough: fewest >= replicas - allowed }).toMatchObject({ enough: true });

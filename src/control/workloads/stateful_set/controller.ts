@@ -10,15 +10,15 @@ import { editable } from "../../../kinds/kind.ts";
 import { matchesSelector } from "../../../kinds/meta/label_selector.ts";
 import { isAlreadyExists, isNotFound } from "../../../kinds/meta/status_error.ts";
 import { type ControlContext, eventRecorder } from "../../context.ts";
-import { Pending } from "../../expectations.ts";
+import { Expectations } from "../../expectations.ts";
 import { enqueueOwners } from "../../owner_events.ts";
 import { byControllerUid, claim, claimable, controllerUids, enforceClaims, setOwners } from "../../ownership.ts";
 import type { ObservedPod } from "../../pod_state.ts";
 import { same } from "../../same.ts";
-import { beyondLimit, planRevision, type Revision, revisionHashLabel, settleRevision } from "../revisions.ts";
+import { applyRevisionStep, excessRevisions, planRevision, type Revision, revisionHashLabel } from "../revisions.ts";
 import { claimOwners, claimsOf, isLeftOver, type ObservedSet } from "./claims.ts";
 import { planStatefulSet, type StatefulSetPlan } from "./plan.ts";
-import { memberOf, ordinalOf } from "./pod.ts";
+import { ordinalOf, statefulSetPod } from "./pod.ts";
 
 /** Reconciles the pods, claims and revision history of StatefulSets. The decisions are in plan.ts. */
 export function runStatefulSetController(context: ControlContext, signal: AbortSignal): Promise<void> {
@@ -31,7 +31,7 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
   const [podsFor, revisionsFor] = [claimable(pods), claimable(revisions)];
   const events = eventRecorder(context, "statefulset-controller");
   const queue = new WorkQueue(clock);
-  const pending = new Pending(pods);
+  const pending = new Expectations(pods);
 
   enqueueOwners({
     queue,
@@ -62,7 +62,7 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
     // A pod that was just made and is not in the cache yet would be taken for missing; one that is leaving, for well.
     if (!pending.isSettled(key)) return { requeueAfterMs: 1000 };
     const { template } = set.spec;
-    const { revision: update, collisionCount } = await settleRevision(
+    const { revision: update, collisionCount } = await applyRevisionStep(
       client,
       {
         set,
@@ -119,7 +119,7 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
 
   /** False: what is left of an earlier pod of this number is still to go. */
   const createPod = async (key: string, set: ObservedSet, ordinal: number, revision: Revision): Promise<boolean> => {
-    const wanted = memberOf(set, ordinal, revision);
+    const wanted = statefulSetPod(set, ordinal, revision);
     const name = wanted.metadata?.name ?? "";
     const { namespace } = set.metadata;
     const present = claimsOf(set, ordinal).map(({ metadata }) => claims.get(namespace, metadata.name));
@@ -185,7 +185,7 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
     for (const pod of pods.byIndex(byControllerUid, set.metadata.uid))
       live.add(pod.metadata.labels?.[revisionHashLabel] ?? "");
     const past = history.filter(({ metadata }) => !live.has(metadata.name));
-    for (const { metadata } of beyondLimit(past, set.spec.revisionHistoryLimit))
+    for (const { metadata } of excessRevisions(past, set.spec.revisionHistoryLimit))
       await client.delete(controllerRevisionKind, metadata, { preconditions: { uid: metadata.uid } });
   };
 

@@ -28,7 +28,7 @@ export function missingIdentity(set: ObservedSet, pod: ObservedPod): Record<stri
   return identityLabels(pod.metadata.name, ordinal);
 }
 
-export function memberOf(set: ObservedSet, ordinal: number, revision: Revision): Pod {
+export function statefulSetPod(set: ObservedSet, ordinal: number, revision: Revision): Pod {
   const name = `${set.metadata.name}-${ordinal}`;
   const pod = podFromTemplate(set, templateOf(revision));
   const claims = (set.spec.volumeClaimTemplates ?? []).map((template) => ({

@@ -1,8 +1,8 @@
 import { compareQuantities, tryParseQuantity } from "../../machinery/quantity.ts";
 import type { DeepReadonly } from "../../schema.ts";
-import { takeAppArmorAnnotations } from "./app_armor.ts";
+import { applyAppArmorAnnotations } from "./app_armor.ts";
 import type { Container, ResourceRequirements } from "./container.ts";
-import { settleLabelKeys } from "./label_keys.ts";
+import { mergeLabelKeys } from "./label_keys.ts";
 import type { Toleration } from "./node_selector.ts";
 import type { PodSpec } from "./spec.ts";
 import type { PodStatus } from "./status.ts";
@@ -37,9 +37,9 @@ export function preparePod(pod: NewPod): void {
   }
   spec.priority ??= 0;
   spec.preemptionPolicy ??= "PreemptLowerPriority";
-  tolerateLostNodes(spec);
-  settleLabelKeys(spec, pod.metadata?.labels);
-  takeAppArmorAnnotations(spec, pod.metadata?.annotations);
+  addDefaultTolerations(spec);
+  mergeLabelKeys(spec, pod.metadata?.labels);
+  applyAppArmorAnnotations(spec, pod.metadata?.annotations);
   pod.status = { phase: "Pending", qosClass: qosClass(spec) };
   if (spec.schedulingGates !== undefined && spec.schedulingGates.length > 0)
     pod.status.conditions = [
@@ -60,11 +60,11 @@ export function preparePodUpdate(
   if (pod.spec === undefined) return;
   pod.spec.priority ??= old.spec.priority;
   pod.spec.preemptionPolicy ??= old.spec.preemptionPolicy;
-  tolerateLostNodes(pod.spec);
+  addDefaultTolerations(pod.spec);
 }
 
 /** A pod stays five minutes on a node that is not heard of, unless it says otherwise. */
-export function tolerateLostNodes(spec: PodSpec): void {
+export function addDefaultTolerations(spec: PodSpec): void {
   for (const key of ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"]) {
     if (spec.tolerations?.some((toleration) => covers(toleration, key)) === true) continue;
     spec.tolerations ??= [];

@@ -31,7 +31,7 @@ const containersOf = <T>({
 }) => [...initContainers, ...containers];
 
 /** Fills the field of each container that says nothing itself, unless the whole pod has that profile already. */
-export function takeAppArmorAnnotations(spec: PodSpec, annotations: Readonly<Record<string, string>> = {}): void {
+export function applyAppArmorAnnotations(spec: PodSpec, annotations: Readonly<Record<string, string>> = {}): void {
   for (const container of containersOf(spec)) {
     const value = annotations[appArmorAnnotation + container.name];
     if (value === undefined || container.securityContext?.appArmorProfile !== undefined) continue;

@@ -33,7 +33,7 @@ import { validateContainerSecurity } from "./security_validation.ts";
 import type { Volume } from "./volume.ts";
 
 /** What the containers of one pod share. */
-export interface ContainerSurroundings {
+export interface ContainerValidationContext {
   readonly volumes: ReadonlyMap<string, DeepReadonly<Volume>>;
   readonly claimNames: ReadonlySet<string>;
   readonly graceSeconds: number | bigint | undefined;
@@ -47,7 +47,7 @@ type Any = DeepReadonly<Container> | DeepReadonly<EphemeralContainer>;
 
 export function validateContainers(
   containers: readonly DeepReadonly<Container>[],
-  around: ContainerSurroundings,
+  around: ContainerValidationContext,
   path: string,
 ): Errors {
   if (containers.length === 0) return [requiredValue(path)];
@@ -67,7 +67,7 @@ export function validateContainers(
 export function validateInitContainers(
   containers: readonly DeepReadonly<Container>[],
   regular: readonly DeepReadonly<Container>[],
-  around: ContainerSurroundings,
+  around: ContainerValidationContext,
   path: string,
 ): Errors {
   const errors: Errors = [];
@@ -107,7 +107,7 @@ const ephemeralMayNot = [
 export function validateEphemeralContainers(
   containers: readonly DeepReadonly<EphemeralContainer>[],
   others: readonly DeepReadonly<Container>[],
-  around: ContainerSurroundings,
+  around: ContainerValidationContext,
   path: string,
 ): Errors {
   const errors: Errors = [];
@@ -132,7 +132,7 @@ export function validateEphemeralContainers(
   return errors;
 }
 
-function validateContainer(container: Any, around: ContainerSurroundings, path: string): Errors {
+function validateContainer(container: Any, around: ContainerValidationContext, path: string): Errors {
   const image = container.image ?? "";
   const errors = requireName(dnsLabelProblems, container.name, `${path}.name`);
   if (image === "") errors.push(requiredValue(`${path}.image`));
@@ -320,7 +320,7 @@ export function validateResourceFieldRef(
   ];
 }
 
-function validateMounts(container: Any, { volumes }: ContainerSurroundings, path: string): Errors {
+function validateMounts(container: Any, { volumes }: ContainerValidationContext, path: string): Errors {
   const errors: Errors = [];
   const devices = container.volumeDevices ?? [];
   const mounts = container.volumeMounts ?? [];
@@ -416,7 +416,7 @@ function validateRestartPolicy({ restartPolicy, restartPolicyRules: rules = [] }
   return errors;
 }
 
-function validateResizePolicy(container: Any, around: ContainerSurroundings, path: string): Errors {
+function validateResizePolicy(container: Any, around: ContainerValidationContext, path: string): Errors {
   const errors: Errors = [];
   const seen = new Set<string>();
   for (const [index, { resourceName, restartPolicy }] of (container.resizePolicy ?? []).entries()) {

@@ -6,7 +6,7 @@ import type { PodSpec } from "./spec.ts";
  * A term can match pods that have the same or a different value of a label than the pod itself. That value is written
  * into the term's selector when the pod is created, so later readers need only the selector.
  */
-export function settleLabelKeys(spec: PodSpec, labels: Readonly<Record<string, string>> = {}): void {
+export function mergeLabelKeys(spec: PodSpec, labels: Readonly<Record<string, string>> = {}): void {
   const { podAffinity, podAntiAffinity } = spec.affinity ?? {};
   for (const affinity of [podAffinity, podAntiAffinity]) {
     for (const term of affinity?.requiredDuringSchedulingIgnoredDuringExecution ?? []) settleTerm(term, labels);

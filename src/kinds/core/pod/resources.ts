@@ -6,7 +6,7 @@ import type { PodSpec } from "./spec.ts";
  * A pod's effective requests or limits. This is the sum over its containers and sidecars or, if larger, the largest
  * init container plus the sidecars that start before it. Pod-level resources take precedence.
  */
-export function podAmounts(spec: DeepReadonly<PodSpec>, part: "requests" | "limits"): Quantities {
+export function podResources(spec: DeepReadonly<PodSpec>, part: "requests" | "limits"): Quantities {
   let total: Quantities = new Map();
   let sidecars: Quantities = new Map();
   let peak: Quantities = new Map();
@@ -20,8 +20,8 @@ export function podAmounts(spec: DeepReadonly<PodSpec>, part: "requests" | "limi
 }
 
 /** The same with the overhead of the pod's runtime, which adds to a limit only where there is one. */
-export function podAmountsWithOverhead(spec: DeepReadonly<PodSpec>, part: "requests" | "limits"): Quantities {
-  const amounts = podAmounts(spec, part);
+export function podResourcesWithOverhead(spec: DeepReadonly<PodSpec>, part: "requests" | "limits"): Quantities {
+  const amounts = podResources(spec, part);
   const overhead = [...quantitiesOf(spec.overhead)];
   return addAll(amounts, new Map(part === "requests" ? overhead : overhead.filter(([name]) => amounts.has(name))));
 }

@@ -13,7 +13,7 @@ import { validateAnnotations, validateLabels } from "../../meta/metadata_validat
 import { duplicateValue, forbiddenValue, invalidValue, requiredValue } from "../../meta/status_error.ts";
 import type { DeepReadonly } from "../../schema.ts";
 import {
-  type ContainerSurroundings,
+  type ContainerValidationContext,
   validateContainers,
   validateEphemeralContainers,
   validateInitContainers,
@@ -29,7 +29,7 @@ const maxInt32 = 2 ** 31 - 1;
 /** `isPod` is true for a pod's spec and false for a template's. Defaults have already been applied. */
 export function validatePodSpec(spec: DeepReadonly<PodSpec>, path: string, isPod: boolean): Errors {
   const initContainers = spec.initContainers ?? [];
-  const around: ContainerSurroundings = {
+  const around: ContainerValidationContext = {
     volumes: new Map((spec.volumes ?? []).map((volume) => [volume.name, volume])),
     claimNames: new Set((spec.resourceClaims ?? []).map(({ name }) => name)),
     graceSeconds: spec.terminationGracePeriodSeconds,

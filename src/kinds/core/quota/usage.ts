@@ -4,10 +4,10 @@ import { matchesLabels } from "../../meta/label_selector.ts";
 import type { ObjectMeta } from "../../meta/meta.ts";
 import type { ResourceName } from "../../meta/status_error.ts";
 import type { ResourceClaimSpec } from "../../resource/device_request.ts";
-import { mostDeviceItems } from "../../resource/device_validation.ts";
+import { maxDeviceItems } from "../../resource/device_validation.ts";
 import type { DeepReadonly } from "../../schema.ts";
 import { qosClass } from "../pod/admission.ts";
-import { podAmountsWithOverhead } from "../pod/resources.ts";
+import { podResourcesWithOverhead } from "../pod/resources.ts";
 import type { PodSpec } from "../pod/spec.ts";
 import type { Pod } from "../pod.ts";
 import type { ServiceSpec } from "../service/spec.ts";
@@ -53,12 +53,12 @@ export function usageOf(resource: ResourceName, object: CountedObject): Quantiti
 function podUsage({ spec = { containers: [] }, status }: DeepReadonly<Pod>): Quantities {
   if (status?.phase === "Succeeded" || status?.phase === "Failed") return new Map();
   const usage = new Map([["pods", one]]);
-  for (const [name, quantity] of podAmountsWithOverhead(spec, "requests")) {
+  for (const [name, quantity] of podResourcesWithOverhead(spec, "requests")) {
     const plain = name === "cpu" || name === "memory" || name === "ephemeral-storage" || name.startsWith("hugepages-");
     if (plain) usage.set(name, quantity);
     if (plain || name.includes("/")) usage.set(`requests.${name}`, quantity);
   }
-  for (const [name, quantity] of podAmountsWithOverhead(spec, "limits"))
+  for (const [name, quantity] of podResourcesWithOverhead(spec, "limits"))
     if (name === "cpu" || name === "memory" || name === "ephemeral-storage") usage.set(`limits.${name}`, quantity);
   return usage;
 }
@@ -114,7 +114,7 @@ function deviceUsage({ devices }: DeepReadonly<ResourceClaimSpec>): Quantities {
     const most = new Map<string, number>();
     for (const { deviceClassName, allocationMode, count = 1 } of exactly ? [exactly] : firstAvailable) {
       const name = deviceClassName + devicesSuffix;
-      most.set(name, Math.max(most.get(name) ?? 0, allocationMode === "All" ? mostDeviceItems : Number(count)));
+      most.set(name, Math.max(most.get(name) ?? 0, allocationMode === "All" ? maxDeviceItems : Number(count)));
     }
     usage = addAll(usage, new Map([...most].map(([name, number]) => [name, quantityOf(number)])));
   }
@@ -215,7 +215,7 @@ function reachesOtherNamespaces({ affinity }: DeepReadonly<PodSpec>): boolean {
 const compute = ["cpu", "limits.cpu", "limits.memory", "memory", "requests.cpu", "requests.memory"];
 
 /** A quota of processor or memory wants every container to say what it takes: `must specify limits.cpu for: web`. */
-export function unsaidAmounts(names: readonly string[], spec: DeepReadonly<PodSpec>): string | undefined {
+export function missingQuotaResources(names: readonly string[], spec: DeepReadonly<PodSpec>): string | undefined {
   const missing = compute.flatMap((name) => {
     if (!names.includes(name)) return [];
     const part = name.startsWith("limits.") ? "limits" : "requests";

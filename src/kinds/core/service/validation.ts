@@ -156,13 +156,13 @@ function validateAddresses(spec: Spec): Errors {
   for (const [index, address] of externalIPs.entries()) {
     const at = `spec.externalIPs[${index}]`;
     const wrong = checkIp(address, at);
-    errors.push(...(wrong.length > 0 ? wrong : checkOrdinaryIp(address, at)));
+    errors.push(...(wrong.length > 0 ? wrong : checkNonSpecialIp(address, at)));
   }
   return errors;
 }
 
 /** Rejects special addresses, such as loopback and unspecified ones. */
-export function checkOrdinaryIp(address: string, path: string): Errors {
+export function checkNonSpecialIp(address: string, path: string): Errors {
   const wrong = (detail: string): Errors => [invalidValue(path, address, detail)];
   const lower = address.toLowerCase();
   if (/^0\.0\.0\.0$|^(0{0,4}:){2,7}0{0,4}$/.test(lower)) return wrong(`may not be unspecified (${address})`);

@@ -127,17 +127,17 @@ function parentOf(root: unknown, path: readonly string[]): { readonly parent: un
 }
 
 /** What the patch may still move. */
-interface Room {
+interface MoveBudget {
   left: number;
 }
 
-function splice(list: unknown[], at: number, gone: number, added: readonly unknown[], room: Room): void {
+function splice(list: unknown[], at: number, gone: number, added: readonly unknown[], room: MoveBudget): void {
   room.left -= list.length - at;
   if (room.left < 0) throw new PatchError(`the patch moves more than ${movedItemsLimit} items of lists`);
   list.splice(at, gone, ...added);
 }
 
-function add(root: unknown, path: readonly string[], value: unknown, room: Room): unknown {
+function add(root: unknown, path: readonly string[], value: unknown, room: MoveBudget): unknown {
   if (path.length === 0) return value;
   const { parent, last } = parentOf(root, path);
   if (Array.isArray(parent))
@@ -157,7 +157,7 @@ function replace(root: unknown, path: readonly string[], value: unknown): unknow
 function remove(
   root: unknown,
   path: readonly string[],
-  room: Room,
+  room: MoveBudget,
 ): { readonly root: unknown; readonly value: unknown } {
   if (path.length === 0) return { root: null, value: root };
   const value = read(root, path);

@@ -141,7 +141,7 @@ class KeyedItems {
   readonly #nameOf: NameOf;
   /** Deleted ones leave a gap. */
   readonly #items: (readonly [unknown] | undefined)[] = [];
-  readonly #places = new Map<string, number[]>();
+  readonly #indexes = new Map<string, number[]>();
 
   constructor(items: readonly unknown[], nameOf: NameOf) {
     this.#nameOf = nameOf;
@@ -151,9 +151,9 @@ class KeyedItems {
   #push(item: unknown): void {
     const name = this.#nameOf(item);
     if (name !== undefined) {
-      const places = this.#places.get(name);
+      const places = this.#indexes.get(name);
       if (places) places.push(this.#items.length);
-      else this.#places.set(name, [this.#items.length]);
+      else this.#indexes.set(name, [this.#items.length]);
     }
     this.#items.push([item]);
   }
@@ -161,13 +161,13 @@ class KeyedItems {
   /** Every item of the same name. */
   delete(like: unknown): void {
     const name = this.#nameOf(like) ?? "";
-    for (const place of this.#places.get(name) ?? []) this.#items[place] = undefined;
-    this.#places.delete(name);
+    for (const place of this.#indexes.get(name) ?? []) this.#items[place] = undefined;
+    this.#indexes.delete(name);
   }
 
   /** The first item of the same name becomes what `make` makes of it; a new one comes last. */
   change(like: unknown, make: (present: unknown) => unknown): void {
-    const [place] = this.#places.get(this.#nameOf(like) ?? "") ?? [];
+    const [place] = this.#indexes.get(this.#nameOf(like) ?? "") ?? [];
     if (place === undefined) this.#push(make(undefined));
     else this.#items[place] = [make(this.#items[place]?.[0])];
   }
@@ -214,7 +214,7 @@ function namedBy(key: string): NameOf {
 }
 
 /** Where the first item of each name stands; -1: nowhere. */
-function placesIn(list: readonly unknown[], nameOf: NameOf): (item: unknown) => number {
+function indexesIn(list: readonly unknown[], nameOf: NameOf): (item: unknown) => number {
   const places = new Map<string, number>();
   for (const [at, item] of list.entries()) {
     const name = nameOf(item);
@@ -233,7 +233,7 @@ function ordered(
   before: readonly unknown[],
   nameOf: NameOf,
 ): unknown[] {
-  const [placeInOrder, placeBefore] = [placesIn(order, nameOf), placesIn(before, nameOf)];
+  const [placeInOrder, placeBefore] = [indexesIn(order, nameOf), indexesIn(before, nameOf)];
   const named: { readonly item: unknown; readonly place: number }[] = [];
   const others: unknown[] = [];
   for (const item of items) {

@@ -3,7 +3,7 @@ import { strict as assert } from "node:assert";
 import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process";
 import type { NetworkPolicyEgressRule, NetworkPolicySpec } from "../../../kinds/networking/network_policy.ts";
 import { proxyAddress } from "../../ingress_proxy.ts";
-import { type PolicedPod, policyView } from "../../policy_plan.ts";
+import { type PolicyPod, policyView } from "../../policy_plan.ts";
 import { KernelPolicies, removePolicies } from "../kernel_policies.ts";
 
 const run = (command: string, ...args: string[]) => execFileSync(command, args, { encoding: "utf8", stdio: "pipe" });
@@ -40,7 +40,7 @@ try {
     enter(child, "ip", "route", "add", "default", "via", "10.42.0.1");
   }
 
-  const pods: PolicedPod[] = ["web", "till", "guest"].map((app, at) => ({
+  const pods: PolicyPod[] = ["web", "till", "guest"].map((app, at) => ({
     namespace: "shop",
     labels: { app },
     address: places[at] ?? "",
@@ -48,7 +48,7 @@ try {
     isLocal: true,
   }));
   const node = { podCidr: "10.42.0.0/24", clusterCidr: "10.42.0.0/16", bridge: "link*" };
-  const view = (present: readonly PolicedPod[], ...specs: NetworkPolicySpec[]) =>
+  const view = (present: readonly PolicyPod[], ...specs: NetworkPolicySpec[]) =>
     policyView({
       node,
       frontends: ["192.0.2.1", "192.0.2.7", "192.0.2.80", "192.0.2.81"].map((address) => ({ address, port: 80 })),

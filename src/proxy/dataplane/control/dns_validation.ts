@@ -1,10 +1,16 @@
-import type { ClusterNames, EndpointGroup, NamedPort, NamedService, RuleBlock } from "../../../dns/cluster_records.ts";
+import type {
+  ClusterRecords,
+  EndpointGroup,
+  NamedPort,
+  NamedService,
+  RuleBlock,
+} from "../../../dns/cluster_records.ts";
 import type { Directive } from "../../../dns/directives.ts";
 import { ipFamily } from "../../../lib/ip.ts";
 import { integer, ipv4, listOf, object, ProtocolError, text } from "./validation.ts";
 
 /** Validates the DNS part of a state from the state file or the control socket. */
-export function checkDnsState(value: unknown, at: string): ClusterNames {
+export function checkDnsState(value: unknown, at: string): ClusterRecords {
   const names = object(value, at);
   return {
     domain: text(names.domain, `${at}.domain`),

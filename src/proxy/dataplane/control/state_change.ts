@@ -3,7 +3,7 @@
  * endpoint's size on the control socket and on disk. Both sides hold full states, and a change is applied only to the
  * exact state that it was computed from. Pure.
  */
-import type { ClusterNames, NamedService } from "../../../dns/cluster_records.ts";
+import type { ClusterRecords, NamedService } from "../../../dns/cluster_records.ts";
 import type { Listener, ProxyState } from "../../state.ts";
 
 export interface StateChange {
@@ -53,7 +53,7 @@ export function changeBetween(from: ProxyState, to: ProxyState): StateChange | u
   return change.listeners.put.length * 2 > to.listeners.length + 100 ? undefined : change;
 }
 
-const restOf = (names: ClusterNames) => ({ ...names, services: [] });
+const restOf = (names: ClusterRecords) => ({ ...names, services: [] });
 
 export function changedState(from: ProxyState, change: StateChange): ProxyState {
   const { listeners, named, from: before, to: generation, ...rest } = change;

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { type Answer, decode, encode, TRUNCATED_RESPONSE } from "dns-packet";
-import { overrideNames } from "../../../dns/corefile.ts";
+import { overrideRecords } from "../../../dns/corefile.ts";
 import { queryOf } from "../../../dns/dns.test_support.ts";
 import { type Exchange, Forwarder } from "../../../dns/forwarder.ts";
 import { Resolver } from "../../../dns/resolver.ts";
@@ -94,7 +94,7 @@ test("a client that pipelines queries and reads nothing has few responses queued
 });
 
 test("rules survive the state file, and a state without them is still read", () => {
-  const { rules } = overrideNames('template IN A lan {\nanswer "{{ .Name }} A 192.0.2.1"\n}');
+  const { rules } = overrideRecords('template IN A lan {\nanswer "{{ .Name }} A 192.0.2.1"\n}');
   expect(checkDnsState(JSON.parse(JSON.stringify({ ...names, rules })), "names").rules).toEqual(rules);
   expect(checkDnsState(names, "names").rules).toBeUndefined();
 });
