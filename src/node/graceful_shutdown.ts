@@ -1,6 +1,7 @@
 /**
- * The end of the machine: its pods end first, in their own time, and the API hears of it. What matters most ends last. Where nobody tells
- * of the machine's end (no systemd), or no time is given for it, nothing happens here.
+ * Graceful node shutdown. Before the host shuts down, its pods are terminated with their grace periods and their status
+ * is reported to the API. Critical pods are terminated last. Does nothing without systemd, which announces the
+ * shutdown, or if no shutdown grace period is configured.
  */
 import { type Clock, sleep } from "../env/clock.ts";
 import type { Log } from "../env/log.ts";
@@ -56,7 +57,7 @@ export class GracefulShutdown {
     while (!signal.aborted) {
       const ending = await power.shutdown(settings.graceSeconds, signal);
       if (ending === undefined) return;
-      log.info("the machine shuts down: its pods end first", { seconds: ending.seconds });
+      log.info("the host is shutting down; terminating its pods first", { seconds: ending.seconds });
       this.#set(true);
       try {
         await this.#endPods(ending.seconds, signal);
@@ -65,7 +66,7 @@ export class GracefulShutdown {
       }
       await sleep(clock, powerOffTimeoutMs, signal);
       if (signal.aborted) return;
-      log.warn("the machine did not shut down after all: the node takes pods again");
+      log.warn("the host did not shut down; the node accepts pods again");
       this.#set(false);
     }
   }

@@ -1,6 +1,6 @@
 /**
- * What else the kubelet needs of its machine: files that pods mount, connections into pods, facts. Real ones in env/real/,
- * simulated ones in sim/; declared here, by the consumer.
+ * What the kubelet needs from its host besides the runtime and the network: files that pods mount, connections into
+ * pods, and host information. The real implementations are in env/real/, and the simulated ones are in sim/.
  */
 
 export interface PodFile {

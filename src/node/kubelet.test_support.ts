@@ -1,4 +1,4 @@
-/** A kubelet on a simulated machine and a small API in memory, in virtual time. */
+/** Runs a kubelet on a simulated host with a small in-memory API, in virtual time. */
 import { Client } from "../client/client.ts";
 import { Informer } from "../client/informer.ts";
 import type { HttpClient } from "../env/http.ts";

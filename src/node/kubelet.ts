@@ -1,6 +1,6 @@
 /**
- * The kubelet of one node: a worker for each pod that is bound here, an end for what nobody wants any more, the Node object and
- * its lease. Everything that it touches is handed in; the simulator runs this same file.
+ * The kubelet of one node. It runs a worker for each pod that is bound to the node, removes orphaned containers, and
+ * maintains the Node object and its Lease. All effects are injected, so the simulator runs this same file.
  */
 import type { Client } from "../client/client.ts";
 import { EventRecorder } from "../client/events.ts";
@@ -150,8 +150,8 @@ class NodeKubelet implements Kubelet {
   readonly #eviction: Eviction;
   readonly #workers = new Map<string, PodWorker>();
   readonly #running = new Set<Promise<void>>();
-  #runtimeProblem: string | undefined = "container runtime is down: it has not answered yet";
-  #networkProblem: string | undefined = "container runtime network not ready: it is being prepared";
+  #runtimeProblem: string | undefined = "container runtime is down: it has not responded yet";
+  #networkProblem: string | undefined = "container runtime network not ready: the pod network is being set up";
   #network: Promise<void> = Promise.resolve();
   /** Workers may start: the engine was listed once, so that nothing is made a second time. */
   #open = false;
@@ -348,7 +348,7 @@ class NodeKubelet implements Kubelet {
     this.#prepareNetwork();
     const directory = this.#createDirectory();
     await removeBrokenLogLinks(this.#options.files).catch((error: unknown) => {
-      this.#log.warn("links to logs that are gone stay where they are", { error: describeError(error) });
+      this.#log.warn("cannot remove broken log symlinks", { error: describeError(error) });
     });
     await Promise.all([
       this.#observed.run(signal),
@@ -397,7 +397,7 @@ class NodeKubelet implements Kubelet {
     try {
       await this.#directory.make(this.#options.files);
     } catch (error) {
-      this.#log.warn("the kubelet's folder is not as it should be: storage drivers may not work", {
+      this.#log.warn("cannot set up the kubelet root directory; CSI drivers may not work", {
         error: describeError(error),
       });
     }
@@ -414,7 +414,7 @@ class NodeKubelet implements Kubelet {
           await this.#directory.removePod(files, uid);
         }
     } catch (error) {
-      this.#log.warn("files of ended pods could not be removed", { error: describeError(error) });
+      this.#log.warn("cannot remove the directories of terminated pods", { error: describeError(error) });
     }
   }
 
@@ -429,7 +429,7 @@ class NodeKubelet implements Kubelet {
     const { phase } = pod.status;
     const over = (phase === "Succeeded" || phase === "Failed") && !deletionTimestamp;
     this.#begin(identityOf(pod), pod);
-    if (over) this.#log.debug("a pod that has ended is kept for its logs", { pod: pod.metadata.name });
+    if (over) this.#log.debug("retaining a terminated pod for its logs", { pod: pod.metadata.name });
   }
 
   /** All that run here or are to, each once. */
@@ -461,18 +461,18 @@ class NodeKubelet implements Kubelet {
     if (!this.#open || this.#signal.aborted) return;
     const orphan = this.#observed.pods().find((pod) => pod.uid === uid);
     if (orphan === undefined) return;
-    this.#log.info("ending a pod that the API does not have", { pod: `${orphan.namespace}/${orphan.name}`, uid });
+    this.#log.info("terminating an orphaned pod that no longer exists in the API", { pod: `${orphan.namespace}/${orphan.name}`, uid });
     this.#begin(orphan, undefined);
   }
 
   #availability(reachable: boolean, why: string): void {
     this.#runtimeProblem = reachable ? undefined : `container runtime is down: ${why}`;
     if (reachable) {
-      this.#log.info("the container engine answers");
+      this.#log.info("the container runtime is reachable");
       // An engine that was started anew may have closed FORWARD, and its containers may be gone.
       this.#prepareNetwork();
       for (const worker of this.#workers.values()) worker.retry();
-    } else this.#log.warn("the container engine does not answer; its containers are believed to run", { why });
+    } else this.#log.warn("the container runtime is unreachable; assuming that its containers are still running", { why });
     this.#registration.trigger();
   }
 
@@ -498,7 +498,7 @@ class NodeKubelet implements Kubelet {
         } catch (error) {
           const text = describeError(error);
           if (this.#networkProblem !== `container runtime network not ready: ${text}`)
-            this.#log.warn("the pod network could not be prepared; trying again", { error: text });
+            this.#log.warn("cannot set up the pod network; retrying", { error: text });
           this.#networkProblem = `container runtime network not ready: ${text}`;
           this.#registration.trigger();
           await sleep(clock, networkRetryMs, this.#signal);

@@ -1,4 +1,4 @@
-/** What a kubelet answers to nodes/proxy: its health, the pods that it works on, what they use, its images. */
+/** The kubelet's HTTP API, reached through nodes/proxy: health, pods, resource usage and images. */
 import { type Pod, podKind } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { ContainerRuntime } from "./container/runtime.ts";

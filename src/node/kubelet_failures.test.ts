@@ -190,7 +190,7 @@ describe("a machine that fails", () => {
       node.network.removed = ["bridge wherry0"];
       await node.clock.advance(5000);
     }
-    expect(told()).toEqual(["something else had removed parts of the pod network; they are there again"]);
+    expect(told()).toEqual(["restored parts of the pod network that another process removed"]);
     const problem = () => node.node()?.status.conditions?.find(({ type }) => type === "NetworkProblem");
     expect(problem()).toBeUndefined();
     node.network.trouble = "Cannot set the routes";

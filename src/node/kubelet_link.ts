@@ -1,6 +1,6 @@
 /**
- * Logs, exec, attach and port-forward of the pods on this node: what the API server asks a kubelet for. The shapes are those of
- * api/kubelet_link.ts, which this room may not import.
+ * Logs, exec, attach and port-forward for the pods on this node, as the API server requests them. The types mirror
+ * api/kubelet_link.ts, which src/node may not import.
  */
 import { abortAfter, type Clock } from "../env/clock.ts";
 import type { ContainerStatus } from "../kinds/core/pod/status.ts";
@@ -187,7 +187,7 @@ export class PodLink {
     const known = this.#options.pod(pod.uid);
     if (known === undefined) throw notFound({ group: "", plural: "pods" }, pod.name);
     const { podIP } = known.status;
-    if (!podIP) throw badRequest(`pod "${pod.name}" has no address yet: it is ${known.status.phase}`);
+    if (!podIP) throw badRequest(`pod "${pod.name}" has no IP address yet: its phase is ${known.status.phase}`);
     const { clock, dialer, observed } = this.#options;
     const limit = abortAfter(clock, dialLimitMs);
     try {

@@ -18,7 +18,7 @@ const ready = () => node.kubelet?.ready ?? Promise.reject(new Error("no kubelet 
 describe("the node", () => {
   test("says once that its status cannot be written, however long that lasts, and again the next time", async () => {
     await started();
-    const told = () => node.warnings.filter((text) => text.startsWith("the node's status could not be written")).length;
+    const told = () => node.warnings.filter((text) => text.startsWith("cannot update the node's status")).length;
     for (const times of [1, 2]) {
       node.api.intercept = () => {
         throw new StatusError(503, "ServiceUnavailable", "There has been no leader for 6 s");

@@ -10,7 +10,7 @@ test("what charts mount of /var/lib/kubelet lies in the node's own folder, and d
   for (const other of ["/var/lib/kubelets", "/var/lib", "/srv/var/lib/kubelet"])
     expect(directory.onHost(other)).toBe(other);
   expect(directory.inContainers("/data/kubelet/pods/1")).toBe("/var/lib/kubelet/pods/1");
-  expect(() => directory.inContainers("/data/store")).toThrow("does not lie in");
+  expect(() => directory.inContainers("/data/store")).toThrow("is not inside");
 });
 
 test("pods' files of an earlier version are taken along", async () => {

@@ -1,6 +1,7 @@
 /**
- * The folder that storage drivers, log agents and the like know as /var/lib/kubelet: DATA-DIR/kubelet. What a pod mounts of that
- * path is this node's own, so that charts work as they are, also with several nodes on one machine or beside another kubelet.
+ * The kubelet root directory, DATA-DIR/kubelet, which CSI drivers and logging agents know as /var/lib/kubelet. A pod
+ * that mounts that path gets this node's directory. Charts therefore work unchanged, even with several nodes on one
+ * host or next to another kubelet.
  */
 import type { PodFiles } from "./host.ts";
 
@@ -66,7 +67,7 @@ export class KubeletRoot {
 
   /** How a driver's container calls a path in this folder. */
   inContainers(path: string): string {
-    if (!path.startsWith(`${this.path}/`)) throw new Error(`${path} does not lie in ${this.path}`);
+    if (!path.startsWith(`${this.path}/`)) throw new Error(`${path} is not inside ${this.path}`);
     return knownPath + path.slice(this.path.length);
   }
 }

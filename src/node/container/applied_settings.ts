@@ -1,4 +1,7 @@
-/** What a container was given at its creation and its status reports. Stored as a label, to outlive the kubelet. */
+/**
+ * The settings that a container was created with and that its status reports. They are stored as a label, so they
+ * survive a kubelet restart.
+ */
 import { z } from "zod";
 import type { PodStatus } from "../../kinds/core/pod/status.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";

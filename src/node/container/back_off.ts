@@ -1,6 +1,7 @@
 /**
- * Growing pauses by key, as the kubelet has them: the first repetition comes at once, the next after 10 s, then 20 s, up to five
- * minutes; forgotten when nothing happened for twice the longest. Times are milliseconds of one clock, the caller's.
+ * Exponential back-off by key, as in the kubelet: the first retry is immediate, then the delay is 10 s, 20 s and so on,
+ * up to five minutes. A key is reset after twice the maximum delay without activity. Times are milliseconds on the
+ * caller's clock.
  */
 export class BackOff {
   readonly #firstMs: number;

@@ -1,4 +1,4 @@
-/** A container of a pod as the runtime is asked for it, and its sandbox. Pure. */
+/** Builds the runtime configuration of a pod's sandbox and containers. Pure. */
 import type { AppArmorProfile, SeccompProfile } from "../../kinds/core/pod/container.ts";
 import { dottedSysctl } from "../../kinds/core/pod/sysctl_names.ts";
 import type { Pod } from "../../kinds/core/pod.ts";

@@ -1,4 +1,7 @@
-/** A container's environment and the $(VAR) references in its words. Pure: the objects it refers to are handed in. */
+/**
+ * Computes a container's environment, and expands $(VAR) references in its command and arguments. Pure: the referenced
+ * objects are passed in.
+ */
 import type { ConfigMap } from "../../kinds/core/config_map.ts";
 import type { Container } from "../../kinds/core/pod/container.ts";
 import type { ServiceAccountTokenProjection } from "../../kinds/core/pod/volume.ts";
@@ -129,7 +132,7 @@ function valueFrom(container: AnyContainer, from: ValueFrom, sources: Environmen
   }
   if (from.fileKeyRef)
     throw new ConfigError(`fileKeyRef (key ${from.fileKeyRef.key}) is not supported: use a ConfigMap or a Secret`);
-  throw new ConfigError("an environment variable's source is of a kind that this kubelet does not know");
+  throw new ConfigError("an environment variable has an unsupported valueFrom source");
 }
 
 /** The downward API's fields. Throws ConfigError for one that it does not know. */

@@ -1,6 +1,7 @@
 /**
- * Containers' logs where log agents look for them on every Kubernetes node: /var/log/pods/NAMESPACE_POD_UID/CONTAINER/ATTEMPT.log, and a link to each
- * in /var/log/containers. The logs themselves stay the engine's.
+ * Creates symlinks to container logs where logging agents expect them on every Kubernetes node:
+ * /var/log/pods/NAMESPACE_POD_UID/CONTAINER/ATTEMPT.log, with a link to each in /var/log/containers. Docker still owns
+ * the log files.
  */
 import { describeError, type Log } from "../../env/log.ts";
 import type { PodFiles } from "../host.ts";
@@ -44,7 +45,7 @@ export class LogLinks {
     this.#last = this.#last
       .then(() => this.#settle(podUid, containers))
       .catch((error: unknown) =>
-        this.#log.warn("a pod's logs could not be linked", { podUid, error: describeError(error) }),
+        this.#log.warn("cannot create the symlinks to a pod's logs", { podUid, error: describeError(error) }),
       );
     return this.#last;
   }

@@ -1,4 +1,7 @@
-/** Names and labels of containers, as cri-dockerd and dockershim write them, plus the ones that say a container is ours. */
+/**
+ * Container names and labels as cri-dockerd and dockershim write them, plus the labels that mark a container as managed
+ * by Wherry.
+ */
 export interface PodIdentity {
   readonly namespace: string;
   readonly name: string;

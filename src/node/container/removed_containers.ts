@@ -1,7 +1,7 @@
 /**
- * Containers that the engine does not have any more: somebody removed them (`docker rm -f`, `docker system prune`, a new data
- * root). The pod's own status still tells of them. Without it a pod that is to run once would run twice, a container that had
- * ended well would begin anew, and restart counts would start from 0. Pure.
+ * Accounts for containers that were removed outside Wherry (`docker rm -f`, `docker system prune`, a new data root),
+ * using the pod's status, which still lists them. Otherwise a run-once pod would run twice, a completed container would
+ * start again, and restart counts would be reset to 0. Pure.
  */
 
 import type { ContainerStatus } from "../../kinds/core/pod/status.ts";
@@ -13,7 +13,7 @@ import type { ObservedContainer } from "./runtime.ts";
 
 /** Kubernetes' words for a container whose end nobody saw. */
 export const lostReason = "ContainerStatusUnknown";
-const lostMessage = "The container could not be located when the pod was looked at. The container used to be Running";
+const lostMessage = "The container could not be located when the pod was inspected. The container used to be Running";
 /** Killed, as far as one can tell. */
 const lostExitCode = 137;
 

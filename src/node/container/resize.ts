@@ -1,4 +1,4 @@
-/** Gives running containers other resources, and knows what each has. */
+/** Updates the resources of running containers, and tracks the resources that each one has. */
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { ContainerResize } from "../pod/actions.ts";

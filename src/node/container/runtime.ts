@@ -1,12 +1,13 @@
 /**
- * What the kubelet needs of a container engine: CRI's verbs, with a sandbox per pod. Implemented by docker.ts and by
- * the simulated runtime in sim/; both pass runtime_contract.ts. All calls reject with RuntimeError.
+ * What the kubelet needs from a container runtime: CRI's operations, with one sandbox for each pod. It is implemented
+ * by docker/real/runtime.ts and by the simulated runtime in sim/, and both pass runtime_contract.ts. All calls reject
+ * with RuntimeError.
  *
  * Guarantees:
- * - Only containers with this cluster's label are ever listed, stopped or removed.
- * - createContainer and createPodSandbox are idempotent by name: an existing one of the same name is returned, but one with
- *   another address, or in another sandbox, is replaced.
- * - A container that has been stopped or removed stays so; remove of an absent one is no error.
+ * - Only containers with this cluster's label are listed, stopped or removed.
+ * - createContainer and createPodSandbox are idempotent by name. An existing container with the same name is returned,
+ *   unless it has another IP address or is in another sandbox: then it is replaced.
+ * - A stopped or removed container stays so. Removing a container that does not exist is not an error.
  */
 export interface ContainerRuntime {
   /** Resolves when the engine answers. */

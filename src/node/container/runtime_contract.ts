@@ -1,4 +1,7 @@
-/** What every ContainerRuntime must do: run against a real Docker Engine (runtime.test.ts) and the simulated one. */
+/**
+ * The contract suite for ContainerRuntime. It runs against real Docker (docker/real/runtime.test.ts) and against the
+ * simulated runtime.
+ */
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import {
   type ContainerConfig,

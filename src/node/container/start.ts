@@ -1,4 +1,4 @@
-/** Makes and starts the containers of one pod, and keeps why one waits. */
+/** Creates and starts the containers of one pod, and records why a container is waiting. */
 
 import { describeError } from "../../env/log.ts";
 import type { Pod } from "../../kinds/core/pod.ts";

@@ -1,4 +1,4 @@
-/** Ends containers of one pod: hook, SIGTERM, grace period. */
+/** Stops the containers of one pod: preStop hook, SIGTERM, grace period. */
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isSidecar } from "../pod/actions.ts";

@@ -1,4 +1,4 @@
-/** What the ended containers of one pod left as their last words. */
+/** Reads the termination messages of one pod's terminated containers. */
 import { abortAfter } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
@@ -55,7 +55,7 @@ export class TerminationMessages {
       for await (const { bytes } of await runtime.logs(containerId, options, limit.signal))
         text = (text + decoder.decode(bytes, { stream: true })).slice(-longestOfLogs);
     } catch (error) {
-      this.#podContext.log.debug("the logs of an ended container are not readable", { error: describeError(error) });
+      this.#podContext.log.debug("cannot read the logs of a terminated container", { error: describeError(error) });
     } finally {
       limit.cancel();
     }

@@ -1,7 +1,8 @@
 /**
- * Volumes that must be attached to the node before it may use them, and may not be detached while it does. The Node says what is in use
- * (status.volumesInUse) before anything is done with a volume, and the controller takes one that is to go out of status.volumesAttached first: as both are in one
- * object, of two that change it at once one loses, and looks again. So nobody detaches what a pod is being given.
+ * The kubelet's side of volumes that must be attached to the node before use, and must not be detached while in use.
+ * The kubelet lists a volume in the Node's status.volumesInUse before it touches the volume. The controller removes a
+ * volume from status.volumesAttached before it detaches the volume. Both fields are in one object, so one of two
+ * concurrent updates fails and is retried. A volume is therefore never detached while it is being set up for a pod.
  */
 import type { Client } from "../../client/client.ts";
 import { type Clock, sleep } from "../../env/clock.ts";

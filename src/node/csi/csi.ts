@@ -1,4 +1,4 @@
-/** Storage drivers of other makers on this node (Container Storage Interface), put together for the kubelet. */
+/** Assembles the kubelet's support for CSI (Container Storage Interface) drivers. */
 import type { Client } from "../../client/client.ts";
 import type { EventRecorder } from "../../client/events.ts";
 import type { Clock } from "../../env/clock.ts";

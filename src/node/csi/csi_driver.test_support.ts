@@ -1,4 +1,6 @@
-/** A storage driver for tests: the Node service and the side-car that registers it, with faults. Volumes are folders. */
+/**
+ * A CSI driver for tests: the Node service and the registrar sidecar, with fault injection. Volumes are directories.
+ */
 import { type Clock, sleep } from "../../env/clock.ts";
 import { GrpcError, type GrpcMethods, grpcCodes, type UnaryMethod } from "../../protocols/grpc/grpc.ts";
 import type { Decoded, Message } from "../../protocols/protobuf/schema.ts";

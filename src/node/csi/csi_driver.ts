@@ -1,4 +1,4 @@
-/** A storage driver on this node, as it registered itself. */
+/** The client for one CSI driver that has registered on this node. */
 import type { GrpcChannel } from "../../protocols/grpc/grpc.ts";
 import type { Encodable } from "../../protocols/protobuf/schema.ts";
 import type { FileSystemStats } from "../metrics/disk_stats.ts";

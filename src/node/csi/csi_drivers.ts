@@ -1,7 +1,8 @@
 /**
- * The storage drivers of this node. A driver's side-car (node-driver-registrar) puts a socket into the registry's folder and says there which
- * driver it speaks for; the driver is asked who the node is to it, and the API is told. When the socket goes, so does the driver. Level-based:
- * each pass compares the folder with what is registered, so nothing is kept over a restart.
+ * Registers this node's CSI drivers. A driver's sidecar (node-driver-registrar) creates a socket in the plugin registry
+ * directory, and reports the driver's name through it. The kubelet requests the node's ID from the driver and publishes
+ * it in the API. When the socket disappears, the driver is deregistered. Level-triggered: each sync compares the
+ * directory with the registered drivers, so nothing has to survive a restart.
  */
 import type { Client } from "../../client/client.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
@@ -83,7 +84,7 @@ export class CsiDrivers {
       } catch (error) {
         // Without a quorum that may go on for hours: once is enough. At a first start there is no Node yet.
         const level = isFailing || isNotFound(error) ? "debug" : "warn";
-        this.#log[level]("storage drivers could not be looked after; trying again", { error: describeError(error) });
+        this.#log[level]("cannot sync CSI driver registrations; retrying", { error: describeError(error) });
         pauseMs = isFailing ? retryMs : firstRetryMs;
         isFailing = true;
       }
@@ -131,11 +132,11 @@ export class CsiDrivers {
 
   #forget(driver: CsiDriver, isGone: boolean): void {
     driver.close();
-    this.#log.info("a storage driver is gone", { driver: driver.name });
+    this.#log.info("CSI driver deregistered", { driver: driver.name });
     // One that is made anew says soon what is true of it.
     if (!isGone) return;
     this.#write(() => this.#record.remove(driver.name)).catch((error: unknown) => {
-      this.#log.warn("a storage driver that is gone is still in CSINode", {
+      this.#log.warn("cannot remove a deregistered CSI driver from CSINode", {
         driver: driver.name,
         error: describeError(error),
       });
@@ -157,14 +158,14 @@ export class CsiDrivers {
       });
       registration.driver = driver;
       await callPlugin(registrar, pluginRegistration.notify, { pluginRegistered: true }, registrarMs);
-      this.#log.info("a storage driver is registered", { driver: driver.name });
+      this.#log.info("CSI driver registered", { driver: driver.name });
       registration.failures = 0;
     } catch (error) {
       registration.notBeforeMs =
         clock.monotonicMs() + Math.min(longestRetryMs, firstRetryMs * 2 ** registration.failures);
       // A socket that a dead side-car left behind is no news.
       const level = registration.failures++ === 0 ? "warn" : "debug";
-      this.#log[level]("a storage driver could not be registered; trying again", {
+      this.#log[level]("cannot register a CSI driver; retrying", {
         socket: path,
         error: describeError(error),
       });

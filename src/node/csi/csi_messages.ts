@@ -1,6 +1,6 @@
 /**
- * What the kubelet says to storage drivers: of csi.proto (Container Storage Interface, version 1) the Node service, and the kubelet's own
- * pluginregistration/v1. Enumerations are numbers here: drivers may be younger than this table.
+ * The gRPC messages for CSI drivers: the Node service of csi.proto (version 1), and the kubelet's
+ * pluginregistration/v1. Enums are plain numbers, because a driver may be newer than this table.
  */
 import {
   bool,

@@ -1,4 +1,4 @@
-/** What the API knows of this node's storage drivers: the CSINode object, and the Node's labels and annotation. */
+/** Publishes this node's CSI drivers in the API: the CSINode object, and the Node's labels and annotation. */
 import type { Client } from "../../client/client.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";

@@ -1,6 +1,7 @@
 /**
- * Volumes of storage drivers: attached to the node where that is needed, staged once for the node, published for each pod; and back in the other
- * order. One volume is worked on by one at a time. Texts of errors are the real kubelet's.
+ * The volume plugin for CSI. A volume is attached to the node if necessary, staged once for the node, and published for
+ * each pod. Teardown runs in reverse order. Operations on one volume are serialised. Error messages match the
+ * Kubernetes kubelet's.
  */
 
 import type { Pod } from "../../kinds/core/pod.ts";

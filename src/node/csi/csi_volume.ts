@@ -1,4 +1,7 @@
-/** What a volume is to its driver, and where it lies on this node: the same places as with Kubernetes' kubelet, which some drivers read. Pure. */
+/**
+ * Describes a volume to its CSI driver, and computes its paths on this node. The paths match the Kubernetes kubelet's,
+ * because some drivers read them. Pure.
+ */
 import type { PersistentVolumeSpec } from "../../kinds/core/persistent_volume_spec.ts";
 import type { SecretReference } from "../../kinds/core/reference.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";

@@ -1,4 +1,4 @@
-/** Work on things with names, one piece after the other for each name. */
+/** Serialises asynchronous operations by key. */
 export class KeyedMutex {
   readonly #last = new Map<string, Promise<unknown>>();
 

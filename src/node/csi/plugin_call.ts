@@ -1,4 +1,4 @@
-/** One call of a storage driver, and its failures in the words that Kubernetes' kubelet has for them. */
+/** One gRPC call to a CSI driver. Errors are worded as in the Kubernetes kubelet. */
 import { type GrpcChannel, type GrpcCode, GrpcError, grpcCodes } from "../../protocols/grpc/grpc.ts";
 import type { Message } from "../../protocols/protobuf/schema.ts";
 

@@ -1,4 +1,7 @@
-/** How the kubelet reaches programs that say through a socket what they do for it: storage drivers. Real in env/real/, simulated in sim/. */
+/**
+ * How the kubelet discovers and connects to the Unix sockets of CSI drivers. The real implementation is in env/real/,
+ * and the simulated one is in sim/.
+ */
 import type { GrpcChannel } from "../../protocols/grpc/grpc.ts";
 
 export interface PluginSocket {

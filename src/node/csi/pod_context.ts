@@ -1,4 +1,4 @@
-/** What a driver is told beside the volume: whose it is, tokens of the pod's account, secrets. */
+/** What a CSI driver receives in addition to the volume: pod information, service account tokens and secrets. */
 import type { Client } from "../../client/client.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import { secretKind } from "../../kinds/core/secret.ts";

@@ -1,6 +1,7 @@
 /**
- * What of each volume must be known to give it back, in a file beside it: pod, volume and driver may be gone from the API by then, and Wherry started
- * anew. It is written before the driver is asked for anything and removed when the driver has let go. Kubernetes' names, for drivers that read it.
+ * The data needed to tear a volume down, stored in a file next to it. By then the pod, the volume and the driver may be
+ * gone from the API, and Wherry may have restarted. The file is written before the first call to the driver, and
+ * removed after the driver has released the volume. It uses Kubernetes' field names, because some drivers read it.
  */
 import { z } from "zod";
 import type { PodFiles } from "../host.ts";

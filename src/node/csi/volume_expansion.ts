@@ -1,4 +1,7 @@
-/** A volume that was made larger: the node's part of it, which is the file system's as a rule. The driver's side-car (external-resizer) has done the rest. */
+/**
+ * The node's part of volume expansion, which usually resizes the file system. The driver's sidecar (external-resizer)
+ * has already done the rest.
+ */
 import type { Client } from "../../client/client.ts";
 import type { EventRecorder } from "../../client/events.ts";
 import { type PersistentVolumeClaim, persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";

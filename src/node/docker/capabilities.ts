@@ -1,4 +1,4 @@
-/** Rights that root is made of (capabilities(7)), by their bits; those that every Engine from 20.10 on knows. */
+/** Linux capabilities (capabilities(7)) in bit order, limited to those that Docker 20.10 and later know. */
 const names =
   "CHOWN DAC_OVERRIDE DAC_READ_SEARCH FOWNER FSETID KILL SETGID SETUID SETPCAP LINUX_IMMUTABLE NET_BIND_SERVICE NET_BROADCAST NET_ADMIN " +
   "NET_RAW IPC_LOCK IPC_OWNER SYS_MODULE SYS_RAWIO SYS_CHROOT SYS_PTRACE SYS_PACCT SYS_ADMIN SYS_BOOT SYS_NICE SYS_RESOURCE SYS_TIME " +

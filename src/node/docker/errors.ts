@@ -32,7 +32,7 @@ export function dockerError(action: string, error: unknown, phase: "start" | "ot
     if (statusCode === 503) return "Unavailable";
     return "Unknown";
   })();
-  const why = statusCode === undefined ? `the Docker Engine does not answer: ${message}` : message;
+  const why = statusCode === undefined ? `Docker is not responding: ${message}` : message;
   // The Engine's words are in the message: as a cause they would be said twice.
   return new RuntimeError(code, `Cannot ${action}: ${why}`);
 }

@@ -1,7 +1,7 @@
 /**
- * Container images made from bytes, in the archive form that `docker load` reads: every Engine takes it, no registry is
- * asked, and (other than with `docker import`) the image's whole configuration, stop signal included, is ours. The same
- * entries give the same bytes and so the same image id.
+ * Builds container images in the archive format that `docker load` reads. Every Docker version accepts it, and no
+ * registry is needed. Unlike `docker import`, it sets the complete image configuration, including the stop signal. The
+ * same entries produce the same bytes, and therefore the same image ID.
  */
 import { createHash } from "node:crypto";
 import { tarEnd, tarHeader, tarPadding } from "../../lib/tar.ts";

@@ -1,7 +1,7 @@
 /**
- * The sandbox's image: one static ELF program of under 250 bytes, so that no registry is asked. As process 1 of a pod it
- * blocks SIGTERM, SIGINT and SIGCHLD and waits for them: it reaps orphans (a pod may share its process namespace) and
- * exits 0 on the other two.
+ * The sandbox (pause) image: one static ELF binary of under 250 bytes, so that no registry is needed. As PID 1 of a pod
+ * it blocks SIGTERM, SIGINT and SIGCHLD and waits for them. On SIGCHLD it reaps orphans, because a pod may share its
+ * PID namespace. On the other two it exits with code 0.
  */
 import { imageArchive } from "./image_archive.ts";
 
@@ -93,7 +93,7 @@ const machines: Readonly<Record<string, { readonly elfMachine: number; readonly 
 /** The program as a static ELF file: header, one loadable segment, code. */
 export function pauseProgram(architecture: string): Uint8Array {
   const machine = machines[architecture];
-  if (machine === undefined) throw new Error(`Cannot make the pause image for ${architecture}: only amd64 and arm64`);
+  if (machine === undefined) throw new Error(`Cannot build the pause image for ${architecture}: only amd64 and arm64 are supported`);
   const code = assemble(machine.listing);
   const headerSize = 64 + 56;
   const base = 0x400000n;

@@ -1,4 +1,7 @@
-/** Bodies of `POST /containers/create` and `update`, from what the kubelet wants. Pure, and the same for Engines 20.10 to 29. */
+/**
+ * Builds the bodies of `POST /containers/create` and `update` from the kubelet's configuration. Pure, and the same for
+ * Docker 20.10 to 29.
+ */
 
 import { labels, type PodIdentity, sandboxName } from "../container/names.ts";
 import type {

@@ -1,4 +1,4 @@
-/** What of the Engine's answers is read, checked; and the kubelet's view of it. */
+/** Schemas for the parts of Docker's API responses that are read, and their conversion to the kubelet's types. */
 import { z } from "zod";
 import { labels, sandboxName } from "../container/names.ts";
 import type { ObservedContainer, ObservedImage, ObservedSandbox } from "../container/runtime.ts";

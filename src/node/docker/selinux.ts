@@ -1,4 +1,4 @@
-/** SELinux options on an Engine that does not label containers. Pure. */
+/** Handles SELinux options when Docker runs without SELinux. Pure. */
 
 /** Types that stand for "not confined". */
 const unconfined = new Set(["type:spc_t", "type:unconfined_t"]);
@@ -15,6 +15,6 @@ export function confines(label: readonly string[]): boolean {
 export function seLinuxUnsupportedMessage(label: readonly string[]): string {
   return (
     `seLinuxOptions (${label.join(", ")}) cannot be enforced, because this node's Docker Engine runs without SELinux. ` +
-    'Leave them out, or choose a node where SELinux is on and daemon.json has "selinux-enabled": true'
+    'Remove them, or choose a node where SELinux is enabled and daemon.json has "selinux-enabled": true'
   );
 }

@@ -1,4 +1,4 @@
-/** A whole kubelet on a simulated machine that runs short. */
+/** Runs a complete kubelet on a simulated host that is low on resources. */
 import { afterEach, expect, test } from "bun:test";
 import { simHostInfo } from "../../sim/devices/host.ts";
 import { NodeInTest } from "../kubelet.test_support.ts";

@@ -1,7 +1,8 @@
 /**
- * Watches what the node has left. Short of memory, disk or processes it says so in the Node's conditions, gives up what nobody needs, and then ends
- * one pod after the other until there is enough again. Pods that write more to the disk than their limits allow end too. What is to be done
- * follows from pure functions beside this file; this one measures, waits and carries out.
+ * The eviction manager. If the node is low on memory, disk or PIDs, it sets the Node's pressure conditions, reclaims
+ * unused resources, and then evicts pods one at a time until enough is free. It also evicts pods that exceed their
+ * ephemeral storage limits. The decisions are pure functions in this directory; this file measures, waits and applies
+ * them.
  */
 import type { EventRecorder, EventSubject } from "../../client/events.ts";
 import { type Clock, nextAlignedTick, sleep } from "../../env/clock.ts";
@@ -92,7 +93,7 @@ export class Eviction {
           pauseMs = 0;
         }
       } catch (error) {
-        log.warn("what the node has left could not be looked at", { error: describeError(error) });
+        log.warn("cannot measure the node's available resources", { error: describeError(error) });
       }
       await (pauseMs === paceMs ? nextAlignedTick : sleep)(clock, pauseMs, signal);
     }
@@ -159,7 +160,7 @@ export class Eviction {
     const candidates = ranked(await this.#candidates(), resource);
     const [first] = candidates;
     if (first === undefined) {
-      if (!this.#isHelpless) log.warn("the node is short, and no pod may go", { resource });
+      if (!this.#isHelpless) log.warn("the node is low on a resource, but no pod can be evicted", { resource });
       this.#isHelpless = true;
       return [];
     }
@@ -196,7 +197,7 @@ export class Eviction {
   #evict(pod: Observed<Pod>, signal: string, verdict: Omit<Verdict, "reason">): void {
     const { events, meters, finish, log } = this.#options;
     const { namespace, name, uid } = pod.metadata;
-    log.warn("a pod is evicted", { pod: `${namespace}/${name}`, why: verdict.message.trim() });
+    log.warn("evicting a pod", { pod: `${namespace}/${name}`, why: verdict.message.trim() });
     events.report(pod, "Warning", "Evicted", verdict.message);
     meters.evictions.add({ eviction_signal: signal });
     finish(uid, { reason: "Evicted", ...verdict });
@@ -252,7 +253,7 @@ export class Eviction {
           events.report(this.#node, "Warning", "FreeDiskSpaceFailed", text);
         }
       } catch (error) {
-        log.debug("images could not be collected", { error: describeError(error) });
+        log.debug("image garbage collection failed", { error: describeError(error) });
       }
       await sleep(clock, imagePaceMs, signal);
     }

@@ -1,4 +1,7 @@
-/** Removes images that pods brought and no container needs: by age, and when their disk is too full, the longest unused first. */
+/**
+ * Image garbage collection. Removes unused images that were pulled for pods: by age and, when the disk is too full,
+ * least recently used first.
+ */
 import type { Clock } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { type ContainerRuntime, type ObservedImage, RuntimeError } from "../container/runtime.ts";
@@ -102,12 +105,12 @@ export class ImageGc {
         // The engine refuses where a container of somebody else's needs it, or somebody gave it a name of his own.
         if (await runtime.removeImage(id)) {
           freed += sizeBytes;
-          log.info("an image that no pod needs was removed", { image: id, sizeBytes });
+          log.info("removed an unused image", { image: id, sizeBytes });
         }
         await own.forget(id);
       } catch (error) {
         if (error instanceof RuntimeError && error.code === "Unavailable") throw error;
-        log.warn("an image could not be removed", { image: id, error: describeError(error) });
+        log.warn("cannot remove an image", { image: id, error: describeError(error) });
       }
     }
     return freed;

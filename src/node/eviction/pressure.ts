@@ -1,4 +1,7 @@
-/** From what is free to what the Node says of it, and whether something must go. Pure; the state is handed in and out. */
+/**
+ * Derives the Node's pressure conditions, and whether to reclaim a resource, from what is available. Pure: the state is
+ * passed in and returned.
+ */
 import { amountOf, type Observation, type Observations, type Signal, type Threshold } from "./thresholds.ts";
 
 export type PressureCondition = "MemoryPressure" | "DiskPressure" | "PIDPressure";

@@ -1,6 +1,7 @@
 /**
- * Which images this node's pods brought here. What somebody else built, loaded or pulled is never removed, however full the disk is: a pull
- * that finds the image present makes it nobody's. The list outlives the process.
+ * Records which images were pulled for this node's pods. Images that were built, loaded or pulled outside Wherry are
+ * never removed, however full the disk is, and a pull that finds the image already present does not record it. The list
+ * survives a restart.
  */
 import { z } from "zod";
 import type { ContainerRuntime } from "../container/runtime.ts";

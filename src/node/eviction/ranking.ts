@@ -1,4 +1,4 @@
-/** Which pod goes first, and what it is told. Pure; order and texts are the kubelet's. */
+/** Ranks pods for eviction and builds the eviction message. Pure. The order and the messages match the kubelet's. */
 
 import { podResourcesWithOverhead } from "../../kinds/core/pod/resources.ts";
 import type { Pod } from "../../kinds/core/pod.ts";

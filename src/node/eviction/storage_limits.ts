@@ -1,4 +1,4 @@
-/** Pods that write more to the node's disk than they said they would. Pure; texts are the kubelet's. */
+/** Detects pods that exceed their ephemeral storage limits. Pure. The messages match the kubelet's. */
 
 import { podResourcesWithOverhead } from "../../kinds/core/pod/resources.ts";
 import type { Pod } from "../../kinds/core/pod.ts";

@@ -1,4 +1,6 @@
-/** When the node is short of something, in the kubelet's signals and flags: "memory.available<100Mi,nodefs.available<10%". Pure. */
+/**
+ * Eviction thresholds, with the kubelet's signals and flag syntax: "memory.available<100Mi,nodefs.available<10%". Pure.
+ */
 import { integerValue, tryParseQuantity } from "../../kinds/machinery/quantity.ts";
 import { durationMs } from "../../kinds/meta/timestamp.ts";
 

@@ -1,4 +1,4 @@
-/** Docker's volumes, as far as image volumes need them. Calls reject with RuntimeError. */
+/** The Docker volume operations that image volumes need. Calls reject with RuntimeError. */
 import { z } from "zod";
 import { labels } from "../container/names.ts";
 import { dockerError, statusOf } from "../docker/errors.ts";

@@ -96,16 +96,16 @@ test("Always asks the registry, also for an image that another node gave, and af
 });
 
 const spoiled: Readonly<Record<string, Change>> = {
-  "have different images of that name": (offer) => ({ ...offer, id: offer.node }),
-  "did not give it: broken": (offer) => ({ ...offer, archive: () => Promise.reject(new Error("broken")) }),
-  "did not give it: silent": (offer) => ({
+  "have different images with that name": (offer) => ({ ...offer, id: offer.node }),
+  "failed: broken": (offer) => ({ ...offer, archive: () => Promise.reject(new Error("broken")) }),
+  "failed: silent": (offer) => ({
     ...offer,
     archive: (signal) =>
       new Promise((_, reject) => signal.addEventListener("abort", () => reject(new Error("silent")))),
   }),
 };
 for (const [why, change] of Object.entries(spoiled))
-  test(`the registry is asked where nodes ${why}`, async () => {
+  test(`falls back to the registry: ${why}`, async () => {
     const others = [node("n1"), node("n2")];
     for (const { engine } of others) engine.addImage("shop:1");
     const third = node("n3", others, change);

@@ -1,4 +1,4 @@
-/** What this node gives to other nodes of its images, and what it takes of theirs. The rules are in DESIGN.md. */
+/** Serves this node's images to other nodes, and fetches images from them. The rules are in DESIGN.md. */
 import type { Clock } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import type { ContainerRuntime, ObservedImage } from "../container/runtime.ts";
@@ -84,7 +84,7 @@ export class ImageExchange {
   async #takeFromAny(image: string, name: string, signal: AbortSignal, failed: (why: string) => void) {
     const offers = await this.#options.peers.offers(image);
     if (new Set(offers.map(({ id }) => id)).size > 1) {
-      failed(`the nodes ${offers.map(({ node }) => node).join(" and ")} have different images of that name`);
+      failed(`the nodes ${offers.map(({ node }) => node).join(" and ")} have different images with that name`);
       return undefined;
     }
     const isPublic = offers.some((offer) => offer.isPublic);
@@ -93,7 +93,7 @@ export class ImageExchange {
       try {
         return { image: await this.#takeFrom({ ...offer, isPublic }, image, name, signal), node: offer.node };
       } catch (error) {
-        failed(`the node ${offer.node} did not give it: ${describeError(error)}`);
+        failed(`the transfer from the node ${offer.node} failed: ${describeError(error)}`);
       }
     }
     return undefined;
@@ -126,7 +126,7 @@ export class ImageExchange {
       end();
     }
     const loaded = await runtime.imageStatus(image);
-    if (loaded === undefined) throw new Error("its archive had no image of that name");
+    if (loaded === undefined) throw new Error("its archive contains no image with that name");
     if (!offer.isPublic) return loaded;
     // Engines that keep their images in other ways have other ids for the same one.
     await origins.add(name, loaded.id);

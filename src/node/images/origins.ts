@@ -1,4 +1,7 @@
-/** Which images a registry gave to who had no login, here or on the node that handed them on. The list outlives the process. */
+/**
+ * Records which images were pulled from a registry without credentials, by this node or by the node that served them.
+ * The list survives a restart.
+ */
 import { z } from "zod";
 import type { PodFiles } from "../host.ts";
 

@@ -1,4 +1,4 @@
-/** What a node needs of the others to get images from them. */
+/** The interface through which a node fetches images from other nodes. */
 export interface ImagePeers {
   /** Of those that answer and give the image. Never rejects. */
   offers(image: string): Promise<readonly PeerOffer[]>;

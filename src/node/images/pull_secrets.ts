@@ -1,4 +1,4 @@
-/** Which logins a pod's imagePullSecrets hold for an image. Pure; they are found as the kubelet finds them. */
+/** Finds the registry credentials for an image in a pod's imagePullSecrets, with the kubelet's matching rules. Pure. */
 import { z } from "zod";
 import type { Secret } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";

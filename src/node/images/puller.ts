@@ -1,4 +1,4 @@
-/** Has the image of a container, or says why not: pull policies, back-off, events. */
+/** Ensures that a container's image is present, or reports why it is not: pull policies, back-off and events. */
 import type { Clock } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { BackOff } from "../container/back_off.ts";
@@ -85,7 +85,7 @@ export class ImagePuller {
   async #take(key: string, image: string, event: ImageEvent, signal: AbortSignal): Promise<ImageOutcome | undefined> {
     const startedMs = this.#clock.monotonicMs();
     const failed = (why: string) =>
-      event("Warning", "NotFromNodes", `The registry is asked for image "${image}": ${why}`);
+      event("Warning", "NotFromNodes", `Pulling image "${image}" from the registry instead of another node: ${why}`);
     const taken = await this.#exchange.take(image, signal, failed);
     if (taken === undefined) return undefined;
     return this.#pulled(key, `"${image}" from the node ${taken.node}`, taken.image, startedMs, event);
@@ -112,7 +112,7 @@ export class ImagePuller {
       const known = await logins(image);
       await this.#pullByAny(image, signal, known);
       const pulled = await this.#runtime.imageStatus(image);
-      if (pulled === undefined) throw new RuntimeError("ImageNotFound", `the image "${image}" is gone after its pull`);
+      if (pulled === undefined) throw new RuntimeError("ImageNotFound", `the image "${image}" was removed right after it was pulled`);
       if (known.length === 0) await this.#exchange.pulledOpenly(image, pulled);
       return this.#pulled(key, `"${image}"`, pulled, startedMs, event);
     } catch (error) {
@@ -127,7 +127,7 @@ export class ImagePuller {
         event(
           "Normal",
           "Pulled",
-          `The registry does not answer: container image "${image}" already present on machine is used`,
+          `The registry is unreachable, so the container image "${image}" already present on machine is used`,
         );
         return { image: present };
       }

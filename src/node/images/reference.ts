@@ -1,4 +1,4 @@
-/** Names of images, by the grammar of the distribution project: [host[:port]/]path[:tag][@digest]. */
+/** Validates image references against the grammar of the distribution project: [host[:port]/]path[:tag][@digest]. */
 const component = "[a-z0-9]+(?:(?:\\.|_|__|-+)[a-z0-9]+)*";
 const hostLabel = "[a-zA-Z0-9](?:[a-zA-Z0-9-]*[a-zA-Z0-9])?";
 const host = `(?:${hostLabel}(?:\\.${hostLabel})*|\\[[a-fA-F0-9:]+\\])(?::[0-9]+)?`;

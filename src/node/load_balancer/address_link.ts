@@ -1,4 +1,7 @@
-/** What the announcer of load balancers' addresses needs of the machine. Real in env/real/net/load_balancer_addresses.ts, simulated in sim/. */
+/**
+ * What the LoadBalancer IP announcer needs from the host. The real implementation is in
+ * env/real/net/load_balancer_addresses.ts, and the simulated one is in sim/.
+ */
 export interface AddressLink {
   /**
    * This machine answers for exactly these from now on, and neighbours are told of each that is new. Idempotent; what an earlier life of the process

@@ -1,3 +1,4 @@
+/** Announces LoadBalancer IPs from this node by ARP, and takes them over when their holder fails. See ../DESIGN.md. */
 import type { Client } from "../../client/client.ts";
 import { Informer } from "../../client/informer.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
@@ -188,7 +189,7 @@ class AddressWatch {
       this.#complaint = "";
     } catch (error) {
       const why = describeError(error);
-      if (why !== this.#complaint) log.warn("load balancers' addresses cannot be set: trying again", { error: why });
+      if (why !== this.#complaint) log.warn("cannot configure load balancer IPs; retrying", { error: why });
       this.#complaint = why;
       return;
     }
@@ -197,7 +198,7 @@ class AddressWatch {
     const lost = [...this.#held.keys()].filter((address) => !addresses.includes(address));
     for (const address of gained) this.#held.set(address, 0);
     for (const address of lost) this.#held.delete(address);
-    if (gained.length > 0) log.info("this node answers for load balancers' addresses", { addresses: gained.join() });
-    if (lost.length > 0) log.info("this node gives load balancers' addresses up", { addresses: lost.join() });
+    if (gained.length > 0) log.info("announcing load balancer IPs from this node", { addresses: gained.join() });
+    if (lost.length > 0) log.info("no longer announcing load balancer IPs from this node", { addresses: lost.join() });
   }
 }

@@ -203,7 +203,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
         throw error;
       }
       queue.add(space);
-      log.info("a released volume was deleted, as its policy says", { volume: name, path: place.path });
+      log.info("deleted a released volume because its reclaim policy is Delete", { volume: name, path: place.path });
     } else if (volume.metadata.deletionTimestamp === undefined) return undefined;
     const latest = editable(await client.get(persistentVolumeKind, { name }));
     latest.metadata.finalizers = latest.metadata.finalizers?.filter((each) => each !== localPathFinalizer);
@@ -239,7 +239,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
         const isPending = claims.list().some(({ metadata }) => volumeName === `pvc-${metadata.uid}`);
         if (!volumeName.startsWith("pvc-") || isPending || volumes.byKey(volumeName) !== undefined) continue;
         if (await directories.removeEmpty(`${base}/${directory}`))
-          log.info("an empty folder of no volume was removed", { directory });
+          log.info("removed an empty directory that belongs to no volume", { directory });
       }
   };
 
@@ -248,7 +248,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
     .synced()
     .then(() =>
       clearLeftovers().catch((error: unknown) =>
-        log.warn("folders of no volume could not be looked for", { error: describeError(error) }),
+        log.warn("cannot scan for orphaned volume directories", { error: describeError(error) }),
       ),
     );
   await runController({ ...options, log, name: "local-path", queue, synced: [synced], reconcile }, signal);
@@ -280,14 +280,14 @@ function isReleased({ metadata, status }: Volume): boolean {
 function refusalOf({ spec }: Claim, { parameters = {} }: Observed<StorageClass>): string | undefined {
   const modes = spec.accessModes ?? [];
   if (modes.some((mode) => mode !== "ReadWriteOnce" && mode !== "ReadWriteOncePod"))
-    return `its volumes are folders of one node: want access mode ReadWriteOnce or ReadWriteOncePod, not ${modes.join(", ")}`;
-  if (spec.volumeMode === "Block") return "its volumes are folders: want volumeMode Filesystem, not Block";
+    return `its volumes are directories on one node: use access mode ReadWriteOnce or ReadWriteOncePod, not ${modes.join(", ")}`;
+  if (spec.volumeMode === "Block") return "its volumes are directories: use volumeMode Filesystem, not Block";
   if (spec.selector !== undefined) return "claim Selector is not supported";
-  if (spec.dataSourceRef !== undefined) return `it cannot copy a ${spec.dataSourceRef.kind}`;
+  if (spec.dataSourceRef !== undefined) return `a ${spec.dataSourceRef.kind} is not supported as a data source`;
   const stranger = Object.keys(parameters).find((name) => name !== directoryParameter);
-  if (stranger !== undefined) return `the class has an unknown parameter "${stranger}"; known is ${directoryParameter}`;
+  if (stranger !== undefined) return `the class has an unknown parameter "${stranger}"; the only supported parameter is ${directoryParameter}`;
   const directory = parameters[directoryParameter];
   if (directory !== undefined && (!directory.startsWith("/") || directory.split("/").includes("..")))
-    return `the class's parameter ${directoryParameter} is "${directory}": want an absolute path`;
+    return `the class's parameter ${directoryParameter} is "${directory}": it must be an absolute path`;
   return undefined;
 }

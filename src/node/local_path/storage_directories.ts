@@ -1,4 +1,7 @@
-/** What the provisioner of local volumes needs of its node's disk. Real ones in env/real/, simulated ones in sim/. */
+/**
+ * What the local-path provisioner needs from the node's disk. The real implementation is in env/real/, and the
+ * simulated one is in sim/.
+ */
 export interface StorageDirectories {
   /**
    * Makes the folder, open to every user (mode 0777), and those above it, closed to others (0700) where they are new. What is there already

@@ -1,6 +1,6 @@
 /**
- * What the kernel counts of a container, in cgroups of version 1 or 2, whichever driver the engine has. The engine is not asked: a cgroup's
- * name has the container's id, and where one of them lies the others do too.
+ * Reads a container's counters from cgroup v1 or v2, with either cgroup driver. Docker is not queried: a cgroup's name
+ * contains the container ID, and all containers' cgroups follow the same layout.
  */
 import type { KernelFiles } from "./kernel_files.ts";
 

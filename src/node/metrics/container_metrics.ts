@@ -1,4 +1,4 @@
-/** /metrics/cadvisor: containers, pods' networks and the machine, under the names and labels that the kubelet has for them. */
+/** /metrics/cadvisor: container, pod network and host metrics, with the kubelet's names and labels. */
 
 import { integerValue, milliValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import type { Family, Labels, Sample } from "../../lib/prometheus_text.ts";

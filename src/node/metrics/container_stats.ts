@@ -1,4 +1,4 @@
-/** All that the kernel counts of one container, in the words of neither version of cgroups. */
+/** All cgroup statistics of one container, in a form that is independent of the cgroup version. */
 import { type Cgroups, flatKeyed } from "./cgroups.ts";
 
 export interface DiskTraffic {

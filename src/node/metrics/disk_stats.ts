@@ -1,4 +1,4 @@
-/** How full disks are, and with what. */
+/** File system capacity and disk usage. */
 export interface FileSystemStats {
   readonly sizeBytes: number;
   readonly freeBytes: number;

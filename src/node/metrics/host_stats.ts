@@ -1,4 +1,4 @@
-/** The machine as a whole, by the kernel's tables. */
+/** Host-wide statistics, read from /proc and /sys. */
 import type { KernelFiles } from "./kernel_files.ts";
 
 /** The kernel's unit of processor time for programs is 10 ms, whatever its own is. */

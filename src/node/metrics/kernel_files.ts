@@ -1,4 +1,4 @@
-/** Figures of the kernel: /proc and /sys. It answers from its memory, so that reading is a matter of microseconds and nobody waits. */
+/** Reads /proc and /sys. The kernel serves them from memory in microseconds, so reads are synchronous. */
 export interface KernelFiles {
   /** The text, at most 64 KiB of it; undefined when there is no such file (any more). */
   read(path: string): string | undefined;

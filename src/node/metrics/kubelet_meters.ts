@@ -1,4 +1,4 @@
-/** What the kubelet counts of its own work. */
+/** Counters and histograms of the kubelet's own operations. */
 import type { Clock } from "../../env/clock.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";

@@ -1,4 +1,4 @@
-/** /metrics: the kubelet's own work, and the volumes of claims. */
+/** /metrics: the kubelet's own operations, and volume statistics of PersistentVolumeClaims. */
 
 import type { Family, Sample } from "../../lib/prometheus_text.ts";
 import { mountedVolumes } from "../volumes/pod_volumes.ts";

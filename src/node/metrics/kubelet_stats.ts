@@ -1,4 +1,4 @@
-/** All that a node's kubelet knows in figures, put together for kubelet.ts. */
+/** Assembles all of the kubelet's statistics and metrics for kubelet.ts. */
 import type { Clock } from "../../env/clock.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";

@@ -1,4 +1,4 @@
-/** An engine whose calls are counted, under the names that the kubelet has for CRI's. */
+/** Wraps a container runtime and counts its calls, under the kubelet's names for CRI operations. */
 import type { Clock } from "../../env/clock.ts";
 import { Counter, Histogram } from "../../lib/prometheus_metrics.ts";
 import type { ContainerRuntime } from "../container/runtime.ts";

@@ -1,4 +1,4 @@
-/** The storage of pods, which remembers where claims are mounted, for their volumes' figures. */
+/** Wraps pod storage and tracks where claims are mounted, for volume metrics. */
 import type { Clock } from "../../env/clock.ts";
 import type { Volume } from "../../kinds/core/pod/volume.ts";
 import type { Pod } from "../../kinds/core/pod.ts";

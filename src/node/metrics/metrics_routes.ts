@@ -1,4 +1,4 @@
-/** What the kubelet answers of figures, by path. */
+/** Routes requests for the kubelet's metrics and statistics by path. */
 
 import { type NodeTraffic, nodeTrafficPath } from "../../kinds/metrics/traffic_report.ts";
 import {

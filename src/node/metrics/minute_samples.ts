@@ -1,4 +1,4 @@
-/** One figure a minute of processor and memory, for 24 hours: six bytes each, in memory alone. */
+/** One CPU and memory sample a minute for 24 hours. Each takes six bytes, and is held only in memory. */
 
 /** 24 hours. */
 export const maxMinutes = 1440;

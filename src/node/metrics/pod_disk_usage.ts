@@ -1,6 +1,6 @@
 /**
- * What pods take of the node's disk: their containers' own layers and logs, and the volumes that end with them. Looked at when somebody asks,
- * by a slow program, so that an answer may be a minute old.
+ * The ephemeral storage that pods use: their containers' writable layers and logs, and their ephemeral volumes. It is
+ * measured on demand by a slow command, so a result may be a minute old.
  */
 import type { Clock } from "../../env/clock.ts";
 import type { Pod } from "../../kinds/core/pod.ts";

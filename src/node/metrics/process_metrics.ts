@@ -1,4 +1,4 @@
-/** The figures that every Prometheus client has of its own process. */
+/** The standard process metrics that every Prometheus client exports. */
 import type { Family } from "../../lib/prometheus_text.ts";
 import { hostStartedAtMs } from "./host_stats.ts";
 import type { KernelFiles } from "./kernel_files.ts";

@@ -1,4 +1,4 @@
-/** /metrics/resource: processor and memory, which metrics-server asks for. */
+/** /metrics/resource: the CPU and memory metrics that metrics-server scrapes. */
 import type { Family, Sample } from "../../lib/prometheus_text.ts";
 import { hostCpuMicros, hostWorkingSetBytes } from "./host_stats.ts";
 import type { MetricsSources } from "./metrics_sources.ts";

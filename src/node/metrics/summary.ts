@@ -1,4 +1,4 @@
-/** /stats/summary: the node and its pods as JSON, for those who do not read Prometheus' format. */
+/** /stats/summary: statistics of the node and its pods as JSON. */
 import { rfc3339 } from "../../env/clock.ts";
 import type { UsageReport } from "../../kinds/metrics/usage_report.ts";
 import { vethOf } from "../network/veth_name.ts";

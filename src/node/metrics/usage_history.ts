@@ -1,4 +1,4 @@
-/** What the node and its containers used in the last 24 hours, also those that have ended since. */
+/** The resource usage of the node and its containers over the last 24 hours, including containers that have exited. */
 import type { PastUsage, UsageHistoryReport, UsageSeries, UsageTimeSeries } from "../../kinds/metrics/usage_report.ts";
 import { type MinuteSample, MinuteSamples, maxMinutes } from "./minute_samples.ts";
 

@@ -1,6 +1,7 @@
 /**
- * What containers and the node use now. Processor time is a counter: its rate is taken since a point some seconds ago, so a point of each
- * container is noted at a slow pace, and whenever somebody asks. All else is read when it is asked for.
+ * The current resource usage of containers and of the node. CPU time is a counter, and its rate is computed from a
+ * sample that is a few seconds old. Each container is therefore sampled at a slow interval, and on every request.
+ * Everything else is read on demand.
  */
 import { type Clock, nextAlignedTick } from "../../env/clock.ts";
 import type { UsageHistoryReport, UsageReport, UsageTimeSeries } from "../../kinds/metrics/usage_report.ts";

@@ -1,4 +1,4 @@
-/** What the kubelet asks of the proxy: before it ends a pod, and for its Node's conditions. */
+/** What the kubelet needs from the proxy before it terminates a pod, and for the Node's conditions. */
 export interface EndpointGate {
   /**
    * Resolves when no new connection goes to `address` any more, or when waiting for that has become pointless; at once when no

@@ -1,4 +1,7 @@
-/** Who has which address: what sandboxes hold, and what was given to pods whose sandbox is not there yet. */
+/**
+ * Allocates pod IPs. An IP is in use if a sandbox has it, or if it was assigned to a pod whose sandbox does not exist
+ * yet.
+ */
 import { nextAddress } from "./ip_pool.ts";
 
 export class IpAllocator {
@@ -16,7 +19,7 @@ export class IpAllocator {
   take(podUid: string): string {
     const taken = new Set([...this.#held().keys(), ...this.#given.values()]);
     const address = nextAddress(this.#podCidr, taken, this.#last);
-    if (address === undefined) throw new Error(`no address is left in ${this.#podCidr}: delete pods`);
+    if (address === undefined) throw new Error(`no free IP address in ${this.#podCidr}: delete some pods from this node`);
     this.#given.set(podUid, address);
     this.#last = address;
     return address;

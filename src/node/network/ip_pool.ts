@@ -1,6 +1,6 @@
 /**
- * Addresses of pods in the node's share of the cluster network. Pure: which ones are taken is read from the labels of the
- * sandboxes that exist, so nothing is stored.
+ * IP arithmetic for the node's pod CIDR. Pure. Nothing is stored: the IPs in use are read from the labels of existing
+ * sandboxes.
  */
 export function parseAddress(text: string): number | undefined {
   const parts = text.split(".");
@@ -28,7 +28,7 @@ function parseNetwork(cidr: string): Network {
   const first = parseAddress(address);
   const bits = Number(prefix);
   if (first === undefined || prefix === "" || !Number.isInteger(bits) || bits < 8 || bits > 30)
-    throw new Error(`Cannot use "${cidr}" as a pod network: want an IPv4 network with a prefix of /8 to /30`);
+    throw new Error(`Cannot use "${cidr}" as a pod network: expected an IPv4 network with a prefix of /8 to /30`);
   const size = 2 ** (32 - bits);
   return { first: Math.floor(first / size) * size, size, prefix: bits };
 }
@@ -65,7 +65,7 @@ export function nextAddress(podCidr: string, taken: ReadonlySet<string>, last: s
 /** A locally administered MAC that follows from the address: whoever had it cached still has the right one. */
 export function macOf(address: string): string {
   const value = parseAddress(address.split("/")[0] ?? "");
-  if (value === undefined) throw new Error(`Cannot make a MAC address for "${address}": not an IPv4 address`);
+  if (value === undefined) throw new Error(`Cannot derive a MAC address from "${address}": not an IPv4 address`);
   const octets = [24, 16, 8, 0].map((shift) => Math.floor(value / 2 ** shift) % 256);
   return ["0a", "58", ...octets.map((octet) => octet.toString(16).padStart(2, "0"))].join(":");
 }

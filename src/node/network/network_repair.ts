@@ -61,12 +61,12 @@ export class NetworkRepair {
     const text = restored.join(", ");
     // Whatever removes it again and again is told of once.
     if (text !== "" && text !== this.#restored)
-      log.warn("something else had removed parts of the pod network; they are there again", { restored: text });
+      log.warn("restored parts of the pod network that another process removed", { restored: text });
     this.#restored = text;
     if (problems.join() === this.#problems.join()) return;
     for (const problem of problems)
-      if (!this.#problems.includes(problem)) log.warn("the pod network is not as it should be", { problem });
-    if (problems.length === 0) log.info("the pod network is as it should be again");
+      if (!this.#problems.includes(problem)) log.warn("the pod network has a problem", { problem });
+    if (problems.length === 0) log.info("the pod network is healthy again");
     this.#problems = problems;
     changed();
   }

@@ -59,7 +59,7 @@ test("rules of earlier versions and duplicates are deleted, and the owner's rule
 
 test("where it cannot be changed, the cure is the firewall's own, and one that was taken is seen", () => {
   expect(manualFixFor({ ...forward, table: "firewalld" }, [], names)).toContain("--add-source=10.42.0.0/16");
-  expect(manualFixFor(input, ["RULE"], names)).toEndWith("in that chain, before what drops: RULE");
+  expect(manualFixFor(input, ["RULE"], names)).toEndWith("add to that chain, before any drop rule: RULE");
   expect(mentionsPods("ip saddr 10.42.0.0/16 accept", names)).toBe(true);
   expect(mentionsPods("ip saddr 192.0.2.0/24 accept", names)).toBe(false);
 });

@@ -1,6 +1,7 @@
 /**
- * Firewalls that are written in nft itself. A packet passes every chain at its hook, and a drop in one of them is final whatever the others say: what
- * lets pods through has to stand in the chain that drops. Pure; pod_firewall.ts carries it out.
+ * Accept rules for firewalls that are written in native nftables. A packet traverses every chain on its hook, and a
+ * drop in any of them is final. The accept rule for pods must therefore be in the chain that drops. Pure;
+ * pod_firewall.ts applies the rules.
  */
 import { outsiderMark } from "./source_rules.ts";
 
@@ -109,13 +110,13 @@ export function mentionsPods(shown: string, { bridge, proxyAddress, clusterCidr 
 export function manualFixFor(chain: FirewallChain, rules: readonly string[], { clusterCidr }: FirewallNames): string {
   if (chain.family === "ip6")
     return `the firewall (nft ip6 ${chain.table} ${chain.name}) may block Ingress over IPv6, and cannot be changed by Wherry. Add to that chain: ${rules.join("; ")}`;
-  const cut = chain.hook === "input" ? "Services and the API" : "other machines";
+  const cut = chain.hook === "input" ? "Services and the API" : "other hosts";
   const cure =
     chain.table === "firewalld"
       ? `firewall-cmd --permanent --zone=trusted --add-source=${clusterCidr} && firewall-cmd --reload`
-      : `in that chain, before what drops: ${rules.join("; ")}`;
+      : `add to that chain, before any drop rule: ${rules.join("; ")}`;
   return `the firewall (nft ${chain.family} ${chain.table} ${chain.name}) may cut pods off from ${cut}, and cannot be changed by Wherry. Allow them: ${cure}`;
 }
 
 export const unreadableTables =
-  "this kernel also filters by iptables' older tables, which may cut pods off from Services and the API, and there is no iptables-legacy to open them with. Install it (the package iptables; on Red Hat's systems iptables-legacy)";
+  "this host also has legacy iptables rules, which may cut pods off from Services and the API. Wherry cannot change them because iptables-legacy is missing. Install it (package iptables; on Red Hat systems, iptables-legacy)";

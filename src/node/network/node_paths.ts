@@ -1,4 +1,7 @@
-/** How packets reach the pods of another node: by a route where both share a network, else through a tunnel. Pure; pod_routes.ts carries it out. */
+/**
+ * Chooses the path to another node's pods: a direct route if both nodes share a network, and otherwise a tunnel. Pure;
+ * pod_routes.ts applies it.
+ */
 import { gatewayOf, macOf } from "./ip_pool.ts";
 import type { NodeRoute } from "./pod_network_link.ts";
 
@@ -34,7 +37,7 @@ export function nodePathOf(route: NodeRoute, { isOnLink, mtu, linkMtu }: Underla
     );
   const kind = mode === "auto" ? (isOnLink ? "direct" : "vxlan") : mode === "routes" ? "direct" : mode;
   if (kind === "wireguard" && route.publicKey === undefined)
-    throw new Error(`node ${route.nodeName} has told no WireGuard key: start it with --pod-network wireguard too`);
+    throw new Error(`node ${route.nodeName} has not published a WireGuard key: start it with --pod-network wireguard too`);
   return { ...route, kind, mtu: mtu - overhead[kind], linkMtu: linkMtu - overhead[kind] };
 }
 

@@ -75,13 +75,13 @@ export async function runNodeRoutes(options: NodeRoutesOptions, signal: AbortSig
       lookAgain?.cancel();
       if (routes.length > 0)
         lookAgain = clock.schedule(lookAgainMs, () => {
-          set = "to be looked at again";
+          set = "needs resync";
           wake();
         });
       complaint = "";
     } catch (error) {
       const text = describeError(error);
-      if (text !== complaint) log.warn("pods of other nodes cannot be reached: trying again", { error: text });
+      if (text !== complaint) log.warn("cannot set up routes to pods on other nodes; retrying", { error: text });
       complaint = text;
       await Promise.race([woken, sleep(clock, tryAgainMs, signal)]);
     }

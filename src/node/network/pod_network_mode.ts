@@ -1,6 +1,6 @@
 /**
- * How pods of different nodes reach each other. "routes": through the network that all nodes share. "vxlan" and "wireguard": through tunnels. "auto": by a
- * route where two nodes share a network, by VXLAN where not.
+ * How pods on different nodes reach each other. "routes": directly, over a network that all nodes share. "vxlan" and
+ * "wireguard": through tunnels. "auto": by a route if two nodes share a network, and otherwise by VXLAN.
  */
 export const podNetworkModes = ["auto", "routes", "vxlan", "wireguard"] as const;
 export type PodNetworkMode = (typeof podNetworkModes)[number];

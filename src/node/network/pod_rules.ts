@@ -1,4 +1,4 @@
-/** What the kernel does with pods' packets whoever they are for, as text for nft. Pure; pod_network.ts carries it out. */
+/** The nftables rules that apply to all pod traffic, as nft scripts. Pure; pod_network.ts applies them. */
 import { gatewayOf, macOf } from "./ip_pool.ts";
 import type { NodeNetworkConfig } from "./pod_network_link.ts";
 

@@ -1,6 +1,6 @@
 /**
- * Tells the cluster's connections from outsiders', so that the accept rules in other firewalls apply only to the former.
- * Pure; pod_firewall.ts loads it. DESIGN.md has the reasoning.
+ * Distinguishes the cluster's connections from external ones, so that the accept rules in other firewalls apply only to
+ * the cluster's. Pure; pod_firewall.ts loads the rules. ../DESIGN.md has the reasoning.
  */
 import { createHash } from "node:crypto";
 import { vxlan, wireguard } from "./node_paths.ts";

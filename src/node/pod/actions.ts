@@ -1,6 +1,6 @@
 /**
- * What must be done for a pod: its spec against the sandboxes and containers that exist. Pure and level-based: the same observation
- * gives the same plan, whoever made what is there.
+ * Computes the actions for a pod by comparing its spec with the existing sandboxes and containers. Pure and
+ * level-triggered: the same observation gives the same plan, regardless of what created the containers.
  */
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -196,7 +196,7 @@ export function planPod(input: PlanInput): PodPlan {
       // Somebody started it by hand, or it was taken for gone: two of them would be in each other's way for ever.
       for (const { id, state, sandboxId } of older)
         if (state === "running" && sandboxId === sandbox?.id)
-          kill.push({ id, name, message: `Container ${name} runs twice, ending the older`, replace: false });
+          kill.push({ id, name, message: `Container ${name} has two running instances, stopping the older one`, replace: false });
       if (latest === undefined || latest.state !== "running" || fresh || latest.sandboxId !== sandbox.id) continue;
       const { id } = latest;
       const failed = input.probes(latest).failed;

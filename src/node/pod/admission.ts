@@ -1,6 +1,6 @@
 /**
- * What the node itself refuses, whoever put the pod here: a pod may come past the scheduler, by its `nodeName`. Pure; reasons and texts
- * are Kubernetes' own, and the first rule that is broken decides.
+ * The kubelet's admission checks. They apply to every pod, because a pod can bypass the scheduler by setting
+ * `nodeName`. Pure. Reasons and messages match Kubernetes', and the first failed check decides.
  */
 import type { Node } from "../../kinds/core/node.ts";
 import { hostPortTaken, matchesNodeSelection, tolerates } from "../../kinds/core/pod/node_fit.ts";

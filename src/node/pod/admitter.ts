@@ -1,6 +1,6 @@
 /**
- * Lets pods onto this node, or refuses them (admission.ts): one after the other, so that two never get the same room. A pod that was let
- * in stays so; it is asked about once, before anything is made for it.
+ * Admits or rejects pods on this node (admission.ts), one at a time, so that two pods are never given the same
+ * resources. A pod is checked once, before anything is created for it, and then stays admitted.
  */
 import type { Client } from "../../client/client.ts";
 import { nodeKind } from "../../kinds/core/node.ts";

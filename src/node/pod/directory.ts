@@ -1,4 +1,4 @@
-/** One pod's files on this node: its volumes, its name files, and what of them each container sees. */
+/** One pod's directory on this node: its volumes, its hosts and resolv.conf files, and each container's mounts. */
 import { describeError } from "../../env/log.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -214,7 +214,7 @@ export class PodDirectory {
       for (const volume of stored)
         await context.storage.refresh(pod, volume, root, starting).catch((error: unknown) => this.#report(error));
     } catch (error) {
-      log.warn("the pod's volumes could not be brought up to date: it is tried again", { error: describeError(error) });
+      log.warn("cannot update the pod's volumes; retrying", { error: describeError(error) });
     }
     return this.#refreshDueMs - context.clock.monotonicMs();
   }

@@ -1,4 +1,4 @@
-/** What a pod finds in /etc/hosts and /etc/resolv.conf. Pure. */
+/** Generates a pod's /etc/hosts and /etc/resolv.conf. Pure. */
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { hostnameOf, qualifiedNameOf } from "../container/config.ts";

@@ -1,4 +1,4 @@
-/** Objects of the API as they were a moment ago: many pods of a node show the same ones, each at its own time. */
+/** A short-lived cache of API objects, because many pods on a node read the same objects at different times. */
 import type { Client } from "../../client/client.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { Kind, KubeObject, Observed } from "../../kinds/kind.ts";

@@ -1,7 +1,7 @@
 /**
- * Processor and memory of containers that run already (KEP-1287): what each was given, what the node can give, and whether a change
- * needs a restart. Compared are wishes, not what the engine made of them: where the kernel cannot limit memory, Docker leaves the
- * limit out, and would seem to need the same change for ever. Pure.
+ * In-place resize of CPU and memory (KEP-1287): what each container was allocated, what the node can allocate, and
+ * whether a change needs a restart. Requested values are compared, not those that Docker applied. If the kernel cannot
+ * limit memory, Docker drops the limit, and the container would appear to need the same change for ever. Pure.
  */
 
 import { ResourceRequirements } from "../../kinds/core/pod/container.ts";

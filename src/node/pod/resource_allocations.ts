@@ -1,4 +1,7 @@
-/** Processor and memory that this node's pods were given. What they leave is there for one that runs already and wants more (KEP-1287). */
+/**
+ * Tracks the CPU and memory that are allocated to this node's pods. The remainder is available for in-place resizes of
+ * running pods (KEP-1287).
+ */
 
 export interface PodAllocation {
   readonly cpuMillis: number;

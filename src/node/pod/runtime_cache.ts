@@ -1,4 +1,7 @@
-/** One view of the engine for all workers: listed after each of its events, coalesced, and now and then without. */
+/**
+ * One cached list of the runtime's containers, shared by all pod workers. It is refreshed after runtime events, which
+ * are coalesced, and periodically.
+ */
 import { type Clock, nextAlignedTick, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { PodIdentity } from "../container/names.ts";
@@ -131,7 +134,7 @@ export class RuntimeCache {
         else this.refresh().catch(() => undefined);
       }
     } catch (error) {
-      if (!signal.aborted) log.error("the engine's events ended; polling goes on", { error: describeError(error) });
+      if (!signal.aborted) log.error("the container runtime's event stream ended; falling back to polling", { error: describeError(error) });
     }
   }
 

@@ -1,4 +1,4 @@
-/** The sandboxes of one pod: made, wired into the pod network, ended. */
+/** Creates the sandboxes of one pod, attaches them to the pod network, and stops them. */
 import { describeError } from "../../env/log.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";

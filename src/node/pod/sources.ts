@@ -1,4 +1,4 @@
-/** The objects of the API that a pod's environment and volumes refer to, read when they are needed. */
+/** Reads, on demand, the API objects that a pod's environment and volumes refer to. */
 import type { Client } from "../../client/client.ts";
 import { type ConfigMap, configMapKind } from "../../kinds/core/config_map.ts";
 import type { Pod } from "../../kinds/core/pod.ts";

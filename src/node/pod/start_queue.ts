@@ -1,6 +1,7 @@
 /**
- * How many pods' starts the engine works on at once. Each costs it a tenth of a second of processor time: all at once, every pod would be ready
- * only when the last one is. In turns the first are ready at once, and the last no later.
+ * Limits how many pods Docker starts concurrently. Each start costs Docker about 100 ms of CPU time. If all ran at
+ * once, no pod would be ready before the last one. With a queue the first pods are ready immediately, and the last one
+ * no later.
  */
 import type { Clock } from "../../env/clock.ts";
 

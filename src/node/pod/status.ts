@@ -1,4 +1,4 @@
-/** A pod's status from what is observed. Pure; the texts are Kubernetes' own. */
+/** Computes a pod's status from its observed containers. Pure. The messages match Kubernetes'. */
 import { rfc3339 } from "../../env/clock.ts";
 import type { ResourceRequirements } from "../../kinds/core/pod/container.ts";
 import type { ContainerState, ContainerStatus, PodCondition, PodStatus } from "../../kinds/core/pod/status.ts";

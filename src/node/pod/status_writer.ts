@@ -1,4 +1,7 @@
-/** Writes one pod's status, the latest that was asked for; one write at a time, none that would change nothing; and its end. */
+/**
+ * Writes one pod's latest status to the API, one write at a time, and skips writes that would change nothing. It also
+ * deletes the pod object after termination.
+ */
 import type { Client } from "../../client/client.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
@@ -96,7 +99,7 @@ export class PodStatusWriter implements PodStatusReporter {
           this.#wanted = undefined;
           return;
         }
-        this.#log.warn("a pod's status could not be written; trying again", {
+        this.#log.warn("cannot update a pod's status; retrying", {
           pod: metadata.name,
           namespace: metadata.namespace,
           error: describeError(error),

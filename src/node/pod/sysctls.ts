@@ -1,4 +1,4 @@
-/** Which kernel settings a pod may make: those that stay in its own namespaces and harm no neighbour. Pure. */
+/** The sysctls that a pod may set: those that are namespaced and cannot harm other pods. Pure. */
 import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import { dottedSysctl, sysctlNamespace } from "../../kinds/core/pod/sysctl_names.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";

@@ -1,6 +1,6 @@
 /**
- * One pod's life on this node: looks, plans (actions.ts), carries out, says how it is (status.ts), waits. One
- * pass at a time; every pass starts from what the engine says, so a pass that fails is simply done again.
+ * The sync loop of one pod: observe, plan (actions.ts), execute, report the status (status.ts), wait. One sync runs at
+ * a time. Every sync starts from the runtime's state, so a failed sync is simply retried.
  */
 import { sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
@@ -193,7 +193,7 @@ export class PodWorker {
       } catch (error) {
         if (signal.aborted) break;
         againMs = Math.min(firstPauseMs * 2 ** failures++, longestPauseMs);
-        this.#podContext.log.warn("a pod could not be brought to what it should be; trying again", {
+        this.#podContext.log.warn("cannot sync a pod; retrying", {
           error: describeError(error),
           againMs,
         });
@@ -399,7 +399,7 @@ export class PodWorker {
 
   #status(): PodStatus {
     const pod = this.pod;
-    if (pod === undefined) throw new Error("a pod that the API does not have has no status");
+    if (pod === undefined) throw new Error("an orphaned pod has no status");
     const podIp = this.#podContext.podIp(pod);
     const observed = this.#podContext.observation();
     const grant = this.#grant(pod, observed);

@@ -1,4 +1,7 @@
-/** What the rooms of one pod's worker share: the node's means, whose pod it is, what is known of it, and its voice. */
+/**
+ * State shared by the parts of one pod's worker: the node's services, the pod's identity, its last known state, and its
+ * status reporter.
+ */
 import type { Client } from "../../client/client.ts";
 import type { EventRecorder } from "../../client/events.ts";
 import type { Clock } from "../../env/clock.ts";
@@ -91,7 +94,7 @@ export class PodContext {
       if (state?.waiting && lastState?.terminated?.containerID)
         this.#replaced.add(lastState.terminated.containerID.replace("docker://", ""));
     this.givenUp = new Promise<never>((_, reject) => {
-      this.starting.addEventListener("abort", () => reject(new Error("the pod is to end")), { once: true });
+      this.starting.addEventListener("abort", () => reject(new Error("the pod is terminating")), { once: true });
     });
     this.givenUp.catch(() => undefined);
   }

@@ -1,4 +1,4 @@
-/** Runs one pod from creation to deletion on the simulated node, and records what the kubelet asks of the host. */
+/** Runs one pod from creation to deletion on the simulated node, and records the kubelet's calls to the host. */
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import { secretKind } from "../../kinds/core/secret.ts";

@@ -1,4 +1,4 @@
-/** The questions and answers of grpc.health.v1, as far as a probe needs them. */
+/** Encodes and decodes the grpc.health.v1 messages that a probe needs. */
 
 export const healthMethod = "/grpc.health.v1.Health/Check";
 const statuses = ["UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_UNKNOWN"];

@@ -1,4 +1,4 @@
-/** One try of a probe or of a lifecycle hook: what it did and what it says. */
+/** Runs a probe or lifecycle hook handler once, and returns its result. */
 import { abortAfter, type Clock } from "../../env/clock.ts";
 import type { HttpClient } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";

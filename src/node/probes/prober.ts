@@ -1,4 +1,4 @@
-/** The probes of one pod's running containers: a loop for each, a state for the worker to read. */
+/** Probes one pod's running containers. Each probe has a loop, and the pod worker reads the results. */
 import { sleep } from "../../env/clock.ts";
 import type { AnyContainer } from "../container/environment.ts";
 import type { ObservedContainer } from "../container/runtime.ts";

@@ -1,4 +1,4 @@
-/** Pods that a node runs by itself, from the text of a file (static pods). Pure but for the parser, which is loaded when there is a file. */
+/** Parses static pod manifests. Pure, except that the parser is loaded on first use. */
 import { createHash } from "node:crypto";
 import { rfc3339 } from "../../env/clock.ts";
 import { qosClass } from "../../kinds/core/pod/admission.ts";
@@ -37,7 +37,7 @@ export async function readManifest(text: string, path: string, nodeName: string,
         problems.push(error instanceof Error ? error.message : String(error));
       }
   }
-  if (pods.length + problems.length === 0) problems.push("it is empty");
+  if (pods.length + problems.length === 0) problems.push("the file is empty");
   return { pods, problems };
 }
 
@@ -64,7 +64,7 @@ function staticPod(value: unknown, place: string, nodeName: string, nowMs: numbe
   const needed = [...secrets, ...configMaps, ...claims];
   if (needed.length > 0 || spec.serviceAccountName)
     throw new Error(
-      `it needs ${needed[0] === undefined ? "a service account" : `"${needed[0]}"`} of the API, without which a static pod must run`,
+      `it refers to ${needed[0] === undefined ? "a service account" : `"${needed[0]}"`}, but static pods cannot refer to API objects`,
     );
   const uid = createHash("md5")
     .update(`${place} ${JSON.stringify([metadata, spec])}`)

@@ -1,6 +1,6 @@
 /**
- * How a static pod is told to the API: by a mirror pod of the same name, which shows its status and decides nothing. While the API is away
- * the pod runs on, and is told when it is back.
+ * Represents a static pod in the API by a mirror pod with the same name, which shows its status and controls nothing.
+ * While the API is unreachable the pod keeps running, and the mirror pod is updated afterwards.
  */
 import type { Client } from "../../client/client.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
@@ -109,7 +109,7 @@ export class MirrorPod implements PodStatusReporter {
       if (mirror !== undefined && mirroredUid(mirror) === this.#pod.metadata.uid)
         await deleteMirror(this.#options.client, mirror);
     } catch (error) {
-      this.#options.log.debug("a mirror pod could not be deleted yet", { error: describeError(error) });
+      this.#options.log.debug("cannot delete a mirror pod yet", { error: describeError(error) });
     }
   }
 
@@ -141,7 +141,7 @@ export class MirrorPod implements PodStatusReporter {
         if (isNotFound(error)) this.#mirror = undefined;
         // The API may be away for hours: once is enough.
         const level = isFailing ? "debug" : "warn";
-        log[level]("a static pod could not be told to the API; trying again", { error: describeError(error) });
+        log[level]("cannot sync a static pod's mirror pod; retrying", { error: describeError(error) });
         isFailing = true;
         this.#isWanted = true;
         await sleep(clock, pauseMs, signal);

@@ -52,7 +52,7 @@ test("files that change, come and go do so to their pods; what is wrong with one
   await started({ "web.yaml": manifest("web"), "broken.yaml": "kind: Pod\nspec: {containers: []}\n" });
   await node.until(() => node.isReady("web-boat"), "a mirror pod that is ready");
   await node.until(() => node.events("boat").some((event) => event.includes("/static/broken.yaml")), "an event");
-  expect(node.warnings).toContain("a static pod's file cannot be used");
+  expect(node.warnings).toContain("cannot use a static pod manifest");
 
   await write("web.yaml", "kind: Pod\nspec: [");
   await node.clock.advance(10_000);
@@ -83,7 +83,7 @@ test("a file is read as people save it, and refused where it needs what only the
     ).pods.length,
   ).toBe(1);
   const problems = async (text: string) => (await read(text)).problems.join();
-  expect(await problems("")).toBe("it is empty");
+  expect(await problems("")).toBe("the file is empty");
   expect(await problems("kind: Service\nmetadata: {name: a}")).toContain("Service");
   expect(await problems("kind: Pod\nmetadata: {name: a}\nspec: {containers: []}")).toContain("spec.containers");
   const volume = "  volumes:\n  - name: v\n    secret: {secretName: s}\n";

@@ -1,9 +1,13 @@
 /**
- * Static pods: what the files of a folder say runs on this node, whether the API answers or not. The folder is looked at every other second.
- * What a consumer may assume:
- * - A file counts when two looks found it the same, or the first one found it: nobody's half-written file starts or ends a pod.
- * - A folder that cannot be read changes nothing; one that is not there is empty.
- * - A pod whose file changed ends with its grace period, then the new one begins. Two of one name never run beside each other.
+ * Static pods: the manifests in a directory run on this node, whether or not the API is reachable. The directory is
+ * polled every two seconds.
+ *
+ * Guarantees:
+ * - A file takes effect when two polls read the same content, or on the first poll. A half-written file therefore does
+ *   not start or terminate a pod.
+ * - An unreadable directory changes nothing. A missing directory is treated as empty.
+ * - If a file changes, the old pod is terminated with its grace period before the new one starts. Two pods with the
+ *   same name never run at the same time.
  */
 import type { Client } from "../../client/client.ts";
 import type { EventRecorder } from "../../client/events.ts";
@@ -102,7 +106,7 @@ export class StaticPods {
       return;
     }
     deleteMirror(this.#options.client, mirror).catch((error: unknown) =>
-      this.#options.log.debug("the mirror of no pod could not be deleted", { error: describeError(error) }),
+      this.#options.log.debug("cannot delete an orphaned mirror pod", { error: describeError(error) }),
     );
   }
 
@@ -116,7 +120,7 @@ export class StaticPods {
     } catch (error) {
       const problem = describeError(error);
       if (problem !== this.#directoryProblem)
-        this.#options.log.warn("the folder of static pods cannot be read; what runs goes on", { directory, problem });
+        this.#options.log.warn("cannot read the static pod directory; running pods are not affected", { directory, problem });
       this.#directoryProblem = problem;
       return;
     }
@@ -166,7 +170,7 @@ export class StaticPods {
       for (const pod of pods) {
         const name = fullName(pod);
         const other = sources.get(name);
-        if (other !== undefined) this.#sayBroken(path, `the pod "${name}" is also in ${other}, which counts`);
+        if (other !== undefined) this.#sayBroken(path, `the pod "${name}" is also defined in ${other}, which takes precedence`);
         else {
           wanted.set(name, pod);
           sources.set(name, path);
@@ -210,7 +214,7 @@ export class StaticPods {
   }
 
   #sayBroken(path: string, problem: string): void {
-    this.#options.log.warn("a static pod's file cannot be used", { path, problem });
+    this.#options.log.warn("cannot use a static pod manifest", { path, problem });
     this.#untold.push(`Could not process manifest file ${path}: ${problem}`);
   }
 

@@ -69,7 +69,7 @@ export async function runHostReport(options: HostReportOptions, signal: AbortSig
       }
       await nextAlignedTick(clock, lookEveryMs, signal);
     } catch (error) {
-      log.debug("what this machine is could not be told: trying again", { error: describeError(error) });
+      log.debug("cannot report the host's networks and ports; retrying", { error: describeError(error) });
       await sleep(clock, tryAgainMs, signal);
     }
   }

@@ -1,4 +1,7 @@
-/** Keeps the Node object and its Lease at what this kubelet knows: few writes, and at once when it matters. */
+/**
+ * Registers the Node, and keeps its status and its Lease up to date. Writes are infrequent, but important changes are
+ * written immediately.
+ */
 import type { Client } from "../../client/client.ts";
 import type { EventRecorder } from "../../client/events.ts";
 import { type Clock, nextAlignedTick, rfc3339Micro, sleep } from "../../env/clock.ts";
@@ -109,7 +112,7 @@ export class NodeRegistration {
       } catch (error) {
         // Without a quorum that may go on for hours: once is enough.
         const level = isFailing ? "debug" : "warn";
-        log[level]("the node's status could not be written; trying again", { error: describeError(error) });
+        log[level]("cannot update the node's status; retrying", { error: describeError(error) });
         isFailing = true;
         pauseMs = retryMs;
       }
@@ -230,7 +233,7 @@ export class NodeRegistration {
       } catch (error) {
         lease = undefined;
         pauseMs = retryMs;
-        log.debug("the node's lease could not be renewed; trying again", { error: describeError(error) });
+        log.debug("cannot renew the node's lease; retrying", { error: describeError(error) });
       }
       await (lease === undefined ? sleep : nextAlignedTick)(clock, pauseMs, signal);
     }

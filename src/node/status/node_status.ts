@@ -1,4 +1,4 @@
-/** What a Node says of itself. Pure; the texts are Kubernetes' own. */
+/** Computes the Node's status. Pure. The messages match Kubernetes'. */
 import { rfc3339 } from "../../env/clock.ts";
 import type { NodeCondition, NodeStatus } from "../../kinds/core/node.ts";
 import { canonicalQuantity } from "../../kinds/machinery/quantity.ts";

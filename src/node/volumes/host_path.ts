@@ -1,4 +1,4 @@
-/** Paths of the machine itself, as a pod or a PersistentVolume names them. */
+/** hostPath volumes, as named by a pod or a PersistentVolume. */
 import type { HostPathVolumeSource } from "../../kinds/core/pod/volume.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { PodFiles } from "../host.ts";

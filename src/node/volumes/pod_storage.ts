@@ -1,4 +1,4 @@
-/** From a pod's volume to the storage that it means: by its claim and PersistentVolume, or by its own words. */
+/** Resolves a pod's volume to its storage, through its claim and PersistentVolume or from its inline source. */
 import type { Client } from "../../client/client.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";

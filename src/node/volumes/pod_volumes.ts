@@ -1,4 +1,4 @@
-/** The volumes of a pod: what they hold (pure), and how they come to lie under the pod's folder. */
+/** A pod's volumes: computes their content (pure), and creates them in the pod's directory. */
 import type { ConfigMap } from "../../kinds/core/config_map.ts";
 import type { Volume } from "../../kinds/core/pod/volume.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
@@ -252,7 +252,7 @@ export async function setUpVolume(
     if (content !== undefined) {
       for (const { path } of content)
         if (path.startsWith("/") || path.split("/").includes(".."))
-          throw new VolumeError(volume.name, `the path "${path}" leaves the volume`);
+          throw new VolumeError(volume.name, `the path "${path}" is outside the volume`);
       // Where earlier versions had it: containers that run since then look there.
       const before = `${root}/volumes/kubernetes.io~projected/${volume.name}`;
       const isOlder = (await files.kindOf(before)) !== undefined;
@@ -313,7 +313,7 @@ export function volumeMounts(
     const base = place.path;
     const subPath = mount.subPathExpr === undefined ? mount.subPath : expandStrict(mount.subPathExpr, variables);
     if (subPath?.split("/").includes("..") || subPath?.startsWith("/"))
-      throw new ConfigError(`subPath "${subPath}" of the volume "${mount.name}" leaves the volume`);
+      throw new ConfigError(`subPath "${subPath}" of the volume "${mount.name}" is outside the volume`);
     const fromApi = isFromApi(volume);
     const propagation =
       mount.mountPropagation === "HostToContainer"

@@ -1,4 +1,4 @@
-/** The tokens by which a pod's programs speak to the API: files of its volumes, renewed while it runs. */
+/** A pod's projected service account tokens. They are files in its volumes, and are renewed while the pod runs. */
 import { describeError } from "../../env/log.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -65,7 +65,7 @@ export class PodTokens {
     } catch (error) {
       if (this.#last === undefined) throw error;
       this.#dueMs = now + retryMs;
-      this.#podContext.log.warn("the pod's tokens could not be renewed: it is tried again", {
+      this.#podContext.log.warn("cannot renew the pod's service account tokens; retrying", {
         error: describeError(error),
       });
       return this.#last;

@@ -1,6 +1,7 @@
 /**
- * The door for storage that is not the kubelet's own: what PersistentVolumes name (`local`, `hostPath`, `nfs`, `csi`), and pods
- * themselves (`nfs`, `csi`). One plugin a source; pod_storage.ts finds the one that a volume wants.
+ * The volume plugin interface, for storage that the kubelet does not own: the sources of PersistentVolumes (`local`,
+ * `hostPath`, `nfs`, `csi`) and inline sources (`nfs`, `csi`). Each source has one plugin, and pod_storage.ts selects
+ * it.
  */
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { PersistentVolumeClaim } from "../../kinds/core/persistent_volume_claim.ts";

@@ -1,4 +1,4 @@
-/** A volume that cannot be made; the pod waits, and tries again. `message` reaches clients as an event. */
+/** A volume cannot be set up. The pod waits and retries, and `message` is reported as an event. */
 export class VolumeError extends Error {
   override readonly name = "VolumeError";
   /** Of the event. */

@@ -237,7 +237,7 @@ test("a claim that no folder can satisfy says why, and one whose folder cannot b
     await now(client.create(podKind, other));
     await clock.advance(5000);
     expect(await now(messages())).toContain(
-      `${prefix}its volumes are folders of one node: want access mode ReadWriteOnce or ReadWriteOncePod, not ReadWriteMany`,
+      `${prefix}its volumes are directories on one node: use access mode ReadWriteOnce or ReadWriteOncePod, not ReadWriteMany`,
     );
     expect(await now(volumes())).toHaveLength(1);
   });

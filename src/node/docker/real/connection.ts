@@ -92,11 +92,11 @@ export class DockerConnection {
           ? undefined
           : this.#clock.schedule(call.timeoutMs, () => {
               abort.abort();
-              reject(new Error(`no answer to ${method} ${path} within ${(call.timeoutMs ?? 0) / 1000} s`));
+              reject(new Error(`no response to ${method} ${path} within ${(call.timeoutMs ?? 0) / 1000} s`));
             });
       const stop = () => {
         abort.abort();
-        reject(new Error("given up"));
+        reject(new Error("request cancelled"));
       };
       call.signal?.addEventListener("abort", stop, { once: true });
       const release = () => {
@@ -137,7 +137,7 @@ export class DockerConnection {
 
   async stream(method: string, path: string, call: Call): Promise<Readable> {
     const answer = await this.request(method, path, { ...call, isStream: true });
-    if (!(answer instanceof Readable)) throw new Error(`${method} ${path} gave no stream`);
+    if (!(answer instanceof Readable)) throw new Error(`${method} ${path} did not return a stream`);
     const { signal } = call;
     const stop = () => answer.destroy();
     if (signal?.aborted) stop();
@@ -151,7 +151,7 @@ export class DockerConnection {
   /** Both ways, until one side ends it. */
   async hijack(path: string, body: unknown, query: Readonly<Record<string, unknown>>): Promise<Duplex> {
     const answer = await this.request("POST", path, { body, query, isStream: true, hijack: true, openStdin: true });
-    if (!(answer instanceof Duplex)) throw new Error(`POST ${path} gave no two-way stream`);
+    if (!(answer instanceof Duplex)) throw new Error(`POST ${path} did not return a bidirectional stream`);
     answer.on("error", () => undefined);
     return answer;
   }

@@ -1,4 +1,4 @@
-/** Devices of the machine, as a privileged container gets them. Real I/O. */
+/** Lists the host's devices that a privileged container gets. */
 import { readdir } from "node:fs/promises";
 import { join } from "node:path";
 

@@ -1,4 +1,6 @@
-/** Reads /etc/passwd and /etc/group from images. Docker offers no way but through a container, which is never started. */
+/**
+ * Reads /etc/passwd and /etc/group from images. Docker can do that only through a container, which is never started.
+ */
 import { posix } from "node:path";
 import type { Readable } from "node:stream";
 import { abortAfter, type Clock } from "../../../env/clock.ts";

@@ -1,6 +1,6 @@
 /**
- * The cgroup of a pod that has limits as a whole: the Engine makes it as the parent of the containers' own, and knows nothing of what they may
- * have together.
+ * The cgroup of a pod that has pod-level limits. Docker creates it as the parent of the containers' cgroups, but does
+ * not set limits on it.
  */
 import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";

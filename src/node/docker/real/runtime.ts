@@ -1,4 +1,4 @@
-/** The container runtime on a Docker Engine (20.10 to 29), by its API through dockerode. */
+/** Implements ContainerRuntime on Docker Engine 20.10 to 29, through dockerode. */
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { Readable } from "node:stream";
@@ -169,7 +169,7 @@ class DockerRuntime implements ContainerRuntime {
       if (missingCapabilities.includes("SYS_RESOURCE"))
         lowestOomScore = Number((await readFile("/proc/self/oom_score_adj", "utf8")).trim());
     } catch (error) {
-      this.#options.log.debug("own capabilities are not readable", { error: describeError(error) });
+      this.#options.log.debug("cannot read this process's capabilities", { error: describeError(error) });
     }
     const hasIpv6 = existsSync("/proc/sys/net/ipv6/conf/all/disable_ipv6");
     this.#limits = { lowestOomScore, missingCapabilities, hasIpv6 };
@@ -206,7 +206,7 @@ class DockerRuntime implements ContainerRuntime {
       const existing = await this.#inspect(name);
       const own = existing?.Config.Labels ?? {};
       if (existing === undefined || own[labels.cluster] !== this.#options.clusterUid)
-        throw dockerError(`create the container ${name}, whose name another container holds that is not ours`, error);
+        throw dockerError(`create the container ${name}, whose name is in use by a container that this cluster does not manage`, error);
       if (Object.entries(place).every(([label, value]) => own[label] === value)) return existing.Id;
       await this.removeContainer(existing.Id);
       return await create().catch((again: unknown) => {
@@ -231,7 +231,7 @@ class DockerRuntime implements ContainerRuntime {
     if (pid === 0)
       throw new RuntimeError(
         "StartFailed",
-        `Cannot start the sandbox ${sandboxId}: it ended at once (${inspected?.State.Error || "no reason given"})`,
+        `Cannot start the sandbox ${sandboxId}: it exited immediately (${inspected?.State.Error || "no reason given"})`,
       );
     const limits = inspected?.Config.Labels[labels.podLimits];
     if (limits !== undefined) await limitPod(pid, inspected?.HostConfig.CgroupParent ?? "", JSON.parse(limits));
@@ -395,7 +395,7 @@ class DockerRuntime implements ContainerRuntime {
       const used = Number(await read(first === undefined ? "memory.current" : "memory.usage_in_bytes"));
       return used - Number(/^inactive_file (\d+)$/m.exec(await read("memory.stat"))?.[1] ?? 0);
     } catch (error) {
-      this.#options.log.debug("a container's use of memory is not readable", { error: describeError(error) });
+      this.#options.log.debug("cannot read a container's memory usage", { error: describeError(error) });
       return 0;
     }
   }
@@ -479,7 +479,7 @@ class DockerRuntime implements ContainerRuntime {
           }
         }
       } catch (error) {
-        if (!signal.aborted) log.debug("the stream of the engine's events broke", { error: describeError(error) });
+        if (!signal.aborted) log.debug("Docker's event stream was interrupted", { error: describeError(error) });
       }
       await sleep(clock, delayMs, signal);
       delayMs = Math.min(delayMs * 2, 5000);

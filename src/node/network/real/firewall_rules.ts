@@ -1,4 +1,7 @@
-/** Rules of ours in the firewalls of others, known by their comment: what pod_firewall.ts and tunnel_firewall.ts share. Real I/O. */
+/**
+ * Finds and removes Wherry's rules in the host's firewalls by their comment. Shared by pod_firewall.ts and
+ * tunnel_firewall.ts.
+ */
 
 import { run } from "../../../env/real/host/run_tool.ts";
 import { changeRules, iptablesTools, savedRules } from "../../../env/real/net/iptables.ts";

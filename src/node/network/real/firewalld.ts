@@ -1,6 +1,7 @@
 /**
- * From version 2.2 on firewalld lets nobody else into its table: it is asked, as Docker asks it. Nothing is written to its permanent settings, so a
- * reload forgets it all, and network_repair.ts asks again. Real I/O.
+ * Configures firewalld by calling it, as Docker does, because since version 2.2 no other process may change its
+ * nftables table. Nothing is written to the permanent configuration, so a reload drops the changes, and
+ * network_repair.ts applies them again.
  */
 import { run } from "../../../env/real/host/run_tool.ts";
 

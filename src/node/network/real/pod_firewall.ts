@@ -1,6 +1,6 @@
 /**
- * Lets the cluster's traffic through the host's firewalls (both kinds of iptables, nft and firewalld), and loads the table
- * that tells it from outsiders' (source_rules.ts). Real I/O.
+ * Allows the cluster's traffic through the host's firewalls (both iptables back ends, nftables and firewalld), and
+ * loads the table that distinguishes it from external traffic (source_rules.ts).
  */
 
 import { readFileSync } from "node:fs";
@@ -60,12 +60,12 @@ export async function openForPods(network: Omit<FirewallNames, "ipv6Ports">): Pr
     const { code } = await run("nft", ["-f", "-"], changeScript(chain, change));
     if (change.missing.length === 0) continue;
     if (code === 0) {
-      opened.push(`way through the firewall's chain ${family} ${table} ${name}`);
+      opened.push(`accept rules in the firewall chain ${family} ${table} ${name}`);
       continue;
     }
     isFirewalldLocked ||= table === firewalldTable;
     if (mentionsPods((await run("nft", ["list", "table", family, table])).stdout, names)) continue;
-    if (table === firewalldTable && (await trust(names.clusterCidr))) opened.push("pods in firewalld's zone trusted");
+    if (table === firewalldTable && (await trust(names.clusterCidr))) opened.push("pod network in firewalld's trusted zone");
     else problems.push(manualFixFor(chain, change.missing, names));
   }
   if (isFirewalldLocked && (await openFirewalldIpv6(names.ipv6Ports))) opened.push("IPv6 ports in firewalld");
@@ -95,7 +95,7 @@ export async function openForward(): Promise<Openings> {
     result.acceptsAllDnat ||= acceptsAllDnat(saved);
     if (await openForwardBy(tool, saved)) result.wasMissing = true;
   }
-  const opened = result.wasMissing ? ["rules in iptables' FORWARD"] : [];
+  const opened = result.wasMissing ? ["rules in the iptables FORWARD chain"] : [];
   return { opened, problems: [], acceptsAllDnat: result.acceptsAllDnat };
 }
 

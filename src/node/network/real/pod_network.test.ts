@@ -1,4 +1,4 @@
-/** The real wiring, in a network namespace of its own: nothing of the machine is touched. */
+/** Tests the real pod network in a separate network namespace, so the host is not changed. */
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";

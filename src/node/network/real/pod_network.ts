@@ -1,7 +1,7 @@
 /**
- * The wiring of pods on Linux: one bridge, a veth pair a pod, one nftables table, two rules in Docker's user chain, and
- * unreachable routes. All of it is found again by name or comment, and every call is idempotent. Commands are run in
- * batches: a pod costs two processes.
+ * The pod network on Linux: one bridge, a veth pair for each pod, one nftables table, two rules in the DOCKER-USER
+ * chain, and unreachable routes. Everything is identified by name or comment, and every call is idempotent. Commands
+ * run in batches, so attaching a pod costs two processes.
  */
 
 import { readFileSync } from "node:fs";
@@ -93,7 +93,7 @@ class LinuxPodNetwork implements PodNetwork {
   async #routeAll(config: NodeNetworkConfig): Promise<void> {
     const { code, stderr } = await run("nft", ["-f", "-"], bridgeRules(config));
     const why = `nft: ${stderr.trim().split("\n")[0]}`;
-    const problem = `this kernel has no rules for bridges (CONFIG_NF_TABLES_BRIDGE), so Services and NetworkPolicies may not hold between pods of this node: use the distribution's own kernel (${why})`;
+    const problem = `this kernel does not support nftables on bridges (CONFIG_NF_TABLES_BRIDGE), so Services and NetworkPolicies may not work between pods on this node: use the distribution's kernel (${why})`;
     this.#bridgeProblems = code === 0 ? [] : [problem];
   }
 
@@ -130,7 +130,7 @@ class LinuxPodNetwork implements PodNetwork {
       } catch (error) {
         // In a container /proc/sys may be read-only; without forwarding the first probe or request tells.
         if (!this.#refused.has(path))
-          this.#log.warn("a kernel setting could not be made", { path, value, error: describeError(error) });
+          this.#log.warn("cannot set a sysctl", { path, value, error: describeError(error) });
         this.#refused.add(path);
       }
     }
@@ -205,7 +205,7 @@ class LinuxPodNetwork implements PodNetwork {
     const isLost = [rules?.stdout.includes("masquerade"), ofBridge?.stdout.includes("daddr set")].includes(false);
     if (isLost) missing.push(`nft table ${podTable}`);
     for (const [at, [path, value]] of kernelSettings.entries())
-      if (settings[at]?.trim() !== value && !this.#refused.has(path)) missing.push(`kernel setting ${path}`);
+      if (settings[at]?.trim() !== value && !this.#refused.has(path)) missing.push(`sysctl ${path}`);
     return missing;
   }
 
@@ -242,12 +242,12 @@ class LinuxPodNetwork implements PodNetwork {
     } catch (error) {
       // Half of an earlier attempt may be there; the host's end takes the pod's end with it.
       if (await this.#isAttached(veth, pid, address)) return;
-      this.#log.debug("attaching a pod again from the start", { podUid, error: describeError(error) });
+      this.#log.debug("attaching a pod to the network failed; retrying from the start", { podUid, error: describeError(error) });
       await this.#unwire(veth);
       try {
         await this.#attach(veth, pid, address);
       } catch (again) {
-        throw new Error(`Cannot give the pod ${podUid} the address ${address}`, { cause: again });
+        throw new Error(`Cannot assign the address ${address} to the pod ${podUid}`, { cause: again });
       }
     }
   }

@@ -1,4 +1,4 @@
-/** The real ways between nodes, in network namespaces of their own: nothing of the machine is touched. */
+/** Tests real routes and tunnels between nodes in separate network namespaces, so the host is not changed. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";

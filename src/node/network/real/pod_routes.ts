@@ -1,4 +1,6 @@
-/** The ways to other nodes' pods, in the kernel. Real I/O; which ways they are, node_routes.ts and node_paths.ts say. */
+/**
+ * Programs the kernel with the routes and tunnels to other nodes' pods. node_routes.ts and node_paths.ts choose them.
+ */
 import { readFile } from "node:fs/promises";
 import { describeError, type Log } from "../../../env/log.ts";
 import { batch, run, runOrThrow } from "../../../env/real/host/run_tool.ts";
@@ -79,14 +81,14 @@ export class PodRoutes {
     }
     this.#nodePaths = set;
     this.#own = own;
-    if (failures.length > 0) throw new Error(`Cannot set the ways to other nodes' pods: ${failures.join("; ")}`);
+    if (failures.length > 0) throw new Error(`Cannot set up routes to pods on other nodes: ${failures.join("; ")}`);
     void this.#measure(set, own);
   }
 
   async #underlay({ via }: NodeRoute): Promise<Underlay> {
     const shown = await runOrThrow("ip", ["-4", "route", "get", via]);
     const [, router, device] = /^\S+(?: via (\S+))? dev (\S+)/.exec(shown) ?? [];
-    if (device === undefined) throw new Error(`no way leads to ${via} (ip route get ${via}: ${shown.trim()})`);
+    if (device === undefined) throw new Error(`no route to ${via} (ip route get ${via}: ${shown.trim()})`);
     const link = await runOrThrow("ip", ["link", "show", "dev", device]);
     const linkMtu = Number(/\bmtu (\d+)/.exec(link)?.[1] ?? 1500);
     const measured = this.#pathMtu.get(`${via} ${device}`);
@@ -104,7 +106,7 @@ export class PodRoutes {
         const mtu = (await measurePathMtu(nodePath.via, linkMtu)) ?? linkMtu;
         this.#pathMtu.set(key, { mtu, atMs: nowMs });
         if (mtu === before || this.#own !== own) continue;
-        this.#log.info("packets on the way to another node have to be smaller than this node's link takes", {
+        this.#log.info("the path MTU to another node is smaller than the link MTU", {
           node: nodePath.nodeName,
           bytes: mtu,
           link: linkMtu,
@@ -112,7 +114,7 @@ export class PodRoutes {
         const right = nodePathOf(nodePath, await this.#underlay(nodePath));
         await runOrThrow("ip", ["route", "replace", ...routeText(right, own.podCidr).split(" ")]);
       } catch (error) {
-        this.#log.debug("a way to another node could not be measured", {
+        this.#log.debug("cannot measure the path MTU to another node", {
           via: nodePath.via,
           error: describeError(error),
         });
@@ -150,8 +152,8 @@ export class PodRoutes {
       const made = await run("ip", ["link", "add", device, "type", "wireguard"]);
       if (made.code !== 0)
         throw new Error(
-          `this kernel has no WireGuard (Linux has it from 5.6 on, or as a module): ${made.stderr.trim()}. ` +
-            "Install the distribution's own kernel, or start all servers with --pod-network auto, which does not encrypt",
+          `this kernel does not support WireGuard (it needs Linux 5.6 or later, or the module): ${made.stderr.trim()}. ` +
+            "Install the distribution's kernel, or start all servers with --pod-network auto, which does not encrypt",
         );
     }
     const config = wireguardConfig(await ownPrivateKey(this.#keyFile), nodePaths);
@@ -160,8 +162,8 @@ export class PodRoutes {
     } catch (error) {
       // Not with the cause: it quotes the key.
       if (error instanceof Error && error.message.startsWith("Cannot run"))
-        throw new Error("there is no tool wg: install the package wireguard-tools");
-      throw new Error("wg refuses this node's configuration");
+        throw new Error("the wg command is missing: install the package wireguard-tools");
+      throw new Error("wg rejected this node's configuration");
     }
     await runOrThrow("ip", [
       "link",

@@ -1,6 +1,7 @@
 /**
- * Tunnels' packets come in by UDP from the other nodes. VXLAN knows no password: what comes from anybody else is dropped. And a firewall of the machine
- * that is closed lets the nodes in. Real I/O, in the manner of nftables_firewall.ts.
+ * Firewall rules for tunnel packets, which arrive by UDP from other nodes. VXLAN has no authentication, so packets from
+ * any other source are dropped. If the host's firewall blocks the tunnel, it is opened for the nodes, in the same way
+ * as in nftables_firewall.ts.
  */
 
 import { batch, run, runOrThrow } from "../../../env/real/host/run_tool.ts";
@@ -77,16 +78,16 @@ export async function openForTunnels(
     if (missing.length === 0) continue;
     const place = `${family} ${table} ${name}`;
     if ((await run("nft", ["-f", "-"], insertRules(chain, missing))).code === 0)
-      opened.push(`way for tunnels through ${place}`);
+      opened.push(`accept rules for tunnels in ${place}`);
     else if (await admitsAll(chain, entries)) continue;
-    else if (table === firewalldTable && (await admitUdp(entries))) opened.push("way for tunnels through firewalld");
+    else if (table === firewalldTable && (await admitUdp(entries))) opened.push("accept rules for tunnels in firewalld");
     else
       problems.push(
-        `the firewall (nft ${place}) may cut this node's pods off from other nodes', and cannot be changed by Wherry. Allow there: ${missing.join("; ")}`,
+        `the firewall (nft ${place}) may cut this node's pods off from pods on other nodes, and cannot be changed by Wherry. Add to that chain: ${missing.join("; ")}`,
       );
   }
   for (const tool of await iptablesTools())
-    if (await openIptables(tool, entries)) opened.push(`way for tunnels through ${tool}'s INPUT`);
+    if (await openIptables(tool, entries)) opened.push(`accept rules for tunnels in the ${tool} INPUT chain`);
   return { opened, problems };
 }
 

@@ -1,4 +1,4 @@
-/** This node's WireGuard key: made once, in a file that nobody else reads. */
+/** This node's WireGuard key. It is generated once, and stored in a file that only its owner can read. */
 import { createPrivateKey, createPublicKey, generateKeyPairSync } from "node:crypto";
 import { readFile, writeFile } from "node:fs/promises";
 

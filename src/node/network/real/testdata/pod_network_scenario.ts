@@ -119,19 +119,19 @@ try {
   assert.match(await restored(), /bridge wherry0, .*route 10.42.0.0\/24 dev wherry0/);
   reaches(first, "10.42.0.3");
   run("sysctl", "-q", "-w", "net.ipv4.ip_forward=0");
-  assert.equal(await restored(), "kernel setting net/ipv4/ip_forward");
+  assert.equal(await restored(), "sysctl net/ipv4/ip_forward");
   reaches(first, "192.0.2.1");
   run("iptables", "-P", "FORWARD", "DROP");
   run("iptables", "-N", "DOCKER-USER");
   run("iptables", "-I", "FORWARD", "-j", "DOCKER-USER");
-  assert.equal(await restored(), "rules in iptables' FORWARD");
+  assert.equal(await restored(), "rules in the iptables FORWARD chain");
   // firewalld with iptables: Docker's chain leads nowhere any more, and the last rule refuses.
   run("iptables", "-P", "FORWARD", "ACCEPT");
   run("iptables", "-F", "FORWARD");
   run("iptables", "-A", "FORWARD", "-m", "conntrack", "--ctstate", "RELATED,ESTABLISHED,DNAT", "-j", "ACCEPT");
   run("iptables", "-A", "FORWARD", "-j", "REJECT", "--reject-with", "icmp-host-prohibited");
   assert.match(enter(first, ...connect("192.0.2.1")).stderr, /No route to host/);
-  assert.equal(await restored(), "rules in iptables' FORWARD");
+  assert.equal(await restored(), "rules in the iptables FORWARD chain");
   reaches(first, "192.0.2.1");
   await network.setRoutes([], own);
   run("nft", "add", "table", "ip", "test_nat");
@@ -151,7 +151,7 @@ try {
   closed(first, "192.0.2.1");
   assert.equal(
     await restored(),
-    "way through the firewall's chain inet site inputs, way through the firewall's chain inet site forwards",
+    "accept rules in the firewall chain inet site inputs, accept rules in the firewall chain inet site forwards",
   );
   reaches(first, "10.43.0.7");
   reaches(first, "192.0.2.1");
@@ -160,14 +160,14 @@ try {
   if (spawnSync("iptables-legacy", ["--version"]).status === 0) {
     run("iptables-legacy", "-P", "FORWARD", "DROP");
     closed(first, "192.0.2.1");
-    assert.equal(await restored(), "rules in iptables' FORWARD");
+    assert.equal(await restored(), "rules in the iptables FORWARD chain");
     reaches(first, "192.0.2.1");
     // Without their tool nothing can be done about those tables but to say so.
     const tool = realpathSync(run("which", "iptables-legacy-save").trim());
     run("mount", "--bind", "/dev/null", tool);
     const withoutTool = await problemsSoon();
     run("umount", tool);
-    assert.match(withoutTool, /older tables.*no iptables-legacy.*Install it/);
+    assert.match(withoutTool, /legacy iptables rules.*iptables-legacy is missing.*Install it/);
     assert.equal(await problemsSoon(), "");
   }
   // A table that belongs to the program that made it: for people to change. nft 0.9.8 knows none.

@@ -1,4 +1,7 @@
-/** The other node of pod_routes_scenario.ts, in its own namespace: its network, with one pod. Prints "ready" and stays. */
+/**
+ * The second node of pod_routes_scenario.ts, in a separate network namespace, with one pod. Prints "ready" and keeps
+ * running.
+ */
 import { strict as assert } from "node:assert";
 import { execFileSync, spawn } from "node:child_process";
 import type { Log } from "../../../../env/log.ts";

@@ -141,14 +141,14 @@ try {
   // A closed firewall lets the other node in, and nobody else gets into the tunnel.
   run("nft", "add table inet site");
   run("nft", "add chain inet site inputs { type filter hook input priority filter; policy drop; }");
-  assert.match(await restored(), /way for tunnels through inet site inputs/);
+  assert.match(await restored(), /accept rules for tunnels in inet site inputs/);
   assert.match(run("nft", "list", "chain", "inet", "site", "inputs"), /ip saddr 198.51.100.2 udp dport 4789 accept/);
   assert.match(run("nft", "list", "table", "ip", "wherry_tunnel"), /ip saddr != (\{ )?198.51.100.2( \})? drop/);
   run("nft", "delete", "table", "inet", "site");
   run("nft", "delete", "table", "ip", "wherry_tunnel");
   assert.match(await restored(), /nft table wherry_tunnel/);
   run("iptables", "-P", "INPUT", "DROP");
-  assert.match(await restored(), /way for tunnels through iptables's INPUT/);
+  assert.match(await restored(), /accept rules for tunnels in the iptables INPUT chain/);
   run("iptables", "-P", "INPUT", "ACCEPT");
 
   // The node has moved to this one's network: no tunnel is needed.
@@ -175,14 +175,14 @@ try {
   assert.match(key, /^[A-Za-z0-9+/]{43}=$/);
   assert.equal(await first.publicKey(), key);
   const spoken = by("wireguard", "192.0.2.3");
-  await assert.rejects(again.setRoutes(spoken, own), /node far has told no WireGuard key/);
+  await assert.rejects(again.setRoutes(spoken, own), /node far has not published a WireGuard key/);
   if (spawnSync("ip", ["link", "add", "try0", "type", "wireguard"]).status !== 0)
     await assert.rejects(
       again.setRoutes(
         spoken.map((route) => ({ ...route, publicKey: key })),
         own,
       ),
-      /this kernel has no WireGuard/,
+      /this kernel does not support WireGuard/,
     );
   assert.equal(run("ip", "route", "show", "10.42.1.0/24"), "");
 
