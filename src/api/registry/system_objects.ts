@@ -5,9 +5,10 @@ import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
 import { ipAddressKind } from "../../kinds/networking/ip_address.ts";
 import { type ServiceCIDR, serviceCidrKind } from "../../kinds/networking/service_cidr.ts";
 import { systemPriorityClasses } from "../../kinds/scheduling/priority_class.ts";
+import { formatIpv4 } from "../../lib/ipv4.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { ApiCore, CoreRequest, Identity } from "../core.ts";
-import { addressText, serviceAddresses } from "./services/address_range.ts";
+import { serviceAddresses } from "./services/address_range.ts";
 import { addressOf } from "./services/allocator.ts";
 
 export interface SystemObjectOptions {
@@ -43,7 +44,7 @@ export async function ensureSystemObjects(api: ApiCore, options: SystemObjectOpt
     metadata: { labels },
     spec: {
       type: "ClusterIP",
-      clusterIP: addressText(serviceAddresses(serviceCidr).first),
+      clusterIP: formatIpv4(serviceAddresses(serviceCidr).first),
       ports: [{ name: "https", protocol: "TCP", port: 443, targetPort: port }],
     },
   });

@@ -2,6 +2,7 @@ import { type ControllerOptions, runController } from "../../client/controller.t
 import { keyOf } from "../../client/object.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
+import { formatIpv4, ipv4ToNumber } from "../../lib/ipv4.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 
 const nodePrefix = 24;
@@ -10,11 +11,11 @@ const nodePrefix = 24;
 export function freePodCidr(clusterCidr: string, taken: ReadonlySet<string>): string | undefined {
   const [address = "", length = ""] = clusterCidr.split("/");
   const prefix = Number(length);
-  const base = address.split(".").reduce((sum, part) => sum * 256 + Number(part), 0);
+  const base = ipv4ToNumber(address);
   const size = 2 ** (32 - nodePrefix);
   for (let n = 0; n < 2 ** (nodePrefix - prefix); n++) {
     const start = base + n * size;
-    const text = [24, 16, 8, 0].map((shift) => Math.floor(start / 2 ** shift) % 256).join(".");
+    const text = formatIpv4(start);
     const cidr = `${text}/${nodePrefix}`;
     if (!taken.has(cidr)) return cidr;
   }

@@ -1,20 +1,11 @@
+import { formatIpv4, ipv4Octets, parseIpv4 } from "../../lib/ipv4.ts";
+
 /**
  * IP arithmetic for the node's pod CIDR. Pure. Nothing is stored: the IPs in use are read from the labels of existing
  * sandboxes.
  */
 export function parseAddress(text: string): number | undefined {
-  const parts = text.split(".");
-  if (parts.length !== 4) return undefined;
-  let value = 0;
-  for (const part of parts) {
-    if (!/^\d{1,3}$/.test(part) || Number(part) > 255) return undefined;
-    value = value * 256 + Number(part);
-  }
-  return value;
-}
-
-export function formatAddress(value: number): string {
-  return [24, 16, 8, 0].map((shift) => Math.floor(value / 2 ** shift) % 256).join(".");
+  return parseIpv4(text, { allowLeadingZeros: true });
 }
 
 interface Network {
@@ -35,7 +26,7 @@ function parseNetwork(cidr: string): Network {
 
 /** The bridge's address: the first one of the network. */
 export function gatewayOf(podCidr: string): string {
-  return formatAddress(parseNetwork(podCidr).first + 1);
+  return formatIpv4(parseNetwork(podCidr).first + 1);
 }
 
 /** "10.42.0.0/16" holds 10.42.3.7. */
@@ -56,7 +47,7 @@ export function nextAddress(podCidr: string, taken: ReadonlySet<string>, last: s
   const lastValue = last === undefined ? undefined : parseAddress(last.split("/")[0] ?? "");
   const start = lastValue !== undefined && lastValue >= lowest && lastValue < first + size - 1 ? lastValue + 1 : lowest;
   for (let step = 0; step < usable; step++) {
-    const candidate = `${formatAddress(lowest + ((start - lowest + step) % usable))}/${prefix}`;
+    const candidate = `${formatIpv4(lowest + ((start - lowest + step) % usable))}/${prefix}`;
     if (!taken.has(candidate)) return candidate;
   }
   return undefined;
@@ -66,6 +57,6 @@ export function nextAddress(podCidr: string, taken: ReadonlySet<string>, last: s
 export function macOf(address: string): string {
   const value = parseAddress(address.split("/")[0] ?? "");
   if (value === undefined) throw new Error(`Cannot derive a MAC address from "${address}": not an IPv4 address`);
-  const octets = [24, 16, 8, 0].map((shift) => Math.floor(value / 2 ** shift) % 256);
+  const octets = ipv4Octets(formatIpv4(value));
   return ["0a", "58", ...octets.map((octet) => octet.toString(16).padStart(2, "0"))].join(":");
 }

@@ -21,6 +21,7 @@ import { sleep } from "../../env/clock.ts";
 import type { Disk } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
 import type { Listening } from "../../env/http.ts";
+import { formatIpv4, ipv4ToNumber } from "../../lib/ipv4.ts";
 import { exposition } from "../../lib/prometheus_text.ts";
 import { clusterDiary } from "../console/cluster_stats.ts";
 import { sharedEtcdDesk } from "../datastore/external_etcd.ts";
@@ -153,8 +154,7 @@ export async function serveApi(
 
 /** "10.43.0.0/16" to "10.43.0.1". */
 function firstAddress(cidr: string): string {
-  const octets = (cidr.split("/")[0] ?? "").split(".").map(Number);
-  return [...octets.slice(0, 3), (octets[3] ?? 0) + 1].join(".");
+  return formatIpv4(ipv4ToNumber(cidr.split("/")[0] ?? "") + 1);
 }
 
 /** Only when the one that is there leads elsewhere: people change it, and a node must also start on a full disk. */

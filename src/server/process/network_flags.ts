@@ -5,6 +5,7 @@ import type { ForwardedZone } from "../../dns/cluster_records.ts";
 import { parseUpstreamAddress } from "../../dns/upstream_address.ts";
 import type { HttpSettings } from "../../ingress/http_settings.ts";
 import { dnsSubdomainProblems } from "../../kinds/machinery/names.ts";
+import { ipv4ToNumber, parseIpv4 } from "../../lib/ipv4.ts";
 import { type PodNetworkMode, podNetworkModes } from "../../node/network/pod_network_mode.ts";
 import { ingressFlagShapes, ingressSettingsOf } from "./ingress_flags.ts";
 import { ConfigError, dnsLabel, ipv4, listed, type Setting } from "./settings.ts";
@@ -45,10 +46,9 @@ function network(bits: { readonly from: number; readonly to: number }) {
     (text) => {
       const match = /^(\d+)\.(\d+)\.(\d+)\.(\d+)\/(\d+)$/.exec(text);
       if (!match) return false;
-      const octets = match.slice(1, 5).map(Number);
+      const address = parseIpv4(match.slice(1, 5).join("."), { allowLeadingZeros: true });
       const prefix = Number(match[5]);
-      if (octets.some((octet) => octet > 255) || prefix < bits.from || prefix > bits.to) return false;
-      const address = octets.reduce((sum, octet) => sum * 256 + octet, 0);
+      if (address === undefined || prefix < bits.from || prefix > bits.to) return false;
       return address % 2 ** (32 - prefix) === 0;
     },
     { error: `must be an IPv4 network with zero host bits and a prefix of /${bits.from} to /${bits.to}` },
@@ -138,7 +138,7 @@ export function networkSettingsOf(values: z.infer<typeof Values>, sourceOf: (nam
 function overlap(a: string, b: string): boolean {
   const [one, other] = [a, b].map((cidr) => {
     const [address = "", prefix = ""] = cidr.split("/");
-    const first = address.split(".").reduce((sum, octet) => sum * 256 + Number(octet), 0);
+    const first = ipv4ToNumber(address);
     return { first, last: first + 2 ** (32 - Number(prefix)) - 1 };
   });
   return one !== undefined && other !== undefined && one.first <= other.last && other.first <= one.last;

@@ -1,3 +1,5 @@
+import { parseIpv4 } from "../../../lib/ipv4.ts";
+
 /** Whole numbers from `first` to `last`. */
 export interface NumberRange {
   readonly first: number;
@@ -8,7 +10,7 @@ export interface NumberRange {
 export function serviceAddresses(cidr: string): NumberRange {
   const [address = "", length = "", ...more] = cidr.split("/");
   const bits = Number(length);
-  const network = addressNumber(address);
+  const network = parseIpv4(address);
   if (network === undefined || more.length > 0 || !/^\d+$/.test(length) || bits < 8 || bits > 30)
     throw new Error(
       `Invalid Service CIDR ${JSON.stringify(cidr)}: expected an IPv4 network between /8 and /30, such as 10.43.0.0/16`,
@@ -16,22 +18,6 @@ export function serviceAddresses(cidr: string): NumberRange {
   const size = 2 ** (32 - bits);
   const base = network - (network % size);
   return { first: base + 1, last: base + size - 2 };
-}
-
-/** undefined: not an IPv4 address. */
-export function addressNumber(text: string): number | undefined {
-  const octets = text.split(".");
-  if (octets.length !== 4) return undefined;
-  let number = 0;
-  for (const octet of octets) {
-    if (!/^(0|[1-9]\d{0,2})$/.test(octet) || Number(octet) > 255) return undefined;
-    number = number * 256 + Number(octet);
-  }
-  return number;
-}
-
-export function addressText(number: number): string {
-  return [24, 16, 8, 0].map((shift) => Math.floor(number / 2 ** shift) % 256).join(".");
 }
 
 /**

@@ -7,12 +7,13 @@ import { type FieldError, invalid, invalidValue, StatusError } from "../../../ki
 import { ipAddressKind } from "../../../kinds/networking/ip_address.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
 import { ipFamily } from "../../../lib/ip.ts";
+import { formatIpv4, parseIpv4 } from "../../../lib/ipv4.ts";
 import type { Compare, Operation, Store } from "../../../store/store.ts";
 import type { ApiObject, StoredObject } from "../object.ts";
 import type { ClaimPlan, Claims } from "../registry.ts";
 import { collectionPrefix, keyBytes, keyText, prefixEnd } from "../storage/keys.ts";
 import { encodeStored } from "../storage/stored_value.ts";
-import { addressNumber, addressText, type NumberRange, serviceAddresses, upperBand } from "./address_range.ts";
+import { type NumberRange, serviceAddresses, upperBand } from "./address_range.ts";
 
 /** The IPAddress object of an address is the claim of it: whoever has it, Services and others, holds this one key. */
 const addressPrefix = collectionPrefix({ group: ipAddressKind.group, plural: ipAddressKind.plural });
@@ -110,7 +111,7 @@ export class ServiceClaims implements Claims {
   async #settleAddress(spec: ServiceSpec, held: ReadonlySet<string>, errors: FieldError[]): Promise<void> {
     if (!spec.clusterIP) {
       const band = upperBand(this.#addresses, 16, 256);
-      const text = (number: number) => addressPrefix + addressText(number);
+      const text = (number: number) => addressPrefix + formatIpv4(number);
       spec.clusterIP = (await this.#draw(addressPrefix, this.#addresses, band, new Set(), text)).slice(
         addressPrefix.length,
       );
@@ -120,7 +121,7 @@ export class ServiceClaims implements Claims {
     const addresses = spec.clusterIPs ?? [spec.clusterIP];
     spec.clusterIPs = addresses;
     for (const address of addresses) {
-      const number = addressNumber(address);
+      const number = parseIpv4(address);
       const refuse = (detail: string) =>
         errors.push(invalidValue("spec.clusterIPs", addresses, `failed to allocate IP ${address}: ${detail}`));
       if (number === undefined || number < this.#addresses.first || number > this.#addresses.last)

@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
+import { formatIpv4, parseIpv4 } from "../../../lib/ipv4.ts";
 import { refusal, TestCluster, valueAt } from "../cluster.test_support.ts";
-import { addressNumber, addressText, serviceAddresses, upperBand } from "./address_range.ts";
+import { serviceAddresses, upperBand } from "./address_range.ts";
 
 const service = (name: string, spec: object = {}) => ({
   metadata: { name },
@@ -14,10 +15,10 @@ describe("a cluster address", () => {
     const created = await cluster.create("services", service("web"));
     const ip = String(valueAt(created, "spec.clusterIP"));
     expect(valueAt(created, "spec.clusterIPs")).toEqual([ip]);
-    const number = addressNumber(ip) ?? 0;
+    const number = parseIpv4(ip) ?? 0;
     // The lowest 256 addresses are left to people.
-    expect(number).toBeGreaterThan(addressNumber("10.43.1.0") ?? 0);
-    expect(number).toBeLessThan(addressNumber("10.43.255.255") ?? 0);
+    expect(number).toBeGreaterThan(parseIpv4("10.43.1.0") ?? 0);
+    expect(number).toBeLessThan(parseIpv4("10.43.255.255") ?? 0);
     const replaced = await cluster.update("services", "web", service("web", { ports: [{ port: 81 }] }));
     expect(valueAt(replaced, "spec.clusterIP")).toBe(ip);
   });
@@ -194,11 +195,11 @@ describe("a node port", () => {
 describe("ranges", () => {
   test("know their addresses", () => {
     const range = serviceAddresses("10.43.0.0/16");
-    expect([addressText(range.first), addressText(range.last)]).toEqual(["10.43.0.1", "10.43.255.254"]);
-    expect(addressText(upperBand(range, 16, 256).first)).toBe("10.43.1.1");
+    expect([formatIpv4(range.first), formatIpv4(range.last)]).toEqual(["10.43.0.1", "10.43.255.254"]);
+    expect(formatIpv4(upperBand(range, 16, 256).first)).toBe("10.43.1.1");
     expect(serviceAddresses("192.168.7.9/30")).toEqual({
-      first: addressNumber("192.168.7.9") ?? 0,
-      last: addressNumber("192.168.7.10") ?? 0,
+      first: parseIpv4("192.168.7.9") ?? 0,
+      last: parseIpv4("192.168.7.10") ?? 0,
     });
     for (const bad of ["10.43.0.0", "10.43.0.0/33", "fd00::/112", "10.43.0/16", ""])
       expect(() => serviceAddresses(bad)).toThrow("expected an IPv4 network between /8 and /30");

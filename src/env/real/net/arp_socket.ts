@@ -1,4 +1,6 @@
 /** ARP over a packet socket (RFC 826, RFC 5227). */
+
+import { ipv4Octets } from "../../../lib/ipv4.ts";
 import { closeOnExec, dontWait, type Libc, loadLibc } from "./libc.ts";
 
 const [packetFamily, datagram] = [17, 2];
@@ -20,13 +22,23 @@ export interface ArpMessage {
   readonly address: string;
 }
 
-const octets = (address: string) => address.split(".").map(Number);
 const macOctets = (mac: string) => mac.split(":").map((part) => Number.parseInt(part, 16));
 
 /** What stands after Ethernet's header. */
 export function encodeArp(operation: number, mac: string, sender: string, target: string): Uint8Array {
   const header = [0, 1, 8, 0, 6, 4, 0, operation];
-  return Uint8Array.from([...header, ...macOctets(mac), ...octets(sender), 0, 0, 0, 0, 0, 0, ...octets(target)]);
+  return Uint8Array.from([
+    ...header,
+    ...macOctets(mac),
+    ...ipv4Octets(sender),
+    0,
+    0,
+    0,
+    0,
+    0,
+    0,
+    ...ipv4Octets(target),
+  ]);
 }
 
 /** Undefined: it is not of Ethernet and IPv4. */

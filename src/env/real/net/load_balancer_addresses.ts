@@ -5,6 +5,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { networkInterfaces } from "node:os";
+import { formatIpv4, ipv4ToNumber } from "../../../lib/ipv4.ts";
 import { describeError, type Log } from "../../log.ts";
 import { batch, runOrThrow } from "../host/run_tool.ts";
 import { ArpSocket, type Interface } from "./arp_socket.ts";
@@ -20,15 +21,13 @@ interface Held {
 const label = "lb";
 const none: ReadonlySet<string> = new Set();
 
-const numberOf = (address: string) => address.split(".").reduce((sum, part) => sum * 256 + Number(part), 0);
-
 /** The interface on whose network the address is; undefined: routers lead to it, and no neighbour asks. */
 export function interfaceFor(address: string, interfaces = networkInterfaces()): Interface | undefined {
   for (const [name, entries = []] of Object.entries(interfaces))
     for (const { family, address: own, netmask, mac, internal } of entries) {
-      const size = 2 ** 32 - numberOf(netmask);
+      const size = 2 ** 32 - ipv4ToNumber(netmask);
       if (family !== "IPv4" || internal || size < 2) continue;
-      if (Math.floor(numberOf(own) / size) === Math.floor(numberOf(address) / size)) return { name, mac };
+      if (Math.floor(ipv4ToNumber(own) / size) === Math.floor(ipv4ToNumber(address) / size)) return { name, mac };
     }
   return undefined;
 }
@@ -38,10 +37,10 @@ export function hostNetworks(interfaces = cachedInterfaces()): string[] {
   const networks = new Set<string>();
   for (const [name, entries = []] of Object.entries(interfaces))
     for (const { family, address, netmask, internal } of entries) {
-      const size = 2 ** 32 - numberOf(netmask);
+      const size = 2 ** 32 - ipv4ToNumber(netmask);
       if (family !== "IPv4" || internal || size < 2 || /^(docker|wherry|veth|br-)/.test(name)) continue;
-      const first = Math.floor(numberOf(address) / size) * size;
-      const text = [24, 16, 8, 0].map((shift) => Math.floor(first / 2 ** shift) % 256).join(".");
+      const first = Math.floor(ipv4ToNumber(address) / size) * size;
+      const text = formatIpv4(first);
       networks.add(`${text}/${32 - Math.log2(size)}`);
     }
   return [...networks].sort();

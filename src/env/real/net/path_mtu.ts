@@ -4,6 +4,7 @@
  * 8899).
  */
 import { setTimeout as pause } from "node:timers/promises";
+import { ipv4Octets } from "../../../lib/ipv4.ts";
 import { closeOnExec, dontWait, type Libc, loadLibc } from "./libc.ts";
 
 const [ipv4, raw, icmp] = [2, 3, 1];
@@ -79,7 +80,7 @@ let sequence = 0;
 
 /** True: it arrives. A number: a router says that no more than that does. */
 async function probeSize(libc: Libc, fd: number, address: string, size: number): Promise<boolean | number> {
-  const to = Uint8Array.from([ipv4, 0, 0, 0, ...address.split(".").map(Number), 0, 0, 0, 0, 0, 0, 0, 0]);
+  const to = Uint8Array.from([ipv4, 0, 0, 0, ...ipv4Octets(address), 0, 0, 0, 0, 0, 0, 0, 0]);
   const id = process.pid & 0xffff;
   const [packet, from] = [new Uint8Array(2048), new Uint8Array(16)];
   for (let attempt = 0; attempt < tries; attempt++) {

@@ -3,6 +3,8 @@
  * process.
  */
 
+import { parseIpv4 } from "../../../lib/ipv4.ts";
+
 /** A message that is not what it should be: says where. */
 export class ProtocolError extends Error {
   override readonly name = "ProtocolError";
@@ -39,8 +41,7 @@ export function port(value: unknown, at: string): number {
 
 export function ipv4(value: unknown, at: string): string {
   const address = text(value, at);
-  const octets = address.split(".");
-  if (octets.length !== 4 || octets.some((octet) => !/^\d{1,3}$/.test(octet) || Number(octet) > 255))
+  if (parseIpv4(address, { allowLeadingZeros: true }) === undefined)
     throw new ProtocolError(`${at} is ${JSON.stringify(address)}, expected an IPv4 address`);
   return address;
 }

@@ -3,6 +3,7 @@
  * to the nft script from table.ts, at a hundredth of the cost. Pure.
  */
 import { type Attribute, ackFlag, createFlag, netlinkMessage } from "../../../env/real/net/netlink_message.ts";
+import { ipv4ToNumber } from "../../../lib/ipv4.ts";
 import type { Element, SetName } from "./forwarding.ts";
 import { type ElementChange, tableName } from "./table.ts";
 
@@ -77,7 +78,7 @@ function keyBytes(key: string, edge?: "first" | "last" | ""): Uint8Array {
   for (const [at, part] of parts.entries()) {
     const protocol = protocols[part];
     if (protocol !== undefined) bytes[at * 4] = protocol;
-    else if (part.includes(".")) view.setUint32(at * 4, edge ? edgeOf(part, edge) : addressOf(part));
+    else if (part.includes(".")) view.setUint32(at * 4, edge ? edgeOf(part, edge) : ipv4ToNumber(part));
     else if (hasPort) view.setUint32(at * 4, Number(part), true);
     else {
       view.setUint16(at * 4, Number(part));
@@ -90,11 +91,9 @@ function keyBytes(key: string, edge?: "first" | "last" | ""): Uint8Array {
 function edgeOf(network: string, edge: "first" | "last"): number {
   const [address = "", bits] = network.split("/");
   const size = bits === undefined ? 1 : 2 ** (32 - Number(bits));
-  const first = Math.floor(addressOf(address) / size) * size;
+  const first = Math.floor(ipv4ToNumber(address) / size) * size;
   return edge === "first" ? first : first + size - 1;
 }
-
-const addressOf = (address: string) => address.split(".").reduce((sum, octet) => sum * 256 + Number(octet), 0);
 
 /** "goto cluster_3", "drop", "10.42.0.5 . 8080" or "40001". */
 function resultOf(value: string): Attribute {

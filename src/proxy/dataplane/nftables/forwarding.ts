@@ -3,6 +3,7 @@
  * the nftables maps. Pure. DESIGN.md explains the table.
  */
 import type { HttpState } from "../../../ingress/http_state.ts";
+import { formatIpv4, ipv4ToNumber } from "../../../lib/ipv4.ts";
 import type { EndpointAddress, Exposure, Listener } from "../../state.ts";
 
 /** A private socket of the proxy. */
@@ -144,7 +145,7 @@ export function httpElements(
 function outermost(networks: readonly string[]): string[] {
   const parsed = networks.map((text) => {
     const [address = "", bits = "32"] = text.split("/");
-    const value = address.split(".").reduce((sum, octet) => sum * 256 + Number(octet), 0);
+    const value = ipv4ToNumber(address);
     const size = 2 ** (32 - Number(bits));
     return { first: Math.floor(value / size) * size, size, bits };
   });
@@ -158,6 +159,5 @@ function outermost(networks: readonly string[]): string[] {
           (other.size > one.size || otherAt < at),
       ),
   );
-  const dotted = (value: number) => [24, 16, 8, 0].map((shift) => Math.floor(value / 2 ** shift) % 256).join(".");
-  return kept.map(({ first, bits }) => `${dotted(first)}/${bits}`);
+  return kept.map(({ first, bits }) => `${formatIpv4(first)}/${bits}`);
 }

@@ -1,5 +1,6 @@
 /** TCP over IPv4 with raw system calls: two for each forwarded chunk, and no promise per connection. */
 import { closeOnExec } from "../../../../env/real/net/libc.ts";
+import { formatIpv4, ipv4Octets } from "../../../../lib/ipv4.ts";
 import type { EndpointAddress } from "../../../state.ts";
 import type { ConnectOutcome, Listening, TcpSockets } from "../stream.ts";
 import { EpollStream } from "./epoll_stream.ts";
@@ -27,7 +28,7 @@ function sockaddrOf(endpoint: EndpointAddress): Uint8Array {
   if (known === undefined) {
     const { address, port } = endpoint;
     known = new Uint8Array(sockaddr.length);
-    known.set([internet, 0, port >> 8, port & 255, ...address.split(".").map(Number)]);
+    known.set([internet, 0, port >> 8, port & 255, ...ipv4Octets(address)]);
     sockaddrs.set(endpoint, known);
   }
   return known;
@@ -91,7 +92,7 @@ class Listener implements Listening, Watcher {
 
   #take(fd: number, address: number, port: number): void {
     const client = new EpollStream(this.#loop, fd);
-    const dotted = () => [24, 16, 8, 0].map((shift) => (address >>> shift) & 255).join(".");
+    const dotted = () => formatIpv4(address);
     if (this.#loop.watch(fd, client)) client.events = this.#accept(client, dotted, () => port);
     else client.reset();
   }

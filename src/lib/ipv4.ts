@@ -1,0 +1,27 @@
+/** IPv4 addresses as unsigned 32-bit numbers. See ip.ts for code that must also handle IPv6. */
+
+/**
+ * Parses a dotted-decimal address, or returns undefined if the text is not one. Octets with leading zeros are rejected
+ * by default, because some parsers read them as octal. With `allowLeadingZeros` they are read as decimal.
+ */
+export function parseIpv4(text: string, { allowLeadingZeros = false } = {}): number | undefined {
+  const octets = text.split(".");
+  const pattern = allowLeadingZeros ? /^\d{1,3}$/ : /^(0|[1-9]\d{0,2})$/;
+  if (octets.length !== 4 || octets.some((octet) => !pattern.test(octet) || Number(octet) > 255)) return undefined;
+  return ipv4ToNumber(text);
+}
+
+/** Converts an address that is known to be valid. Use `parseIpv4` for unchecked input. */
+export function ipv4ToNumber(address: string): number {
+  return ipv4Octets(address).reduce((sum, octet) => sum * 256 + octet, 0);
+}
+
+/** Returns the octets, in network byte order, of an address that is known to be valid. */
+export function ipv4Octets(address: string): number[] {
+  return address.split(".").map(Number);
+}
+
+/** Formats the low 32 bits of `value`, which may be signed, in dotted-decimal notation. */
+export function formatIpv4(value: number): string {
+  return `${value >>> 24}.${(value >>> 16) & 255}.${(value >>> 8) & 255}.${value & 255}`;
+}
