@@ -5,6 +5,7 @@ import { type Disk, DiskError } from "../env/disk.ts";
 import type { Log } from "../env/log.ts";
 import type { Pki } from "../env/pki.ts";
 import type { Random } from "../env/random.ts";
+import { formatFileSize } from "../lib/byte_size.ts";
 import { createClusterFromState, headsAt } from "../store/recovery/new_cluster.ts";
 import { type Backup, credentialFiles } from "./archive.ts";
 import { BackupError } from "./backup_error.ts";
@@ -83,7 +84,7 @@ export async function restoreBackup(backup: Backup, options: RestoreOptions, env
   } catch (cause) {
     if (!(cause instanceof DiskError)) throw cause;
     const why =
-      cause.code === "ENOSPC" ? `its disk is full (the backup needs ${megabytes(snapshot.bytes)})` : cause.message;
+      cause.code === "ENOSPC" ? `its disk is full (the backup needs ${formatFileSize(snapshot.bytes)})` : cause.message;
     throw new BackupError(
       `Cannot restore to ${dataDir}: ${why}. Free up space or choose another --data-dir, then run the command again`,
       {
@@ -94,8 +95,6 @@ export async function restoreBackup(backup: Backup, options: RestoreOptions, env
   const nodes = heads.flatMap(({ name }) => (name.startsWith(nodePrefix) ? [name.slice(nodePrefix.length)] : []));
   return { revision, keys: heads.length, nodes };
 }
-
-export const megabytes = (bytes: number) => `${Math.max(0.1, bytes / 1e6).toFixed(1)} MB`;
 
 /** A store that is made says nothing that its maker does not see. */
 const silence: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silence };

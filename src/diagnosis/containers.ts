@@ -2,6 +2,7 @@ import { podSummary } from "../kinds/core/pod/columns.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { integerValue, milliValue, parseQuantity } from "../kinds/machinery/quantity.ts";
+import { wholeMebibytes } from "../lib/byte_size.ts";
 import { terminationText } from "./exit_code.ts";
 import type { Observation } from "./observation.ts";
 import { lastTermination, statusesOf } from "./pod_view.ts";
@@ -21,16 +22,14 @@ export function containerLines({ usage }: Observation, pod: Observed<Pod>): stri
           : (status.state?.waiting?.reason ?? "terminated"),
       ending === undefined ? undefined : terminationText(ending),
       status.restartCount === 0 ? undefined : `${status.restartCount} restart${status.restartCount === 1 ? "" : "s"}`,
-      against("memory", used && `${megabytes(used.memoryBytes)}Mi`, limits?.memory, (text) => {
-        return `${megabytes(integerValue(parseQuantity(text)))}Mi`;
+      against("memory", used && `${wholeMebibytes(used.memoryBytes)}Mi`, limits?.memory, (text) => {
+        return `${wholeMebibytes(integerValue(parseQuantity(text)))}Mi`;
       }),
       against("cpu", used && `${used.cpuMilli}m`, limits?.cpu, (text) => `${milliValue(parseQuantity(text))}m`),
     ];
     return `${status.name}: ${parts.filter((part) => part !== undefined).join("; ")}`;
   });
 }
-
-const megabytes = (bytes: number) => Math.ceil(bytes / 1024 ** 2);
 
 function against(
   what: string,

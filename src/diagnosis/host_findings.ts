@@ -1,4 +1,5 @@
 import type { DiskDiagnostics, HostDiagnostics } from "../env/host_inspector.ts";
+import { formatCapacity } from "../lib/byte_size.ts";
 import { parseCidr } from "../lib/ip.ts";
 import type { Finding, Severity } from "./finding.ts";
 
@@ -61,7 +62,6 @@ function overlap(one: string, other: string): boolean {
 }
 
 const share = (part: number, whole: number) => Math.round((100 * part) / whole);
-const gigabytes = (bytes: number) => (bytes < 1e8 ? `${Math.round(bytes / 1e6)} MB` : `${(bytes / 1e9).toFixed(1)} GB`);
 
 function severityOf(free: number, high: number, medium: number): Severity | undefined {
   return free < high ? "high" : free < medium ? "medium" : undefined;
@@ -85,7 +85,7 @@ export function diskFindings({ path, sizeBytes, availableBytes, inodes, freeInod
           {
             id: "DiskFull",
             severity: room,
-            finding: `the disk of ${path} is ${100 - share(availableBytes, sizeBytes)} % full: ${gigabytes(availableBytes)} left`,
+            finding: `the disk of ${path} is ${100 - share(availableBytes, sizeBytes)} % full: ${formatCapacity(availableBytes)} left`,
             risk,
             ...clear("-xh"),
           },
@@ -113,7 +113,7 @@ function memoryFindings({ memory }: HostDiagnostics): Finding[] {
       {
         id: "MemoryShort",
         severity,
-        finding: `memory is low: ${share(memory.availableBytes, memory.totalBytes)} % of ${gigabytes(memory.totalBytes)} is available`,
+        finding: `memory is low: ${share(memory.availableBytes, memory.totalBytes)} % of ${formatCapacity(memory.totalBytes)} is available`,
         risk: "the kernel's OOM killer terminates processes, starting with the largest",
         ...command,
       },

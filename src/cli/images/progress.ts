@@ -1,3 +1,4 @@
+import { megabytes } from "../../lib/byte_size.ts";
 import type { Cli } from "../cli.ts";
 
 const redrawIntervalMs = 200;
@@ -33,5 +34,3 @@ export function progressText(label: string, sent: number, total: number, elapsed
     rate === 0 || elapsedMs < 1000 ? "" : `, ${megabytes(rate)} MB/s, ${Math.ceil((whole - sent) / rate)} s left`;
   return `${label}: ${megabytes(sent)} of ${megabytes(whole)} MB${left}`;
 }
-
-export const megabytes = (bytes: number) => (bytes / 1e6).toFixed(1);

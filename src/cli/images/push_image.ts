@@ -1,10 +1,11 @@
 import { z } from "zod";
 import { describeError } from "../../env/log.ts";
+import { megabytes } from "../../lib/byte_size.ts";
 import type { Cli } from "../cli.ts";
 import { readOutput, waitForSuccess } from "../ssh.ts";
 import { type DockerHost, localDockerHost } from "./docker_hosts.ts";
 import { type Archive, commonLayers, readArchive, withoutFiles } from "./layers.ts";
-import { megabytes, withProgress } from "./progress.ts";
+import { withProgress } from "./progress.ts";
 
 const Inspected = z.array(
   z.object({ Id: z.string(), Architecture: z.string(), RootFS: z.object({ Layers: z.array(z.string()).nullish() }) }),

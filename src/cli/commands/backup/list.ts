@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
-import { megabytes } from "../../../backup/restore.ts";
 import { listBackups } from "../../../backup/save.ts";
+import { formatFileSize } from "../../../lib/byte_size.ts";
 import { ageOf } from "../../../lib/duration.ts";
 import { openDestination } from "../../backup/destination.ts";
 import { findSchedule } from "../../backup/schedule.ts";
@@ -24,7 +24,9 @@ export function define(cli: Cli) {
       const found = await listBackups(destination);
       if (found.length === 0) return cli.print(`There are no backups in ${destination.name}.`);
       const now = cli.env.clock.now();
-      const lines = found.map(({ name, created, bytes }) => `${name}\t${megabytes(bytes)}\t${ageOf(created, now)}`);
+      const lines = found.map(
+        ({ name, created, bytes }) => `${name}\t${formatFileSize(bytes)}\t${ageOf(created, now)}`,
+      );
       await cli.print(alignTabs(["NAME\tSIZE\tAGE", ...lines].join("\n"), describeStops));
     });
 }

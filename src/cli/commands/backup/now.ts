@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
-import { megabytes } from "../../../backup/restore.ts";
 import { saveBackup } from "../../../backup/save.ts";
+import { formatFileSize } from "../../../lib/byte_size.ts";
 import { bucketHelp, openDestination } from "../../backup/destination.ts";
 import { readEncryptionKey } from "../../backup/keys.ts";
 import type { Cli } from "../../cli.ts";
@@ -25,6 +25,6 @@ export function define(cli: Cli) {
       const seal = await readEncryptionKey(cli, flags);
       const archive = await api.stream({ method: "GET", path: "/wherry/v1/backup", accept: "*/*" });
       const saved = await saveBackup({ archive, encryption: seal, destination: place: destination, nowMs: cli.env.clock.now() });
-      await cli.print(`${destination.name}/${saved.name} ${megabytes(saved.bytes)}, read back and verified`);
+      await cli.print(`${destination.name}/${saved.name} ${formatFileSize(saved.bytes)}, read back and verified`);
     });
 }

@@ -3,9 +3,9 @@ import { z } from "zod";
 import { abortAfter } from "../../../env/clock.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
+import { megabytes } from "../../../lib/byte_size.ts";
 import type { Cli } from "../../cli.ts";
 import { readList } from "../../client/object.ts";
-import { megabytes } from "../../images/progress.ts";
 import { sameImage } from "../../images/references.ts";
 import { alignTabs, tableStops } from "../../output/tab_writer.ts";
 

@@ -7,6 +7,7 @@ import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
 import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
 import { jobKind } from "../../../kinds/batch/job.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
+import { megabytes } from "../../../lib/byte_size.ts";
 import { isRecord } from "../../../lib/record.ts";
 import type { Cli } from "../../cli.ts";
 import { readAnyList } from "../../client/object.ts";
@@ -14,7 +15,6 @@ import { readLines } from "../../client/watch.ts";
 import { UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
 import { type DockerHost, nodeDockerHosts } from "../../images/docker_hosts.ts";
-import { megabytes } from "../../images/progress.ts";
 import { DockerImage, unusedImages } from "../../images/unused.ts";
 import { readOutput } from "../../ssh.ts";
 

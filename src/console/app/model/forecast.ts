@@ -2,8 +2,8 @@
 import type { Finding } from "../../../diagnosis/finding.ts";
 import { diskFindings } from "../../../diagnosis/host_findings.ts";
 import type { DiskForecast, Forecast } from "../../../kinds/metrics/forecast.ts";
+import { formatBytes } from "../../../lib/byte_size.ts";
 import { strings } from "../strings.ts";
-import { bytesText } from "./usage.ts";
 
 /** undefined: not known yet. Infinite: it does not grow. */
 export function daysUntilFull({ availableBytes, growthBytesPerDay }: DiskForecast): number | undefined {
@@ -43,7 +43,7 @@ function diskSpaceFindings(nodes: Forecast["nodes"]): Finding[] {
       const full = diskFindings(disk).map((one) => ({ ...one, about: name, finding: `${name}: ${one.finding}` }));
       const days = daysUntilFull(disk) ?? Number.POSITIVE_INFINITY;
       if (days > soonDays || watchedMinutes < trustedMinutes) return full;
-      const pace = bytesText(disk.growthBytesPerDay ?? 0);
+      const pace = formatBytes(disk.growthBytesPerDay ?? 0);
       const fills: Finding = {
         id: "DiskFills",
         about: name,

@@ -1,10 +1,11 @@
 import { useState } from "preact/hooks";
+import { formatBytes } from "../../../lib/byte_size.ts";
 import type { Cluster } from "../cluster.ts";
 import { Age, Health, Search, useFirst } from "../components.tsx";
 import { linkTo, usePolled } from "../hooks.ts";
 import type { App } from "../model/apps.ts";
 import { pathOf } from "../model/paths.ts";
-import { bytesText, cpuText, type UsageOfPod, usageOf } from "../model/usage.ts";
+import { cpuText, type UsageOfPod, usageOf } from "../model/usage.ts";
 import { strings } from "../strings.ts";
 
 interface AppsProps {
@@ -95,7 +96,7 @@ function Row({ app, nowMs, usage }: RowProps) {
         {cpuText(usage.cpuMilli)}
       </td>
       <td class="number" data-name={strings.apps.memory}>
-        {bytesText(usage.memoryBytes)}
+        {formatBytes(usage.memoryBytes)}
       </td>
       <td class="number" data-name={strings.apps.age}>
         <Age since={app.createdAt} nowMs={nowMs} />

@@ -1,8 +1,8 @@
 import { certificateLabel } from "../../../diagnosis/certificate_findings.ts";
 import { type Forecast, forecastPath } from "../../../kinds/metrics/forecast.ts";
+import { formatBytes } from "../../../lib/byte_size.ts";
 import { Card, Command, Stat, TableHead, useFirst } from "../components.tsx";
 import { daysUntil, daysUntilFull } from "../model/forecast.ts";
-import { bytesText } from "../model/usage.ts";
 import { strings } from "../strings.ts";
 
 interface ForecastProps {
@@ -29,7 +29,7 @@ export function ForecastStats({ forecast: { nodes, certificates }, nowMs }: Fore
       <Stat name={texts.firstCertificate}>{strings.days(daysUntil(ends, nowMs))}</Stat>
       <Stat name={texts.firstDisk}>{fullText(days.length === 0 ? undefined : Math.min(...days))}</Stat>
       <Stat name={texts.writtenIn(strings.minutes(watched))}>
-        {bytesText(nodes.reduce((sum, { ownWrittenBytes }) => sum + ownWrittenBytes, 0))}
+        {formatBytes(nodes.reduce((sum, { ownWrittenBytes }) => sum + ownWrittenBytes, 0))}
       </Stat>
     </>
   );
@@ -53,10 +53,12 @@ export function ForecastTables({ forecast: { nodes, silent, certificates }, nowM
                   <td>
                     {node.name} <span class="quiet">{disk.path}</span>
                   </td>
-                  <td data-name={texts.free}>{texts.of(bytesText(disk.availableBytes), bytesText(disk.sizeBytes))}</td>
+                  <td data-name={texts.free}>
+                    {texts.of(formatBytes(disk.availableBytes), formatBytes(disk.sizeBytes))}
+                  </td>
                   <td data-name={texts.fullIn}>{fullText(daysUntilFull(disk))}</td>
-                  <td data-name={texts.byWherry}>{at === 0 && bytesText(node.ownWrittenBytes)}</td>
-                  <td data-name={texts.byHost}>{at === 0 && bytesText(node.machineWrittenBytes)}</td>
+                  <td data-name={texts.byWherry}>{at === 0 && formatBytes(node.ownWrittenBytes)}</td>
+                  <td data-name={texts.byHost}>{at === 0 && formatBytes(node.machineWrittenBytes)}</td>
                   <td data-name={texts.watched}>{at === 0 && strings.minutes(node.watchedMinutes)}</td>
                 </tr>
               )),

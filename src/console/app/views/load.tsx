@@ -1,11 +1,12 @@
 import { useMemo } from "preact/hooks";
 import { formatTimeSeriesQuery, legacyTimeSeriesPath, type TimeSeries } from "../../../kinds/metrics/forecast.ts";
+import { formatBytes } from "../../../lib/byte_size.ts";
 import { Age, Card } from "../components.tsx";
 import { usePolled } from "../hooks.ts";
 import type { App } from "../model/apps.ts";
 import { loadOf, spanOf } from "../model/load.ts";
 import type { PlotMarker } from "../model/plot_markers.ts";
-import { bytesText, cpuText } from "../model/usage.ts";
+import { cpuText } from "../model/usage.ts";
 import { strings } from "../strings.ts";
 import { Plot } from "./plot.tsx";
 
@@ -34,7 +35,7 @@ export function LoadCard({ app, marks, nowMs }: LoadProps) {
     <Card title={texts.title(strings.minutes(span.minutes))}>
       <div class="plots">
         <Plot {...shared} name={strings.apps.cpu} values={load.cpuMillis} text={cpuText} />
-        <Plot {...shared} name={strings.apps.memory} values={load.memoryBytes} text={bytesText} />
+        <Plot {...shared} name={strings.apps.memory} values={load.memoryBytes} text={formatBytes} />
         <Plot {...shared} name={texts.requests} values={load.requestsPerMinute} text={countText} />
         <Plot {...shared} name={strings.app.restarts} values={load.restarts} text={countText} isCount />
       </div>

@@ -4,6 +4,7 @@ import type { Node } from "../../../kinds/core/node.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { integerValue, milliValue, parseQuantity } from "../../../kinds/machinery/quantity.ts";
 import { type Forecast, legacyForecastPath } from "../../../kinds/metrics/forecast.ts";
+import { formatBytes } from "../../../lib/byte_size.ts";
 import type { Cluster } from "../cluster.ts";
 import { Failure } from "../components.tsx";
 import { type Polled, useLive, usePolled } from "../hooks.ts";
@@ -11,7 +12,7 @@ import type { App } from "../model/apps.ts";
 import { lagOf } from "../model/forecast.ts";
 import type { Members } from "../model/members.ts";
 import { pathOf } from "../model/paths.ts";
-import { bytesText, cpuText, type UsageOfNode, usageOf } from "../model/usage.ts";
+import { cpuText, type UsageOfNode, usageOf } from "../model/usage.ts";
 import { strings } from "../strings.ts";
 import { keyOfApp, Traffic } from "./traffic.tsx";
 
@@ -55,7 +56,7 @@ export function Servers({ cluster, members }: ServersProps) {
                   <Meter
                     name={strings.servers.memory}
                     share={used.memoryBytes / integerValue(parseQuantity(memory))}
-                    text={`${bytesText(used.memoryBytes)} / ${bytesText(integerValue(parseQuantity(memory)))}`}
+                    text={`${formatBytes(used.memoryBytes)} / ${formatBytes(integerValue(parseQuantity(memory)))}`}
                   />
                 </>
               )}

@@ -1,10 +1,10 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { ClusterTraffic, TrafficFlow, TrafficPeer } from "../../../kinds/metrics/traffic_report.ts";
+import { formatBytes } from "../../../lib/byte_size.ts";
 import { Health } from "../components.tsx";
 import { linkTo, usePolled } from "../hooks.ts";
 import type { App } from "../model/apps.ts";
 import { boxHeight, boxWidth, callsOf, keyOf, trafficGraphOf } from "../model/traffic_graph.ts";
-import { bytesText } from "../model/usage.ts";
 import { strings } from "../strings.ts";
 
 const { traffic: texts } = strings;
@@ -142,7 +142,7 @@ function BoxText({ end, app }: { readonly end: TrafficPeer | undefined; readonly
 
 function rateText({ bytesPerSecond, requestsPerSecond }: TrafficFlow): string {
   if (requestsPerSecond !== undefined) return `${amount(requestsPerSecond)}/s`;
-  return `${bytesText(bytesPerSecond)}/s`;
+  return `${formatBytes(bytesPerSecond)}/s`;
 }
 
 const amount = (value: number) => (value < 10 ? value.toFixed(1) : String(Math.round(value)));
@@ -196,7 +196,7 @@ function Table({ calls }: { readonly calls: readonly TrafficFlow[] }) {
               {call.connections}
             </td>
             <td class="number" data-name={texts.bytes}>
-              {bytesText(call.bytesPerSecond)}
+              {formatBytes(call.bytesPerSecond)}
             </td>
             <td class="number" data-name={texts.requests}>
               {call.requestsPerSecond === undefined ? "" : amount(call.requestsPerSecond)}
