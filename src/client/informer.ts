@@ -3,6 +3,7 @@ import { describeError, type Log } from "../env/log.ts";
 import type { Random } from "../env/random.ts";
 import type { Kind, KubeObject, Observed } from "../kinds/kind.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
+import { backoffDelayMs } from "../lib/backoff.ts";
 import type { Client, SelectOptions } from "./client.ts";
 import { type AnyObserved, anyObserved, keyOf } from "./object.ts";
 
@@ -113,7 +114,7 @@ export class Informer<T extends KubeObject> {
         this.#log.warn("list or watch failed; listing again", { error: describeError(error) });
       }
       failures = clock.monotonicMs() - startedMs > healthyAfterMs ? 0 : failures + 1;
-      const pauseMs = Math.min(firstPauseMs * 2 ** Math.min(failures, 20), longestPauseMs);
+      const pauseMs = backoffDelayMs(Math.min(failures, 20), firstPauseMs, longestPauseMs);
       await sleep(clock, pauseMs * (1 + random.fraction()), signal);
     }
   }
@@ -145,7 +146,7 @@ export class Informer<T extends KubeObject> {
       const quick = events === 0 && clock.monotonicMs() - startedMs < 1000;
       emptyWatches = quick ? emptyWatches + 1 : 0;
       if (emptyWatches > 0) {
-        const pauseMs = Math.min(firstPauseMs * 2 ** Math.min(emptyWatches, 20), longestPauseMs);
+        const pauseMs = backoffDelayMs(Math.min(emptyWatches, 20), firstPauseMs, longestPauseMs);
         await sleep(clock, pauseMs * (1 + random.fraction()), signal);
       }
     }

@@ -1,4 +1,5 @@
 import type { Clock, Timer } from "../env/clock.ts";
+import { backoffDelayMs } from "../lib/backoff.ts";
 
 /** Is notified as each key moves through the queue. */
 export interface QueueObserver {
@@ -89,7 +90,7 @@ export class WorkQueue {
   addRateLimited(key: string): void {
     const failures = this.#failures.get(key) ?? 0;
     this.#failures.set(key, failures + 1);
-    this.addAfter(key, Math.min(this.#retryBaseMs * 2 ** Math.min(failures, 40), this.#retryMaxMs));
+    this.addAfter(key, backoffDelayMs(Math.min(failures, 40), this.#retryBaseMs, this.#retryMaxMs));
   }
 
   /** The key did well: its next retry starts from the shortest pause. */

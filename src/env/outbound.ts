@@ -1,5 +1,6 @@
 /** The policy for HTTP calls to targets outside the cluster: deadline, size limit, redirects, retries and logging. */
 import { abortedWith } from "../lib/abort.ts";
+import { backoffDelayMs } from "../lib/backoff.ts";
 import { type Clock, sleep } from "./clock.ts";
 import { bodyChunks, type ClientInit, type HttpClient, type OutboundLimits, ResponseTooLarge } from "./http.ts";
 import { describeError, type Log } from "./log.ts";
@@ -115,7 +116,7 @@ async function withRetries(
       if (error instanceof OutboundError) return error;
       throw error;
     });
-    const backoffMs = firstBackoffMs * 2 ** (attempt - 1) * (1 + random.fraction());
+    const backoffMs = backoffDelayMs(attempt - 1, firstBackoffMs) * (1 + random.fraction());
     const requestedMs = outcome instanceof OutboundError ? undefined : retryAfterMs(outcome.headers, clock.now());
     const delayMs = Math.max(backoffMs, requestedMs ?? 0);
     const hasTime = delayMs <= longestRetryDelayMs && clock.monotonicMs() + delayMs < deadlineMs;

@@ -8,6 +8,7 @@ import { describeError } from "../env/log.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { type NetworkPolicy, networkPolicyKind } from "../kinds/networking/network_policy.ts";
+import { backoffDelayMs } from "../lib/backoff.ts";
 import { type AdmittedClients, admittedClients } from "./admitted_clients.ts";
 import { type PolicyInputs, type PolicyPod, policyView } from "./policy_plan.ts";
 import { policyPod } from "./policy_pod.ts";
@@ -95,7 +96,7 @@ export class PolicyController {
             error: text,
           });
         this.#problem = text;
-        await sleep(clock, Math.min(firstPauseMs * 2 ** failures++, longestPauseMs), signal);
+        await sleep(clock, backoffDelayMs(failures++, firstPauseMs, longestPauseMs), signal);
       }
     }
     this.#referenced?.end();

@@ -10,6 +10,7 @@ import type { Pod } from "../kinds/core/pod.ts";
 import { type Service, serviceKind } from "../kinds/core/service.ts";
 import { type EndpointSlice, endpointSliceKind } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
+import { backoffDelayMs } from "../lib/backoff.ts";
 import { type HostPorts, hasHostPorts, hostPorts, type RejectedHostPort } from "./host_ports.ts";
 import { type DnsOptions, ObservedDns } from "./observed_dns.ts";
 import { ObservedServices, type ServiceProblem, type ServicesView } from "./observed_services.ts";
@@ -192,7 +193,7 @@ class Controller implements ProxyController {
         if (cause !== this.#failures?.cause)
           log.error("the proxy could not apply its state; retrying", { error: cause });
         this.#failures = { count: before + 1, cause };
-        await sleep(clock, Math.min(firstPauseMs * 2 ** before, longestPauseMs), this.#signal);
+        await sleep(clock, backoffDelayMs(before, firstPauseMs, longestPauseMs), this.#signal);
       }
     }
   }

@@ -1,4 +1,6 @@
 /** API lists that a watch keeps up to date while a view uses them. */
+
+import { nextBackoffMs } from "../../lib/backoff.ts";
 import { ApiFailure, call, read } from "./api.ts";
 import { anyState, withQuery } from "./model/paths.ts";
 import { type Column, keyOfRow } from "./model/table.ts";
@@ -104,7 +106,7 @@ export class LiveObjects<T extends LiveObject> {
         // More rights do not come by asking again at once.
         if (failure.status >= 400 && failure.status <= 405) pauseMs = longestPauseMs;
         await new Promise((resolve) => setTimeout(resolve, pauseMs));
-        pauseMs = Math.min(longestPauseMs, pauseMs * 2);
+        pauseMs = nextBackoffMs(pauseMs, longestPauseMs);
       }
     }
   }

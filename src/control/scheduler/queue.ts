@@ -1,4 +1,5 @@
 import type { Clock, Timer } from "../../env/clock.ts";
+import { backoffDelayMs } from "../../lib/backoff.ts";
 
 interface Entry {
   readonly key: string;
@@ -77,7 +78,7 @@ export class SchedulingQueue {
     this.#taken = undefined;
     entry.attempts++;
     entry.refusedBy = refusedBy;
-    entry.notBeforeMs = this.#clock.monotonicMs() + Math.min(firstPauseMs * 2 ** (entry.attempts - 1), longestPauseMs);
+    entry.notBeforeMs = this.#clock.monotonicMs() + backoffDelayMs(entry.attempts - 1, firstPauseMs, longestPauseMs);
     const timer = this.#clock.schedule(longestRestMs, () => this.#wake(entry, false));
     this.#resting.set(key, { entry, timer });
   }

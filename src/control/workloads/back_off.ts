@@ -1,3 +1,5 @@
+import { nextBackoffMs } from "../../lib/backoff.ts";
+
 /** Exponential back-off per key. It resets after twice the maximum delay without a repeat. */
 export class BackOff {
   readonly #baseMs: number;
@@ -19,7 +21,7 @@ export class BackOff {
   note(key: string, nowMs: number): void {
     for (const [each, { atMs }] of this.#last) if (nowMs - atMs > 2 * this.#maxMs) this.#last.delete(each);
     const before = this.#last.get(key);
-    const pauseMs = before === undefined ? this.#baseMs : Math.min(2 * before.pauseMs, this.#maxMs);
+    const pauseMs = before === undefined ? this.#baseMs : nextBackoffMs(before.pauseMs, this.#maxMs);
     this.#last.set(key, { atMs: nowMs, pauseMs });
   }
 }

@@ -1,3 +1,5 @@
+import { nextBackoffMs } from "../../lib/backoff.ts";
+
 /**
  * Exponential back-off by key, as in the kubelet: the first retry is immediate, then the delay is 10 s, 20 s and so on,
  * up to five minutes. A key is reset after twice the maximum delay without activity. Times are milliseconds on the
@@ -29,7 +31,7 @@ export class BackOff {
   repeated(key: string, failedMs: number, nowMs: number): void {
     const entry = this.#entries.get(key);
     const fresh = entry === undefined || failedMs - entry.updatedMs > 2 * this.#longestMs;
-    const delayMs = fresh ? this.#firstMs : Math.min(entry.delayMs * 2, this.#longestMs);
+    const delayMs = fresh ? this.#firstMs : nextBackoffMs(entry.delayMs, this.#longestMs);
     this.#entries.set(key, { delayMs, updatedMs: nowMs });
   }
 

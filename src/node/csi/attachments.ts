@@ -11,6 +11,7 @@ import { sameValue } from "../../kinds/machinery/equality.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { attachedVolumeName, attachmentName } from "../../kinds/storage/csi_names.ts";
 import { volumeAttachmentKind } from "../../kinds/storage/volume_attachment.ts";
+import { nextBackoffMs } from "../../lib/backoff.ts";
 import { VolumeError } from "../volumes/volume_error.ts";
 import type { StringMap } from "./csi_messages.ts";
 
@@ -51,7 +52,7 @@ export class Attachments {
     (await this.#known()).add(attachedName);
     await this.tell();
     const giveUpMs = clock.monotonicMs() + limitMs;
-    for (let pauseMs = firstPauseMs; ; pauseMs = Math.min(longestPauseMs, pauseMs * 2)) {
+    for (let pauseMs = firstPauseMs; ; pauseMs = nextBackoffMs(pauseMs, longestPauseMs)) {
       const { status } = await client.get(nodeKind, { name: nodeName });
       if (status.volumesAttached?.some((volume) => volume.name === attachedName)) {
         const attachment = await this.#attachment(attachmentName(driver, handle, nodeName));

@@ -8,6 +8,7 @@ import type { Client } from "../../client/client.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { backoffDelayMs } from "../../lib/backoff.ts";
 import type { GrpcChannel } from "../../protocols/grpc/grpc.ts";
 import type { KubeletRoot } from "../kubelet_root.ts";
 import { CsiDriver, type NodeInfo } from "./csi_driver.ts";
@@ -162,7 +163,7 @@ export class CsiDrivers {
       registration.failures = 0;
     } catch (error) {
       registration.notBeforeMs =
-        clock.monotonicMs() + Math.min(longestRetryMs, firstRetryMs * 2 ** registration.failures);
+        clock.monotonicMs() + backoffDelayMs(registration.failures, firstRetryMs, longestRetryMs);
       // A socket that a dead side-car left behind is no news.
       const level = registration.failures++ === 0 ? "warn" : "debug";
       this.#log[level]("cannot register a CSI driver; retrying", {

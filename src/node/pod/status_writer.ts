@@ -9,6 +9,7 @@ import type { PodStatus } from "../../kinds/core/pod/status.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
+import { nextBackoffMs } from "../../lib/backoff.ts";
 import { statusPatch } from "./status.ts";
 
 const firstPauseMs = 250;
@@ -106,7 +107,7 @@ export class PodStatusWriter implements PodStatusReporter {
         });
         this.#wanted ??= wanted;
         await sleep(this.#clock, pauseMs, signal);
-        pauseMs = Math.min(pauseMs * 2, longestPauseMs);
+        pauseMs = nextBackoffMs(pauseMs, longestPauseMs);
       }
     }
   }

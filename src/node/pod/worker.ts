@@ -7,6 +7,7 @@ import { describeError } from "../../env/log.ts";
 import type { PodStatus } from "../../kinds/core/pod/status.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { backoffDelayMs } from "../../lib/backoff.ts";
 import { BackOff } from "../container/back_off.ts";
 import type { PodIdentity } from "../container/names.ts";
 import { ContainerResizes } from "../container/resize.ts";
@@ -192,7 +193,7 @@ export class PodWorker {
         failures = 0;
       } catch (error) {
         if (signal.aborted) break;
-        againMs = Math.min(firstPauseMs * 2 ** failures++, longestPauseMs);
+        againMs = backoffDelayMs(failures++, firstPauseMs, longestPauseMs);
         this.#podContext.log.warn("cannot sync a pod; retrying", {
           error: describeError(error),
           againMs,

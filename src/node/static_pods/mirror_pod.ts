@@ -10,6 +10,7 @@ import type { PodStatus } from "../../kinds/core/pod/status.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { nextBackoffMs } from "../../lib/backoff.ts";
 import { statusPatch } from "../pod/status.ts";
 import type { PodStatusReporter } from "../pod/status_writer.ts";
 
@@ -145,7 +146,7 @@ export class MirrorPod implements PodStatusReporter {
         isFailing = true;
         this.#isWanted = true;
         await sleep(clock, pauseMs, signal);
-        pauseMs = Math.min(pauseMs * 2, longestPauseMs);
+        pauseMs = nextBackoffMs(pauseMs, longestPauseMs);
       }
     }
   }

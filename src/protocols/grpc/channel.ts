@@ -1,6 +1,7 @@
 import { Buffer } from "node:buffer";
 import type { Timer } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
+import { nextBackoffMs } from "../../lib/backoff.ts";
 import {
   type HeaderList,
   Http2Connection,
@@ -186,7 +187,7 @@ class Channel implements GrpcChannel {
         this.#attempt(left - 1, all);
         return;
       }
-      this.#waitMs = Math.min(longestWaitMs, Math.max(firstWaitMs, this.#waitMs * 2));
+      this.#waitMs = nextBackoffMs(this.#waitMs, longestWaitMs, firstWaitMs);
       this.options.log.debug("cannot reach a gRPC server", { reasons: all });
       this.#failWaiting(unavailable("Cannot connect", all.join("; ")));
     };

@@ -6,6 +6,7 @@ import { type AlertSettings, addressOf, nameOf, type Target } from "../../alerts
 import type { AlertState } from "../../alerts/state.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
+import { nextBackoffMs } from "../../lib/backoff.ts";
 
 interface Failure {
   readonly sinceMs: number;
@@ -95,7 +96,7 @@ export class Messenger {
     } catch (error) {
       const nowMs = this.#means.clock.monotonicMs();
       const failure = this.#failures.get(id);
-      const pauseMs = Math.min(longestPauseMs, failure === undefined ? firstPauseMs : failure.pauseMs * 2);
+      const pauseMs = nextBackoffMs(failure?.pauseMs ?? 0, longestPauseMs, firstPauseMs);
       const requestedMs = error instanceof DeliveryRejected ? (error.retryAfterMs ?? 0) : 0;
       const untilMs = nowMs + Math.max(pauseMs, Math.min(requestedMs, longestRetryAfterMs));
       this.#failures.set(id, { sinceMs: failure?.sinceMs ?? nowMs, pauseMs, untilMs, why: describeError(error) });

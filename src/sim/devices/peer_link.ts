@@ -10,6 +10,7 @@ import {
   type PeerTarget,
 } from "../../env/peer_link.ts";
 import type { CertificateInfo } from "../../env/pki.ts";
+import { backoffDelayMs } from "../../lib/backoff.ts";
 import { type EndOwner, PeerEnd, type PeerHost, type Wires } from "./peer_connection.ts";
 
 /** What a connection attempt waits for an answer. */
@@ -185,7 +186,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     const failed = (reason: string) => {
       if (dial.refusal !== reason) wires.note(`${this.peerHost.name} cannot connect to ${address}: ${reason}`);
       dial.refusal = reason;
-      const waitMs = Math.min(1000, 100 * 2 ** dial.failures++) * (0.5 + 0.5 * wires.random.fraction());
+      const waitMs = backoffDelayMs(dial.failures++, 100, 1000) * (0.5 + 0.5 * wires.random.fraction());
       this.#later(dial, waitMs, () => this.#dial(key, dial));
     };
     const there = wires.find(address, this.peerHost);

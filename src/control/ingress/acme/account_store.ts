@@ -4,6 +4,7 @@ import type { Client } from "../../../client/client.ts";
 import type { Clock } from "../../../env/clock.ts";
 import type { Pki } from "../../../env/pki.ts";
 import { mergeIntoSecret, readSecret, secretText } from "../secret_data.ts";
+import { backoffDelayMs } from "../../../lib/backoff.ts";
 
 const Backoff = z.object({
   /** "refused": the CA rejected the request, which counts against its rate limits. "failed": anything else. */
@@ -39,10 +40,7 @@ export function nextBackoff(
   const { kind, message, retryAfterMs = 0 } = failure;
   const count = before?.kind === kind ? before.count + 1 : 1;
   const { firstMs, longestMs } = delays[kind];
-  const delayMs = Math.max(
-    Math.min(firstMs * 2 ** (count - 1), longestMs),
-    Math.min(retryAfterMs, longestRetryAfterMs),
-  );
+  const delayMs = Math.max(backoffDelayMs(count - 1, firstMs, longestMs), Math.min(retryAfterMs, longestRetryAfterMs));
   // Other Ingresses may share the host, so their tokens are retained.
   const others = (before?.retryTokens ?? []).filter((token) => !retryTokens.includes(token)).slice(-20);
   return { kind, message, count, notBeforeMs: nowMs + delayMs, retryTokens: [...others, ...retryTokens] };

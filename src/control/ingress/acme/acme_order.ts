@@ -2,6 +2,7 @@
 import type { z } from "zod";
 import { type Clock, sleep } from "../../../env/clock.ts";
 import type { Challenge } from "../../../ingress/managed_tls.ts";
+import { nextBackoffMs } from "../../../lib/backoff.ts";
 import { AcmeError, Authorization, hostErrorsOf, Order } from "./acme_messages.ts";
 import { type AcmeResponse, type AcmeSession, parseResponse } from "./acme_session.ts";
 
@@ -96,7 +97,7 @@ async function poll<T>(
   isDone: (value: T) => boolean,
 ): Promise<T> {
   const deadlineMs = clock.monotonicMs() + pollTimeoutMs;
-  for (let backoffMs = 500; ; backoffMs = Math.min(backoffMs * 2, 15_000)) {
+  for (let backoffMs = 500; ; backoffMs = nextBackoffMs(backoffMs, 15_000)) {
     const response = await session.post(url);
     const value = parseResponse(schema, response);
     if (isDone(value)) return value;

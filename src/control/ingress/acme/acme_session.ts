@@ -4,6 +4,7 @@ import { type Clock, sleep } from "../../../env/clock.ts";
 import type { ClientInit, HttpClient } from "../../../env/http.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import { OutboundError, retryAfterMs } from "../../../env/outbound.ts";
+import { backoffDelayMs } from "../../../lib/backoff.ts";
 import { AccountKey } from "./account_key.ts";
 import { Account, AcmeError, Directory, hostErrorsOf, Problem } from "./acme_messages.ts";
 
@@ -150,7 +151,7 @@ export class AcmeSession {
         return await this.#read(response, hosts);
       } catch (error) {
         if (error instanceof AcmeError && error.type === "badNonce" && ++badNonces < nonceAttempts) continue;
-        const delayMs = (error instanceof AcmeError ? error.retryAfterMs : undefined) ?? 1000 * 2 ** failures;
+        const delayMs = (error instanceof AcmeError ? error.retryAfterMs : undefined) ?? backoffDelayMs(failures, 1000);
         const canRetry = isRetryable(error, payload === undefined) && delayMs <= longestRetryDelayMs;
         if (!canRetry || ++failures >= transientAttempts) throw error;
         await sleep(clock, delayMs, signal);

@@ -1,5 +1,6 @@
 import type { Job } from "../../../kinds/batch/job.ts";
 import type { Observed } from "../../../kinds/kind.ts";
+import { backoffDelayMs } from "../../../lib/backoff.ts";
 import type { ObservedPod } from "../../pod_state.ts";
 import { finishedAtMs, hasFailed, isTracked } from "./pod.ts";
 
@@ -40,5 +41,5 @@ export function failuresInARow(
 /** How long to wait after so many failures in a row, the last of them at `lastMs`: 10 s, 20 s, 40 s ... up to ten minutes. */
 export function untilRetryMs(failures: number, lastMs: number, nowMs: number): number {
   if (failures === 0) return 0;
-  return Math.max(0, lastMs + Math.min(firstPauseMs * 2 ** Math.min(failures - 1, mattering), longestPauseMs) - nowMs);
+  return Math.max(0, lastMs + backoffDelayMs(Math.min(failures - 1, mattering), firstPauseMs, longestPauseMs) - nowMs);
 }

@@ -1,4 +1,5 @@
 import { connect, type TLSSocket } from "node:tls";
+import { backoffDelayMs } from "../../../lib/backoff.ts";
 import type { Clock, Timer } from "../../clock.ts";
 import type { Log } from "../../log.ts";
 import type { KeyPair } from "../../pki.ts";
@@ -91,7 +92,7 @@ export class Dialer {
   }
 
   #waitMs(): number {
-    return Math.min(longestWaitMs, firstWaitMs * 2 ** Math.min(10, this.#failures - 1));
+    return backoffDelayMs(Math.min(10, this.#failures - 1), firstWaitMs, longestWaitMs);
   }
 
   #attempt(): void {

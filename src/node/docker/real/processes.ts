@@ -1,6 +1,7 @@
 import { once } from "node:events";
 import type { Duplex, Readable } from "node:stream";
 import { type Clock, sleep } from "../../../env/clock.ts";
+import { nextBackoffMs } from "../../../lib/backoff.ts";
 import {
   type LogChunk,
   RuntimeError,
@@ -117,7 +118,7 @@ export class DockerProcesses {
       socket.destroy();
       throw new RuntimeError("Timeout", `Cannot ${action}: command timed out after ${(timeoutMs ?? 0) / 1000} s`);
     }
-    for (let waitMs = 2; ; waitMs = Math.min(waitMs * 2, 200)) {
+    for (let waitMs = 2; ; waitMs = nextBackoffMs(waitMs, 200)) {
       const state = InspectedExec.parse(await this.#connection.request("GET", `/exec/${id}/json`));
       if (!state.Running) return state.ExitCode ?? undefined;
       if (left.aborted) return undefined;

@@ -5,6 +5,7 @@ import { Readable } from "node:stream";
 import type { z } from "zod";
 import { type Clock, sleep } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
+import { nextBackoffMs } from "../../../lib/backoff.ts";
 import { containerNameOf, labels, sandboxName } from "../../container/names.ts";
 import {
   type ContainerConfig,
@@ -482,7 +483,7 @@ class DockerRuntime implements ContainerRuntime {
         if (!signal.aborted) log.debug("Docker's event stream was interrupted", { error: describeError(error) });
       }
       await sleep(clock, delayMs, signal);
-      delayMs = Math.min(delayMs * 2, 5000);
+      delayMs = nextBackoffMs(delayMs, 5000);
     }
   }
 

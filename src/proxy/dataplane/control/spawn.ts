@@ -2,6 +2,7 @@ import { spawn } from "node:child_process";
 import { closeSync, existsSync, openSync, readFileSync, renameSync, statSync } from "node:fs";
 import { type Clock, sleep } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
+import { nextBackoffMs } from "../../../lib/backoff.ts";
 import type { HttpMetrics } from "../../http_metrics.ts";
 import type { ProxyLink, ProxyState } from "../../state.ts";
 import type { DataplaneStatus } from "../dataplane.ts";
@@ -167,7 +168,7 @@ class Link implements ProxyConnection {
         log.error("cannot start the proxy or connect to it", { error: describeError(error) });
       }
       await sleep(clock, pauseMs, this.#closing.signal);
-      pauseMs = Math.min(pauseMs * 2, longestPauseMs);
+      pauseMs = nextBackoffMs(pauseMs, longestPauseMs);
     }
   }
 

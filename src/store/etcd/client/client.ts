@@ -1,6 +1,7 @@
 import { type Clock, sleep } from "../../../env/clock.ts";
 import type { Log } from "../../../env/log.ts";
 import type { Random } from "../../../env/random.ts";
+import { nextBackoffMs } from "../../../lib/backoff.ts";
 import { GrpcCallError, type GrpcChannel, GrpcError, grpcCodes } from "../../../protocols/grpc/grpc.ts";
 import type { Decoded, Message } from "../../../protocols/protobuf/schema.ts";
 import { StoreError } from "../../store.ts";
@@ -102,7 +103,7 @@ export class EtcdClient {
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     let leftMs = timeoutMs;
     let failure: StoreError | undefined;
-    for (let waitMs = firstWaitMs; ; waitMs = Math.min(longestWaitMs, waitMs * 2)) {
+    for (let waitMs = firstWaitMs; ; waitMs = nextBackoffMs(waitMs, longestWaitMs)) {
       this.checkOpen();
       try {
         const answer = await work(Math.min(leftMs, attemptTimeoutMs));

@@ -1,6 +1,7 @@
 import type { Clock, Timer } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import type { Random } from "../../../env/random.ts";
+import { nextBackoffMs } from "../../../lib/backoff.ts";
 import type { ClientStream, GrpcChannel, GrpcError } from "../../../protocols/grpc/grpc.ts";
 import type { Decoded, Encodable } from "../../../protocols/protobuf/schema.ts";
 import { compareBytes } from "../../bytes.ts";
@@ -153,7 +154,7 @@ export class EtcdWatches {
     if (isUnavailable(error)) this.#options.leave();
     for (const watcher of this.#watchers) watcher.held = [];
     const { clock, random, log } = this.#options;
-    this.#waitMs = Math.min(longestWaitMs, Math.max(firstWaitMs, this.#waitMs * 2));
+    this.#waitMs = nextBackoffMs(this.#waitMs, longestWaitMs, firstWaitMs);
     log.debug("lost the watch stream; reconnecting", {
       error: error === undefined ? "closed by etcd" : describeError(error),
     });
