@@ -1,14 +1,26 @@
+/** Reads and writes the protobuf wire format, for gRPC messages and for Kubernetes request bodies. */
 import { Buffer } from "node:buffer";
 
 /** A protobuf message that cannot be decoded: it is truncated, has a wrong wire type, or is nested too deeply. */
 export class MalformedMessage extends Error {
   override readonly name = "MalformedMessage";
+  /** The text that Go's decoder has for this failure, which the Kubernetes API returns to clients. */
+  readonly reason: string;
+
+  constructor(message: string, reason = message) {
+    super(message);
+    this.reason = reason;
+  }
 }
 
 /** How the bytes of a field are found without knowing it (protobuf's encoding, "Message Structure"). */
 export const wireType = { varint: 0, fixed64: 1, lengthDelimited: 2, fixed32: 5 } as const;
 
+export type WireType = (typeof wireType)[keyof typeof wireType];
+
 const twoTo32 = 0x1_0000_0000;
+const unexpectedEof = "unexpected EOF";
+const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
 
 /** Reads protobuf's wire format. Running over the end is MalformedMessage. */
 export class WireReader {
@@ -26,10 +38,27 @@ export class WireReader {
     this.end = bytes.length;
   }
 
+  get done(): boolean {
+    return this.at >= this.end;
+  }
+
+  /** Reads and validates a field's tag. */
+  tag(): { readonly number: number; readonly wire: WireType } {
+    const tag = this.uint64();
+    const number = Math.floor(tag / 8);
+    const wire = tag % 8;
+    if (number < 1 || number > 0x1fffffff) throw new MalformedMessage(`illegal tag ${number}`);
+    if (wire !== 0 && wire !== 1 && wire !== 2 && wire !== 5) throw new MalformedMessage(`illegal wireType ${wire}`);
+    return { number, wire };
+  }
+
   byte(): number {
     const value = this.bytes[this.at];
     if (value === undefined || this.at >= this.end)
-      throw new MalformedMessage(`A message of ${this.bytes.length} bytes is cut off at byte ${this.at}`);
+      throw new MalformedMessage(
+        `A message of ${this.bytes.length} bytes is truncated at byte ${this.at}`,
+        unexpectedEof,
+      );
     this.at++;
     return value;
   }
@@ -51,7 +80,7 @@ export class WireReader {
         return;
       }
     }
-    throw new MalformedMessage(`A number at byte ${this.at} has more than ten bytes`);
+    throw new MalformedMessage(`A varint at byte ${this.at} has more than ten bytes`, "integer overflow");
   }
 
   /** Above 2^53 the nearest number. */
@@ -76,6 +105,18 @@ export class WireReader {
     return (this.#high | 0) * twoTo32 + this.#low;
   }
 
+  /** The low 32 bits of a varint, signed. */
+  int32(): number {
+    this.#long();
+    return this.#low | 0;
+  }
+
+  double(): number {
+    const start = this.at;
+    this.skip(wireType.fixed64);
+    return new DataView(this.bytes.buffer, this.bytes.byteOffset + start, 8).getFloat64(0, true);
+  }
+
   bigUint64(): bigint {
     this.#long();
     return this.#high < 0x20_0000
@@ -92,7 +133,10 @@ export class WireReader {
     const length = this.uint64();
     const end = this.at + length;
     if (end > this.end)
-      throw new MalformedMessage(`A field of ${length} bytes at byte ${this.at} is longer than its message`);
+      throw new MalformedMessage(
+        `A field of ${length} bytes at byte ${this.at} is longer than its message`,
+        unexpectedEof,
+      );
     return end;
   }
 
@@ -104,6 +148,7 @@ export class WireReader {
     return value;
   }
 
+  /** Replaces invalid UTF-8 with U+FFFD. */
   text(): string {
     const end = this.lengthDelimitedEnd();
     const value = Buffer.prototype.utf8Slice.call(this.bytes, this.at, end);
@@ -111,12 +156,22 @@ export class WireReader {
     return value;
   }
 
+  /** Rejects invalid UTF-8. */
+  strictText(): string {
+    const bytes = this.lengthDelimited();
+    try {
+      return strictUtf8.decode(bytes);
+    } catch {
+      throw new MalformedMessage("string field contains invalid UTF-8");
+    }
+  }
+
   skip(type: number): void {
-    if (type === wireType.varint) while (this.byte() >= 0x80);
+    if (type === wireType.varint) this.#long();
     else if (type === wireType.lengthDelimited) this.at = this.lengthDelimitedEnd();
     else if (type === wireType.fixed64 || type === wireType.fixed32) {
       this.at += type === wireType.fixed64 ? 8 : 4;
-      if (this.at > this.end) throw new MalformedMessage(`A message is cut off at byte ${this.end}`);
+      if (this.at > this.end) throw new MalformedMessage(`A message is truncated at byte ${this.end}`, unexpectedEof);
     } else throw new MalformedMessage(`A field at byte ${this.at} has the unknown wire type ${type}`);
   }
 }

@@ -2,7 +2,7 @@ import { describeError } from "../../../env/log.ts";
 import { badRequest, StatusError } from "../../../kinds/meta/status_error.ts";
 import type { KindRegistry } from "../../../kinds/registry.ts";
 import { parseJson } from "../../../lib/json/text.ts";
-import { ProtobufError } from "../protobuf_reader.ts";
+import { MalformedMessage } from "../../../protocols/protobuf/wire.ts";
 import { scanJson } from "./json_scan.ts";
 import { parseMediaRange } from "./negotiate.ts";
 import { decodeMessage, readEnvelope } from "./protobuf.ts";
@@ -162,7 +162,7 @@ function decodeProtobuf(body: Uint8Array, context: BodyContext): DecodedBody {
     }
     return { value: { apiVersion, kind, ...decodeMessage(schema, raw) }, problems: [] };
   } catch (error) {
-    if (error instanceof ProtobufError) throw unrecognized(context, error.message, body);
+    if (error instanceof MalformedMessage) throw unrecognized(context, error.reason, body);
     throw error;
   }
 }

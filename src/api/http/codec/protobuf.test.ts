@@ -4,7 +4,7 @@ import { allKinds } from "../../../kinds/all.ts";
 import { DeleteOptions } from "../../../kinds/meta/meta.ts";
 import { KindRegistry } from "../../../kinds/registry.ts";
 import { any, duration, list, map, message, microTime, optional, quantity, string } from "../../../kinds/schema.ts";
-import { ProtobufError } from "../protobuf_reader.ts";
+import { MalformedMessage } from "../../../protocols/protobuf/wire.ts";
 import { decodeMessage, readEnvelope } from "./protobuf.ts";
 import { schemaOf } from "./wire_kinds.ts";
 
@@ -58,7 +58,7 @@ test("bytes become base64, and numbers keep their place among strings", () => {
   });
 });
 
-test("cut or changed bodies are refused with a ProtobufError, never with anything else", () => {
+test("cut or changed bodies are refused with a MalformedMessage, never with anything else", () => {
   const body = Buffer.from(createDeployment, "base64");
   const attempt = (bytes: Uint8Array) => {
     try {
@@ -66,7 +66,7 @@ test("cut or changed bodies are refused with a ProtobufError, never with anythin
       const schema = schemaOf(kinds, "apps/v1", "Deployment");
       if (schema) decodeMessage(schema, raw);
     } catch (error) {
-      expect(error).toBeInstanceOf(ProtobufError);
+      expect(error).toBeInstanceOf(MalformedMessage);
     }
   };
   for (let length = 0; length < body.length; length++) attempt(body.subarray(0, length));
@@ -78,7 +78,7 @@ test("cut or changed bodies are refused with a ProtobufError, never with anythin
     }),
     { numRuns: 2000 },
   );
-  expect(() => readEnvelope(new Uint8Array([1, 2, 3, 4]))).toThrow(ProtobufError);
+  expect(() => readEnvelope(new Uint8Array([1, 2, 3, 4]))).toThrow(MalformedMessage);
 });
 
 /** One field: its tag and its bytes. */

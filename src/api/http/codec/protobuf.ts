@@ -5,8 +5,9 @@
 
 import { isZero, omitsZero } from "../../../kinds/machinery/omitted_zeroes.ts";
 import { type Field, fieldType, type Message, type Scalar, type Type } from "../../../kinds/schema.ts";
+import { narrowInteger } from "../../../lib/json/text.ts";
 import { isRecord } from "../../../lib/record.ts";
-import { ProtobufError, ProtobufReader, type WireType } from "../protobuf_reader.ts";
+import { MalformedMessage, WireReader, type WireType } from "../../../protocols/protobuf/wire.ts";
 import { mostObjects, scanJson, tooManyObjects } from "./json_scan.ts";
 import { alternativeOf, wireFields } from "./protobuf_alternatives.ts";
 
@@ -24,29 +25,31 @@ export interface ProtobufEnvelope {
 /** Reads `k8s\0` and runtime.Unknown. */
 export function readEnvelope(body: Uint8Array): ProtobufEnvelope {
   if (magic.some((byte, index) => body[index] !== byte))
-    throw new ProtobufError("provided data does not appear to be a protobuf message, expected prefix [107 56 115 0]");
-  const reader = new ProtobufReader(body.subarray(magic.length));
+    throw new MalformedMessage(
+      "provided data does not appear to be a protobuf message, expected prefix [107 56 115 0]",
+    );
+  const reader = new WireReader(body.subarray(magic.length));
   let apiVersion = "";
   let kind = "";
   let raw: Uint8Array = new Uint8Array(0);
   while (!reader.done) {
     const { number, wire } = reader.tag();
     if (number === 1 && wire === 2) {
-      const typeMeta = new ProtobufReader(reader.bytes());
+      const typeMeta = new WireReader(reader.lengthDelimited());
       while (!typeMeta.done) {
         const tag = typeMeta.tag();
-        if (tag.number === 1 && tag.wire === 2) apiVersion = typeMeta.string();
-        else if (tag.number === 2 && tag.wire === 2) kind = typeMeta.string();
+        if (tag.number === 1 && tag.wire === 2) apiVersion = typeMeta.strictText();
+        else if (tag.number === 2 && tag.wire === 2) kind = typeMeta.strictText();
         else typeMeta.skip(tag.wire);
       }
-    } else if (number === 2 && wire === 2) raw = reader.bytes();
+    } else if (number === 2 && wire === 2) raw = reader.lengthDelimited();
     else reader.skip(wire);
   }
   return { apiVersion, kind, raw };
 }
 
 export function decodeMessage(schema: Message, raw: Uint8Array): Record<string, unknown> {
-  return new Decoder().message(planOf(schema), new ProtobufReader(raw), {}, 0);
+  return new Decoder().message(planOf(schema), new WireReader(raw), {}, 0);
 }
 
 /** A message's fields by number. Where Go inlines a struct, the nested message's fields land in the same JSON object. */
@@ -83,15 +86,15 @@ class Decoder {
   #values = 0;
   #objects = 0;
 
-  message(plan: Plan, reader: ProtobufReader, into: Record<string, unknown>, depth: number): Record<string, unknown> {
-    if (depth > maxDepth) throw new ProtobufError(`messages are nested deeper than ${maxDepth}`);
+  message(plan: Plan, reader: WireReader, into: Record<string, unknown>, depth: number): Record<string, unknown> {
+    if (depth > maxDepth) throw new MalformedMessage(`messages are nested deeper than ${maxDepth}`);
     while (!reader.done) {
       const { number, wire } = reader.tag();
       const entry = plan.entries.get(number);
       if (!entry) reader.skip(wire);
       else if ("inlined" in entry) {
         expectWire(wire, 2, plan.schema);
-        this.message(entry.inlined, new ProtobufReader(reader.bytes()), into, depth + 1);
+        this.message(entry.inlined, new WireReader(reader.lengthDelimited()), into, depth + 1);
       } else this.#field(plan, entry.name, entry.field, wire, reader, into, depth);
     }
     return into;
@@ -102,7 +105,7 @@ class Decoder {
     name: string,
     field: Field,
     wire: WireType,
-    reader: ProtobufReader,
+    reader: WireReader,
     into: Record<string, unknown>,
     depth: number,
   ): void {
@@ -111,14 +114,14 @@ class Decoder {
     if (type.type === "list") {
       const items: unknown[] = Array.isArray(before) ? before : [];
       if (wire === 2 && isVarint(type.item)) {
-        const packed = new ProtobufReader(reader.bytes());
+        const packed = new WireReader(reader.lengthDelimited());
         while (!packed.done) items.push(this.#value(type.item, 0, packed, depth));
       } else items.push(this.#value(type.item, wire, reader, depth));
       into[name] = items;
     } else if (type.type === "map") {
       expectWire(wire, 2, `${plan.schema}.${name}`);
       const entries = isRecord(before) ? before : {};
-      this.#mapEntry(type.value, new ProtobufReader(reader.bytes()), entries, depth);
+      this.#mapEntry(type.value, new WireReader(reader.lengthDelimited()), entries, depth);
       into[name] = entries;
     } else {
       const value = this.#value(type, wire, reader, depth);
@@ -127,12 +130,12 @@ class Decoder {
     }
   }
 
-  #mapEntry(type: Type, reader: ProtobufReader, into: Record<string, unknown>, depth: number): void {
+  #mapEntry(type: Type, reader: WireReader, into: Record<string, unknown>, depth: number): void {
     let key = "";
     let value: unknown = zeroOf(type);
     while (!reader.done) {
       const { number, wire } = reader.tag();
-      if (number === 1 && wire === 2) key = reader.string();
+      if (number === 1 && wire === 2) key = reader.strictText();
       else if (number === 2) value = this.#value(type, wire, reader, depth) ?? null;
       else reader.skip(wire);
     }
@@ -140,18 +143,18 @@ class Decoder {
   }
 
   /** undefined: absent in JSON. */
-  #value(type: Type, wire: WireType, reader: ProtobufReader, depth: number): unknown {
-    if (++this.#values > maxValues) throw new ProtobufError(`more than ${maxValues} values`);
+  #value(type: Type, wire: WireType, reader: WireReader, depth: number): unknown {
+    if (++this.#values > maxValues) throw new MalformedMessage(`more than ${maxValues} values`);
     if ((type.type === "message" || type.type === "list") && ++this.#objects > mostObjects)
-      throw new ProtobufError(tooManyObjects);
+      throw new MalformedMessage(tooManyObjects);
     if (type.type === "message") {
       expectWire(wire, 2, type.name);
-      return alternativeOf(type, this.message(planOf(type), new ProtobufReader(reader.bytes()), {}, depth + 1));
+      return alternativeOf(type, this.message(planOf(type), new WireReader(reader.lengthDelimited()), {}, depth + 1));
     }
     // A list inside a list or a map travels in a message of its own with field 1, "items".
     if (type.type === "list") {
       expectWire(wire, 2, "items");
-      const inner = new ProtobufReader(reader.bytes());
+      const inner = new WireReader(reader.lengthDelimited());
       const items: unknown[] = [];
       while (!inner.done) {
         const tag = inner.tag();
@@ -160,44 +163,44 @@ class Decoder {
       }
       return items;
     }
-    if (type.type === "map") throw new ProtobufError("a map is not allowed here");
+    if (type.type === "map") throw new MalformedMessage("a map is not allowed here");
     return scalar(type, wire, reader);
   }
 }
 
-function scalar(type: Scalar, wire: WireType, reader: ProtobufReader): unknown {
+function scalar(type: Scalar, wire: WireType, reader: WireReader): unknown {
   const want = isVarint(type) ? 0 : type.type === "double" ? 1 : 2;
   expectWire(wire, want, type.type);
   switch (type.type) {
     case "string":
-      return reader.string();
+      return reader.strictText();
     case "int32":
       return reader.int32();
     case "int64":
-      return reader.int64();
+      return narrowInteger(reader.bigInt64());
     case "boolean":
-      return reader.varint() !== 0n;
+      return reader.uint64() !== 0;
     case "double":
       return reader.double();
     case "bytes":
-      return base64(reader.bytes());
+      return base64(reader.lengthDelimited());
     case "quantity": {
-      const text = stringField(reader.bytes(), 1);
+      const text = stringField(reader.lengthDelimited(), 1);
       return text === "" ? "0" : text;
     }
     case "intOrString": {
-      const bytes = reader.bytes();
+      const bytes = reader.lengthDelimited();
       return numberField(bytes, 1) === 0 ? numberField(bytes, 2) : stringField(bytes, 3);
     }
     case "time":
     case "microTime":
-      return timestamp(reader.bytes(), type.type === "microTime");
+      return timestamp(reader.lengthDelimited(), type.type === "microTime");
     case "duration":
-      return goDuration(numberField(reader.bytes(), 1));
+      return goDuration(numberField(reader.lengthDelimited(), 1));
     case "fieldsV1":
     case "any":
     case "json":
-      return embeddedJson(reader.bytes());
+      return embeddedJson(reader.lengthDelimited());
   }
 }
 
@@ -206,26 +209,26 @@ function isVarint(type: Type): boolean {
 }
 
 function expectWire(wire: WireType, want: WireType, where: string): void {
-  if (wire !== want) throw new ProtobufError(`wrong wireType = ${wire} for field ${where}`);
+  if (wire !== want) throw new MalformedMessage(`wrong wireType = ${wire} for field ${where}`);
 }
 
 function numberField(bytes: Uint8Array, wanted: number): number {
-  const reader = new ProtobufReader(bytes);
+  const reader = new WireReader(bytes);
   let value = 0;
   while (!reader.done) {
     const { number, wire } = reader.tag();
-    if (number === wanted && wire === 0) value = Number(reader.int64());
+    if (number === wanted && wire === 0) value = reader.int64();
     else reader.skip(wire);
   }
   return value;
 }
 
 function stringField(bytes: Uint8Array, wanted: number): string {
-  const reader = new ProtobufReader(bytes);
+  const reader = new WireReader(bytes);
   let value = "";
   while (!reader.done) {
     const { number, wire } = reader.tag();
-    if (number === wanted && wire === 2) value = reader.string();
+    if (number === wanted && wire === 2) value = reader.strictText();
     else reader.skip(wire);
   }
   return value;
@@ -237,7 +240,7 @@ function timestamp(bytes: Uint8Array, micro: boolean): string | undefined {
   const seconds = numberField(bytes, 1);
   // Years 1 to 9999, the range of google.protobuf.Timestamp.
   if (seconds < -62_135_596_800 || seconds > 253_402_300_799)
-    throw new ProtobufError(`time ${seconds} is out of range`);
+    throw new MalformedMessage(`time ${seconds} is out of range`);
   const whole = new Date(seconds * 1000).toISOString().slice(0, 19);
   if (!micro) return `${whole}Z`;
   const micros = Math.floor(numberField(bytes, 2) / 1000);
@@ -259,17 +262,17 @@ function embeddedJson(bytes: Uint8Array): unknown {
   if (raw.length === 0) return undefined;
   const text = new TextDecoder().decode(raw);
   const { error } = scanJson(text);
-  if (error !== undefined) throw new ProtobufError(`an embedded object is not JSON: ${error}`);
+  if (error !== undefined) throw new MalformedMessage(`an embedded object is not JSON: ${error}`);
   const value: unknown = JSON.parse(text);
   return value;
 }
 
 function bytesField(bytes: Uint8Array, wanted: number): Uint8Array {
-  const reader = new ProtobufReader(bytes);
+  const reader = new WireReader(bytes);
   let value: Uint8Array = new Uint8Array(0);
   while (!reader.done) {
     const { number, wire } = reader.tag();
-    if (number === wanted && wire === 2) value = reader.bytes();
+    if (number === wanted && wire === 2) value = reader.lengthDelimited();
     else reader.skip(wire);
   }
   return value;
