@@ -18,7 +18,7 @@ export interface CliEnv {
   readonly clock: Clock;
   readonly disk: Disk;
   readonly random: Random;
-  /** For a server that is restored. */
+  /** Used to restore a server. */
   readonly pki: Pki;
   readonly terminal: Terminal;
   readonly httpClient: HttpClient;
@@ -35,13 +35,13 @@ export interface CliEnv {
   readonly workingDirectory: string;
   /** "0.1.0". */
   readonly version: string;
-  /** The data directory of the node that runs on this machine, when there is one that can be trusted. */
+  /** The data directory of the node on this host, if a trusted one is running. */
   runningNode(): Promise<string | undefined>;
-  /** Removes a node from the machine; main.ts composes it out of the rooms that made the pieces. */
+  /** Removes a node from this host. main.ts supplies it, because the CLI may not import the server. */
   readonly uninstall: Uninstall;
 }
 
-/** What is there to remove, and the removal. Both name each piece in words for a person. */
+/** Lists and removes the parts of a node. Both methods describe each part in readable text. */
 export interface Uninstall {
   survey(node: LocalNode): Promise<string[]>;
   remove(node: LocalNode, say: (line: string) => Promise<void>): Promise<void>;
@@ -51,7 +51,7 @@ export interface LocalNode {
   readonly dataDir: string;
   /** Undefined: DOCKER_HOST, else the local socket. */
   readonly dockerHost: string | undefined;
-  /** And the program itself, where install.sh put it there. */
+  /** Also remove the binary, if install.sh installed it. */
   readonly program: boolean;
 }
 
@@ -64,14 +64,14 @@ export interface GlobalFlags {
   readonly user?: string | undefined;
   readonly server?: string | undefined;
   readonly token?: string | undefined;
-  /** How long one request may take; 0: for ever. */
+  /** The timeout of each request; 0 disables it. */
   readonly requestTimeoutMs?: number | undefined;
-  /** The server need not prove who it is. */
+  /** Do not verify the server's certificate. */
   readonly insecureSkipTlsVerify?: boolean | undefined;
   readonly as?: Impersonation | undefined;
 }
 
-/** Whom to speak for. */
+/** The identity to impersonate. */
 export interface Impersonation {
   readonly user: string;
   readonly groups: readonly string[];
@@ -79,15 +79,15 @@ export interface Impersonation {
   readonly extra: Readonly<Record<string, readonly string[]>>;
 }
 
-/** What one command works with. Everything is done at the first use, so that `--help` touches nothing. */
+/** The context of one command. Everything is initialised on first use, so that `--help` does no I/O. */
 export interface Cli {
   readonly env: CliEnv;
   readonly flags: GlobalFlags;
-  /** Words after "--", undefined when there was none. */
+  /** The arguments after "--". Undefined if there is no "--". */
   readonly afterDash: readonly string[] | undefined;
-  /** The built-in kinds, and those of custom resources once `discoverCustomKinds` has asked for them. */
+  /** The built-in kinds, and custom resources after `discoverCustomKinds` has run. */
   readonly kinds: KindRegistry;
-  /** The cluster of the kubeconfig in force. */
+  /** Connects to the cluster of the current kubeconfig context. */
   session(): Promise<Session>;
   /** Writes a line to standard output. */
   print(line: string): Promise<void>;
@@ -97,6 +97,6 @@ export interface Cli {
 
 export interface Session {
   readonly api: ApiConnection;
-  /** The one of -n, else of the context, else "default". */
+  /** From -n, then the context, then "default". */
   readonly namespace: string;
 }

@@ -1,4 +1,4 @@
-/** A command line against a cluster that exists only in a table of answers. */
+/** Runs the CLI against a fake cluster that is defined by a table of responses. */
 import type { Clock } from "../env/clock.ts";
 import { type Disk, DiskError } from "../env/disk.ts";
 import type { ClientTls, HttpClient, WebSocketClientConnection } from "../env/http.ts";

@@ -5,7 +5,7 @@ import { UsageError } from "./errors.ts";
 /** Docker and the node's files need root, so any other user must have passwordless sudo. */
 const asRoot = 'S=; [ "$(id -u)" = 0 ] || S="sudo -n"; ';
 
-/** Runs a line of shell on a server as root. `target`: "USER@HOST", or what ssh's configuration calls it. */
+/** Runs a shell command on a server as root. `target` is "USER@HOST" or a host alias from the SSH configuration. */
 export function runOverSsh(
   { env }: Cli,
   target: string,
@@ -20,7 +20,7 @@ function checkedTarget(target: string): string {
   throw new UsageError(`"${target}" is not a valid SSH target: use USER@HOST`);
 }
 
-/** All that a program prints. Rejects with its own words when it fails. */
+/** Reads all output of a process. If the process fails, rejects with its error output. */
 export async function readOutput(running: RunningCommand, doing: string): Promise<string> {
   const decoder = new TextDecoder();
   let text = "";
@@ -35,5 +35,5 @@ export async function waitForSuccess({ ended }: RunningCommand, doing: string): 
     throw new Error(`cannot ${doing}: ${errors === "" ? `the command exited with code ${code}` : errors}`);
 }
 
-/** As a shell takes it for one word. */
+/** Quotes a string as one shell argument. */
 export const shellQuote = (word: string) => `'${word.replaceAll("'", "'\\''")}'`;

@@ -1,4 +1,4 @@
-/** Edits (insert, delete, replace, swap of neighbours) that turn `a` into `b`. */
+/** The edit distance from `a` to `b`: insertions, deletions, substitutions and transpositions. */
 function distance(a: string, b: string): number {
   const rows: number[][] = [];
   for (let i = 0; i <= a.length; i++) {
@@ -20,7 +20,7 @@ function distance(a: string, b: string): number {
   return rows[a.length]?.[b.length] ?? 0;
 }
 
-/** The words that a person may have meant, nearest first; none when nothing is near. */
+/** The candidates that the user may have meant, closest first. Empty if none is close. */
 export function suggestionsFor(given: string, words: Iterable<string>): string[] {
   const limit = Math.max(1, Math.min(3, Math.floor(given.length / 2)));
   return [...new Set(words)]

@@ -45,7 +45,7 @@ test("five projects are applied, and what has no meaning is named", async () => 
   const results = await Promise.all(projects.map((project) => operator.try(applying[project], inProject(project))));
   for (const result of results) expect(result).toMatchObject({ code: 0 });
   expect(results[1]?.stdout).toMatch(/db created\njob.batch\/migrate created\ndeployment.apps\/web created\n$/);
-  expect(results[2]?.stderr).toContain("note: services.my_api.deploy.update_config has no meaning here: ");
+  expect(results[2]?.stderr).toContain("note: services.my_api.deploy.update_config is not supported and is ignored: ");
 });
 
 test("a site has the folder and the file of this machine", async () => {
@@ -101,7 +101,10 @@ test("what changed changes, and nothing else: a file, a variable, an image that 
 
 test("a migration that fails leaves the shop as it was, and is told at once", async () => {
   const { code, stdout, stderr } = await operator.try(`MIGRATION=nonsense ${applying.shop}`, inProject("shop"));
-  expect([code, stderr]).toEqual([1, expect.stringContaining("migrate has failed: wherry why migrate -n shop")]);
+  expect([code, stderr]).toEqual([
+    1,
+    expect.stringContaining("migrate failed. For details, run: wherry why migrate -n shop"),
+  ]);
   expect(stdout).not.toContain("deployment.apps/web");
   expect(await operator.run("wherry why migrate -n shop || true")).toContain('syntax error at or near "nonsense"');
   await operator.run(`MIGRATION="insert into goods values ('sail')" ${applying.shop}`, inProject("shop"));
@@ -114,7 +117,7 @@ const left = (project: Project) =>
 test("delete asks about volumes: after a no the data are there again, after a yes they are gone", async () => {
   const deleting = "wherry delete -n shop -f compose.yaml";
   const { stdout } = await operator.answering(deleting, "no\n", inProject("shop"));
-  expect(stdout).toContain("Delete the volumes too, with all that is in them (data)? (yes/no)");
+  expect(stdout).toContain("Also delete the volumes and all their data (data)? (yes/no)");
   await operator.until(left("shop"), /^persistentvolumeclaim\/data\n$/);
   await operator.run(applying.shop, inProject("shop"));
   await operator.until(page(8082, "cgi-bin/goods"), "oar\nsail\n");

@@ -65,7 +65,7 @@ const told = (pod: string, words: string | RegExp) => first.until(`wherry events
 describe("a laptop", () => {
   test("connects by SSH, and keeps the contexts that it had", async () => {
     await laptop.run("kubectl config set-context work --cluster=work");
-    expect(await laptop.run("wherry connect skipper@192.0.2.11")).toContain("It answers.");
+    expect(await laptop.run("wherry connect skipper@192.0.2.11")).toContain("The API server is reachable.");
     expect(await laptop.run("kubectl config get-contexts -o name")).toBe("192.0.2.11\nwork\n");
     expect(await laptop.run("kubectl get nodes -o name")).toBe("node/wherry-i1\nnode/wherry-i2\n");
     expect(await laptop.run("stat -c %a .kube/config")).toBe("600\n");

@@ -19,7 +19,7 @@ export interface RuleFlags {
 
 const separate = (texts: readonly string[] = []) => [...new Set(texts.flatMap((text) => text.split(",")))];
 
-/** A rule for each API group among the resources: "pods", "deploy", "deployments.apps/scale". */
+/** Builds one rule per API group from resources such as "pods", "deploy" or "deployments.apps/scale". */
 export async function resourceRules(cli: Cli, flags: RuleFlags): Promise<PolicyRule[]> {
   const [verbs, resources, resourceNames] = [flags.verb, flags.resource, flags.resourceName].map(separate);
   if (!verbs?.length) throw new UsageError("at least one verb must be specified");
@@ -46,7 +46,7 @@ export interface SubjectFlags {
   readonly serviceaccount?: readonly string[] | undefined;
 }
 
-/** A binding's part that says who is given the role; without anybody it has none. */
+/** A binding's `subjects` field. It is omitted if there are no subjects. */
 export function subjectsOf({ user = [], group = [], serviceaccount = [] }: SubjectFlags): { subjects?: Subject[] } {
   const subjects: Subject[] = [
     ...user.map((name) => ({ apiGroup: rbac, kind: "User", name })),

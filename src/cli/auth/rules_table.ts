@@ -11,7 +11,7 @@ interface Access {
   readonly urls: readonly string[];
 }
 
-/** All that one may do, as `auth can-i --list` shows it. */
+/** The allowed actions, as `auth can-i --list` shows them. */
 export function rulesTable(rules: SubjectRulesReviewStatus, headers: boolean): string {
   const rows = ruleRows(rules);
   return alignTabs([...(headers ? [ruleHeaders] : []), ...rows].join("\n"), tableStops);

@@ -1,4 +1,4 @@
-/** Where a command finds backups. */
+/** Resolves a backup destination (a local directory or an S3 bucket), and reads backups from it. */
 import { type Backup, readArchive } from "../../backup/archive.ts";
 import type { Destination } from "../../backup/destination.ts";
 import { decryptBackup } from "../../backup/encryption.ts";
@@ -10,7 +10,7 @@ import { absolutePath, baseName, directoryOf } from "../path.ts";
 import { type DecryptionFlags, readDecryptionKey, readText } from "./keys.ts";
 
 export const bucketHelp = `
-To a bucket, as in --to s3://BUCKET/PREFIX, by AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.`;
+For an S3 destination, set AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and optionally AWS_REGION (default: us-east-1).`;
 
 /** Reads the environment variables that other S3 clients use. Returns undefined if a required one is missing. */
 export async function s3AccessOf(cli: Cli): Promise<S3Access | undefined> {
@@ -35,7 +35,7 @@ export async function s3AccessOf(cli: Cli): Promise<S3Access | undefined> {
 
 export const isBucket = (text: string) => text.startsWith("s3://");
 
-/** A folder's path in full. */
+/** Makes a local path absolute. S3 URLs are returned unchanged. */
 export function resolveLocation({ env }: Cli, text: string): string {
   return isBucket(text) ? text : absolutePath(env.workingDirectory, text);
 }
@@ -48,7 +48,7 @@ export async function openDestination(cli: Cli, text: string, access?: S3Access)
   );
 }
 
-/** Opens and checks all of it. */
+/** Decrypts a backup and verifies all of its contents. */
 export async function readBackup(
   cli: Cli,
   file: string,
@@ -57,7 +57,7 @@ export async function readBackup(
 ): Promise<Backup> {
   const path = resolveLocation(cli, file);
   const content = (await openDestination(cli, directoryOf(path))).read(baseName(path))[Symbol.asyncIterator]();
-  // Before anybody is asked for a passphrase.
+  // Fail on an unreadable file before prompting for a passphrase.
   const first = await content.next();
   const whole = async function* () {
     for (let piece = first; piece.done !== true; piece = await content.next()) yield piece.value;

@@ -1,4 +1,4 @@
-/** By what backups are sealed and opened: flags, environment, or a question on the terminal. */
+/** Reads the passphrase or age keys for a backup from flags, the environment or a terminal prompt. */
 import { BackupError } from "../../backup/backup_error.ts";
 import type { Decryption, Encryption } from "../../backup/encryption.ts";
 import { DiskError } from "../../env/disk.ts";
@@ -7,7 +7,7 @@ import { UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";
 
 export const passphraseVariable = "WHERRY_BACKUP_PASSPHRASE";
-/** Below that a stolen file is opened by trying. */
+/** A shorter passphrase would let an attacker decrypt a stolen backup by brute force. */
 const minPassphraseLength = 8;
 
 export interface EncryptionFlags {
@@ -22,24 +22,28 @@ export interface DecryptionFlags {
 
 export async function readEncryptionKey(cli: Cli, { passphraseFile, recipient }: EncryptionFlags): Promise<Encryption> {
   if (recipient !== undefined && passphraseFile !== undefined)
-    throw new UsageError("--recipient and --passphrase-file do not go together: a backup is sealed in one way");
+    throw new UsageError("--recipient and --passphrase-file cannot be used together: choose one encryption method");
   if (recipient !== undefined) return { recipients: recipient };
   const passphrase = await passphraseOf(cli, passphraseFile, { asksTwice: true });
   if (passphrase.length < minPassphraseLength)
-    throw new UsageError(`the passphrase has ${passphrase.length} characters: want ${minPassphraseLength} at least`);
+    throw new UsageError(
+      `the passphrase is too short: it has ${passphrase.length} characters, and at least ${minPassphraseLength} are required`,
+    );
   return { passphrase };
 }
 
 export async function readDecryptionKey(cli: Cli, { passphraseFile, identity }: DecryptionFlags): Promise<Decryption> {
   if (identity === undefined) return { passphrase: await passphraseOf(cli, passphraseFile, { asksTwice: false }) };
   if (passphraseFile !== undefined)
-    throw new UsageError("--identity and --passphrase-file do not go together: a backup was sealed in one way");
+    throw new UsageError(
+      "--identity and --passphrase-file cannot be used together: use the one that the backup was encrypted with",
+    );
   const text = await readText(cli, identity, "--identity");
   const identities = text
     .split("\n")
     .map((line) => line.trim())
     .filter((line) => line !== "" && !line.startsWith("#"));
-  if (identities.length === 0) throw new UsageError(`--identity ${identity} has no age key in it`);
+  if (identities.length === 0) throw new UsageError(`--identity ${identity} contains no age private key`);
   return { identities };
 }
 
@@ -48,14 +52,14 @@ async function passphraseOf(
   file: string | undefined,
   { asksTwice }: { readonly asksTwice: boolean },
 ): Promise<string> {
-  // A line end belongs to the file, not to the passphrase.
+  // A trailing newline is not part of the passphrase.
   if (file !== undefined) return (await readText(cli, file, "--passphrase-file")).replace(/\r?\n$/, "");
   const { terminal, environment } = cli.env;
   const given = environment[passphraseVariable];
   if (given) return given;
   if (!terminal.inputIsTerminal)
     throw new UsageError(
-      `a backup is sealed: name --passphrase-file FILE, ${asksTwice ? "--recipient age1..." : "--identity FILE"} or ${passphraseVariable}`,
+      `backups are encrypted, and no passphrase or key was given: use --passphrase-file FILE or ${asksTwice ? "--recipient age1..." : "--identity FILE"}, or set ${passphraseVariable}`,
     );
   const typed = readHiddenLines(cli);
   const ask = async (question: string) => {
@@ -66,22 +70,22 @@ async function passphraseOf(
   };
   terminal.setRaw(true);
   try {
-    const passphrase = await ask("Passphrase of the backup: ");
-    if (asksTwice && (await ask("Once more: ")) !== passphrase)
-      throw new UsageError("the two passphrases are not the same: try again");
+    const passphrase = await ask("Backup passphrase: ");
+    if (asksTwice && (await ask("Repeat the passphrase: ")) !== passphrase)
+      throw new UsageError("the passphrases do not match: try again");
     return passphrase;
   } finally {
     terminal.setRaw(false);
   }
 }
 
-/** Lines that are typed and not shown. */
+/** Reads lines from a terminal in raw mode, without echoing them. */
 async function* readHiddenLines({ env }: Cli): AsyncGenerator<string> {
   const decoder = new TextDecoder();
   let line = "";
   for await (const piece of env.terminal.input())
     for (const key of decoder.decode(piece, { stream: true })) {
-      if (key === "\u0003") throw new BackupError("interrupted: nothing was done");
+      if (key === "\u0003") throw new BackupError("interrupted: nothing was changed");
       if (key === "\r" || key === "\n") {
         yield line;
         line = "";

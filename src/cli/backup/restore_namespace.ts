@@ -1,4 +1,4 @@
-/** One namespace of a backup, into the cluster that runs. */
+/** Restores one namespace from a backup into the running cluster. */
 import type { Backup } from "../../backup/archive.ts";
 import { objectsOf } from "../../backup/objects.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
@@ -42,7 +42,7 @@ export async function restoreNamespace(
       await cli.print(`${name} restored`);
     } catch (error) {
       if (isAlreadyExists(error)) {
-        await cli.print(`${name} is there: left as it is`);
+        await cli.print(`${name} already exists, unchanged`);
         continue;
       }
       failed = true;

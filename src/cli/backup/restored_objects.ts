@@ -1,4 +1,4 @@
-/** What of a namespace in a backup is made again, and how: pure. */
+/** Decides which objects of a backed-up namespace are re-created, in which order and with which fields. Pure. */
 import type { BackedUpObject } from "../../backup/objects.ts";
 import { isRecord } from "../../lib/record.ts";
 
@@ -7,17 +7,17 @@ export interface RestorableObject {
   readonly object: AnyRecord;
 }
 
-/** Made by the cluster for whatever is in a namespace, or true only for the time when it was written. */
+/** Resources that the cluster generates itself, or that were valid only when they were written. */
 const passing = new Set(["events", "endpointslices", "leases", "controllerrevisions", "podmetrics"]);
 const defaultObjects: Readonly<Record<string, string>> = { serviceaccounts: "default", configmaps: "kube-root-ca.crt" };
-/** What others need comes first, what limits them last. */
+/** Dependencies are created first, and objects that restrict others last. */
 const first = ["namespaces", "serviceaccounts", "secrets", "configmaps", "persistentvolumeclaims", "services"];
 const last = ["pods", "limitranges", "resourcequotas"];
 
 const jobLabels = ["controller-uid", "job-name", "batch.kubernetes.io/controller-uid", "batch.kubernetes.io/job-name"];
 const claimAnnotations = /^(pv\.kubernetes\.io|volume\.(beta\.)?kubernetes\.io)\//;
 
-/** In the order in which they are to be made. */
+/** Returns the objects to restore, in creation order. */
 export function restorableObjects(objects: readonly BackedUpObject[]): RestorableObject[] {
   const uids = new Set(objects.map(({ object }) => record(object.metadata).uid));
   const services = new Set(
@@ -51,7 +51,7 @@ export function restorableObjects(objects: readonly BackedUpObject[]): Restorabl
     .sort((a, b) => rank(a.plural) - rank(b.plural));
 }
 
-/** Made again it would run again. */
+/** A finished workload is skipped, because it would run again if it were re-created. */
 function hasEnded(plural: string, { phase, conditions }: AnyRecord): boolean {
   if (plural === "pods") return phase === "Succeeded" || phase === "Failed";
   if (plural !== "jobs" || !Array.isArray(conditions)) return false;

@@ -14,13 +14,13 @@ export const statePath = pathOf(configMapKind);
 const texts = (data: unknown) =>
   isRecord(data) ? Object.fromEntries(Object.entries(data).map(([name, value]) => [name, String(value)])) : {};
 
-/** undefined: there is none. */
+/** Returns undefined if no backups are scheduled. */
 export async function findSchedule(api: ApiConnection) {
   const found = await findObject(api, schedulePath);
   return found && readSchedule(texts(found.data));
 }
 
-/** What came of the schedule; undefined: there is none. */
+/** The results of scheduled backups. Undefined if there is no schedule. */
 export async function findBackupState(api: ApiConnection): Promise<BackupState | undefined> {
   const found = await findObject(api, statePath);
   return found && BackupState.safeParse(texts(found.data)).data;

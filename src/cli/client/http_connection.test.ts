@@ -6,7 +6,7 @@ import type { Impersonation } from "../cli.ts";
 import { httpConnection } from "./http_connection.ts";
 import { watchEvents } from "./watch.ts";
 
-/** Time passes when `pass` is called. */
+/** A manual clock that advances only when `pass` is called. */
 function handClock() {
   const due = new Set<() => void>();
   const clock: Clock = {

@@ -27,14 +27,14 @@ import { buildImages } from "./build.ts";
 import type { ComposeOptions } from "./files.ts";
 import { isUsedImageVolume, withStrategyKept } from "./image_volumes.ts";
 
-/** What `apply` does besides where a compose file is among its files; with others alone it does nothing. */
+/** The extra steps of `apply` for a Compose file. Does nothing if all files are ordinary manifests. */
 export class ComposeApply {
   readonly options: ComposeOptions;
   readonly #cli: Cli;
   readonly #dryRun: DryRun;
   readonly #builds: boolean;
   #built: ReadonlyMap<string, PushResult> = new Map();
-  /** Services that were not applied, and the job that is to blame. */
+  /** Maps each skipped service to the failed Job that it depends on. */
   readonly #failed = new Map<string, string>();
   #composed: Composed | undefined;
   #isLate = false;
@@ -54,7 +54,7 @@ export class ComposeApply {
     };
   }
 
-  /** Once all is read, and before anything is changed. */
+  /** Called after all files are read, and before anything is changed. */
   async begin(manifests: readonly Manifest[]): Promise<void> {
     const composed = this.#composed;
     // Other files want a cluster, whatever is done with them.
@@ -66,7 +66,7 @@ export class ComposeApply {
     else
       for (const { image } of composed.builds)
         await this.#cli.warn(
-          `note: ${image} is used as the nodes have it: --build builds it here, and brings it to them`,
+          `note: ${image} is not built, so the nodes use the image they already have. Use --build to build it and push it to the nodes`,
         );
   }
 
@@ -86,7 +86,7 @@ export class ComposeApply {
     else if (needs !== "met") {
       this.#failed.set(manifest.name, needs.failed);
       throw new Error(
-        `${manifest.name} is left as it was, for ${needs.failed} has failed: wherry why ${needs.failed} -n ${manifest.namespace}`,
+        `${manifest.name} was not applied because ${needs.failed} failed. For details, run: wherry why ${needs.failed} -n ${manifest.namespace}`,
       );
     }
     const built = this.#built.get(podSpecOf(manifest.object)?.containers[0]?.image ?? "");
@@ -107,7 +107,10 @@ export class ComposeApply {
   }
 }
 
-/** Where the build ran in a node's own Engine, only the pods still know what the name stood for. */
+/**
+ * Whether a pod runs another image than `id`. If the build ran in a node's own Docker, only the pods still record the
+ * previous image.
+ */
 async function hasOtherImage(cli: Cli, { namespace, object }: Manifest, id: string): Promise<boolean> {
   const { api } = await cli.session();
   const labelSelector = Object.entries(object.metadata?.labels ?? {})
@@ -119,7 +122,7 @@ async function hasOtherImage(cli: Cli, { namespace, object }: Manifest, id: stri
     .some(({ status }) => status.containerStatuses?.some(({ imageID }) => imageID && !imageID.endsWith(id)));
 }
 
-/** The same name stands for another image: nothing in the object tells its pods so. */
+/** Restarts the pods after a rebuild. The image name is unchanged, so applying the object does not restart them. */
 async function restart(cli: Cli, { kind, namespace, name }: Manifest): Promise<void> {
   if (kind === jobKind) return;
   const { api } = await cli.session();
@@ -135,8 +138,8 @@ async function restart(cli: Cli, { kind, namespace, name }: Manifest): Promise<v
 const labelOf = (object: AnyObject | undefined) => object?.metadata?.labels?.[projectLabel];
 
 /**
- * Projects of compose have networks of their own; here they share a namespace. What belongs to somebody else is not taken from them: rejects before
- * anything is changed.
+ * Compose gives each project its own network, but here projects can share a namespace. Rejects before anything is
+ * changed if an object exists and does not belong to this project.
  */
 async function checkOwners(cli: Cli, manifests: readonly Manifest[], project: string): Promise<void> {
   const { api, namespace } = await cli.session();
@@ -150,18 +153,22 @@ async function checkOwners(cli: Cli, manifests: readonly Manifest[], project: st
   );
   const [first] = taken.flat();
   if (first === undefined) return;
-  const owner = first.owner === undefined ? "was not made by a compose file" : `belongs to the project ${first.owner}`;
+  const owner =
+    first.owner === undefined ? "was not created from a Compose file" : `belongs to the project ${first.owner}`;
   const ifRenamed =
     first.owner === undefined ? "" : `\nIf both are the same project, set COMPOSE_PROJECT_NAME=${first.owner}`;
   throw new UsageError(
-    `${shortName(first.kind, first.name)} in the namespace ${namespace} ${owner}: nothing was changed. Give the project ${project} a namespace of its own:\n  wherry create namespace ${project}; wherry apply -n ${project} -f ...${ifRenamed}`,
+    `${shortName(first.kind, first.name)} in the namespace ${namespace} ${owner}, so nothing was changed. Apply the project ${project} in a separate namespace:\n  wherry create namespace ${project}; wherry apply -n ${project} -f ...${ifRenamed}`,
   );
 }
 
-/** How long a service may take to become what others wait for; and after how long a person wants to know why it takes so long. */
+/** How long to wait for a dependency or for the deletion of a Job, and when to suggest `wherry why`. */
 const [dependencyTimeoutMs, hintDelayMs] = [5 * 60_000, 20_000];
 
-/** As `docker compose up` does: what depends on another service is made when that one is as it says. What is late may still come; what has failed does not. */
+/**
+ * Waits for the `depends_on` conditions of a service, as `docker compose up` does. A late dependency may still become
+ * ready; a failed one will not.
+ */
 async function waitForDependencies(
   cli: Cli,
   { object, namespace }: Manifest,
@@ -179,7 +186,7 @@ async function waitForDependencies(
     const kind = isEnd ? jobKind : deploymentKind;
     let isAnnounced = false;
     const hint = cli.env.clock.schedule(hintDelayMs, () => {
-      if (isAnnounced) void cli.warn(`still waiting; what keeps it: wherry why ${name} -n ${namespace}`);
+      if (isAnnounced) void cli.warn(`still waiting for ${name}. For details, run: wherry why ${name} -n ${namespace}`);
     });
     const isMet = await waitForObject(cli, { kind, namespace, name }, dependencyTimeoutMs, async (present) => {
       const status = isRecord(present?.status) ? present.status : {};
@@ -191,14 +198,16 @@ async function waitForDependencies(
       const isSeen = status.observedGeneration === present.metadata?.generation;
       const ready = Math.min(Number(status.availableReplicas ?? 0), Number(status.updatedReplicas ?? 0));
       if (isEnd ? Number(status.succeeded ?? 0) > 0 : isSeen && ready > 0) return true;
-      if (!isAnnounced) await cli.warn(`waiting for ${name}, on which ${object.metadata?.name} depends`);
+      if (!isAnnounced) await cli.warn(`waiting for ${name}, which ${object.metadata?.name} depends on`);
       isAnnounced = true;
       return false;
     });
     hint.cancel();
     if (failed !== undefined) return { failed };
     if (isMet) continue;
-    await cli.warn(`error: ${name} is still not ${isEnd ? "done" : "healthy"}: wherry why ${name} -n ${namespace}`);
+    await cli.warn(
+      `error: ${name} is still not ${isEnd ? "complete" : "healthy"}. For details, run: wherry why ${name} -n ${namespace}`,
+    );
     isLate = true;
   }
   return isLate ? "late" : "met";
@@ -209,7 +218,10 @@ function hasFailed(job: AnyObject | undefined): boolean {
   return conditions.some((one: unknown) => isRecord(one) && one.type === "Failed" && one.status === "True");
 }
 
-/** One that ran an older image; and one that has failed: who applies again wants another try, for the cause may have been elsewhere. */
+/**
+ * Deletes a Job that ran an older image or that failed. Applying again retries a failed Job, because the cause may have
+ * been external.
+ */
 async function removeStaleJob(cli: Cli, manifest: Manifest, isStale: boolean): Promise<void> {
   const { kind, namespace, name } = manifest;
   if (kind !== jobKind) return;
@@ -223,7 +235,9 @@ async function removeJob(cli: Cli, manifest: Manifest): Promise<void> {
   await waitForDeletion(cli, manifest, uid, dependencyTimeoutMs);
 }
 
-/** A Job cannot be changed: one that is to be another is made anew, as compose does. Resolves to whether it was taken away. */
+/**
+ * Jobs are immutable, so a changed Job is deleted and re-created, as in Compose. Resolves to whether it was deleted.
+ */
 async function removeImmutableJob(cli: Cli, manifest: Manifest, error: unknown): Promise<boolean> {
   if (manifest.kind !== jobKind || labelOf(manifest.object) === undefined) return false;
   if (!(error instanceof Error && error.message.includes("field is immutable"))) return false;
@@ -231,7 +245,7 @@ async function removeImmutableJob(cli: Cli, manifest: Manifest, error: unknown):
   return true;
 }
 
-/** In the order in which they are taken away. */
+/** The kinds that a project creates, in deletion order. */
 const projectKinds: readonly AnyKind[] = [
   deploymentKind,
   daemonSetKind,
@@ -242,7 +256,7 @@ const projectKinds: readonly AnyKind[] = [
   persistentVolumeClaimKind,
 ];
 
-/** All that any version of a project's files has made in the namespace. */
+/** The objects in the namespace that any version of the project's files created. */
 async function projectObjects(cli: Cli, project: string, isWanted = (_: AnyObject) => true): Promise<SelectedObject[]> {
   const { api, namespace } = await cli.session();
   const found = await Promise.all(
@@ -255,8 +269,8 @@ async function projectObjects(cli: Cli, project: string, isWanted = (_: AnyObjec
 }
 
 /**
- * What `delete -f compose.yaml` is about: all that the project has made, and what other files name. Volumes only after a yes: what is in them is gone
- * then.
+ * The objects that `delete -f compose.yaml` deletes: all of the project's, and those in the other files. Volumes
+ * require confirmation, because their data is lost.
  */
 export async function composeObjectsToDelete(
   cli: Cli,
@@ -273,17 +287,17 @@ export async function composeObjectsToDelete(
   const names = claims.map(({ name }) => name).join(", ");
   const { terminal } = cli.env;
   if (volumes === undefined && terminal.inputIsTerminal) {
-    await terminal.write(`Delete the volumes too, with all that is in them (${names})? (yes/no) `);
+    await terminal.write(`Also delete the volumes and all their data (${names})? (yes/no) `);
     for await (const answer of readLines(terminal.input())) {
       if (answer.trim() === "yes") return all;
       break;
     }
   }
-  await cli.warn(`the volumes stay: ${names} (--volumes deletes them too)`);
+  await cli.warn(`volumes were not deleted: ${names} (use --volumes to delete them)`);
   return all.filter((one) => !claims.includes(one));
 }
 
-/** Tells what an earlier version of the file had, and this one has not. It goes on, for it may hold data. */
+/** Warns about objects that were removed from the file. They are not deleted, because they may hold data. */
 async function warnAboutOrphans(cli: Cli, manifests: readonly Manifest[], { project }: Composed): Promise<void> {
   const { namespace } = await cli.session();
   const isLeft = ({ kind, name }: SelectedObject) => !manifests.some((one) => one.kind === kind && one.name === name);
@@ -291,5 +305,7 @@ async function warnAboutOrphans(cli: Cli, manifests: readonly Manifest[], { proj
     .filter(isLeft)
     .map(({ kind, name }) => shortName(kind, name));
   if (names.length > 0)
-    await cli.warn(`no longer in the file, and still there: wherry delete ${names.join(" ")} -n ${namespace}`);
+    await cli.warn(
+      `some objects are no longer in the Compose file but still exist. To delete them, run: wherry delete ${names.join(" ")} -n ${namespace}`,
+    );
 }

@@ -4,7 +4,7 @@ import { nodeDockerHosts } from "../images/docker_hosts.ts";
 import { type PushResult, pushImage } from "../images/push_image.ts";
 import { shellQuote } from "../ssh.ts";
 
-/** Builds with this machine's Docker, and brings to the nodes what they lack. */
+/** Builds images with the local Docker, and pushes the missing layers to the nodes. */
 export async function buildImages(cli: Cli, builds: Composed["builds"]): Promise<ReadonlyMap<string, PushResult>> {
   const built = new Map<string, PushResult>();
   const engines = builds.length === 0 ? [] : await nodeDockerHosts(cli);
@@ -20,7 +20,7 @@ export async function buildImages(cli: Cli, builds: Composed["builds"]): Promise
       context,
     ];
     const code = await cli.env.machine.run(words.map(shellQuote).join(" "));
-    if (code !== 0) throw new Error(`cannot build ${image}: docker build ended with ${code}`);
+    if (code !== 0) throw new Error(`cannot build ${image}: docker build exited with code ${code}`);
     built.set(image, await pushImage(cli, image, engines));
   }
   return built;

@@ -14,10 +14,10 @@ import { type AnyObject, readAnyList, readList } from "../client/object.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";
 
-/** What only commands that know of compose files hand in. */
+/** Options for the commands that support Compose files. */
 export interface ComposeOptions {
   readonly profiles: readonly string[];
-  /** Told of the project once it is read. */
+  /** Called with the project after it is read. */
   readonly onRead?: (composed: Composed) => void;
 }
 
@@ -84,7 +84,7 @@ function projectFiles({ env }: Cli): ProjectFiles {
   };
 }
 
-/** What was applied last stands in an annotation too, and all annotations have 256 KiB. */
+/** The last applied configuration is also stored in an annotation, and annotations are limited to 256 KiB in total. */
 const maxBytes = 150_000;
 const maxFiles = 500;
 
@@ -114,7 +114,7 @@ function localDirectories(cli: Cli): LocalDirectories {
   };
 }
 
-/** The node that runs on this machine: its folders are those that the file means. */
+/** The name of the node on this host. The file's bind mounts refer to this node's directories. */
 async function localNodeName(cli: Cli): Promise<string | undefined> {
   const { disk, machine } = cli.env;
   const dataDir = await cli.env.runningNode();
@@ -135,6 +135,6 @@ async function localNodeName(cli: Cli): Promise<string | undefined> {
   const nearest = hostName.toLowerCase().replaceAll("_", "-");
   if (names.length === 0 || names.includes(nearest)) return nearest;
   throw new UsageError(
-    `which of the nodes ${names.join(", ")} is this machine? The compose file has folders of it: name volumes in their place, or apply it from a machine that is no node`,
+    `the Compose file mounts directories of this host, but it is not clear which node this host is (${names.join(", ")}). Use named volumes instead, or apply the file from a host that is not a node`,
   );
 }

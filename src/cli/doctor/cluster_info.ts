@@ -62,7 +62,7 @@ async function servedCertificates(cli: Cli): Promise<CertificateView[]> {
   return (await Promise.all(secrets.map(read))).flat();
 }
 
-/** The node's own, which it renews by itself while it runs. */
+/** The node's certificates, which it renews automatically while it runs. */
 export async function nodeCertificates({ env }: Cli, dataDir: string): Promise<CertificateView[]> {
   const read = async ([file, name]: readonly [string, string]): Promise<CertificateView[]> => {
     try {
@@ -75,7 +75,7 @@ export async function nodeCertificates({ env }: Cli, dataDir: string): Promise<C
     }
   };
   const files = [
-    ["apiserver", "the certificate of the API"],
+    ["apiserver", "the API server's certificate"],
     ["ca", clusterCaName],
   ] as const;
   return (await Promise.all(files.map(read))).flat();

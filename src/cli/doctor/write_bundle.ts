@@ -15,8 +15,8 @@ interface Found {
 }
 
 /**
- * One text that a person can read before they hand it on. It is made of fields that are named here and cannot hold a secret: never of Secrets,
- * ConfigMaps, environments, arguments, annotations, or what containers wrote.
+ * Writes a support bundle that the user can review before sharing it. It contains only the fields listed here, and
+ * never Secrets, ConfigMaps, environment variables, arguments, annotations or container output.
  */
 export async function writeBundle(cli: Cli, path: string, { findings, machine, cluster }: Found): Promise<void> {
   const { stringify } = await import("yaml");

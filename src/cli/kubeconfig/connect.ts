@@ -6,7 +6,9 @@ import { UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";
 import { type Kubeconfig, parseKubeconfig } from "./parse.ts";
 
-/** Of a context: by whom its servers are reached with ssh. Other programs keep what they do not know. */
+/**
+ * The context extension that stores the SSH login for the cluster's servers. Other clients preserve unknown extensions.
+ */
 const sshExtension = "wherry.io/ssh";
 
 export interface UserKubeconfig {
@@ -14,7 +16,7 @@ export interface UserKubeconfig {
   readonly content: Kubeconfig;
 }
 
-/** The one that a person works with, not that of a node on this machine. It need not be there yet. */
+/** Reads the user's kubeconfig, not that of a node on this host. The file need not exist. */
 export async function readUserKubeconfig({ env, flags }: Cli): Promise<UserKubeconfig> {
   const { KUBECONFIG, HOME } = env.environment;
   const named = flags.kubeconfig ?? KUBECONFIG?.split(":").find((path) => path !== "");
@@ -26,8 +28,8 @@ export async function readUserKubeconfig({ env, flags }: Cli): Promise<UserKubec
 }
 
 /**
- * The kubeconfig with one more context. `said`: a line with the connection's addresses, and the server's own kubeconfig, which knows only itself
- * at 127.0.0.1. Throws UsageError where the name stands for another cluster.
+ * Adds a context to the kubeconfig. `output` is a line with the SSH connection's addresses, followed by the server's
+ * kubeconfig, which points to 127.0.0.1. Throws UsageError if the name belongs to another cluster.
  */
 export function mergeRemoteKubeconfig(
   present: Kubeconfig,
@@ -36,7 +38,7 @@ export function mergeRemoteKubeconfig(
 ): { readonly file: Kubeconfig; readonly server: string } {
   const end = output.indexOf("\n");
   const address = output.slice(0, end).split(" ")[2];
-  const theirs = parseKubeconfig(`of ${target}`, parse(output.slice(end + 1)));
+  const theirs = parseKubeconfig(`from ${target}`, parse(output.slice(end + 1)));
   const [cluster, user] = [theirs.clusters[0], theirs.users[0]];
   if (address === undefined || cluster === undefined || user === undefined)
     throw new Error(`${target} returned no kubeconfig: check that "wherry up" is running there`);
@@ -65,7 +67,7 @@ export function mergeRemoteKubeconfig(
   return { file, server };
 }
 
-/** By whom the servers of the context in force are reached; undefined: it did not come by `wherry connect`. */
+/** The SSH login of the current context. Undefined if `wherry connect` did not create the context. */
 export async function sshTarget(cli: Cli): Promise<string | undefined> {
   const { content } = await readUserKubeconfig(cli);
   const name = cli.flags.context ?? content["current-context"];

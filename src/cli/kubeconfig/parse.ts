@@ -58,7 +58,7 @@ export function parseKubeconfig(path: string, content: unknown): Kubeconfig {
   throw new UsageError(`the kubeconfig ${path} cannot be read: ${z.prettifyError(parsed.error)}`);
 }
 
-/** Names in the kubeconfig, or the server and the token themselves. */
+/** Overrides from flags: names of kubeconfig entries, or a server URL and a token. */
 export interface KubeconfigOverrides {
   readonly context?: string | undefined;
   readonly cluster?: string | undefined;
@@ -71,13 +71,13 @@ export interface KubeconfigSource {
   readonly path: string;
   /** Parsed YAML. */
   readonly content: unknown;
-  /** What the command line says in place of the file. */
+  /** Flags that take precedence over the file. */
   readonly overrides: KubeconfigOverrides;
   /** Text of a file that the kubeconfig names, by a path relative to it. */
   readText(path: string): Promise<string>;
 }
 
-/** What the kubeconfig says for one context. Throws UsageError with the file and what is wrong in it. */
+/** Resolves one context. Throws a UsageError that names the file and the problem. */
 export async function clusterAccess({ path, content, overrides, readText }: KubeconfigSource): Promise<ClusterAccess> {
   const file = parseKubeconfig(path, content);
   const contextName = overrides.context ?? file["current-context"];

@@ -33,7 +33,7 @@ export interface ReadOptions {
   readonly onBroken?: (error: unknown) => void;
 }
 
-/** All objects of the files, folders, URLs and "-" (standard input) given, in their order; lists are opened. */
+/** Reads all objects from the given files, directories, URLs and "-" (standard input), in order. Lists are expanded. */
 export async function readManifests(
   cli: Cli,
   sources: readonly string[],
@@ -90,7 +90,7 @@ interface Files {
   readonly isOffline?: boolean | undefined;
 }
 
-/** What can be read of the files, and beside it what is wrong with the rest. */
+/** Returns the objects that could be read, and the errors for the rest. */
 export async function readManifestsAndErrors(
   cli: Cli,
   { filename, recursive, compose, isOffline }: Files,
@@ -105,11 +105,14 @@ export async function readManifestsAndErrors(
   return { manifests, broken };
 }
 
-/** Says what failed, for `eachManifest`: "error when creating "web.yaml": ..." */
+/** Formats errors for `forEachManifest`: "error when creating "web.yaml": ..." */
 export const errorWhen = (doing: string) => (error: unknown, source: string) =>
   formatError(error, `error when ${doing} "${source}"`);
 
-/** Does `work` for each object of the files. What fails is told, as `textOf` has it, and the others are done. Rejects with ExitWith when something failed. `before`: once all is read. */
+/**
+ * Calls `work` for each object in the files. Prints each failure as formatted by `textOf`, continues with the other
+ * objects, and then rejects with ExitError. `before` runs after all files are read.
+ */
 export async function forEachManifest(
   cli: Cli,
   files: Files,

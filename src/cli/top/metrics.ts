@@ -41,7 +41,7 @@ export async function readMetrics(cli: Cli, { plural, namespace, name, ...select
 
 export type SortBy = "cpu" | "memory";
 
-/** The hungriest first; else in the order of their names. */
+/** Sorts by usage, highest first, and then by name. */
 export function sortByUsage<T extends { readonly name: string; readonly usage: Quantities }>(
   rows: readonly T[],
   by: SortBy | undefined,

@@ -209,7 +209,9 @@ async function wordsOf({ api }: Session, pods: readonly Observed<Pod>[]): Promis
   return (await Promise.all(ended.map(read))).flat();
 }
 
-/** Tries the ports to which Services lead, at one pod that is ready; and where one is deaf, those that its containers name. */
+/**
+ * Probes the Services' target ports on one ready pod. If a port is closed, also probes the declared container ports.
+ */
 async function findClosedPorts(
   cli: Cli,
   { api }: Session,

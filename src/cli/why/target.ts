@@ -37,7 +37,7 @@ function whereAllowed(error: unknown): undefined {
   if (!(error instanceof StatusError && error.code === 403)) throw error;
 }
 
-/** "web", "deployment/web", "pod web", "node n1"; a name alone is looked for among all that a diagnosis can be about. */
+/** Resolves "web", "deployment/web", "pod web" or "node n1". A bare name is looked up among all supported kinds. */
 export async function findTarget(cli: Cli, args: readonly string[]): Promise<DiagnosisTarget> {
   const { api, namespace } = await cli.session();
   const read = async (kind: AnyKind, name: string): Promise<DiagnosisTarget | undefined> => {

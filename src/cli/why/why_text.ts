@@ -6,7 +6,7 @@ import { wrapText } from "../output/word_wrap.ts";
 /** The number of timeline steps to print. `-o json` has all of them. */
 const stepsShown = 12;
 
-/** For a person: what is wrong first, what to do last, where the eye is when the command ends. */
+/** Formats a diagnosis: the problem first, and the fix last, next to the prompt. */
 export function whyText(found: Diagnosis, nowMs: number, width: number): string {
   const where = found.namespace === undefined ? "" : ` in ${found.namespace}`;
   const text = [`${found.subject}${where}: ${found.state}`];

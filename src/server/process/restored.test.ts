@@ -62,7 +62,7 @@ test("a backup of every release becomes a server that has its objects and reads 
         );
         await wherry(["delete", "secret", "till", "-n", "shop"], kubeconfig);
         const again = await wherry(["restore", join(oldBackups, file), "-n", "shop"], kubeconfig);
-        expect(again).toContain("secrets/till restored\ndeployments/web is there: left as it is\n");
+        expect(again).toContain("secrets/till restored\ndeployments/web already exists, unchanged\n");
         expect(await wherry(pin, kubeconfig)).toBe(btoa("4711"));
         const words = ["backup", "now", "--to", join(directory, "backups")];
         made = (await wherry(words, kubeconfig)).split(" ")[0] ?? "";

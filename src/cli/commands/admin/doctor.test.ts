@@ -255,7 +255,7 @@ test("doctor finds certificates that end soon, or have ended, the node's and tho
   };
   const files = { "/var/lib/wherry": "", "/var/lib/wherry/pki/apiserver.crt": await valid(-3) };
   const { out } = await wherry(["doctor"], situation({ lists: { secrets: [tls] } }, { files }));
-  expect(out).toContain("HIGH    the certificate of the API expired on 2026-11-20\n");
+  expect(out).toContain("HIGH    the API server's certificate expired on 2026-11-20\n");
   expect(out).toContain("MEDIUM  the certificate in the Secret shop/tls expires on 2026-11-28, in 5 days\n");
 });
 

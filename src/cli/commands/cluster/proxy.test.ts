@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import type { HttpHandler, ListenOptions, RelayedRequest } from "../../../env/http.ts";
 import { wherry } from "../../cluster.test_support.ts";
 
-/** Starts `wherry proxy`, lets `ask` use what it serves, and ends it. */
+/** Starts `wherry proxy`, passes its handler to `ask`, and then stops the proxy. */
 async function served(flags: readonly string[], ask: (handler: HttpHandler) => Promise<void>) {
   const relayed: RelayedRequest[] = [];
   const listens: ListenOptions[] = [];

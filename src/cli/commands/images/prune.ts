@@ -43,7 +43,7 @@ export function define(cli: Cli) {
           RepoTags.length > 0 ? RepoTags : RepoDigests,
         );
         await readOutput(engine.docker(["image", "rm", ...references]), `remove images from ${engine.name}`);
-        await cli.print(`${engine.name}: removed ${images.length}.`);
+        await cli.print(`${engine.name}: removed ${images.length} ${images.length === 1 ? "image" : "images"}.`);
       }
     });
 }

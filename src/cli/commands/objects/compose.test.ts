@@ -66,7 +66,7 @@ test("apply waits for what a service depends on, but not for ever", async () => 
   const { code, out, err } = await wherry(["apply", "-f", "compose.yaml"], { files, answer });
   expect(code).toBe(1);
   expect(err).toContain(
-    "waiting for db, on which web depends\nerror: db is still not healthy: wherry why db -n default\n",
+    "waiting for db, which web depends on\nerror: db is still not healthy. For details, run: wherry why db -n default\n",
   );
   expect(out).toContain("deployment.apps/web created\n");
 });
@@ -75,7 +75,7 @@ test("apply takes nothing from another project, nor from what was made by hand",
   const path = "/apis/apps/v1/namespaces/default/deployments/db";
   for (const [labels, owner] of [
     [{ "compose.wherry.io/project": "blog" }, "belongs to the project blog"],
-    [{}, "was not made by a compose file"],
+    [{}, "was not created from a Compose file"],
   ] as const) {
     const { answer } = cluster({ [path]: { metadata: { name: "db", labels } } });
     const { code, err, requests } = await wherry(["apply", "-f", "compose.yaml"], { files, answer });
@@ -90,11 +90,11 @@ test("apply tells what is no longer in the file; delete removes it too, and volu
   const applied = await wherry(["apply", "-f", "compose.yaml"], { files, answer });
   expect(applied.err).toContain("wherry delete deployment.apps/old -n default");
   const kept = await wherry(["delete", "-f", "compose.yaml", "--no-wait"], { files, answer });
-  expect([kept.code, kept.err]).toEqual([0, "the volumes stay: data (--volumes deletes them too)\n"]);
+  expect([kept.code, kept.err]).toEqual([0, "volumes were not deleted: data (use --volumes to delete them)\n"]);
   expect([...stored.keys()]).toEqual(["/api/v1/namespaces/default/persistentvolumeclaims/data"]);
   const asked = { files, answer, terminal: true, input: "yes\n" };
   expect((await wherry(["delete", "-f", "compose.yaml", "--no-wait"], asked)).out).toContain(
-    "Delete the volumes too, with all that is in them (data)?",
+    "Also delete the volumes and all their data (data)?",
   );
   expect(stored.size).toBe(0);
 });
@@ -182,5 +182,5 @@ test("a service with image volumes keeps the strategy Recreate when its named vo
   const patch = requests.find(({ method, path }) => method === "PATCH" && path.includes("deployments/db"));
   expect(patch?.body).toHaveProperty("spec.template");
   expect(patch?.body).not.toHaveProperty("spec.strategy");
-  expect(err).toContain("still there: wherry delete persistentvolumeclaim/data -n default");
+  expect(err).toContain("still exist. To delete them, run: wherry delete persistentvolumeclaim/data -n default");
 });

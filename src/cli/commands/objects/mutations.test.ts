@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { type Answer, wherry } from "../../cluster.test_support.ts";
 
-/** A server that keeps nothing: what is created or patched comes back. */
+/** A stateless server that echoes each created or patched object. */
 const echo: Answer = ({ method, body, path }) => {
   if (method === "POST") return body;
   if (method === "PATCH" || method === "GET") return { apiVersion: "apps/v1", kind: "Deployment", ...deployment(path) };
