@@ -24,7 +24,7 @@ export function define(cli: Cli) {
       await destination.list();
       const seal = await readEncryptionKey(cli, flags);
       const archive = await api.stream({ method: "GET", path: "/wherry/v1/backup", accept: "*/*" });
-      const saved = await saveBackup({ archive, encryption: seal, destination: place: destination, nowMs: cli.env.clock.now() });
+      const saved = await saveBackup({ archive, encryption: seal, destination, nowMs: cli.env.clock.now() });
       await cli.print(`${destination.name}/${saved.name} ${formatFileSize(saved.bytes)}, read back and verified`);
     });
 }
