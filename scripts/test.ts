@@ -22,7 +22,7 @@ Parts:
 Options:
   --serial  Run one unit or end-to-end test process at a time
 
-Unit and property tests are never retried. At most two end-to-end files are retried in a run.
+Unit, property and fault-injection tests are never retried. At most two end-to-end files are retried in a run.
 The last line is "N passed, N failed, N skipped". Skips, retries and failures are listed above it.`;
 
 const ciParts = ["check", "unit", "sim", "e2e"];
@@ -142,7 +142,7 @@ async function endToEnd(): Promise<void> {
   const overlaps = (file: TestFile) => file.isIsolated && !isSerial;
   const all = filesOf("e2e");
   await Promise.all([inOrder(all.filter((file) => !overlaps(file))), inOrder(all.filter(overlaps))]);
-  const retriable = [...results].filter(([file, { failed }]) => failed.length > 0 && !file.hasProperties);
+  const retriable = [...results].filter(([file, { failed }]) => failed.length > 0 && file.mayRetry);
   for (const [index, [file, { failed }]] of retriable.slice(0, maxRetries).entries()) {
     log(`retry ${index + 1} of at most ${maxRetries}: ${file.path}`);
     retried.push(...failed);

@@ -14,6 +14,8 @@ export interface TestFile {
   readonly path: string;
   readonly kind: TestKind;
   readonly hasProperties: boolean;
+  /** False for unit tests, and for any file that searches for counterexamples: a second run could hide one. */
+  readonly mayRetry: boolean;
   /** Runs its nodes only in network namespaces with their own Docker daemons, so it can overlap with another file. */
   readonly isIsolated: boolean;
 }
@@ -26,10 +28,12 @@ export function classify(path: string, source: string): TestFile {
   const kind =
     (["e2e", "sim"] as const).find((name) => segments.includes(name)) ??
     (segments.at(-1) === "soak.test.ts" ? "soak" : "unit");
+  const hasProperties = /from "fast-check"/.test(source);
   return {
     path,
     kind,
-    hasProperties: /from "fast-check"/.test(source),
+    hasProperties,
+    mayRetry: kind === "e2e" && !hasProperties && !/\brunFaults\b/.test(source),
     isIsolated: /\bDockerInNamespace\b/.test(source) && !/\bNodeUnderTest\b/.test(source),
   };
 }

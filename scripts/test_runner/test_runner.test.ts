@@ -66,6 +66,18 @@ test("an end-to-end file that may use the host's network is not isolated", () =>
   expect(["DockerInNamespace", "DockerInNamespace NodeUnderTest", ""].map(isIsolated)).toEqual([true, false, false]);
 });
 
+test("only end-to-end files that do not search for counterexamples may be retried", () => {
+  const mayRetry = (source: string) => classify("e2e/a.test.ts", source).mayRetry;
+  expect(["", 'import fc from "fast-check"', "runFaults"].map(mayRetry)).toEqual([true, false, false]);
+  expect(classify("src/a.test.ts", "").mayRetry).toBe(false);
+});
+
+test("end-to-end files that start their own Docker daemons are recognised in this repository", () => {
+  const files = findTestFiles(join(import.meta.dirname, "..", ".."));
+  expect(files.find(({ path }) => path === "test/e2e/three_nodes.test.ts")?.isIsolated).toBe(true);
+  expect(files.find(({ path }) => path === "test/e2e/store_faults.test.ts")?.mayRetry).toBe(false);
+});
+
 test("property tests have a fixed seed", () => {
   expect(readConfigureGlobal().seed).toBe(1);
 });

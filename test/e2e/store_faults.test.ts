@@ -1,4 +1,4 @@
-/** Members of the store as real processes, killed, stopped and cut off under load; `bun run faults --minutes M` runs it for longer. */
+/** Kills, pauses and partitions real store members under load. `bun run faults` runs longer, and with other seeds. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { Violation } from "../../src/sim/violation.ts";
 import type { InjectedBug } from "../integration/store_faults/protocol.ts";
@@ -19,17 +19,13 @@ async function caught(breaks: InjectedBug, seconds: number, only: readonly strin
 }
 
 test("three processes that are killed, stopped and cut off keep one history", async () => {
-  const seed = 1 + Math.floor(Math.random() * 1_000_000);
-  console.log(`seed ${seed}`);
-  const { acknowledged, terms } = await runFaults({ seed, seconds: 20 });
+  const { acknowledged, terms } = await runFaults({ seed: 1, seconds: 20 });
   expect(acknowledged).toBeGreaterThanOrEqual(100);
   expect(terms).toBeGreaterThan(1);
 });
 
-test("so do two and a witness", async () => {
-  const seed = 1 + Math.floor(Math.random() * 1_000_000);
-  console.log(`seed ${seed}`);
-  const { acknowledged, terms } = await runFaults({ seed, seconds: 15, members: 2, witness: true });
+test("two members and a witness keep one history under the same faults", async () => {
+  const { acknowledged, terms } = await runFaults({ seed: 2, seconds: 15, members: 2, witness: true });
   expect(acknowledged).toBeGreaterThanOrEqual(100);
   expect(terms).toBeGreaterThan(1);
 });
