@@ -1,7 +1,7 @@
-# The same node as a container, from nothing but this machine: no base image, no registry.
+# Runs a Wherry node in a container. The image is built from local files only: it needs no base image and no registry.
 #
-#   ./scripts/build.sh                          dist/wherry
-#   bun scripts/container_root.ts               dist/root: ip, nft, nsenter and their libraries, from Debian's packages
+#   ./scripts/build.sh                # writes dist/wherry
+#   bun scripts/container_root.ts     # writes dist/root: ip, nft, nsenter and their libraries, from Debian's packages
 #   docker build -t wherry .
 #   docker run -d --name wherry --privileged --net=host --pid=host --cgroupns=host \
 #     -v /sys/fs/cgroup:/sys/fs/cgroup \
@@ -9,12 +9,14 @@
 #     -v /var/lib/wherry:/var/lib/wherry:rshared \
 #     wherry up
 #
-# In place of --privileged these are enough: --cap-add NET_ADMIN --cap-add NET_RAW --cap-add SYS_ADMIN --cap-add SYS_PTRACE
-# --security-opt seccomp=unconfined --security-opt apparmor=unconfined; the host must then have ip_forward switched on itself.
-# The container's end is the proxy's end too: connections through Services break when it is restarted, pods go on.
+# Instead of --privileged, you can enable ip_forward on the host and pass:
+#   --cap-add NET_ADMIN --cap-add NET_RAW --cap-add SYS_ADMIN --cap-add SYS_PTRACE
+#   --security-opt seccomp=unconfined --security-opt apparmor=unconfined
 #
-# The data directory has the same path inside as outside: the Engine mounts the pods' volumes by it.
-# ":rshared" lets Docker see what Wherry mounts there: Secrets in memory, subPath, local volumes for backup agents.
+# The Service proxy runs in the same container, so a restart breaks the connections that it proxies. Pods keep running.
+#
+# The data directory must have the same path inside and outside the container, because Docker mounts pod volumes by
+# that path. ":rshared" lets Docker see Wherry's mounts: in-memory Secrets, subPath, and local volumes for backup agents.
 # Pod metrics and pod-level resource limits need the host's cgroups. With the systemd cgroup driver, those limits also
 # need --privileged, to run the host's systemctl.
 FROM scratch

@@ -1,20 +1,23 @@
 #!/bin/sh
-# Installs Wherry on a server with Docker: executable, manual page, completion and systemd unit. Says what it will change, and asks.
-# Run it from an unpacked archive, or name one: install.sh wherry-VERSION-linux-amd64.tar.xz. It needs no internet.
-# All that it puts on the machine `wherry uninstall` takes away again.
+# Installs Wherry on a server with Docker: the executable, man page, shell completion and systemd unit. Lists the changes
+# and asks before making them. Run it from an unpacked archive, or pass one: install.sh wherry-VERSION-linux-amd64.tar.xz.
+# It needs no internet access. `wherry uninstall` removes everything that it installs.
 set -eu
 
 usage() {
   cat <<'END'
 Usage: install.sh [FLAGS] [ARCHIVE]
 
-ARCHIVE is a file or an https URL, wherry-VERSION-linux-amd64.tar.xz; without one Wherry is taken from the folder of this script.
+Install the Wherry executable, man page, shell completion and systemd unit.
 
-  --yes          do not ask
-  --force        install also where the check of the machine finds what would keep Wherry from running
-  --dry-run      only check, and say what would be changed
-  --root DIR     put the files below DIR, as for an image of a disk
-  --help
+ARCHIVE is the path or https URL of wherry-VERSION-linux-amd64.tar.xz (default: the files in this script's directory).
+
+Flags:
+  -y, --yes       Do not ask for confirmation
+      --force     Install even if the preflight checks fail
+      --dry-run   Run the checks and list the changes, without making them
+      --root DIR  Install under DIR, for example into a disk image (default: /)
+  -h, --help      Show this help
 
 Example:
   sudo ./install.sh --dry-run
@@ -29,17 +32,17 @@ while [ $# -gt 0 ]; do
     --yes | -y) yes=1 ;;
     --force) force=1 ;;
     --dry-run) dry=1 ;;
-    --root) [ $# -gt 1 ] || fail "--root wants a folder" 2; root=${2%/}; shift ;;
+    --root) [ $# -gt 1 ] || fail "--root requires a directory" 2; root=${2%/}; shift ;;
     --root=*) root=${1#--root=}; root=${root%/} ;;
     --help | -h) usage; exit 0 ;;
     -*) usage >&2; fail "unknown flag $1" 2 ;;
-    *) [ -z "$archive" ] || fail "one archive at most: $archive, $1" 2; archive=$1 ;;
+    *) [ -z "$archive" ] || fail "expected one archive, but got both $archive and $1" 2; archive=$1 ;;
   esac
   shift
 done
 
-[ "$(uname -s) $(uname -m)" = "Linux x86_64" ] || fail "Wherry runs on Linux on x86-64; this is $(uname -s) on $(uname -m)"
-[ -n "$root" ] || [ -n "$dry" ] || [ "$(id -u)" = 0 ] || fail "only root may install for all users: run it by sudo"
+[ "$(uname -s) $(uname -m)" = "Linux x86_64" ] || fail "Wherry requires Linux on x86-64, but this host is $(uname -s) on $(uname -m)"
+[ -n "$root" ] || [ -n "$dry" ] || [ "$(id -u)" = 0 ] || fail "installation requires root; run this script with sudo"
 
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
@@ -48,31 +51,31 @@ trap 'exit 1' HUP INT TERM
 case $archive in
   '') source=$(cd "$(dirname "$0")" && pwd) ;;
   https://*)
-    echo "Fetching $archive"
-    curl --fail --location --progress-bar --output "$scratch/archive" "$archive" || fail "$archive cannot be fetched"
+    echo "Downloading $archive"
+    curl --fail --location --progress-bar --output "$scratch/archive" "$archive" || fail "cannot download $archive"
     archive=$scratch/archive ;;
-  *) [ -f "$archive" ] || fail "there is no file $archive" ;;
+  *) [ -f "$archive" ] || fail "file not found: $archive" ;;
 esac
 if [ -n "$archive" ]; then
   mkdir "$scratch/unpacked"
-  tar -C "$scratch/unpacked" --strip-components=1 -xJf "$archive" || fail "$archive cannot be unpacked (is xz installed?)"
+  tar -C "$scratch/unpacked" --strip-components=1 -xJf "$archive" || fail "cannot unpack $archive; check that it is complete and that xz is installed"
   source=$scratch/unpacked
 fi
 for file in wherry wherry.service wherry.1 completion/bash completion/zsh completion/fish; do
-  [ -f "$source/$file" ] || fail "$source has no $file: name an archive, wherry-VERSION-linux-amd64.tar.xz"
+  [ -f "$source/$file" ] || fail "$file is missing from $source; pass the path of wherry-VERSION-linux-amd64.tar.xz"
 done
-version=$("$source/wherry" version --client) || fail "the executable does not run here; older processors want one of ./scripts/build.sh --baseline"
+version=$("$source/wherry" version --client) || fail "the executable does not run on this host; for a CPU without AVX2, build it with ./scripts/build.sh --baseline"
 
-echo "Checking this machine"
+echo "Running preflight checks"
 if ! "$source/wherry" doctor --before-install; then
-  [ -n "$force" ] || [ -n "$dry" ] || fail "nothing was installed: mend what is found above, or say --force"
+  [ -n "$force" ] || [ -n "$dry" ] || fail "preflight checks failed, so nothing was installed; fix the problems above, or use --force"
 fi
 
 bin=/usr/local/bin/wherry
 unit=/etc/systemd/system/wherry.service
 share=/usr/local/share
 record=$share/wherry/installed
-# Where each comes from, and where it goes.
+# The source and destination of each file.
 files="wherry $bin
 wherry.service $unit
 wherry.1 $share/man/man1/wherry.1
@@ -81,28 +84,28 @@ completion/zsh $share/zsh/site-functions/_wherry
 completion/fish $share/fish/vendor_completions.d/wherry.fish"
 
 echo
-echo "${version#Client Version: } goes here:"
+echo "${version#Client Version: } will be installed as:"
 echo "$files" | while read -r from to; do
-  if [ ! -e "$root$to" ]; then echo "  new       $root$to"
-  elif cmp -s "$source/$from" "$root$to"; then echo "  the same  $root$to"
-  else echo "  replaced  $root$to"; fi
+  if [ ! -e "$root$to" ]; then echo "  new        $root$to"
+  elif cmp -s "$source/$from" "$root$to"; then echo "  unchanged  $root$to"
+  else echo "  replaced   $root$to"; fi
 done
-echo "Nothing else is changed, and nothing is started."
+echo "No other files are changed, and no service is started."
 [ -z "$dry" ] || exit 0
 
 if [ -z "$yes" ]; then
-  [ -t 0 ] || fail "this asks before it changes anything, and input is no terminal: say --yes" 2
-  printf 'Go on? (yes/no) '
+  [ -t 0 ] || fail "cannot ask for confirmation because standard input is not a terminal; use --yes" 2
+  printf 'Continue? (yes/no) '
   read -r answer
   case $answer in y | yes) ;; *) echo "Nothing was installed."; exit 0 ;; esac
 fi
 
-# First of all, so that what an interrupted installation left can be taken away too.
+# Write the file list first, so that an interrupted installation can be uninstalled too.
 mkdir -p "$root$share/wherry"
 echo "$files" | sed 's/.* //' >"$root$record"
 echo "$files" | while read -r from to; do
   mkdir -p "$root$(dirname "$to")"
-  # Beside it, and then in its place in one step: the one that is there may be running.
+  # Copy, then rename atomically, because the old executable may be running.
   cp "$source/$from" "$root$to.new"
   if [ "$to" = "$bin" ]; then chmod 755 "$root$to.new"; else chmod 644 "$root$to.new"; fi
   mv -f "$root$to.new" "$root$to"
@@ -110,16 +113,16 @@ done
 
 echo
 if [ -n "$root" ]; then
-  echo "Installed below $root."
+  echo "Installed under $root."
 elif [ ! -d /run/systemd/system ]; then
   printf 'Installed. Start the first server:\n  wherry up\n'
 else
   systemctl daemon-reload
   if systemctl is-active --quiet wherry; then
-    printf 'Installed. Let the new version run; pods go on meanwhile:\n  systemctl restart wherry\n'
+    printf 'Installed. Restart Wherry to use the new version (pods keep running):\n  systemctl restart wherry\n'
   else
-    printf 'Installed. Start the first server, now and whenever the machine starts:\n  systemctl enable --now wherry\n'
-    printf 'Or let it join another one, which prints a TOKEN by "wherry token create"; before that, once:\n'
+    printf 'Installed. Start the first server, and enable it at boot:\n  systemctl enable --now wherry\n'
+    printf 'To join an existing cluster instead, get a TOKEN with "wherry token create" on one of its servers, and first run:\n'
     printf '  wherry up --server https://ADDRESS:6443 --token TOKEN\n'
   fi
 fi

@@ -1,4 +1,4 @@
-/** What must be said of the work of others that the executable is made of: their names, copyrights and licences, in one text. */
+/** Collects the names, copyright notices and licences of the third-party code in the executable. */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
@@ -15,14 +15,14 @@ const titled = (title: string, text: string) =>
   `${rule}\n${title}\n${rule}\n\n${text.replaceAll("\r\n", "\n").trim()}\n`;
 
 /** The licence of a package as it brings it; one that only names it is taken at its word. */
-function noticeOf(folder: string): string {
-  const manifest: Manifest = JSON.parse(readFileSync(join(folder, "package.json"), "utf8"));
-  const files = readdirSync(folder)
+function noticeOf(directory: string): string {
+  const manifest: Manifest = JSON.parse(readFileSync(join(directory, "package.json"), "utf8"));
+  const files = readdirSync(directory)
     .filter((name) => licenceFile.test(name))
     .sort();
   const { author, license = "unknown" } = manifest;
   const by = typeof author === "string" ? author : author?.name;
-  const texts = files.map((name) => readFileSync(join(folder, name), "utf8").trim());
+  const texts = files.map((name) => readFileSync(join(directory, name), "utf8").trim());
   if (texts.length === 0) texts.push(`Licence: ${license}${by === undefined ? "" : `\nAuthor: ${by}`}`);
   return titled(`${manifest.name} ${manifest.version} (${license})`, texts.join("\n\n"));
 }
@@ -39,7 +39,7 @@ function publishedNotice(root: string, path: string): string {
   return notice;
 }
 
-/** `packages`: folders below `root`, as "node_modules/zod". Throws where Bun's own notices are missing. */
+/** `packages`: directorys below `root`, as "node_modules/zod". Throws where Bun's own notices are missing. */
 export function collectNotices(root: string, packages: readonly string[]): string {
   const runtime = join(root, "node_modules/bun-types/docs/project/license.mdx");
   if (!existsSync(runtime)) throw new Error(`Cannot find ${runtime}: run npm ci first`);
@@ -52,7 +52,7 @@ export function collectNotices(root: string, packages: readonly string[]): strin
       readFileSync(join(root, "packaging/licenses/LGPL-2.txt"), "utf8"),
     ),
     titled(
-      "Texts of the Kubernetes project (Apache-2.0)",
+      "Text from the Kubernetes project (Apache-2.0)",
       published.map((path) => publishedNotice(root, path)).join("\n\n"),
     ),
     ...packages.map((path) => noticeOf(join(root, path))),

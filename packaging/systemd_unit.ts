@@ -1,10 +1,10 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
-/** The unit that docs/guides/install.md shows: what people copy, packages install and tests start is one text. */
+/** Reads the unit from docs/guides/install.md, so that the docs, the packages and the tests all use the same text. */
 export function systemdUnit(): string {
   const page = readFileSync(join(import.meta.dirname, "../docs/guides/install.md"), "utf8");
   const unit = /```ini\n([^`]*ExecStart=[^`]*)```/.exec(page)?.[1];
-  if (unit === undefined) throw new Error("docs/guides/install.md shows no systemd unit");
+  if (unit === undefined) throw new Error("docs/guides/install.md contains no systemd unit");
   return unit;
 }

@@ -1,4 +1,6 @@
-/** Wherry installed outside its checkout, each way in an empty folder: from the repository and from the packed package by npm, as a Debian package, as an archive. */
+/**
+ * Installs Wherry into empty directories: with npm from Git and from a tarball, from the .deb, and from the .tar.xz.
+ */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { existsSync } from "node:fs";
 import { mkdtemp, readdir, rm } from "node:fs/promises";
@@ -42,6 +44,9 @@ test("npm gives a command that runs, from the repository and from the package", 
 
 test("a Debian package and an archive hold the executable with its unit, completion and notices", async () => {
   const [debian = "", archive = ""] = writePackages(executable, folder);
+  expect(await must("sha256sum", ["--check", "SHA256SUMS"], { cwd: folder, timeoutMs })).toBe(
+    `wherry_${version}_amd64.deb: OK\nwherry-${version}-linux-amd64.tar.xz: OK\n`,
+  );
   await must("dpkg-deb", ["-x", debian, join(folder, "debian")], { timeoutMs });
   await must("tar", ["-C", folder, "-xJf", archive], { timeoutMs });
   const unpacked = join(folder, `wherry-${version}-linux-amd64`);

@@ -46,8 +46,8 @@ test("install.sh says what it will change, asks, and puts all of an archive in i
   const archive = join(folder, "wherry.tar.xz");
   const dry = install(["--dry-run", "--root", root, archive]);
   expect(dry.status).toBe(0);
-  expect(dry.out).toContain(`  new       ${root}/usr/local/bin/wherry\n`);
-  expect(install(["--root", root, archive])).toMatchObject({ status: 2, err: expect.stringContaining("say --yes") });
+  expect(dry.out).toContain(`  new        ${root}/usr/local/bin/wherry\n`);
+  expect(install(["--root", root, archive])).toMatchObject({ status: 2, err: expect.stringContaining("use --yes") });
   expect(existsSync(root)).toBe(false);
 
   // Of somebody else's, in the same folder.
@@ -56,7 +56,7 @@ test("install.sh says what it will change, asks, and puts all of an archive in i
   expect(install(["--yes", "--root", root, archive]).status).toBe(0);
   expect(readFileSync(join(root, "etc/systemd/system/wherry.service"), "utf8")).toBe("wherry.service");
   expect((await installedFiles(root)).length).toBe(6);
-  expect(install(["--dry-run", "--root", root, archive]).out).toContain(`  the same  ${root}/usr/local/bin/wherry\n`);
+  expect(install(["--dry-run", "--root", root, archive]).out).toContain(`  unchanged  ${root}/usr/local/bin/wherry\n`);
 
   await removeInstallation(root);
   expect(await installedFiles(root)).toEqual([]);
@@ -72,12 +72,12 @@ test("install.sh stops at what would keep Wherry from running, and at words that
   const archive = join(folder, "wherry.tar.xz");
   const other = join(folder, "other");
   const refused = install(["--yes", "--root", other, archive], { FOUND: "1" });
-  expect(refused).toMatchObject({ status: 1, err: expect.stringContaining("say --force") });
+  expect(refused).toMatchObject({ status: 1, err: expect.stringContaining("use --force") });
   expect(existsSync(other)).toBe(false);
   expect(install(["--yes", "--force", "--root", other, archive], { FOUND: "1" }).status).toBe(0);
   expect(install(["--rooot", other])).toMatchObject({
     status: 2,
     err: expect.stringContaining("unknown flag --rooot"),
   });
-  expect(install([join(folder, "none.tar.xz")]).err).toContain("there is no file");
+  expect(install([join(folder, "none.tar.xz")]).err).toContain("file not found");
 });
