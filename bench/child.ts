@@ -1,4 +1,4 @@
-/** Processes of a bench, and what their parent asks of them: a line of JSON for each question and each answer, one at a time. */
+/** Child processes of a benchmark. Each command and each response is one line of JSON, sent one at a time. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 
@@ -23,7 +23,7 @@ export class Child {
     });
     child.on("exit", (code, signal) => {
       for (const { reject } of this.#answers.splice(0))
-        reject(new Error(`${this.#name} has ended with ${code ?? signal}: ${this.#log}`));
+        reject(new Error(`${this.#name} exited with ${code ?? signal}: ${this.#log}`));
     });
   }
 
@@ -36,7 +36,7 @@ export class Child {
     const answered = new Promise<unknown>((resolve, reject) => {
       this.#answers.push({ resolve, reject });
     });
-    if (this.#process.exitCode !== null) throw new Error(`${this.#name} has ended: ${this.#log}`);
+    if (this.#process.exitCode !== null) throw new Error(`${this.#name} has exited: ${this.#log}`);
     this.#process.stdin?.write(`${JSON.stringify(question)}\n`);
     return answered.then(read);
   }

@@ -1,6 +1,7 @@
 /**
- * The console in figures: `bun bench/console.ts [--minutes 60] [--no-phone]`, as root, after ./scripts/build.sh. What a browser loads; how soon a
- * throttled phone shows content; frames a second and the heap with 500 pods that change, while logs stream. All in network namespaces of its own.
+ * The console benchmark: `bun bench/console.ts [--minutes 60] [--no-phone]`, as root, after ./scripts/build.sh.
+ * Measures the download size, the load time on a throttled phone, and the frame rate and heap with 500 changing pods
+ * and streaming logs. Runs in separate network namespaces.
  */
 import { existsSync } from "node:fs";
 import { loadavg } from "node:os";
@@ -18,8 +19,7 @@ const { values } = parseArgs({
   options: { minutes: { type: "string", default: "60" }, "no-phone": { type: "boolean" } },
 });
 const minutes = Number(values.minutes);
-if (!Number.isInteger(minutes) || minutes < 0)
-  throw new Error(`--minutes ${values.minutes} is no whole number of minutes`);
+if (!Number.isInteger(minutes) || minutes < 0) throw new Error(`--minutes ${values.minutes} must be a whole number`);
 
 const home = "https://192.0.2.11:6443/console/";
 const pods = "/api/v1/namespaces/default/pods";
@@ -34,7 +34,7 @@ async function sizes(): Promise<void> {
     Math.round(some.reduce((sum, text) => sum + gzipSync(text).length, 0) / 1000);
   const editor = files.filter((text) => text.includes("cm-scroller") && text.includes("import"));
   console.log(
-    `gzipped: ${kilobytes(files) - kilobytes(editor)} kB without the editor, which has ${kilobytes(editor)} kB`,
+    `gzipped: ${kilobytes(files) - kilobytes(editor)} kB without the editor, which adds ${kilobytes(editor)} kB`,
   );
 }
 
@@ -71,7 +71,7 @@ async function firstContent(browser: Browser, signedIn: BrowserContext): Promise
     }
     const of = (key: keyof (typeof runs)[number]) => Math.round(median(runs.map((one) => one[key])));
     console.log(
-      `${name}: first paint ${of("paint")} ms, the cluster's facts ${of("facts")} ms, ${of("bytes")} bytes; ${load()}`,
+      `${name}: first paint ${of("paint")} ms, cluster data ${of("facts")} ms, ${of("bytes")} bytes; ${load()}`,
     );
   }
 }
@@ -132,7 +132,7 @@ async function watchCrowd(context: BrowserContext): Promise<void> {
     const after = await metrics();
     const heap = `heap ${((after.get("JSHeapUsedSize") ?? 0) / 1e6).toFixed(1)} MB, ${after.get("Nodes")} nodes`;
     console.log(
-      `${name}: ${rate.toFixed(0)} frames a second, main thread ${(busy * 100).toFixed(0)} % of a core, ${heap}; ${load()}`,
+      `${name}: ${rate.toFixed(0)} frames/s, main thread ${(busy * 100).toFixed(0)} % of a core, ${heap}; ${load()}`,
     );
   };
   await sample("an empty page", 0);
@@ -145,7 +145,8 @@ async function watchCrowd(context: BrowserContext): Promise<void> {
   for (let minute = 1; minute <= minutes; minute++) {
     const last = await page.locator(".logs .line").last().textContent();
     await sample(`the app with its logs, minute ${minute}`, 60_000);
-    if (last === (await page.locator(".logs .line").last().textContent())) throw new Error("the logs stand still");
+    if (last === (await page.locator(".logs .line").last().textContent()))
+      throw new Error("the log view stopped updating");
   }
 }
 

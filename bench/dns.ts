@@ -1,8 +1,8 @@
 /**
- * `bun bench/dns.ts [--against coredns] [--seconds S] [--runs N] [--json]`: the cluster's DNS server beside CoreDNS with the cache and the
- * order of kubeadm's Corefile, for the same names, in a network namespace of its own, in turn; medians of N runs. CoreDNS answers from its cache, as it does in
- * a cluster too. Who asks shares the machine's processors: read ratios, and the processor time that an answer took. COREDNS names the executable where it is
- * not on PATH.
+ * The DNS benchmark: `bun bench/dns.ts [--against coredns] [--seconds S] [--runs N] [--json]`. Alternates between
+ * Wherry's DNS server and CoreDNS in a separate network namespace, and reports medians. CoreDNS has the cache and
+ * plugin order of kubeadm's Corefile, so it responds from its cache, as in a cluster. The clients share the host's
+ * CPUs, so compare ratios and CPU time per query. Set COREDNS if the binary is not on the PATH.
  */
 import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
@@ -118,7 +118,7 @@ async function main(): Promise<void> {
   const coreDns = process.env.COREDNS ?? "coredns";
   const hasCoreDns = spawnSync(coreDns, ["-version"]).status === 0;
   if (!hasCoreDns)
-    console.log("bench dns: no coredns on PATH, nor where COREDNS says (conda-forge has it): its figures are left out");
+    console.log("bench dns: skipping CoreDNS, which is not on the PATH or at $COREDNS (conda-forge has it)");
 
   const namespaces = new BenchNamespaces();
   const { directory } = namespaces;
@@ -159,9 +159,9 @@ async function main(): Promise<void> {
         });
       add("answers", "rate", median(rate), "/s");
       add("99th percentile", "late", median(late), "µs");
-      add("processor time an answer", "cost", median(cost), "µs");
+      add("CPU time per query", "cost", median(cost), "µs");
       figures.push({
-        name: `memory after that (PSS): ${name}`,
+        name: `memory after the load (PSS): ${name}`,
         value: proportionalSetSize(pid) / 2 ** 20,
         unit: "MiB",
       });

@@ -1,6 +1,7 @@
 /**
- * Three servers as processes on one machine: the leader is killed (SIGKILL) or stopped (SIGSTOP), and the time until the next write is
- * acknowledged is taken. `bun run bench failover [--runs N]`; needs dist/wherry. In a network namespace of its own, without Docker.
+ * The failover benchmark: `bun run bench failover [--runs N]`. Runs three servers from dist/wherry in a separate
+ * network namespace, without Docker. Kills (SIGKILL) or pauses (SIGSTOP) the leader, and measures the time until the
+ * next acknowledged write.
  */
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
@@ -16,7 +17,7 @@ const runs = Number(process.argv[2] ?? 20);
 function must(...command: string[]): void {
   const [program = "", ...args] = command;
   const { status, stderr } = spawnSync(program, args, { encoding: "utf8" });
-  if (status !== 0) throw new Error(`"${command.join(" ")}" ended with ${status}: ${stderr}`);
+  if (status !== 0) throw new Error(`"${command.join(" ")}" exited with code ${status}: ${stderr}`);
 }
 
 if (process.env.WHERRY_FAILOVER === undefined) {
@@ -62,7 +63,7 @@ class Server {
     await Promise.race([
       once(child.stdout, "data"),
       once(child, "exit").then(() => {
-        throw new Error(`the server at ${this.address} ended before it was ready`);
+        throw new Error(`the server at ${this.address} exited before it was ready`);
       }),
     ]);
   }
@@ -104,7 +105,7 @@ interface Members {
 
 const servers = addresses.map((address) => new Server(address));
 const [first] = servers;
-if (first === undefined) throw new Error("there are three");
+if (first === undefined) throw new Error("no servers were started");
 
 async function members(via: Server): Promise<Members["members"]> {
   const response = await via.request("GET", "/wherry/v1/members");
@@ -115,7 +116,7 @@ async function members(via: Server): Promise<Members["members"]> {
 async function until(what: string, condition: () => Promise<boolean>): Promise<void> {
   const deadline = performance.now() + 60_000;
   while (!(await condition().catch(() => false))) {
-    if (performance.now() > deadline) throw new Error(`Waited a minute in vain for ${what}`);
+    if (performance.now() > deadline) throw new Error(`Timed out after a minute waiting for ${what}`);
     await Bun.sleep(50);
   }
 }
@@ -130,7 +131,7 @@ const write = async (via: Server) => {
   const metadata = { name: `write-${number++}` };
   const response = await via.request("POST", "/api/v1/namespaces/default/configmaps", { metadata });
   await response.arrayBuffer();
-  if (response.status !== 201) throw new Error(`a write was answered with ${response.status}`);
+  if (response.status !== 201) throw new Error(`a write returned ${response.status}`);
 };
 
 const median = (values: readonly number[]) =>
@@ -164,7 +165,7 @@ try {
       await leader.end();
       await leader.start();
       await until("the server to be back", allWell(other));
-      await until("the first server to know it", allWell(first));
+      await until("the first server to see it", allWell(first));
     }
     const sorted = [...times].sort((a, b) => a - b);
     console.log(

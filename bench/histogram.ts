@@ -1,4 +1,4 @@
-/** How long operations took, in buckets of about 3 %, so that processes can tell each other a million of them in a line. */
+/** A latency histogram with buckets about 3% wide, so that a million samples fit in one line of JSON. */
 export class Histogram {
   /** Milliseconds go in, microseconds are counted. */
   readonly counts: Float64Array;

@@ -1,4 +1,4 @@
-/** Figures, side by side with others' in one run. `--help` says what there is; `bun run bench store` and `bun run bench api` have options of their own. */
+/** The entry point of the benchmarks: `bun run bench --help`. Results are in docs/internals/benchmarks.md. */
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
@@ -16,15 +16,18 @@ const scripts: Readonly<Record<string, string>> = {
   failover: join(import.meta.dirname, "failover.ts"),
 };
 const known = ["start", "idle", "pods", ...Object.keys(scripts)];
-const usage = `Usage: bun run bench [NAME...] [--runs N] [--minutes M] [--pods N] [--against PEER] [--json]
+const usage = `Usage: bun run bench [NAME...] [OPTIONS]
 
-NAME is ${known.join(", ")} or watch; all but watch unless told.
-  --runs N        of start, pods and failover (20)
-  --minutes M     of idle (30)
-  --pods N        that rest in idle (10), that start at once in pods (1)
-  --against PEER  beside a real one, where a bench has one
-  --json
-bun run bench store --help, bun run bench api --help: what those two have besides.`;
+NAME is ${known.join(", ")} or watch (default: all except watch).
+
+Options:
+  --runs N        Runs of start, pods and failover (default: 20)
+  --minutes M     Duration of idle (default: 30)
+  --pods N        Running pods in idle (default: 10), or pods started at once in pods (default: 1)
+  --against NAME  Compare with other software, if the benchmark supports it
+  --json          Print JSON
+
+The store and API benchmarks have more options: see "bun run bench store --help" and "bun run bench api --help".`;
 
 function wrong(text: string): never {
   console.error(`error: ${text}\n\n${usage}`);
@@ -71,7 +74,7 @@ const numberOf = (name: "runs" | "minutes" | "pods"): number => {
 };
 const [runs, minutes] = [numberOf("runs"), numberOf("minutes")];
 const pods = values.pods === undefined ? undefined : numberOf("pods");
-for (const name of names) if (!known.includes(name)) wrong(`there is no bench "${name}"`);
+for (const name of names) if (!known.includes(name)) wrong(`unknown benchmark "${name}"`);
 
 for (const name of names.length > 0 ? names : known) {
   if (name === "start") await benchStart(runs, json);

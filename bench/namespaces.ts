@@ -1,4 +1,4 @@
-/** Network namespaces for one bench, and what runs in them; all of it goes with `close`. */
+/** The network namespaces of one benchmark and the processes in them. `close` removes both. */
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { mkdtempSync, realpathSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -51,7 +51,7 @@ export class BenchNamespaces {
       };
       child.stdout.on("data", read);
       child.stderr.on("data", read);
-      child.on("exit", (code) => reject(new Error(`${command.join(" ")} ended with ${code}: ${text}`)));
+      child.on("exit", (code) => reject(new Error(`${command.join(" ")} exited with code ${code}: ${text}`)));
     });
   }
 
@@ -59,7 +59,7 @@ export class BenchNamespaces {
   ran(command: readonly string[], which = ""): string {
     const options = { encoding: "utf8", maxBuffer: 2 ** 26 } as const;
     const { status, stdout, stderr } = spawnSync("ip", ["netns", "exec", this.name(which), ...command], options);
-    if (status !== 0) throw new Error(`${command.join(" ")} ended with ${status}: ${stdout}${stderr}`);
+    if (status !== 0) throw new Error(`${command.join(" ")} exited with code ${status}: ${stdout}${stderr}`);
     if (stderr !== "") process.stderr.write(stderr);
     return stdout;
   }

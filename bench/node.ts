@@ -1,4 +1,4 @@
-/** Benches of a whole node: start, memory and writes while idle, start of a pod against two `docker run`s. */
+/** Node benchmarks: startup time, idle memory and disk writes, and pod startup compared with two `docker run`s. */
 import { statSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
 import Docker from "dockerode";
@@ -42,7 +42,7 @@ export async function benchStart(runs: number, json: boolean): Promise<void> {
     print(
       "start",
       [
-        { name: `spawn to ready line, median of ${runs}`, value: median(times), unit: "ms", against: "aim 500" },
+        { name: `spawn to ready line, median of ${runs}`, value: median(times), unit: "ms", against: "target 500" },
         { name: "slowest", value: Math.max(...times), unit: "ms" },
         { name: "size of the executable", value: statSync(executable).size / 1e6, unit: "MB" },
       ],
@@ -66,14 +66,14 @@ export async function benchIdle(minutes: number, pods: number, json: boolean): P
     await delay(minutes * 60_000);
     const figures: Measurement[] = [
       {
-        name: `memory with ${pods} pods (sum of PSS)`,
+        name: `memory with ${pods} pods (PSS, without Docker)`,
         value: pids.reduce((sum, pid) => sum + proportionalSetSize(pid), 0) / 1e6,
         unit: "MB",
-        against: "aim 150 with ten, 200 with 110",
+        against: "target 150 with 10 pods, 200 with 110",
       },
       ...pids.map((pid) => ({ name: `  of which process ${pid}`, value: proportionalSetSize(pid) / 1e6, unit: "MB" })),
       {
-        name: "processor",
+        name: "CPU",
         value: ((used() - usedBefore) / (minutes * 60)) * 100,
         unit: "% of a core",
         against: "aim 1",
@@ -115,7 +115,7 @@ async function timed<T>(count: number, start: (index: number) => Promise<T>) {
   return { ms: performance.now() - from, results };
 }
 
-/** From POST to Ready of the last of `atOnce` pods, in turn with as many pairs of containers that the Engine creates and starts. */
+/** From POST until the last is Ready of `atOnce` pods, in turn with as many pairs of containers that the Engine creates and starts. */
 export async function benchPods(runs: number, atOnce: number, json: boolean): Promise<void> {
   const docker = new Docker();
   await withNode(async (node) => {
@@ -136,7 +136,7 @@ export async function benchPods(runs: number, atOnce: number, json: boolean): Pr
     print(
       "pods",
       [
-        { name: `${atOnce} at once, POST to Ready of the last, median of ${runs}`, value: median(pods), unit: "ms" },
+        { name: `${atOnce} at once, POST until the last is Ready, median of ${runs}`, value: median(pods), unit: "ms" },
         { name: `${atOnce} times two docker runs, same run`, value: median(plain), unit: "ms" },
         {
           name: "ratio, round by round",
@@ -163,5 +163,5 @@ async function untilReady(node: NodeUnderTest, name: string, resourceVersion: st
       if (event.object.status.conditions?.some(({ type, status }) => type === "Ready" && status === "True")) return;
     }
   }
-  throw new Error(`Cannot see ${name} become Ready: the watch ended`);
+  throw new Error(`The watch closed before ${name} became Ready`);
 }

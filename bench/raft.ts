@@ -1,7 +1,7 @@
 /**
- * What consensus itself costs, without disk and network: `bun bench/raft.ts [PROPOSALS]`. One and three members in one
- * process, writes that are durable at once; 1, 16 and 1000 proposals of 512 bytes a turn. Microseconds and messages a proposal,
- * medians of five runs.
+ * Measures the cost of consensus without disk or network: `bun run bench raft`, or `bun bench/raft.ts [PROPOSALS]`.
+ * Runs one and three members in one process, with batches of 1, 16 and 1000 proposals of 512 bytes. Writes are durable
+ * immediately. Reports time and message counts, as medians of five runs.
  */
 import { realClock } from "../src/env/real/clock.ts";
 import { Raft } from "../src/raft/raft.ts";
@@ -92,7 +92,7 @@ for (const count of [1, 3])
     const runs = Array.from({ length: 5 }, () => run(count, batch));
     const micros = median(runs.map((figures) => figures.micros));
     console.log(
-      `${count} members, ${String(batch).padStart(4)} proposals a turn: ${micros.toFixed(2).padStart(6)} µs a proposal, ` +
-        `${median(runs.map(({ messages }) => messages)).toFixed(1)} messages a turn`,
+      `${count} members, ${String(batch).padStart(4)} proposals per batch: ${micros.toFixed(2).padStart(6)} µs per proposal, ` +
+        `${median(runs.map(({ messages }) => messages)).toFixed(1)} messages per batch`,
     );
   }

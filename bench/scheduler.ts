@@ -1,7 +1,7 @@
 /**
- * Processor time from waiting pods to bound ones: `bun run bench scheduler [--json]`. The real API and store, on a disk in memory, and the
- * real scheduler; nodes are objects only. It is the whole process's time: each binding and each event is written too. The first round only warms up,
- * as the server is that has run for a minute.
+ * Measures the CPU time to bind pending pods: `bun run bench scheduler [--json]`. Uses the real scheduler, API and
+ * store on an in-memory disk; nodes are only API objects. The time covers the entire process, including the write of
+ * each binding and event. The first round is a warm-up.
  */
 import { createApiCore } from "../src/api/registry/api_core.ts";
 import { ensureSystemObjects } from "../src/api/registry/system_objects.ts";
@@ -32,9 +32,9 @@ interface Load {
 
 const term = (topologyKey: string, app: string) => ({ topologyKey, labelSelector: { matchLabels: { app } } });
 const loads: readonly Load[] = [
-  { what: "pods that ask for processor and memory", nodes: 3, pods: 1000, apps: 10, aimMs: 2000 },
+  { what: "pods with CPU and memory requests", nodes: 3, pods: 1000, apps: 10, aimMs: 2000 },
   {
-    what: "pods that must be in the zone of their kind, and wish to be on other nodes",
+    what: "pods with required zone affinity and preferred node anti-affinity",
     nodes: 3,
     pods: 1000,
     apps: 20,
@@ -46,7 +46,7 @@ const loads: readonly Load[] = [
     }),
   },
   {
-    what: "pods that must not share a node with their kind",
+    what: "pods with required node anti-affinity",
     nodes: 100,
     pods: 3000,
     apps: 50,
@@ -56,7 +56,7 @@ const loads: readonly Load[] = [
   },
 ];
 
-/** Milliseconds of processor time. */
+/** Milliseconds of CPU time. */
 async function measure({ nodes, pods, apps, affinity }: Load): Promise<number> {
   const log = createLog({ level: "error", format: "text", clock, write: (line) => process.stderr.write(line) });
   const store = await openEmbeddedStore({
@@ -120,7 +120,5 @@ for (const [at, load] of loads.entries()) {
 if (process.argv.includes("--json")) console.log(JSON.stringify(figures));
 else
   for (const { what, pods, nodes, processorMs, aimMs } of figures)
-    console.log(
-      `${pods} ${what}, ${nodes} nodes: ${processorMs} ms of processor time${aimMs ? ` (aim ${aimMs})` : ""}`,
-    );
+    console.log(`${pods} ${what}, ${nodes} nodes: ${processorMs} ms of CPU time${aimMs ? ` (target ${aimMs})` : ""}`);
 process.exit(0);

@@ -1,4 +1,4 @@
-/** What benches share: medians, and what the kernel says of processes. */
+/** Helpers for all benchmarks: medians, process statistics from /proc, and output. */
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 
 export function median(values: readonly number[]): number {

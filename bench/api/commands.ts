@@ -1,4 +1,4 @@
-/** What the bench asks of a process of clients. */
+/** The commands that the API benchmark sends to its client process, and their results. */
 import { z } from "zod";
 
 const operationNames = ["get", "create", "patch", "list", "churn"] as const;

@@ -1,7 +1,7 @@
 /**
- * The API without a socket, for main.ts: `bun bench/api/in_process.ts CHECKOUT` runs the handler of that checkout with a core and a
- * store of its own (on the real disk) and prints figures as JSON: how many of each request a second with 64 clients, the 50th and 99th
- * hundredth of their times, and what 1,000 watchers are given of changes.
+ * Measures the API handler without a socket. `bun bench/api/in_process.ts CHECKOUT` runs that checkout's handler with a
+ * store on the real disk. It prints JSON: the rate, p50 and p99 of each request type with 64 clients, and of events
+ * delivered to 1,000 watchers.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -89,7 +89,7 @@ async function main(checkout: string): Promise<void> {
   const open = async (expected: number, path: string, init: RequestInit = {}): Promise<Response> => {
     const request = new Request(`https://localhost${path}`, { ...init, headers: { ...headers, ...init.headers } });
     const response: Response = await handler.fetch(request, { address: "127.0.0.1" });
-    if (response.status !== expected) throw new Error(`${path} was answered with ${response.status}`);
+    if (response.status !== expected) throw new Error(`${path} returned ${response.status}`);
     return response;
   };
   const ask = async (expected: number, path: string, init?: RequestInit) =>
@@ -146,7 +146,7 @@ async function watch(
   let wanted = 0;
   let all = () => {};
   const readers = streams.map(({ body }) => {
-    if (body === null) throw new Error("a watch has no body");
+    if (body === null) throw new Error("the watch response has no body");
     const reader = body.getReader();
     void (async () => {
       for (;;) {

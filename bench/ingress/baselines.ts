@@ -1,4 +1,4 @@
-/** How others are told to do what Wherry does: TLS, HTTP/1.1 and HTTP/2, one thread, kept connections to the back end. */
+/** HAProxy and nginx configured like Wherry: TLS, HTTP/1.1 and HTTP/2, one thread, and backend keep-alive. */
 export interface BaselineSetup {
   /** A folder of its own, with tls.crt, tls.key and, for HAProxy, both in tls.pem. */
   readonly folder: string;

@@ -1,7 +1,7 @@
 /**
- * `bun run bench ingress [--against haproxy,nginx] [--seconds S] [--runs N] [--json]`: the HTTP engine behind Ingresses beside others, each with one thread,
- * in turn on the same back end; medians of N runs. h2load (Debian: nghttp2-client) asks over TLS. Load, proxy and back end share the machine's
- * processors: read ratios, and the processor time that a request took.
+ * The ingress benchmark: `bun bench/ingress/main.ts [--against haproxy,nginx] [--seconds S] [--runs N] [--json]`.
+ * h2load (Debian: nghttp2-client) sends requests over TLS to each proxy in turn, and medians are reported. Every proxy
+ * has one thread and the same backend. All processes share the host's CPUs, so compare ratios and CPU time per request.
  */
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -47,7 +47,7 @@ interface Load {
 
 const loads: readonly Load[] = [
   { name: "HTTP/1.1, 64 connections", options: ["--h1", "-c64"] },
-  { name: "HTTP/2, 16 connections with 16 requests each at once", options: ["-c16", "-m16"] },
+  { name: "HTTP/2, 16 connections with 16 streams each", options: ["-c16", "-m16"] },
   {
     name: "new connections, 64 at a time",
     options: ["--h1", "-c2000", "--rate=64", "--rate-period=10ms"],
@@ -139,7 +139,7 @@ async function main(): Promise<void> {
     const targets: { name: string; port: number; pid: number }[] = [];
     for (const peer of baselines.filter(({ program }) => values.against.split(",").includes(program))) {
       if (spawnSync(peer.program, ["-v"]).status !== 0) {
-        console.log(`bench ingress: no ${peer.name} here (apt-get install ${peer.program}): its figures are left out`);
+        console.log(`bench ingress: skipping ${peer.name}, which is not installed (apt-get install ${peer.program})`);
         continue;
       }
       const place = { folder: join(folder, peer.program), port: await freePort(), backendPort };
@@ -185,13 +185,13 @@ async function main(): Promise<void> {
           name: `${load.name}: ${name}`,
           value: rate(name),
           unit: "/s",
-          against: `${ratio}p99 ${p99} ms, ${cost} µs of processor each`,
+          against: `${ratio}p99 ${p99} ms, ${cost} µs CPU per request`,
         });
       }
     }
     for (const { name, pid } of targets)
       figures.push({
-        name: `memory after all that (PSS): ${name}`,
+        name: `memory after the load (PSS): ${name}`,
         value: proportionalSetSize(pid) / 2 ** 20,
         unit: "MiB",
       });

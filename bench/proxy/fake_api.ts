@@ -1,4 +1,4 @@
-/** As much of an API server as kube-proxy asks for: lists and watches of a few kinds, over plain HTTP. */
+/** A minimal API server for kube-proxy: lists and watches of a few kinds, over plain HTTP. */
 import type { EndpointSlice } from "../../src/kinds/discovery/endpoint_slice.ts";
 import { type BenchObjects, nodeName } from "./services.ts";
 

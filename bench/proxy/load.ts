@@ -1,4 +1,4 @@
-/** The back end, and who calls it. */
+/** The backend and the load generator of the Service proxy benchmark. */
 import { realClock } from "../../src/env/real/clock.ts";
 
 export const backend = { address: "10.42.0.5", ports: { reply: 18080, bulk: 18081, udp: 18082 } } as const;

@@ -1,8 +1,10 @@
 /**
- * `bun bench/proxy/main.ts [--against haproxy,kube-proxy] [--seconds S] [--runs N] [--json]`: Services carried by the kernel and in user space, beside
- * kube-proxy's nftables mode, HAProxy (mode tcp, one thread) and no proxy at all. A client and a back end stand in network namespaces of their own, as two pods of a node
- * do, and call through a third one, the node; kube-proxy has a node of its own. They take turns; medians of N runs. All of them share the machine's processors: read
- * ratios. Needs dist/wherry. KUBE_PROXY names the executable where it is not in /opt/k8s/bin (conda-forge: kubernetes-server).
+ * The Service proxy benchmark: `bun bench/proxy/main.ts [--against haproxy,kube-proxy] [--seconds S] [--runs N]
+ * [--json]`. Compares in-kernel and userspace forwarding with kube-proxy (nftables mode), HAProxy (TCP mode, one
+ * thread) and no proxy, in alternating runs, and reports medians.
+ * The client and the backend each have a network namespace, like two pods, and connect through a third, the node.
+ * kube-proxy has a separate node. All processes share the host's CPUs, so compare ratios. Requires dist/wherry. Set
+ * KUBE_PROXY if that binary is not in /opt/k8s/bin (conda-forge: kubernetes-server).
  */
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -37,7 +39,7 @@ const loads: readonly {
 }[] = [
   { kind: "bulk", name: "one bulk stream", port: "bulk", streams: 1, unit: "MiB/s" },
   { kind: "bulk", name: "8 bulk streams", port: "bulk", streams: 8, unit: "MiB/s" },
-  { kind: "requests", name: "requests on 64 kept connections", port: "reply", streams: 64, unit: "/s" },
+  { kind: "requests", name: "requests on 64 keep-alive connections", port: "reply", streams: 64, unit: "/s" },
   { kind: "connections", name: "new connections, 64 at a time", port: "reply", streams: 64, unit: "/s" },
   { kind: "udp", name: "UDP echo, 16 clients", port: "udp", streams: 16, unit: "/s" },
 ];
@@ -79,12 +81,10 @@ async function main(): Promise<void> {
     console.log("bench proxy: skipped, because network namespaces need root");
     return;
   }
-  if (!existsSync(builtExecutable)) throw new Error(`There is no ${builtExecutable}: run ./scripts/build.sh first`);
+  if (!existsSync(builtExecutable)) throw new Error(`Cannot find ${builtExecutable}: run ./scripts/build.sh first`);
   const withKubeProxy = against.includes("kube-proxy") && existsSync(kubeProxy);
   if (against.includes("kube-proxy") && !withKubeProxy)
-    console.log(
-      `bench proxy: no kube-proxy at ${kubeProxy} (conda-forge: kubernetes-server): its figures are left out`,
-    );
+    console.log(`bench proxy: skipping kube-proxy, which is not at ${kubeProxy} (conda-forge: kubernetes-server)`);
   for (const others of [0, ...(withKubeProxy ? [manyServices] : [])]) {
     const nodes: BenchNamespaces[] = [];
     try {
@@ -100,8 +100,8 @@ async function main(): Promise<void> {
           const { firstMs, changeMs, memoryBytes } = JSON.parse(found);
           const add = (what: string, value: number, unit: string) =>
             figures.push({ name: `${what}: ${name}`, value, unit });
-          add("a ready endpoint to its first connection", firstMs, "ms");
-          add("processor time of one change", changeMs, "ms");
+          add("endpoint ready to first connection", firstMs, "ms");
+          add("CPU time per endpoint change", changeMs, "ms");
           add("memory (PSS)", memoryBytes / 2 ** 20, "MiB");
         }
         return { node, pid: Number(/^ready (\d+)$/m.exec(said)?.[1]) };
@@ -132,12 +132,12 @@ async function main(): Promise<void> {
         for (const { name, pid } of targets)
           if (pid > 0)
             figures.push({
-              name: `memory after all that (PSS): ${name}`,
+              name: `memory after the load (PSS): ${name}`,
               value: proportionalSetSize(pid) / 2 ** 20,
               unit: "MiB",
-              against: `${(anonymousSize(pid) / 2 ** 20).toFixed(1)} of them not the program's file`,
+              against: `${(anonymousSize(pid) / 2 ** 20).toFixed(1)} anonymous`,
             });
-      const beside = others === 0 ? "" : `, beside ${others} Services with ${others * 4} endpoints`;
+      const beside = others === 0 ? "" : `, with ${others} Services with ${others * 4} endpoints`;
       print(`proxy (medians of ${runs} runs of ${seconds} s${beside})`, figures, json);
     } finally {
       for (const node of nodes) node.close();
@@ -169,7 +169,7 @@ function measure(chosen: typeof loads, targets: readonly Target[], runs: number,
       const notes = [
         ...(theirs === undefined ? [] : [`${(median(rate) / median(theirs.rate)).toFixed(2)} × ${peer}`]),
         ...(kind === "bulk" ? [] : [`p99 ${median(late).toFixed(2)} ms`]),
-        ...(median(cost) > 0 ? [`${median(cost).toFixed(1)} µs of processor each`] : []),
+        ...(median(cost) > 0 ? [`${median(cost).toFixed(1)} µs CPU per operation`] : []),
       ];
       figures.push({ name: `${name}: ${target}`, value: median(rate), unit, against: notes.join(", ") });
     }
@@ -198,7 +198,7 @@ ${section("reply")}${section("bulk")}`,
   );
   const started = await node.started(["haproxy", "-f", path, "-db", "-V"], /Available polling/).catch(() => undefined);
   if (started === undefined)
-    console.log("bench proxy: no HAProxy here (apt-get install haproxy): its figures are left out");
+    console.log("bench proxy: skipping HAProxy, which is not installed (apt-get install haproxy)");
   // It says nothing when it listens.
   else await new Promise<void>((resolve) => realClock.schedule(500, resolve));
   return started?.pid;

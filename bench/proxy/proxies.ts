@@ -1,4 +1,4 @@
-/** Each proxy with what feeds it, in a process of its own: says "ready", then does as it is told on the command line. */
+/** Runs one proxy and its control plane in a separate process, which prints "ready" and then executes commands. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
@@ -96,7 +96,7 @@ async function startKubeProxy(directory: string, others: number, executable: str
   const giveUpMs = realClock.monotonicMs() + 120_000;
   while (!(await answers(targetServices.kernel))) {
     if (realClock.monotonicMs() > giveUpMs || child.exitCode !== null)
-      throw new Error(`kube-proxy does not serve: ${said}`);
+      throw new Error(`kube-proxy did not become ready: ${said}`);
     await sleep(100);
   }
   return { replace: async (slice) => api.replace(slice), pids: [child.pid ?? 0], memoryOf: child.pid ?? 0 };

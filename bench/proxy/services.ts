@@ -1,4 +1,4 @@
-/** The Services of this bench, as objects of the API: some that are called, and as many others as are wanted, with four endpoints each. */
+/** The benchmark's Services: a few that receive the load, and any number of others with four endpoints each. */
 import type { Service } from "../../src/kinds/core/service.ts";
 import type { EndpointSlice } from "../../src/kinds/discovery/endpoint_slice.ts";
 import { backend } from "./load.ts";

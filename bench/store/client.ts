@@ -1,4 +1,4 @@
-/** A process of clients that load a store through gRPC, by questions on stdin. */
+/** A client process that loads a store over gRPC. It reads commands from standard input. */
 import { z } from "zod";
 import { serveCommands } from "../child.ts";
 import { grpcTarget } from "./grpc_target.ts";
@@ -15,7 +15,7 @@ const Target = z.object({
 
 let where: z.infer<typeof Target>["target"];
 const loader = new Loader(async (connections) => {
-  if (where === undefined) throw new Error("nobody has said what to load");
+  if (where === undefined) throw new Error("no endpoint was configured");
   return grpcTarget(where, connections);
 });
 await serveCommands((question) => {

@@ -1,4 +1,4 @@
-/** One to three members on this machine, of Wherry's store or of etcd, each a process with its own directory; TLS everywhere. */
+/** Starts one to three Wherry or etcd members on this host, with TLS. Each has its own process and directory. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -167,10 +167,10 @@ export async function startEtcd(count: number, directory: string, credentials: C
   const tls = { authority, certificate, key };
   const pids = processes.map(({ pid }) => pid ?? 0);
   try {
-    await eventually("etcd to answer", async () => (await grpcTarget({ endpoints, tls }, count)).close());
+    await eventually("etcd to respond", async () => (await grpcTarget({ endpoints, tls }, count)).close());
   } catch (error) {
     await end();
-    throw new Error(`etcd does not answer: ${log}`, { cause: error });
+    throw new Error(`etcd is not responding: ${log}`, { cause: error });
   }
   return { name: "etcd", endpoints, tls, pids, directory, members: [], end };
 }
@@ -182,7 +182,7 @@ async function eventually(what: string, attempt: () => Promise<unknown>): Promis
       await attempt();
       return;
     } catch (error) {
-      if (performance.now() > deadline) throw new Error(`Waited 30 s in vain for ${what}`, { cause: error });
+      if (performance.now() > deadline) throw new Error(`Timed out after 30 s waiting for ${what}`, { cause: error });
       await Bun.sleep(100);
     }
   }

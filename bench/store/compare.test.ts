@@ -6,7 +6,7 @@ setDefaultTimeout(60_000);
 
 describe("the comparison with etcd", () => {
   test.skipIf(Bun.which("etcd") === null)(
-    "has figures of both for every load, and they are of this world (needs etcd)",
+    "reports plausible results for both stores under every load (needs etcd)",
     async () => {
       const told: Entry[] = [];
       const { rows, memory, inProcess } = await compareWithEtcd(

@@ -1,6 +1,6 @@
 /**
- * `bun run bench store --against etcd`: both under the same loads, through the same gRPC client, over TLS with client certificates, on
- * the same disk, in turn; medians of the rounds, and of the rounds' ratios. How to read it is said at the end of what it prints.
+ * `bun run bench store --against etcd`: alternates the same loads between both stores, with the same gRPC client,
+ * mutual TLS and the same disk. Reports the medians of the rounds and of their ratios, followed by a legend.
  */
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { cpus, tmpdir } from "node:os";
@@ -114,7 +114,7 @@ export async function compareWithEtcd(options: CompareOptions, report: (entry: E
         const [wherry, etcd] = clusters;
         const failed = started.find(({ status }) => status === "rejected");
         if (failed?.status === "rejected") throw failed.reason;
-        if (wherry === undefined || etcd === undefined) throw new Error("both are there");
+        if (wherry === undefined || etcd === undefined) throw new Error("a cluster is missing");
         const bench = new Bench(options, wherry, etcd);
         const weigh = async (when: string) => {
           await Bun.sleep(restMs);
@@ -301,7 +301,7 @@ async function* runInProcess(
   const cluster = await startWherry(count, directory, credentials);
   try {
     const [member] = cluster.members;
-    if (member === undefined) throw new Error("there is one member at least");
+    if (member === undefined) throw new Error("the cluster has no members");
     await fill(cluster, options.keys);
     const written = deviceCounter(directory);
     for (const operation of options.operations)
@@ -371,5 +371,5 @@ async function leaderOf({ endpoints, tls }: BenchCluster): Promise<string> {
       channel.close();
     }
   }
-  throw new Error("no member says that it leads");
+  throw new Error("the cluster has no leader");
 }

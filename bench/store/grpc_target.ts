@@ -45,7 +45,7 @@ class ChannelTarget implements Target {
 
   #channel(client: number): GrpcChannel {
     const channel = this.#channels[client % this.#channels.length];
-    if (channel === undefined) throw new Error("a target has one connection at least");
+    if (channel === undefined) throw new Error("the target has no connections");
     return channel;
   }
 
@@ -59,13 +59,13 @@ class ChannelTarget implements Target {
       methods.range.request.encode({ key }),
       options,
     );
-    if (answer.length < 512) throw new Error(`a key was answered with ${answer.length} bytes`);
+    if (answer.length < 512) throw new Error(`a get returned only ${answer.length} bytes`);
   }
 
   async range(client: number, key: Uint8Array, end: Uint8Array): Promise<void> {
     const request = methods.range.request.encode({ key, rangeEnd: end });
     const answer = await this.#channel(client).unary(methods.range.path, request, options);
-    if (answer.length < 50_000) throw new Error(`100 keys were answered with ${answer.length} bytes`);
+    if (answer.length < 50_000) throw new Error(`a range of 100 keys returned only ${answer.length} bytes`);
   }
 
   async update(client: number, key: Uint8Array, value: Uint8Array, revision: number): Promise<number> {
@@ -88,7 +88,7 @@ class ChannelTarget implements Target {
           if (canceled) reject(new Error(`a watch was cancelled: ${cancelReason}`));
           for (const { kv } of events) if (kv !== undefined) event(kv.value);
         },
-        ended: (error) => reject(error ?? new Error("a watch has ended")),
+        ended: (error) => reject(error ?? new Error("a watch closed unexpectedly")),
       });
       stream.send(methods.watch.request.encode({ createRequest: { key, rangeEnd } }));
     });

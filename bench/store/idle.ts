@@ -1,4 +1,4 @@
-/** What members cost while nobody asks for anything: `bun run bench store --idle [--minutes M] [--json]`, side by side with etcd. */
+/** Compares the resource use of idle members with etcd's: `bun run bench store --idle [--minutes M] [--json]`. */
 import { spawn } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -46,20 +46,20 @@ async function watchIdle({ name, pids }: BenchCluster, minutes: number): Promise
   const label = (what: string) => `${name}, ${pids.length === 1 ? "alone" : `${pids.length} members`}: ${what}`;
   return [
     {
-      name: label("processor, a member"),
+      name: label("CPU per member"),
       value: processor * 100,
       unit: "% of a core",
       ...(name === "wherry" ? { against: "aim 1" } : {}),
     },
     {
-      name: label("written a day, a member, at most"),
+      name: label("written per day and member, at most"),
       value: perDay / pids.length / 1e6,
       unit: "MB",
       ...(name === "wherry" ? { against: "aim 20" } : {}),
     },
-    { name: label("fdatasyncs a minute, a member"), value: syncs / minutes / pids.length, unit: "" },
-    { name: label("memory a member, resident"), value: resident / 1e6, unit: "MB" },
-    { name: label("of which no file's (anonymous)"), value: anonymous / 1e6, unit: "MB" },
+    { name: label("fdatasyncs per minute and member"), value: syncs / minutes / pids.length, unit: "" },
+    { name: label("memory per member (RSS)"), value: resident / 1e6, unit: "MB" },
+    { name: label("of which anonymous"), value: anonymous / 1e6, unit: "MB" },
   ];
 }
 

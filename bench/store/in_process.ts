@@ -1,4 +1,4 @@
-/** Figures of the embedded store in one process, on the real disk: puts, gets, ranges, memory, bytes written. Trust ratios only. */
+/** Measures the embedded store in process, on the real disk: puts, gets, ranges, memory and bytes written. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -74,7 +74,7 @@ export async function benchInProcess(seconds: number): Promise<void> {
   await store.close();
   const reopen = performance.now();
   const again = await open();
-  console.log(`opened again in ${(performance.now() - reopen).toFixed(0)} ms`);
+  console.log(`reopened in ${(performance.now() - reopen).toFixed(0)} ms`);
   await again.close();
   rmSync(directory, { recursive: true });
 }

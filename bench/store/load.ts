@@ -1,4 +1,4 @@
-/** A load: so many clients, each of whom does one thing after the other, on something that offers a store's operations. */
+/** A closed-loop load generator: each client sends its next operation when the previous one completes. */
 import { Histogram } from "../histogram.ts";
 
 export const operationNames = ["put", "get", "range", "txn", "watch"] as const;

@@ -1,4 +1,4 @@
-/** The side of a load's process: `prepare` connects, `run` makes the load, `drop` disconnects. */
+/** The commands of a load process: `prepare` connects, `run` generates the load, and `drop` disconnects. */
 import { z } from "zod";
 import { type Load, type LoadResult, operationNames, prepareLoad, type Target } from "./load.ts";
 
@@ -41,7 +41,7 @@ export class Loader {
         this.#load = await prepareLoad(this.#target, question);
         return {};
       case "run": {
-        if (this.#load === undefined) throw new Error("nothing was prepared");
+        if (this.#load === undefined) throw new Error("no load was prepared");
         const before = process.cpuUsage();
         const result = await this.#load(question.seconds);
         const { user, system } = process.cpuUsage(before);

@@ -1,4 +1,4 @@
-/** Figures of the store. `--help` says what there is. */
+/** The store benchmark: `bun run bench store --help`. */
 import { parseArgs } from "node:util";
 import { compareWithEtcd } from "./compare.ts";
 import { benchIdle } from "./idle.ts";
@@ -7,22 +7,26 @@ import { operationNames } from "./load.ts";
 import { benchServers } from "./servers.ts";
 import { header, legend, line } from "./table.ts";
 
-const usage = `Figures of the store, on the disk of $BENCH_DIR or else the temporary directory.
+const usage = `Usage: bun run bench store [--seconds S]             Measure the store in process, without gRPC
+       bun run bench store --against etcd [OPTIONS]  Compare it with etcd over gRPC (about nine minutes)
+       bun run bench store --idle [OPTIONS]          Compare the resource use of idle members with etcd's
+       bun run bench store --servers [OPTIONS]       Compare the memory of idle API servers on the store and on etcd
 
-bun run bench store [--seconds S]               in one process, without gRPC
-bun run bench store --against etcd [OPTIONS]    beside etcd, through gRPC: about nine minutes
-  --members 1,3                                 sizes of the clusters
-  --clients 1,16,128,1000
-  --operations put,get,range,txn,watch
-  --rounds 3  --seconds 1.5                     of each side in turn, for each load
-  --processes 2                                 that the clients are spread over
-  --through all|leader                          which members the clients talk to
-  --no-in-process                               without the same loads in Wherry's own process
-  --json
-bun run bench store --idle [OPTIONS]            what members cost while nobody asks for anything, beside etcd
-  --members 1,3  --minutes 3  --json
-bun run bench store --servers [OPTIONS]         memory of whole API servers at rest: on the store in them, and on etcd
-  --members 1,3  --json`;
+Data is written to $BENCH_DIR (default: the temporary directory).
+
+Options:
+  --members LIST        Cluster sizes (default: 1,3)
+  --minutes M           Duration of --idle (default: 3)
+  --json                Print JSON
+
+With --against etcd:
+  --clients LIST        Numbers of concurrent clients (default: 1,16,128,1000)
+  --operations LIST     Any of put, get, range, txn and watch (default: all)
+  --rounds N            Alternating rounds for each load (default: 3)
+  --seconds S           Duration of a round (default: 1.5)
+  --processes N         Client processes (default: 2)
+  --through all|leader  The members that clients connect to (default: all)
+  --no-in-process       Skip the in-process measurements`;
 
 const { values } = parseArgs({
   options: {
@@ -70,6 +74,6 @@ else if (values.against === "etcd") {
   );
   console.log(values.json ? JSON.stringify({ bench: "store against etcd", ...comparison }) : legend);
 } else {
-  console.error(`bench store: there is nothing to compare with "${values.against}"; --against etcd`);
+  console.error(`bench store: cannot compare with "${values.against}"; use --against etcd`);
   process.exit(2);
 }

@@ -1,6 +1,6 @@
 /**
- * A process that is one member of Wherry's store, as `wherry up` has it, with etcd's face: `bun member.ts SETUP`, by questions on
- * stdin. It can make loads too: in process, without gRPC.
+ * One store member with the etcd API, configured as in `wherry up`: `bun member.ts SETUP`. It reads commands from
+ * standard input, and can also generate load in process, without gRPC.
  */
 import { z } from "zod";
 import { realClock } from "../../src/env/real/clock.ts";

@@ -1,4 +1,4 @@
-/** What a member's process is told at its start. */
+/** The startup configuration of a member process. */
 import { z } from "zod";
 import { IdText, MemberText } from "../../src/store/membership/members_file.ts";
 

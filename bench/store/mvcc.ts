@@ -1,6 +1,7 @@
 /**
- * Figures of the store's state alone, without log and disk: `bun bench/store/mvcc.ts [KEYS]`. Applies puts of 512 bytes, then looks
- * for what would keep others waiting: snapshot, hash, compaction, restore, watchers. Trust ratios only, on a machine that is idle.
+ * Measures the store's in-memory state, without WAL or disk: `bun bench/store/mvcc.ts [KEYS]`. Applies 512-byte puts,
+ * then measures how long snapshots, hashing, compaction, restores and watchers block the event loop. Compare only
+ * ratios, on an idle host.
  */
 import { realClock } from "../../src/env/real/clock.ts";
 import { noConf } from "../../src/raft/types.ts";
@@ -40,7 +41,7 @@ function apply(state: StateMachine, what: string, count: number, keyOf: (at: num
   console.log(`${what}: ${Math.round((count / tookMs) * 1000)}/s, longest 1000 ${worstMs.toFixed(1)} ms`);
 }
 
-/** The longest turn of the event loop while `work` is under way. */
+/** The longest event-loop stall of the event loop while `work` is under way. */
 async function stalls(what: string, work: () => Promise<unknown>): Promise<void> {
   let over = false;
   let worstMs = 0;
@@ -56,7 +57,7 @@ async function stalls(what: string, work: () => Promise<unknown>): Promise<void>
   await work();
   const tookMs = performance.now() - from;
   over = true;
-  console.log(`${what}: ${tookMs.toFixed(0)} ms, longest turn ${worstMs.toFixed(1)} ms`);
+  console.log(`${what}: ${tookMs.toFixed(0)} ms, longest event-loop stall ${worstMs.toFixed(1)} ms`);
 }
 
 const turn = () => new Promise<void>((resolve) => setTimeout(resolve, 0));
@@ -68,20 +69,20 @@ apply(state, `${keys} new keys, scattered`, keys, (at) => (at * 7919) % keys);
 Bun.gc(true);
 const after = process.memoryUsage();
 console.log(
-  `memory a key of ${name(0).length} + ${value.length} bytes: ${((after.heapUsed - before.heapUsed) / keys).toFixed(0)} bytes of heap, rss ${megabytes(after.rss - before.rss)} MB`,
+  `memory per key of ${name(0).length} + ${value.length} bytes: ${((after.heapUsed - before.heapUsed) / keys).toFixed(0)} bytes of heap, rss ${megabytes(after.rss - before.rss)} MB`,
 );
 apply(state, `${keys} overwritten`, keys, (at) => (at * 104_729) % keys);
 
 const frozen = state.freeze({ clusterId: 1n, memberId: 1n, conf: { ...noConf, voters: [1n] } });
 const pieces: Uint8Array[] = [];
-await stalls("snapshot made", async () => {
+await stalls("snapshot created", async () => {
   for (const piece of encodeSnapshot(frozen.state, frozen.heads())) {
     pieces.push(piece);
     await turn();
   }
 });
 frozen.release();
-await stalls("hash of all", () => state.hashKv(0));
+await stalls("hash of all keys", () => state.hashKv(0));
 await stalls("compaction of half", async () => {
   const data = encodeProposal({
     session: 1n,
@@ -110,4 +111,4 @@ for (let at = 0; at < ranges; at++)
   );
 await turn();
 apply(state, `overwritten with ${ranges} watched ranges`, Math.min(keys, 100_000), (at) => at);
-console.log(`${told} calls of watchers`);
+console.log(`${told} watcher callbacks`);

@@ -1,6 +1,6 @@
 /**
- * What a store takes of a machine's memory as it is used: whole API servers at rest on the store in them, beside the same servers on
- * etcd. `bun run bench store --servers [--members 1,3] [--json]`; needs dist/wherry.
+ * Compares the memory of idle API servers on the embedded store and on etcd: `bun run bench store --servers [--members
+ * 1,3] [--json]`. Requires dist/wherry.
  */
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -26,16 +26,16 @@ export async function benchServers(counts: readonly number[], json: boolean): Pr
     const figures = (["resident", "anonymous"] as const).flatMap((of): Measurement[] => {
       const megabytes = (name: string, memory: number) => ({ name: `${of}: ${name}`, value: memory / 1e6, unit: "MB" });
       return [
-        megabytes("a server with its store", embedded[of]),
-        megabytes("a server on etcd", external.servers[of]),
-        megabytes("an etcd", external.etcd[of]),
+        megabytes("server with the embedded store", embedded[of]),
+        megabytes("server on etcd", external.servers[of]),
+        megabytes("etcd member", external.etcd[of]),
         {
-          ...megabytes("what the store adds to a server", embedded[of] - external.servers[of]),
+          ...megabytes("added by the embedded store", embedded[of] - external.servers[of]),
           against: `etcd ${Math.round(external.etcd[of] / 1e6)}`,
         },
       ];
     });
-    print(`memory at rest, ${count} server${count === 1 ? "" : "s"}, ${keys} keys`, figures, json);
+    print(`idle memory, ${count} server${count === 1 ? "" : "s"}, ${keys} keys`, figures, json);
   }
 }
 

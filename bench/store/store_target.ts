@@ -10,11 +10,11 @@ export function storeTarget(store: Store): Target {
     },
     get: async (_, key) => {
       const { kvs } = await store.range({ key });
-      if (kvs[0]?.value.length !== 512) throw new Error("a key has another value than was written");
+      if (kvs[0]?.value.length !== 512) throw new Error("a get returned the wrong value");
     },
     range: async (_, key, end) => {
       const { kvs } = await store.range({ key, end });
-      if (kvs.length !== 100) throw new Error(`100 keys were answered with ${kvs.length}`);
+      if (kvs.length !== 100) throw new Error(`a range of 100 keys returned ${kvs.length}`);
     },
     update: async (_, key, value, revision) => {
       const answer = await store.txn({

@@ -1,4 +1,4 @@
-/** How a comparison is told. */
+/** Formats the comparison with etcd as a table. */
 import { cpus } from "node:os";
 import type { Entry, Measured, Row } from "./compare.ts";
 import type { MemberMemory } from "./member_memory.ts";
@@ -40,7 +40,7 @@ export function line(entry: Entry): string {
     const megabytes = ({ resident, anonymous }: MemberMemory) =>
       `${short(resident / 1e6)} MB (${short(anonymous / 1e6)} anonymous)`;
     const { members, when, wherry, etcd } = entry;
-    return `memory a member, ${members} members, ${when}: wherry ${megabytes(wherry)}, etcd ${megabytes(etcd)}`;
+    return `memory per member, ${members} members, ${when}: wherry ${megabytes(wherry)}, etcd ${megabytes(etcd)}`;
   }
   if ("inProcess" in entry) {
     const { perSecond, p50Ms, p99Ms, serverMicros, writtenBytes } = entry.inProcess;
@@ -82,8 +82,13 @@ function row(cells: readonly (string | number)[]): string {
   return cells.map((cell, at) => String(cell).padStart(columns[at]?.[1] ?? 0)).join(" ");
 }
 
-export const legend = `Pairs are wherry's figure, then etcd's. Clients are spread over the members, a single one talks to the leader. watch counts events that arrived, and the time from a write's start to each.
-CPU: user and system time of the members' processes by operation. Written: what the device was told to write meanwhile, journal included.
-limit: what had nothing more to give: "clients" (their processes), "machine" (all ${cores} cores are in use, by members and clients together),
-"server" (Wherry's members have one thread each). With "clients" or "machine" the true ratio is further from 1. "others": processes that
-are no part of this took over a fifth of the machine, so that the figures are noise.`;
+export const legend = `In each pair, Wherry's value comes first and etcd's second.
+Clients are spread over the members; a single client connects to the leader.
+watch: the events delivered, and the time from the start of a write to each event.
+CPU: user and system time of the member processes, per operation.
+written: bytes written to the block device per operation, including the file system's journal.
+limit: the bottleneck.
+  clients  The client processes were saturated, so the true ratio is further from 1.
+  machine  Members and clients together used all ${cores} cores, so the true ratio is further from 1.
+  server   The members were saturated (a Wherry member has one thread).
+  others   Unrelated processes used over a fifth of the CPU, so the results are unreliable.`;
