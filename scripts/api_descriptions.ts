@@ -1,6 +1,6 @@
 /**
- * Writes src/api/http/openapi/descriptions.json from the published definitions: `bun scripts/api_descriptions.ts [--data DIR]`.
- * The texts are compressed, for they are read once in a long while (`kubectl explain`) and would weigh a megabyte.
+ * Generates the OpenAPI field descriptions from the published definitions: `bun scripts/api_descriptions.ts [--data
+ * DIR]`. They are stored compressed, because they take a megabyte and only `kubectl explain` reads them.
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -38,4 +38,4 @@ const file = join(import.meta.dirname, "../src/api/http/openapi/descriptions.jso
 const notice =
   "Descriptions of the Kubernetes 1.35 API, unchanged, out of its published OpenAPI definitions. Copyright The Kubernetes Authors. Licensed under the Apache License, Version 2.0 (see LICENSE).";
 writeFileSync(file, `${JSON.stringify({ notice, brotli: packed.toString("base64") }, undefined, 2)}\n`);
-console.log(`${file}: ${plain.length} bytes as ${packed.length}`);
+console.log(`${file}: ${plain.length} bytes, compressed to ${packed.length}`);

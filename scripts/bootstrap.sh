@@ -1,15 +1,15 @@
-# Sourced by test.sh, build.sh and demo.sh in the repository's root: from Node 20 and npm to a bun on the PATH.
+# Installs the npm packages and puts Bun on the PATH. test.sh, build.sh and demo.sh source it from the repository's root.
 for program in node npm; do
   command -v "$program" >/dev/null 2>&1 || {
-    echo "error: $program is not installed; Node 20 and npm are needed, for example by: apt-get install nodejs npm" >&2
+    echo "error: $program is not installed; install Node 20 and npm, for example with: apt-get install nodejs npm" >&2
     exit 1
   }
 done
 node -e 'process.exit(Number(process.versions.node.split(".")[0]) >= 20 ? 0 : 1)' || {
-  echo "error: this is node $(node --version); Node 20 or newer is needed" >&2
+  echo "error: Node 20 or later is required, but found $(node --version)" >&2
   exit 1
 }
-# Installed already: every package of the lock file that this platform needs, in its version.
+# Skip npm ci if every package that this platform needs is already installed at its locked version.
 node -e '
   const packages = (file) => Object.entries(JSON.parse(require("fs").readFileSync(file)).packages).filter(([path]) => path !== "");
   const installed = new Map(packages("node_modules/.package-lock.json"));

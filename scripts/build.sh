@@ -1,5 +1,6 @@
 #!/bin/sh
-# Writes dist/wherry, one executable. --baseline: for processors without AVX2. --packages: a .deb and a .tar.xz beside it.
+# Builds the executable dist/wherry. --baseline targets CPUs without AVX2. --packages also writes a .deb, a .tar.xz and
+# SHA256SUMS.
 set -eu
 cd "$(dirname "$0")/.."
 . scripts/bootstrap.sh

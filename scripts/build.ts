@@ -1,6 +1,7 @@
 /**
- * Builds dist/wherry, one executable: `bun scripts/build.ts [--baseline] [--packages] [--outfile FILE]`. `--baseline` takes a runtime for
- * processors without AVX2, which bun fetches from the npm registry. `--packages` writes a .deb and a .tar.xz beside it.
+ * Builds the executable dist/wherry: `bun scripts/build.ts [--baseline] [--packages] [--outfile FILE]`. `--baseline`
+ * uses a runtime for CPUs without AVX2, which Bun downloads from the npm registry. `--packages` also writes a .deb, a
+ * .tar.xz and SHA256SUMS.
  */
 import {
   cpSync,

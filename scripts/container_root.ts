@@ -1,6 +1,6 @@
 /**
- * Fills dist/root with what a node needs beside its executable, out of this machine's Debian packages: `bun
- * scripts/container_root.ts`, then `docker build -t wherry .`. No registry and no base image are asked.
+ * Copies the tools and libraries that a node needs from this host's Debian packages into dist/root, so that the image
+ * needs no base image or registry. Run `bun scripts/container_root.ts`, then `docker build -t wherry .`.
  */
 
 import { execFileSync } from "node:child_process";

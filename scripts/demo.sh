@@ -1,5 +1,5 @@
 #!/bin/sh
-# A node on this machine, with nginx behind a Service: see it work. --down stops it and removes what it made.
+# Starts a node on this host and runs nginx behind a Service. --down stops the node and removes what the demo created.
 set -eu
 cd "$(dirname "$0")/.."
 . scripts/bootstrap.sh

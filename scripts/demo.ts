@@ -1,6 +1,6 @@
 /**
- * The main job, from nothing: installs what is missing, builds the executable, starts a node in a directory of its own, runs
- * nginx and fetches its page through the Service's virtual IP. `--down` takes everything away again; `--yes` asks nothing.
+ * The demo: installs missing dependencies, builds the executable, starts a node in a separate data directory, runs
+ * nginx and fetches its page through the Service's cluster IP. `--down` removes everything. `--yes` skips the prompts.
  */
 import { spawn, spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -75,7 +75,7 @@ function step(command: string): string {
     timeout: 180_000,
   });
   process.stdout.write(stdout + stderr);
-  if (status !== 0) throw new Error(`"${command}" ended with ${status}; the node's log is ${logPath}`);
+  if (status !== 0) throw new Error(`"${command}" exited with code ${status}; the node's log is ${logPath}`);
   return stdout;
 }
 
@@ -104,7 +104,7 @@ function freePort(port: number): Promise<number> {
   return new Promise((resolve, reject) => {
     const probe = createServer();
     probe.once("error", () =>
-      port < 6543 ? resolve(freePort(port + 1)) : reject(new Error("no free port from 6443")),
+      port < 6543 ? resolve(freePort(port + 1)) : reject(new Error("no free port between 6443 and 6543")),
     );
     probe.listen(port, "0.0.0.0", () => probe.close(() => resolve(port)));
   });
@@ -118,11 +118,11 @@ async function terminate({ pid, startedAt: start }: Started, seconds: number): P
 }
 
 async function prepareMachine(state: State): Promise<State> {
-  if (process.getuid?.() !== 0) throw new Error("the demonstration must be run as root: it makes bridges and rules");
+  if (process.getuid?.() !== 0)
+    throw new Error("the demo must run as root, because it creates network bridges and firewall rules");
   if (!(await isDockerRunning()) && !process.env.DOCKER_HOST) {
-    say("No Docker Engine answers at /var/run/docker.sock: the distribution's docker.io is taken (and started here).");
-    if (!(await agreed("Install and start it?")))
-      throw new Error("nothing was done: Wherry runs containers on a Docker Engine");
+    say("Docker is not running at /var/run/docker.sock. The demo can use your distribution's docker.io package.");
+    if (!(await agreed("Install and start it?"))) throw new Error("cancelled: Wherry needs Docker to run containers");
   }
   installMissing({ ...nodeDependencies, curl: "curl" }, say);
   const engine = await ensureDocker(say);
@@ -140,10 +140,10 @@ async function prepareImages(): Promise<boolean> {
     .inspect()
     .catch(() => undefined);
   if (present !== undefined) return false;
-  say("Asking the registry for nginx.");
+  say("Pulling the nginx image.");
   const pulled = spawnSync("timeout", ["120", "docker", "pull", "-q", "nginx:latest"], { encoding: "utf8" });
   if (pulled.status === 0) return false;
-  say("No registry answers: nginx is taken from the distribution's package, as a test image.");
+  say("The registry is unreachable. Building a test image from your distribution's nginx package instead.");
   await loadTestImages(docker);
   return true;
 }
@@ -159,7 +159,7 @@ function build(): void {
 
 async function startNode(state: State): Promise<State> {
   if (lives(state.node)) {
-    say("The node of an earlier run is there.");
+    say("Reusing the node from an earlier run.");
     return state;
   }
   const port = await freePort(6443);
@@ -186,7 +186,7 @@ async function startNode(state: State): Promise<State> {
     await delay(50);
   }
   const log = readFileSync(logPath, "utf8").split("\n").slice(-15).join("\n");
-  throw new Error(`the node did not become ready; the end of its log ${logPath}:\n${log}`);
+  throw new Error(`the node did not become ready; last lines of ${logPath}:\n${log}`);
 }
 
 async function up(): Promise<void> {
@@ -215,9 +215,9 @@ async function up(): Promise<void> {
   if (!page.includes("Welcome to nginx")) throw new Error("the page is not nginx's welcome page");
 
   console.log("");
-  say("The page came through the Service's virtual IP. The node goes on running.");
+  say("The page was served through the Service's cluster IP. The node is still running.");
   say(
-    `Talk to it: export KUBECONFIG=${kubeconfig} PATH=${join(root, "dist")}:$PATH; wherry get all   Stop it: ./scripts/demo.sh --down`,
+    `To use it: export KUBECONFIG=${kubeconfig} PATH=${join(root, "dist")}:$PATH; wherry get all   To stop it: ./scripts/demo.sh --down`,
   );
 }
 
@@ -234,7 +234,8 @@ async function down(): Promise<void> {
       timeout: 180_000,
     });
     process.stdout.write((stdout + stderr).replace(/^(?=.)/gm, "# "));
-    if (status !== 0) throw new Error(`wherry uninstall ended with ${status}; what is left is in ${directory}`);
+    if (status !== 0)
+      throw new Error(`wherry uninstall exited with code ${status}; the remaining files are in ${directory}`);
   }
   if (state.madeImages === true && (await isDockerRunning())) {
     const docker = new Docker();
@@ -243,11 +244,11 @@ async function down(): Promise<void> {
     say("Removed the test images.");
   }
   if (lives(state.engine)) {
-    say("Stopping the Docker Engine that was started here; its packages stay installed.");
+    say("Stopping the Docker daemon that the demo started; its packages stay installed.");
     await terminate(state.engine, 30);
   }
   rmSync(directory, { recursive: true, force: true });
-  say("Done: nothing of the demonstration is left running.");
+  say("Done. Nothing from the demo is still running.");
 }
 
 try {

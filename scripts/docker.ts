@@ -1,6 +1,6 @@
 /**
- * A Docker Engine for tests and the demonstration: the one that answers, else one installed from the distribution and
- * started here. Says what it does before it does it.
+ * Provides Docker for the tests and the demo. Uses the running daemon, or else installs the distribution's package and
+ * starts it. Each step is logged before it runs.
  */
 import { spawn, spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, openSync } from "node:fs";
@@ -68,7 +68,7 @@ export async function ensureDocker(say: (line: string) => void): Promise<DockerD
   if (await isDockerRunning()) return { startedHere: false, pid: undefined, stop: async () => undefined };
   if (process.env.DOCKER_HOST)
     throw new Error(
-      `No Docker Engine answers at DOCKER_HOST (${dockerHost}): start it, or unset DOCKER_HOST to take this machine's own`,
+      `Docker is not responding at DOCKER_HOST (${dockerHost}): start it, or unset DOCKER_HOST to use the local daemon`,
     );
   installMissing({ dockerd: "docker.io", containerd: "containerd", ...nodeDependencies }, say);
   if (existsSync("/run/systemd/system")) spawnSync("systemctl", ["start", "docker"]);
@@ -96,5 +96,5 @@ export async function ensureDocker(say: (line: string) => void): Promise<DockerD
       };
     await delay(250);
   }
-  throw new Error("Cannot start the Docker Engine: see /var/log/wherry-dockerd.log");
+  throw new Error("Cannot start Docker: see /var/log/wherry-dockerd.log");
 }

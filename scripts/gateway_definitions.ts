@@ -1,6 +1,7 @@
 /**
- * What Wherry serves of the Gateway API while nobody has installed its definitions: `bun scripts/gateway_definitions.ts FOLDER` reads the published
- * ones (config/crd/standard of sigs.k8s.io/gateway-api) and writes them into src/kinds/gateway/, less their descriptions.
+ * Generates the built-in Gateway API CRDs, which Wherry serves until a user installs others. `bun
+ * scripts/gateway_definitions.ts DIR` reads config/crd/standard of sigs.k8s.io/gateway-api, and writes the CRDs without
+ * their descriptions to src/kinds/gateway/.
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -21,7 +22,7 @@ function withoutDescriptions(value: unknown, isNames = false): unknown {
 }
 
 const [folder] = process.argv.slice(2);
-if (folder === undefined) throw new Error("Say where the published definitions are: the folder config/crd/standard");
+if (folder === undefined) throw new Error("Pass the path of the Gateway API's config/crd/standard directory");
 const definitions = plurals.map((plural) => {
   const { metadata, spec } = parse(readFileSync(join(folder, `gateway.networking.k8s.io_${plural}.yaml`), "utf8"));
   const { versions, ...rest } = spec;

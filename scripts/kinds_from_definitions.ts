@@ -1,7 +1,7 @@
 /**
- * Writes the field descriptors of published definitions in the project's own form (src/kinds/schema.ts), as a start for
- * a new kind's file: `bun scripts/kinds_from_definitions.ts --data DIR OUT=DEFINITION[,DEFINITION...] ...`.
- * An existing file is never overwritten. Definitions that several outputs need must be named by one of them.
+ * Generates field descriptors from the published OpenAPI definitions, as the starting point for a new kind: `bun
+ * scripts/kinds_from_definitions.ts --data DIR OUT=DEFINITION[,DEFINITION...] ...`. Existing files are never
+ * overwritten. If several outputs need a definition, assign it to one of them.
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
@@ -99,7 +99,9 @@ for (const [definition, files] of reachedBy) {
   if (homes.has(definition)) continue;
   const [only, ...more] = files;
   if (only === undefined || more.length > 0)
-    throw new Error(`Cannot place ${definition}: ${[...files].join(" and ")} need it; name it for one of them`);
+    throw new Error(
+      `Cannot choose a file for ${definition}: ${[...files].join(" and ")} need it; assign it to one of them`,
+    );
   homes.set(definition, only);
 }
 
@@ -215,7 +217,7 @@ function emitFile(file: string): string {
 
 for (const { file } of outputs) {
   if (existsSync(file)) {
-    console.error(`kept ${file}: it exists`);
+    console.error(`skipped ${file}: it already exists`);
     continue;
   }
   mkdirSync(dirname(file), { recursive: true });

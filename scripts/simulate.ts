@@ -1,6 +1,6 @@
 /**
- * One deterministic run of a whole node under load and faults: `bun run simulate --seed N [--minutes M]`; `--seeds A..B` runs a
- * range. Exit 0, or 127 (crash), 128 (liveness), 129 (correctness), with the seed and how to replay it.
+ * Runs a deterministic simulation under load and faults: `bun run simulate --help`. A failure prints its seed and the
+ * command that replays it.
  */
 import { parseArgs } from "node:util";
 import { SimulationFailure, simulate } from "../src/sim/simulation.ts";
@@ -9,23 +9,29 @@ import { runFleetWorkload } from "../src/sim/workloads/fleet/fleet_workload.ts";
 import { runWorkload } from "../src/sim/workloads/node/workload.ts";
 import { runStoreWorkload } from "../src/sim/workloads/store/store_workload.ts";
 
-const usage = `Usage: bun run simulate --seed N [--minutes M] [--fleet [--workloads N] [--small N] | --store [--members N] [--witness|--register] [--lease] [--changes] [--compact]] [--trace]
-       bun run simulate --seeds A..B [--minutes M] [--fleet ... | --store ...]
+const usage = `Usage: bun run simulate (--seed N | --seeds A..B) [--fleet | --store] [OPTIONS]
 
-Runs a whole node with simulated time, disk and engine under load and faults that follow from the seed.
-  --minutes M  virtual minutes of load and faults (10; with --fleet 2, with --store 0.5)
-  --fleet      three whole servers with workloads of all kinds
-  --workloads N  how many (100)
-  --small N    so many of them begin with a single pod, and users change less (0)
-  --store      several members of the store alone, on simulated disks and links
-  --members N  how many (3)
-  --witness    and one that votes and holds no data
-  --register   the same without a process, on a register
-  --lease      reads by lease
-  --changes    members are removed, and join again
-  --compact    history is compacted all the time, and read at revisions of the past
-  --trace      print the whole trace, not only a failure's end
-Exit: 0, 127 (crash), 128 (liveness), 129 (correctness), 2 (wrong usage)`;
+Runs a node with a simulated clock, disk and container runtime. The seed determines the load and the faults.
+
+Options:
+  --minutes M    Virtual minutes of load and faults (default: 10; 2 with --fleet; 0.5 with --store)
+  --trace        Print the complete trace, not only the last lines before a failure
+  --fleet        Simulate three servers with workloads of every kind
+  --store        Simulate only the store, with several members on simulated disks and links
+
+With --fleet:
+  --workloads N  Number of workloads (default: 100)
+  --small N      Start N workloads with a single pod, and make fewer user changes (default: 0)
+
+With --store:
+  --members N    Number of members (default: 3)
+  --witness      Add a witness, which votes but stores no data
+  --register     Add a witness that is a register instead of a process
+  --lease        Use lease-based reads
+  --changes      Remove members and let them rejoin
+  --compact      Compact continuously, and read at past revisions
+
+Exit codes: 0 passed, 2 usage error, 127 crash, 128 liveness violation, 129 correctness violation`;
 
 function wrong(text: string): never {
   console.error(`error: ${text}\n\n${usage}`);
@@ -35,7 +41,7 @@ function wrong(text: string): never {
 function number(name: string, text: string, least: number): number {
   const value = Number(text);
   if (text === "" || !Number.isFinite(value) || value < least)
-    wrong(`--${name} "${text}" must be a number from ${least} on`);
+    wrong(`--${name} "${text}" must be a number of at least ${least}`);
   return value;
 }
 
@@ -84,7 +90,7 @@ if (parsed.seeds !== undefined) {
   first = from;
   last = to;
 } else {
-  if (parsed.seed === undefined) wrong("name a --seed or --seeds");
+  if (parsed.seed === undefined) wrong("--seed or --seeds is required");
   first = last = number("seed", parsed.seed, 0);
 }
 

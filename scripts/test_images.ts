@@ -1,11 +1,10 @@
 /**
- * Images for tests, made from the distribution's packages: no registry is asked. `bun scripts/test_images.ts`
- * puts busybox:latest, busybox:1.36, nginx:latest and nginx:1.27 into the Docker Engine (DOCKER_HOST, or the local socket)
- * and prints their names. They are taken for what they stand for only by tests: each is labelled wherry.test-image.
- *
- * The images come in by `docker load`, so that their configuration is whole: nginx has STOPSIGNAL SIGQUIT as the published
- * one has, which makes it finish its requests before it exits. An image that is there and the same is left alone; one of
- * the same name that came from a registry is left alone too.
+ * Builds test images from the distribution's packages, without a registry. `bun scripts/test_images.ts` loads
+ * busybox:latest, busybox:1.36, nginx:latest and nginx:1.27 into Docker (DOCKER_HOST, or the local socket) and prints
+ * their names. They are stand-ins for tests only, and are labelled wherry.test-image.
+ * Images are added with `docker load`, which preserves their configuration: like the official image, nginx has
+ * STOPSIGNAL SIGQUIT, so it finishes its requests before it exits. An existing image is not replaced if it is identical
+ * or came from a registry.
  */
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync } from "node:fs";
@@ -58,7 +57,7 @@ export const base: readonly TarEntry[] = [
 export function unpack(packageName: string, root: string): void {
   const archives = join(root, "..", "archives");
   mkdirSync(join(archives, "partial"), { recursive: true });
-  console.error(`fetching the package ${packageName}`);
+  console.error(`downloading the package ${packageName}`);
   run(
     "apt-get",
     ...[

@@ -1,4 +1,4 @@
-/** Programs in pods speak to the API by themselves, as client-go does it, and see of the machine only what they are given. */
+/** Tests that pods can call the API as client-go does, and that they see only the host resources they are given. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { buildProgramImage, loadTestImages } from "../../scripts/test_images.ts";
 import { eventually } from "./support/command.ts";

@@ -1,6 +1,7 @@
 /**
- * An ordinary application by the stock Helm on three servers: a web application with PostgreSQL, a queue and its worker, a migration as a hook, a nightly
- * report, a log agent on each node, a budget and an autoscaler (test/fixtures/shop). It is installed, used, upgraded and scaled; nodes are drained and lost.
+ * Installs, uses, upgrades and scales a typical application with Helm on three servers, then drains and fails nodes.
+ * The chart (test/fixtures/shop) has a web server, PostgreSQL, a queue with a worker, a migration hook, a nightly
+ * report, a logging DaemonSet, a PodDisruptionBudget and an autoscaler.
  */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-/** Backups in a real S3-compatible store: conda-forge's seaweedfs, where its `weed` or micromamba is in the PATH; else this is skipped. */
+/** Tests backups against a real S3-compatible store, SeaweedFS. Skipped unless `weed` or micromamba is on the PATH. */
 import { expect, test } from "bun:test";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";

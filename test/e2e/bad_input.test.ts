@@ -1,4 +1,4 @@
-/** Each bad input gets the error that a Kubernetes user expects, and nothing is lost. */
+/** Tests that each invalid input gets the error that a Kubernetes user expects, and that no data is lost. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
 import { freePort } from "../../src/env/real/real.test_support.ts";

@@ -1,4 +1,4 @@
-/** The walk-through again, by Wherry's own command line, which finds the node's kubeconfig as kubectl does. */
+/** Repeats the walkthrough with Wherry's own CLI, which finds the node's kubeconfig as kubectl does. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { spawn } from "node:child_process";
 import { readFile, writeFile } from "node:fs/promises";

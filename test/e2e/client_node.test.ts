@@ -1,4 +1,4 @@
-/** A program on Node that uses @kubernetes/client-node as its documents say: list, watch, informer, server-side apply, exec. */
+/** Tests @kubernetes/client-node on Node: list, watch, informer, server-side apply and exec. */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
 import { DockerInNamespace } from "./support/docker_in_namespace.ts";

@@ -1,4 +1,4 @@
-/** Five compose files (test/fixtures/compose) on a real Engine: applied, reached at the server's address, changed, and deleted. */
+/** Applies, calls, changes and deletes five Compose projects (test/fixtures/compose) on real Docker. */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { cp } from "node:fs/promises";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-/** What Kubernetes' conformance suite asks of a node and no other test here shows: on a real Docker Engine, with the stock kubectl. */
+/** Tests the node behaviour from Kubernetes' conformance suite that no other test covers, with Docker and kubectl. */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { capture, eventually, must } from "./support/command.ts";
 import { NodeUnderTest } from "./support/node_under_test.ts";

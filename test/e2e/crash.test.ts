@@ -1,4 +1,4 @@
-/** kill -9 in the middle of writes: what was acknowledged is there, no container restarts, no proxied connection breaks. */
+/** Tests SIGKILL during writes: acknowledged writes, containers and proxied connections must all survive. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { connect } from "node:net";
 import { eventually, must } from "./support/command.ts";

@@ -1,4 +1,4 @@
-/** Volumes of a storage driver on a real node: its sockets, mounts that it makes from outside, pods that use them, through a restart of Wherry. */
+/** Tests a CSI driver on a real node: its sockets, its mounts and the pods that use them, across a Wherry restart. */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { existsSync } from "node:fs";
 import { mkdir, readdir, rm } from "node:fs/promises";

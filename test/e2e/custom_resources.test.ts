@@ -1,4 +1,4 @@
-/** The stock kubectl defines a resource and uses it, also after the node was killed: no Docker Engine is needed. */
+/** Defines and uses a custom resource with kubectl, before and after the node is killed. Does not need Docker. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
 import { type Release, stockTool } from "../../scripts/stock_kubectl.ts";

@@ -1,6 +1,6 @@
 /**
- * The same sources on Deno: control plane and API of a node, without kubelet and proxy, so that it needs no Docker. It keeps
- * what it was given over a restart, serves the stock kubectl over HTTP/2 and the stock etcdctl over gRPC, and ends by SIGTERM with 0.
+ * Runs the control plane on Deno, without kubelet, proxy or Docker. It must retain data across a restart, serve kubectl
+ * over HTTP/2 and etcdctl over gRPC, and exit with code 0 on SIGTERM.
  */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { type ChildProcess, spawn } from "node:child_process";

@@ -1,7 +1,4 @@
-/**
- * A Docker Engine that is away at the start and comes back: a second Engine of the test's own, in a network namespace of its
- * own, with Wherry beside it.
- */
+/** Tests a node whose Docker daemon is down at startup and returns later. Both run in a separate network namespace. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { eventually } from "./support/command.ts";
 import { DockerInNamespace } from "./support/docker_in_namespace.ts";

@@ -1,9 +1,10 @@
 /**
- * The pages of docs/ that lead through a task are followed on a real node, block by block:
- * - `sh`: run; it must end well.
- * - `console`: each "$ " line is run. Without output below it, it must end well; with some, it is repeated until it prints those lines ("..." is anything).
+ * Runs the code blocks of the tutorials and guides on a real node:
+ * - `sh`: the block must exit with code 0.
+ * - `console`: each "$ " line is run. If no output follows it, it must exit with code 0. Otherwise it is repeated until
+ *   it prints that output, where "..." matches anything.
  * - `yaml` after "As `NAME`...:" is written to that file.
- * - Only what stands below `<!-- not run: WHY -->` is left out.
+ * - Only blocks below `<!-- not run: WHY -->` are skipped.
  */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdir, readFile, writeFile } from "node:fs/promises";

@@ -1,6 +1,6 @@
 /**
- * etcd from the distribution and Wherry's store side by side: the same requests, drawn from a seed, and the same etcdctl commands go to
- * both, and the answers must be equal but for who has given them. ETCD_BESIDE_SEEDS=N tries more than the usual.
+ * Sends the same seeded requests and etcdctl commands to the distribution's etcd and to Wherry's store. The responses
+ * must be equal, apart from the responder's identity. ETCD_BESIDE_SEEDS=N runs more seeds.
  */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { type ChildProcess, spawn } from "node:child_process";

@@ -1,6 +1,6 @@
 /**
- * The stock etcdctl 3.4 against one and against three real processes: every command that etcd's users know, through each server's
- * etcd port. etcd_differential.test.ts compares the answers with etcd's own.
+ * Runs the common etcdctl 3.4 commands against the etcd port of each server, in clusters of one and three.
+ * etcd_differential.test.ts compares the responses with etcd's.
  */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { type ChildProcess, spawn } from "node:child_process";

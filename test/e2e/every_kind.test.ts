@@ -1,4 +1,4 @@
-/** Every kind that is served, with the stock kubectl: made from its example, read in every form, explained. Needs no Docker. */
+/** Creates every kind from its example with kubectl, reads it in every format and explains it. Does not need Docker. */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";

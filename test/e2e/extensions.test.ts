@@ -1,4 +1,4 @@
-/** Webhooks and an extension server that run in a pod, reached through their Service as in any cluster. */
+/** Tests webhooks and an aggregated API server that run in a pod and are reached through their Service. */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { pki } from "../../src/env/real/real.test_support.ts";
 import { eventually } from "./support/command.ts";

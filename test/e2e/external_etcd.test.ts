@@ -1,6 +1,6 @@
 /**
- * Two servers on one etcd 3.4 of the distribution's, by mutual TLS: a whole node with its pods, and a second API server. The stock
- * kubectl sees the same through either, while etcd is started again and the server that leads is killed.
+ * Tests a full node and a second API server on one external etcd 3.4, with mutual TLS. kubectl must see the same state
+ * through both while etcd restarts and the leader is killed.
  */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { type ChildProcess, spawn } from "node:child_process";

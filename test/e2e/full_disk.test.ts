@@ -1,4 +1,4 @@
-/** A full disk: writes are refused in words, reads go on, and all is well again when there is room. */
+/** Tests a full disk: writes fail with a clear error, reads still work, and the node recovers when space is freed. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdir, rm, statfs, writeFile } from "node:fs/promises";
 import { join } from "node:path";

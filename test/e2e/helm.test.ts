@@ -1,4 +1,4 @@
-/** The stock Helm 3 and 4 with a chart that has a definition, hooks, a test and a workload, on a node with a Docker Engine. */
+/** Tests Helm 3 and 4 on a node with Docker, using a chart with a CRD, hooks, a test and a workload. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
 import { type Release, stockTool } from "../../scripts/stock_kubectl.ts";

@@ -1,4 +1,7 @@
-/** How images come to nodes: from a laptop by a real sshd, from each other, and from real registries. Two servers and the laptop, each with an Engine. */
+/**
+ * Tests how nodes get images: from a laptop over a real sshd, from other nodes, and from real registries. The two
+ * servers and the laptop each have a Docker daemon.
+ */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { DockerInNamespace, TestNetwork } from "./support/docker_in_namespace.ts";
 import { registryLogin, SshdAndRegistry } from "./support/sshd_and_registry.ts";

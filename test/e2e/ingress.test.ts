@@ -1,6 +1,6 @@
 /**
- * The way in, on three servers with a pool of addresses, as a client on their network sees it: an Ingress with TLS while pods and Wherry itself are
- * replaced, addresses in the pod, NetworkPolicies, a lost node, and what is said of bad input.
+ * Tests ingress on three servers with an address pool, from a client on their network: a TLS Ingress while pods and
+ * Wherry are replaced, source IPs, NetworkPolicies, a node failure, and the errors for invalid input.
  */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { type ChildProcess, spawn } from "node:child_process";

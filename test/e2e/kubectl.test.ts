@@ -1,6 +1,6 @@
 /**
- * Every command of the stock kubectl that a small cluster's user meets, by the oldest and the newest release that we support, on one
- * node with a Docker Engine. What it prints is what Kubernetes makes it print.
+ * Runs the common kubectl commands on a node with Docker, with the oldest and newest supported kubectl. The output must
+ * match that of Kubernetes.
  */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdir, readFile, writeFile } from "node:fs/promises";

@@ -1,4 +1,4 @@
-/** What a program finds in its pod on a real Engine, and what its status and logs say of it: each as under Kubernetes' kubelet. */
+/** Tests that a container's environment, and its pod's status and logs, match those under Kubernetes' kubelet. */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { DockerInNamespace } from "./support/docker_in_namespace.ts";
 import { UserShell } from "./support/user_shell.ts";

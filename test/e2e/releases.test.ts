@@ -1,6 +1,6 @@
 /**
- * What earlier releases stored opens in this one, whole. Of each there is a data directory, as `wherry up` left it when it was killed in the middle of its work,
- * and what its API said of every object then.
+ * Tests that data from earlier releases is read intact. Each fixture has a data directory from a `wherry up` that was
+ * killed during writes, and every object as its API returned it.
  */
 import { describe, expect, test } from "bun:test";
 import { mkdir, readdir, readFile } from "node:fs/promises";

@@ -1,4 +1,4 @@
-/** Steady requests on new and on kept connections during a rolling update, with no failure. */
+/** Tests that no request fails during a rolling update, on new or keep-alive connections. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { Agent, get } from "node:http";
 import { eventually, must } from "./support/command.ts";

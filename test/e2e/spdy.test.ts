@@ -1,6 +1,6 @@
 /**
- * exec and port-forward by SPDY/3.1, as kubectl 1.30 and older client-go programs send them: the stock kubectl against the API's own
- * listener, with a process in memory in the place of a container.
+ * Tests exec and port-forward over SPDY/3.1, which kubectl 1.30 and older client-go versions use. kubectl connects to
+ * the real API listener, and an in-memory process replaces the container.
  */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { spawn } from "node:child_process";

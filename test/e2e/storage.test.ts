@@ -1,4 +1,4 @@
-/** A database's life on a real Docker Engine: its volume outlives pod, node's process and machine's restart, and goes with its claim. */
+/** Tests that a volume survives restarts of its pod, of Wherry and of the host, and is deleted with its PVC. */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";

@@ -1,6 +1,6 @@
 /**
- * Three servers, each in a network namespace of its own with a Docker Engine of its own, on one network: they join, and are one
- * cluster to the stock kubectl.
+ * Joins three servers into one cluster and tests it with kubectl. Each server has its own network namespace and Docker
+ * daemon.
  */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { capture, eventually } from "./support/command.ts";

@@ -1,4 +1,4 @@
-/** Issue 2's main job, command for command, with the stock kubectl on a real Docker Engine. */
+/** Runs the basic walkthrough command by command, with kubectl on real Docker. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { createSocket } from "node:dgram";
 import { statSync } from "node:fs";

@@ -1,4 +1,4 @@
-/** The stock kubectl 1.30 and 1.35 with kinds of workloads and storage: no container is needed, and so no Docker Engine. */
+/** Tests the workload and storage kinds with kubectl 1.30 and 1.35. Runs no containers, so it does not need Docker. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";

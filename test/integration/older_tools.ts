@@ -1,6 +1,6 @@
 /**
- * The tests that speak to the kernel, with the oldest tools that Wherry is said to work with: `bun run older-tools` fetches Debian 11's nft and
- * iproute2 into a folder of its own, puts them first in the PATH and runs those tests. Wants a Debian, its package server, and root.
+ * Runs the kernel networking tests with the oldest supported tools. `bun run older-tools` downloads Debian 11's nft and
+ * iproute2 into a temporary directory, and puts them first on the PATH. Requires Debian, a package mirror and root.
  */
 import { execFileSync, spawnSync } from "node:child_process";
 import { chmodSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
@@ -37,7 +37,7 @@ try {
   // Where this machine has its own packages from.
   const servers = execFileSync("apt-get", ["indextargets", "--format", "$(REPO_URI)"], { encoding: "utf8" });
   const server = servers.split("\n").find((line) => /\/debian\/?$/.test(line));
-  if (server === undefined) throw new Error("apt knows no server of Debian's packages: see /etc/apt/sources.list");
+  if (server === undefined) throw new Error("apt has no Debian mirror: check /etc/apt/sources.list");
   const key = "signed-by=/usr/share/keyrings/debian-archive-keyring.gpg";
   writeFileSync(join(folder, "sources.list"), `deb [${key}] ${server} bullseye main\n`);
   writeFileSync(join(folder, "state/status"), "");

@@ -1,6 +1,6 @@
 /**
- * Long-lived connections on every kind of listener, in real time: only that shows the timeouts that a runtime sets by
- * itself. CI runs it for 130 s, beside the other tests. `bun run soak` runs it for 15 minutes.
+ * Holds long-lived connections on every kind of listener in real time, which is the only way to detect a runtime's
+ * default timeouts. CI runs it for 130 s, in parallel with other tests. `bun run soak` runs it for 15 minutes.
  */
 import { afterAll, expect, test } from "bun:test";
 import http2 from "node:http2";

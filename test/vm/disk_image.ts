@@ -1,4 +1,4 @@
-/** Debian with systemd, cgroups v2 and Docker as an image of a disk: made once, then the ground of any number of machines. */
+/** A disk image of Debian with systemd, cgroups v2 and Docker. It is built once, and shared by any number of VMs. */
 import { createHash } from "node:crypto";
 import {
   existsSync,
@@ -88,7 +88,7 @@ async function install(
   packages: readonly string[],
   disabled: readonly string[],
 ): Promise<void> {
-  console.error(`installing Debian ${release} into an image of a disk: some minutes, once`);
+  console.error(`installing Debian ${release} into a disk image; this takes several minutes the first time`);
   const root = join(folder, "root");
   const write = (path: string, text: string) => {
     mkdirSync(join(root, path, ".."), { recursive: true });

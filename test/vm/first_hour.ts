@@ -1,4 +1,7 @@
-/** From a bare Debian to a shop with a name, TLS and a database, and back: `bun run first-hour [--release NAME]`; needs dist/wherry. */
+/**
+ * Tests a new user's path on a Debian VM, from installation to an application with a hostname, TLS and a database, and
+ * then the uninstall: `bun run first-hour [--release NAME]`. Requires dist/wherry.
+ */
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
@@ -14,9 +17,12 @@ import { VirtualMachine } from "./virtual_machine.ts";
 
 const usage = `Usage: bun run first-hour [--release NAME]
 
-Emulates a Debian server with Docker and without internet, types what its operator types until a shop answers by its name, with TLS and out of its
-database, and counts commands and minutes. Then Wherry is uninstalled, and nothing of it may be left. Wants what bun run power-cut wants.
-  --release NAME    of Debian (trixie)`;
+Boots a Debian VM with Docker and no internet access, and runs the commands that a new user would, until an
+application with a database responds at its hostname over TLS. Reports the number of commands and minutes. Then
+uninstalls Wherry, and checks that nothing is left. Requires root, qemu-system-x86, debootstrap and openssh-client.
+
+Options:
+  --release NAME  Debian release (default: trixie)`;
 
 const { values } = parseArgs({
   options: { release: { type: "string", default: "trixie" }, help: { type: "boolean", short: "h", default: false } },
@@ -104,13 +110,13 @@ try {
   await until("the shop", async () => (await machine.run(ask)) === "the shop has 42 oars\n");
   const minutes = (performance.now() - begun) / 60_000;
   await type(ask);
-  console.log(`== the shop is open after ${commands.length} commands and ${minutes.toFixed(1)} minutes\n`);
+  console.log(`== the application is serving after ${commands.length} commands and ${minutes.toFixed(1)} minutes\n`);
 
   await type("wherry doctor; true");
   await type("wherry delete -f compose.yaml --volumes && wherry uninstall --yes");
   const left = await machine.run(`${traces}; true`);
-  if (left !== "") throw new Error(`wherry uninstall has left:\n${left}`);
-  console.log("== nothing of Wherry is left");
+  if (left !== "") throw new Error(`wherry uninstall left these behind:\n${left}`);
+  console.log("== the uninstall left nothing behind");
 } finally {
   await machine.remove();
 }

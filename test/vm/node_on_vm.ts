@@ -1,4 +1,4 @@
-/** Wherry on an emulated server, installed by hand as docs/guides/install.md says. */
+/** Installs Wherry on a VM with the manual steps of docs/guides/install.md. */
 import { readFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
 import Docker from "dockerode";

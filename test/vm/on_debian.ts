@@ -1,4 +1,4 @@
-/** What only a distribution's own kernel and systemd can show: `bun run on-debian [--release NAME] [CHECK...]`; needs dist/wherry. */
+/** Runs the checks that need a distribution's kernel and systemd: `bun run on-debian --help`. Requires dist/wherry. */
 import { parseArgs } from "node:util";
 import { describeError } from "../../src/env/log.ts";
 import { createContext, installAndDeploy } from "./checks/context.ts";
@@ -9,12 +9,14 @@ import { secondServer } from "./checks/second_server.ts";
 const checks = [...podChecks, ...hostChecks, secondServer];
 const usage = `Usage: bun run on-debian [--release NAME] [CHECK...]
 
-Emulates a Debian server, installs dist/wherry there, and tries what tests in network namespaces cannot. Half an hour. Wants qemu-system-x86,
-qemu-utils, debootstrap and openssh-client, and root.
-  --release NAME    of Debian: bullseye, bookworm, trixie (trixie)
+Boots a Debian VM, installs dist/wherry, and runs the checks that network namespaces cannot cover. Takes about half an
+hour. Requires root, qemu-system-x86, qemu-utils, debootstrap and openssh-client.
 
-CHECK, all unless told:
-${checks.map(({ name, description: says }) => `  ${name.padEnd(10)}  ${says}`).join("\n")}`;
+Options:
+  --release NAME  Debian release: bullseye, bookworm or trixie (default: trixie)
+
+Checks (default: all):
+${checks.map(({ name, description }) => `  ${name.padEnd(10)}  ${description}`).join("\n")}`;
 
 const { values, positionals: names } = parseArgs({
   allowPositionals: true,
@@ -25,7 +27,7 @@ const { values, positionals: names } = parseArgs({
 });
 const unknown = names.find((name) => !checks.some((check) => check.name === name));
 if (values.help || unknown !== undefined) {
-  console.log(unknown === undefined ? usage : `error: there is no check "${unknown}"\n\n${usage}`);
+  console.log(unknown === undefined ? usage : `error: unknown check "${unknown}"\n\n${usage}`);
   process.exit(values.help ? 0 : 2);
 }
 

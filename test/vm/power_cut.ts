@@ -1,17 +1,20 @@
-/** The power of a real server is cut while it works: `bun run power-cut [--cuts N] [--release NAME] [--directory DIR]`; needs dist/wherry. */
+/** Cuts the power of a VM during writes: `bun run power-cut --help`. Requires dist/wherry. */
 import { parseArgs } from "node:util";
 import { eventually } from "../e2e/support/command.ts";
 import { installNode, until, untilReady } from "./node_on_vm.ts";
 import { VirtualMachine } from "./virtual_machine.ts";
 
-const usage = `Usage: bun run power-cut [--cuts N] [--release NAME] [--directory DIR]
+const usage = `Usage: bun run power-cut [OPTIONS]
 
-Emulates a Debian server with systemd and Docker, installs dist/wherry there as docs/guides/install.md says, and cuts its power while ConfigMaps are
-written. After each cut what was acknowledged must be there, and the page must be served again, by itself. About ten minutes, and
-five for each cut. Wants qemu-system-x86, debootstrap and openssh-client, and root.
-  --cuts N          how often (2)
-  --release NAME    of Debian: bookworm has Docker 20.10, trixie 26.1, forky 28.5 (bookworm)
-  --directory DIR   where the system is kept for the next time, 2 GB (TMPDIR/wherry-machine)`;
+Boots a Debian VM with systemd and Docker, installs dist/wherry as in docs/guides/install.md, and cuts the power while
+ConfigMaps are being written. After each cut, every acknowledged write must be present, and the application must
+recover automatically. Takes about ten minutes, plus five for each cut. Requires root, qemu-system-x86, debootstrap and
+openssh-client.
+
+Options:
+  --cuts N         Number of power cuts (default: 2)
+  --release NAME   Debian release: bookworm has Docker 20.10, trixie 26.1, forky 28.5 (default: bookworm)
+  --directory DIR  Cache for the 2 GB disk image (default: $TMPDIR/wherry-machine)`;
 
 const { values } = parseArgs({
   options: {
@@ -61,7 +64,7 @@ try {
     const ready = seconds(dark);
     const present = new Set((await machine.run("wherry get configmaps -o name")).split("\n"));
     const lost = acknowledged.filter((name) => !present.has(`configmap/${name}`));
-    if (lost.length > 0) throw new Error(`lost although acknowledged: ${lost.join(", ")}`);
+    if (lost.length > 0) throw new Error(`acknowledged writes were lost: ${lost.join(", ")}`);
     await until("the page", page);
     console.log(
       `cut ${cut}: ${acknowledged.length - before} writes acknowledged before it, none lost; booted after ${booted} s, the API after ${ready} s, the page after ${seconds(dark)} s`,

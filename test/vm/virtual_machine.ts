@@ -1,6 +1,6 @@
 /**
- * A small server as people have one: Debian with systemd, cgroups v2 and Docker. Emulated, so that its power can be cut.
- * Where KVM is missing it is slow: a second of it is several of ours. It ends with the program that made it.
+ * A QEMU virtual machine with Debian, systemd, cgroups v2 and Docker, whose power can be cut. Without KVM it is several
+ * times slower than the host. It exits with the process that started it.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";

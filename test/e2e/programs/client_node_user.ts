@@ -1,6 +1,6 @@
 /**
- * What a program does with @kubernetes/client-node: run by Node with a kubeconfig, prints one JSON object of what it saw. The pod `shell`
- * of the namespace `default` must run.
+ * Calls the API with @kubernetes/client-node, and prints the results as one JSON object. Run it with Node and a
+ * kubeconfig. The pod `shell` must be running in the namespace `default`.
  */
 import { Writable } from "node:stream";
 import {

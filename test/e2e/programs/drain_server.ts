@@ -1,6 +1,6 @@
 /**
- * An HTTP server as a good citizen writes it: after SIGTERM it goes on answering, asks its clients to close
- * their kept connections, and ends when the last one has gone. Its revision (REVISION) is its answer.
+ * An HTTP server that shuts down gracefully: after SIGTERM it still responds, asks clients to close their keep-alive
+ * connections, and exits when the last one closes. It responds with $REVISION.
  */
 import { createServer } from "node:http";
 

@@ -1,4 +1,4 @@
-/** Sends back what it gets, on UDP port 7. */
+/** A UDP echo server on port 7. */
 import { createSocket } from "node:dgram";
 
 const socket = createSocket("udp4");

@@ -1,6 +1,7 @@
 /**
- * What people add to an API, in one program behind a Service: an admission webhook (/admit), a conversion webhook (/convert) and an
- * extension server for tide.example.com/v1 and for custom and external metrics. Its certificate is mounted at /certificates.
+ * API extensions in one process behind a Service: an admission webhook (/admit), a conversion webhook (/convert), and
+ * an aggregated API server for tide.example.com/v1 and for custom and external metrics. Its certificate is mounted at
+ * /certificates.
  */
 import { readFileSync } from "node:fs";
 import { createServer } from "node:https";

@@ -1,6 +1,6 @@
 /**
- * An issuer of OpenID Connect for the console's test, on loopback: `bun oidc_issuer.ts PORT FOLDER`. It knows one public client and one
- * person, insists on PKCE, and leaves its authority in FOLDER/issuer.crt once it listens.
+ * An OpenID Connect issuer on loopback, for the console test: `bun oidc_issuer.ts PORT DIR`. It has one public client
+ * and one user, and requires PKCE. It writes its CA certificate to DIR/issuer.crt once it is listening.
  */
 import { createHash, generateKeyPairSync, randomUUID, sign } from "node:crypto";
 import { writeFile } from "node:fs/promises";

@@ -1,6 +1,6 @@
 /**
- * The shop of the tests: orders come by HTTP, go through a queue in Redis, and are kept in PostgreSQL. `serve`, `migrate`, `work` and `report` are what its
- * Deployment, its Helm hook, its worker and its CronJob run.
+ * The test application: orders arrive over HTTP, pass through a Redis queue, and are stored in PostgreSQL. Its
+ * Deployment runs `serve`, its Helm hook `migrate`, its worker `work`, and its CronJob `report`.
  */
 import { RedisClient, SQL } from "bun";
 

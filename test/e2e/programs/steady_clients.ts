@@ -1,7 +1,8 @@
 /**
- * Clients of HTTPS that never try again: `steady_clients.ts CERTIFICATE HOST ADDRESS...`. At each address one keeps its connection of HTTP/1.1, one makes
- * a new one for each request, and one speaks HTTP/2. They POST, which no proxy may repeat. A line a request: address, client, then status and answer, or
- * the error. They end with their standard input.
+ * HTTPS clients that never retry: `steady_clients.ts CERTIFICATE HOST ADDRESS...`. Each address gets three clients:
+ * HTTP/1.1 with keep-alive, HTTP/1.1 with a new connection per request, and HTTP/2. They send POST requests, which a
+ * proxy must not retry. Each request prints one line: the address, the client, and the status and body or the error.
+ * The process exits when its standard input closes.
  */
 import { readFileSync } from "node:fs";
 import { type ClientHttp2Session, connect as connectHttp2 } from "node:http2";

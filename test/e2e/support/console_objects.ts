@@ -1,4 +1,4 @@
-/** What the console's test looks at. */
+/** The objects that the console test displays. */
 
 export const markup = "<img src=x onerror=document.title='taken'><b>bold</b>";
 /** A role's name may hold anything but "/" and "%"; a pod's name and labels hold no markup, for the API refuses it. */

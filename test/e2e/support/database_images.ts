@@ -1,6 +1,6 @@
 /**
- * Images of PostgreSQL and Redis out of the distribution's packages, for tests of whole applications: `postgres:test` runs /bin/start-database, which makes a
- * database in $PGDATA where there is none; `redis:test` runs redis-server.
+ * Builds PostgreSQL and Redis test images from the distribution's packages. `postgres:test` runs /bin/start-database,
+ * which initialises $PGDATA if it has no database. `redis:test` runs redis-server.
  */
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,6 +1,6 @@
 /**
- * A machine of its own for a node: a network namespace with its own Docker Engine (own data, exec root and socket), which the
- * test starts and stops. Nothing in it can reach beyond the namespace.
+ * An isolated host for a node: a network namespace with a dedicated Docker daemon (separate data root, exec root and
+ * socket) that the test starts and stops. No traffic can leave the namespace.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";

@@ -1,6 +1,6 @@
 /**
- * A real node for end-to-end tests: the built executable, a data directory of its own, the machine's Docker Engine and
- * the stock kubectl. One at a time in a network namespace, because the bridge and the rules are the machine's.
+ * A real node for end-to-end tests: the built executable with a temporary data directory, the host's Docker and
+ * kubectl. Only one can run in a network namespace at a time, because the bridge and the nftables rules are shared.
  */
 
 import { type ChildProcess, spawn } from "node:child_process";

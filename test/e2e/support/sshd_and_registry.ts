@@ -1,4 +1,7 @@
-/** The distribution's sshd and registry, unpacked and not installed (that would start them on the machine), each in the namespace of a machine of a test. */
+/**
+ * Runs the distribution's sshd and image registry in a test host's namespace. The packages are only unpacked, because
+ * installing them would start them on the real host.
+ */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, openSync, readdirSync } from "node:fs";

@@ -1,4 +1,4 @@
-/** Somebody at a shell on a machine of a test: `wherry`, `kubectl` and `docker` are there, and mean that machine's node and Engine. */
+/** A user's shell on a test host, where `wherry`, `kubectl` and `docker` use that host's node and Docker daemon. */
 import { mkdir, symlink } from "node:fs/promises";
 import { join } from "node:path";
 import { type CommandOptions, type CommandResult, eventually } from "./command.ts";

@@ -52,7 +52,7 @@ export function faultsOf(
       { name: "one killed", lasts: [0, 3000], begin: (random) => kill(one(random)) },
       { name: "all killed", lasts: [0, 500], begin: () => kill(...members) },
       {
-        name: "one killed as often as it starts",
+        name: "one killed on every start",
         lasts: [1000, 3000],
         begin: async (random) => {
           const killed = one(random);
@@ -62,7 +62,7 @@ export function faultsOf(
         },
       },
       {
-        name: "bits of one's files flipped",
+        name: "bit flips in one member's files",
         lasts: [0, 500],
         begin: async (random) => {
           const damaged = one(random);
@@ -79,7 +79,7 @@ export function faultsOf(
       { name: "leader cut off", lasts: [500, 6000], begin: async (_, leader) => leader && unplug(leader) },
       { name: "one cut off", lasts: [500, 6000], begin: (random) => unplug(one(random)) },
       {
-        name: "two do not reach each other",
+        name: "two partitioned from each other",
         lasts: [500, 6000],
         begin: async (random) => {
           const [a, b] = [one(random), one(random)];
@@ -87,7 +87,7 @@ export function faultsOf(
         },
       },
       {
-        name: "one way cut",
+        name: "one-way partition",
         lasts: [500, 6000],
         begin: async (random) => {
           const [a, b] = [one(random), one(random)];
@@ -95,7 +95,7 @@ export function faultsOf(
         },
       },
       {
-        name: "packets lost",
+        name: "packet loss",
         lasts: [500, 6000],
         begin: async (random) => {
           const chosen = one(random);
@@ -104,7 +104,7 @@ export function faultsOf(
         },
       },
       {
-        name: "lead handed over",
+        name: "leadership transfer",
         lasts: [0, 0],
         begin: async (random, leader) => {
           const to = one(random);

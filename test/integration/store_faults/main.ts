@@ -1,18 +1,22 @@
-/** Three members of the store as real processes under real faults: `bun run faults [--seed N] [--minutes M] [--members N] [--witness]`. */
+/** Injects real faults into store members that run as separate processes: `bun run faults --help`. */
 import { parseArgs } from "node:util";
 import { Violation } from "../../../src/sim/violation.ts";
 import { runFaults } from "./workload.ts";
 
-const usage = `Usage: bun run faults [--seed N] [--minutes M] [--members N] [--witness] [--trace]
+const usage = `Usage: bun run faults [OPTIONS]
 
-Runs members of the store as processes in network namespaces of their own; kills (SIGKILL), stops (SIGSTOP) and cuts them off
-under load, then checks that what clients and watchers saw is one history, and that all agree. Needs root.
-  --seed N     what the faults follow from, as far as real time lets them (1)
-  --minutes M  of load and faults, in runs of at most half a minute (1)
-  --members N  how many (3)
-  --witness    and one that votes and holds no data
-  --trace      say what happens
-Exit: 0, 127 (crash), 128 (liveness), 129 (correctness), 2 (wrong usage)`;
+Runs store members as processes in separate network namespaces, and kills (SIGKILL), pauses (SIGSTOP) and partitions
+them under load. Then checks that clients and watchers saw one consistent history, and that all members agree.
+Requires root.
+
+Options:
+  --seed N     Seed of the fault schedule; real timing still varies (default: 1)
+  --minutes M  Duration of load and faults, in runs of at most 30 seconds (default: 1)
+  --members N  Number of members (default: 3)
+  --witness    Add a witness, which votes but stores no data
+  --trace      Print each event
+
+Exit codes: 0 passed, 2 usage error, 127 crash, 128 liveness violation, 129 correctness violation`;
 
 function options() {
   try {
@@ -71,7 +75,7 @@ for (let seed = firstSeed; left > 0; seed++) {
 console.log(
   `${operations} operations, ${acknowledged} acknowledged, no violation. Faults: ${[...counts].map(([name, number]) => `${name} ${number}`).join(", ")}`,
 );
-console.log("From a fault to the next acknowledged write, ms:       number median    p90    p99    max");
+console.log("From a fault to the next acknowledged write, ms:        count median    p90    p99    max");
 for (const [name, each] of [...times].sort()) {
   const sorted = each.sort((a, b) => a - b);
   console.log(

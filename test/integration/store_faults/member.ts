@@ -1,4 +1,4 @@
-/** One member of a store, alone in its process: real disk, real link, real clock. Started by member_process.ts. */
+/** One store member in its own process, with a real disk, network and clock. member_process.ts starts it. */
 
 import { realClock } from "../../../src/env/real/clock.ts";
 import { realDisk } from "../../../src/env/real/fs/disk.ts";
@@ -128,6 +128,6 @@ async function answer(call: string, request: unknown): Promise<unknown> {
     case "report":
       return { status: store.status(), members: store.members(), alarms: store.alarms() };
     default:
-      throw new Error(`There is no call "${call}"`);
+      throw new Error(`Unknown call "${call}"`);
   }
 }

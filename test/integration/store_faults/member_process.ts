@@ -1,4 +1,4 @@
-/** A member's machine as a test holds it: a network namespace, a directory, and at most one process (member.ts). */
+/** A test's handle on one member: a network namespace, a data directory, and at most one process (member.ts). */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -150,14 +150,14 @@ export class MemberProcess implements Pick<Store, "range" | "txn" | "leaseGrant"
     this.isStopped = false;
     const pending = [...this.#pending.values()];
     this.#pending.clear();
-    for (const { reject } of pending) reject(new StoreError("Unavailable", `${this.name} has ended`));
+    for (const { reject } of pending) reject(new StoreError("Unavailable", `${this.name} has exited`));
   }
 
   call<Name extends CallName>(name: Name, request: RequestOf<Name>): Promise<ResponseOf<Name>>;
   call(name: CallName, request: unknown): Promise<unknown> {
     const child = this.#child;
     // The channel may close before the end of the process is known.
-    if (child?.connected !== true) return Promise.reject(new StoreError("Unavailable", `${this.name} does not run`));
+    if (child?.connected !== true) return Promise.reject(new StoreError("Unavailable", `${this.name} is not running`));
     const id = this.#nextId++;
     return new Promise<unknown>((resolve, reject) => {
       this.#pending.set(id, { resolve, reject });

@@ -1,7 +1,6 @@
 /**
- * What a member's process and whoever started it say to each other, over the channel that the runtime gives parent and child: no
- * network that is cut cuts this, and SIGSTOP holds it up as it holds up everything. Both ends are this program, so payloads are
- * taken as they are.
+ * Messages between a member process and its parent. They use the runtime's IPC channel, so network partitions do not
+ * affect them, but SIGSTOP does. Both ends run the same code, so payloads are not validated.
  */
 import { z } from "zod";
 import type { Change } from "../../../src/sim/workloads/store/history.ts";

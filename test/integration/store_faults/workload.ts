@@ -1,6 +1,7 @@
 /**
- * Three members as real processes, on real disks and links: killed (SIGKILL), stopped (SIGSTOP) and cut off under load. Then all must
- * agree, and what clients and watchers saw must be one history. As sim/workloads/store/store_workload.ts, in real time.
+ * Kills (SIGKILL), pauses (SIGSTOP) and partitions real member processes under load. Afterwards all members must agree,
+ * and clients and watchers must have seen one history. This is the real-time counterpart of the simulator's store
+ * workload.
  */
 
 import { mkdtempSync, rmSync } from "node:fs";
@@ -128,7 +129,7 @@ class FaultRun {
       member.start({ clusterId: status.clusterId, memberId, members });
       await eventually(`${name} to run`, () => member.isReady);
       if (role === "witness") return;
-      await eventually(`${name} to have a vote`, async () => {
+      await eventually(`${name} to become a voter`, async () => {
         await member.call("memberPromote", memberId);
         return true;
       });
@@ -355,7 +356,7 @@ class FaultRun {
       );
       for (const member of this.#members)
         await eventually(
-          `${member.name} to take a write`,
+          `${member.name} to accept a write`,
           async () => {
             const change = { key: "last", value: `v${this.#nextValue++}` };
             const operation = this.#begin("the last one", { type: "write", changes: [change] });
@@ -372,7 +373,7 @@ class FaultRun {
   async #describe(): Promise<string> {
     const each = this.#members.map(async (member) => {
       const report = await this.#report(member);
-      if (report === undefined) return `${member.name} does not answer`;
+      if (report === undefined) return `${member.name} is not responding`;
       const { status, members } = report;
       return `${member.name} term ${status.term} applied ${status.appliedIndex} leader ${status.leaderId} members ${members.map(({ name, role }) => `${name}:${role}`).join(",")}`;
     });
@@ -393,7 +394,7 @@ class FaultRun {
     const reports = () => Promise.all(this.#members.map((member) => member.call("report", undefined)));
     // What a client did not wait for may still come.
     const agreed = eventually(
-      "the same revision everywhere, told to all, no lease, and no call under way",
+      "all members and watchers to reach the same revision, with no leases and no calls in flight",
       async () => {
         const [only = 0, ...others] = new Set((await reports()).map(({ status }) => status.revision));
         const leases = await first.call("leaseList", undefined);
@@ -406,11 +407,11 @@ class FaultRun {
       const revisions = (await reports()).map(({ status }) => status.revision);
       throw new Violation(
         "liveness",
-        `${String(error)}: revisions ${revisions.join(", ")}, told up to ${lasts().join(", ")}, calls ${this.#inFlight}`,
+        `${String(error)}: revisions ${revisions.join(", ")}, watchers at ${lasts().join(", ")}, calls ${this.#inFlight}`,
       );
     });
     for (const { alarm, member } of (await reports()).flatMap(({ alarms }) => alarms))
-      broken(`there is the alarm ${alarm} about member ${member}`);
+      broken(`alarm ${alarm} is raised for member ${member}`);
     const hashes = await Promise.all(this.#members.map((member) => member.call("hashKv", revision)));
     if (new Set(hashes.map(({ hash }) => hash)).size > 1)
       broken(`members disagree on the state at revision ${revision}: ${hashes.map(({ hash }) => hash).join(", ")}`);

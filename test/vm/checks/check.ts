@@ -1,4 +1,4 @@
-/** What the checks on an emulated server are, and the words that they share. */
+/** The interface of the VM checks, and their shared helpers. */
 
 import { until } from "../node_on_vm.ts";
 import type { VirtualMachine, VirtualMachineOptions } from "../virtual_machine.ts";
@@ -41,7 +41,7 @@ export function pod(name: string, spec: object = {}, container: object = {}): ob
 export async function untilOutputMatches(machine: VirtualMachine, command: string, pattern: RegExp): Promise<void> {
   await until(`${pattern} from "${command}"`, async () => {
     const output = await machine.run(command);
-    if (!pattern.test(output)) throw new Error(`it says: ${output}`);
+    if (!pattern.test(output)) throw new Error(`unexpected output: ${output}`);
     return true;
   });
 }

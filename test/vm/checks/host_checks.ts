@@ -1,4 +1,4 @@
-/** The machine changes while Wherry runs. */
+/** Checks that Wherry tolerates host changes: firewalls, a new IP address and a reboot. */
 import { untilReady } from "../node_on_vm.ts";
 import { apply, type Check, lanAddress, pod, untilOutputMatches, untilServed } from "./check.ts";
 
@@ -7,8 +7,7 @@ const mustBeWell = "wherry status";
 export const hostChecks: readonly Check[] = [
   {
     name: "flush",
-    description:
-      "after Debian's stock nftables.conf is loaded, which flushes all rules, pods are served and masqueraded again",
+    description: "Services and masquerading recover after Debian's nftables.conf flushes all rules",
     async run({ machine }) {
       await machine.run("systemctl restart nftables");
       await untilOutputMatches(machine, "nft list table ip wherry_pods", /masquerade/);
@@ -18,7 +17,7 @@ export const hostChecks: readonly Check[] = [
   },
   {
     name: "ufw",
-    description: "behind ufw, which denies what comes in and what is routed, pods reach names, Services and the API",
+    description: "pods reach DNS, Services and the API when ufw denies incoming and routed traffic",
     async run({ machine }) {
       await machine.run("ufw allow ssh && ufw --force enable");
       try {
@@ -31,8 +30,7 @@ export const hostChecks: readonly Check[] = [
   },
   {
     name: "firewalld",
-    description:
-      "so they do behind firewalld, and after its reload; pods reach each other, and a neighbour reaches a node port",
+    description: "DNS, Services, pod-to-pod traffic and node ports work with firewalld, also after a reload",
     async run({ machine }) {
       const neighbour = "ip netns exec neighbour";
       await machine.run(
@@ -70,7 +68,7 @@ export const hostChecks: readonly Check[] = [
   },
   {
     name: "legacy",
-    description: "so they do where iptables' older tables close INPUT",
+    description: "pods reach DNS, Services and the API when iptables-legacy blocks INPUT",
     async run({ machine }) {
       const accepted = ["-i lo", "-p tcp --dport 22", "-m conntrack --ctstate ESTABLISHED,RELATED"];
       const rules = accepted.map((what) => `iptables-legacy -A INPUT ${what} -j ACCEPT`);
@@ -84,7 +82,7 @@ export const hostChecks: readonly Check[] = [
   },
   {
     name: "address",
-    description: "Node and the Service kubernetes follow the machine to another address",
+    description: "the Node and the kubernetes Service follow a change of the host's IP address",
     async run({ machine }) {
       const addresses = "{.items[0].status.addresses[0].address} {.items[1].subsets[0].addresses[0].ip}";
       for (const address of [lanAddress(21), lanAddress(11)]) {
@@ -98,8 +96,7 @@ export const hostChecks: readonly Check[] = [
   },
   {
     name: "shutdown",
-    description:
-      "logind waits for a pod that needs longer to end than it would grant, and all comes back with the machine",
+    description: "shutdown waits for a slow pod beyond logind's default delay, and the node recovers after the reboot",
     async run({ machine }) {
       const script = "trap 'sleep 20; echo in order >/root/ended; sync; exit' TERM; echo waits; sleep 86400 & wait";
       const volumes = [{ name: "root", hostPath: { path: "/root" } }];

@@ -1,4 +1,4 @@
-/** What pods need of a distribution's kernel: AppArmor, cgroups v2, NFS, project quotas. */
+/** Checks the kernel features that pods use: AppArmor, cgroups v2, NFS and project quotas. */
 import { apply, type Check, lanAddress, pod, untilOutputMatches } from "./check.ts";
 
 const mounting = (source: object) =>
@@ -25,7 +25,7 @@ export const podChecks: readonly Check[] = [
   },
   {
     name: "limits",
-    description: "the memory of a pod as a whole is bounded under cgroups v2, and top knows what pods use",
+    description: "pod-level memory limits are enforced under cgroups v2, and top reports pod usage",
     async run({ machine }) {
       const spec = { restartPolicy: "Never", resources: { limits: { memory: "32Mi" } } };
       const command = ["dd", "if=/dev/zero", "of=/dev/null", "bs=100M", "count=1"];
@@ -38,7 +38,7 @@ export const podChecks: readonly Check[] = [
   },
   {
     name: "nfs",
-    description: "a pod writes to a volume of a real NFS server, which is unmounted after it",
+    description: "a pod writes to an NFS volume, which is unmounted when the pod is deleted",
     async run({ machine }) {
       const exported = `exportfs -o rw,no_root_squash,no_subtree_check ${lanAddress(0)}/24:/srv/shared`;
       await machine.run(`mkdir -p /srv/shared && systemctl start nfs-server && ${exported}`);
@@ -51,8 +51,7 @@ export const podChecks: readonly Check[] = [
   },
   {
     name: "quota",
-    description:
-      "a claim gets no more than it asked for where the file system has project quotas, and more when it asks again",
+    description: "project quotas enforce a PVC's size, and the PVC can be expanded",
     async run({ machine }) {
       await machine.run("mkfs.ext4 -q -O quota,project /dev/vdb && mkdir /mnt/bounded");
       await machine.run("mount -o prjquota /dev/vdb /mnt/bounded");

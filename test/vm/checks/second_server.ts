@@ -1,4 +1,4 @@
-/** Two servers whose pods speak through WireGuard. */
+/** Checks pod traffic between two servers over WireGuard. */
 
 import { installNode } from "../node_on_vm.ts";
 import { VirtualMachine } from "../virtual_machine.ts";
@@ -6,8 +6,7 @@ import { apply, type Check, lanAddress, pod, untilOutputMatches, untilServed } f
 
 export const secondServer: Check = {
   name: "wireguard",
-  description:
-    "a second server joins; its pods reach the first one's through WireGuard, also after the link was down, and behind firewalld",
+  description: "a second server joins, and pod traffic crosses WireGuard, also after a link outage and with firewalld",
   async run({ machine, options }) {
     const lan = { ...options.lan, address: `${lanAddress(12)}/24` };
     const other = await VirtualMachine.start({ ...options, name: "skiff", disks: [], lan });
