@@ -1,3 +1,5 @@
+/** Time as an effect, and helpers for sleeping, deadlines and timestamps. */
+
 /** A scheduled timer. Cancelling a timer that has already fired does nothing. */
 export interface Timer {
   cancel(): void;

@@ -1,3 +1,5 @@
+/** HTTP and WebSocket servers and clients as effects. The real implementations are in real/http/. */
+
 /** The client's identity, as far as the transport knows it. */
 export interface Peer {
   readonly address: string;

@@ -1,3 +1,5 @@
+/** Authenticated connections that carry frames between cluster members. See DESIGN.md. */
+
 import type { KeyPair } from "./pki.ts";
 
 /** The reason sent to a peer that connects but is not admitted. */

@@ -1,4 +1,4 @@
-/** What every PeerLink promises: run against real sockets (env/real/peer/link.test.ts) and the simulated network. */
+/** The contract of PeerLink, tested against real sockets (env/real/peer/link.test.ts) and the simulated network. */
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { maxFrameBytes, maxQueuedBytes, type PeerLink, type PeerNetwork } from "./peer_link.ts";
 import type { PeerIdentity } from "./pki.ts";

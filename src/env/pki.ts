@@ -1,3 +1,5 @@
+/** Certificates and keys as an effect. */
+
 /** A certificate and its private key, both PEM. */
 export interface KeyPair {
   readonly certificatePem: string;

@@ -1,4 +1,4 @@
-/** Randomness as an effect; the simulator's comes from its seed. */
+/** Randomness as an effect. In the simulator it is derived from the seed. */
 export interface Random {
   /** `length` random bytes, fit for keys and tokens in the real environment. */
   bytes(length: number): Uint8Array;

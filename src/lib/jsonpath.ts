@@ -3,8 +3,9 @@ import { compareScalars, narrowInteger } from "./json/text.ts";
 import { isRecord } from "./record.ts";
 
 /**
- * kubectl's JSONPath templates: text with {expressions}. Paths (.a.b, ["a.b"], [0], [-1], [1:3], [::2], [0,2], ["a","b"], [*],
- * .*, ..a), filters ([?(@.a=="x")]), {range}...{end}, quoted text, @ and $. Throws JsonPathError with the place.
+ * kubectl's JSONPath templates: text with {expressions}. Supports paths (.a.b, ["a.b"], [0], [-1], [1:3], [::2], [0,2],
+ * ["a","b"], [*], .*, ..a), filters ([?(@.a=="x")]), {range}...{end}, quoted text, @ and $. A syntax error is a
+ * JsonPathError that gives the position.
  */
 export class JsonPathError extends Error {
   override readonly name = "JsonPathError";

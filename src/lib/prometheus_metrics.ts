@@ -1,17 +1,17 @@
 /** Counters and histograms for Prometheus. */
 import type { Family, Labels, Sample } from "./prometheus_text.ts";
 
-interface About {
+interface Descriptor {
   readonly name: string;
   readonly help: string;
 }
 
 export class Counter {
-  readonly #about: About;
+  readonly #descriptor: Descriptor;
   readonly #counts = new Map<string, { readonly labels: Labels; value: number }>();
 
   constructor(name: string, help: string) {
-    this.#about = { name, help };
+    this.#descriptor = { name, help };
   }
 
   add(labels: Labels = {}, by = 1): void {
@@ -21,38 +21,38 @@ export class Counter {
     else count.value += by;
   }
 
-  /** What is gone is counted no more, or memory would grow with each that comes. */
+  /** Deletes the series of objects that no longer exist, so that memory does not grow without bound. */
   forget(isGone: (labels: Labels) => boolean): void {
     for (const [key, { labels }] of this.#counts) if (isGone(labels)) this.#counts.delete(key);
   }
 
   family(): Family {
-    return { ...this.#about, type: "counter", samples: [...this.#counts.values()] };
+    return { ...this.#descriptor, type: "counter", samples: [...this.#counts.values()] };
   }
 }
 
-/** Kubernetes' own, where it names no others. */
+/** The default buckets of Kubernetes' histograms. */
 export const commonBuckets: readonly number[] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
 
 export class Histogram {
-  readonly #about: About;
+  readonly #descriptor: Descriptor;
   readonly #buckets: readonly number[];
   readonly #series = new Map<string, { readonly labels: Labels; readonly counts: number[]; sum: number }>();
 
   /** `buckets`: upper bounds in seconds, the smallest first. */
   constructor(name: string, help: string, buckets: readonly number[] = commonBuckets) {
-    this.#about = { name, help };
+    this.#descriptor = { name, help };
     this.#buckets = buckets;
   }
 
   observe(seconds: number, labels: Labels = {}): void {
     const key = Object.values(labels).join("\n");
-    const figures = this.#series.get(key) ?? { labels, counts: new Array(this.#buckets.length + 1).fill(0), sum: 0 };
-    this.#series.set(key, figures);
+    const series = this.#series.get(key) ?? { labels, counts: new Array(this.#buckets.length + 1).fill(0), sum: 0 };
+    this.#series.set(key, series);
     const at = this.#buckets.findIndex((bound) => seconds <= bound);
-    const place = at < 0 ? this.#buckets.length : at;
-    figures.counts[place] = (figures.counts[place] ?? 0) + 1;
-    figures.sum += seconds;
+    const bucket = at < 0 ? this.#buckets.length : at;
+    series.counts[bucket] = (series.counts[bucket] ?? 0) + 1;
+    series.sum += seconds;
   }
 
   family(): Family {
@@ -66,6 +66,6 @@ export class Histogram {
       }
       samples.push({ suffix: "_sum", labels, value: sum }, { suffix: "_count", labels, value: total });
     }
-    return { ...this.#about, type: "histogram", samples };
+    return { ...this.#descriptor, type: "histogram", samples };
   }
 }

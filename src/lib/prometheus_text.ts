@@ -4,9 +4,9 @@ export type Labels = Readonly<Record<string, string>>;
 export interface Sample {
   readonly labels?: Labels;
   readonly value: number;
-  /** Since the epoch; absent: the time of the question. */
+  /** Milliseconds since the epoch. Defaults to the time of the scrape. */
   readonly atMs?: number;
-  /** Behind the family's name: "_bucket". */
+  /** Appended to the family's name: "_bucket". */
   readonly suffix?: string;
 }
 

@@ -1,4 +1,4 @@
-/** A mail server that keeps what it is sent, for tests: TLS from the start or by STARTTLS, and a sign-in. */
+/** An SMTP server for tests that records what it receives. Supports implicit TLS, STARTTLS and authentication. */
 import { createServer, type Socket } from "node:net";
 import { createSecureContext, TLSSocket } from "node:tls";
 

@@ -1,4 +1,4 @@
-/** What tests on the real machine stand on: real time and its likes, ports, certificates. */
+/** Fixtures for tests that do real I/O: real and fast clocks, free ports, and certificates. */
 import { createServer } from "node:net";
 import type { Clock } from "../clock.ts";
 import { realClock } from "./clock.ts";

@@ -1,6 +1,6 @@
 import { stringifyJson } from "./text.ts";
 
-/** Keys in order, as Go's encoder writes maps. */
+/** Returns a deep copy with sorted keys, the order in which Go's encoder writes maps. */
 export function sortedKeys(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(sortedKeys);
   if (typeof value !== "object" || value === null) return value;

@@ -1,4 +1,4 @@
-/** What stands on the right is what kubectl 1.35 printed for a ConfigMap with these values. */
+/** The expected texts are what kubectl 1.35 printed for a ConfigMap with these values. */
 import { describe, expect, test } from "bun:test";
 import { parse } from "yaml";
 import { goYaml } from "./go_yaml.ts";

@@ -1,3 +1,5 @@
+/** The gRPC client: one connection at a time, with failover between endpoints. See DESIGN.md. */
+
 import { Buffer } from "node:buffer";
 import type { Timer } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";

@@ -1,4 +1,4 @@
-/** What the tests of gRPC stand on: certificates, a log that is kept, a server with methods of each sort. */
+/** Fixtures for the gRPC tests: certificates, a recording log, and a server with each type of method. */
 
 import { realClock } from "../../env/real/clock.ts";
 import { createLog } from "../../env/real/log.ts";

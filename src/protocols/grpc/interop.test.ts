@@ -1,4 +1,4 @@
-/** Against what others wrote: etcd and its client, node:http2 on both sides, nghttp2's load generator. */
+/** Interoperability tests against etcd and its client, node:http2 as client and server, and nghttp2's h2load. */
 
 import { afterAll, afterEach, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
@@ -6,9 +6,9 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import * as http2 from "node:http2";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { silentLog } from "../../store/log.test_support.ts";
 import { realClock } from "../../env/real/clock.ts";
 import { freePort, until } from "../../env/real/real.test_support.ts";
+import { silentLog } from "../../store/log.test_support.ts";
 import { openChannel } from "./channel.ts";
 import { bytes, failure, startServer, type TestServer, testPki, text } from "./grpc.test_support.ts";
 import { type GrpcChannel, type GrpcError, type GrpcMethods, grpcCodes, type UnaryMethod } from "./grpc.ts";

@@ -101,7 +101,7 @@ export class MessageReader {
     if (this.#length > this.#maxMessageBytes)
       throw new GrpcError(
         grpcCodes.resourceExhausted,
-        `A message has ${this.#length} bytes, and ${this.#maxMessageBytes} are allowed`,
+        `A message has ${this.#length} bytes; the limit is ${this.#maxMessageBytes}`,
       );
   }
 
@@ -111,7 +111,10 @@ export class MessageReader {
     if (old === undefined || needed > old.length) {
       const size = Math.min(this.#length, Math.max(needed, this.#trustedBytes, (old?.length ?? 0) * growth));
       if (!this.#budget.take(size - (old?.length ?? 0)))
-        throw new GrpcError(grpcCodes.resourceExhausted, "Too many large messages are coming in at once: try again");
+        throw new GrpcError(
+          grpcCodes.resourceExhausted,
+          "Too many large messages are being received at once: try again",
+        );
       // All that is shown of it has been overwritten.
       const grown = Buffer.allocUnsafeSlow(size);
       if (old !== undefined) grown.set(old.subarray(0, this.#filled));

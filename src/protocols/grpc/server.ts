@@ -1,3 +1,5 @@
+/** The gRPC server. See DESIGN.md. */
+
 import type { Timer } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import {

@@ -1,3 +1,5 @@
+/** The grpc-timeout header, and one timer for the deadlines of many calls. */
+
 import type { Clock, Timer } from "../../env/clock.ts";
 
 /** Milliseconds of each unit of grpc-timeout (PROTOCOL-HTTP2.md, "Timeout"). */

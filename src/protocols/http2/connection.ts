@@ -1,3 +1,5 @@
+/** One side of an HTTP/2 connection (RFC 9113), without I/O. See DESIGN.md. */
+
 import { Buffer } from "node:buffer";
 import type { Clock } from "../../env/clock.ts";
 import { InFlightMap } from "../../lib/in_flight_map.ts";

@@ -1,4 +1,4 @@
-/** HTTP/2 connections without sockets: over bytes in memory, in turns that the test decides. */
+/** In-memory HTTP/2 connections for tests. The test decides when each event-loop tick ends. */
 
 import {
   type ByteDuplex,

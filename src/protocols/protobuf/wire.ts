@@ -220,7 +220,7 @@ export class WireWriter {
       this.bytes[--this.at] = value;
       return;
     }
-    if (!Number.isSafeInteger(value)) throw new RangeError(`${value} cannot be sent: want a safe integer`);
+    if (!Number.isSafeInteger(value)) throw new RangeError(`Cannot encode ${value}: it is not a safe integer`);
     const high = Math.floor(value / twoTo32);
     this.#halves(value >>> 0, high >>> 0);
   }

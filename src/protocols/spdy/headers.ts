@@ -1,6 +1,11 @@
+/** Reads and writes SPDY/3.1's compressed header blocks. */
+
 import { Inflate, InflateError } from "./inflate.ts";
 
-/** Words that SPDY/3 presets its compression with (SPDY protocol, draft 3, 2.6.10.1): each with its length before it. */
+/**
+ * The words of SPDY/3's preset compression dictionary (SPDY protocol, draft 3, 2.6.10.1), each prefixed with its
+ * length.
+ */
 const words =
   "options head post put delete trace accept accept-charset accept-encoding accept-language accept-ranges age allow authorization cache-control connection content-base content-encoding content-language content-length content-location content-md5 content-range content-type date etag expect expires from host if-match if-modified-since if-none-match if-range if-unmodified-since last-modified location max-forwards pragma proxy-authenticate proxy-authorization range referer retry-after server te trailer transfer-encoding upgrade user-agent vary via warning www-authenticate method get status 200_OK version HTTP/1.1 url public set-cookie keep-alive origin";
 const tail =

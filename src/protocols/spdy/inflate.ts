@@ -1,7 +1,7 @@
 /**
- * RFC 1951's inflate for SPDY's header blocks: one stream over a whole connection, flushed after each block. Written out
- * here because zlib bindings work in the background and cannot say "everything up to this flush", and because what a
- * client sends must not grow without bound.
+ * Inflate (RFC 1951) for SPDY header blocks, which form one stream per connection that is flushed after each block.
+ * zlib bindings are not used, because they are asynchronous and cannot return "everything up to this flush", and
+ * because the size of a client's decompressed data must be limited.
  */
 export class InflateError extends Error {
   override readonly name = "InflateError";

@@ -1,6 +1,7 @@
 /**
- * The part of SPDY/3.1 that Kubernetes' clients use for port-forward: they open streams with headers, both sides send data
- * and half-close. Server's side only; no priorities, and no flow control, which those clients do not do either.
+ * The subset of SPDY/3.1 that Kubernetes clients use for port-forward: the client opens streams with headers, and both
+ * sides send data and half-close. Only the server side is implemented. There are no priorities and no flow control,
+ * which those clients do not use either.
  */
 import { concatBytes } from "../../lib/bytes.ts";
 import { EmptyHeaderWriter, HeaderReader } from "./headers.ts";

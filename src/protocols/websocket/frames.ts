@@ -1,4 +1,4 @@
-/** Frames of WebSockets (RFC 6455, section 5), as a client writes and reads them. Pure. */
+/** Encodes and decodes WebSocket frames (RFC 6455, section 5) for a client. Pure. */
 export const opcodes = { continuation: 0, text: 1, binary: 2, close: 8, ping: 9, pong: 10 } as const;
 
 /** `mask`: four bytes that nobody can foresee. */

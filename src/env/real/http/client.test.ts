@@ -9,7 +9,7 @@ import { realPki } from "../pki/pki.ts";
 import { realRandom } from "../random.ts";
 import { clusterHttpClient, realHttpClient } from "./client.ts";
 
-/** A port on which nobody listens: one that somebody did a moment ago. */
+/** Returns a port that was just released, so that no process listens on it. */
 async function closedPort(): Promise<number> {
   const server = createServer();
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));

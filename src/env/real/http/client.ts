@@ -1,3 +1,5 @@
+/** The real HTTP clients, for requests inside and outside the cluster. */
+
 import { type ClientInit, type HttpClient, toNodeHeader } from "../../http.ts";
 import type { Log } from "../../log.ts";
 import { outboundClient, type Transport } from "../../outbound.ts";

@@ -125,7 +125,7 @@ class Exchange implements StreamOwner {
         notifyWritten(response);
       }
     } catch (error) {
-      log.warn("a response was cut off", { path: loggedPath(this.#head.path), error: describeError(error) });
+      log.warn("a response was aborted", { path: loggedPath(this.#head.path), error: describeError(error) });
       this.#http2.reset(this.#stream, errorCode.internalError);
     } finally {
       this.#body.end("The response was sent before the request body was read");

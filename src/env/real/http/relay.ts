@@ -1,3 +1,5 @@
+/** Forwards HTTP requests and upgrades unchanged, for reverse proxies. */
+
 import { type Agent, type ClientRequest, type IncomingMessage, request as plainRequest } from "node:http";
 import { type RequestOptions, request as secureRequest } from "node:https";
 import { bodyChunks, type HttpRelay, type RelayedRequest, type RelayedResponse } from "../../http.ts";

@@ -1,3 +1,5 @@
+/** The real HTTP server: listens, terminates TLS, and serves HTTP/1.1, upgrades and HTTP/2. */
+
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
@@ -118,7 +120,7 @@ async function listen(
     count(socket, 1);
     serve(handler, request, response)
       .catch((error) => {
-        log.warn("a response was cut off", { path: loggedPath(request.url), error: describeError(error) });
+        log.warn("a response was aborted", { path: loggedPath(request.url), error: describeError(error) });
         response.destroy();
       })
       .finally(() => count(socket, -1));

@@ -6,7 +6,7 @@ import { joinHeaderValues } from "../../http.ts";
 import { realClock } from "../clock.ts";
 import { realWebSocketClient } from "./websocket_client.ts";
 
-/** The second goes another way on Bun, whose own client has no several headers of one name. */
+/** The second case takes a different code path on Bun, whose built-in client cannot repeat a header. */
 const ways = [{}, { "impersonate-group": joinHeaderValues(["crew", "cooks"]) }];
 
 test.each(ways)(

@@ -1,3 +1,5 @@
+/** The real WebSocket clients. */
+
 import { WebSocket } from "ws";
 import { toNodeHeader, type WebSocketClient, type WebSocketClientConnection, WebSocketRejected } from "../../http.ts";
 import { caOptions } from "../pki/trust.ts";

@@ -1,3 +1,5 @@
+/** Accepts WebSocket connections on the HTTP server. */
+
 import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
 import { type RawData, type WebSocket, WebSocketServer } from "ws";

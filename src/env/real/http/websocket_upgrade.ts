@@ -10,7 +10,7 @@ import {
 } from "../../http.ts";
 import { realHttpRelay } from "./relay.ts";
 
-/** What a server adds to the client's key before it hashes it (RFC 6455, section 1.3). */
+/** The GUID that a server appends to the client's key before hashing it (RFC 6455, section 1.3). */
 const keySuffix = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 
 /** A WebSocket whose request may have several headers of one name, which Bun's own client would join into one. */

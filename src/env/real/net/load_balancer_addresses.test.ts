@@ -1,4 +1,4 @@
-/** The kernel's part in load balancers' addresses, in network namespaces of its own: nothing of the machine is touched. */
+/** Tests load balancer addresses against the kernel, in separate network namespaces so that the host is unaffected. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";

@@ -1,3 +1,5 @@
+/** One TLS connection to a peer: the hello, heartbeats and the send queue. */
+
 import type { TLSSocket } from "node:tls";
 import { maxQueuedBytes } from "../../peer_link.ts";
 import {

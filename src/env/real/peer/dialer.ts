@@ -1,3 +1,5 @@
+/** Dials a peer's addresses in turn, with back-off. */
+
 import { connect, type TLSSocket } from "node:tls";
 import { backoffDelayMs } from "../../../lib/backoff.ts";
 import type { Clock, Timer } from "../../clock.ts";
@@ -73,7 +75,7 @@ export class Dialer {
     const what = `${address} ${reason}`;
     if (!this.#reported.has(what)) {
       const fields = { peer: peer(), address, reason };
-      if (isRefusal) log.warn("cannot talk to a peer", fields);
+      if (isRefusal) log.warn("the handshake with a peer was rejected", fields);
       else log.info("cannot reach a peer", fields);
     }
     this.#reported.add(what);

@@ -1,4 +1,4 @@
-/** What the tests of the real peer link stand on: raw peers, a wire that can be cut, time that runs faster. */
+/** Fixtures for the real peer link's tests: raw peers, a connection that can be interrupted, and a fast clock. */
 
 import { spawn, spawnSync } from "node:child_process";
 import { createPrivateKey, generateKeyPairSync } from "node:crypto";
@@ -9,11 +9,11 @@ import type { PeerNetwork } from "../../peer_link.ts";
 import type { KeyPair, PeerIdentity } from "../../pki.ts";
 import { realClock } from "../clock.ts";
 import { createLog } from "../log.ts";
-import { realPeerLink } from "./link.ts";
-import { tickMs } from "./connection.ts";
-import { MessageReader } from "./frames.ts";
 import { realRandom } from "../random.ts";
 import { pki, until } from "../real.test_support.ts";
+import { tickMs } from "./connection.ts";
+import { MessageReader } from "./frames.ts";
+import { realPeerLink } from "./link.ts";
 
 /** Two identities, the lower key first: the first decides which connection is used. */
 export async function twoIdentities(): Promise<[PeerIdentity, PeerIdentity]> {

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { Pair } from "./pair.ts";
 
-/** Both sides' pairs, and what each was told to do: "use c1", "drop c2: reason", "probe c1". */
+/** The pairs of both sides, and the actions that each requested: "use c1", "drop c2: reason", "probe c1". */
 function pair(decides: boolean) {
   const said: string[] = [];
   const make = (name: string, instance = "i1") => ({ name, instance, probe: () => void said.push(`probe ${name}`) });

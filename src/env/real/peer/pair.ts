@@ -1,3 +1,5 @@
+/** Chooses which of the connections between two peers carries their data. See ../../DESIGN.md. */
+
 /** The part of a connection that a pair uses. */
 export interface Candidate {
   /** Another one means that the peer's process has started anew. */

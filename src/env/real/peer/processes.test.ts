@@ -1,12 +1,12 @@
-/** The real link between processes: over a network that is cut, and between runtimes. */
+/** Tests the real peer link between processes: across network partitions, and between runtimes. */
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { spawn, spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import type { PeerIdentity } from "../../pki.ts";
-import { canForge, openNode, refused, startForger } from "./link.test_support.ts";
 import { pki, until } from "../real.test_support.ts";
+import { canForge, openNode, refused, startForger } from "./link.test_support.ts";
 
 setDefaultTimeout(60_000);
 

@@ -1,4 +1,7 @@
-/** Run by proxy_agent.test.ts, on each runtime: asks the server of its arguments in every way that commands have, and prints the answers. */
+/**
+ * Run by proxy_agent.test.ts on each runtime: calls the given server with each client that the CLI uses, and prints the
+ * responses.
+ */
 import { joinHeaderValues } from "../../../http.ts";
 import { clusterHttpClient, realHttpClient } from "../client.ts";
 import { commandHttpRelay } from "../relay.ts";

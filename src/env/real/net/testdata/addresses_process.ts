@@ -1,4 +1,7 @@
-/** One machine's LoadBalancerAddresses, by lines: "hold ADDRESS..." (others may take them), "keep ADDRESS...", "look ADDRESS...". */
+/**
+ * Runs one host's LoadBalancerAddresses. Reads one command per line: "hold ADDRESS..." (other hosts may take the
+ * addresses over), "keep ADDRESS..." or "look ADDRESS...".
+ */
 import { createInterface } from "node:readline";
 import type { Log } from "../../../log.ts";
 import { LoadBalancerAddresses } from "../load_balancer_addresses.ts";

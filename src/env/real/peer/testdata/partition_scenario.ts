@@ -1,6 +1,7 @@
 /**
- * Two peers in network namespaces of their own, joined by a veth pair that is cut in several ways: run as
- * `unshare -n bun partition_scenario.ts`. Prints one line a cut, as JSON: after how long both had noticed, and found each other again.
+ * Connects two peers in separate network namespaces with a veth pair, and partitions them in several ways. Run it as
+ * `unshare -n bun partition_scenario.ts`. Prints one JSON line per partition, with the time that both peers took to
+ * detect it and to reconnect.
  */
 import { spawn, spawnSync } from "node:child_process";
 import { readlinkSync } from "node:fs";

@@ -1,14 +1,14 @@
 /**
- * A peer in a process of its own, on Bun or Deno: its orders are the first line of standard input; with each further line it says
- * how it stands. It writes a numbered frame each 50 ms.
+ * A peer in a separate process, on Bun or Deno. The first line of standard input configures it, and it responds to each
+ * further line with its status. It sends a numbered frame every 50 ms.
  */
 import process from "node:process";
 import { createInterface } from "node:readline";
 import { z } from "zod";
 import { realClock } from "../../clock.ts";
 import { createLog } from "../../log.ts";
-import { realPeerLink } from "../link.ts";
 import { realRandom } from "../../random.ts";
+import { realPeerLink } from "../link.ts";
 
 const orders = z.object({
   identity: z.object({ certificatePem: z.string(), privateKeyPem: z.string() }),
